@@ -39,7 +39,7 @@ _ashlar() {
     demo/--type) choices='${[...TYPES.keys()].join(' ')}' ;;
     demo/*) choices='--servers --type' ;;
     doctor/*) choices='--json --port' ;;
-    *) choices='demo doctor --help --version' ;;
+    *) choices='csi demo doctor remount --help --version' ;;
   esac
   mapfile -t COMPREPLY < <(compgen -W "$choices" -- "$2")
 }

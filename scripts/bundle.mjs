@@ -19,6 +19,7 @@ const NOTICES = join(OUTPUT, 'THIRD-PARTY-LICENSES.txt')
 
 const PROGRAMS = [
   'ashlar/main',
+  'csi/main',
   'gluster',
   'glusterd',
   'glfsheal',

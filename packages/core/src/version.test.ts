@@ -35,9 +35,12 @@ test('the packages and the lock file have the version of the programs', () => {
   }
 })
 
-test('the ManageIQ provider and the latest release of the changelog have that version', () => {
+test('the chart, the ManageIQ provider and the latest release of the changelog have that version', () => {
   expect(read('integrations/manageiq/lib/manageiq/providers/ashlar/version.rb')).toContain(
     `"${VERSION}"`,
+  )
+  expect(read('integrations/kubernetes/Chart.yaml')).toContain(
+    `version: ${VERSION}\nappVersion: ${VERSION}\n`,
   )
   expect(/^## (\d\S*)/m.exec(read('CHANGELOG.md'))?.[1]).toBe(VERSION)
 })

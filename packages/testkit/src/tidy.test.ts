@@ -24,7 +24,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   host: ['services', 'brick', 'xlators', 'fuse', ...BASE],
   client: ['host', ...BASE],
   glusterd: ['contract', 'host', 'services', 'brick', 'xlators', ...BASE],
-  cli: ['contract', 'glusterd', 'client', 'host', 'services', 'xlators', 'fuse', ...BASE],
+  csi: ['contract', 'client', 'host', 'fuse', 'sys', 'core'],
+  cli: ['csi', 'contract', 'glusterd', 'client', 'host', 'services', 'xlators', 'fuse', ...BASE],
 }
 
 /** The folders of glusterd, from the bottom up. Each imports only those before it. */

@@ -1,12 +1,13 @@
 /** The `ashlar` command: entry point behind bin/ashlar. */
 
 import { VERSION } from '@ashlar/core'
+import { CSI_USAGE } from '../csi/usage.ts'
 import { processTerminal } from '../terminal.ts'
 import { DEMO_USAGE, runDemo } from './demo/demo.ts'
 import { DOCTOR_USAGE, runDoctor } from './doctor/doctor.ts'
 import { REMOUNT_USAGE, runRemount } from './remount.ts'
 
-const USAGE = `${DEMO_USAGE}\n\n${DOCTOR_USAGE}\n\n${REMOUNT_USAGE}\n\nUsage: ashlar --version`
+const USAGE = `${DEMO_USAGE}\n\n${DOCTOR_USAGE}\n\n${REMOUNT_USAGE}\n\n${CSI_USAGE}\n\nUsage: ashlar --version`
 
 /** Resolves with the exit status. */
 export async function main([command, ...args]: readonly string[]): Promise<number> {

@@ -3,6 +3,7 @@
 export * from './api-pool.ts'
 export * from './branch.ts'
 export * from './cluster.ts'
+export * from './csi-driver.ts'
 export * from './machine.ts'
 export * from './mount-worker.ts'
 export * from './mount.ts'

@@ -1,0 +1,42 @@
+# Required: the image of `npm run image`, with its tag.
+image: ''
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Each store is a directory of a volume, and gets a StorageClass of its name. Without a store, the
+# chart installs no controller, and serves only static volumes.
+stores: {}
+#  ashlar:
+#    servers: [server1, server2]   # required
+#    volume: gv0                   # required
+#    tokenSecret: ashlar-token     # required: a Secret with the keys `token` and `ca.crt`
+#    credentialsSecret: ''         # for a secure volume: a Secret with the key `credentials`
+#    directory: /kubernetes
+#    port: 24007
+#    apiPort: 24080
+#    defaultClass: false
+#    reclaimPolicy: Delete
+#    parameters: {onDelete: archive, mode: '0770'}
+#    mountOptions: [noexec]
+
+sidecars:
+  # Required with a store: the `sig-storage` repository of the Kubernetes project's registry, or a mirror.
+  repository: ''
+  provisioner: csi-provisioner:v5.3.0
+  resizer: csi-resizer:v1.14.0
+
+kubeletDirectory: /var/lib/kubelet
+
+controller:
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: []
+  resources:
+    requests: {cpu: 10m, memory: 128Mi}
+
+node:
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: [{operator: Exists}]
+  priorityClassName: system-node-critical
+  # All mounts of a node share the container, so one that reaches a memory limit would end them all.
+  resources:
+    requests: {cpu: 50m, memory: 256Mi}

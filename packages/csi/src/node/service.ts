@@ -1,0 +1,113 @@
+/** The Node service: checks kubelet's requests, and reports each volume's usage and condition. */
+
+import { isAbsolute } from 'node:path'
+import { type Handlers, NodeCapability, Unit } from '../grpc/services.ts'
+import { CsiError, invalid, quoted } from '../grpc/status.ts'
+import { mountFlags, type OptionParser } from '../mount-options.ts'
+import { checkCapability, required } from '../requests.ts'
+import type { Stores } from '../stores.ts'
+import { statfs, tablePath } from './kernel-mounts.ts'
+import { hasEnded, type NodeVolumes, workerAt } from './volumes.ts'
+
+type Service = Handlers<'csi.v1.Node'>
+type Statistics = Awaited<ReturnType<Service['NodeGetVolumeStats']>>
+
+export function nodeService(
+  nodeId: string,
+  volumes: NodeVolumes,
+  stores: Stores,
+  parseOptions: OptionParser,
+): Service {
+  return {
+    NodeGetInfo: () => ({ nodeId }),
+    NodeGetCapabilities: () => ({
+      capabilities: Object.values(NodeCapability).map(type => ({ rpc: { type } })),
+    }),
+
+    async NodeStageVolume(request) {
+      const id = required('volume_id', request.volumeId)
+      const mountpoint = pathOf('staging_target_path', request.stagingTargetPath)
+      const { options } = checkCapability(request.volumeCapability)
+      const source = stores.source(id, request.volumeContext)
+      const { credentials } = request.secrets
+      if (credentials === undefined && Object.keys(request.secrets).length > 0)
+        throw invalid(`the Secret of volume ${quoted(id)} lacks the key "credentials"`)
+      const servers = [
+        ...source.servers.map(host => `--volfile-server=${host}`),
+        `--volfile-server-port=${source.port}`,
+      ]
+      const flags = [
+        `--volfile-id=${source.volume}`,
+        ...(source.path === '/' ? [] : [`--subdir-mount=${source.path}`]),
+        ...mountFlags(parseOptions, options),
+      ]
+      await volumes.stage({ id, mountpoint, servers, flags }, credentials)
+      return {}
+    },
+
+    async NodeUnstageVolume({ volumeId, stagingTargetPath }) {
+      await volumes.unstage(
+        required('volume_id', volumeId),
+        pathOf('staging_target_path', stagingTargetPath),
+      )
+      return {}
+    },
+
+    async NodePublishVolume(request) {
+      await volumes.publish(required('volume_id', request.volumeId), {
+        target: pathOf('target_path', request.targetPath),
+        readOnly: checkCapability(request.volumeCapability).readOnly || request.readonly,
+        mountpoint: pathOf('staging_target_path', request.stagingTargetPath),
+      })
+      return {}
+    },
+
+    async NodeUnpublishVolume({ volumeId, targetPath }) {
+      await volumes.unpublish(required('volume_id', volumeId), pathOf('target_path', targetPath))
+      return {}
+    },
+
+    NodeGetVolumeStats({ volumeId, volumePath }) {
+      const path = tablePath(required('volume_path', volumePath))
+      if (volumes.isAt(required('volume_id', volumeId), path)) return statistics(path)
+      throw new CsiError('NOT_FOUND', `volume ${quoted(volumeId)} is not mounted at ${volumePath}`)
+    },
+  }
+}
+
+async function statistics(path: string): Promise<Statistics> {
+  // kubelet drops a reply without usage, and its condition with it.
+  const failing = (message: string): Statistics => ({
+    usage: [{ unit: Unit.BYTES }],
+    volumeCondition: { abnormal: true, message },
+  })
+  const worker = await workerAt(path).catch((error: Error) => error)
+  if (worker instanceof Error) return failing(worker.message)
+  if (worker === undefined)
+    return failing(
+      (await hasEnded(path))
+        ? 'the mount has ended: recreate the pod'
+        : "the mount's process is being restarted",
+    )
+  const space = await statfs(path)
+  if (typeof space === 'string') return failing(`the volume is unavailable: ${space}`)
+  const abnormal = worker.recovery !== 'on'
+  return {
+    usage: [
+      { unit: Unit.BYTES, ...space.bytes },
+      { unit: Unit.INODES, ...space.inodes },
+    ],
+    volumeCondition: {
+      abnormal,
+      message: abnormal
+        ? 'no holder is running, so the mount would not survive a crash'
+        : 'the volume is available',
+    },
+  }
+}
+
+function pathOf(field: string, path: string): string {
+  if (!isAbsolute(required(field, path)) || path.includes('\0'))
+    throw invalid(`${field} ${quoted(path)} is not an absolute path`)
+  return tablePath(path)
+}
