@@ -1,10 +1,13 @@
 /** What mount(8) and fstab say, as glusterfs's flags. */
 
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { MS_NODEV } from '@ashlar/sys'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { logFileOf, parseGlusterfsArguments, UsageError } from './arguments.ts'
 import { kernelOptions } from './kernel-options.ts'
 import { parseMountWords } from './mount-options.ts'
+import { newFlags } from './running-flags.ts'
 
 function flagsOf(options: string): readonly string[] {
   return parseMountWords(['server1:/gv0', '/mnt', '-o', options]).flags
@@ -139,4 +142,17 @@ describe('the helper of GlusterFS 10', () => {
       expect(parsed).toMatchObject({ mountpoint: '/mnt', bridge: { enableIno32: true } })
     }
   })
+})
+
+test('a remount warns only of options that the mount lacks', () => {
+  const proc = mkdtempSync(`${tmpdir()}/ashlar-proc-`)
+  onTestFinished(() => rmSync(proc, { recursive: true }))
+  for (const pid of [7, 8]) mkdirSync(`${proc}/${pid}`)
+  writeFileSync(`${proc}/7/comm`, 'glusterfs\n')
+  writeFileSync(
+    `${proc}/7/cmdline`,
+    ['glusterfs', ...flagsOf('acl,lru-limit=5'), '/mnt', ''].join('\0'),
+  )
+  expect(newFlags('/mnt', flagsOf('remount,acl,lru-limit=6'), proc)).toEqual(['--lru-limit=6'])
+  expect(newFlags('/other', flagsOf('remount,acl'), proc)).toEqual(['--acl'])
 })

@@ -10,6 +10,7 @@ import { mount, mounts, MS_REMOUNT } from '@ashlar/sys'
 import { logFileOf, parseGlusterfsArguments, UsageError } from './arguments.ts'
 import { kernelOptions } from './kernel-options.ts'
 import { type MountRequest, parseMountWords } from './mount-options.ts'
+import { newFlags } from './running-flags.ts'
 
 /** As in the first line of bin/glusterfs; bin/engine.mjs says why. */
 const ENGINE_THREADS = '--v8-pool-size=1'
@@ -77,9 +78,11 @@ function remount({ source, mountpoint, flags, kernel, fake }: MountRequest): num
     complain(`${mountpoint} is not a mounted volume`)
     return MOUNT_FAILURE
   }
-  const unchanged = flags.filter(flag => !/^--(fuse-mountopts|subdir-mount|volfile)=/.test(flag))
-  if (unchanged.length > 0) {
-    const options = unchanged.map(flag => flag.slice('--'.length)).join(',')
+  const ignored = newFlags(mountpoint, flags).filter(
+    flag => !/^--(fuse-mountopts|subdir-mount|volfile)=/.test(flag),
+  )
+  if (ignored.length > 0) {
+    const options = ignored.map(flag => flag.slice('--'.length)).join(',')
     complain(`a remount changes generic options only; to change ${options}, unmount and mount`)
   }
   if (fake) return 0
