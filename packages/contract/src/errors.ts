@@ -203,7 +203,7 @@ export const MANAGEMENT_ERRORS = {
   NOT_AVAILABLE: {
     httpStatus: 501,
     exitStatus: 1,
-    meaning: 'Known to GlusterFS, not yet to this release.',
+    meaning: 'Known to GlusterFS, but not supported.',
   },
   INTERNAL: { httpStatus: 500, exitStatus: 1, meaning: 'A bug or a broken server: see its log.' },
 } as const satisfies Record<string, ErrorRow>

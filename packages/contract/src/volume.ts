@@ -93,7 +93,10 @@ export const setOptionsRequest = z.object({ options: z.array(optionSetting) })
 export type SetOptionsRequest = z.infer<typeof setOptionsRequest>
 
 /** What a `reset` did. */
-export const resetAnswer = z.object({ message: z.string() })
+export const resetAnswer = z.object({
+  message: z.string(),
+  warnings: z.array(z.string()).optional(),
+})
 
 /** A row of `volume get`. */
 export const optionValue = z.object({

@@ -27,6 +27,11 @@ import type { HookCall } from '../shared/procedures.ts'
 import { changedTls } from '../shared/tls.ts'
 import { allOptionViews, optionView, poolOptionViews } from '../shared/view.ts'
 
+interface ResetReply {
+  message: string
+  warnings?: string[]
+}
+
 export class OptionCommands {
   readonly #context: CommandContext
   readonly #state: LocalState
@@ -61,7 +66,7 @@ export class OptionCommands {
     }, quorumRule(keys))
   }
 
-  reset(name: string, key: string | undefined, force: boolean): Promise<string> {
+  reset(name: string, key: string | undefined, force: boolean): Promise<ResetReply> {
     const context = this.#context
     return context.change(
       async () => {
@@ -81,15 +86,15 @@ export class OptionCommands {
           }
           return withOptions(volume, options)
         })
-        await context.apply({ hook })
-        return message
+        const { warnings } = await context.apply({ hook })
+        return resetReply(message, warnings)
       },
       quorumRule([key]),
     )
   }
 
-  /** Sets one option of the pool; GlusterFS takes only the first. */
-  setPool(settings: readonly OptionSetting[]): Promise<void> {
+  /** Sets one option of the pool; GlusterFS takes only the first. Returns the warnings. */
+  setPool(settings: readonly OptionSetting[]): Promise<readonly string[]> {
     const [setting] = settings.map(storedSetting)
     return this.#changePool(setting?.key, definition => {
       if (setting === undefined) {
@@ -106,8 +111,8 @@ export class OptionCommands {
     })
   }
 
-  async resetPool(key: string | undefined): Promise<string> {
-    await this.#changePool(key, definition => {
+  async resetPool(key: string | undefined): Promise<ResetReply> {
+    const warnings = await this.#changePool(key, definition => {
       const options = new Map(definition.options)
       if (key === undefined || key === 'all') options.clear()
       else if (!options.delete(completeKey(key) ?? key) && completeKey(key) === undefined) {
@@ -115,7 +120,7 @@ export class OptionCommands {
       }
       return withPoolOptions(definition, options)
     })
-    return 'reset volume successful'
+    return resetReply('reset volume successful', warnings)
   }
 
   option(name: string, word: string): OptionValueView {
@@ -163,16 +168,20 @@ export class OptionCommands {
   #changePool(
     key: string | undefined,
     plan: (definition: Definition) => Definition,
-  ): Promise<void> {
+  ): Promise<readonly string[]> {
     const context = this.#context
     return context.change(
       async () => {
         await context.pool.store.update(plan)
-        await context.apply()
+        return (await context.apply()).warnings
       },
       quorumRule([key]),
     )
   }
+}
+
+function resetReply(message: string, warnings: readonly string[]): ResetReply {
+  return warnings.length === 0 ? { message } : { message, warnings: [...warnings] }
 }
 
 /** The options of server quorum can be changed without it: that is the way out. */

@@ -23,24 +23,21 @@ export function optionsFeature(context: CommandContext): Feature {
         ...(await commands.set(name, body.options)),
         notices: noticesFor(body.options),
       }),
-      resetVolumeOptions: async ({ name, query }) => ({
-        message: await commands.reset(name, undefined, query.force),
-      }),
-      resetVolumeOption: async ({ name, key, query }) => ({
-        message: await commands.reset(name, key, query.force),
-      }),
+      resetVolumeOptions: ({ name, query }) => commands.reset(name, undefined, query.force),
+      resetVolumeOption: ({ name, key, query }) => commands.reset(name, key, query.force),
       listPoolOptions: () => commands.poolOptions(),
       getPoolOption: ({ key }) => commands.poolOption(key),
       setPoolOption: async ({ body }) => {
-        await commands.setPool(body.options)
+        const warnings = await commands.setPool(body.options)
         return commands.poolOptions().map(option => {
-          const [notice] = noticesFor(
-            body.options.filter(({ key }) => completeKey(key) === option.key),
-          )
-          return notice === undefined ? option : { ...option, notice }
+          const settings = body.options.filter(({ key }) => completeKey(key) === option.key)
+          if (settings.length === 0) return option
+          // The reply is an array, which has no place for warnings.
+          const notice = [...noticesFor(settings), ...warnings].join('\n')
+          return notice === '' ? option : { ...option, notice }
         })
       },
-      resetPoolOptions: async ({ query }) => ({ message: await commands.resetPool(query.key) }),
+      resetPoolOptions: ({ query }) => commands.resetPool(query.key),
       listOptionHelp: () => optionHelp(),
       getOptionGroup: ({ name }) => readGroup(context.pool.settings.workDirectory, name),
     },
