@@ -27,7 +27,7 @@ export interface GrammarRow {
   readonly spelledOut?: boolean
   /** Overrides the default reply timeout. */
   readonly timeoutSeconds?: number
-  /** Absent for a command that is recognized but not implemented. */
+  /** Absent for a command that is not supported. Its `help` names the replacement. */
   readonly run?: Command
 }
 

@@ -100,7 +100,7 @@ async function runWords(
   }
   const { row, rest } = match
   if (row.run === undefined) {
-    terminal.err(`gluster ${row.words}: not available yet in this release of Ashlar`)
+    terminal.err(`gluster ${row.words}: not supported. ${row.help}`)
     return 1
   }
   const { remoteHost } = options

@@ -1,6 +1,6 @@
 /**
  * All commands of `gluster`. Those without `run` are recognized, so that they are reported as not
- * implemented rather than as a typing error.
+ * supported rather than as a typing error.
  */
 
 import { peerDetach, peerProbe, volumeSync } from './commands/peer-changes.ts'
@@ -299,23 +299,26 @@ const HELP_CLASSES: readonly (readonly [words: string, name: HelpClass, help: st
   ['global help', 'global', 'commands for the whole pool'],
 ]
 
-/** GlusterFS's commands that this release does not have yet. */
-const MISSING: readonly string[] = [
-  'nfs-ganesha',
-  'system:: help',
-  'system:: portmap brick2port',
-  'system:: fsm log',
-  'system:: mount',
-  'system:: umount',
-  'system:: uuid reset',
-  'system:: copy file',
-  'system:: execute',
-]
+const PAIR_BY_INVITATION =
+  "Use 'gluster volume geo-replication VOLNAME invite' on the secondary: sessions need no ssh keys."
 
-const missingRows: readonly GrammarRow[] = MISSING.map(words => ({
+/** GlusterFS's commands that Ashlar does not support, and their replacements. */
+const UNSUPPORTED: Readonly<Record<string, string>> = {
+  'nfs-ganesha': "Use 'gluster volume share VOLNAME nfs on hosts ADDRESSES'.",
+  'system:: help': "Use 'gluster help'. The system commands are getspec, getwd and uuid get.",
+  'system:: portmap brick2port': "Use 'gluster volume status VOLNAME BRICK'.",
+  'system:: fsm log': "Use 'gluster pool status' and glusterd's log.",
+  'system:: mount': "Use 'mount.glusterfs', which also works without root.",
+  'system:: umount': "Use 'umount' or 'fusermount3 -u'.",
+  'system:: uuid reset': "Use 'gluster peer probe', which gives a cloned server a new UUID.",
+  'system:: copy file': PAIR_BY_INVITATION,
+  'system:: execute': PAIR_BY_INVITATION,
+}
+
+const unsupportedRows: readonly GrammarRow[] = Object.entries(UNSUPPORTED).map(([words, help]) => ({
   words,
   pattern: words,
-  help: '',
+  help,
   helpClass: undefined,
 }))
 
@@ -330,7 +333,7 @@ const helpRows: readonly GrammarRow[] = HELP_CLASSES.map(([words, name, help]) =
 /** The whole grammar. */
 export const GRAMMAR: readonly GrammarRow[] = [
   ...AVAILABLE,
-  ...missingRows,
+  ...unsupportedRows,
   ...helpRows,
   {
     words: 'help',

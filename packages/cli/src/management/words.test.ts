@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { matchLine } from '../grammar.ts'
+import { runLine } from '../run.ts'
 import { GRAMMAR } from '../table.ts'
 import { cliDocument, element } from '../xml.ts'
 import { parseSize, sizeText } from '../sizes.ts'
@@ -23,3 +24,15 @@ test('a name stays text in XML', () => {
     '<path>/&lt;a&gt;&amp;\ufffd</path>',
   )
 })
+
+test.each(GRAMMAR.filter(row => row.run === undefined))(
+  '$words names its replacement',
+  async ({ words }) => {
+    const terminal = { out: vi.fn(), err: vi.fn(), print: vi.fn(), readLine: () => undefined }
+    expect(await runLine(words.split(' '), terminal, {})).toBe(1)
+    const message = String(terminal.err.mock.lastCall)
+    expect(message).toContain(`gluster ${words}: not supported. Use '`)
+    for (const [, line = ''] of message.matchAll(/'gluster ([^']+)'/g))
+      expect(matchLine(GRAMMAR, line.split(' '))).toHaveProperty('row.run')
+  },
+)

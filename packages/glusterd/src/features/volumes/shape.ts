@@ -65,7 +65,10 @@ function shapeOf(request: CreateVolumeRequest, bricks: number): Shape {
     redundancyCount: 0,
   }
   if (request.thinArbiter !== undefined) {
-    throw new ManagementError('NOT_AVAILABLE', 'Thin arbiters are not available yet.')
+    throw new ManagementError(
+      'NOT_AVAILABLE',
+      "Thin arbiters are not supported. Use 'replica 3 arbiter 1'.",
+    )
   }
   if (request.replica !== undefined) {
     if (request.disperse !== undefined) {

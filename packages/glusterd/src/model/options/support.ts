@@ -118,7 +118,7 @@ export function missingFeature(key: string, value: string): string | undefined {
   if (feature === undefined || value === neutral) return undefined
   const wanted = parseBoolean(value)
   if (wanted !== undefined && wanted === parseBoolean(neutral)) return undefined
-  return `${feature} is not available yet: ${key} stays ${neutral}`
+  return `${feature} is not available: ${key} stays ${neutral}`
 }
 
 /** What the operator should know about settings that `volume set` has accepted. */
