@@ -85,12 +85,20 @@ export async function dropPrivileges(
   node: Node,
 ): Promise<Failure | undefined> {
   const { mode } = node
-  const { uid, gid, groups } = state.callers.ctx(request)
-  const inGroup = uid === 0 || gid === node.gid || groups.includes(node.gid)
+  const inGroup = isInGroup(state.callers.ctx(request), node)
   let dropped = mode & ~S_ISUID
   if ((mode & S_IXGRP) !== 0 || !inGroup) dropped &= ~S_ISGID
   if (dropped === mode || (mode & S_IFMT) !== S_IFREG) return undefined
   return await setMode(state, node, dropped)
+}
+
+function isInGroup({ uid, gid, groups }: Ctx, node: Node): boolean {
+  return uid === 0 || gid === node.gid || groups.includes(node.gid)
+}
+
+/** True if the caller's chown must clear a setgid bit that the brick's chown, as root, keeps. */
+function chownDropsGroup(ctx: Ctx, node: Node): boolean {
+  return (node.mode & (S_IFMT | S_ISGID | S_IXGRP)) === (S_IFREG | S_ISGID) && !isInGroup(ctx, node)
 }
 
 /** Sets the mode as root, because the caller may lack permission to chmod. */
@@ -106,7 +114,7 @@ async function setMode(state: BridgeState, node: Node, mode: number): Promise<Fa
   return undefined
 }
 
-/** Clears setgid after a caller outside the file's group has set its ACL. */
+/** Clears setgid after a caller outside the file's group has set its ACL or its group. */
 export async function dropGroupPrivilege(
   state: BridgeState,
   nodeid: number,
@@ -115,7 +123,7 @@ export async function dropGroupPrivilege(
 ): Promise<Failure | undefined> {
   const node = state.nodes.get(nodeid)
   if (node === undefined || (node.mode & S_ISGID) === 0) return undefined
-  // The ACL has just replaced the permission bits of `node.mode`.
+  // An ACL has just replaced the permission bits of `node.mode`.
   const reply = await currentAttributes(state, inode, ctx)
   return reply.ok ? await setMode(state, node, reply.stat.mode & ~S_ISGID) : reply
 }
@@ -188,11 +196,17 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
     const creator = state.files.get(node.creator)
     // Its close must reach write-behind, which may still hold this change.
     if (creator !== undefined) creator.dirty = true
+    const dropsGroup = (valid & (SetAttr.UID | SetAttr.GID)) !== 0 && chownDropsGroup(ctx, node)
     const reply = await setAttributes(state, inode, stat, valid, ctx, creator?.fd)
     if (!reply.ok) return state.failInode(request, reply)
     if (creator !== undefined) state.files.acknowledge(creator)
-    if (reply.expected !== undefined) return state.expectedAttributesReply(request, reply.expected)
-    latest = reply.poststat
+    if (dropsGroup) {
+      const problem = await dropGroupPrivilege(state, node.id, inode, ctx)
+      if (problem !== undefined) return state.failInode(request, problem)
+    } else if (reply.expected !== undefined) {
+      return state.expectedAttributesReply(request, reply.expected)
+    }
+    latest = dropsGroup ? undefined : reply.poststat
   }
   if (latest === undefined || latest.isEmpty) {
     const reply = await currentAttributes(state, inode, ctx)

@@ -169,6 +169,18 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     await fs.rm(at('listed'), { recursive: true })
   })
 
+  test.skipIf(process.getuid?.() !== 0)(
+    'chgrp clears setgid only for an owner outside the group',
+    async () => {
+      const modes = await shell(`for group in 1235 1236; do
+      touch setgid; chown 1234:$group setgid; chmod 2644 setgid
+      setpriv --reuid=1234 --regid=1234 --groups=1235 chgrp 1234 setgid
+      stat -c %a:%g setgid; rm setgid
+    done`)
+      expect(modes).toBe('2644:1234\n644:1234')
+    },
+  )
+
   test('after a rename with an unknown outcome the old name is looked up again', async () => {
     await fs.writeFile(at('draft'), 'new')
     await fs.writeFile(at('file'), 'old')
