@@ -4,6 +4,7 @@ import { constants, createReadStream, createWriteStream } from 'node:fs'
 import * as nodeFs from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname } from 'node:path'
+import { finished } from 'node:stream/promises'
 import { offlineNetwork, ROOT_CTX, silentLog, systemClock, systemRandom } from '@ashlar/core'
 import { memoryGraph, MemoryStore } from '@ashlar/testkit'
 import { afterAll, expect, it } from 'vitest'
@@ -37,6 +38,9 @@ const CASES: Case[] = [
   ({ fs, f }) => onTree(fs, f, at => fs.rename(`${at}/l/`, `${at}/z`)),
   ({ fs, f }) => onTree(fs, f, at => fs.rename(`${at}/d/.`, `${at}/z`)),
   ({ fs, f }) => fs.unlink(`${f}/.`),
+  ({ fs, f }) => fs.writeFile(`${f}/`, 'x'),
+  ({ fs, f }) => fs.writeFile(`${f}2/`, 'x'),
+  ({ fs, f }) => fs.writeFile(`${f}/below/`, 'x'),
   ({ fs, f }) => fs.writeFile(f, { [Symbol.iterator]: 1 }),
   ({ fs, f }) => fs.writeFile(f, { [Symbol.asyncIterator]: null }),
   async ({ fs, f }) =>
@@ -229,3 +233,12 @@ it.each([
   expect(expected.result).toMatch(/^ERR_/)
   expect(await outcome(volume as unknown as Fs, '/', run)).toEqual(expected)
 })
+
+it.each(['createReadStream', 'createWriteStream'] as const)(
+  '%s reports a signal that is already aborted',
+  async method => {
+    await volume.writeFile('/aborted', 'x')
+    const stream = volume[method]('/aborted', { signal: AbortSignal.abort() })
+    await expect(finished(stream)).rejects.toMatchObject({ code: 'ABORT_ERR' })
+  },
+)

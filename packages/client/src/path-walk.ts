@@ -68,6 +68,8 @@ export interface WalkOptions {
   readonly entry?: boolean
   /** The last name need not exist. */
   readonly mayMiss?: boolean
+  /** The call is an open with O_CREAT: a slash after the last name is EISDIR. */
+  readonly creates?: boolean
   /** Ignore the dentries in the inode table. */
   readonly fresh?: boolean
 }
@@ -131,6 +133,7 @@ export async function walk(
     }
     if (nameByteLength(name) > NAME_BYTES_MAX) return fail(failure(Errno.ENAMETOOLONG))
     const last = pending.length === 0
+    if (last && slash && options.creates === true) return fail(failure(Errno.EISDIR))
     const found = await lookup(session, graph, parent, name, options.fresh === true)
     if (!found.ok) {
       if (found.errno !== Errno.ENOENT || !last || options.mayMiss !== true) return fail(found)

@@ -1,6 +1,6 @@
 /** Streams over files: they open when they are first used, and close at their end. */
 
-import { finished, Readable, Writable } from 'node:stream'
+import { addAbortSignal, finished, Readable, Writable } from 'node:stream'
 import { boolean, integer, invalidValue, optionsOf, outOfRange } from './arguments.ts'
 import type { FileHandle } from './file-handle.ts'
 import type { PathLike } from './path-walk.ts'
@@ -77,7 +77,6 @@ export class ReadStream extends Readable {
     super({
       highWaterMark,
       ...(options.encoding === undefined ? {} : { encoding: options.encoding }),
-      ...(options.signal === undefined ? {} : { signal: options.signal }),
     })
     this.path = path
     this.#opening = opening
@@ -85,6 +84,8 @@ export class ReadStream extends Readable {
     this.#position = start
     this.#left = end - (start ?? 0) + 1
     onHandleClose(this, opening, () => this.destroy())
+    // In `super`, an aborted signal would call `_destroy` before the fields exist.
+    if (options.signal) addAbortSignal(options.signal, this)
   }
 
   /** Stops reading and closes the file, even without `autoClose`. */
@@ -142,7 +143,6 @@ export class WriteStream extends Writable {
     super({
       highWaterMark,
       ...(options.encoding === undefined ? {} : { defaultEncoding: options.encoding }),
-      ...(options.signal === undefined ? {} : { signal: options.signal }),
     })
     this.path = path
     this.#opening = opening
@@ -150,6 +150,7 @@ export class WriteStream extends Writable {
     this.#flush = options.flush === true
     this.#position = options.start
     onHandleClose(this, opening, () => this.#end())
+    if (options.signal) addAbortSignal(options.signal, this)
   }
 
   /** Writes the buffered data and closes the file, even without `autoClose`. */

@@ -150,9 +150,9 @@ export class Volume implements AsyncDisposable {
     const exclusive = (wanted & OpenFlag.CREAT) !== 0 && (wanted & OpenFlag.EXCL) !== 0
     const follow = !exclusive && (wanted & OpenFlag.NOFOLLOW) === 0
     const mayMiss = (wanted & OpenFlag.CREAT) !== 0
-    const file = await this.#at('open', text, { follow, mayMiss }, async (graph, place) => {
+    const options = { follow, mayMiss, creates: mayMiss }
+    const file = await this.#at('open', text, options, async (graph, place) => {
       if (place.inode === undefined) {
-        if (place.slash) return failure(Errno.EISDIR)
         const made = await this.#create(graph, place, wanted, permissions, text)
         // Another client won the race to create it: resolve again and open that file.
         if (!('ok' in made) || made.errno !== Errno.EEXIST || exclusive) return made
