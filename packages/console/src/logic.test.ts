@@ -3,6 +3,7 @@ import { formatBytes, formatDuration } from './format.ts'
 import { pendingFiles, resolveTarget } from './pages/healing/pending-files.ts'
 import { percentDone } from './pages/jobs/job-progress.ts'
 import { byTopic } from './pages/options/topics.ts'
+import { serverProblems } from './pages/servers/server-problems.ts'
 import { connectedClients } from './pages/volume/connected-clients.ts'
 import { parsePlace, parsePlaces } from './places.ts'
 
@@ -102,4 +103,13 @@ test('options that are set come first, and those without effect last', () => {
     'Network: server.keepalive-time',
     'Without effect in Ashlar: server.event-threads',
   ])
+})
+
+test('the page of servers shows a lost quorum and unavailable files', () => {
+  const down = { code: 'SERVERS_DOWN', severity: 'warning', reason: 'down', remedy: '' } as const
+  const quorum = { ...down, reason: 'no quorum' }
+  const files = { ...down, reason: 'unavailable', volume: 'gv0', cause: down }
+  const quota = { ...down, reason: 'full', volume: 'gv0' }
+  expect(serverProblems([down], [down, quorum, files, quota])).toEqual([down, quorum, files])
+  expect(serverProblems([down], [])).toEqual([down])
 })

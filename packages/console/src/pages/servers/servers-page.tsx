@@ -2,7 +2,7 @@
 
 import type { InventoryServer } from '@ashlar/contract'
 import { Plus } from 'lucide-react'
-import { useServers } from '../../api/queries.ts'
+import { usePool, useServers } from '../../api/queries.ts'
 import { CapacityBar } from '../../ui/capacity-bar.tsx'
 import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
@@ -14,6 +14,7 @@ import { ProblemsPanel } from '../../ui/problems-panel.tsx'
 import { ServerLink } from '../../ui/server-link.tsx'
 import { ProbeDialog, RestartPoolDialog } from './server-dialogs.tsx'
 import { ServerActions, ServerStatus } from './server-parts.tsx'
+import { serverProblems } from './server-problems.ts'
 import { StoragePanel } from './storage-panel.tsx'
 
 const COLUMNS: readonly Column<InventoryServer>[] = [
@@ -34,8 +35,10 @@ const COLUMNS: readonly Column<InventoryServer>[] = [
 
 export function ServersPage() {
   const servers = useServers()
+  const pool = usePool()
   const items = servers.data?.items ?? []
-  const problems = items.flatMap(server => server.health.problems)
+  const own = items.flatMap(server => server.health.problems)
+  const problems = serverProblems(own, pool.data?.health.problems ?? [])
   return (
     <Page
       title="Servers"
