@@ -125,7 +125,7 @@ describe.skipIf((obstacle ?? poolSkipReason()) !== undefined)(
       const [errorsOfOurs, errorsOfSecond] = await check()
       await first.gluster(`volume stop ${volume}`)
       expect(errorsOfOurs).toBe('')
-      // GlusterFS's client fails some operations on files that move (docs/known-issues.md).
+      // GlusterFS's client fails some operations on files that move (docs/moving-from-glusterfs.md).
       if (volume === 'striped') expect(errorsOfSecond).toBe('')
       else process.stderr.write(`${volume}, GlusterFS's client: ${errorsOfSecond || 'no errors\n'}`)
     })
