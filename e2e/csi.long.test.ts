@@ -209,6 +209,11 @@ describe.skipIf(rootSkipReason('the CSI driver') !== undefined)('the CSI driver'
     await writeFile(driver.path('credentials'), credentials)
     driver.configure({ credentialsFile: driver.path('credentials') })
     const id = await driver.create('secure', MIB)
+    // A connection that is used before it has all bricks misses one.
+    for (const n of [5, 6])
+      expect(readdirSync(`${driver.pool.first.brickPath('gv0', n)}/kubernetes/secure`)).toEqual([
+        'data',
+      ])
     await refused(driver.stage(id), 'PERMISSION_DENIED', 'credentials')
     await refused(
       driver.stage(id, { secrets: { pem: credentials } }),

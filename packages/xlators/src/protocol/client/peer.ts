@@ -301,7 +301,11 @@ export class Peer {
     if (!has(fopProgram)) return this.#later('it does not serve GlusterFS 4.x v1')
     if (this.#lacksTls) {
       this.#brickPort = this.#self.options['remote-port']
-      return this.#later('it has not been reached with TLS')
+      if (this.#atBrickPort || this.#brickPort === undefined)
+        return this.#later('it has not been reached with TLS')
+      // The brick is not down. Reporting that would let the graph come up without it.
+      this.#connections += 1
+      return this.rpc.reconnect('now')
     }
     if (!this.#encrypted && !this.#allowCleartext()) return
     this.#tlsFailures = 0
