@@ -40,11 +40,11 @@ export class KubernetesCluster {
   )
   readonly #exited = once(this.#child, 'exit')
 
-  /** Also builds localhost/base:1, from busybox and this machine's C libraries. */
+  /** Also builds localhost/base:1, from this machine's busybox, flock and C libraries. */
   async ready(): Promise<void> {
     await Promise.race([once(this.#child.stdout, 'data'), this.#exited])
     if (this.#child.exitCode !== null) throw new Error('the cluster has not started')
-    await this.sh(`mkdir -p base/{bin,usr/bin,tmp}; chmod 1777 base/tmp; cp $(command -v busybox) base/bin; ln -s /bin/busybox base/usr/bin/env
+    await this.sh(`mkdir -p base/{bin,usr/bin,tmp}; chmod 1777 base/tmp; cp $(command -v busybox flock) base/bin; ln -s /bin/busybox base/usr/bin/env
       cp --parents $(ldconfig -p | grep -oE '/.*/(ld-linux.*|lib(c|m|dl|rt|pthread|gcc_s|stdc..|atomic)).so.[0-9]+$') $(ldd /bin/sh | grep -o '/[^ ]*') base`)
     await this.image('base:1', 'base', [
       'FROM scratch',

@@ -1,5 +1,5 @@
 {{- if .Values.stores }}
-# Only the sidecars use the Kubernetes API. They need no Secrets, pods, nodes, snapshots or attachments.
+# Only the sidecars use the Kubernetes API. They need no Secrets, pods, snapshots or attachments.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -14,8 +14,9 @@ rules:
   - {apiGroups: [''], resources: [persistentvolumes], verbs: [get, list, watch, create, patch, delete]}
   - {apiGroups: [''], resources: [persistentvolumeclaims], verbs: [get, list, watch, update]}
   - {apiGroups: [''], resources: [persistentvolumeclaims/status], verbs: [patch]}
-  - {apiGroups: [''], resources: [events], verbs: [create, update, patch]}
-  - {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get, list, watch]}
+  - {apiGroups: [''], resources: [events], verbs: [list, watch, create, update, patch]}
+  - {apiGroups: [''], resources: [nodes], verbs: [get, list, watch]}
+  - {apiGroups: [storage.k8s.io], resources: [storageclasses, csinodes], verbs: [get, list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -23,7 +24,7 @@ metadata:
   name: ashlar-csi-controller
   namespace: {{ quote .Release.Namespace }}
 rules:
-  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update]}
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, list, watch, create, update, delete]}
 {{- range list "ClusterRole" "Role" }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
