@@ -12,34 +12,64 @@ import type { InodeLock } from '../inode-lock.ts'
 import type { NameHealer } from './name.ts'
 import { firstFailure, locked, STOPPED, type Unhealed } from './outcome.ts'
 
-/** Entries healed before clients get the directory's lock again. */
+/** Clients get the directory's lock again after so many entries, or after this time. */
 const BATCH_NAMES = 32
+const BATCH_MS = 250
+const PASSES_MAX = 8
 
-/** Heals all differences. Takes the lock for each batch, unless the caller passes it as `held`. */
+interface EntryJob {
+  readonly bricks: ChildMask
+  readonly names: NameHealer
+  readonly held?: InodeLock
+  readonly stopped: () => boolean
+}
+
+/**
+ * Heals all differences. Takes the lock for each batch, unless the caller passes it as `held`. The pass
+ * with `held` blocks clients, so earlier ones catch up with their changes until one batch is enough.
+ */
 export async function healEntries(
   set: DisperseSet,
   directory: Inode,
-  job: { bricks: ChildMask; names: NameHealer; held?: InodeLock; stopped: () => boolean },
+  job: EntryJob,
 ): Promise<Unhealed | undefined> {
-  const differing = await differingNames(set, directory, job.bricks)
-  if (!Array.isArray(differing)) return differing
-  const failures = new Map<string, Unhealed>()
-  const healAll = async (lock: InodeLock, names: readonly string[]): Promise<undefined> => {
-    for (const name of names) {
-      const failed = await job.names.heal(lock, name)
-      if (failed === undefined) failures.delete(name)
-      else failures.set(name, failed)
-    }
+  for (let pass = 1; ; pass++) {
+    const differing = await differingNames(set, directory, job.bricks)
+    if (!Array.isArray(differing)) return differing
+    const began = set.env.clock.monotonic()
+    const failed = await healNames(set, directory, job, differing)
+    const short = set.env.clock.monotonic() - began < BATCH_MS
+    if (failed !== undefined || job.held !== undefined || short || pass === PASSES_MAX)
+      return failed
   }
+}
+
+async function healNames(
+  set: DisperseSet,
+  directory: Inode,
+  job: EntryJob,
+  differing: readonly string[],
+): Promise<Unhealed | undefined> {
+  const { clock } = set.env
+  const failures = new Map<string, Unhealed>()
   // The old name of a renamed file can be removed only once the new name exists: two rounds.
   for (const round of [() => differing, () => [...failures.keys(), ...job.names.asides]]) {
-    const names = round()
-    for (let at = 0; at < names.length; at += BATCH_NAMES) {
+    const names = round().toReversed()
+    const healBatch = async (lock: InodeLock): Promise<undefined> => {
+      const deadline = clock.monotonic() + BATCH_MS
+      for (let count = 0; count < BATCH_NAMES && names.length > 0; count++) {
+        const name = names.pop() as string
+        const failed = await job.names.heal(lock, name)
+        if (failed === undefined) failures.delete(name)
+        else failures.set(name, failed)
+        if (clock.monotonic() > deadline) return
+      }
+    }
+    while (names.length > 0) {
       if (job.stopped()) return STOPPED
-      const batch = names.slice(at, at + BATCH_NAMES)
       const failed = await (job.held === undefined
-        ? locked(set, directory, lock => healAll(lock, batch))
-        : healAll(job.held, batch))
+        ? locked(set, directory, healBatch)
+        : healBatch(job.held))
       if (failed !== undefined) return failed
     }
   }
