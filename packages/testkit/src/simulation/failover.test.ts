@@ -152,6 +152,26 @@ describe.each(TYPES)('%s', (_, plan) => {
     await heals()
   })
 
+  it.each(BRICKS)('fails no call when brick %i returns with its own client', async victim => {
+    const { one, other, pass, finish } = await start({
+      ...plan,
+      options: { ...plan.options, 'self-heal-daemon': 'off' },
+    })
+    await finish(one.write('one'))
+    one.link(
+      'silent',
+      BRICKS.filter(index => index !== victim),
+    )
+    other.link('silent', [victim])
+    const cutOff = one.write('one').catch(() => {})
+    await finish(other.write('two'))
+    await finish(cutOff)
+    for (const client of [one, other]) client.link('good')
+    await pass(20_000)
+    await finish(other.write('new'))
+    expect((await finish(one.read())).result).toBe('new')
+  })
+
   it('repeats the write that a fence has rejected', async () => {
     const { timeline, one, other, finish, heals } = await start(plan)
     await finish(one.write('one'))

@@ -121,6 +121,26 @@ export function accusedBy(
   return accused
 }
 
+export interface QuorumRule {
+  /** 0 without client quorum. */
+  readonly quorum: number
+  hasQuorum(members: ChildMask): boolean
+}
+
+/**
+ * Replicas whose data is blamed only by bricks which a quorum blames. Blame recorded by a brick that
+ * was partitioned from the others, while they continued, is ignored. GlusterFS also counts accusers,
+ * but not when the arbiter, which has no data to copy, is unblamed.
+ */
+export function blamedOnlyByOutvoted(
+  rule: QuorumRule,
+  logs: readonly (BrickChangelog | undefined)[],
+): ChildMask {
+  const accusers = (j: number): ChildMask => accusersOf(ChangeKind.DATA, logs, only(j))
+  const outvoted = where(logs.length, j => rule.quorum > 0 && rule.hasQuorum(accusers(j)))
+  return where(logs.length, j => without(accusers(j) | only(j), outvoted) === only(j))
+}
+
 /** The bricks that blame any of `accused`. */
 export function accusersOf(
   kind: ChangeKind,

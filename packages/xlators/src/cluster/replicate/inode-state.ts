@@ -16,7 +16,13 @@ import {
   where,
   without,
 } from '../shared/child-mask.ts'
-import { accusedBy, majority, tornAmong } from './direction.ts'
+import {
+  accusedBy,
+  blamedOnlyByOutvoted,
+  majority,
+  type QuorumRule,
+  tornAmong,
+} from './direction.ts'
 
 export interface InodeState {
   /** Replicas with good data (of a directory: entries). Never an arbiter. */
@@ -66,15 +72,21 @@ export interface Interpretation {
 export function interpret(
   answers: readonly (ReplicaReply | undefined)[],
   arbiter: number,
+  rule?: QuorumRule,
 ): Interpretation {
   const logs = answers.map(answer => answer?.changelog)
   const directory = answers.some(answer => answer?.stat.isDirectory === true)
-  const accused = accusedBy(directory ? ChangeKind.ENTRY : ChangeKind.DATA, logs)
+  let accused = accusedBy(directory ? ChangeKind.ENTRY : ChangeKind.DATA, logs)
   const accusedMetadata = accusedBy(ChangeKind.METADATA, logs)
   let present = NO_CHILDREN
   for (const [index, answer] of answers.entries()) {
     if (answer !== undefined && !answer.bad) present |= only(index)
   }
+  // Follow the quorum as the heal will. A server that was cut off with a mount of its own blames the others.
+  const allBlamed =
+    without(present, accused | (arbiter < 0 ? NO_CHILDREN : only(arbiter))) === NO_CHILDREN
+  if (allBlamed && !directory && rule !== undefined && answers.length > 2)
+    accused = without(accused, blamedOnlyByOutvoted(rule, logs))
   let data = without(present, accused)
   let metadata = without(present, accusedMetadata)
   const disputed = present !== NO_CHILDREN && metadata === NO_CHILDREN

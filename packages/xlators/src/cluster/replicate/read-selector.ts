@@ -246,6 +246,7 @@ export class ReadSelector {
     const found = interpret(
       replies.map(reply => (reply?.ok === true ? this.replicaReply(reply) : undefined)),
       this.#set.arbiter,
+      this.#set,
     )
     const split = found.data === NO_CHILDREN || found.metadata === NO_CHILDREN
     if (!split || this.#set.options['favorite-child-policy'] === 'none') return found

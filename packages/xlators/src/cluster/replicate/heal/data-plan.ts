@@ -5,7 +5,7 @@
  */
 
 import { Errno } from '@ashlar/core'
-import { ChangeKind, pendingOf } from '@ashlar/formats'
+import { ChangeKind } from '@ashlar/formats'
 import {
   type ChildMask,
   first,
@@ -17,7 +17,7 @@ import {
   without,
 } from '../../shared/child-mask.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
-import { accusersOf, tornAmong } from '../direction.ts'
+import { accusersOf, blamedOnlyByOutvoted, tornAmong } from '../direction.ts'
 import { sizeMajority } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, directionOf, logsOf, marked, present, statOf } from './replicas.ts'
@@ -83,7 +83,8 @@ function planByChangelogs(
   if (direction.splitBrain) return planSplit(set, replicas, data, resolution)
   if (resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
   const unaccused = direction.sources & data
-  const good = unaccused === NO_CHILDREN ? blamedOnlyByOutvoted(set, replicas) & data : unaccused
+  const good =
+    unaccused === NO_CHILDREN ? blamedOnlyByOutvoted(set, logsOf(replicas)) & data : unaccused
   if (good === NO_CHILDREN) return arbiterOnly(set, replicas, direction.sinks)
   const whole = without(good, tornAmong(good, logsOf(replicas)))
   const current = confirmed(replicas, whole, direction.sinks)
@@ -130,26 +131,6 @@ function planSplit(
     : chooseWinner(set, { kind: ChangeKind.DATA, replicas, candidates, resolution })
   if (typeof winner !== 'number') return winner
   return { source: winner, sinks: without(members, only(winner)) }
-}
-
-/**
- * Replicas that are blamed only by bricks which a quorum blames. Blame recorded by a brick that was
- * partitioned from the others, while they continued, is ignored. GlusterFS also counts accusers,
- * but not when the arbiter, which has no data to copy, is unblamed.
- */
-function blamedOnlyByOutvoted(set: ReplicaSet, replicas: Replicas): ChildMask {
-  const rows = logsOf(replicas).map(log =>
-    log === undefined ? [] : pendingOf(log, ChangeKind.DATA),
-  )
-  const accusers = rows.map((_, j) => where(rows.length, i => (rows[i]?.[j] ?? 0) !== 0))
-  const outvoted = where(
-    rows.length,
-    j => set.quorum > 0 && set.hasQuorum(accusers[j] as ChildMask),
-  )
-  return where(
-    rows.length,
-    j => without((accusers[j] as ChildMask) | only(j), outvoted) === only(j),
-  )
 }
 
 /** Only the arbiter is unblamed, and it has no data to copy. */

@@ -18,6 +18,7 @@ import {
 import { ChangeKind, countersOf, pendingOf } from '@ashlar/formats'
 import {
   type ChildMask,
+  has,
   indices,
   NO_CHILDREN,
   only,
@@ -27,13 +28,15 @@ import {
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
+import { accusersOf } from '../direction.ts'
 import { requestSignature, SourceChoice } from './data-source.ts'
 import {
-  lookupStep,
-  type Replicas,
   isReplica,
+  logsOf,
+  lookupStep,
   missingReplica,
   parseReplica,
+  type Replicas,
   statOf,
 } from './replicas.ts'
 import { BLOCK_BYTES, DataCopy } from './data-copy.ts'
@@ -269,9 +272,15 @@ class DataHeal {
     const unrecorded = await blameAbsent(this.#job, replicas, ChangeKind.DATA, { absent, on })
     if (unrecorded !== undefined) return unrecorded
     const undone = { kind: ChangeKind.DATA, replicas, sinks, healed }
-    const failed = await this.#locks.finish([this.#whole, this.#guard], index => [
-      undoStep(set, inode, undone, index),
-    ])
+    // If the sources' blame went first, clients would take the blame of an outvoted sink for a split-brain.
+    const outvoted = healed & accusersOf(ChangeKind.DATA, logsOf(replicas), only(plan.source))
+    const undoOn =
+      (bricks: ChildMask) =>
+      (index: number): Step[] =>
+        has(bricks, index) ? [undoStep(set, inode, undone, index)] : []
+    const failed =
+      (await this.#locks.finish([], undoOn(outvoted))) ??
+      (await this.#locks.finish([this.#whole, this.#guard], undoOn(without(set.all, outvoted))))
     if (healed !== plan.sinks) return this.#sinkFailed()
     for (const [index, why] of lost)
       return unhealed(why, `${this.#job.brick(index)} cannot sync it: ${errnoText(why)}`)

@@ -123,6 +123,7 @@ export class HealLocks {
       const own = steps(index)
       const held = locks.filter(lock => this.#held[index]?.has(lock))
       const unlocks = held.map(lock => lock.release())
+      if (own.length + unlocks.length === 0) return []
       const reply = await child.compound(this.#job.ctx, { steps: [...own, ...unlocks] })
       if (!reply.ok) return [reply]
       const ran = reply.replies.length
