@@ -105,11 +105,16 @@ describe.skipIf(poolSkipReason() !== undefined)('a mount', { timeout: RUN_MS }, 
       expect(await host.sh("grep -c 'restarting the mount' /var/log/glusterfs/mnt-a.log")).toBe(
         `${count}\n`,
       )
-      await host.sh(`kill -KILL ${await mountWorker(host, '/mnt/a')}`)
-      await until('the holder gives up', WAIT_MS, async () => (await processes()) === 0)
-      await expect(host.sh('mkdir /mnt/a/late')).rejects.toThrow('not connected')
     },
   )
+
+  it('fails its callers after `recover-limit` restarts', async () => {
+    await start('plain', 'recover,recover-limit=2')
+    for (let round = 0; round < 2; round++) await killMountWorker(host, '/mnt/a')
+    await host.sh(`kill -KILL ${await mountWorker(host, '/mnt/a')}`)
+    await until('the holder gives up', WAIT_MS, async () => (await processes()) === 0)
+    await expect(host.sh('mkdir /mnt/a/late')).rejects.toThrow('not connected')
+  })
 
   it('keeps its listings, directories and mounts below it', async () => {
     await start('replica', 'rw')
