@@ -56,6 +56,8 @@ export interface Ctx {
   readonly priority: Priority
   /** No caller waits for the reply, so the request may be delayed and batched with the next. */
   readonly lazy: boolean
+  /** A protocol/client for whose name it returns true fails the caller's fops, except locks and unlocks. */
+  readonly hasLostLocks?: (brick: string) => boolean
 }
 
 /** A brick that serves clients throttles the reads of the other priorities. */

@@ -70,7 +70,9 @@ export class Link {
       const { peer, collecting } = this
       const answer = (reply: R | Failure): void =>
         resolve((reply as R).ret < 0 ? this.#failed(row.name, args, reply) : reply)
-      if (!peer.ready || (peer.liveness.fenced && !passesFence(row.name, args)))
+      const unlocked =
+        ctx.hasLostLocks?.(this.self.name) === true && !('domain' in (args as object))
+      if (!peer.ready || unlocked || (peer.liveness.fenced && !passesFence(row.name, args)))
         resolve(NOT_CONNECTED)
       else if (collecting !== undefined) collecting.add(row, ctx, args, answer)
       else

@@ -4,7 +4,7 @@
  */
 
 import { type Ctx, Errno, type Fd, type Gfid, type Inode, inodeLoc, type Loc } from '@ashlar/core'
-import type { ChildMask } from '../../shared/child-mask.ts'
+import { type ChildMask, indices } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
@@ -51,7 +51,11 @@ export class HealJob {
     this.members = members
     this.domain = set.name
     this.healDomain = `${set.name}:self-heal`
-    this.ctx = { ...HEAL_CTX, lkOwner: set.nextOwner() }
+    // A brick can fence this client and take it back while the heal waits for another brick.
+    const { losses } = set
+    const hasLostLocks = (brick: string): boolean =>
+      indices(set.lostSince(losses)).some(index => set.child(index).leaves.includes(brick))
+    this.ctx = { ...HEAL_CTX, lkOwner: set.nextOwner(), hasLostLocks }
     this.inode = inodes.ref(inodes.link(inodes.create(), { gfid, type }))
   }
 

@@ -661,3 +661,22 @@ it('serves reads of a file while it is healed', async () => {
   expect(await volume.read('/f')).toBe('new')
   expect(errnoOf(await volume.lookup('/none'))).toBe(Errno.ENOENT)
 })
+
+it('writes no old data to a sink on which the heal has lost its locks', async () => {
+  const volume = await start(2, {}, () => [faultInjector])
+  await volume.write('/file', 'one')
+  await client.cut(1)
+  await volume.write('/file', 'two')
+  await client.reconnect(1)
+  const healing = await bricks.join(replicate, { ...COMMON, 'data-self-heal': 'on' })
+  faultInjectorOf(bricks.brick(0).graph.xlator('testing-fault-injector'))?.interfere(async fop => {
+    if (fop !== 'readv') return undefined
+    await healing.cut(1)
+    writeFileSync(`${bricks.roots[1]}/file`, 'new')
+    await healing.reconnect(1)
+    return undefined
+  })
+  const healer = healerOf(healing.top as HealingXlator) as SetHealer
+  await healer.healInode((await volume.stat('/file')).gfid)
+  expect(readFileSync(`${bricks.roots[1]}/file`, 'utf8')).toBe('new')
+})
