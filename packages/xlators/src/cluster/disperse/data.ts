@@ -28,7 +28,7 @@ import {
 } from '@ashlar/core'
 import { NO_CHILDREN } from '../shared/child-mask.ts'
 import { internalCtx } from '../shared/child-set.ts'
-import { succeeded, whose } from '../shared/replies.ts'
+import { failuresIn, succeeded, whose, worstOf } from '../shared/replies.ts'
 import { fragmentBytes, type Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { Extent } from './eager-lock.ts'
@@ -242,7 +242,9 @@ export class DataFops {
     const done = succeeded(replies)
     if (!set.hasQuorum(done & lock.good)) {
       lock.interrupted()
-      return replies.find(reply => reply?.ok === false) ?? set.noQuorum
+      // After ENOTCONN the sync is repeated, and a disk reports its error only once.
+      const failures = failuresIn(replies)
+      return failures.length === 0 ? set.noQuorum : worstOf(failures)
     }
     synced()
     lock.drop(members & ~done)

@@ -1,6 +1,6 @@
 /** Whether some bricks of a replica set can serve an inode without the others. */
 
-import { NO_CHILDREN } from '../shared/child-mask.ts'
+import { NO_CHILDREN, without } from '../shared/child-mask.ts'
 import type { FailoverRules } from '../shared/failover/index.ts'
 import { succeeded } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
@@ -11,9 +11,10 @@ export function failoverRules(set: ReplicaSet, selector: ReadSelector): Failover
   return {
     xdata: selector.changelogXdata(),
     serves(replies, use) {
-      const { data, metadata } = selector.interpret(replies)
+      const { data, metadata, accused } = selector.interpret(replies)
       if (data === NO_CHILDREN || metadata === NO_CHILDREN) return false
-      return use === 'read' || set.hasQuorum(succeeded(replies))
+      const stale = use === 'removal' ? accused : NO_CHILDREN
+      return use === 'read' || set.hasQuorum(without(succeeded(replies), stale))
     },
   }
 }

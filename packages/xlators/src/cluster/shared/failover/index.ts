@@ -12,7 +12,8 @@ const CHECKED_MS = 1000
 /** The pause before a brick that a change needs is considered again. */
 const RETRY_MS = 1000
 
-export type Use = 'read' | 'change'
+/** `removal`: of a directory, whose emptiness only current copies can judge. */
+export type Use = 'read' | 'change' | 'removal'
 
 export interface FailoverRules {
   /** The xdata of a lookup that returns an inode's state. */

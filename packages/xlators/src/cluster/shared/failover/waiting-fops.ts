@@ -14,6 +14,7 @@ import {
   type Loc,
   MODIFYING_FOPS,
   NULL_GFID,
+  OpenFlag,
   type Step,
   type Xlator,
 } from '@ashlar/core'
@@ -26,9 +27,12 @@ interface Args {
   readonly oldloc?: Loc
   readonly newloc?: Loc
   readonly fd?: Fd
+  readonly flags?: number
   readonly steps?: readonly Step[]
 }
-type AnyReply = { readonly ok: true; readonly stat?: Iatt } | Failure
+type AnyReply =
+  | { readonly ok: true; readonly stat?: Iatt; readonly replies?: readonly AnyReply[] }
+  | Failure
 type AnyFop = (ctx: Ctx, args: Args) => Promise<AnyReply>
 
 const READS: readonly FopName[] = [
@@ -40,6 +44,7 @@ const SYNCS: readonly FopName[] = ['fsync', 'fsyncdir']
 const LOCKS: readonly FopName[] = ['lk', 'inodelk', 'finodelk', 'entrylk', 'fentrylk']
 const IDEMPOTENT: readonly FopName[] = [
   ...SYNCS,
+  'fallocate',
   ...(['writev', 'truncate', 'ftruncate', 'discard', 'zerofill', 'setattr', 'fsetattr'] as const),
 ]
 const ENTRY_CHANGES: readonly FopName[] = [
@@ -68,6 +73,25 @@ function subjectsOf(fop: FopName, { loc, oldloc, newloc, fd, steps }: Args): Gfi
   return [...parents, ...inodes].filter(gfid => gfid !== NULL_GFID)
 }
 
+/** Whether a change may have failed for a brick's absence, and can run twice. */
+function isRepeatable(fop: FopName, args: Args, reply: AnyReply | undefined): boolean {
+  if (reply === undefined) return false
+  if (reply.ok) {
+    const { steps = [] } = args
+    return (
+      steps.every(step => isIdempotent(step.fop, step.args as Args) && !SYNCS.includes(step.fop)) &&
+      steps.some((step, at) => isRepeatable(step.fop, step.args as Args, reply.replies?.[at]))
+    )
+  }
+  if (!isIdempotent(fop, args)) return false
+  // A disk reports a failed writeback only once, so a second sync would hide it.
+  return reply.errno === Errno.ENOTCONN || (reply.errno === Errno.EIO && !SYNCS.includes(fop))
+}
+
+function isIdempotent(fop: FopName, args: Args): boolean {
+  return IDEMPOTENT.includes(fop) && !(fop === 'writev' && isAppend(args as FopArgs['writev']))
+}
+
 /** Wraps the fops of `xlator` in place. */
 export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Failover): void {
   const { absences, changes } = failover
@@ -91,6 +115,7 @@ export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Fai
       while (
         wasAbsent(returns) &&
         returns - began < RETURNS_MAX &&
+        ctx.signal?.aborted !== true &&
         (await mustRepeat(reply, args))
       ) {
         if (returns === absences.returns && set.awaited !== NO_CHILDREN)
@@ -123,7 +148,13 @@ export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Fai
   function changing(fop: FopName, call: AnyFop): AnyFop {
     const run: AnyFop = async (ctx, args) => {
       const subjects = (): Gfid[] => subjectsOf(fop, args)
-      if (failover.unsettled) await failover.ready(subjects(), fop === 'open' ? 'read' : 'change')
+      if (failover.unsettled) {
+        const removed = fop === 'rmdir' ? args.loc?.inode : args.newloc?.inode
+        if (removed?.isDirectory === true) await failover.ready([removed.gfid], 'removal')
+        const reads =
+          fop === 'open' && ((args.flags ?? 0) & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) === 0
+        await failover.ready(subjects(), reads ? 'read' : 'change')
+      }
       changes.add(subjects)
       try {
         return await call(ctx, args)
@@ -131,18 +162,8 @@ export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Fai
         changes.delete(subjects)
       }
     }
-    if (!IDEMPOTENT.includes(fop)) return run
-    // A disk reports a failed writeback only once, so a second sync would hide it.
-    const errnos: readonly Errno[] = SYNCS.includes(fop)
-      ? [Errno.ENOTCONN]
-      : [Errno.ENOTCONN, Errno.EIO]
-    return repeating(
-      run,
-      (reply, args) =>
-        !reply.ok &&
-        errnos.includes(reply.errno) &&
-        !(fop === 'writev' && isAppend(args as FopArgs['writev'])),
-    )
+    if (fop !== 'compound' && !IDEMPOTENT.includes(fop)) return run
+    return repeating(run, (reply, args) => isRepeatable(fop, args, reply))
   }
 
   const fops = xlator as Partial<Record<FopName, AnyFop>>
