@@ -3,7 +3,7 @@
  * all translators, so that their synchronous sections stay atomic. A client's requests for one object keep their order.
  */
 
-import { type Dict, type Gfid, NULL_GFID } from '@ashlar/core'
+import { type Clock, type Dict, type Gfid, NULL_GFID } from '@ashlar/core'
 import { isReplicateDomain } from '@ashlar/formats'
 import { type CompoundStep, fopProgram } from '@ashlar/wire'
 import type { DiskControl, Target } from '../services.ts'
@@ -12,6 +12,9 @@ import { onlyReads } from './read-only-client.ts'
 import type { Session } from './session.ts'
 
 const P = fopProgram.procedures
+/** The default ping timeout. */
+const PATIENCE_MS = 42_000
+const FROZEN = 'the file system stays frozen'
 
 type Request = Pick<CompoundStep, 'row' | 'args'>
 type Arguments = Partial<
@@ -23,9 +26,17 @@ export class DiskQueue {
   readonly #disk: DiskControl
   /** By client and object: the last request that waits. */
   readonly #last = new Map<string, Promise<unknown>>()
+  readonly #clock: Clock
+  readonly #patienceMs: () => number
+  /** The clients whose changes wait for a thaw. */
+  readonly #frozen = new Set<Session>()
+  /** The file system has been frozen for longer than clients wait for a silent brick. */
+  overdue = false
 
-  constructor(disk: DiskControl) {
+  constructor(disk: DiskControl, clock: Clock, patienceMs: () => number) {
     this.#disk = disk
+    this.#clock = clock
+    this.#patienceMs = patienceMs
   }
 
   /** Undefined if the steps can run now. */
@@ -33,6 +44,7 @@ export class DiskQueue {
     const disk = this.#disk
     const thawed = steps.some(writes) ? disk.writable() : undefined
     if (thawed === undefined && !disk.slow && this.#last.size === 0) return undefined
+    if (thawed !== undefined) this.#limitWait(session, thawed)
     const targets = steps
       .flatMap(targetsOf)
       .map(each => ({ ...each, gfid: session.inward(each.gfid) }))
@@ -54,6 +66,23 @@ export class DiskQueue {
   drained({ connection }: Session): Promise<unknown> | undefined {
     const turns = [...this.#last].filter(([key]) => key.startsWith(`${connection.id} `))
     return turns.length === 0 ? undefined : Promise.allSettled(turns.map(([, turn]) => turn))
+  }
+
+  /** The brick still replies to pings, so a client without failover would wait for its frame timeout. */
+  #limitWait(session: Session, thawed: Promise<void>): void {
+    if (this.overdue) return session.connection.close(FROZEN)
+    const first = this.#frozen.size === 0
+    this.#frozen.add(session)
+    if (!first) return
+    const timer = this.#clock.after(this.#patienceMs() || PATIENCE_MS, () => {
+      this.overdue = true
+      for (const { connection } of this.#frozen) connection.close(FROZEN)
+    })
+    void thawed.then(() => {
+      timer.cancel()
+      this.overdue = false
+      this.#frozen.clear()
+    })
   }
 }
 

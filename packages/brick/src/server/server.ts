@@ -96,7 +96,8 @@ export class Server implements Xlator {
   constructor(self: XlatorSelf<ServerOptions>, { throttle, hooks }: BrickServices) {
     this.#self = self
     this.#liveness = new Liveness(self, hooks)
-    this.#diskQueue = hooks.disk && new DiskQueue(hooks.disk)
+    const patienceMs = (): number => self.options['transport.tcp-user-timeout'] * 1000
+    this.#diskQueue = hooks.disk && new DiskQueue(hooks.disk, self.env.clock, patienceMs)
     this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)
@@ -408,7 +409,7 @@ export class Server implements Xlator {
       volumeId: graph.volumeId,
       healGeneration: options[HEAL_GENERATION],
       fence: this.#fence,
-      childUp: brick => !this.#down.has(brick.name),
+      childUp: brick => !this.#down.has(brick.name) && this.#diskQueue?.overdue !== true,
       files: this.#files,
     }
   }

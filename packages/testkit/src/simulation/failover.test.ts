@@ -262,6 +262,13 @@ it.each([
   expect(drops()).toBe(0)
 })
 
+it('gives up on a frozen brick after the ping timeout, also without failover', async () => {
+  const { cluster, timeline, one, finish, heals } = await start({ ...REPLICA, setSize: 2 })
+  cluster.brick(1).disk.hangsUntil = timeline.now + 100_000
+  expect((await finish(one.write('new'))).ms).toBeLessThan(45_000)
+  await heals()
+})
+
 it('lets no late write undo a heal', async () => {
   const { cluster, one, other, pass, finish } = await start(REPLICA)
   // The lookup fills the caches, so that the write is the first request that the silent link holds back.

@@ -70,8 +70,8 @@ export class Liveness {
       })
       return
     }
-    if (call.row === L.DROPPED) this.dropouts.add(call.args as Dropout)
-    else this.#probed(session, call.args as Probe)
+    if (call.row !== L.DROPPED) this.#probed(session, call.args as Probe)
+    else if (!session.readOnly) this.dropouts.add(call.args as Dropout)
     call.reply(this.#pulse())
   }
 

@@ -240,6 +240,7 @@ export class DataPath {
     const turn = (state.writing ?? Promise.resolve()).then(write)
     state.writing = turn
     const written = await turn
+    this.#brick.disk.completed += 1
     if (state.writing === turn) state.writing = undefined
     return written
   }
@@ -312,7 +313,7 @@ export class DataPath {
 
   async #sync({ fd }: Borrowed, datasync: boolean): Promise<number> {
     const result = await (datasync ? sys.fdatasyncAsync(fd) : sys.fsyncAsync(fd))
-    this.#brick.disk.syncs += 1
+    this.#brick.disk.completed += 1
     return result
   }
 

@@ -18,8 +18,8 @@ const PAUSE_MS = 20
 export class Disk implements DiskControl {
   /** Its timers wait while the file system is frozen. For actions that write. */
   readonly writeClock: Clock
-  /** Counts the syncs of clients that have completed. */
-  syncs = 0
+  /** Counts the syncs and threaded writes of clients that have completed. */
+  completed = 0
   readonly #clock: Clock
   readonly #root: string
   readonly #warmer: Warmer
@@ -45,7 +45,7 @@ export class Disk implements DiskControl {
         const errno = await testWrite(tree.root, clock)
         if (errno !== undefined) log.error('a test write has failed', { error: errnoText(errno) })
       },
-      completions: () => deviceCompletions(stat.dev) || String(this.syncs),
+      completions: () => deviceCompletions(stat.dev) || String(this.completed),
     })
     this.writeClock = {
       monotonic: () => clock.monotonic(),
