@@ -9,6 +9,7 @@ import {
   type FopArgs,
   type FopName,
   isUserPid,
+  LOCK_INFO,
   MODIFYING_FOPS,
   OpenFlag,
   type Reply,
@@ -39,6 +40,11 @@ function create(self: XlatorSelf<typeof options>): Xlator {
     const child = self.child[fop] as AnyFop
     fops[fop] = (ctx: Ctx, args: FopArgs[FopName]) => (refuses(ctx) ? REFUSED : child(ctx, args))
   }
+  // A claim of locks changes no file.
+  fops['fsetxattr'] = (ctx: Ctx, args: FopArgs['fsetxattr']) =>
+    refuses(ctx) && !(args.dict.size === 1 && args.dict.has(LOCK_INFO))
+      ? REFUSED
+      : self.child.fsetxattr(ctx, args)
   return fops as Xlator
 }
 
