@@ -44,8 +44,8 @@ export async function runRemount(args: readonly string[], terminal: Terminal): P
     if (parsed.values.json === true) continue
     const { mountpoint, pid, pauseMs, error } = outcome
     if (error === undefined)
-      terminal.out(`${listed([mountpoint])}: process ${pid} took over in ${pauseMs} ms`)
-    else terminal.err(`ashlar remount: ${listed([mountpoint])}: ${error}`)
+      terminal.out(plain(`${listed([mountpoint])}: process ${pid} took over in ${pauseMs} ms`))
+    else terminal.err(`ashlar remount: ${listed([mountpoint])}: ${plain(error)}`)
   }
   if (parsed.values.json === true) terminal.out(JSON.stringify({ mounts: outcomes }, null, 2))
   else if (mounts.length === 0) terminal.out('No volume is mounted.')
@@ -57,6 +57,11 @@ export function ownMounts(): MountedVolume[] {
   return mountedVolumes()
     .filter(({ uid }) => isRoot() || uid === process.getuid?.())
     .filter((mount, _, all) => all.find(({ device }) => device === mount.device) === mount)
+}
+
+/** Another user's process may have written the text. */
+function plain(text: string): string {
+  return text.replaceAll(/\p{Cc}/gu, '?')
 }
 
 function mountAt(path: string): MountedVolume {

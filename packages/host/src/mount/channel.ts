@@ -31,6 +31,13 @@ export class Channel {
     return this.#socket.destroyed
   }
 
+  /** For the channel to a process of another user. */
+  closeAfter(bytes: number): void {
+    this.#socket.on('data', () => {
+      if (this.#socket.bytesRead > bytes) this.close()
+    })
+  }
+
   close(): void {
     this.#socket.destroy()
   }

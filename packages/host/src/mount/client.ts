@@ -6,6 +6,8 @@ import type { MountStatus } from './protocol.ts'
 import { connectTo, socketDirectory, workerSockets } from './sockets.ts'
 import { STATUS_MS_MAX } from './takeover.ts'
 
+const REPLIES_BYTES_MAX = 16 * 1024 * 1024
+
 export interface MountWorker extends Disposable {
   readonly channel: Channel
   readonly status: MountStatus
@@ -17,6 +19,7 @@ export async function findWorker({ device, uid }: MountedVolume): Promise<MountW
   for (const { path } of workerSockets(socketDirectory(uid), device)) {
     const channel = await connectTo(path, uid)
     if (channel === undefined) continue
+    channel.closeAfter(REPLIES_BYTES_MAX)
     try {
       const status = await channel.call('status', {}, STATUS_MS_MAX)
       return { channel, status, [Symbol.dispose]: () => channel.close() }

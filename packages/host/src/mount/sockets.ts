@@ -29,8 +29,11 @@ export function workerSockets(directory: string, device: string): { path: string
 /** Undefined if no process listens. Throws if the directory is not private to `uid`, or cannot be entered. */
 export async function connectTo(path: string, uid = sys.geteuid()): Promise<Channel | undefined> {
   const fd = openPrivate(dirname(path), uid)
+  let entry: number | undefined
   try {
-    const socket = connect(shortPath(fd, path))
+    // A user's symbolic link must not lead root to another socket.
+    entry = openSync(shortPath(fd, path), sys.O.PATH | sys.O.NOFOLLOW)
+    const socket = connect(`/proc/self/fd/${entry}`)
     await once(socket, 'connect')
     return new Channel(socket)
   } catch (error) {
@@ -38,6 +41,7 @@ export async function connectTo(path: string, uid = sys.geteuid()): Promise<Chan
     if (['ENOENT', 'ECONNREFUSED', 'ECONNRESET'].includes(code)) return undefined
     throw error
   } finally {
+    if (entry !== undefined) closeSync(entry)
     closeSync(fd)
   }
 }
