@@ -14,6 +14,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 
 const LOAD = fileURLToPath(new URL('mount-load.py', import.meta.url))
 const FSX = process.env['ASHLAR_FSX']
+if (FSX === undefined) process.stderr.write('no fsx in the handovers: ASHLAR_FSX is not set\n')
 const WAIT_MS = 120_000
 const RUN_MS = 1_200_000
 const TYPES = {
@@ -141,17 +142,18 @@ assert os.path.ismount('/mnt/a/below')`)
     await start('plain', 'recover')
     const worker = await mountWorker(host, '/mnt/a')
     await python(`
-sh('cd /mnt/b; mkdir d; for f in closed open renamed; do echo old > d/$f; touch -d @1 d/$f; done')
+sh('cd /mnt/b; mkdir d; for f in closed open renamed plain; do echo old > d/$f; touch -d @1 d/$f; done')
 def cached():
     sh('cat /mnt/a/d/*; stat /mnt/a/d/*; sleep 1.2; kill -STOP ${worker}')
     probe = subprocess.run('timeout -s KILL 1 stat /mnt/a/d/{closed,open,renamed}', shell=True, executable='bash', capture_output=True)
     os.kill(${worker}, signal.SIGCONT)
     return probe.returncode == 0
 until(cached)
-fd = os.open('/mnt/a/d/open', 0)
+fd, plain = os.open('/mnt/a/d/open', 0), os.open('/mnt/a/d/plain', 0)
 ${kind === 'crash' ? `os.kill(${worker}, signal.SIGKILL)` : "sh('ashlar remount /mnt/a')"}
-sh('cd /mnt/b/d; mv renamed other; for f in closed open; do echo new 1<> $f; touch -d @1 $f; done')
+sh('cd /mnt/b/d; mv renamed other; echo new 1<> plain; for f in closed open; do echo new 1<> $f; touch -d @1 $f; done')
 os.statvfs('/mnt/a')
+${kind === 'crash' ? "assert os.pread(plain, 3, 0) == b'new'" : ''}
 until(lambda: not os.path.exists('/mnt/a/d/renamed') and 'other' in os.listdir('/mnt/a/d'))
 until(lambda: (open('/mnt/a/d/closed').read(), os.pread(fd, 9, 0)) == ('new\\n', b'new\\n'))`)
   })
@@ -164,6 +166,7 @@ os.write(synced, b'x'); os.fsync(synced); os.write(dirty, b'x')
 fcntl.lockf(locked, fcntl.LOCK_EX); fcntl.lockf(unlocked, fcntl.LOCK_EX); fcntl.lockf(unlocked, fcntl.LOCK_UN)
 os.kill(${await mountWorker(host, '/mnt/a')}, signal.SIGKILL)
 os.statvfs('/mnt/a')
+fails(errno.EIO, os.close, os.dup(dirty))
 new = os.open('/mnt/a/d', os.O_RDWR)
 fails(errno.EIO, os.fsync, new)
 sh('ashlar remount /mnt/a; flock -n /mnt/b/l true')
@@ -171,6 +174,25 @@ os.pread(dirty, 1, 0)
 for fd in (dirty, twin, locked):
     for call in ((os.write, b'x'), (os.ftruncate, 0), (os.fsync,), (os.fsync,), (os.close,)): fails(errno.EIO, call[0], fd, *call[1:])
 for fd in (synced, unlocked, new): os.write(fd, b'y'); os.fsync(fd); os.close(fd)`)
+  })
+
+  it('keeps an exclusive lock on a read-only volume', async () => {
+    await start('replica', 'rw')
+    await python(`
+sh('touch /mnt/a/f; gluster volume set gv0 features.read-only on')
+until(lambda: subprocess.run(['touch', '/mnt/b/f'], capture_output=True).returncode)
+fd = os.open('/mnt/a/f', 0)
+fcntl.flock(fd, fcntl.LOCK_EX)
+sh('ashlar remount /mnt/a')
+fails(errno.EAGAIN, fcntl.flock, os.open('/mnt/b/f', 0), fcntl.LOCK_EX | fcntl.LOCK_NB)`)
+  })
+
+  it('syncs the blocks of a sharded file that its predecessor has written', async () => {
+    await start('plain')
+    await host.gluster('volume set gv0 features.shard on features.shard-block-size 4MB')
+    await host.sh(`mount.glusterfs server1:gv0 /mnt/a; head -c 20M /dev/zero > /mnt/a/f
+      ashlar remount /mnt/a; gluster volume profile gv0 start; gluster volume profile gv0 info clear; sync /mnt/a/f`)
+    expect(await host.gluster('volume profile gv0 info')).toMatch(/ 5 +FSYNC$/m)
   })
 
   it('serves on if its successor fails, and says why', async () => {

@@ -213,7 +213,7 @@ export class MountProcess {
     this.#bridge = new FuseBridge({ device, graph: this.#graph(), env, options, inherits: true })
     const served = { bridge: this.#bridge, device, ledger: undefined }
     await this.#listen(served)
-    await takeover.complete(served)
+    await takeover.complete(served, () => this.#graph())
     this.#owned = true
   }
 

@@ -39,7 +39,7 @@ export class Callers {
     return {
       uid,
       gid: request.gid,
-      groups: this.#groups(request),
+      groups: this.groupsOf(request),
       pid: clientPid ?? request.pid,
       lkOwner,
       client: '',
@@ -51,8 +51,7 @@ export class Callers {
   }
 
   /** `pid` 0 is the kernel itself (read-ahead, write-back), which needs only the primary group. */
-  #groups(request: Request): readonly number[] {
-    const { pid, uid, gid } = request
+  groupsOf({ pid, uid, gid }: Pick<Request, 'pid' | 'uid' | 'gid'>): readonly number[] {
     const { gidTimeout } = this.#options
     if (pid === 0) return [gid]
     if (gidTimeout < 0) return NO_GROUPS

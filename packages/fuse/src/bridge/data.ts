@@ -2,6 +2,7 @@
 
 import {
   assert,
+  Dict,
   Errno,
   failure,
   type Failure,
@@ -9,6 +10,7 @@ import {
   inodeLoc,
   type Loan,
   OpenFlag,
+  SYNC_ALL_BLOCKS,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import {
@@ -192,6 +194,7 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   const { acknowledged } = file
   if (!file.dirty && !file.node.locked && acknowledged === file.flushed)
     return replyWithWriteError(state, request, file, { ok: true })
+  if (file.dirty) markUnsynced(state, file.node)
   file.dirty = false
   const fd = file.fd.ref()
   const reply = await state.graph.top.flush(state.callers.ctx(request, lockOwner), { fd })
@@ -202,14 +205,21 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   replyWithWriteError(state, request, file, reply)
 }
 
+function markUnsynced({ nodes, graph }: BridgeState, node: Node): void {
+  node.unsynced = { graphId: node.unsynced?.graphId ?? graph.info.id }
+  nodes.record(node)
+}
+
 function fileToSync(state: BridgeState, request: Request, handle: number): OpenFile | undefined {
   const file = state.file(request, handle)
-  if (file === undefined) markLossReported(state, state.nodes.get(request.nodeid))
+  if (file === undefined) markLossReported(state, request)
   return file
 }
 
-function markLossReported({ nodes }: BridgeState, node: Node | undefined): void {
-  if (node?.lostWrites !== true) return
+/** A close does not count: the kernel discards its error when a program exits. */
+function markLossReported({ nodes }: BridgeState, { opcode, nodeid }: Request): void {
+  const node = nodes.get(nodeid)
+  if (opcode !== Opcode.FSYNC || node?.lostWrites !== true) return
   node.lostWrites = false
   nodes.record(node)
 }
@@ -231,7 +241,7 @@ function replyWithWriteError(
   state.failInode(request, failure(errno))
   file.writeError = undefined
   state.files.record(file)
-  if (lost) markLossReported(state, node)
+  if (lost) markLossReported(state, request)
 }
 
 /** Handles the last close of a file. The reply does not wait for the release on the bricks. */
@@ -250,6 +260,7 @@ export async function release(state: BridgeState, request: Request): Promise<voi
 async function flushMapped(state: BridgeState, request: Request, file: OpenFile): Promise<void> {
   // After a failed close the caller knows already, and `dirty` is not set.
   if (!file.dirty) return
+  markUnsynced(state, file.node)
   const fd = file.fd.ref()
   const reply = await state.graph.top.flush(state.callers.ctx(request), { fd })
   fd.unref()
@@ -264,9 +275,16 @@ export async function fsync(state: BridgeState, request: Request): Promise<void>
   if (file === undefined) return
   const fd = file.fd.ref()
   const datasync = (fsyncFlags & FSYNC_FDATASYNC) !== 0
-  const { acknowledged } = file
-  const reply = await state.graph.top.fsync(state.callers.ctx(request), { fd, datasync })
+  const { acknowledged, node } = file
+  const { unsynced } = node
+  const inherited = unsynced !== undefined && unsynced.graphId !== state.graph.info.id
+  const xdata = inherited ? new Dict().setInt(SYNC_ALL_BLOCKS, 1) : undefined
+  const reply = await state.graph.top.fsync(state.callers.ctx(request), { fd, datasync, xdata })
   fd.unref()
+  if (reply.ok && unsynced !== undefined && node.unsynced === unsynced) {
+    node.unsynced = undefined
+    state.nodes.record(node)
+  }
   if (file.syncing !== undefined) await file.syncing
   if (reply.ok) state.files.markFlushed(file, acknowledged)
   replyWithWriteError(state, request, file, reply)

@@ -132,7 +132,10 @@ async function list(state: BridgeState, request: Request, plus: boolean): Promis
   }
   if (length > 0) {
     stream.advance(source, index, cookie)
-    if (source.graph === state.graph) file.listedOn = undefined
+    if (listedOn !== undefined && source.graph === state.graph) {
+      file.listedOn = undefined
+      state.files.record(file)
+    }
   }
   state.device.replyBytes(request.unique, listing.subarray(0, length))
 }

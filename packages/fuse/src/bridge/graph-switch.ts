@@ -19,6 +19,7 @@ import {
   LockCommand,
   ONLY_GRANTED,
   OpenFlag,
+  type Reply,
   ROOT_CTX,
 } from '@ashlar/core'
 import { isWritable, type OpenFile } from './files.ts'
@@ -65,6 +66,7 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
     left.push(before)
     file.stream = undefined
     if (file.node.inode.isDirectory) file.listedOn ??= leaves
+    state.files.record(file)
     if (file.reopenState === 'open') await flushWrites(state, old, file)
     const moved = await reopenWithLocks(state, file, old)
     if ('ok' in moved) {
@@ -192,10 +194,10 @@ export async function readLockInfo(
 }
 
 /** Migrates the locks of `readLockInfo` to the new connections. `requestLocks` detects a failure. */
-export async function moveLocks(state: BridgeState, fd: Fd, info: Buffer): Promise<void> {
+export function moveLocks(state: BridgeState, fd: Fd, info: Buffer): Promise<Reply<'fsetxattr'>> {
   const dict = new Dict().setBytes(LOCK_INFO, info)
   const xdata = new Dict().setInt(ONLY_GRANTED, 1)
-  await state.graph.top.fsetxattr(ROOT_CTX, { fd, dict, flags: 0, xdata })
+  return state.graph.top.fsetxattr(ROOT_CTX, { fd, dict, flags: 0, xdata })
 }
 
 /** Requests each lock again, which registers it with the new graph's translators. */

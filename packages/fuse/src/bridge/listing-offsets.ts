@@ -5,7 +5,7 @@
 
 import { decodeDirectoryOffset, encodeDirectoryOffset, type Graph } from '@ashlar/core'
 
-/** A graph's leaves in order, each with the subvolume of distribute that it belongs to. */
+/** A graph's leaves in order, each with the subvolume of distribute that it belongs to. Empty if a crash has lost it. */
 export type LeafOrder = readonly (readonly [leaf: string, set: string])[]
 
 export function leafOrder({ info, volfile }: Graph): LeafOrder {
@@ -24,6 +24,7 @@ export function translateOffset(
   { info }: Graph,
 ): bigint | 'end' | 'stale' {
   if (offset === 0n) return offset
+  if (old.length === 0) return 'stale'
   const { leaves, brickCount } = info
   const { leaf, cookie } = decodeDirectoryOffset(offset, old.length)
   const [name = '', set] = old[leaf] ?? []

@@ -51,8 +51,10 @@ export interface Node {
   createdUntil: number
   /** The handle of the open file that created it, until that is first closed; otherwise 0. */
   creator: number
-  /** A crash has lost writes to the file, and no fsync or close has reported that yet. */
+  /** A crash has lost writes to the file, and no fsync has reported that yet. */
   lostWrites: boolean
+  /** The file was written and closed since its last fsync, first on this graph; -1 for another process's. */
+  unsynced: { readonly graphId: number } | undefined
   readonly cache: NodeCache
 }
 
@@ -144,6 +146,7 @@ export class NodeTable {
       (this.#aliases.get(gfid) === node ? NodeMark.ALIAS : 0) |
       (node.locked ? NodeMark.LOCKED : 0) |
       (node.shared ? NodeMark.SHARED : 0) |
+      (node.unsynced === undefined ? 0 : NodeMark.UNSYNCED) |
       (node.lostWrites ? NodeMark.LOST_WRITES : 0)
     return { id, gfid, lookups, mode, uid, gid, marks }
   }
@@ -157,6 +160,7 @@ export class NodeTable {
     node.locked = (marks & NodeMark.LOCKED) !== 0
     node.shared = (marks & NodeMark.SHARED) !== 0
     node.lostWrites = (marks & NodeMark.LOST_WRITES) !== 0
+    if ((marks & NodeMark.UNSYNCED) !== 0) node.unsynced = { graphId: -1 }
     this.setOwner(node, saved)
     return node
   }
@@ -214,6 +218,7 @@ export class NodeTable {
       createdUntil: 0,
       creator: 0,
       lostWrites: false,
+      unsynced: undefined,
       cache: new NodeCache(),
     }
     this.#byId.set(id, node)

@@ -18,6 +18,8 @@ import { listenOn } from './sockets.ts'
 
 /** After this pause the worker cancels the handover and serves on. */
 const PAUSE_MS_MAX = 30_000
+/** A cancellation while the locks move loses them, so that step outlasts a brick's ping timeout. */
+const LOCKS_MS_MAX = 90_000
 /** From the start of a successor until it serves. */
 export const REMOUNT_MS_MAX = 180_000
 const NAMED_FILES_MAX = 10
@@ -49,7 +51,7 @@ interface Handover {
   readonly channel: Channel
   readonly departure: Departure
   readonly start: number
-  readonly deadline: Timer
+  deadline: Timer
 }
 
 export class MountControl {
@@ -185,7 +187,11 @@ export class MountControl {
     const paths = await this.#current(channel).departure.usable(new Set(unopened))
     if (paths.length > 0)
       throw new Error(`these open files cannot be opened again: ${listed(paths)}`)
-    return this.#current(channel).departure.releaseLocks()
+    const handover = this.#current(channel)
+    const late = `the locks did not move within ${LOCKS_MS_MAX / 1000} s`
+    handover.deadline.cancel()
+    handover.deadline = this.#deps.env.clock.after(LOCKS_MS_MAX, () => this.#cancel(late))
+    return handover.departure.releaseLocks()
   }
 
   #commit(channel: Channel, { pid, unlocked }: Calls['commit'][0]): true {

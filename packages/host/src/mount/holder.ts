@@ -17,11 +17,12 @@ import { connectTo, listenOn, workerSockets } from './sockets.ts'
 const RESTART_WINDOW_MS = 600_000
 /** Between the attempts of one recovery. */
 const RETRY_MS = 1000
+const REFRESH_MS = 60_000
 const DEATH_POLL_MS = 500
 
 interface Worker {
   readonly channel: Channel
-  readonly status: MountStatus
+  status: MountStatus
 }
 
 export class Holder {
@@ -93,8 +94,8 @@ export class Holder {
     for (;;) {
       const worker = this.#worker ?? (await this.#find(last.device, ({ id }) => id === first.id))
       if (worker !== undefined) {
-        last = worker.status
         if ((await this.#follow(worker)) === 'unmounted') return 0
+        last = worker.status
       } else if (this.#isUnmounted(last)) return 0
       else if (this.#stopping) return (await this.#unmount(last)) < 0 ? 1 : 0
       else if (!(await this.#recover(last))) return 1
@@ -117,12 +118,25 @@ export class Holder {
     this.#worker = worker
     if (this.#stopping) this.signal('SIGTERM')
     const { channel } = worker
+    const refresh = setInterval(() => void this.#refresh(worker), REFRESH_MS)
     const ending = await channel.call('watch', {}).catch(() => undefined)
+    clearInterval(refresh)
     // The worker still writes to the bricks, and a supervisor would kill it when this process exits.
     if (ending === 'unmounted') await channel.closed
     channel.close()
     this.#worker = undefined
     return ending
+  }
+
+  /** A recovery needs the volfile servers that the worker knows now. */
+  async #refresh(worker: Worker): Promise<void> {
+    const { device, pid } = worker.status
+    try {
+      using channel = await connectTo(`${this.#succession.socketDirectory}/${device}.${pid}`)
+      worker.status = (await channel?.call('status', {}, REFRESH_MS)) ?? worker.status
+    } catch (error) {
+      this.#env.log.warning('the worker gives no status', { reason: (error as Error).message })
+    }
   }
 
   /** It waits for a worker that is slow or stopped: two must never serve at once. */

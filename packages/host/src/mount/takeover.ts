@@ -61,7 +61,7 @@ export class Takeover {
   }
 
   /** Resolves when the bridge serves. */
-  async complete(served: Served): Promise<void> {
+  async complete(served: Served, current: () => Graph): Promise<void> {
     const channel = this.#channel
     const { bridge } = served
     const crash = this.#crash
@@ -72,6 +72,8 @@ export class Takeover {
     served.ledger = ledgerFd === undefined ? crash?.ledger : new Ledger(ledgerFd)
     const unopened = await arrival.reopenFiles()
     if (crash === undefined) {
+      await this.awaitBricks(current)
+      await arrival.checkLocks()
       const unlocked = await arrival.claimLocks(await channel.call('locks', { unopened }))
       await channel.call('commit', { pid: process.pid, unlocked })
     }

@@ -1,13 +1,17 @@
 /** Arrival: the successor's side of a handover, or of a recovery. It rebuilds the bridge's tables. */
 
+import { isDeepStrictEqual } from 'node:util'
 import {
-  type Failure,
+  Errno,
   failure,
+  type Failure,
   forEachConcurrently,
   InodeTable,
+  LockType,
   ROOT_CTX,
   S_IFMT,
 } from '@ashlar/core'
+import { MountError } from '../../mount.ts'
 import type { OpenFile } from '../files.ts'
 import {
   moveLocks,
@@ -17,10 +21,14 @@ import {
   reopenDisconnected,
   settle,
 } from '../graph-switch.ts'
+import { leafOrder } from '../listing-offsets.ts'
 import type { BridgeState } from '../state.ts'
 import { FILES_AT_ONCE } from './departure.ts'
 import type { Ledger } from './ledger.ts'
 import type { LockClaims, SavedFile, SavedMount } from './saved-mount.ts'
+
+/** A serialized dict without keys. */
+const EMPTY_CLAIM = Buffer.alloc(4)
 
 export class Arrival {
   readonly saved: SavedMount
@@ -46,6 +54,9 @@ export class Arrival {
       if (removed.has(node.id)) state.markRemoved(node, undefined)
     }
     for (const file of saved.files) this.#restoreFile(file)
+    if (saved.leaves !== undefined && !isDeepStrictEqual(saved.leaves, leafOrder(state.graph)))
+      for (const file of state.files)
+        if (file.node.inode.isDirectory) file.listedOn ??= saved.leaves
     state.nodes.nextId = saved.nextNodeid
     state.files.nextHandle = saved.nextHandle
   }
@@ -63,6 +74,20 @@ export class Arrival {
       } else file.fd = fd
     })
     return failed
+  }
+
+  /** Throws MountError if the bricks would refuse to move an exclusive lock, as for read-only credentials. */
+  async checkLocks(): Promise<void> {
+    const state = this.#state
+    const files = [...state.files].filter(
+      ({ reopenState, locks }) =>
+        reopenState === 'open' && locks.locks().some(({ type }) => type === LockType.WRLCK),
+    )
+    await forEachConcurrently(files, FILES_AT_ONCE, async ({ fd }) => {
+      const reply = await moveLocks(state, fd, EMPTY_CLAIM)
+      if (!reply.ok)
+        throw new MountError('the bricks do not hand over an exclusive lock', reply.errno)
+    })
   }
 
   /** Returns the handles that have lost their locks. */
@@ -89,6 +114,11 @@ export class Arrival {
       return undefined
     })
     await step(file => requestLocks(state, file, file.fd))
+    // Their locks end with the predecessor, and a rival may hold them before the bricks are back.
+    for (const file of files.filter(({ reopenState }) => reopenState === 'disconnected')) {
+      settle(state, file, failure(Errno.ENOLCK))
+      failed.push(file.handle)
+    }
     return failed
   }
 
@@ -102,18 +132,29 @@ export class Arrival {
     for (const { handle, nodeid } of this.saved.files)
       if (nodes.get(nodeid) === undefined) ledger?.dropFile(handle)
     state.cache.revokeInherited(new Map(this.saved.names))
+    this.#evictSurplus()
     state.handover = undefined
     this.#decide(true)
     void reopenDisconnected(state, state.graph)
   }
 
+  /** No inode table has the inherited nodes, so `lru-limit` would not count them. */
+  #evictSurplus(): void {
+    const { nodes, graph, invalidations } = this.#state
+    const { lruLimit } = graph.inodes
+    const unused = [...nodes].filter(({ inode }) => inode.table !== graph.inodes)
+    if (lruLimit > 0) for (const { inode } of unused.slice(0, -lruLimit)) invalidations.evict(inode)
+  }
+
   #restoreFile({ handle, nodeid, flags, opener, locks, ...rest }: SavedFile): void {
-    const { nodes, files, graph } = this.#state
+    const { nodes, files, graph, callers } = this.#state
     const node = nodes.get(nodeid)
     // A crash has lost the reply to its open, or its release, and the kernel has forgotten the node since.
     if (node === undefined) return
     const fd = placeholderFd(graph, { flags, pid: opener.pid })
-    const file = files.add(node, fd, { ...ROOT_CTX, ...opener }, handle)
+    // The ledger has no groups.
+    const groups = opener.groups.length > 0 ? opener.groups : callers.groupsOf(opener)
+    const file = files.add(node, fd, { ...ROOT_CTX, ...opener, groups }, handle)
     file.reopenState = rest.reopenState
     file.listedOn = rest.listedOn
     file.damaged = rest.damaged

@@ -3,6 +3,7 @@
 import { Errno, failure, forEachConcurrently, ROOT_CTX } from '@ashlar/core'
 import type { OpenFile } from '../files.ts'
 import { flushWrites, placeholderFd, readLockInfo, settle } from '../graph-switch.ts'
+import { leafOrder } from '../listing-offsets.ts'
 import type { Session } from '../session.ts'
 import { type BridgeState, bypassingCaches } from '../state.ts'
 import type { VirtualNodes } from '../virtual-nodes.ts'
@@ -49,6 +50,7 @@ export class Departure {
       nodes: nodes.map(node => state.nodes.save(node)),
       nextNodeid: state.nodes.nextId,
       files: Array.from(state.files, saveFile),
+      leaves: leafOrder(state.graph),
       nextHandle: state.files.nextHandle,
       names: directories.map(node => [
         node.id,

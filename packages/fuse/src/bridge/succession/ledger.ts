@@ -38,7 +38,7 @@ const NodeAt = { LOOKUPS: 8, MODE: 16, UID: 20, GID: 24, MARKS: 28, GFID: 32, EN
 const FileAt = { NODEID: 8, FLAGS: 16, PID: 20, UID: 24, GID: 28, MARKS: 32, END: 40 } as const
 /** A request that changes nothing fits, with a name of 255 bytes. */
 const RequestAt = { MESSAGE: 8, END: 320 } as const
-const FileMark = { UNFLUSHED: 1, HOLDS_LOCKS: 2, DAMAGED: 4, LOST: 8 } as const
+const FileMark = { UNFLUSHED: 1, HOLDS_LOCKS: 2, DAMAGED: 4, LOST: 8, OLD_OFFSET: 16 } as const
 
 const NODES_START = 4096
 const FILES_START = NODES_START + Slots.bytesFor(NODES_MAX, NodeAt.END)
@@ -170,6 +170,7 @@ export class Ledger {
           (marks & (losses | FileMark.DAMAGED)) !== 0 ||
           (isWritable(file) && affected.has(file.nodeid)),
         locks: [],
+        listedOn: (marks & FileMark.OLD_OFFSET) === 0 ? undefined : [],
       })),
       nextHandle: this.#files.lastId + 1,
       names: this.names.read(),
@@ -229,6 +230,7 @@ function writeFile(view: DataView, at: number, file: OpenFile): void {
     (file.acknowledged > file.flushed || file.writeError !== undefined ? FileMark.UNFLUSHED : 0) |
     (file.locks.size > 0 && !lost ? FileMark.HOLDS_LOCKS : 0) |
     (file.damaged ? FileMark.DAMAGED : 0) |
+    (file.listedOn === undefined ? 0 : FileMark.OLD_OFFSET) |
     (lost ? FileMark.LOST : 0)
   view.setFloat64(at + FileAt.NODEID, file.node.id, true)
   view.setUint32(at + FileAt.FLAGS, file.fd.flags, true)

@@ -9,7 +9,7 @@ import type { LeafOrder } from '../listing-offsets.ts'
 import type { Session } from '../session.ts'
 
 /** The flags of `Node`. `ALIAS`: a directory's second node, below `/.gfid`. */
-export const NodeMark = { ALIAS: 1, LOCKED: 2, SHARED: 4, LOST_WRITES: 8 } as const
+export const NodeMark = { ALIAS: 1, LOCKED: 2, SHARED: 4, LOST_WRITES: 8, UNSYNCED: 16 } as const
 
 export interface SavedNode {
   readonly id: number
@@ -49,6 +49,8 @@ export interface SavedVirtualNodes {
 export interface SavedMount {
   readonly session: Session
   readonly nodes: readonly SavedNode[]
+  /** Of the predecessor's graph. The successor may have a later one. */
+  readonly leaves?: LeafOrder
   readonly nextNodeid: number
   readonly files: readonly SavedFile[]
   readonly nextHandle: number

@@ -7,8 +7,8 @@ import {
   type ChangeReply,
   type Ctx,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type Fd,
   type FopArgs,
   type Iatt,
@@ -18,6 +18,7 @@ import {
   KEEP_SIZE,
   OpenFlag,
   type Reply,
+  SYNC_ALL_BLOCKS,
 } from '@ashlar/core'
 import { blockCount, type Piece, piecesOf } from '@ashlar/formats'
 import type { Allocation } from './allocation.ts'
@@ -120,10 +121,16 @@ export function truncate(io: WriteIo, size: number): Promise<Reply<'truncate'>> 
   return file.gate.run(true, () => file.locked(io, resize))
 }
 
+/** For an fsync of all blocks. A sparse file can have any number. */
+const SYNCED_BLOCKS_MAX = 2 ** 20
+
 export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
   const { file, self } = io
   const { datasync, xdata } = args
   const prestat = file.attributes()
+  const blocks = xdata?.has(SYNC_ALL_BLOCKS) === true ? Math.ceil(file.size / file.blockSize) : 0
+  if (blocks > SYNCED_BLOCKS_MAX) return failure(Errno.EFBIG)
+  for (let index = 1; index < blocks; index++) file.unsynced.add(index)
   // An fsync must not return while a concurrent one still syncs the blocks that it has taken.
   return file.syncs.run(async () => {
     const indices = [...file.unsynced]
