@@ -72,6 +72,8 @@ export function generationOf({ id, gfid }: Node): number {
 
 export class NodeTable {
   readonly #byId = new Map<number, Node>()
+  /** The forgotten files that the previous process has left unsynced. */
+  readonly #inheritedUnsynced = new Set<Gfid>()
   readonly #byGfid = new Map<Gfid, Node>()
   readonly #aliases = new Map<Gfid, Node>()
   /** Set on a mount with `recover`. */
@@ -180,7 +182,9 @@ export class NodeTable {
     if (node === undefined || id === ROOT_NODEID) return
     node.lookups -= count
     node.inode.table.forget(node.inode, count)
-    if (node.lookups > 0) return this.record(node)
+    // The next fsync must report lost writes, even if the kernel has dropped the file meanwhile.
+    if (node.lookups > 0 || node.lostWrites) return this.record(node)
+    if (node.unsynced?.graphId === -1) this.#inheritedUnsynced.add(node.gfid)
     this.ledger?.dropNode(id)
     this.#byId.delete(id)
     if (this.#byGfid.get(node.gfid) === node) this.#byGfid.delete(node.gfid)
@@ -218,7 +222,7 @@ export class NodeTable {
       createdUntil: 0,
       creator: 0,
       lostWrites: false,
-      unsynced: undefined,
+      unsynced: this.#inheritedUnsynced.delete(gfid) ? { graphId: -1 } : undefined,
       cache: new NodeCache(),
     }
     this.#byId.set(id, node)
