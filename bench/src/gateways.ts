@@ -36,7 +36,7 @@ const { values } = parseArgs({
     mebibytes: { type: 'string', default: '256' },
     files: { type: 'string', default: '1000' },
     /** A row of small files ends early after this time, which bounds the whole run. */
-    seconds: { type: 'string', default: '15' },
+    seconds: { type: 'string', default: '40' },
   },
 })
 const [mebibytes, files] = [countOf(values, 'mebibytes'), countOf(values, 'files')]
