@@ -111,7 +111,17 @@ describe.skipIf(poolSkipReason() !== undefined)('a mount', { timeout: RUN_MS }, 
 
   it('fails its callers after `recover-limit` restarts', async () => {
     await start('plain', 'recover,recover-limit=2')
-    for (let round = 0; round < 2; round++) await killMountWorker(host, '/mnt/a')
+    await killMountWorker(host, '/mnt/a')
+    await host.gluster('volume stop gv0')
+    await host.sh(`kill -KILL ${await mountWorker(host, '/mnt/a')}`)
+    await until(
+      'attempts exceed the limit',
+      WAIT_MS,
+      async () =>
+        Number(await host.sh("grep -c 'restarting the mount' /var/log/glusterfs/mnt-a.log")) > 3,
+    )
+    await host.gluster('volume start gv0')
+    await host.sh('mkdir /mnt/a/recovered')
     await host.sh(`kill -KILL ${await mountWorker(host, '/mnt/a')}`)
     await until('the holder gives up', WAIT_MS, async () => (await processes()) === 0)
     await expect(host.sh('mkdir /mnt/a/late')).rejects.toThrow('not connected')

@@ -170,9 +170,18 @@ export class Holder {
       return false
     }
     const socket = `${this.#succession.socketDirectory}/${dead.device}.${process.pid}.holder`
+    let attempts = 0
     const stopListening = await listenOn(socket, channel => {
       void channel.serve({
-        status: () => ({ ...dead, crashed: true }),
+        status: () => {
+          // A worker exits if its first server has no volfile, as when that has left the pool.
+          const first = attempts++ % Math.max(1, dead.servers.length)
+          return {
+            ...dead,
+            servers: [...dead.servers.slice(first), ...dead.servers.slice(0, first)],
+            crashed: true,
+          }
+        },
         descriptor: name => descriptors[name],
       })
     })
@@ -187,14 +196,16 @@ export class Holder {
   async #restart(dead: MountStatus, socket: string): Promise<string | undefined> {
     const { clock, log } = this.#env
     const deadline = clock.monotonic() + RECOVERY_SECONDS_MAX * 1000
+    this.#restarts = this.#restarts.filter(at => clock.monotonic() - at < RESTART_WINDOW_MS)
+    if (this.#restarts.length >= this.#restartsMax)
+      return `${this.#restartsMax} restarts within ${RESTART_WINDOW_MS / 60_000} minutes (recover-limit)`
+    // Attempts do not count: they fail immediately while the volume is stopped.
+    const restart = this.#restarts.push(clock.monotonic())
     let cause = `process ${dead.pid} has died`
     while (!this.#stopping && !this.#isUnmounted(dead)) {
       const now = clock.monotonic()
       if (now >= deadline) return `no worker was ready within ${RECOVERY_SECONDS_MAX} s`
-      this.#restarts = this.#restarts.filter(at => now - at < RESTART_WINDOW_MS)
-      if (this.#restarts.length >= this.#restartsMax)
-        return `${this.#restartsMax} restarts within ${RESTART_WINDOW_MS / 60_000} minutes (recover-limit)`
-      log.error("restarting the mount's worker", { cause, restart: this.#restarts.push(now) })
+      log.error("restarting the mount's worker", { cause, restart })
       const { child, settled } = this.#succession.launch(dead.program, socket)
       this.#starting = child
       const timer = clock.after(deadline - now, () => child.kill('SIGKILL'))
