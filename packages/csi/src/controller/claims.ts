@@ -65,7 +65,11 @@ export async function createClaim(
     await setLimit(claim, size.wanted)
   } catch (error) {
     // Kubernetes never deletes a volume whose creation has failed.
-    if (isNew) for (const each of [dataPath, path]) await volume.rmdir(each)
+    try {
+      if (isNew) for (const each of [dataPath, path]) await volume.rmdir(each)
+    } catch (rollback) {
+      ;(error as Error).message += `; ${path} remains: ${(rollback as Error).message}`
+    }
     throw error
   }
   return size.wanted
@@ -91,15 +95,18 @@ export async function expandClaim(volume: Volume, claim: Claim, size: Size): Pro
 export async function deleteClaim(volume: Volume, claim: Claim): Promise<void> {
   const { path, name, store } = claim
   const stats = await volume.lstat(path).catch(tolerate('ENOENT'))
-  if (stats === undefined) return
+  // An earlier call may have ended between its rename and its sync.
+  if (stats === undefined) return syncDirectory(volume, store.directory).catch(tolerate('ENOENT'))
   const mark = await readMark(volume, path, name)
   if (mark === undefined)
     throw new CsiError(
       'FAILED_PRECONDITION',
       `${path} of volume ${store.volume} lacks the driver's mark, and is not deleted`,
     )
-  // An archive must not use up one of the volume's limits.
-  if (mark.onDelete === 'archive') await removeLimit(claim)
+  // glusterd drops the limit of a removed directory by itself, but only while all bricks are up.
+  await removeLimit(claim).catch((error: unknown) => {
+    if (mark.onDelete === 'archive') throw error
+  })
   const destination = posix.join(store.directory, DESTINATIONS[mark.onDelete])
   await ensureDirectory(volume, destination)
   await volume.rename(path, `${destination}/${name}.${stats.gfid}`)

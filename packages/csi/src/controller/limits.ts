@@ -14,8 +14,8 @@ import type { Claim, Store } from '../stores.ts'
 const CONNECT_MS_MAX = 3000
 const REPLY_MS_MAX = 60_000
 
-/** After any other error, the next server is tried. */
-const FINAL: Partial<Record<ErrorBody['code'], StatusName>> = {
+/** Every server is tried first: one that is cut off from the pool may lack the directory or the token. */
+const REFUSALS: Partial<Record<ErrorBody['code'], StatusName>> = {
   UNAUTHENTICATED: 'UNAUTHENTICATED',
   FORBIDDEN: 'PERMISSION_DENIED',
   LIMIT_EXCEEDED: 'RESOURCE_EXHAUSTED',
@@ -87,6 +87,7 @@ async function call<Id extends 'getQuota' | 'setQuotaLimit' | 'removeQuotaLimit'
     },
   }
   const problems: string[] = []
+  let refusal: CsiError | undefined
   for (const host of store.servers) {
     const outgoing = request({ ...options, host, signal: AbortSignal.timeout(REPLY_MS_MAX) })
     const timer = systemClock.after(CONNECT_MS_MAX, () =>
@@ -102,15 +103,16 @@ async function call<Id extends 'getQuota' | 'setQuotaLimit' | 'removeQuotaLimit'
       const reply = await json(incoming)
       if (incoming.statusCode === 200) return reply as QuotaView
       const { code, message } = reply as ErrorBody
-      const status = FINAL[code]
+      const status = REFUSALS[code]
       throw status === undefined
         ? new Error(message)
         : new CsiError(status, `volume ${store.volume} on ${host}: ${message}`)
     } catch (error) {
-      if (error instanceof CsiError) throw error
+      if (error instanceof CsiError) refusal ??= error
       problems.push(`${host}: ${(error as Error).message}`)
     }
   }
+  if (refusal !== undefined) throw refusal
   throw new CsiError(
     'UNAVAILABLE',
     `the API on port ${store.apiPort} has failed: ${problems.join('; ')}`,

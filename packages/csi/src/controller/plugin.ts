@@ -78,6 +78,11 @@ function controllerService(
       const name = required('name', request.name)
       for (const capability of required('volume_capabilities', request.volumeCapabilities))
         mountFlags(parseOptions, checkCapability(capability).options)
+      const readOnly = request.volumeCapabilities.map(each => checkCapability(each).readOnly)
+      if (readOnly[0] === true && readOnly.includes(false))
+        throw invalid(
+          'ReadOnlyMany must not be the first of several accessModes: kubelet mounts with the first',
+        )
       if (request.volumeContentSource !== null)
         throw invalid('a dataSource is not supported: claims have no snapshots or clones')
       parseMap('mutable parameter', z.strictObject({}), request.mutableParameters)

@@ -2,7 +2,7 @@
 
 import { posix } from 'node:path'
 import type { Dirent, Volume } from '@ashlar/client'
-import { delay, type Env, forEachConcurrently } from '@ashlar/core'
+import { delay, type Env, forEachConcurrently, KeyedMutex } from '@ashlar/core'
 import { tolerate } from '../grpc/status.ts'
 import type { Store, Stores } from '../stores.ts'
 import { DESTINATIONS, openStore, readMark } from './layout.ts'
@@ -16,6 +16,9 @@ const DEPTH_MAX = 14
 export class Sweeper {
   readonly #env: Env
   readonly #stores: Stores
+  readonly #sweeps = new KeyedMutex<string>()
+  /** The stores with a sweep that has not begun. */
+  readonly #queued = new Set<string>()
   #woken = new AbortController()
 
   constructor(env: Env, stores: Stores) {
@@ -30,13 +33,22 @@ export class Sweeper {
   async run(): Promise<never> {
     for (;;) {
       this.#woken = new AbortController()
-      await this.#attempt('all stores', () =>
-        Promise.all(
-          this.#stores.all().map(store => this.#attempt(store.name, () => this.#sweep(store))),
-        ),
-      )
+      await this.#attempt('all stores', async () => {
+        for (const store of this.#stores.all()) this.#schedule(store)
+      })
       await delay(this.#env.clock, RETRY_MS, this.#woken.signal)
     }
+  }
+
+  /** A large claim delays only its own store. */
+  #schedule(store: Store): void {
+    const { name } = store
+    if (this.#queued.has(name)) return
+    this.#queued.add(name)
+    void this.#sweeps.run(name, () => {
+      this.#queued.delete(name)
+      return this.#attempt(name, () => this.#sweep(store))
+    })
   }
 
   async #sweep(store: Store): Promise<void> {

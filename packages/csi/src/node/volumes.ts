@@ -20,6 +20,7 @@ export class NodeVolumes {
   readonly #records: Records
   readonly #workers: Workers
   readonly #mutex = new KeyedMutex<string>()
+  readonly #predecessors = new Set<number>()
 
   constructor(env: Env, records: Records, workers: Workers) {
     this.#env = env
@@ -44,7 +45,9 @@ export class NodeVolumes {
             `volume ${quoted(id)} is already staged differently, at ${known.mountpoint}`,
           )
       } else if (volumeAt(mountpoint) !== undefined) throw occupied(mountpoint)
-      if (credentials !== undefined) records.write(id, 'pem', credentials)
+      // A live mount has not tried the new credentials, and its successor would depend on them.
+      const live = volumeAt(mountpoint) !== undefined && !(await hasEnded(mountpoint))
+      if (credentials !== undefined && !live) records.write(id, 'pem', credentials)
       records.write(id, 'json', JSON.stringify(staged))
       try {
         await this.#ensureMounted(staged)
@@ -134,7 +137,9 @@ export class NodeVolumes {
         })
       }
     })
-    return complete
+    for (const pid of this.#predecessors)
+      if (await this.#workers.awaitExit(pid)) this.#predecessors.delete(pid)
+    return complete && this.#predecessors.size === 0
   }
 
   async #takeOver(id: string): Promise<void> {
@@ -147,7 +152,7 @@ export class NodeVolumes {
     if (socket === undefined) throw new Error('its process has just ended')
     await this.#workers.start(staged, socket.path)
     // The predecessor still finishes its transactions, and would be killed with its pod.
-    await this.#workers.awaitExit(worker.pid)
+    this.#predecessors.add(worker.pid)
   }
 
   async #ensureMounted(staged: Staged): Promise<void> {
