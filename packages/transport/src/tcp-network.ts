@@ -29,6 +29,7 @@ import {
   type TlsSettings,
 } from '@ashlar/core'
 import { plainHost } from './hosts.ts'
+import { lookupLocalhost } from './localhost.ts'
 import { credentialsTls, followCredentials } from './tls/credentials.ts'
 import { secureAccess, withPaths } from './tls/files.ts'
 import { type AcceptEvents, connectTls, TlsAcceptor } from './tls/handshake.ts'
@@ -205,7 +206,11 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
     localPort: number | undefined,
   ): Stream {
     let failure: string | undefined
-    const target = { host: plainHost(address.host), port: address.port }
+    const target = {
+      host: plainHost(address.host),
+      port: address.port,
+      ...(address.host === 'localhost' && { lookup: lookupLocalhost }),
+    }
     const socket = connectTls(
       localPort === undefined ? target : { localPort, ...target },
       settings,
@@ -256,6 +261,7 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
       socket.connect({
         host: plainHost(address.host),
         port: address.port,
+        ...(address.host === 'localhost' && { lookup: lookupLocalhost }),
         ...(options?.localPort === undefined ? {} : { localPort: options.localPort }),
       })
     }

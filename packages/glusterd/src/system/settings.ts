@@ -62,8 +62,8 @@ export function poolPorts({ port }: Settings): PoolPorts {
 
 /** The host at which this server's own daemons reach glusterd. */
 export function ownHost({ bindAddress, addressFamily }: Settings): string {
-  // An address, because `localhost` may be missing from /etc/hosts.
-  return bindAddress ?? (addressFamily === 'inet6' ? '::1' : '127.0.0.1')
+  // Without an IPv4 address, `localhost` resolves only if /etc/hosts lists it for ::1.
+  return bindAddress ?? (addressFamily === 'inet6' ? '::1' : 'localhost')
 }
 
 /** Where libgfapi requests volfiles on a server. Only the machine's own glusterd listens there. */
