@@ -5,7 +5,7 @@
  */
 
 import { readFileSync } from 'node:fs'
-import { delay, type Env } from '@ashlar/core'
+import { delay, type Env, type Timer } from '@ashlar/core'
 import { realMountpoint, RECOVERY_SECONDS_MAX, unmountPath, volumeAt } from '@ashlar/fuse'
 import * as sys from '@ashlar/sys'
 import type { Channel } from './channel.ts'
@@ -118,9 +118,14 @@ export class Holder {
     this.#worker = worker
     if (this.#stopping) this.signal('SIGTERM')
     const { channel } = worker
-    const refresh = setInterval(() => void this.#refresh(worker), REFRESH_MS)
+    const schedule = (): Timer =>
+      this.#env.clock.after(REFRESH_MS, () => {
+        refresh = schedule()
+        void this.#refresh(worker)
+      })
+    let refresh = schedule()
     const ending = await channel.call('watch', {}).catch(() => undefined)
-    clearInterval(refresh)
+    refresh.cancel()
     // The worker still writes to the bricks, and a supervisor would kill it when this process exits.
     if (ending === 'unmounted') await channel.closed
     channel.close()
