@@ -1,6 +1,8 @@
 // The CSI driver over its sockets, against a real volume. csi.long.test.ts has the rarer faults.
 import { existsSync, readdirSync } from 'node:fs'
 import { open, readFile, stat, statfs, writeFile } from 'node:fs/promises'
+import { constants } from 'node:os'
+import { getSystemErrorName } from 'node:util'
 import { CsiDriver, isAlive, READ_WRITE_MANY, rootSkipReason, signal, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
@@ -36,7 +38,8 @@ describe.skipIf(rootSkipReason('the CSI driver') !== undefined)('the CSI driver'
     const { blocks, bsize } = await statfs(pod)
     expect(blocks * bsize).toBe(4 * MIB)
     await expect(writeFile(`${pod}/a`, Buffer.alloc(6 * MIB))).rejects.toMatchObject({
-      errno: -122,
+      // Node joins the errors of a write and the close, and keeps only their code.
+      code: getSystemErrorName(-constants.errno.EDQUOT),
     })
     for (const requiredBytes of [16 * MIB, 8 * MIB])
       expect(
