@@ -35,10 +35,10 @@ try {
     values.tag,
     `--build-arg=VERSION=${MANIFEST.version}`,
   ]
-  if (values.base !== undefined) words.push(`--build-arg=BASE=${values.base}`)
+  if (values.base !== undefined) words.push(`--build-arg=BASE=${String(values.base)}`)
   if (spawnSync(builder, [...words, root], { stdio: ['ignore', 2, 2] }).status !== 0)
-    throw new Error(`${builder} has failed`)
-  process.stdout.write(`${values.tag}\n`)
+    throw new Error(`${String(builder)} has failed`)
+  process.stdout.write(`${String(values.tag)}\n`)
 } catch (error) {
   process.stderr.write(`${error.message}\n${USAGE}\n`)
   process.exitCode = 1
