@@ -84,7 +84,7 @@ function holder(args: string[]): Promise<void> {
 }
 
 function daemon(area: string): { env: Env; stopped: Promise<unknown> } {
-  // Whoever can write to a socket controls the driver, and some container runtimes start with umask 0.
+  // A process that can write to a socket controls the driver, and some container runtimes start with umask 0.
   process.umask(0o022)
   return {
     env: processEnv(openLog({ area, level: 'info' })),
