@@ -85,6 +85,7 @@ export const STATE_XATTRS: Readonly<Record<string, Fates>> = {
   'trusted.glusterfs.mdata': MIRRORED,
   'trusted.glusterfs.dht': MIRRORED,
   'trusted.glusterfs.dht.*': MIRRORED,
+  'trusted.glusterfs.protect.writes': MIRRORED,
   'trusted.glusterfs.shard.*': MIRRORED,
   // The brick writes them again from `quota.json`.
   'trusted.glusterfs.quota.limit-*': { ...MIRRORED, restore: 'kept' },
