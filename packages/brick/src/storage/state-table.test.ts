@@ -35,7 +35,6 @@ test('every internal xattr that the source names has a row', () => {
     'trusted.glusterfs.lockinfo',
     'trusted.glusterfs.node-uuid',
     'trusted.glusterfs.pathinfo',
-    'trusted.glusterfs.protect.writes',
     'trusted.glusterfs.test',
     'trusted.io-stats-dump',
   ])
