@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync, writeFileSync
 import { join } from 'node:path'
 import { ManagementError, type ShareProtocol } from '@ashlar/contract'
 import { delay } from '@ashlar/core'
-import { REMOUNT_MS_MAX, workerAt } from '@ashlar/host'
+import { listed, REMOUNT_MS_MAX, workerAt } from '@ashlar/host'
 import { isSecure } from '../../model/definition/client-access.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import type { Instance, PassSteps, Service } from '../../services/service.ts'
@@ -131,7 +131,11 @@ export class ShareService implements Service<WantedShare> {
   async handOver({ spec }: Instance): Promise<void> {
     using worker = await workerAt(spec.sign)
     const program = [process.execPath, this.#context.pool.settings.clientProgram] as const
-    await worker.channel.call('remount', { program }, 2 * REMOUNT_MS_MAX)
+    const { lost } = await worker.channel.call('remount', { program }, 2 * REMOUNT_MS_MAX)
+    if (lost.length > 0)
+      throw new Error(
+        `${spec.sign} was handed over, but these files have lost their locks: ${listed(lost)}`,
+      )
   }
 
   async requestExit({ id, spec }: Instance): Promise<boolean> {
