@@ -82,6 +82,21 @@ describe.skipIf(skipped)('an SMB share', { timeout: STEP_MS_MAX }, () => {
     await expect(run('put /run/text other')).rejects.toThrow('ACCESS_DENIED')
   })
 
+  test('creates and renames files on one brick while the other is down', async () => {
+    await client.sh('touch /mnt/placed{1..40}')
+    const [draft, name] = (await server.sh('cd /data/1; ls placed*')).split('\n')
+    await client.sh('rm /mnt/placed*')
+    await share('smb on users daemon')
+    await server.sh('kill -9 $(cat /run/gluster/vols/gv0/*-2.pid)')
+    await expect.poll(() => server.online('gv0'), SOON).toEqual([true, false])
+    await run(`put /run/text ${draft}; rename ${draft} ${name}`)
+    expect(await server.sh(`cat /data/1/${name}`)).toBe('text\n')
+    await server.gluster('volume start gv0 force')
+    await until('the client has both bricks', SOON.timeout, () =>
+      client.sh('touch /mnt/placed{1..20}'),
+    )
+  })
+
   test('shows snapshots of its directory as previous versions', async () => {
     await server.gluster('volume set gv0 features.uss on')
     await share('smb on users @daemon directory "/a %U;b"')
@@ -164,6 +179,24 @@ describe.skipIf(skipped)('an NFS share', { timeout: STEP_MS_MAX }, () => {
     await server.gluster('volume start gv0')
     await write('w')
     expect(await server.sh('cat /data/*/v3')).toBe('will')
+  })
+
+  // Ganesha's write verifier outlives the mount, so the client would not send the write again.
+  test('has stored an acknowledged write when its mount is killed before the COMMIT', async () => {
+    const nfs = await connect()
+    await nfs.call('put', '/unstable', 'old')
+    const file = await nfs.call<number>('open', '/unstable')
+    await nfs.call('write_unstable', file, 'one')
+    // The bricks resume a second after the next request, so an early acknowledgement finds them stopped.
+    const bricks = '$(cat /run/gluster/vols/gv0/*.pid)'
+    await server.sh(`kill -STOP ${bricks}`)
+    const resumed = server.sh(`sleep 1; kill -CONT ${bricks}`)
+    await nfs.call('write_unstable', file, 'two')
+    const stored = await server.sh('kill -9 $(pgrep -f "shares/[n]fs-"); cat /data/*/unstable')
+    await resumed
+    expect(stored).toBe('two')
+    await expect.poll(() => nfs.call('read', file), SOON).toBe('two')
+    await nfs.call('close', file)
   })
 
   test('fails no call during `pool restart`, and reports a mount that hangs', async () => {

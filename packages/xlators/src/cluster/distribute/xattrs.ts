@@ -211,9 +211,11 @@ async function realFilename(
     const terminated = name.at(-1) === 0 ? name : Buffer.concat([name, Buffer.alloc(1)])
     return { ok: true, dict: new Dict().setBytes(key, terminated) }
   }
-  // After ENODATA Samba creates the file, so a subvolume's error takes precedence.
-  if (replies.length < volume.children.length) return failure(Errno.ENOTCONN)
-  const present = replies.filter(reply => !isGone(reply))
+  // A subvolume that is down is left out, as in a listing: after ENOTCONN Samba refuses every rename
+  // to a new name. A disk's error takes precedence over ENODATA.
+  const present = replies.filter(
+    reply => (reply.ok || reply.errno !== Errno.ENOTCONN) && !isGone(reply),
+  )
   const failed = present.find(reply => !reply.ok && reply.errno !== Errno.ENODATA)
   return failed ?? present[0] ?? replies[0] ?? failure(Errno.ENOTCONN)
 }
