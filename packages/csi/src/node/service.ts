@@ -7,7 +7,7 @@ import { mountFlags, type OptionParser } from '../mount-options.ts'
 import { checkCapability, required } from '../requests.ts'
 import type { Stores } from '../stores.ts'
 import { statfs, tablePath } from './kernel-mounts.ts'
-import { hasEnded, type NodeVolumes, workerAt } from './volumes.ts'
+import { hasEnded, type NodeVolumes, workerStatusAt } from './volumes.ts'
 
 type Service = Handlers<'csi.v1.Node'>
 type Statistics = Awaited<ReturnType<Service['NodeGetVolumeStats']>>
@@ -81,7 +81,7 @@ async function statistics(path: string): Promise<Statistics> {
     usage: [{ unit: Unit.BYTES }],
     volumeCondition: { abnormal: true, message },
   })
-  const worker = await workerAt(path).catch((error: Error) => error)
+  const worker = await workerStatusAt(path).catch((error: Error) => error)
   if (worker instanceof Error) return failing(worker.message)
   if (worker === undefined)
     return failing(

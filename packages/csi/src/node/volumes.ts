@@ -144,7 +144,7 @@ export class NodeVolumes {
 
   async #takeOver(id: string): Promise<void> {
     const staged = this.#records.get(id)
-    const worker = staged && (await workerAt(staged.mountpoint))
+    const worker = staged && (await workerStatusAt(staged.mountpoint))
     if (staged === undefined || worker === undefined || this.#workers.pids.has(worker.pid)) return
     const socket = workerSockets(socketDirectory(), worker.device).find(
       ({ pid }) => pid === worker.pid,
@@ -172,7 +172,10 @@ export class NodeVolumes {
     mkdirSync(mountpoint, { recursive: true, mode: 0o750 })
     await this.#workers.start(staged)
     const deadline = clock.monotonic() + HOLDER_MS_MAX
-    while ((await workerAt(mountpoint))?.recovery === 'unheld' && clock.monotonic() < deadline)
+    while (
+      (await workerStatusAt(mountpoint))?.recovery === 'unheld' &&
+      clock.monotonic() < deadline
+    )
       await delay(clock, POLL_MS)
     if (volumeAt(mountpoint) === undefined)
       throw new Error(`volume ${quoted(id)} was unmounted from ${mountpoint}`)
@@ -187,7 +190,7 @@ export class NodeVolumes {
 }
 
 /** Undefined if no process serves the mount now. */
-export async function workerAt(path: string): Promise<MountStatus | undefined> {
+export async function workerStatusAt(path: string): Promise<MountStatus | undefined> {
   const mounted = volumeAt(path)
   using worker = mounted && (await findWorker(mounted))
   return worker?.status
@@ -195,12 +198,12 @@ export async function workerAt(path: string): Promise<MountStatus | undefined> {
 
 /** During a recovery calls wait instead of failing, and a worker that reaches no brick still has its socket. */
 export async function hasEnded(path: string): Promise<boolean> {
-  if ((await workerAt(path)) !== undefined) return false
+  if ((await workerStatusAt(path)) !== undefined) return false
   const result = await statfs(path)
   return (
     typeof result === 'string' &&
     result.includes('not connected') &&
-    (await workerAt(path)) === undefined
+    (await workerStatusAt(path)) === undefined
   )
 }
 
