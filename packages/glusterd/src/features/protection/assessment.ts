@@ -102,7 +102,7 @@ function toleranceOf({ volume, entry, servers, survey }: Facts): VolumeProtectio
       bricks.map(({ serverId, path, state, pendingHeals }) => ({
         domain: domainOf(serverId, path),
         online: state === 'online',
-        pendingHeals: pendingHeals ?? 0,
+        pendingHeals,
       })),
     )
   const diskOf = (server: string, path: string): string =>
@@ -127,6 +127,11 @@ function redundancy(facts: Facts, { disks, servers }: VolumeProtection['tolerate
   }
   const healing = problem(facts, 'SPLIT_BRAIN', 'HEAL_PENDING')
   if (healing !== undefined) return { ...healing, summary: `${margin} ${healing.summary}` }
+  const unread = entry.sets.flatMap(set => set.bricks).find(each => each.pendingHeals === null)
+  if (unread !== undefined) {
+    const summary = `${margin} The pending heals of brick ${unread.name} are unknown.`
+    return gap(summary, `gluster volume heal ${name} info`)
+  }
   const [crowded] = entry.sets.flatMap(({ bricks }) =>
     bricks.filter((brick, n) => bricks.findIndex(each => each.serverId === brick.serverId) < n),
   )

@@ -7,7 +7,8 @@ export interface Member {
   /** Bricks with the same domain fail together. */
   readonly domain: string
   readonly online: boolean
-  readonly pendingHeals: number
+  /** Null if the brick's heal index cannot be read. */
+  readonly pendingHeals: number | null
 }
 
 /** The worst case over all sets. `members` are in the order of the volume's bricks. */
@@ -16,9 +17,12 @@ export function marginOf(volume: Volume, members: readonly Member[]): number {
 }
 
 function setMargin(volume: Volume, set: readonly Member[]): number {
+  // Such a brick may be the only source of a file.
+  if (set.some(({ online, pendingHeals }) => online && pendingHeals === null)) return 0
+  const isSource = ({ pendingHeals }: Member): boolean => (pendingHeals ?? 0) > 0
   // A source lists the pending heals, and a sink does not. If all that are up list some, any may be a sink.
-  const healing = set.some(({ pendingHeals }) => pendingHeals > 0)
-  const good = set.filter(({ online, pendingHeals }) => online && (!healing || pendingHeals > 0))
+  const healing = set.some(isSource)
+  const good = set.filter(each => each.online && (!healing || isSource(each)))
   if (healing && good.length === set.filter(({ online }) => online).length) return 0
   const sizeOf = (domain: string): number => good.filter(each => each.domain === domain).length
   const largest = good.map(({ domain }) => domain).sort((a, b) => sizeOf(b) - sizeOf(a))
