@@ -1,7 +1,7 @@
 /** The lists of `glusterfind` (README.md beside this file). They throw FindError or FopError. */
 
-import { type Clock, forEachConcurrently, type Graph, ROOT_GFID } from '@ashlar/core'
-import { GfidVolume } from '../geo-replication/volume.ts'
+import { type Clock, forEachConcurrently, gfidText, type Graph, ROOT_GFID } from '@ashlar/core'
+import { FopError, GfidVolume } from '../geo-replication/volume.ts'
 import { Failures } from '../geo-replication/worker/failures.ts'
 import { RangeMapper } from '../geo-replication/worker/layout.ts'
 import { type Cursors, FindError } from './cursors.ts'
@@ -41,7 +41,13 @@ export async function listChanges(
   const changed = [...history.entries()]
   const entries: CurrentEntry[] = []
   await forEachConcurrently(changed, LOOKUPS_AT_ONCE, async (entry, n) => {
-    entries[n] = { ...entry, now: await places.occupant(entry) }
+    const now = await places.occupant(entry).catch((error: unknown) => {
+      if (!(error instanceof FopError)) throw error
+      // Without its occupant, the replay would delete the entry from the backup.
+      const place = `<gfid:${gfidText(entry.parent)}>/${entry.name}`
+      throw new FindError(`The changed entry ${place} cannot be examined: ${error.message}`)
+    })
+    entries[n] = { ...entry, now }
   })
   const modified = [...history.changes.objects.keys()]
   await places.locate([...entries.map(({ parent }) => parent), ...modified])

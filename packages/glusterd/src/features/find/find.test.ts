@@ -80,7 +80,7 @@ async function start(count: number, shape: object = {}, options: object = {}) {
     return lines.map(line => Object.values(line).join(' '))
   }
   await (await list(true)).post()
-  return { client, list, texts, session }
+  return { client, graph, list, texts, session }
 }
 
 test.each([
@@ -209,4 +209,15 @@ test('a crawl passes a directory that cannot be read, and then fails with its pa
     /^bad: cannot list/m,
   )
   expect(paths).toEqual(['bad', 'good', 'good/inner'])
+})
+
+test('a changed entry that cannot be looked up fails the list, and is in the next one', async () => {
+  const { client, graph, texts } = await start(1)
+  await client.write('/bad', 'text')
+  const { lookup } = graph.top
+  graph.top.lookup = async (ctx, args) =>
+    args.loc.name === 'bad' ? failure(Errno.EIO) : lookup(ctx, args)
+  await expect(texts()).rejects.toThrow('/bad cannot be examined')
+  graph.top.lookup = lookup
+  expect(await texts()).toEqual(['NEW bad'])
 })
