@@ -42,5 +42,10 @@ describe.skipIf(poolSkipReason() !== undefined)('planned outages', () => {
     expect(errors).toEqual([])
     await one.healed('gv0')
     for (const server of [one, two]) expect(damagedFiles(server, 'data/gv0', names)).toEqual([])
+
+    await one.gluster('volume replace-brick gv0 server2:/data/gv0 server2:/data/new start force')
+    await expect(one.gluster('peer maintenance server2 on')).rejects.toThrow(
+      'a replace-brick job is under way',
+    )
   })
 })

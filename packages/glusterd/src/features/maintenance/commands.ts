@@ -8,7 +8,7 @@ import type { BrickFailure } from '../../services/bricks/failure.ts'
 import { HealCommands } from '../heal/commands.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import { memberNamed } from '../shared/placement.ts'
-import { brickConditions } from './conditions.ts'
+import { brickConditions, jobObstacle } from './conditions.ts'
 import { type BrickFilter, obstacleToRecovery, obstacleToStop } from './outage.ts'
 import { isRestarting } from './restart-job.ts'
 
@@ -37,7 +37,8 @@ export class MaintenanceCommands {
       .filter(({ status, bricks }) => status === 'started' && bricks.some(isOwn))
     await forEachConcurrently(volumes, CONCURRENT_VOLUMES, async volume => {
       const conditions = await brickConditions(context, this.#heal, volume)
-      const obstacle = obstacleToStop(volume, conditions, isOwn)
+      const obstacle =
+        (await jobObstacle(context, volume)) ?? obstacleToStop(volume, conditions, isOwn)
       const recovering = obstacleToRecovery(volume, conditions, isOwn)
       if (obstacle !== undefined) view.obstacles.push(obstacle)
       if (recovering !== undefined) view.recovering.push(recovering)

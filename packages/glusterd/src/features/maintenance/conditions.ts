@@ -1,12 +1,13 @@
 /** Collects the condition of a volume's bricks from all servers. */
 
-import { DAEMONS } from '@ashlar/contract'
+import { DAEMONS, type OutageObstacle } from '@ashlar/contract'
 import { CHECK_PROCESS, REBALANCE_PROCESS } from '@ashlar/host'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { HealCommands } from '../heal/commands.ts'
 import { CommandContext } from '../shared/command-context.ts'
+import { isActive, volumeJob } from '../shared/jobs.ts'
 import { volumeProcesses } from '../shared/status.ts'
 import type { BrickCondition } from './outage.ts'
 
@@ -46,4 +47,18 @@ export async function brickConditions(
       clients: clients?.filter(({ name }) => !INTERNAL_CLIENTS.has(name)).length ?? 0,
     }
   })
+}
+
+/** A migration would fail on some files, and a brick move would begin again. */
+export async function jobObstacle(
+  context: CommandContext,
+  volume: Volume,
+): Promise<OutageObstacle | undefined> {
+  const job = await volumeJob(context, volume)
+  if (job === undefined || !(isActive(job) || job.kind === 'replace-brick')) return undefined
+  return {
+    volume: volume.name,
+    reason: `Volume ${volume.name}: a ${job.kind} job is under way.`,
+    temporary: false,
+  }
 }

@@ -15,8 +15,7 @@ import { Periodic } from '../../system/periodic.ts'
 import { HealCommands } from '../heal/commands.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import { NO_PROGRESS } from '../shared/job-kind.ts'
-import { isActive, volumeJob } from '../shared/jobs.ts'
-import { brickConditions } from './conditions.ts'
+import { brickConditions, jobObstacle } from './conditions.ts'
 import {
   type BrickCondition,
   type BrickFilter,
@@ -158,7 +157,7 @@ export class Restarter {
       turn,
       name,
       async (volume, conditions) =>
-        (await this.#jobObstacle(volume)) ?? obstacleToStop(volume, conditions, isIt),
+        (await jobObstacle(this.#context, volume)) ?? obstacleToStop(volume, conditions, isIt),
     )
     if (obstacle !== undefined) {
       if (turn.leftOut.every(({ path }) => path !== name))
@@ -180,17 +179,6 @@ export class Restarter {
   async #restart(turn: Turn, service: Service, instance: Instance): Promise<void> {
     await this.#context.supervisor.restart(service, instance)
     turn.restarted += 1
-  }
-
-  /** A migration would fail on some files, and a brick move would begin again. */
-  async #jobObstacle(volume: Volume): Promise<OutageObstacle | undefined> {
-    const job = await volumeJob(this.#context, volume)
-    if (job === undefined || !(isActive(job) || job.kind === 'replace-brick')) return undefined
-    return {
-      volume: volume.name,
-      reason: `Volume ${volume.name}: a ${job.kind} job is under way.`,
-      temporary: false,
-    }
   }
 
   /** Waits while the obstacle is temporary and the turn lasts. Returns an obstacle that is not. */
