@@ -3,6 +3,7 @@ import { groupByCause, POOL_PROBLEMS_MAX } from '@ashlar/contract'
 import { type Env, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { QUORUM_TYPE } from '../../pool/server-quorum.ts'
+import { capacitiesOf } from '../metrics/service.ts'
 import { toleranceOf } from '../provisioning/tolerance.ts'
 import { emptyDefinition, withVolume } from '../../model/definition/definition.ts'
 import { newVolume } from '../volumes/shape.ts'
@@ -220,4 +221,12 @@ test('the bricks of a stopped volume are counted apart', () => {
   const { pool, servers } = snapshotOf({ ...volumeOn('aab'), status: 'stopped' })
   expect(pool.counts).toMatchObject({ bricks: 3, bricksOnline: 0, bricksStopped: 3 })
   expect(servers.map(({ bricksStopped }) => bricksStopped)).toEqual([2, 1])
+})
+
+test("the history of the pool's space has a gap until every server has reported", () => {
+  const whole = snapshotOf(volumeOn('ab'), { unreachable: 'b' })
+  expect(capacitiesOf(whole).get('pool')).toEqual([20, 200])
+  const survey = new Map(whole.survey).set('b', { ...whole.survey.get('b')!, report: undefined })
+  const partial = buildSnapshot(whole.definition, survey, { quorum: true, problems: [] })
+  expect(capacitiesOf(partial).has('pool')).toBe(false)
 })

@@ -9,6 +9,7 @@ import { handle, type Handler } from '../../pool/transport/procedure.ts'
 import { Periodic } from '../../system/periodic.ts'
 import { API_SETTINGS } from '../access/api-settings.ts'
 import type { Inventory } from '../inventory/inventory.ts'
+import type { Snapshot } from '../inventory/snapshot.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { BrickMeters } from './brick-meters.ts'
 import { History, type Series, STEP_SECONDS, sumOf } from './history.ts'
@@ -169,13 +170,8 @@ export class MetricService {
   }
 
   async #readCapacities(slot: number): Promise<void> {
-    const { pool, volumes } = await this.#inventory.snapshot({ keepFresh: false })
+    this.#capacities = capacitiesOf(await this.#inventory.snapshot({ keepFresh: false }))
     this.#capacitySlot = slot
-    this.#capacities = new Map(
-      [{ id: POOL, capacity: pool.capacity }, ...volumes].flatMap(({ id, capacity }) =>
-        capacity === null ? [] : [[id, [capacity.usedBytes, capacity.totalBytes]]],
-      ),
-    )
   }
 
   /** Samples are taken early in each slot. The offset absorbs a timer that fires too soon. */
@@ -187,4 +183,15 @@ export class MetricService {
   #slot(): number {
     return Math.floor(this.#context.pool.env.clock.wall().sec / STEP_SECONDS)
   }
+}
+
+/** Used and total bytes by key. The pool's sum lacks a server that has not reported its disks yet. */
+export function capacitiesOf({ pool, servers, volumes }: Snapshot): Map<string, number[]> {
+  const partial = servers.some(({ bricks, capacity }) => bricks > 0 && capacity.totalBytes === 0)
+  return new Map(
+    [{ id: POOL, capacity: partial ? null : pool.capacity }, ...volumes].flatMap(
+      ({ id, capacity }) =>
+        capacity === null ? [] : [[id, [capacity.usedBytes, capacity.totalBytes]]],
+    ),
+  )
 }
