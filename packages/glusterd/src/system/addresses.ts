@@ -20,10 +20,15 @@ export function plainAddress(address: string): string {
   return isIP(plain) === 6 ? new URL(`http://[${plain}]`).hostname.slice(1, -1) : plain
 }
 
+export function isLoopback(address: string): boolean {
+  const plain = plainAddress(address)
+  return plain.startsWith('127.') || plain === '::1'
+}
+
 /** True if the address is loopback or belongs to an interface of this machine. */
 export function isLocalAddress(address: string): boolean {
   const plain = plainAddress(address)
-  if (plain.startsWith('127.') || plain === '::1') return true
+  if (isLoopback(plain)) return true
   return Object.values(networkInterfaces()).some(
     list => list?.some(entry => entry.address === plain) === true,
   )

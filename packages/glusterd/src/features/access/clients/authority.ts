@@ -107,7 +107,8 @@ export async function retireAuthority(
 /** A brick of 0.2.0 would keep a server of the retired authority connected, and such a client rejects the bridge. */
 async function requireUpgraded(context: CommandContext, force: boolean): Promise<void> {
   const volumes = context.pool.state.volumes().map(({ id }) => id)
-  const bricks = (await refreshBricks(context, volumes)).flatMap(({ reply }) => reply?.bricks ?? [])
+  const refreshed = await refreshBricks(context, volumes)
+  const bricks = refreshed.flatMap(({ reply }) => reply?.bricks ?? [])
   const outdated = bricks.find(
     ({ state, rechecks }) => state !== 'unconfirmed' && rechecks !== true,
   )
@@ -115,12 +116,10 @@ async function requireUpgraded(context: CommandContext, force: boolean): Promise
     const message = `Brick ${outdated.name} runs an earlier release. Upgrade all servers, and run 'gluster pool restart' first.`
     throw new ManagementError('PEER_REFUSED', message)
   }
-  const clients = describeUsers(
-    bricks
-      .flatMap(({ users }) => users)
-      .filter(
-        ({ credentials, fingerprint }) => credentials !== undefined && fingerprint === undefined,
-      ),
+  const clients = await describeUsers(
+    context,
+    refreshed,
+    ({ credentials, fingerprint }) => credentials !== undefined && fingerprint === undefined,
   )
   if (clients === undefined || force) return
   throw new ManagementError(

@@ -4,6 +4,7 @@ import * as z from 'zod'
 import { brickName } from '../../../model/volume/volume.ts'
 import { procedure } from '../../../pool/transport/procedure.ts'
 import type { BrickSpec } from '../../../services/bricks/spec.ts'
+import { isLocalAddress, isLoopback, plainAddress } from '../../../system/addresses.ts'
 import { callBrick } from '../../../system/brick-call.ts'
 import type { CommandContext, Outcome } from '../../shared/command-context.ts'
 
@@ -79,14 +80,35 @@ export async function enforce(context: CommandContext, volumes: string[]): Promi
   return [...warnings, ...late]
 }
 
-/** For a message. Undefined if there are none. */
-export function describeUsers(users: BrickAccess['users']): string | undefined {
+/**
+ * For a message; undefined if `selected` matches no client. A client on a server gets that server's
+ * name, because its own bricks may see a loopback address and the others another.
+ */
+export async function describeUsers(
+  { pool }: CommandContext,
+  refreshed: Refreshed,
+  selected: (user: BrickAccess['users'][number]) => boolean,
+): Promise<string | undefined> {
+  const users = refreshed.flatMap(({ server, reply }) =>
+    (reply?.bricks ?? [])
+      .flatMap(brick => brick.users.filter(selected))
+      .map(user => ({ server, ...user })),
+  )
+  if (users.length === 0) return undefined
+  const peers = pool.state.peers()
+  const addresses = await Promise.all(peers.map(peer => pool.hosts.addressesOf(peer)))
+  const hostOf = (address: string, seenBy: string): string => {
+    if (isLoopback(address)) return pool.nameOf(seenBy)
+    if (isLocalAddress(address)) return pool.nameOf(pool.state.serverId)
+    const peer = peers.find((_, n) => addresses[n]?.includes(plainAddress(address)))
+    return peer === undefined ? address : pool.nameOf(peer.uuid)
+  }
   // A client chooses its process name, which must not send control sequences to a terminal.
   const names = users.map(
-    ({ address, process }) =>
-      `${address.replace(/:\d+$/, '')} (${process.replace(/\p{Cc}/gu, '?')})`,
+    ({ server, address, process }) =>
+      `${hostOf(address.replace(/:\d+$/, ''), server)} (${process.replace(/\p{Cc}/gu, '?')})`,
   )
-  return names.length === 0 ? undefined : nameList(names)
+  return nameList(names)
 }
 
 export function nameList(names: readonly string[]): string {

@@ -123,18 +123,17 @@ async function clientsToCutOff(
     client.name,
     ...fingerprintsOf(client),
   ])
-  const bricks = (await refreshBricks(context, [volume.id])).flatMap(
-    ({ reply }) => reply?.bricks ?? [],
-  )
+  const refreshed = await refreshBricks(context, [volume.id])
+  const bricks = refreshed.flatMap(({ reply }) => reply?.bricks ?? [])
   const outdated = bricks.find(({ state }) => state === 'outdated')
   if (outdated !== undefined) {
     const message = `Brick ${outdated.name} runs an earlier release. Run 'gluster pool restart' first.`
     throw new ManagementError('PEER_REFUSED', message)
   }
-  return describeUsers(
-    bricks
-      .flatMap(({ users }) => users)
-      .filter(({ credentials = '', fingerprint = credentials }) => !admitted.includes(fingerprint)),
+  return await describeUsers(
+    context,
+    refreshed,
+    ({ credentials = '', fingerprint = credentials }) => !admitted.includes(fingerprint),
   )
 }
 
