@@ -23,7 +23,7 @@ import { type Brick, isRegular, type ObjectPath } from './brick.ts'
 import { isBeyond } from './extent.ts'
 import { mdataOf } from './mdata.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
-import { answer } from './requested.ts'
+import { answerAfterChange } from './requested.ts'
 
 const PERMISSION_BITS = 0o7777
 const OWNER_BITS = 0o700
@@ -82,7 +82,12 @@ function change(
   brick.storeTimes(inode)
   const stat = brick.iatt(inode, object.path)
   // GlusterFS's features/shard takes the file's size from the xattrs in this reply.
-  const requested = answer(brick, xdata, { inode, gfid: inode.gfid, subject: object.path, stat })
+  const requested = answerAfterChange(brick, xdata, {
+    inode,
+    gfid: inode.gfid,
+    subject: object.path,
+    stat,
+  })
   return { ok: true, prestat, poststat: stat, xdata: requested }
 }
 

@@ -32,7 +32,7 @@ import * as sys from '@ashlar/sys'
 import { type Brick, type Entry, isRegular, notOpened } from './brick.ts'
 import { GFID_KEY } from './handles.ts'
 import { recordName } from './names-record.ts'
-import { answer } from './requested.ts'
+import { answerAfterChange } from './requested.ts'
 import { fitsNewInode } from './xattr-room.ts'
 import type { Subject } from './xattr-space.ts'
 
@@ -271,7 +271,7 @@ function answerAfter(
   xdata: Dict | undefined,
 ): Dict | undefined {
   if (xdata === undefined || !xdata.has('list-xattr')) return undefined
-  return answer(brick, new Dict().setInt('list-xattr', 1), {
+  return answerAfterChange(brick, new Dict().setInt('list-xattr', 1), {
     inode: created.inode,
     gfid: created.gfid,
     subject: created.entry,

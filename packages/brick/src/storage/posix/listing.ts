@@ -226,6 +226,7 @@ export class Listing {
     const dict =
       answer(brick, args.xdata, { inode, gfid, subject: place, stat }) ??
       (hasDataXattr(args.xdata) ? new Dict() : undefined)
+    if (typeof dict === 'number') return { stat: EMPTY_IATT, ...entry }
     return {
       name: entry.name,
       ino: gfidInode(gfid),

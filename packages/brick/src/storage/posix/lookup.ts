@@ -22,7 +22,9 @@ import {
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
 import { withContent } from './content.ts'
+import { GFID_KEY } from './handles.ts'
 import { answer } from './requested.ts'
+import { isReadError } from './xattr-space.ts'
 
 /** A file younger than this may still be in the middle of its create. */
 const FRESH_SECONDS = 1
@@ -50,6 +52,9 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   }
   let gfid = brick.storedGfid(entry)
   if (gfid === NULL_GFID) {
+    // Replicate takes an entry without a gfid for missing.
+    const stored = brick.xattrs.get(entry, GFID_KEY)
+    if (isReadError(stored)) return failure(-stored)
     if (args.xdata?.has('gfidless-lookup') === true) gfid = NULL_GFID
     else {
       const given = adopt(brick, entry, args.xdata)
@@ -68,6 +73,7 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     gfid === NULL_GFID ? brick.iattOf(gfid, entry) : attributes(brick, gfid, entry, directory)
   const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.find(gfid)
   const xdata = answer(brick, args.xdata, { inode, gfid, subject: entry, stat })
+  if (typeof xdata === 'number') return failure(-xdata)
   return { ok: true, stat, postparent: brick.directoryIatt(entry.parent), xdata }
 }
 
@@ -104,6 +110,7 @@ function lookupGfid(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   const stat = brick.iatt(inode, object.path)
   if (state.unlinked) stat.nlink = 0
   const xdata = answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat })
+  if (typeof xdata === 'number') return failure(-xdata)
   const postparent = inode.gfid === ROOT_GFID ? stat.clone() : new Iatt()
   return { ok: true, stat, postparent, xdata }
 }
@@ -114,11 +121,14 @@ export function stat(brick: Brick, _ctx: Ctx, args: FopArgs['stat']): Reply<'sta
   if (typeof object === 'number') return failure(-object)
   const iatt = brick.iatt(inode, object.path)
   if (brick.state(inode).unlinked) iatt.nlink = 0
-  return {
-    ok: true,
+  const xdata = answer(brick, args.xdata, {
+    inode,
+    gfid: inode.gfid,
+    subject: object.path,
     stat: iatt,
-    xdata: answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat: iatt }),
-  }
+  })
+  if (typeof xdata === 'number') return failure(-xdata)
+  return { ok: true, stat: iatt, xdata }
 }
 
 export function fstat(brick: Brick, ctx: Ctx, args: FopArgs['fstat']): Reply<'fstat'> {
@@ -145,6 +155,7 @@ export function fstat(brick: Brick, ctx: Ctx, args: FopArgs['fstat']): Reply<'fs
     object === undefined || typeof object === 'number'
       ? undefined
       : answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat: iatt })
+  if (typeof xdata === 'number') return failure(-xdata)
   return { ok: true, stat: iatt, xdata }
 }
 

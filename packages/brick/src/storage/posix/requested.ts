@@ -15,7 +15,7 @@ import {
 } from '@ashlar/core'
 import { LOOKUP_CONTENT } from '@ashlar/formats'
 import type { Brick } from './brick.ts'
-import type { Place } from './xattr-space.ts'
+import { isReadError, type Place } from './xattr-space.ts'
 
 /** Keys that are meant for other translators, or for the fop itself. */
 const IGNORED = new Set([
@@ -56,11 +56,18 @@ export interface Asked {
   readonly stat: Iatt
 }
 
-/** Builds the reply's xdata; undefined if there is nothing to return. */
-export function answer(brick: Brick, xdata: Dict | undefined, asked: Asked): Dict | undefined {
+/**
+ * Builds the reply's xdata; undefined if there is nothing to return. Returns −errno if the disk cannot
+ * read a requested xattr: a changelog that appeared absent would make a stale replica good.
+ */
+export function answer(
+  brick: Brick,
+  xdata: Dict | undefined,
+  asked: Asked,
+): Dict | undefined | number {
   if (xdata === undefined || xdata.size === 0) return undefined
   const reply = new Dict()
-  let names: ReadonlySet<string> | undefined
+  let names: ReadonlySet<string> | number | undefined
   let patterns = 0
   for (const key of xdata.keys()) {
     if (IGNORED.has(key) || key.startsWith('glusterfs.inodelk-dom-prefix:')) continue
@@ -73,16 +80,30 @@ export function answer(brick: Brick, xdata: Dict | undefined, asked: Asked): Dic
       reply.setUint(key, asked.stat.size)
     } else {
       names ??= xattrNames(brick, asked.subject)
+      if (typeof names === 'number') return names
       if (GLOB.test(key) && ++patterns > PATTERNS_MAX) continue
-      for (const name of matching(names, key)) addXattr(brick, reply, asked.subject, name)
+      const result = addXattrs(brick, reply, asked.subject, matching(names, key))
+      if (result < 0) return result
     }
   }
   if (xdata.has('list-xattr')) {
     names ??= xattrNames(brick, asked.subject)
-    for (const name of names)
-      if (!xattrRules(name).hidden) addXattr(brick, reply, asked.subject, name)
+    if (typeof names === 'number') return names
+    const shown = [...names].filter(name => !xattrRules(name).hidden)
+    const result = addXattrs(brick, reply, asked.subject, shown)
+    if (result < 0) return result
   }
   return reply.size === 0 ? undefined : reply
+}
+
+/** For a fop that has already changed the object, and so must not fail. */
+export function answerAfterChange(
+  brick: Brick,
+  xdata: Dict | undefined,
+  asked: Asked,
+): Dict | undefined {
+  const reply = answer(brick, xdata, asked)
+  return typeof reply === 'number' ? undefined : reply
 }
 
 function openFds(brick: Brick, inode: Inode | undefined): number {
@@ -95,9 +116,10 @@ function openFds(brick: Brick, inode: Inode | undefined): number {
  */
 const UNLISTED: ReadonlySet<string> = new Set()
 
-function xattrNames(brick: Brick, subject: string | Place): ReadonlySet<string> {
+function xattrNames(brick: Brick, subject: string | Place): ReadonlySet<string> | number {
   const names = brick.xattrs.list(subject)
-  return typeof names === 'number' ? UNLISTED : new Set(names)
+  if (typeof names !== 'number') return new Set(names)
+  return isReadError(names) ? names : UNLISTED
 }
 
 const GLOB = /[*?[]/
@@ -114,9 +136,18 @@ function matching(names: ReadonlySet<string>, key: string): readonly string[] {
   return [...names].filter(name => pattern.test(name) && !xattrRules(name).hidden)
 }
 
-/** Takes `name` literally, even if it looks like a pattern. */
-function addXattr(brick: Brick, reply: Dict, subject: string | Place, name: string): void {
-  if (reply.has(name)) return
-  const value = brick.xattrs.get(subject, name)
-  if (typeof value !== 'number') reply.setBytes(name, value)
+/** Takes the names literally, even if they look like patterns. Returns 0 or −errno. */
+function addXattrs(
+  brick: Brick,
+  reply: Dict,
+  subject: string | Place,
+  names: readonly string[],
+): number {
+  for (const name of names) {
+    if (reply.has(name)) continue
+    const value = brick.xattrs.get(subject, name)
+    if (typeof value !== 'number') reply.setBytes(name, value)
+    else if (isReadError(value)) return value
+  }
+  return 0
 }

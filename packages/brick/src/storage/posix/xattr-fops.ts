@@ -26,6 +26,7 @@ import { MDATA_KEY } from './mdata.ts'
 import { recordedNames } from './names-record.ts'
 import { gfidsByPrefix } from './prefix-search.ts'
 import { hasRoomFor, isOfUser } from './xattr-room.ts'
+import { isReadError } from './xattr-space.ts'
 
 const MDATA_REQUEST = 'set-ctime-mdata'
 const PATHINFO = new Set(['trusted.glusterfs.pathinfo', 'glusterfs.pathinfo'])
@@ -80,6 +81,7 @@ function listAll(brick: Brick, object: ObjectPath): Reply<'getxattr'> {
     if (xattrRules(name).hidden) continue
     const value = brick.xattrs.get(object.path, name)
     if (typeof value !== 'number') dict.setBytes(name, value)
+    else if (isReadError(value)) return failure(-value)
   }
   return { ok: true, dict }
 }

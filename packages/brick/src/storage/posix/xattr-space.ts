@@ -34,6 +34,11 @@ export interface XattrSpace {
   forget(subject: string | Place): void
 }
 
+/** True if a `get` or `list` has failed for a bad sector or checksum. The xattr may well exist. */
+export function isReadError(result: unknown): result is number {
+  return result === -Errno.EIO || result === -Errno.EUCLEAN || result === -Errno.EBADMSG
+}
+
 function pathOf(subject: string | Place): string {
   return typeof subject === 'string' ? subject : sys.pathAt(subject.directoryFd, subject.name)
 }

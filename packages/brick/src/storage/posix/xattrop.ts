@@ -15,7 +15,7 @@ import {
   Xattrop,
 } from '@ashlar/core'
 import type { Brick } from './brick.ts'
-import { answer } from './requested.ts'
+import { answerAfterChange } from './requested.ts'
 
 export function xattrop(brick: Brick, _ctx: Ctx, args: FopArgs['xattrop']): Reply<'xattrop'> {
   return operate(brick, args.loc.inode, args.op, args.dict, args.xdata)
@@ -53,7 +53,7 @@ function operate(
   return {
     ok: true,
     dict: reply,
-    xdata: answer(brick, xdata, { inode, gfid: inode.gfid, subject: object.path, stat }),
+    xdata: answerAfterChange(brick, xdata, { inode, gfid: inode.gfid, subject: object.path, stat }),
   }
 }
 
