@@ -171,11 +171,13 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
     if (problem !== undefined) return state.failInode(request, problem)
   }
   if ((wanted.valid & Fattr.SIZE) !== 0) {
+    const byHandle = (wanted.valid & Fattr.FH) !== 0
+    if (!byHandle && state.invalidations.uncertainRenames.needsLookup(node, request.pid))
+      return state.failInode(request, failure(Errno.ESTALE))
     if ((wanted.valid & Fattr.KILL_SUIDGID) !== 0) {
       const problem = await dropPrivileges(state, request, node)
       if (problem !== undefined) return state.failInode(request, problem)
     }
-    const byHandle = (wanted.valid & Fattr.FH) !== 0
     const fd = byHandle ? state.fileToChange(request, wanted.fh)?.fd : undefined
     if (byHandle && fd === undefined) return
     const reply = await truncate(state, inode, fd, wanted.size, ctx)

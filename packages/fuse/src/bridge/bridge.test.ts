@@ -19,7 +19,7 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { memoryGraph, MemoryStore, until, skipReason } from '@ashlar/testkit'
+import { memoryGraph, MemoryStore, skipReason, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FuseBridge, type FuseDevice, mountFuse } from '../index.ts'
 
@@ -199,6 +199,32 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     await fs.rm(at('draft'))
     await fs.rm(at('file'))
   })
+
+  test.each(['writeFile', 'truncate'])(
+    '%s of the old name spares a renamed file while the invalidation is late',
+    async call => {
+      await fs.writeFile(at('draft'), 'new')
+      const { rename } = graph.top
+      using _rename = vi.spyOn(graph.top, 'rename').mockImplementation(async (ctx, args) => {
+        await rename(ctx, args)
+        return failure(Errno.ENOTCONN)
+      })
+      let release = () => {}
+      const late = new Promise<number[]>(resolve => (release = () => resolve([])))
+      using _notify = vi.spyOn(device, 'notifyEach').mockReturnValue(late)
+      try {
+        await expect(fs.rename(at('draft'), at('file'))).rejects.toMatchObject({ code: 'ENOTCONN' })
+        expect(await fs.readFile(at('file'), 'utf8')).toBe('new')
+        if (call === 'writeFile') await fs.writeFile(at('draft'), 'other')
+        // Node's own truncate opens the file.
+        else await run('perl', ['-e', 'truncate $ARGV[0], 0', at('draft')])
+        expect(await fs.readFile(at('file'), 'utf8')).toBe('new')
+      } finally {
+        release()
+        for (const name of ['draft', 'file']) await fs.rm(at(name), { force: true })
+      }
+    },
+  )
 
   test('a lookup bypasses the caches while the kernel still has the entry from its create', async () => {
     for (const name of ['now', 'later']) await fs.mkdir(at(name))

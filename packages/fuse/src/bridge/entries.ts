@@ -366,7 +366,10 @@ async function moveTo(
   } else {
     // The rename may have succeeded. A write to the old name must not reach the renamed file.
     if (isOutcomeUnknown(reply)) {
-      state.invalidations.name(oldloc.parent as Inode, oldloc.name)
+      const node = state.nodes.find(oldloc.inode.gfid)
+      const invalidated = from && state.invalidations.expireNames(from, [oldloc.name])
+      if (node !== undefined && invalidated !== undefined)
+        void state.invalidations.uncertainRenames.add(node, invalidated)
       state.invalidations.name(newloc.parent as Inode, newloc.name)
     }
     state.fail(request, reply)

@@ -28,6 +28,13 @@ function batchForget(state: BridgeState, request: Request): void {
   }
 }
 
+function open(state: BridgeState, request: Request): Promise<void> | void {
+  const node = state.nodes.get(request.nodeid)
+  if (!state.invalidations.uncertainRenames.needsLookup(node, request.pid))
+    return data.open(state, request)
+  state.device.replyError(request.unique, Errno.ESTALE)
+}
+
 /** Fails every request. After ENOSYS the kernel stops sending the opcode and uses a fallback. */
 function refuse(errno: number): Handler {
   return (state, request) => state.device.replyError(request.unique, errno)
@@ -48,7 +55,7 @@ const TABLE: readonly (readonly [number, Handler])[] = [
   [Opcode.RMDIR, entries.rmdir],
   [Opcode.RENAME, entries.rename],
   [Opcode.LINK, entries.link],
-  [Opcode.OPEN, data.open],
+  [Opcode.OPEN, open],
   [Opcode.READ, data.read],
   [Opcode.WRITE, data.write],
   [Opcode.STATFS, attributes.statfs],

@@ -12,6 +12,7 @@ import { Notify } from '../protocol/constants.ts'
 import { INVAL_INODE_OUT } from '../protocol/table.ts'
 import { Dentries, type DentriesDeps } from './dentries.ts'
 import type { Node, NodeTable } from './nodes.ts'
+import { UncertainRenames } from './uncertain-renames.ts'
 
 /** What of an inode the kernel is to drop. */
 const Drop = { ATTRIBUTES: 1, DATA: 2, NAMES: 4, INODE: 8 } as const
@@ -38,6 +39,7 @@ const SHARED_NAMES_MAX = 1000
 const EVICTED_NODES_MAX = 1024
 
 export class Invalidations {
+  readonly uncertainRenames: UncertainRenames
   readonly #device: FuseDevice
   readonly #nodes: NodeTable
   readonly #log: Log
@@ -49,6 +51,7 @@ export class Invalidations {
     this.#device = options.device
     this.#nodes = options.nodes
     this.#log = options.log
+    this.uncertainRenames = new UncertainRenames(options.clock)
     this.#dentries = new Dentries(options, result => this.#checkResult(result))
   }
 

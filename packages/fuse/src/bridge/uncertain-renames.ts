@@ -1,0 +1,45 @@
+/**
+ * UncertainRenames: the files whose rename has failed, but may have happened on the bricks.
+ *
+ * The kernel takes the invalidation of the old name only after the rename has returned. An open or
+ * truncate of that name could reach the renamed file first. Such a request names only the node, so it
+ * fails once with ESTALE: the kernel then looks the whole path up again, and repeats the call.
+ */
+
+import type { Clock } from '@ashlar/core'
+import type { Node } from './nodes.ts'
+
+/** A call that has resolved its path before the invalidation can arrive after it. */
+const LATE_CALL_MS_MAX = 1000
+
+interface Doubt {
+  /** By the monotonic clock. */
+  until: number
+  /** The threads whose next request is the repetition. */
+  readonly repeating: Set<number>
+}
+
+export class UncertainRenames {
+  readonly #clock: Clock
+  readonly #doubts = new WeakMap<Node, Doubt>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  async add(node: Node, invalidated: Promise<void>): Promise<void> {
+    const doubt: Doubt = { until: Infinity, repeating: new Set() }
+    this.#doubts.set(node, doubt)
+    await invalidated
+    doubt.until = this.#clock.monotonic() + LATE_CALL_MS_MAX
+  }
+
+  /** True if this thread's request must fail with ESTALE. */
+  needsLookup(node: Node | undefined, pid: number): boolean {
+    const doubt = node && this.#doubts.get(node)
+    if (doubt === undefined || this.#clock.monotonic() > doubt.until) return false
+    if (doubt.repeating.delete(pid)) return false
+    doubt.repeating.add(pid)
+    return true
+  }
+}
