@@ -44,7 +44,7 @@ describe.skipIf(poolSkipReason() !== undefined)('brick moves', () => {
       const move = await create(name, type)
       const churns = [startChurn(one, '/mnt/a', 'ashlar')]
       if (existsSync(GLUSTERFS) && !name.includes('striped')) {
-        // Otherwise that client can leave a directory outdated without a mark (docs/known-issues.md).
+        // Otherwise that client can leave a directory outdated without a mark (docs/moving-from-glusterfs.md).
         if (name.includes('dispersed'))
           await one.gluster(`volume set ${name} disperse.optimistic-change-log off`)
         await mount(name, '/mnt/g', GLUSTERFS)
