@@ -6,5 +6,3 @@ export const SYNC_BATCHED = 'batch-fsync'
 export const SYNC_WHOLE_BRICK = 'ashlar.sync-brick'
 /** From replicate: the changelog keys of the bricks that miss this sync, separated by spaces. */
 export const SYNC_WITHOUT = 'ashlar.sync-without'
-/** In an fsync: an earlier graph or process has written the file, so shard does not know which blocks. */
-export const SYNC_ALL_BLOCKS = 'ashlar.sync-all-blocks'

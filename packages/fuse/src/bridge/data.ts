@@ -2,7 +2,6 @@
 
 import {
   assert,
-  Dict,
   Errno,
   failure,
   type Failure,
@@ -10,7 +9,6 @@ import {
   inodeLoc,
   type Loan,
   OpenFlag,
-  SYNC_ALL_BLOCKS,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import {
@@ -194,7 +192,6 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   const { acknowledged } = file
   if (!file.dirty && !file.node.locked && acknowledged === file.flushed)
     return replyWithWriteError(state, request, file, { ok: true })
-  if (file.dirty) markUnsynced(state, file.node)
   file.dirty = false
   const fd = file.fd.ref()
   const reply = await state.graph.top.flush(state.callers.ctx(request, lockOwner), { fd })
@@ -203,11 +200,6 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   if (file.syncing !== undefined) await file.syncing
   if (reply.ok) state.files.markFlushed(file, acknowledged)
   replyWithWriteError(state, request, file, reply)
-}
-
-function markUnsynced({ nodes, graph }: BridgeState, node: Node): void {
-  node.unsynced = { graphId: node.unsynced?.graphId ?? graph.info.id }
-  nodes.record(node)
 }
 
 function fileToSync(state: BridgeState, request: Request, handle: number): OpenFile | undefined {
@@ -260,7 +252,6 @@ export async function release(state: BridgeState, request: Request): Promise<voi
 async function flushMapped(state: BridgeState, request: Request, file: OpenFile): Promise<void> {
   // After a failed close the caller knows already, and `dirty` is not set.
   if (!file.dirty) return
-  markUnsynced(state, file.node)
   const fd = file.fd.ref()
   const reply = await state.graph.top.flush(state.callers.ctx(request), { fd })
   fd.unref()
@@ -275,16 +266,9 @@ export async function fsync(state: BridgeState, request: Request): Promise<void>
   if (file === undefined) return
   const fd = file.fd.ref()
   const datasync = (fsyncFlags & FSYNC_FDATASYNC) !== 0
-  const { acknowledged, node } = file
-  const { unsynced } = node
-  const inherited = unsynced !== undefined && unsynced.graphId !== state.graph.info.id
-  const xdata = inherited ? new Dict().setInt(SYNC_ALL_BLOCKS, 1) : undefined
-  const reply = await state.graph.top.fsync(state.callers.ctx(request), { fd, datasync, xdata })
+  const { acknowledged } = file
+  const reply = await state.graph.top.fsync(state.callers.ctx(request), { fd, datasync })
   fd.unref()
-  if (reply.ok && unsynced !== undefined && node.unsynced === unsynced) {
-    node.unsynced = undefined
-    state.nodes.record(node)
-  }
   if (file.syncing !== undefined) await file.syncing
   if (reply.ok) state.files.markFlushed(file, acknowledged)
   replyWithWriteError(state, request, file, reply)

@@ -53,8 +53,6 @@ export interface Node {
   creator: number
   /** A crash has lost writes to the file, and no fsync has reported that yet. */
   lostWrites: boolean
-  /** The file was written and closed since its last fsync, first on this graph; -1 for another process's. */
-  unsynced: { readonly graphId: number } | undefined
   readonly cache: NodeCache
 }
 
@@ -72,8 +70,6 @@ export function generationOf({ id, gfid }: Node): number {
 
 export class NodeTable {
   readonly #byId = new Map<number, Node>()
-  /** The forgotten files that the previous process has left unsynced. */
-  readonly #inheritedUnsynced = new Set<Gfid>()
   readonly #byGfid = new Map<Gfid, Node>()
   readonly #aliases = new Map<Gfid, Node>()
   /** Set on a mount with `recover`. */
@@ -148,7 +144,6 @@ export class NodeTable {
       (this.#aliases.get(gfid) === node ? NodeMark.ALIAS : 0) |
       (node.locked ? NodeMark.LOCKED : 0) |
       (node.shared ? NodeMark.SHARED : 0) |
-      (node.unsynced === undefined ? 0 : NodeMark.UNSYNCED) |
       (node.lostWrites ? NodeMark.LOST_WRITES : 0)
     return { id, gfid, lookups, mode, uid, gid, marks }
   }
@@ -162,7 +157,6 @@ export class NodeTable {
     node.locked = (marks & NodeMark.LOCKED) !== 0
     node.shared = (marks & NodeMark.SHARED) !== 0
     node.lostWrites = (marks & NodeMark.LOST_WRITES) !== 0
-    if ((marks & NodeMark.UNSYNCED) !== 0) node.unsynced = { graphId: -1 }
     this.setOwner(node, saved)
     return node
   }
@@ -184,7 +178,6 @@ export class NodeTable {
     node.inode.table.forget(node.inode, count)
     // The next fsync must report lost writes, even if the kernel has dropped the file meanwhile.
     if (node.lookups > 0 || node.lostWrites) return this.record(node)
-    if (node.unsynced?.graphId === -1) this.#inheritedUnsynced.add(node.gfid)
     this.ledger?.dropNode(id)
     this.#byId.delete(id)
     if (this.#byGfid.get(node.gfid) === node) this.#byGfid.delete(node.gfid)
@@ -222,7 +215,6 @@ export class NodeTable {
       createdUntil: 0,
       creator: 0,
       lostWrites: false,
-      unsynced: this.#inheritedUnsynced.delete(gfid) ? { graphId: -1 } : undefined,
       cache: new NodeCache(),
     }
     this.#byId.set(id, node)

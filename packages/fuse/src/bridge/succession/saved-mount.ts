@@ -9,7 +9,7 @@ import type { LeafOrder } from '../listing-offsets.ts'
 import type { Session } from '../session.ts'
 
 /** The flags of `Node`. `ALIAS`: a directory's second node, below `/.gfid`. */
-export const NodeMark = { ALIAS: 1, LOCKED: 2, SHARED: 4, LOST_WRITES: 8, UNSYNCED: 16 } as const
+export const NodeMark = { ALIAS: 1, LOCKED: 2, SHARED: 4, LOST_WRITES: 8 } as const
 
 export interface SavedNode {
   readonly id: number

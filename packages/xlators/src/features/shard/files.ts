@@ -89,7 +89,7 @@ export class Files implements FileDeps {
       return failure(Errno.EIO)
     }
     if (holder === undefined) return wholeFile(stat, xattrs)
-    file ??= new ShardedFile(this, holder, xattrs.blockSize)
+    file ??= new ShardedFile(this, holder, xattrs)
     this.#key.set(holder, file)
     file.learn(ticket, stat, xattrs)
     return file.attributes(stat)

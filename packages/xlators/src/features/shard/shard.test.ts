@@ -382,6 +382,28 @@ describe('a sharded file', () => {
     expect(synced.get(fd.inode.gfid), 'the size is an xattr').toBe(false)
   })
 
+  it.each([
+    { blocks: 5, first: { fsync: 5, fsyncdir: 0 } },
+    { blocks: 1000, first: { fsync: 1, fsyncdir: 2 } },
+  ])('syncs $blocks blocks of an earlier graph, once', async ({ blocks, first }) => {
+    const earlier = (await connect()).volume
+    const written = await newFile(earlier, '/f', 5 * BLOCK)
+    good(await earlier.top.ftruncate(earlier.ctx, { fd: written, offset: blocks * BLOCK }))
+    const { volume, faults } = await connect()
+    const fd = await volume.open('/f')
+    for (const expected of [first, { fsync: 1, fsyncdir: 0 }]) {
+      const counts = { fsync: 0, fsyncdir: 0 }
+      for (const fault of faults) {
+        fault.interfere(fop => {
+          if (fop in counts) counts[fop] += 1
+          return undefined
+        })
+      }
+      good(await volume.top.fsync(volume.ctx, { fd, datasync: true }))
+      expect(counts).toEqual(expected)
+    }
+  })
+
   it('syncs a size that another client has set, but only once', async () => {
     await newFile((await connect()).volume, '/f', 2 * BLOCK)
     const { volume, faults } = await connect()

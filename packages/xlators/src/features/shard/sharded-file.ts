@@ -90,6 +90,8 @@ export class ShardedFile {
   readonly lock: SizeLock
   /** The blocks that have changed since the last fsync. */
   readonly unsynced = new Set<number>()
+  /** The file had blocks when this object was created, and no fsync has covered them since. */
+  hasEarlierWrites: boolean
   readonly syncs = new Mutex()
   /** Counts the changes of the size, and those that an fsync has covered. */
   resizes = 0
@@ -113,10 +115,11 @@ export class ShardedFile {
   #change: { readonly ctx: Ctx; readonly time: OpTime } | undefined
   #timer: Timer | undefined
 
-  constructor(deps: FileDeps, inode: Inode, blockSize: number) {
+  constructor(deps: FileDeps, inode: Inode, { blockSize, size }: ShardXattrs) {
     this.#deps = deps
     this.inode = inode
     this.blockSize = blockSize
+    this.hasEarlierWrites = size > blockSize
     this.lock = new SizeLock(deps.self, inode)
   }
 

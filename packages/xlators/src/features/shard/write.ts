@@ -18,9 +18,9 @@ import {
   KEEP_SIZE,
   OpenFlag,
   type Reply,
-  SYNC_ALL_BLOCKS,
 } from '@ashlar/core'
 import { blockCount, type Piece, piecesOf } from '@ashlar/formats'
+import { syncBricks } from '../../barriers.ts'
 import type { Allocation } from './allocation.ts'
 import { asRoot, isFailure, untilFailure } from './calls.ts'
 import { type Io, onBlock } from './read.ts'
@@ -121,18 +121,30 @@ export function truncate(io: WriteIo, size: number): Promise<Reply<'truncate'>> 
   return file.gate.run(true, () => file.locked(io, resize))
 }
 
-/** For an fsync of all blocks. A sparse file can have any number. */
-const SYNCED_BLOCKS_MAX = 2 ** 20
+/** For more blocks than this, a sync of the whole bricks replaces a lookup and an fsync of each. */
+const EARLIER_BLOCKS_MAX = 256
+
+/** Covers the writes of an earlier process, graph or inode, of which `file.unsynced` has no record. */
+async function includeEarlierWrites({ file, self, ctx }: Io): Promise<Failure | undefined> {
+  const blocks = blockCount(file.size, file.blockSize)
+  if (blocks > EARLIER_BLOCKS_MAX) {
+    const failed = await syncBricks(self, asRoot(ctx), self.child)
+    if (failed !== undefined) return failed
+  } else {
+    for (let index = 1; index < blocks; index++) file.unsynced.add(index)
+  }
+  file.hasEarlierWrites = false
+  return undefined
+}
 
 export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
   const { file, self } = io
   const { datasync, xdata } = args
   const prestat = file.attributes()
-  const blocks = xdata?.has(SYNC_ALL_BLOCKS) === true ? Math.ceil(file.size / file.blockSize) : 0
-  if (blocks > SYNCED_BLOCKS_MAX) return failure(Errno.EFBIG)
-  for (let index = 1; index < blocks; index++) file.unsynced.add(index)
   // An fsync must not return while a concurrent one still syncs the blocks that it has taken.
   return file.syncs.run(async () => {
+    const earlier = file.hasEarlierWrites ? await includeEarlierWrites(io) : undefined
+    if (earlier !== undefined) return earlier
     const indices = [...file.unsynced]
     file.unsynced.clear()
     const [failed, base] = await Promise.all([
