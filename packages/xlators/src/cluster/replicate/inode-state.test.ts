@@ -37,6 +37,13 @@ describe('which replicas are good', () => {
     ['nobody, when they blame each other', [copy({ 1: DATA }), copy({ 0: DATA })], -1, 0, 0b11],
     ['not one that blames itself', [copy({ 0: DATA }), copy()], -1, 0b10, 0b11],
     ['not one that is damaged', [copy({}, { bad: true }), copy(), copy()], -1, 0b110, 0b110],
+    [
+      'only for attributes, when all are damaged',
+      [copy({}, { bad: true }), copy({}, { bad: true }), copy()],
+      2,
+      0,
+      0b011,
+    ],
     ['not one that is not there', [undefined, copy(), copy()], -1, 0b110, 0b110],
     ['never an arbiter', [copy(), copy(), copy({}, { size: 0 })], 2, 0b011, 0b011],
     ['not one shorter than the others', [copy(), copy({}, { size: 5 }), copy()], -1, 0b101, 0b111],

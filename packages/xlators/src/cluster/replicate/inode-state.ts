@@ -94,6 +94,9 @@ export function interpret(
     data = without(data, only(arbiter))
     metadata = without(metadata, only(arbiter))
   }
+  // Rot affects only the data. `rm` needs the attributes of a file that has no intact replica.
+  const holders = where(answers.length, index => index !== arbiter && answers[index] !== undefined)
+  if ((holders & present) === NO_CHILDREN) metadata = without(holders, accusedMetadata | accused)
   if (!directory) {
     data = without(data, tornAmong(data, logs))
     data = without(data, leftOut(answers, data) | wrongSize(answers, data))

@@ -74,14 +74,16 @@ interface Identified {
 
 /** The part of an inode that a fop reads. */
 export type ReadKind = 'data' | 'metadata'
+/** The same, or a file's size: from the replica's length, or from an xattr. */
+export type Sought = ReadKind | 'size' | 'size-xattr'
 
 /**
  * Which replica serves a stat when none is good for both data and metadata. A file's size must
  * match the data that reads return. Where the size is an xattr, a stale one would cut the file.
  */
-export function statKind({ isDirectory }: Inode, xdata?: Dict): ReadKind | 'size-xattr' {
+export function statKind({ isDirectory }: Inode, xdata?: Dict): Sought {
   if (!isDirectory && hasDataXattr(xdata)) return 'size-xattr'
-  return isDirectory ? 'metadata' : 'data'
+  return isDirectory ? 'metadata' : 'size'
 }
 
 export class ReadSelector {
@@ -366,7 +368,7 @@ export class ReadSelector {
   }
 
   /** The good replicas for a kind of read, in the order in which to try them. */
-  order(state: InodeState, inode: Inode, ctx: Ctx, kind: ReadKind | 'size-xattr'): number[] {
+  order(state: InodeState, inode: Inode, ctx: Ctx, kind: Sought): number[] {
     const up = this.#set.up
     const both = state.data & state.metadata & up
     const wanted = both === NO_CHILDREN ? this.chosenBy(inode, up) : undefined
@@ -381,7 +383,8 @@ export class ReadSelector {
     // exist. Not while a brick is down, which may have the complete replica: a program that
     // compares directories would take the missing entries as deleted.
     const gfidOf = directory && good === NO_CHILDREN && up === this.#set.all
-    const usable = gfidOf ? attributes : good
+    const rotten = kind === 'size' && state.data === NO_CHILDREN
+    const usable = gfidOf ? attributes : rotten ? without(attributes, state.accused) : good
     if (usable === NO_CHILDREN) return []
     const chosen = this.choose(usable, inode, ctx)
     return [chosen, ...indices(without(usable, only(chosen)))]
@@ -481,7 +484,7 @@ export class ReadSelector {
   async read<R extends { readonly ok: true }>(
     ctx: Ctx,
     inode: Inode,
-    kind: ReadKind | 'size-xattr',
+    kind: Sought,
     call: (index: number) => Promise<R | Failure>,
   ): Promise<R | Failure> {
     const set = this.#set
