@@ -41,8 +41,10 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('the state of release 0.2.0'
     expect.poll(probe, { timeout: WAIT_MS, interval: 250 })
   const snapshots = async () => (await server.get<SnapshotList>('/snapshots?volume=gv0')).snapshots
   const scrubs = async () => (await server.get<BitrotView>('/volumes/gv0/bitrot')).bricks
-  const comparisons = () =>
-    server.sh("grep -rh 'comparing the volumes' /var/log/glusterfs || test $? = 1")
+  const damagedPaths = async () =>
+    (await scrubs()).map(({ damaged }) => damaged.map(({ path }) => path).toSorted())
+  const comparisons = async () =>
+    (await server.sh("grep -rh 'comparing the volumes' /var/log/glusterfs")).trim().split('\n')
 
   function expectBlocks(path: string, blocks: readonly number[]) {
     const expected = Buffer.alloc(3 * BLOCK_BYTES + 'block 3\n'.length)
@@ -59,7 +61,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('the state of release 0.2.0'
     await server.sh(`cat /proc/sys/kernel/random/uuid > /run/boot_id
       mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
       cd /data; mount -o loop,nouuid xfs.img xfs; mount -o loop btrfs.img btrfs; mount -o loop ext4.img ext4`)
-    // These changes expose a brick that starts over: it would sign the rot, and count the filled hole.
+    // A brick that signed its files again would hide this rot. Only a new count finds the filled hole.
     await server.sh(`for file in /data/*/gv0/signed/rots-everywhere /data/xfs/gv0/signed/rots-once; do
         printf ROT | dd of=$file conv=notrunc,fsync
       done
@@ -124,39 +126,49 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('the state of release 0.2.0'
 
   test('bitrot detection keeps its last scrub and its marked file', async () => {
     const stored = (replies['/volumes/gv0/bitrot'] as BitrotView).bricks
-    expect(await scrubs()).toMatchObject(
-      stored.map(({ files, last }) => ({ files, last, damaged: [{ path: '/signed/marked' }] })),
-    )
+    expect(await scrubs()).toMatchObject(stored.map(({ files, last }) => ({ files, last })))
+    for (const paths of await damagedPaths()) expect(paths).toContain('/signed/marked')
     await expect(server.sh('cat /mnt/gv0/signed/marked')).rejects.toThrow('Input/output error')
   })
 
-  test('geo-replication sends the stored and the new changes without a comparison', async () => {
+  test('geo-replication compares the volumes once, and sends the changes but no rot', async () => {
     const sessions = async () => (await server.get<GeoOverview>('/geo-replication')).sessions
-    // The stored failure is the marked file.
-    await eventually(sessions).toMatchObject([{ status: 'Active', failureCount: 1 }])
-    await server.sh('rm /mnt/gv0/signed/marked')
+    // The comparison reads every file, so the bricks verify the stored signatures.
+    await eventually(() => server.sh('cat /data/xfs/gv0/signed/rots-once')).toBe(
+      'signed/rots-once\n',
+    )
+    await eventually(damagedPaths).toEqual(
+      DISKS.map(() => ['/signed/marked', '/signed/rots-everywhere']),
+    )
+    await eventually(sessions).toMatchObject([{ status: 'Active', failureCount: 2 }])
+    await server.mount('mirror', { at: '/mnt/mirror' })
+    expect(await server.sh('cat /mnt/mirror/signed/rots-{once,everywhere}')).toBe(
+      'signed/rots-once\nsigned/rots-everywhere\n',
+    )
+    expect(
+      await server.sh('cd /mnt/gv0/signed; ! cat marked; stat --cached=never -c %s marked'),
+    ).toBe('14\n')
+    await server.sh('rm /mnt/gv0/signed/{marked,rots-everywhere}')
     await server.gluster('volume geo-replication gv0 server1::mirror config checkpoint now')
     await eventually(sessions).toMatchObject([
       { status: 'Active', failureCount: 0, checkpoint: { completed: expect.any(String) } },
     ])
-    await server.mount('mirror', { at: '/mnt/mirror' })
     expect(await server.sh(`cd /mnt/mirror; ${DOCS}; cat upgraded`)).toBe(
       `${LATEST_DOCS}upgraded\n`,
     )
     expectBlocks('/mnt/mirror/sharded', [0, 1, 2, 3])
     await expect(server.sh('mkdir /mnt/mirror/new')).rejects.toThrow('Read-only file system')
-    expect(await comparisons()).toBe('')
+    expect(await comparisons()).toEqual([expect.stringContaining('an earlier release')])
   })
 
-  test('quota keeps its counters without a scan, and enforces its limits', async () => {
+  test('quota counts again, since the release omitted reserved space, and enforces its limits', async () => {
     const quota = () => server.get<QuotaView>('/volumes/gv0/quota')
-    expect(await quota()).toMatchObject(replies['/volumes/gv0/quota'] as object)
-    expect((await quota()).directories[0]).toMatchObject({ path: '/bytes', usedBytes: 516 * 1024 })
-    await server.gluster('volume quota gv0 recount /bytes')
-    await eventually(async () => (await quota()).directories[0]).toMatchObject({
-      usedBytes: 576 * 1024,
-      counting: false,
-    })
+    const expected = structuredClone(replies['/volumes/gv0/quota']) as QuotaView
+    const [bytes] = expected.directories
+    expect(bytes).toMatchObject({ path: '/bytes', usedBytes: 516 * 1024 })
+    bytes.usedBytes = 576 * 1024
+    bytes.limits.bytes.available = (1024 - 576) * 1024
+    await eventually(quota).toMatchObject(expected)
     await expect(server.sh('touch /mnt/gv0/objects/3')).rejects.toThrow('quota exceeded')
     const write = (name: string, blocks: number) =>
       server.sh(`dd if=/dev/zero of=/mnt/gv0/bytes/${name} bs=64K count=${blocks} oflag=sync`)
@@ -179,20 +191,16 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('the state of release 0.2.0'
   })
 
   test('a scrub trusts the stored signatures', async () => {
+    await server.sh(
+      'for file in /data/*/gv0/signed/intact; do printf ROT | dd of=$file conv=notrunc,fsync; done',
+    )
     await server.gluster('volume bitrot gv0 scrub resume')
     // The command fails while a scrub runs, and the resume starts one if that is due.
     await until('a scrub starts', WAIT_MS, () => server.gluster('volume bitrot gv0 scrub ondemand'))
-    await eventually(() => server.sh('cat /data/xfs/gv0/signed/rots-once')).toBe(
-      'signed/rots-once\n',
-    )
-    await eventually(async () =>
-      (await scrubs()).map(({ damaged }) => damaged.map(({ path }) => path).toSorted()),
-    ).toEqual(DISKS.map(() => ['/signed/rots-everywhere']))
+    await eventually(damagedPaths).toEqual(DISKS.map(() => ['/signed/intact']))
     // A file that fails a foreign signature would stay readable.
-    await expect(server.sh('cat /mnt/gv0/signed/rots-everywhere')).rejects.toThrow(
-      'Input/output error',
-    )
-    expect(await server.sh('cat /mnt/gv0/signed/intact')).toBe('signed/intact\n')
+    await expect(server.sh('cat /mnt/gv0/signed/intact')).rejects.toThrow('Input/output error')
+    expect(await server.sh('cat /mnt/gv0/signed/rots-once')).toBe('signed/rots-once\n')
   })
 
   test('snapshots of each method are served, to a mount and in .snaps', async () => {
@@ -232,7 +240,6 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('the state of release 0.2.0'
     await eventually(() => server.get('/volumes/gv0/quota')).toMatchObject(
       replies['/volumes/gv0/quota'] as object,
     )
-    // A restore does start a comparison, so the log would have shown an earlier one.
-    await eventually(comparisons).not.toBe('')
+    await eventually(async () => (await comparisons()).length).toBeGreaterThan(1)
   })
 })
