@@ -755,4 +755,17 @@ describe('look-ahead', () => {
       })
     })
   })
+
+  test('renews the leases ahead of a scan that repeats, and heeds a broken one', async () => {
+    const [a, b, c, d] = ['a', 'b', 'c', 'd'].map(makeDirectory)
+    for (const each of [a, b, c, d]) await list([], 'first', each)
+    for (const each of [a, b, c, d]) expect(await asks('missing', each)).toBe(false)
+    world.clock.advance(10_000)
+    for (const each of [a, b]) await asked('missing', Errno.ENOENT, each)
+    const renewals = world.calls.filter(({ fop }) => fop === 'opendir').slice(4)
+    expect(renewals.map(({ args }) => args.loc.gfid)).toEqual([a, b, c, d].map(({ gfid }) => gfid))
+    for (const [i, call] of renewals.entries())
+      await call.answer({ ok: true, xdata: lease(i === 3 ? 'second' : 'first') })
+    expect([await asks('missing', c), await asks('missing', d)]).toEqual([false, true])
+  })
 })

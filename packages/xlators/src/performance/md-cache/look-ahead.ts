@@ -62,6 +62,8 @@ const RELISTED_MAX = 1024
 const CHANGES_MAX = 100_000
 /** The client expires a lease this much earlier than the brick, to allow for clock drift. */
 const LEASE_MARGIN_MS = 50
+/** The leases that are renewed ahead of a scan that is repeated. */
+const RENEWED_AHEAD = 8
 /** Longest name that a brick has (limits.h NAME_MAX). */
 const NAME_BYTES_MAX = 255
 /** Maximum number of cached listings. The oldest is evicted first. */
@@ -98,6 +100,8 @@ class Listing {
   shared = false
   leasedUntil = Number.NEGATIVE_INFINITY
   renewing = false
+  /** The directory in which a missing name was looked up next, the last time. */
+  successor: Gfid | undefined
   /** It was started for the contents of files that are opened by gfid, without a lookup by name. */
   relisted = false
   expiry: Timer | undefined
@@ -152,6 +156,8 @@ export class LookAhead {
   #reading = 0
   #relistedAt = Number.NEGATIVE_INFINITY
   #names = 0
+  /** The last lookup of an unlisted name. */
+  #missed: { readonly listing: Listing; readonly at: number } | undefined
 
   constructor(deps: LookAheadDeps) {
     this.#deps = deps
@@ -260,11 +266,31 @@ export class LookAhead {
     if (listing === undefined || !listing.complete || listing.names.has(name)) return false
     // Let the brick return ENAMETOOLONG.
     if (name.length * 3 > NAME_BYTES_MAX && nameByteLength(name) > NAME_BYTES_MAX) return false
-    const left = listing.leasedUntil - this.#deps.clock.monotonic()
-    if (left < NAMES_LEASE_MS / 2) this.#renew(listing)
-    if (left <= 0) return false
+    const now = this.#deps.clock.monotonic()
+    this.#renew(listing, now)
+    this.#renewAhead(listing, now)
+    if (listing.leasedUntil <= now) return false
     listing.used += 1
     return true
+  }
+
+  /**
+   * `git status` and compilers look for missing names in the same directories each time, by when the
+   * leases have expired. Once such a sequence repeats, the next ones are renewed before they are needed.
+   */
+  #renewAhead(listing: Listing, now: number): void {
+    const last = this.#missed
+    this.#missed = { listing, at: now }
+    if (last === undefined || last.listing === listing || now - last.at >= STEP_MS_MAX) return
+    const repeats = last.listing.successor === listing.inode.gfid
+    last.listing.successor = listing.inode.gfid
+    if (!repeats) return
+    for (let count = 0, { successor } = listing; count < RENEWED_AHEAD; count++) {
+      const next = successor && this.#listings.get(successor)
+      if (!next || !next.complete) return
+      this.#renew(next, now)
+      successor = next.successor
+    }
   }
 
   get idle(): boolean {
@@ -468,8 +494,9 @@ export class LookAhead {
     return reply
   }
 
-  #renew(listing: Listing): void {
-    if (listing.renewing || listing.dropped) return
+  #renew(listing: Listing, now: number): void {
+    if (listing.renewing || listing.dropped || listing.leasedUntil - now >= NAMES_LEASE_MS / 2)
+      return
     listing.renewing = true
     const fd = this.#deps.openFd(listing.inode)
     this.#open(listing, fd).then(
