@@ -4,14 +4,14 @@
  * Requests are read on the event loop, without the thread pool. libuv polls the device and reads
  * into one buffer, which the kernel requires to fit the largest request; further pending requests
  * are read directly. The buffer is reused, so a handler must copy what it keeps or call
- * `takeBuffer`.
+ * `lend`.
  *
  * Replies are written synchronously, since they never block. Notifications can block on kernel
  * locks that only a reply releases, so they are written from the thread pool.
  */
 
 import { Socket } from 'node:net'
-import { assert, Errno, type Log } from '@ashlar/core'
+import { assert, BufferLoan, BufferPool, Errno, type Log } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { type MountOptions, mountDevice, realMountpoint, unmountPath } from './mount.ts'
 import { IN_HEADER_BYTES, OUT_HEADER_BYTES } from './protocol/constants.ts'
@@ -63,7 +63,7 @@ export class FuseDevice {
   #polled = newBuffer()
   /** The buffer for direct reads. */
   #direct = newBuffer()
-  readonly #spare: Buffer[] = []
+  readonly #spare = new BufferPool(SPARE_MAX)
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   #socket: Socket | undefined
   #handler: RequestHandler | undefined
@@ -124,17 +124,13 @@ export class FuseDevice {
   }
 
   /**
-   * Transfers the current request's buffer to the caller until `giveBuffer`; later requests use
-   * another. Call it only from that request's handler.
+   * Lends `data`, a part of the current request's buffer; later requests use another buffer. Call it
+   * only from that request's handler.
    */
-  takeBuffer(buffer: Buffer): void {
-    if (buffer === this.#polled) this.#polled = this.#spare.pop() ?? newBuffer()
-    else if (buffer === this.#direct) this.#direct = this.#spare.pop() ?? newBuffer()
-  }
-
-  /** Returns an unused buffer to the spare list. */
-  giveBuffer(buffer: Buffer): void {
-    if (this.#spare.length < SPARE_MAX) this.#spare.push(buffer)
+  lend(buffer: Buffer, data: Buffer): BufferLoan {
+    if (buffer === this.#polled) this.#polled = this.#spare.take(BUFFER_BYTES)
+    else if (buffer === this.#direct) this.#direct = this.#spare.take(BUFFER_BYTES)
+    return new BufferLoan(this.#spare, buffer, data)
   }
 
   /** Takes one request without waiting; false when there is none. */

@@ -21,6 +21,8 @@ export const RECORD_BYTES_DEFAULT = 128 * 1024 * 1024
 const STEP_BYTES = 4 * 1024 * 1024
 /** Maximum size of one read. A socket may have 32 MB pending, which would starve the others. */
 const TARGET_BYTES_MAX = 1024 * 1024
+/** A complete record of this size moves to a pooled buffer, or its payload would be copied to a new one. */
+const POOLED_BYTES = 32 * 1024
 
 /**
  * Receives the record `buffer[start, end)`. If `owned`, the buffer holds only this record and may
@@ -94,7 +96,8 @@ export class RecordAssembler {
       const mark = buffer.readUInt32BE(at)
       const size = mark & 0x7fff_ffff
       at += 4
-      if (mark >= LAST_FRAGMENT && this.#record === undefined && size <= length - at) {
+      const whole = mark >= LAST_FRAGMENT && this.#record === undefined && size <= length - at
+      if (whole && (size < POOLED_BYTES || this.#pool === undefined)) {
         this.#check(size)
         at += size
         this.#onRecord(buffer, at - size, at, false)

@@ -1,13 +1,13 @@
 /** Open files: opening and closing, reading and writing, allocating, seeking, copying, syncing. */
 
 import {
-  assert,
+  type BufferLoan,
+  BufferPool,
   Errno,
-  failure,
   type Failure,
+  failure,
   type Fd,
   inodeLoc,
-  type Loan,
   OpenFlag,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -37,7 +37,6 @@ import {
   WRITE_IN,
   WRITE_OUT,
 } from '../protocol/table.ts'
-import type { FuseDevice } from '../device.ts'
 import { dropPrivileges } from './attributes.ts'
 import { isWritable, type OpenFile } from './files.ts'
 import { unlockAll } from './locks.ts'
@@ -48,6 +47,10 @@ import type { BridgeState } from './state.ts'
 
 /** A write of at least this size takes over the request buffer; a smaller one is copied. */
 const HAND_OVER_BYTES = 512 * 1024
+/** A copy of at least this size is made in a pooled buffer. */
+const POOLED_BYTES = 32 * 1024
+const SPARE_COPIES_MAX = 64
+const copies = new BufferPool(SPARE_COPIES_MAX)
 
 export async function open(state: BridgeState, request: Request): Promise<void> {
   const { flags, openFlags } = request.take(OPEN_IN)
@@ -148,36 +151,12 @@ async function dropPrivilegesAndInvalidate(
   return problem
 }
 
-/** The reference-counted request buffer of a large write. */
-class BufferLoan implements Loan {
-  readonly data: Buffer
-  readonly #device: FuseDevice
-  readonly #buffer: Buffer
-  #users = 1
-
-  constructor(device: FuseDevice, buffer: Buffer, data: Buffer) {
-    this.#device = device
-    this.#buffer = buffer
-    this.data = data
-  }
-
-  keep(): void {
-    this.#users += 1
-  }
-
-  release(): void {
-    this.#users -= 1
-    assert(this.#users >= 0, 'a write buffer was released too often')
-    if (this.#users === 0) this.#device.giveBuffer(this.#buffer)
-  }
-}
-
-/** Takes over the buffer of a large write. Returns undefined if the data must be copied. */
+/** The data of a write, in a buffer that is used again. Undefined for a small write. */
 function lend(state: BridgeState, request: Request, size: number): BufferLoan | undefined {
-  if (size < HAND_OVER_BYTES || request.copied) return undefined
+  if (size < POOLED_BYTES || request.copied) return undefined
   const { buffer, at } = request
-  state.device.takeBuffer(buffer)
-  return new BufferLoan(state.device, buffer, buffer.subarray(at, Math.min(at + size, request.end)))
+  const data = buffer.subarray(at, Math.min(at + size, request.end))
+  return size < HAND_OVER_BYTES ? copies.join([data], data.length) : state.device.lend(buffer, data)
 }
 
 /**

@@ -35,7 +35,7 @@ const WRITE_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
 /** Writes of this size or more run on a worker thread, while the loop receives the next. */
 const THREAD_WRITE_BYTES = 256 * 1024
 /** Reads of this size or more use pooled buffers. */
-const POOLED_BYTES = 64 * 1024
+const POOLED_BYTES = 4096
 /** Reads up to this size are not clamped to the file's size first. */
 const PLAIN_READ_BYTES = 1024 * 1024
 /** Longest read; a larger request gets a short reply. */

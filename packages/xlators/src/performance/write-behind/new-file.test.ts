@@ -149,7 +149,7 @@ describe('write-behind on a new file', () => {
     slow.world.clock.advance(100)
     expect(await slow.sent()).toEqual(['writev'])
     const large = await create()
-    await large.write(0, 'x'.repeat(128 * 1024))
+    await large.write(0, 'x'.repeat(1024 * 1024))
     expect(await large.sent()).toEqual(['writev'])
   })
 

@@ -21,6 +21,7 @@
 
 import {
   assert,
+  BufferPool,
   type Ctx,
   type Dict,
   Errno,
@@ -39,8 +40,11 @@ export const TO_END = Number.MAX_SAFE_INTEGER
 /** With this many pending writes on an inode, further ones are not acknowledged early. */
 const WRITES_MAX = 1024
 /** A write of this size is not held: the transfer matters more than a round trip. */
-const HELD_BYTES_MAX = 128 * 1024
+const HELD_BYTES_MAX = 1024 * 1024
 const NO_DATA = Buffer.alloc(0)
+/** Merged writes of at least this size are joined in a pooled buffer. */
+const POOLED_BYTES = 32 * 1024
+const joined = new BufferPool()
 
 /** How the writes of all queues are treated; it may change at any time. */
 export interface Policy {
@@ -124,6 +128,17 @@ class Write {
     loan.keep()
     if (this.loans === undefined) this.loans = [loan]
     else this.loans.push(loan)
+  }
+
+  /** Returns the parts as one buffer. */
+  takeData(): Buffer {
+    const parts = this.parts.splice(0)
+    if (parts.length === 1) return parts[0] as Buffer
+    if (this.size < POOLED_BYTES) return Buffer.concat(parts, this.size)
+    const whole = joined.join(parts, this.size)
+    for (const loan of this.loans ?? []) loan.release()
+    this.loans = [whole]
+    return whole.data
   }
 
   /** True if the write may overlap the range. An append may land anywhere. */
@@ -340,9 +355,7 @@ export class WriteQueue {
       !this.#hasEarlierConflict(write),
       'a write would overtake an earlier one that it overlaps',
     )
-    const { parts } = write
-    const data = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts, write.size)
-    parts.length = 0
+    const data = write.takeData()
     write.sent = true
     this.#inFlight += 1
     const { ctx, fd, flags, xdata, attributes } = write
