@@ -16,7 +16,6 @@ let descriptors = 0
 
 export class DirectoryCache {
   readonly #budget = Math.floor(sys.openFilesMax() * DESCRIPTOR_SHARE)
-  /** Created on first use, because it allocates its whole capacity. */
   #cache: LRUCache<Gfid, number> | undefined
 
   get(gfid: Gfid): number | undefined {
@@ -52,7 +51,9 @@ export class DirectoryCache {
 
 function createCache(): LRUCache<Gfid, number> {
   const cache = new LRUCache<Gfid, number>({
-    max: DIRECTORIES_MAX,
+    // With `max` the cache would allocate its whole capacity, and wipe it whenever it becomes empty.
+    maxSize: DIRECTORIES_MAX,
+    sizeCalculation: () => 1,
     dispose: fd => {
       sys.close(fd)
       descriptors -= 1

@@ -1,5 +1,6 @@
 /** Listing a directory: readdir and readdirp. Facts: `posix_do_readdir`, posix-inode-fd-ops.c. */
 
+import { resourceUsage } from 'node:process'
 import { setImmediate } from 'node:timers/promises'
 import {
   type Ctx,
@@ -29,18 +30,17 @@ const DT_DIR = 4
 /** The bytes that an entry counts against the requested size, besides its name. */
 const ENTRY_BYTES = 32
 const ENTRY_PLUS_BYTES = 184
-/** An entry that took longer than this was read from the disk. */
+/** An entry that took longer than this may have been read from the disk. */
 const SLOW_ENTRY_MS = 0.15
 /** Entries whose attributes are prefetched in parallel. */
 const WARM_ENTRIES = 64
-/** A prefetch that takes less than this per entry was served from memory. */
-const WARM_ENTRY_MS = 0.03
 
 export class Listing {
   readonly #brick: Brick
   readonly #reader = new sys.DirectoryReader()
   /** Attributes are currently coming from the disk, not from memory. */
   #cold = false
+  #blocksRead = resourceUsage().fsRead
 
   constructor(brick: Brick) {
     this.#brick = brick
@@ -129,7 +129,7 @@ export class Listing {
       }
       const start = clock.monotonic()
       const plus = this.#describe(open, entry, args)
-      if (!this.#cold && clock.monotonic() - start > SLOW_ENTRY_MS) this.#cold = true
+      if (!this.#cold && clock.monotonic() - start > SLOW_ENTRY_MS) this.#cold = this.#hasRead()
       if (this.#cold) brick.disk.called(start)
       next = entry.offset
       if (plus === undefined || (filter && plus.type === DT_DIR)) continue
@@ -148,11 +148,18 @@ export class Listing {
   }
 
   async #warm(open: FdState, entries: readonly Dirent[]): Promise<void> {
-    const { clock } = this.#brick.self.env
-    const start = clock.monotonic()
+    const before = resourceUsage().fsRead
     await sys.warmAttributes(entries.map(({ name }) => sys.pathAt(open.fd, name)))
+    this.#blocksRead = resourceUsage().fsRead
     // It was all in memory: the disk is not cold any more.
-    if ((clock.monotonic() - start) / entries.length < WARM_ENTRY_MS) this.#cold = false
+    if (this.#blocksRead === before) this.#cold = false
+  }
+
+  /** A busy processor and unoptimized code make an entry slow too, and threads would add to that. */
+  #hasRead(): boolean {
+    const before = this.#blocksRead
+    this.#blocksRead = resourceUsage().fsRead
+    return this.#blocksRead !== before
   }
 
   /** Entries that fit `size`, and whether the directory ends with them. */

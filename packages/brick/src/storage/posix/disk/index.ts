@@ -5,12 +5,15 @@ import { type Clock, type Env, errnoText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { DiskControl, Target } from '../../../services.ts'
 import type { Tree } from '../tree.ts'
-import { deviceCompletions, DiskProgress } from './progress.ts'
+import { deviceCounters, type DeviceCounters, readQuickly } from './device.ts'
+import { DiskProgress } from './progress.ts'
 import { testWrite } from './test-write.ts'
 import { Warmer } from './warmer.ts'
 
 /** A metadata call that takes so long, while the process reads from a disk, makes the disk slow. */
 const SLOW_CALL_MS = 2
+/** Such a call counts even if the device's average is good, as that of a disk behind a cache is. */
+const STALLED_CALL_MS = 50
 const SLOW_FOR_MS = 10_000
 /** After a pause of this length, the next change first makes sure that the file system is not frozen. */
 const PAUSE_MS = 20
@@ -24,6 +27,9 @@ export class Disk implements DiskControl {
   readonly #root: string
   readonly #warmer: Warmer
   readonly #progress: DiskProgress
+  readonly #device: number
+  /** As of the last slow call. */
+  #counters: DeviceCounters | undefined
   /** Undefined while the disk is fast. */
   #slowUntil: number | undefined
   #blocksRead = resourceUsage().fsRead
@@ -39,13 +45,15 @@ export class Disk implements DiskControl {
     })
     const stat = new sys.Stat()
     sys.fstat(tree.handles.rootFd, stat)
+    this.#device = stat.dev
+    this.#counters = deviceCounters(stat.dev)
     this.#progress = new DiskProgress({
       clock,
       write: async () => {
         const errno = await testWrite(tree.root, clock)
         if (errno !== undefined) log.error('a test write has failed', { error: errnoText(errno) })
       },
-      completions: () => deviceCompletions(stat.dev) || String(this.completed),
+      completions: () => deviceCounters(stat.dev)?.completions ?? String(this.completed),
     })
     this.writeClock = {
       monotonic: () => clock.monotonic(),
@@ -82,8 +90,12 @@ export class Disk implements DiskControl {
     if (now - start < SLOW_CALL_MS) return
     // A busy processor makes calls slow too, and threads would only add to its load.
     const { fsRead } = resourceUsage()
-    if (fsRead !== this.#blocksRead) this.#slowUntil = now + SLOW_FOR_MS
+    if (fsRead === this.#blocksRead) return
     this.#blocksRead = fsRead
+    const before = this.#counters
+    this.#counters = deviceCounters(this.#device)
+    if (now - start >= STALLED_CALL_MS || !readQuickly(before, this.#counters))
+      this.#slowUntil = now + SLOW_FOR_MS
   }
 
   warm(target: Target): Promise<void> {

@@ -1,8 +1,6 @@
 /** DiskProgress: tells a disk that hangs from one that is busy. A busy one completes other writes while a test write waits. */
 
-import { readFileSync } from 'node:fs'
 import type { Clock } from '@ashlar/core'
-import * as sys from '@ashlar/sys'
 
 /** The least time between two test writes, however many clients ask. */
 const INTERVAL_MS = 400
@@ -37,21 +35,5 @@ export class DiskProgress {
     const completions = this.#deps.completions()
     if (completions !== this.#test.completions) this.#test = { progressAt: now, completions }
     return now - this.#test.progressAt
-  }
-}
-
-/** The writes and discards that a block device has completed. Empty for btrfs and ZFS, which name none. */
-export function deviceCompletions(dev: number): string {
-  try {
-    const fields = readFileSync(
-      `/sys/dev/block/${sys.majorOf(dev)}:${sys.minorOf(dev)}/stat`,
-      'latin1',
-    )
-      .trim()
-      .split(/\s+/)
-    // Sectors, because a frozen file system still passes empty flushes on.
-    return `${fields[6]} ${fields[13]}`
-  } catch {
-    return ''
   }
 }
