@@ -18,7 +18,7 @@ import {
   VERSION,
 } from '@ashlar/core'
 import { Glusterd, type Settings, stopProcesses } from '@ashlar/glusterd'
-import { keepProcessAlive, redirectErrors } from '@ashlar/host'
+import { keepProcessAlive, redirectErrors, releaseMemoryWhenIdle } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 import { configure, FLAGS, type Flags, HELP } from './glusterd-flags.ts'
@@ -54,7 +54,8 @@ export async function main(argv: readonly string[]): Promise<number> {
   const detached = process.env[DETACHED] === '1'
   const foreground = flags['no-daemon'] === true || flags.debug === true
   if (!foreground && !detached) return detach(argv, terminal)
-  return serve(flags, terminal)
+  using _memory = releaseMemoryWhenIdle(systemClock)
+  return await serve(flags, terminal)
 }
 
 async function stopAll(flags: Flags, terminal: Terminal): Promise<number> {

@@ -44,3 +44,4 @@ export { TlsError } from '@ashlar/transport'
 export * from './snapshot-task.ts'
 
 export { ToolGraph } from './tool-graph.ts'
+export { releaseMemoryWhenIdle } from './idle-memory.ts'

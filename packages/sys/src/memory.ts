@@ -4,6 +4,7 @@ import { nativeIfPresent, nativeSizes } from './ffi.ts'
 
 /** GNU C library alone; others have no such settings. */
 const malloptCall = nativeIfPresent('int mallopt(int, int)')
+const trimCall = nativeIfPresent('int malloc_trim(size_t)')
 
 /** Parameters of mallopt(3). */
 const M_TRIM_THRESHOLD = -1
@@ -19,6 +20,11 @@ export function keepFreedMemory(bytes: number): void {
   if (malloptCall === undefined) return
   malloptCall(M_MMAP_THRESHOLD, MMAP_BYTES_MAX)
   malloptCall(M_TRIM_THRESHOLD, bytes)
+}
+
+/** Returns to the kernel the freed memory that malloc has retained. */
+export function releaseFreedMemory(): void {
+  trimCall?.(0)
 }
 
 /** Members of mallinfo2(3), in their order. */

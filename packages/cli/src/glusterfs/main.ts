@@ -16,6 +16,7 @@ import {
   keepProcessAlive,
   mountOrigin,
   processEnv,
+  releaseMemoryWhenIdle,
   removePidFile,
   runInBackground,
   SHARED_PROCESS,
@@ -109,6 +110,7 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
     return say(process.stderr, `glusterfs: the credentials cannot be used: ${error.message}\n`, 1)
   }
   using _alive = keepProcessAlive()
+  using _memory = releaseMemoryWhenIdle(env.clock)
   const { brickName } = args
   if (isHealDaemon(args)) return await runDaemon(env, args, healDaemon)
   if (args.processName === SHARED_PROCESS) return await runDaemon(env, args, sharedDaemon)
