@@ -10,9 +10,14 @@ export function tuneEngine() {
   // interpreted for that long, which costs a fifth more processor time.
   setFlagsFromString('--always-sparkplug')
   setFlagsFromString('--no-lazy-feedback-allocation')
-  // Optimize earlier and inline less: a quarter less processor time for the first thousands of files.
-  // The budget flag exists only up to V8 11 (Node 20); later versions print an error for it.
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=8000')
+  // Each version of V8 prints an error for the other's flag.
+  if (process.versions.node.startsWith('20.')) {
+    // Optimize earlier: a quarter less processor time for the first thousands of files.
+    setFlagsFromString('--interrupt-budget=8000')
+  } else if (Number.parseInt(process.versions.node, 10) >= 24) {
+    // Maglev compiles quickly, so TurboFan can wait for the functions that repay its cost.
+    setFlagsFromString('--invocation-count-for-turbofan=30000')
+  }
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=400')
   // File buffers count as heap growth, and by default V8 lets a small heap grow by only 8 MB. Reading files then
   // causes three full garbage collections a second.

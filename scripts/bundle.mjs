@@ -33,6 +33,21 @@ const MODULES = {
   'warm-worker': join(PACKAGES, 'sys/dist/warm-worker.js'),
 }
 
+/** Saves a code cache for each program that lacks one for this version of Node. */
+function addCodeCaches() {
+  const names = readdirSync(OUTPUT)
+  // A cache that is saved after the modules have run also has the functions that they called.
+  const code = `import { runBundle } from './bin/bundled.mjs'
+    const { saveCache } = await runBundle(new URL(process.argv[1]))
+    saveCache()`
+  for (const bundle of names.filter(name => name.endsWith('.bundle'))) {
+    if (names.some(name => name.startsWith(bundle) && name.includes(`-${process.version}-`)))
+      continue
+    const args = ['--input-type=module', '--eval', code, pathToFileURL(join(OUTPUT, bundle)).href]
+    execFileSync(process.execPath, args, { cwd: ROOT, stdio: 'inherit' })
+  }
+}
+
 const mtimeOf = path => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0
 const inputs = [
   ...['bundle', 'declarations', 'licenses'].map(name => join(ROOT, `scripts/${name}.mjs`)),
@@ -41,7 +56,10 @@ const inputs = [
 ]
 // The notices are written last. Rewriting current bundles would break programs that are just loading them,
 // such as those of parallel tests.
-if (mtimeOf(NOTICES) > Math.max(...inputs.map(mtimeOf))) process.exit(0)
+if (mtimeOf(NOTICES) > Math.max(...inputs.map(mtimeOf))) {
+  addCodeCaches()
+  process.exit(0)
+}
 
 rmSync(OUTPUT, { recursive: true, force: true })
 const common = {
@@ -112,15 +130,8 @@ writeFileSync(join(OUTPUT, 'BUILD'), id)
 const toAscii = text =>
   text.replace(/[\x80-\uffff]/g, each => `\\u${each.charCodeAt(0).toString(16).padStart(4, '0')}`)
 
-for (const { path, text } of programs.outputFiles) {
-  writeFileSync(path, `${toAscii(text)}// ${id}`)
-  // A cache that is saved after the modules have run also has the functions that they called.
-  const code = `import { runBundle } from './bin/bundled.mjs'
-    const { saveCache } = await runBundle(new URL(process.argv[1]))
-    saveCache()`
-  const args = ['--input-type=module', '--eval', code, pathToFileURL(path).href]
-  execFileSync(process.execPath, args, { cwd: ROOT, stdio: 'inherit' })
-}
+for (const { path, text } of programs.outputFiles) writeFileSync(path, `${toAscii(text)}// ${id}`)
+addCodeCaches()
 collectDeclarations(PACKAGES, 'client', join(OUTPUT, 'types'))
 const bundled = [modules, programs].flatMap(({ metafile }) => Object.keys(metafile.inputs))
 writeFileSync(NOTICES, licenseNotices(ROOT, bundled))

@@ -1,15 +1,17 @@
-// Usage: count-tests.mjs [--elapsed SECONDS] [SCRIPT …]
+// Usage: count-tests.mjs [--elapsed SECONDS] [--fault-node PATH] [SCRIPT …]
 // Runs the given npm test scripts, and then the commit's share of the long tests.
+// The share's fault tests run on the Node of --fault-node.
 // Ends with "N passed, N failed, N skipped", where skipped includes every long test that was left out.
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, relative } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import {
   budgetAfter,
   FILES_WITH_CASES,
+  FIXED_FILE,
   isLongFile,
   namedParts,
   partsOf,
@@ -24,7 +26,7 @@ const MATCHES_NOTHING = '(?!)'
 
 const { values, positionals: scripts } = parseArgs({
   allowPositionals: true,
-  options: { elapsed: { type: 'string', default: '0' } },
+  options: { elapsed: { type: 'string', default: '0' }, 'fault-node': { type: 'string' } },
 })
 if (!/^\d+$/.test(values.elapsed)) throw new Error(`--elapsed: "${values.elapsed}" is not a number`)
 const override = process.env.ASHLAR_LONG_SHARE
@@ -92,6 +94,14 @@ function commit() {
   return status === 0 ? stdout.trim() : new Date().toISOString().slice(0, 10)
 }
 
+function faultEnvironment() {
+  const node = values['fault-node']
+  if (node === undefined) return {}
+  print(`\nThe fault tests run on Node ${execFileSync(node, ['--version'], { encoding: 'utf8' })}`)
+  execFileSync(node, [join(ROOT, 'scripts/bundle.mjs')], { stdio: 'inherit' })
+  return { PATH: `${dirname(node)}:${process.env.PATH}` }
+}
+
 function runShare() {
   const end = process.uptime() + budgetAfter(Number(values.elapsed) + process.uptime())
   const secondsLeft = () => end - process.uptime()
@@ -101,7 +111,10 @@ function runShare() {
     const started = process.uptime()
     const titles = pattern === undefined ? [] : ['-t', pattern]
     run(name, [VITEST, 'run', file, ...titles], {
-      env: { ASHLAR_LONG: isLongFile(file) ? '1' : 'cases' },
+      env: {
+        ASHLAR_LONG: isLongFile(file) ? '1' : 'cases',
+        ...(file === FIXED_FILE && faultEnvironment()),
+      },
     })
     lines.push(`${column(process.uptime() - started)}  ${name}, recorded: ${seconds ?? 'none'}`)
   }
