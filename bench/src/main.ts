@@ -9,6 +9,7 @@
 import { fileURLToPath } from 'node:url'
 import { isUsageError } from './arguments.ts'
 import { everyday } from './everyday/everyday.ts'
+import { footprint } from './everyday/footprint.ts'
 import { failover } from './failover/failover.ts'
 import { enterNamespaces, isInside, prepareNamespaces } from './namespaces.ts'
 import { UnavailableError } from './target.ts'
@@ -17,6 +18,7 @@ import { throughput } from './throughput.ts'
 const USAGE = `Usage: npm run bench -- [OPTIONS]             what they do in a second
        npm run bench -- everyday [OPTIONS]    git status, ls -lR, untar and new volumes [replica 3]
        npm run bench -- failover [OPTIONS]    what the loss of one brick of three costs
+       npm run bench -- footprint             memory after a little work, and a minute later
 
   --rounds N           [3]
   --targets NAME,...   local, glusterfs, moosefs, ashlar [all but moosefs]
@@ -63,6 +65,7 @@ const [kind, ...words] = process.argv.slice(2)
 try {
   if (kind === 'failover') await failover(words)
   else if (kind === 'everyday') await everyday(words)
+  else if (kind === 'footprint') await footprint(words)
   else await throughput(process.argv.slice(2))
 } catch (error) {
   if (error instanceof UnavailableError) {

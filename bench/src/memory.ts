@@ -3,10 +3,10 @@
  * their proportional set sizes (PSS), which count a shared page once, and needs no idle machine.
  */
 
-import { readFileSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { Cluster } from '@ashlar/testkit'
+import { pssMebibytes } from './pss.ts'
 
 const BRICKS_PER_VOLUME = 10
 
@@ -20,12 +20,6 @@ const { values } = parseArgs({
 const count = Number(values.bricks)
 if (!Number.isInteger(count) || count < 1)
   throw new Error(`--bricks ${values.bricks} is not a positive integer`)
-
-function pssMebibytes(pid: number): number {
-  return (
-    Number(/^Pss:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'))?.[1]) / 1024
-  )
-}
 
 async function measure(multiplex: 'on' | 'off'): Promise<number> {
   await using cluster = await Cluster.start()

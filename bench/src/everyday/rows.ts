@@ -87,6 +87,7 @@ export function workload({ files, mebibytes }: Sizes): Workload {
     { name: `new: copy ${tenth} files of 1 MB`, state: 'new', work: shell(`for i in {1..${tenth}}; do cp -rp "$scratch/messages" copy-$i; done`) },
     { name: `new: write ${mebibytes} MiB without fsync`, state: 'new', work: shell(`dd if=/dev/zero of=large bs=1M count=${mebibytes} status=none`) },
     { name: `new: cold ls -l of ${files} files`, state: 'new', prepare: each(files, writeSmallFile), work: shell('ls -l >/dev/null') },
+    { name: `new: random reads of 4 KiB with O_DIRECT, ${10 * files}`, state: 'new', prepare: shell('head -c 64M /dev/urandom >large'), work: shell(`fio --name=r --filename=large --rw=randread --bs=4k --direct=1 --numjobs=2 --number_ios=${5 * files} >/dev/null`) },
     { name: `new: create ${files} files on 2 bricks`, state: 'new', volume: 'distribute 2', work: each(files, writeSmallFile) },
     { name: `new: disperse 4+2 create ${half} files`, state: 'new', volume: DISPERSE, work: each(half, writeSmallFile) },
     { name: `new: disperse 4+2 uncached stat of ${half} files`, state: 'new', volume: DISPERSE, prepare: each(half, writeSmallFile), work: each(half, statSync) },
