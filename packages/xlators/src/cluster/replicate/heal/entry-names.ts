@@ -3,16 +3,16 @@
  * the bricks' listings differ. Source: xlators/cluster/afr/src/afr-self-heal-entry.c.
  */
 
-import { Errno, errnoText, type Failure, type Gfid, isInternalEntry, NULL_GFID } from '@ashlar/core'
+import { Errno, errnoText, type Failure, isInternalEntry } from '@ashlar/core'
 import { ChangeKind } from '@ashlar/formats'
 import { indices, without } from '../../shared/child-mask.ts'
-import { readDirectory } from '../../shared/heal/directory-reader.ts'
+import { eachDifferingName } from '../../shared/heal/differing-names.ts'
 import { IndexView } from '../../shared/heal/index-view.ts'
 import { type Replicas, isReplica } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { EntrySource } from './name-plan.ts'
 
-/** Names of one directory that are held in memory; a larger directory is healed as it is read. */
+/** Names of one directory that are held in memory. */
 const NAMES_MAX = 65_536
 
 export interface EntryNames {
@@ -31,7 +31,7 @@ export interface EntryNames {
 
 export function entryNames(job: HealJob, replicas: Replicas, at: EntrySource): EntryNames {
   const granular = job.set.options['granular-entry-heal'] && !needsFullHeal(replicas)
-  return granular ? new GranularNames(job, at) : new AllNames(job, at)
+  return granular ? new GranularNames(job, at) : new AllNames(job)
 }
 
 /** On a directory, the data counters request a full entry heal. No index has the names of an interrupted change. */
@@ -42,11 +42,6 @@ function needsFullHeal(replicas: Replicas): boolean {
       (replica.log.dirty[ChangeKind.ENTRY] !== 0 ||
         replica.log.pending.some(counters => counters[ChangeKind.DATA] !== 0)),
   )
-}
-
-/** The bricks to list: the sinks for surplus entries, then the source for missing ones. */
-function readers(at: EntrySource): number[] {
-  return at.source < 0 ? indices(at.sinks) : [...indices(at.sinks), at.source]
 }
 
 /** True for the internal entries of the root. */
@@ -99,90 +94,31 @@ class Batches {
 class AllNames implements EntryNames {
   readonly full = true
   readonly #job: HealJob
-  readonly #at: EntrySource
 
-  constructor(job: HealJob, at: EntrySource) {
+  constructor(job: HealJob) {
     this.#job = job
-    this.#at = at
   }
 
+  /** No lock is needed: a concurrent change reaches all bricks, or is recorded in the changelog. */
   async each(
     size: number,
     heal: (names: readonly string[]) => Promise<boolean>,
   ): Promise<Unhealed | undefined> {
+    const job = this.#job
+    const { set, ctx, inode: directory } = job
     const batches = new Batches(size, heal)
-    const differing = await this.#compare()
-    if ('kind' in differing) return differing
-    if (differing.names !== undefined) {
-      await batches.add(differing.names)
-      await batches.flush()
-      return undefined
-    }
-    for (const index of readers(this.#at)) {
-      const failed = await this.#read(index, false, entries =>
-        batches.add(entries.map(entry => entry.name)),
-      )
-      if (failed !== undefined) return failed
-      await batches.flush()
-    }
+    const unlisted = await eachDifferingName(
+      { set, ctx, directory, bricks: indices(job.members), ignores: name => isOwn(job, name) },
+      names => batches.add(names),
+    )
+    if (unlisted !== undefined) return unread(job, unlisted.brick, unlisted)
+    await batches.flush()
     return undefined
   }
 
   done(): void {}
 
   async removeHealed(): Promise<void> {}
-
-  /**
-   * The names on which the listings differ; undefined if there are too many to hold. No lock is
-   * needed: a concurrent change reaches all bricks, or is recorded in the changelog.
-   */
-  async #compare(): Promise<{ names: readonly string[] | undefined } | Unhealed> {
-    const listings = new Map<number, Map<string, Gfid>>()
-    let failed: Unhealed | undefined
-    let tooMany = false
-    await Promise.all(
-      indices(this.#job.members).map(async index => {
-        const listing = new Map<string, Gfid>()
-        listings.set(index, listing)
-        failed =
-          (await this.#read(index, true, async entries => {
-            for (const { name, gfid } of entries) listing.set(name, gfid)
-            tooMany ||= listing.size > NAMES_MAX
-            return !tooMany
-          })) ?? failed
-      }),
-    )
-    if (failed !== undefined) return failed
-    if (tooMany) return { names: undefined }
-    const names = new Set([...listings.values()].flatMap(listing => [...listing.keys()]))
-    const all = [...listings.values()]
-    const [one] = all
-    return {
-      names: [...names].filter(name => {
-        const gfid = one?.get(name)
-        if (gfid === undefined || gfid === NULL_GFID) return true
-        return all.some(listing => listing.get(name) !== gfid)
-      }),
-    }
-  }
-
-  async #read(
-    index: number,
-    plus: boolean,
-    page: (entries: readonly { name: string; gfid: Gfid }[]) => Promise<boolean>,
-  ): Promise<Unhealed | undefined> {
-    const { set, ctx, inode: directory } = this.#job
-    const failed = await readDirectory(
-      { set, child: set.child(index), ctx, directory, plus },
-      entries =>
-        page(
-          entries
-            .filter(entry => !isOwn(this.#job, entry.name))
-            .map(entry => ({ name: entry.name, gfid: entry.stat?.gfid ?? NULL_GFID })),
-        ),
-    )
-    return failed === undefined ? undefined : unread(this.#job, index, failed)
-  }
 }
 
 class GranularNames implements EntryNames {
@@ -218,7 +154,7 @@ class GranularNames implements EntryNames {
     if (batches.count > 0) return undefined
     // Pending counters without an indexed name come from a client without granular entry heal.
     this.#full = true
-    return new AllNames(this.#job, this.#at).each(size, heal)
+    return new AllNames(this.#job).each(size, heal)
   }
 
   done(names: readonly string[]): void {
