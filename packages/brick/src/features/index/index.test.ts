@@ -1,6 +1,6 @@
 /** The index over a real brick: what counters do to it, and what a healer reads of it. */
 
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
 import {
   type Ctx,
@@ -275,6 +275,16 @@ describe('features/index', () => {
       expect(looked.stat.ino).toBe(0xffff_ffff_ffff_ffffn)
       const typed = await namesIn(view, 1, new Dict().setInt('get-gfid-type', 1))
       expect(new Map(typed.map(entry => [entry.name, entry.type]))).toEqual(gfids)
+    })
+
+    it('serves other requests while it looks up the types of a long page', async () => {
+      const view = await viewOf('glusterfs.xattrop_index_gfid')
+      for (let n = 0; n < 200; n++)
+        writeFileSync(`${root}/.glusterfs/indices/xattrop/${crypto.randomUUID()}`, '')
+      let served = false
+      setImmediate(() => (served = true))
+      expect(await namesIn(view, 65_536, new Dict().setInt('get-gfid-type', 1))).toHaveLength(200)
+      expect(served).toBe(true)
     })
 
     it('removes an entry by name, and indexes the file again when needed', async () => {

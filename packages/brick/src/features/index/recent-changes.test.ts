@@ -63,6 +63,15 @@ it('lists a directory while it is changed, and for a while afterwards', () => {
   expect(waiting).toEqual([])
 })
 
+it('removes many expired inodes over several ticks', () => {
+  const changed = start()
+  for (let n = 0; n < 1000; n++) changed.touch(String(n) as Gfid)
+  pass(KEPT_MS)
+  expect(disk.size).toBeGreaterThan(500)
+  pass(10)
+  expect(disk.size).toBe(0)
+})
+
 it('passes current and recent changes on to the next process', () => {
   const killed = start()
   killed.begin(ONE)

@@ -10,6 +10,8 @@ import type { Clock, Gfid, Timer } from '@ashlar/core'
 export const CHANGED_KEPT_MS = 2000
 /** By then every file system has committed new entries: ext4 does so every 5 s, XFS every 30 s. */
 export const UNSYNCED_KEPT_MS = 60_000
+/** A minute of `chmod -R` lists 100,000 inodes, and each removal is a blocking unlink. */
+const REMOVALS_PER_TICK = 256
 
 /** A persistent set of gfids. */
 export interface GfidList {
@@ -74,24 +76,27 @@ export class RecentChanges {
   /** Clean shutdown: removes the gfids whose last change is older than `keptMs`. */
   stop(keptMs = this.#keptMs): void {
     this.#timer?.cancel()
-    this.#forget(keptMs)
+    this.#forget(keptMs, Number.POSITIVE_INFINITY)
   }
 
-  #arm(): void {
+  #arm(ms = this.#keptMs): void {
     if (this.#timer !== undefined || this.#uses.size === 0) return
-    this.#timer = this.#clock.after(this.#keptMs, () => {
+    this.#timer = this.#clock.after(ms, () => {
       this.#timer = undefined
-      this.#forget(this.#keptMs)
-      this.#arm()
+      this.#arm(this.#forget(this.#keptMs, REMOVALS_PER_TICK) ? this.#keptMs : 1)
     })
   }
 
-  #forget(keptMs: number): void {
+  /** Returns false if it has stopped after `countMax` removals. */
+  #forget(keptMs: number, countMax: number): boolean {
+    let count = 0
     const latest = this.#clock.monotonic() - keptMs
     for (const [gfid, use] of this.#uses) {
       if (use.changes > 0 || use.ended > latest) continue
       this.#uses.delete(gfid)
       this.#list.remove(gfid)
+      if (++count === countMax) return false
     }
+    return true
   }
 }

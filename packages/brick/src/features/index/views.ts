@@ -3,6 +3,7 @@
  * at each start of the brick. Self-heal lists them, and unlinks the entries that it has healed.
  */
 
+import { setImmediate } from 'node:timers/promises'
 import {
   type ContextKey,
   type Dirent,
@@ -38,6 +39,8 @@ export const VIEW_NAMES = {
 /** Inode number of everything that is not in the volume's tree. */
 const NO_INODE = 0xffff_ffff_ffff_ffffn
 const ENTRY_BYTES = 32
+/** Lookups of indexed inodes before clients get the event loop again. Each can read the disk. */
+const LOOKUPS_PER_TICK = 32
 
 type Kind = 'pending' | 'dirty' | 'entryChanges'
 
@@ -157,8 +160,10 @@ export class Views {
     if (args.fd.anonymous) sys.close(fd)
     if (!listed.ok || args.xdata?.has('get-gfid-type') !== true) return listed
     const entries: Dirent[] = []
-    for (const entry of listed.entries)
+    for (const entry of listed.entries) {
       entries.push({ ...entry, type: await this.#typeOf(entry.name) })
+      if (entries.length % LOOKUPS_PER_TICK === 0) await setImmediate()
+    }
     return { ...listed, entries }
   }
 
