@@ -81,7 +81,7 @@ export interface Commands {
     { readonly directory: string; readonly entries: readonly Entry[] },
     readonly EntryResult[] | null,
   ]
-  /** A page of a directory's entries. An empty page is the last. */
+  /** The next page of a directory's entries, after `first` of them. An empty page is the last. */
   names: [{ readonly directory: string; readonly first: number }, readonly string[] | null]
   update: [Update, true | null]
   checksum: [

@@ -1,7 +1,7 @@
 /** Destination: runs a mirror's commands on a brick directory that no client uses. They block. */
 
 import { rmSync, writeFileSync } from 'node:fs'
-import { Errno, isBrickEntry, type Random } from '@ashlar/core'
+import { Errno, type Gfid, isBrickEntry, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
 import {
@@ -16,7 +16,7 @@ import {
   locateUnlinked,
   must,
   openFile,
-  pagesOf,
+  withAccess,
 } from '../disk.ts'
 import { readStored } from '../posix/allocate.ts'
 import { isRegular } from '../posix/brick.ts'
@@ -26,7 +26,8 @@ import { type Handlers, INDEX_KINDS, type Update } from './commands.ts'
 import { Namespace } from './namespace.ts'
 import { receiveUndoLog, removeUndoLog } from './undo-log.ts'
 
-const NAMES_PER_PAGE = 1024
+/** About 250 names, which the source may have to stat in one tick. */
+const NAMES_PAGE_BYTES = 8192
 export const PUNCH = sys.FALLOC_FL_PUNCH_HOLE | sys.FALLOC_FL_KEEP_SIZE
 
 export class Destination {
@@ -35,8 +36,9 @@ export class Destination {
   readonly #random: Random
   readonly #requireSpace: () => void
   readonly #indices = new Map<string, LinkDirectory>()
-  /** The directory that is being listed. */
-  #listing: string[] = []
+  readonly #reader = new sys.DirectoryReader(NAMES_PAGE_BYTES)
+  /** Where the next page of the directory that is being listed begins. */
+  #listedTo = 0n
 
   /** `requireSpace` throws if no more data may be written. */
   constructor(tree: Tree, random: Random, requireSpace: () => void) {
@@ -49,14 +51,8 @@ export class Destination {
   readonly handlers: Omit<Handlers, 'begin' | 'checkpoint' | 'seal'> = {
     entries: ({ directory, entries }) => this.namespace.apply(gfidFrom(directory), entries),
     names: ({ directory, first }) => {
-      const gfid = gfidFrom(directory)
-      const fd = directoryFd(this.#tree, gfid)
-      if (fd === undefined) return null
-      if (first === 0) {
-        const names = [...pagesOf(this.#tree, fdPath(fd))].flat()
-        this.#listing = names.filter(name => !isBrickEntry(gfid, name))
-      }
-      return this.#listing.slice(first, first + NAMES_PER_PAGE)
+      if (first === 0) this.#listedTo = 0n
+      return this.#nextNames(gfidFrom(directory))
     },
     update: (update, data) => this.#update(update, data),
     checksum: async ({ gfid, offset, length }) => {
@@ -100,6 +96,27 @@ export class Destination {
     const index = this.#indices.get(kind)
     if (index === undefined) throw new Error(`there is no index ${kind}`)
     return index
+  }
+
+  #nextNames(directory: Gfid): string[] | null {
+    const cached = directoryFd(this.#tree, directory)
+    if (cached === undefined) return null
+    const path = fdPath(cached)
+    const open = (): number => sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.CLOEXEC)
+    const fd = must<number>(withAccess(this.#tree, path, open), 'open a directory')
+    try {
+      must(sys.seekDirectory(fd, this.#listedTo), 'list a directory')
+      for (;;) {
+        const entries = must(this.#reader.read(fd), 'list a directory')
+        this.#listedTo = entries.at(-1)?.offset ?? this.#listedTo
+        const names = entries
+          .map(({ name }) => name)
+          .filter(name => name !== '.' && name !== '..' && !isBrickEntry(directory, name))
+        if (names.length > 0 || entries.length === 0) return names
+      }
+    } finally {
+      sys.close(fd)
+    }
   }
 
   #update(update: Update, data?: Buffer): true | null {

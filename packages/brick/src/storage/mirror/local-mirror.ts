@@ -8,9 +8,17 @@ import { gfidFrom, locate, must, openFile, statOf } from '../disk.ts'
 import { isRegular } from '../posix/brick.ts'
 import { VOLUME_ID_KEY } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
+import { removeTree } from '../remove-tree.ts'
 import { readAttributes, writeAttributes } from './attributes.ts'
 import type { ChangeFeed } from './change-feed.ts'
-import type { Attributes, Commands, EntryResult, Handlers, Send } from './commands.ts'
+import {
+  type Attributes,
+  type Commands,
+  type EntryResult,
+  type Handlers,
+  INDEX_KINDS,
+  type Send,
+} from './commands.ts'
 import { Destination } from './destination.ts'
 import { copyRange } from './local-copy.ts'
 import type { ObjectCopy } from './object-copy.ts'
@@ -74,6 +82,12 @@ export class LocalMirror {
       ...handlers,
       begin: () => earlier?.since ?? 0,
       entries: args => this.#entries(args),
+      clearIndices: async args => {
+        // The command blocks the brick's thread, and an index from a heal can list every file.
+        for (const kind of INDEX_KINDS)
+          await removeTree(`${target.root}/.glusterfs/indices/${kind}`)
+        return handlers.clearIndices(args, undefined)
+      },
       purge: () => this.hurried || namespace.purge(PURGED_PER_COMMAND),
     }
     namespace.open()

@@ -55,6 +55,8 @@ const CHECKPOINT_MS = 10_000
 const CHECKPOINT_TREES_MAX = 10_000
 /** An object that is forgotten is only compared once more. */
 const VERIFIED_MAX = 1_000_000
+/** Of further names in a directory of the destination, only those that the source lacks are held. */
+const HELD_NAMES_MAX = 4096
 const TARGET_BYTES_MAX = 4096
 
 const UNCHANGED: DataChange = { from: Number.POSITIVE_INFINITY, blocks: new Set() }
@@ -253,11 +255,12 @@ export class Session {
   async #visit(gfid: Gfid, throttled: boolean): Promise<Visit<Gfid> | undefined> {
     const directory = gfidText(gfid)
     const extra = new Set<string>()
-    for (let first = 0; ; first = extra.size) {
+    for (let first = 0; ; ) {
       const page = await this.#send('names', { directory, first })
       if (page === null) return undefined
       if (page.length === 0) break
-      for (const name of page) extra.add(name)
+      for (const name of first < HELD_NAMES_MAX ? page : this.#lacking(gfid, page)) extra.add(name)
+      first += page.length
     }
     const fd = directoryFd(this.#tree, gfid)
     if (fd === undefined) return void this.#verified.delete(gfid)
@@ -271,6 +274,15 @@ export class Session {
     await this.#copyEntries(gfid, [...extra], { subdirectories, throttled })
     await this.#deps.copy({ gfid, change: UNCHANGED })
     return { subdirectories, leave: () => void this.#unfinished.delete(gfid) }
+  }
+
+  /** The names that the source does not have. A later removal is in the journal. */
+  #lacking(directory: Gfid, names: readonly string[]): readonly string[] {
+    const fd = directoryFd(this.#tree, directory)
+    if (fd === undefined) return names
+    return withAccess(this.#tree, fdPath(fd), () =>
+      names.filter(name => statOf(fd, name) === undefined),
+    )
   }
 
   async #replay(): Promise<void> {

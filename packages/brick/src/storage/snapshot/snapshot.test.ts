@@ -319,6 +319,16 @@ describe('a brick', () => {
     expect(changedAt(`${snapshotPath(root, id)}/same`)).toBe(same)
   })
 
+  test('a recycled tree loses its surplus entries from every page of a large directory', async () => {
+    for (let n = 0; n < 20; n++) await brick.volume.write(`/kept${n}`, 'kept')
+    await take()
+    const old = snapshotPath(root, id)
+    for (let n = 0; n < 5000; n++) fs.linkSync(`${old}/kept0`, `${old}/surplus${n}`)
+    deleteSnapshot(root, id, { keepAsSpare: true })
+    const atCut = await take({ recycle: true })
+    expect(brickContents(snapshotPath(root, id))).toEqual(atCut)
+  })
+
   test.each([
     ['holds its writers for too long', ['hold', 'cut'], HOLD_MS_MAX, 'held its writers'],
     ['is not polled', [], 60_000, 'not polled'],
