@@ -16,6 +16,8 @@ export class ListingProgress {
   readonly #before: ListingProgress | undefined
   /** The names that this brick has returned, in order, each with the offset that follows it. */
   #returned: Map<string, bigint> | undefined = new Map()
+  /** A reader continues within these, which saves a search of all names for each page. */
+  #lastPage: readonly Dirent[] = []
 
   private constructor(earlier?: ReadonlySet<string>, before?: ListingProgress) {
     this.#earlier = earlier
@@ -40,6 +42,7 @@ export class ListingProgress {
    */
   knows(offset: bigint): boolean {
     if (offset === 0n || this.#before === undefined || this.#returned === undefined) return true
+    if (this.#lastPage.some(entry => entry.offset === offset)) return true
     for (const place of this.#returned.values()) if (place === offset) return true
     return false
   }
@@ -48,6 +51,7 @@ export class ListingProgress {
   record<E extends Dirent>(entries: readonly E[]): readonly E[] {
     for (const { name, offset } of entries) this.#returned?.set(name, offset)
     if (this.#returned !== undefined && this.#returned.size > NAMES_MAX) this.#returned = undefined
+    if (this.#before !== undefined) this.#lastPage = entries
     const earlier = this.#earlier
     return earlier === undefined ? entries : entries.filter(({ name }) => !earlier.has(name))
   }
