@@ -40,6 +40,7 @@ export { arbiter } from './features/arbiter/index.ts'
 export { ChangingFiles } from './features/index/changing-files.ts'
 export { changesAttributes, ChangingNames } from './features/index/changing-names.ts'
 export type { DirtyList } from './features/index/dirty-list.ts'
+export { withEntryWatches } from './features/index/entry-watches.ts'
 export type { HistoryMedium } from './features/index/history.ts'
 export { withPowerSafety } from './features/index/power-safety.ts'
 export {
@@ -60,7 +61,13 @@ export {
   type ServerControl,
 } from './server/serving.ts'
 export { BitrotControl } from './storage/bitrot/control.ts'
-export { SIGNATURE_KEY, VERSION_KEY } from './storage/bitrot/format.ts'
+export {
+  encodeSignature,
+  encodeVersion,
+  FIRST_VERSION,
+  SIGNATURE_KEY,
+  VERSION_KEY,
+} from './storage/bitrot/format.ts'
 export { bitrotStub } from './storage/bitrot/index.ts'
 export { DAMAGE_LISTS } from './storage/bitrot/marks.ts'
 export type { BitrotReport, BitrotSettings } from './storage/bitrot/protocol.ts'
@@ -79,6 +86,9 @@ export type { JournalStore } from './storage/journal/store.ts'
 export type { Omitted } from './storage/mirror/omissions.ts'
 export { BEHIND_FILE } from './storage/posix/custody.ts'
 export { posix } from './storage/posix/index.ts'
+export { freshMdata, MDATA_KEY, printMdata } from './storage/posix/mdata.ts'
+export { recordKey as gfid2pathKey } from './storage/posix/names-record.ts'
+export { createTree } from './storage/posix/setup.ts'
 export { placeFile, type PlaceRecord, readPlace } from './storage/posix/place.ts'
 export { QuotaControl } from './storage/quota/control.ts'
 export { quotaOptions } from './storage/quota/options.ts'
@@ -106,6 +116,7 @@ export {
   dropSpare,
   listSnapshots,
   purgeSnapshots,
+  writeRecord as writeSnapshotRecord,
 } from './storage/snapshot/layout.ts'
 export { measureSnapshot, methodOf as snapshotMethodOf } from './storage/snapshot/space.ts'
 export {

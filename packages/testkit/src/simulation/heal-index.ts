@@ -40,6 +40,7 @@ import {
   TornFiles,
   UNSYNCED_KEPT_MS,
   WatchList,
+  withEntryWatches,
   withPowerSafety,
 } from '@ashlar/brick'
 import { isZero } from './counters.ts'
@@ -70,17 +71,20 @@ export function healIndex(disk: Disk): AnyXlatorDefinition {
     type: 'testing/heal-index',
     options: {},
     create: self =>
-      withPowerSafety(makeIndex(self, disk), {
-        self,
-        medium: disk.history,
-        flag: disk,
-        isHealed: () => disk.pending.size === 0,
-        roleOf: key => WATCHED.roleOf(key),
-        syncIndex: async () => {
-          disk.commit()
-          return 0
-        },
-      }),
+      withEntryWatches(
+        self.child,
+        withPowerSafety(makeIndex(self, disk), {
+          self,
+          medium: disk.history,
+          flag: disk,
+          isHealed: () => disk.pending.size === 0,
+          roleOf: key => WATCHED.roleOf(key),
+          syncIndex: async () => {
+            disk.commit()
+            return 0
+          },
+        }),
+      ),
   })
 }
 

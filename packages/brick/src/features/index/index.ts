@@ -43,6 +43,7 @@ import { CHANGED_KEPT_MS, RecentChanges, UNSYNCED_KEPT_MS } from './recent-chang
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
 import type { DirtyList } from './dirty-list.ts'
+import { withEntryWatches } from './entry-watches.ts'
 import { countersIn, HeldMarks } from './held-marks.ts'
 import { HistoryDirectory } from './history-directory.ts'
 import { withPowerSafety } from './power-safety.ts'
@@ -163,7 +164,7 @@ class Index implements Xlator {
   assembled(): Xlator {
     const brick = this.#brick
     if (brick === undefined) return this
-    return withPowerSafety(this, {
+    withPowerSafety(this, {
       self: this.#self,
       medium: new HistoryDirectory(brick.root),
       flag: brick.custody,
@@ -171,6 +172,7 @@ class Index implements Xlator {
       roleOf: key => this.#watch.roleOf(key),
       syncIndex: directory => this.#store.sync(directory),
     })
+    return withEntryWatches(this.#child, this)
   }
 
   async start(): Promise<void> {

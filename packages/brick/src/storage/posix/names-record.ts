@@ -18,7 +18,7 @@ const hasher = await xxhash()
 /** Room for a gfid's text, a slash and a name. */
 const written = Buffer.alloc(512)
 
-function recordKey(text: Buffer): string {
+export function recordKey(text: Buffer): string {
   return PREFIX + hasher.h64Raw(text, 0n).toString(16).padStart(16, '0')
 }
 

@@ -17,6 +17,7 @@ import {
   MARK_HELD,
   NO_CAPABILITIES,
   OpenFlag,
+  ROOT_GFID,
   SetAttr,
 } from '@ashlar/core'
 import {
@@ -400,6 +401,41 @@ test('a full heal compares the entries of a directory that a client is changing'
   rmSync(path)
   healerOf((await startDaemon()).top)!.healFull()
   await until('the entry is back', 10_000, () => existsSync(path))
+})
+
+test.each([
+  ['does not list it under the lock', false],
+  ['lists it again if a brick has lost its watch', true],
+])('the heal of a directory that a client is changing %s', async (_, losesWatch) => {
+  await start(2, 1)
+  for (const name of ['removed', 'renamed', 'linked']) await volume.write(`/${name}`, name)
+  await cut(2)
+  good(await volume.mkdir('/missed'))
+  await rejoin()
+  const healer = await bricks.join(disperse, options)
+  let listings = 0
+  let changed = false
+  const change = async () => {
+    good(await volume.unlink('/removed'))
+    good(await volume.rename('/renamed', '/new name'))
+    good(await volume.link('/linked', '/link'))
+    await volume.write('/created', 'created')
+    changed = true
+  }
+  let changing: Promise<void> | undefined
+  for (const index of [0, 1, 2]) {
+    healer.faultInjector(index).interfere(async fop => {
+      if (fop === 'opendir') listings += 1
+      // The first lock after the listings.
+      if (fop === 'inodelk' && listings > 0) await (changing ??= change())
+      return fop === 'ipc' && changed && losesWatch && index === 0
+        ? failure(Errno.ESTALE)
+        : undefined
+    })
+  }
+  expect(await healerOf(healer.top)!.redundancy.heal(ROOT_GFID)).toBeUndefined()
+  expect(tree(2)).toEqual(['created', 'link', 'linked', 'missed', 'new name'])
+  expect(listings > 3).toBe(losesWatch)
 })
 
 test('an empty replacement is filled, and a full heal restores a deleted fragment', async () => {

@@ -1,12 +1,17 @@
 /**
- * Entry heal: compares the listings of a directory on all bricks, and heals the entries that
- * differ.
+ * Entry heal: compares the listings of a directory on all bricks, and heals the entries that differ.
+ * Clients send no entry operation to a stale brick, so the heal must then catch up with their changes,
+ * and end under the lock. The bricks report the changed names (formats/src/entry-watch.ts); if one
+ * cannot, the directory is listed again.
  */
 
-import { type Inode, isBrickEntry, NULL_GFID } from '@ashlar/core'
-import { type ChildMask, size } from '../../shared/child-mask.ts'
+import { gfidText, type Inode, isBrickEntry, nameByteLength } from '@ashlar/core'
+import { entryWatchCall, WATCHED_NAMES_MAX, WATCHED_NAMES_PER_REPLY } from '@ashlar/formats'
+import { type ChildMask, indices, NO_CHILDREN, without } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
-import { readDirectory } from '../../shared/heal/directory-reader.ts'
+import { eachDifferingName } from '../../shared/heal/differing-names.ts'
+import { syncBricks } from '../../shared/heal/sync.ts'
+import { succeeded } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import type { NameHealer } from './name.ts'
@@ -16,89 +21,143 @@ import { firstFailure, locked, STOPPED, type Unhealed } from './outcome.ts'
 const BATCH_NAMES = 32
 const BATCH_MS = 250
 const PASSES_MAX = 8
+/** NAME_MAX of limits.h. */
+const NAME_BYTES_MAX = 255
 
-interface EntryJob {
-  readonly bricks: ChildMask
-  readonly names: NameHealer
-  readonly held?: InodeLock
-  readonly stopped: () => boolean
-}
+export class EntryHeal {
+  readonly #set: DisperseSet
+  readonly #directory: Inode
+  readonly #names: NameHealer
+  readonly #stopped: () => boolean
+  readonly #failures = new Map<string, Unhealed>()
+  #bricks = NO_CHILDREN
+  /** The bricks that have begun a watch. */
+  #watching = NO_CHILDREN
+  /** The watches have every name that can differ after the last pass. */
+  #watched = false
+  /** How long the last pass has spent on healing names. */
+  #healingMs = 0
 
-/**
- * Heals all differences. Takes the lock for each batch, unless the caller passes it as `held`. The pass
- * with `held` blocks clients, so earlier ones catch up with their changes until one batch is enough.
- */
-export async function healEntries(
-  set: DisperseSet,
-  directory: Inode,
-  job: EntryJob,
-): Promise<Unhealed | undefined> {
-  for (let pass = 1; ; pass++) {
-    const differing = await differingNames(set, directory, job.bricks)
-    if (!Array.isArray(differing)) return differing
-    const began = set.env.clock.monotonic()
-    const failed = await healNames(set, directory, job, differing)
-    const short = set.env.clock.monotonic() - began < BATCH_MS
-    if (failed !== undefined || job.held !== undefined || short || pass === PASSES_MAX)
-      return failed
+  constructor(set: DisperseSet, directory: Inode, names: NameHealer, stopped: () => boolean) {
+    this.#set = set
+    this.#directory = directory
+    this.#names = names
+    this.#stopped = stopped
   }
-}
 
-async function healNames(
-  set: DisperseSet,
-  directory: Inode,
-  job: EntryJob,
-  differing: readonly string[],
-): Promise<Unhealed | undefined> {
-  const { clock } = set.env
-  const failures = new Map<string, Unhealed>()
-  // The old name of a renamed file can be removed only once the new name exists: two rounds.
-  for (const round of [() => differing, () => [...failures.keys(), ...job.names.asides]]) {
-    const names = round().toReversed()
+  /** The caller holds the directory's lock, and calls `end` later. */
+  async begin(bricks: ChildMask): Promise<undefined> {
+    this.#bricks = bricks
+    if (!this.#set.supportCompounds(bricks)) return
+    const begun = succeeded(await this.#send(bricks, 'begin'))
+    this.#watching |= begun
+    this.#watched = begun === bricks
+  }
+
+  async end(): Promise<void> {
+    await this.#send(this.#watching, 'end')
+  }
+
+  /** Takes the lock for each batch, and repeats until little is left for `finish`. */
+  async run(): Promise<Unhealed | undefined> {
+    const set = this.#set
+    const { clock } = set.env
+    for (let pass = 1; pass <= PASSES_MAX; pass++) {
+      const began = clock.monotonic()
+      const changed = pass === 1 ? undefined : await this.#changedNames()
+      let failed: Unhealed | undefined
+      if (pass > 1 && changed === undefined)
+        failed = await locked(set, this.#directory, () => this.begin(this.#bricks))
+      failed ??= await this.#pass(changed)
+      // This shortens the sync under the lock.
+      if (changed === undefined && this.#healingMs >= BATCH_MS)
+        failed ??= firstFailure(set, await syncBricks(set, this.#bricks, this.#directory), 'flush')
+      // Without watches, a further pass would not shorten the listing.
+      const tookMs = this.#watched ? clock.monotonic() - began : this.#healingMs
+      if (failed !== undefined || tookMs < BATCH_MS) return failed
+    }
+    return undefined
+  }
+
+  /** Heals the entries that clients have changed since `run`. */
+  async finish(held: InodeLock): Promise<Unhealed | undefined> {
+    return this.#pass(await this.#changedNames(), held)
+  }
+
+  #send(bricks: ChildMask, action: 'begin' | 'take' | 'end') {
+    const request = { action, directory: gfidText(this.#directory.gfid) }
+    return this.#set.onAll(bricks, child => entryWatchCall.send(child, HEAL_CTX, request))
+  }
+
+  /** Undefined if the bricks' record is incomplete. */
+  async #changedNames(): Promise<string[] | undefined> {
+    const names = new Set<string>()
+    for (let n = 0; this.#watched && n <= WATCHED_NAMES_MAX; n += WATCHED_NAMES_PER_REPLY) {
+      const replies = await this.#send(this.#bricks, 'take')
+      if (succeeded(replies) !== this.#bricks) break
+      const pages = replies.map(reply => (reply?.ok === true ? reply.result : []))
+      for (const name of pages.flat()) if (isEntryName(this.#directory, name)) names.add(name)
+      if (pages.every(page => page.length < WATCHED_NAMES_PER_REPLY)) return [...names]
+    }
+    this.#watched = false
+    return undefined
+  }
+
+  /** Heals the `changed` names, or else those on which the listings differ. */
+  async #pass(changed: string[] | undefined, held?: InodeLock): Promise<Unhealed | undefined> {
+    this.#healingMs = 0
+    return (
+      (await (changed === undefined ? this.#healDiffering(held) : this.#heal(changed, held))) ??
+      // The old name of a renamed file can be removed only once the new name exists.
+      (await this.#heal([...this.#failures.keys(), ...this.#names.asides], held)) ??
+      this.#failures.values().next().value
+    )
+  }
+
+  async #healDiffering(held: InodeLock | undefined): Promise<Unhealed | undefined> {
+    const [set, directory] = [this.#set, this.#directory]
+    const ignores = (name: string): boolean => isBrickEntry(directory.gfid, name)
+    let failed: Unhealed | undefined
+    const unlisted = await eachDifferingName(
+      { set, ctx: HEAL_CTX, directory, bricks: indices(this.#bricks), ignores },
+      async names => (failed = await this.#heal(names, held)) === undefined,
+    )
+    const replies = set.children.map((_, index) =>
+      index === unlisted?.brick ? unlisted : undefined,
+    )
+    return failed ?? firstFailure(set, replies, 'list the directory')
+  }
+
+  /** Returns the failure that ends the heal. Those of single names go to `#failures`. */
+  async #heal(all: readonly string[], held: InodeLock | undefined): Promise<Unhealed | undefined> {
+    const { clock } = this.#set.env
+    const began = clock.monotonic()
+    const names = all.toReversed()
     const healBatch = async (lock: InodeLock): Promise<undefined> => {
+      // A brick that has failed to lock misses this batch, and only a listing would show that.
+      if (without(this.#bricks, lock.present) !== NO_CHILDREN) this.#watched = false
       const deadline = clock.monotonic() + BATCH_MS
       for (let count = 0; count < BATCH_NAMES && names.length > 0; count++) {
         const name = names.pop() as string
-        const failed = await job.names.heal(lock, name)
-        if (failed === undefined) failures.delete(name)
-        else failures.set(name, failed)
+        const failed = await this.#names.heal(lock, name)
+        if (failed === undefined) this.#failures.delete(name)
+        else this.#failures.set(name, failed)
         if (clock.monotonic() > deadline) return
       }
     }
     while (names.length > 0) {
-      if (job.stopped()) return STOPPED
-      const failed = await (job.held === undefined
-        ? locked(set, directory, healBatch)
-        : healBatch(job.held))
+      if (this.#stopped()) return STOPPED
+      const failed = await (held === undefined
+        ? locked(this.#set, this.#directory, healBatch)
+        : healBatch(held))
       if (failed !== undefined) return failed
     }
+    this.#healingMs += clock.monotonic() - began
+    return undefined
   }
-  return [...failures.values()][0]
 }
 
-async function differingNames(
-  set: DisperseSet,
-  directory: Inode,
-  bricks: ChildMask,
-): Promise<string[] | Unhealed> {
-  const seen = new Map<string, { readonly gfid: string; matches: number }>()
-  const failures = await set.onAll(bricks, child => {
-    // A listing can repeat a name while the directory changes.
-    const listed = new Set<string>()
-    return readDirectory({ set, child, ctx: HEAL_CTX, directory, plus: true }, async page => {
-      for (const { name, stat } of page) {
-        if (listed.has(name) || isBrickEntry(directory.gfid, name)) continue
-        listed.add(name)
-        const gfid = stat?.gfid ?? NULL_GFID
-        const entry = seen.get(name) ?? { gfid, matches: 0 }
-        if (entry.gfid === gfid && gfid !== NULL_GFID) entry.matches += 1
-        seen.set(name, entry)
-      }
-      return true
-    })
-  })
-  return (
-    firstFailure(set, failures, 'list the directory') ??
-    [...seen].filter(([, { matches }]) => matches !== size(bricks)).map(([name]) => name)
-  )
+/** A brick also records the names of operations that it rejects. Their lookups would fail the heal. */
+function isEntryName(directory: Inode, name: string): boolean {
+  return nameByteLength(name) <= NAME_BYTES_MAX && !isBrickEntry(directory.gfid, name)
 }

@@ -16,7 +16,7 @@ import { lockStep } from '../acquire.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import { dataSinks, prepareSinks, rebuild } from './data.ts'
-import { healEntries } from './entry.ts'
+import { EntryHeal } from './entry.ts'
 import { healMetadata } from './metadata.ts'
 import { NameHealer } from './name.ts'
 import {
@@ -64,6 +64,7 @@ class InodeHeal {
   readonly #inode: Inode
   readonly #stopped: () => boolean
   readonly #names: NameHealer
+  readonly #entries: EntryHeal
   readonly #losses: Losses
   #promoted = false
 
@@ -72,6 +73,7 @@ class InodeHeal {
     this.#inode = inode
     this.#stopped = stopped
     this.#names = new NameHealer(set)
+    this.#entries = new EntryHeal(set, inode, this.#names, stopped)
     this.#losses = set.losses
   }
 
@@ -105,6 +107,7 @@ class InodeHeal {
         return unhealed(Errno.EIO, `fewer than ${set.dataCount} bricks have it`)
       return await this.#heal(stat?.blocks ?? 0)
     } finally {
+      await this.#entries.end()
       await send(held, 'unlock')
     }
   }
@@ -128,15 +131,15 @@ class InodeHeal {
     let sinks = NO_CHILDREN
     const start = await locked(set, inode, async lock => {
       await lock.level()
+      if (inode.isDirectory) await this.#entries.begin(lock.present)
       if (inode.type !== S_IFREG) return lock
       sinks = dataSinks(set, lock)
       return (await prepareSinks(set, lock, sinks)) ?? lock
     })
     if (!start.ok) return start
     const bricks = start.present
-    const entries = { bricks, names: this.#names, stopped }
     let failed: Unhealed | undefined
-    if (inode.isDirectory) failed = await healEntries(set, inode, entries)
+    if (inode.isDirectory) failed = await this.#entries.run()
     else if (inode.type === S_IFREG && (sinks !== NO_CHILDREN || start.suspect))
       failed = await rebuild(set, { start, blocks, sinks, stopped })
     if (failed !== undefined) return failed
@@ -145,7 +148,7 @@ class InodeHeal {
       if (inode.isDirectory) {
         // Clients do not send entry operations to a stale brick, so repeat with the lock held.
         if (end.initial.version[0] !== start.initial.version[0])
-          failed = await healEntries(set, inode, { ...entries, held: end })
+          failed = await this.#entries.finish(end)
         // The sources' marks of the new entries must be on the disks too.
         if (this.#names.progress)
           failed ??= firstFailure(set, await syncBricks(set, bricks, inode), 'flush')
