@@ -30,8 +30,8 @@ test('returns each changed name once, in pages, and none of the healer', async (
 })
 
 test.each([
-  ['an overflow', () => change(WATCHED_NAMES_MAX + 1)],
-  ['a disconnect', () => watches.clientGone('healer')],
+  ['an overflow', async () => change(WATCHED_NAMES_MAX + 1)],
+  ['a disconnect', async () => watches.clientGone('healer')],
   ['the begin of another healer', () => send('begin', { ...HEALER, client: 'other' })],
   ['its end', () => send('end')],
 ])('a watch is stale after %s', async (_, cause) => {
