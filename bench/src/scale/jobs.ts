@@ -58,23 +58,25 @@ async function poll(
   return true
 }
 
-/** Lists the files with their sizes through a second mount, the large directory first. */
-const list: Prepare = async volume => {
-  const { path } = await volume.cluster.mount('gv0')
-  return async timeUp => {
-    const elapsed = stopwatch()
-    const words = ['-ignore_readdir_race', '-name', 'file-*', '-printf', '%s\n']
-    const find = spawn('find', [`${path}/large`, `${path}/tree`, ...words], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
-    timeUp.addEventListener('abort', () => find.kill())
-    let files = 0
-    createInterface(find.stdout).on('line', size => {
-      if (Number(size) === TYPES[volume.type].fileBytes) files += 1
-    })
-    await once(find, 'close')
-    if (!find.killed) assert.equal(files, volume.files)
-    return { seconds: elapsed(), finished: !find.killed, files }
+/** Runs a command that prints each file's size in a second mount, the large directory first. */
+function list(program: string, words: readonly string[]): Prepare {
+  return async volume => {
+    const { path } = await volume.cluster.mount('gv0')
+    return async timeUp => {
+      const elapsed = stopwatch()
+      const child = spawn(program, [`${path}/large`, `${path}/tree`, ...words], {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      })
+      timeUp.addEventListener('abort', () => child.kill())
+      const size = ` ${TYPES[volume.type].fileBytes} `
+      let files = 0
+      createInterface(child.stdout).on('line', line => {
+        if (line.includes(size) && line.includes('file-')) files += 1
+      })
+      await once(child, 'close')
+      if (!child.killed) assert.equal(files, volume.files)
+      return { seconds: elapsed(), finished: !child.killed, files }
+    }
   }
 }
 
@@ -226,7 +228,12 @@ const quota: Prepare = async volume => {
 }
 
 export const JOBS: readonly { name: string; type: VolumeType; prepare: Prepare }[] = [
-  { name: 'list', type: 'replica 2', prepare: list },
+  { name: 'list', type: 'replica 2', prepare: list('ls', ['-nRU', '--ignore=new-*']) },
+  {
+    name: 'find',
+    type: 'replica 2',
+    prepare: list('find', ['-ignore_readdir_race', '-name', 'file-*', '-printf', ' %s %f\n']),
+  },
   { name: 'crash-replica', type: 'replica 2', prepare: restart(false) },
   { name: 'power-replica', type: 'replica 2', prepare: restart(true) },
   { name: 'crash-disperse', type: 'disperse 2+1', prepare: restart(false) },
