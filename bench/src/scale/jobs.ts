@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
+import { opendir, writeFile } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BEHIND_FILE, type SnapshotBrick, SNAPSHOTS_DIRECTORY, takeSnapshot } from '@ashlar/brick'
@@ -116,6 +116,12 @@ function restart(losesPower: boolean): Prepare {
   }
 }
 
+async function hasFile(directory: string): Promise<boolean> {
+  if (!existsSync(directory)) return false
+  for await (const { name } of await opendir(directory)) if (name.startsWith('file-')) return true
+  return false
+}
+
 /** Counts the new brick's entries. Self-heal creates a directory's entries before it copies their data. */
 const replace: Prepare = async volume => {
   const place = await volume.addDisk()
@@ -128,6 +134,9 @@ const replace: Prepare = async volume => {
       const test = `-name .glusterfs -prune -o -name file-* ${size} -printf .`.split(/ +/)
       return (await succeed('find', [brick, '-ignore_readdir_race', ...test])).length
     }
+    // Self-heal first compares the listings, which would distort a sampled rate.
+    await poll(timeUp, () => hasFile(`${brick}/large`))
+    const [before, began] = [await count(''), elapsed()]
     const index = `${volume.brick(0)}/.glusterfs/indices/xattrop`
     // Counting is costly, so it waits until the index fits into one block.
     const finished = await poll(
@@ -137,13 +146,9 @@ const replace: Prepare = async volume => {
         existsSync(`${brick}/tree/d0/file-0`) &&
         (await count('-size +0')) === volume.files,
     )
-    const seconds = elapsed()
-    return {
-      seconds,
-      finished,
-      files: await count(''),
-      note: `${await count('-size +0')} with data`,
-    }
+    const seconds = elapsed() - began
+    const files = (await count('')) - before
+    return { seconds, finished, files, note: `after ${began.toFixed(1)} s until the first entry` }
   }
 }
 
