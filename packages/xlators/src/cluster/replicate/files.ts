@@ -7,6 +7,7 @@ import {
   type ContextKey,
   type Ctx,
   Dict,
+  entryLoc,
   Errno,
   type Failure,
   failure,
@@ -19,6 +20,7 @@ import {
   OpenFlag,
   type Reply,
   type StatfsReply,
+  type Subvolume,
 } from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { brickOfOffset } from '../shared/listing-progress.ts'
@@ -207,7 +209,10 @@ export class Files {
   /** Returns the free space of the fullest brick, since every write goes to all. */
   async statfs(ctx: Ctx, args: FopArgs['statfs']): Promise<Reply<'statfs'>> {
     const set = this.#set
-    const replies = await set.onAll(set.up & set.dataBricks, child => child.statfs(ctx, args))
+    const replies = await set.onAll(set.up & set.dataBricks, async (child, index) => {
+      if (!set.supports(index, 'stableHandles')) await lookUpPath(child, ctx, args.loc.inode)
+      return child.statfs(ctx, args)
+    })
     let least: StatfsReply | undefined
     for (const reply of replies) {
       if (reply?.ok !== true) continue
@@ -215,6 +220,17 @@ export class Files {
     }
     return least ?? worstOf(failuresIn(replies))
   }
+}
+
+/**
+ * With quota, a GlusterFS brick never replies to the statfs of a directory that it knows only by its
+ * gfid, as when another replica has served the lookups. The statfs itself reports any failure.
+ */
+async function lookUpPath(child: Subvolume, ctx: Ctx, inode: Inode): Promise<void> {
+  const [dentry] = inode.dentries
+  if (dentry === undefined) return
+  await lookUpPath(child, ctx, dentry.parent)
+  await child.lookup(ctx, { loc: entryLoc(dentry.parent, dentry.name, inode) })
 }
 
 function available({ statfs }: StatfsReply): number {
