@@ -1,59 +1,23 @@
 // Three Debian roots with the .deb, under their own systemd. Needs root, debootstrap and systemd-nspawn.
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import {
-  Container,
-  createDebianRoot,
-  machineObstacle,
-  programObstacle,
-  skipReason,
-  succeed,
-  TestPool,
-  until,
-} from '@ashlar/testkit'
+import { type Container, skipReason, TestPool, until } from '@ashlar/testkit'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { buildDeb, containerOf, createImage, systemdObstacle } from './systemd-servers.ts'
 import { startWriter } from './writer.ts'
 
-const reason = skipReason(
-  'reboots',
-  machineObstacle() ?? programObstacle('debootstrap', 'systemd-nspawn', 'dpkg-deb'),
-)
-const PACKAGER = fileURLToPath(new URL('../packaging/main.mjs', import.meta.url))
+const reason = skipReason('reboots', systemdObstacle())
 
 describe.skipIf(reason !== undefined)('servers under systemd', () => {
   test('reboot in turn, and a writer notices nothing', { timeout: 1_500_000 }, async () => {
     const scratch = mkdtempSync(join(tmpdir(), 'ashlar-reboots-'))
     onTestFinished(() => rmSync(scratch, { recursive: true, force: true }), 300_000)
-    const image = join(scratch, 'image')
-    const [deb] = await Promise.all([
-      succeed(process.execPath, [PACKAGER, '--output', scratch, 'deb'], { timeoutMs: 600_000 }),
-      createDebianRoot(image),
-    ])
-    copyFileSync(deb.trim(), join(image, 'ashlar.deb'))
-    const install =
-      'dpkg -i /ashlar.deb; systemctl enable glusterd; systemctl mask etcd; mkdir /data /var/log/journal || true'
-    await succeed('unshare', ['-pfmn', '--mount-proc', 'chroot', image, 'bash', '-ec', install])
-
+    const image = await createImage(await buildDeb(scratch))
     await using pool = await TestPool.create()
-    const containerOf = async (n: number) => {
-      const [host, root] = [pool.server(n), join(scratch, `server${n}`)]
-      await host.powerOn()
-      await succeed('cp', ['-a', image, root])
-      copyFileSync(host.machine.path('/etc/hosts'), join(root, 'etc/hosts'))
-      writeFileSync(join(root, 'etc/hostname'), `${host.name}\n`)
-      // ifupdown takes the network down during a shutdown.
-      await host.sh('ip addr flush dev eth0')
-      writeFileSync(
-        join(root, 'etc/network/interfaces'),
-        `auto eth0\niface eth0 inet static\naddress ${host.address}/24\n`,
-      )
-      return new Container(host.name, root, `/proc/${host.machine.pid}/ns/net`)
-    }
-    await using one = await containerOf(1)
-    await using two = await containerOf(2)
-    await using three = await containerOf(3)
+    await using one = await containerOf(pool.server(1), image)
+    await using two = await containerOf(pool.server(2), image)
+    await using three = await containerOf(pool.server(3), image)
     const servers = [one, two, three]
     const client = pool.server(4)
     await Promise.all([client.powerOn(), ...servers.map(server => server.boot())])

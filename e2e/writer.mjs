@@ -4,7 +4,7 @@
 import { appendFileSync, existsSync, writeFileSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 
-const [directory, log, stop] = process.argv.slice(2)
+const [directory, log, stop, pauseMs = 30] = process.argv.slice(2)
 let slowest = 0
 for (let n = 0; !existsSync(stop); n++) {
   const name = `file-${n}`
@@ -17,7 +17,7 @@ for (let n = 0; !existsSync(stop); n++) {
   }
   slowest = Math.max(slowest, performance.now() - began)
   // Paced, so that the writer leaves the servers some processor time.
-  await setTimeout(30)
+  await setTimeout(Number(pauseMs))
 }
 
 process.stdout.write(`${Math.round(slowest)}\n`)

@@ -4,11 +4,14 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestServer, until } from '@ashlar/testkit'
 
-export function startWriter(client: TestServer, directory = '/mnt') {
+export function startWriter(
+  client: TestServer,
+  directory = '/mnt',
+  { pauseMs = 30, timeoutMs = 600_000 } = {},
+) {
   const [log, stop] = [join(client.disk, 'writer.log'), join(client.disk, 'writer.stop')]
   writeFileSync(log, '')
-  const timeoutMs = 600_000
-  const done = client.machine.script(`node e2e/writer.mjs ${directory} ${log} ${stop}`, {
+  const done = client.machine.script(`node e2e/writer.mjs ${directory} ${log} ${stop} ${pauseMs}`, {
     timeoutMs,
   })
   // A failed test powers the client off under the writer.

@@ -46,8 +46,8 @@ export class Site implements AsyncDisposable {
   }
 
   /** A machine whose glusterd of `kind` has started a volume of so many bricks. */
-  static async start(kind: Kind, bricks: number, shape = ''): Promise<Site> {
-    const machine = await Machine.start()
+  static async start(kind: Kind, bricks: number, shape = '', system = ''): Promise<Site> {
+    const machine = await Machine.start(system)
     const site = new Site(machine, kind)
     try {
       const places = Array.from({ length: bricks }, (_, i) => `${HOST}:/data/brick${i + 1}`)

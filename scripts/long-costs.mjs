@@ -38,6 +38,7 @@ export const LONG_COSTS = {
   'e2e/operator-input.long.test.ts': 50,
   'e2e/outages.long.test.ts': { 'arbiter': 90, rest: 90 },
   'e2e/overview.long.test.ts': 50,
+  'e2e/package-upgrade.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
   'e2e/peer-changes.long.test.ts': 80,
   'e2e/pool-crashes.long.test.ts': {
     'server1 during the first probe': 90,
@@ -103,6 +104,7 @@ export const LONG_COSTS = {
   'interop/bitrot.long.test.ts': 50,
   'interop/command-lines.long.test.ts': 120,
   'interop/disperse.long.test.ts': { 'is shared': 60, rest: 100 },
+  'interop/eleven.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
   'interop/gateways.long.test.ts': { 'Samba': 40, rest: 50 },
   'interop/package.long.test.ts': 70,
   'interop/pool.long.test.ts': { 'in cleartext': 130, 'with TLS': 130, 'a secure volume': 60, rest: 70 },

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { succeed } from './processes.ts'
+import { type RunOptions, succeed } from './processes.ts'
 import { until } from './until.ts'
 
 const PACKAGES = 'procps,logrotate,systemd,systemd-sysv,man-db,ifupdown,iproute2,etcd-server'
@@ -15,11 +15,19 @@ const CGROUPS = ['/sys/fs/cgroup/systemd', '/sys/fs/cgroup/unified', '/sys/fs/cg
 
 /** Copies the root that ASHLAR_DEBIAN_ROOT names, or else creates one from a Debian mirror. */
 export async function createDebianRoot(root: string): Promise<void> {
-  const options = { timeoutMs: BOOTSTRAP_MS_MAX }
   const prepared = process.env['ASHLAR_DEBIAN_ROOT']
-  const bootstrap = ['debootstrap', '--variant=minbase', `--include=${PACKAGES}`, 'bookworm', root]
-  if (prepared !== undefined) await succeed('cp', ['-a', prepared, root], options)
-  else await succeed('unshare', ['-pfm', '--mount-proc', ...bootstrap], options)
+  if (prepared === undefined) await bootstrapDebian(root, 'bookworm', PACKAGES)
+  else await succeed('cp', ['-a', prepared, root], { timeoutMs: BOOTSTRAP_MS_MAX })
+}
+
+/** `packages` are separated by commas. */
+export async function bootstrapDebian(
+  root: string,
+  suite: string,
+  packages: string,
+): Promise<void> {
+  const bootstrap = ['debootstrap', '--variant=minbase', `--include=${packages}`, suite, root]
+  await succeed('unshare', ['-pfm', '--mount-proc', ...bootstrap], { timeoutMs: BOOTSTRAP_MS_MAX })
 }
 
 export class Container implements AsyncDisposable {
@@ -68,23 +76,27 @@ export class Container implements AsyncDisposable {
     this.#nspawn = undefined
   }
 
-  sh(script: string): Promise<string> {
+  sh(script: string, options?: RunOptions): Promise<string> {
     const environment = ['env', '-i', 'PATH=/usr/sbin:/usr/bin']
-    return succeed('nsenter', [
-      '-t',
-      String(this.#init),
-      '-m',
-      '-n',
-      '-p',
-      '-u',
-      '-i',
-      '--root',
-      '--wd',
-      ...environment,
-      'bash',
-      '-ec',
-      script,
-    ])
+    return succeed(
+      'nsenter',
+      [
+        '-t',
+        String(this.#init),
+        '-m',
+        '-n',
+        '-p',
+        '-u',
+        '-i',
+        '--root',
+        '--wd',
+        ...environment,
+        'bash',
+        '-ec',
+        script,
+      ],
+      options,
+    )
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -33,7 +33,8 @@ awk '$3 ~ /^fuse([.]|$)/ {print $2}' /proc/self/mounts | sed 's/\\/\\0/g' | tac 
 done`
 
 /** Builds the machine's root directory at `root` and stays in it. */
-function setup(root: string): string {
+function setup(root: string, system: string): string {
+  const node = `touch ${root}/usr/sbin/node; mount --bind ${process.execPath} ${root}/usr/sbin/node`
   return `
 mount --make-rprivate /
 ${DROP_INHERITED_MOUNTS}
@@ -45,12 +46,14 @@ links=() folders=(${root}/data)
     if [ -L "$entry" ]; then links+=("$entry"); continue; fi
     [ -d "$entry" ] && [ "$entry" != /data ] || continue
     folders+=("${root}$entry")
-    echo "$entry ${root}$entry none rbind"
+    from=$entry
+    [ "$entry" != /usr ] || from=${system}/usr
+    echo "$from ${root}$entry none rbind"
   done
   for folder in /usr/sbin /usr/local/sbin /var/lib /var/log /etc /mnt; do
     copy=${root}/.copies$folder
     folders+=($copy/upper $copy/work)
-    echo "machine ${root}$folder overlay lowerdir=$folder,upperdir=$copy/upper,workdir=$copy/work"
+    echo "machine ${root}$folder overlay lowerdir=${system}$folder,upperdir=$copy/upper,workdir=$copy/work"
   done
   echo "tmpfs ${root}/data tmpfs mode=755"
   echo "machine ${root}/run tmpfs mode=755"
@@ -59,6 +62,7 @@ mkdir -p "\${folders[@]}"
 [ -z "$links" ] || cp -a "\${links[@]}" ${root}/
 mount --all --fstab ${root}/.fstab
 mount -t proc proc ${root}/proc
+${system === '' ? '' : node}
 ip link set lo up
 rm -rf ${root}/var/lib/glusterd
 {
@@ -82,11 +86,21 @@ export class Machine implements AsyncDisposable {
     this.#first = first
   }
 
-  static async start(): Promise<Machine> {
+  /** `system`: the root of another Debian, whose programs the machine has instead of this host's. */
+  static async start(system = ''): Promise<Machine> {
     const root = mkdtempSync(join(tmpdir(), 'ashlar-machine-'))
     const child = spawn(
       'unshare',
-      ['--mount', '--net', '--pid', '--fork', '--kill-child', 'bash', ...BASH_FLAGS, setup(root)],
+      [
+        '--mount',
+        '--net',
+        '--pid',
+        '--fork',
+        '--kill-child',
+        'bash',
+        ...BASH_FLAGS,
+        setup(root, system),
+      ],
       { stdio: ['pipe', 'pipe', 'pipe'] },
     )
     let out = ''

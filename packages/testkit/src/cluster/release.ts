@@ -1,4 +1,4 @@
-/** The programs of the previous release, built from this repository's history for upgrade tests. */
+/** The programs of earlier releases, built from this repository's history for upgrade tests. */
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync } from 'node:fs'
@@ -8,24 +8,29 @@ import { fileURLToPath } from 'node:url'
 import { succeed } from './processes.ts'
 
 /** It wrote format 2. */
-const COMMIT = 'e88d98c0'
+const FORMAT_2 = 'e88d98c0'
+/** 0.2.0 */
+export const LAST_RELEASE = '6a1399bd'
 const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url))
-/** Kept between runs. */
-const HOME = join(tmpdir(), `ashlar-release-${COMMIT}`)
 const BUILD_MS_MAX = 600_000
 
-export const RELEASE_BIN = join(HOME, 'bin')
+/** Kept between runs. */
+const homeOf = (commit: string): string => join(tmpdir(), `ashlar-release-${commit}`)
 
-export function releaseObstacle(): string | undefined {
-  const { status } = spawnSync('git', ['-C', CHECKOUT, 'cat-file', '-e', `${COMMIT}^{commit}`])
-  return status === 0 ? undefined : `the checkout lacks commit ${COMMIT}`
+export const RELEASE_BIN = join(homeOf(FORMAT_2), 'bin')
+
+export function releaseObstacle(commit = FORMAT_2): string | undefined {
+  const { status } = spawnSync('git', ['-C', CHECKOUT, 'cat-file', '-e', `${commit}^{commit}`])
+  return status === 0 ? undefined : `the checkout lacks commit ${commit}`
 }
 
-/** Needs the npm registry. */
-export async function buildRelease(): Promise<void> {
-  const stamp = join(HOME, 'built')
-  if (existsSync(stamp)) return
-  mkdirSync(HOME, { recursive: true })
-  const script = `git -C "$1" archive ${COMMIT} | tar -x -C "$2"; cd "$2"; npm ci --no-fund --no-audit; touch "$3"`
-  await succeed('bash', ['-ec', script, 'bash', CHECKOUT, HOME, stamp], { timeoutMs: BUILD_MS_MAX })
+/** Returns the built checkout. Needs the npm registry. */
+export async function buildRelease(commit = FORMAT_2): Promise<string> {
+  const home = homeOf(commit)
+  const stamp = join(home, 'built')
+  if (existsSync(stamp)) return home
+  mkdirSync(home, { recursive: true })
+  const script = `git -C "$1" archive ${commit} | tar -x -C "$2"; cd "$2"; npm ci --no-fund --no-audit; touch "$3"`
+  await succeed('bash', ['-ec', script, 'bash', CHECKOUT, home, stamp], { timeoutMs: BUILD_MS_MAX })
+  return home
 }

@@ -39,6 +39,8 @@ export interface PoolOptions {
   readonly fileSystem?: FileSystem | undefined
   /** The `bin` directory of the Ashlar to run. Default: `ASHLAR_PROGRAMS`, or this checkout's. */
   readonly programs?: string | undefined
+  /** See `Machine.start`. */
+  readonly system?: string | undefined
 }
 
 /** The part of `gluster pool status --json` that tests read. */
@@ -80,10 +82,12 @@ export class TestServer {
   readonly loopDisks: readonly ServerDisk[]
   readonly #number: number
   readonly #bridge: Machine
+  readonly #system: string | undefined
   #machine: Machine | undefined
 
   constructor(number: number, directory: string, bridge: Machine, options: PoolOptions) {
     this.#number = number
+    this.#system = options.system
     this.#bridge = bridge
     this.name = `server${number}`
     this.address = `10.99.0.${number}`
@@ -123,7 +127,7 @@ export class TestServer {
 
   /** Starts the machine without glusterd, as a client needs it. */
   async powerOn(): Promise<void> {
-    const machine = await Machine.start()
+    const machine = await Machine.start(this.#system)
     this.#machine = machine
     const hosts = Array.from({ length: SERVERS_MAX }, (_, n) => `10.99.0.${n + 1} server${n + 1}`)
     writeFileSync(machine.path('/etc/hosts'), ['127.0.0.1 localhost', ...hosts, ''].join('\n'))
