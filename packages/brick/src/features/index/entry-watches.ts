@@ -17,6 +17,8 @@ import { entryWatchCall, WATCHED_NAMES_MAX, WATCHED_NAMES_PER_REPLY } from '@ash
 
 /** Directories that are watched at a time. */
 const WATCHES_MAX = 64
+/** Of limits.h. The brick rejects a longer name. */
+const NAME_MAX = 255
 
 interface Watch {
   readonly client: string
@@ -31,7 +33,7 @@ export class EntryWatches {
     if (this.#watches.size === 0) return
     const directory = parent?.gfid ?? pargfid
     const watch = this.#watches.get(directory)
-    if (watch === undefined) return
+    if (watch === undefined || name.length > NAME_MAX) return
     if (ctx.client === watch.client && ctx.pid === SpecialPid.SELF_HEALD) return
     if (watch.names.add(name).size > WATCHED_NAMES_MAX) this.#watches.delete(directory)
   }

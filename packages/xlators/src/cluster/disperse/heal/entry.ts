@@ -5,7 +5,7 @@
  * cannot, the directory is listed again.
  */
 
-import { gfidText, type Inode, isBrickEntry, nameByteLength } from '@ashlar/core'
+import { Errno, gfidText, type Inode, isBrickEntry, nameByteLength } from '@ashlar/core'
 import { entryWatchCall, WATCHED_NAMES_MAX, WATCHED_NAMES_PER_REPLY } from '@ashlar/formats'
 import { type ChildMask, indices, NO_CHILDREN, without } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
@@ -15,7 +15,7 @@ import { succeeded } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import type { NameHealer } from './name.ts'
-import { firstFailure, locked, STOPPED, type Unhealed } from './outcome.ts'
+import { firstFailure, locked, STOPPED, unhealed, type Unhealed } from './outcome.ts'
 
 /** Clients get the directory's lock again after so many entries, or after this time. */
 const BATCH_NAMES = 32
@@ -37,6 +37,8 @@ export class EntryHeal {
   #watched = false
   /** How long the last pass has spent on healing names. */
   #healingMs = 0
+  /** The entries that the last comparison has read from all bricks. */
+  #listed = 0
 
   constructor(set: DisperseSet, directory: Inode, names: NameHealer, stopped: () => boolean) {
     this.#set = set
@@ -81,7 +83,10 @@ export class EntryHeal {
 
   /** Heals the entries that clients have changed since `run`. */
   async finish(held: InodeLock): Promise<Unhealed | undefined> {
-    return this.#pass(await this.#changedNames(), held)
+    const changed = await this.#changedNames()
+    // Temporary files can leave more changed names than the directory has entries.
+    const lists = changed !== undefined && changed.length > BATCH_NAMES + this.#listed
+    return this.#pass(lists ? undefined : changed, held)
   }
 
   #send(bricks: ChildMask, action: 'begin' | 'take' | 'end') {
@@ -116,7 +121,11 @@ export class EntryHeal {
 
   async #healDiffering(held: InodeLock | undefined): Promise<Unhealed | undefined> {
     const [set, directory] = [this.#set, this.#directory]
-    const ignores = (name: string): boolean => isBrickEntry(directory.gfid, name)
+    this.#listed = 0
+    const ignores = (name: string): boolean => {
+      this.#listed += 1
+      return isBrickEntry(directory.gfid, name)
+    }
     let failed: Unhealed | undefined
     const unlisted = await eachDifferingName(
       { set, ctx: HEAL_CTX, directory, bricks: indices(this.#bricks), ignores },
@@ -133,17 +142,19 @@ export class EntryHeal {
     const { clock } = this.#set.env
     const began = clock.monotonic()
     const names = all.toReversed()
-    const healBatch = async (lock: InodeLock): Promise<undefined> => {
-      // A brick that has failed to lock misses this batch, and only a listing would show that.
-      if (without(this.#bricks, lock.present) !== NO_CHILDREN) this.#watched = false
+    const healBatch = async (lock: InodeLock): Promise<Unhealed | undefined> => {
+      // A brick that has failed to lock would miss this batch, and still be promoted.
+      if (without(this.#bricks, lock.present) !== NO_CHILDREN)
+        return unhealed(Errno.ENOTCONN, 'a brick has failed to lock the directory')
       const deadline = clock.monotonic() + BATCH_MS
       for (let count = 0; count < BATCH_NAMES && names.length > 0; count++) {
         const name = names.pop() as string
         const failed = await this.#names.heal(lock, name)
         if (failed === undefined) this.#failures.delete(name)
         else this.#failures.set(name, failed)
-        if (clock.monotonic() > deadline) return
+        if (clock.monotonic() > deadline) break
       }
+      return undefined
     }
     while (names.length > 0) {
       if (this.#stopped()) return STOPPED

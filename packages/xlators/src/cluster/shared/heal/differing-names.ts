@@ -108,6 +108,7 @@ export async function eachDifferingName(
       own[bucket] !== 0n &&
       all.some(sums => sums[bucket] !== own[bucket]) &&
       all.findIndex(sums => sums[bucket] === own[bucket]) === n
+    if (!own.some((_, bucket) => supplies(bucket))) continue
     const failed = await read(bricks[n] as number, false, async page => {
       going = await visit(page.map(({ name }) => name).filter(name => supplies(bucketOf(name))))
       return going
