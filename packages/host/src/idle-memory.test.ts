@@ -9,7 +9,7 @@ test('memory is released once after work, and never during it', () => {
   using _releasing = releaseMemoryWhenIdle(clock, {
     processorMs: () => usedMs,
     residentBytes: () => bytes,
-    collect: () => calls.push('collect'),
+    collect: () => calls.push('collect') && bytes < 1e9,
     trim: () => calls.push('trim'),
   })
   const minute = (busyMs: number) => {
@@ -24,4 +24,9 @@ test('memory is released once after work, and never during it', () => {
     expect(minute(1)).toEqual(['collect', 'trim'])
     expect(minute(1)).toEqual([])
   }
+  bytes = 1e9
+  minute(1)
+  // V8 has shrunk the heap that was too large to collect.
+  bytes = 300e6
+  expect(minute(1)).toContain('collect')
 })

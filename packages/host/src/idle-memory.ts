@@ -18,7 +18,8 @@ const SWEEP_MS = 1000
 export interface ProcessMemory {
   processorMs(): number
   residentBytes(): number
-  collect(): void
+  /** Returns false if the heap is too large. */
+  collect(): boolean
   trim(): void
 }
 
@@ -31,12 +32,13 @@ const OWN_PROCESS: ProcessMemory = {
   },
   residentBytes: () => process.memoryUsage.rss(),
   collect() {
-    if (getHeapStatistics().used_heap_size > COLLECTED_BYTES_MAX) return
+    if (getHeapStatistics().used_heap_size > COLLECTED_BYTES_MAX) return false
     if (gc === undefined) setFlagsFromString('--expose-gc')
     gc ??= runInNewContext('gc') as NonNullable<typeof gc>
     // This flavor also compacts the heap and shrinks the young generation. Node 20 lacks it.
     if (process.versions.node.startsWith('20.')) gc()
     else gc({ type: 'major', execution: 'sync', flavor: 'last-resort' })
+    return true
   },
   trim: releaseFreedMemory,
 }
@@ -49,14 +51,16 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = OWN_PROCESS): Dispo
   function check(): void {
     const before = usedMs
     usedMs = memory.processorMs()
-    const due = usedMs - before < IDLE_MS && memory.residentBytes() > releasedTo + GROWTH_BYTES
-    if (due) memory.collect()
-    timer = due ? clock.after(SWEEP_MS, trim) : clock.after(PERIOD_MS, check)
+    const resident = memory.residentBytes()
+    releasedTo = Math.min(releasedTo, resident)
+    const due = usedMs - before < IDLE_MS && resident > releasedTo + GROWTH_BYTES
+    const collected = due && memory.collect()
+    timer = due ? clock.after(SWEEP_MS, () => trim(collected)) : clock.after(PERIOD_MS, check)
   }
 
-  function trim(): void {
+  function trim(collected: boolean): void {
     memory.trim()
-    releasedTo = memory.residentBytes()
+    if (collected) releasedTo = memory.residentBytes()
     timer = clock.after(PERIOD_MS, check)
   }
 
