@@ -22,7 +22,7 @@ const STEP_BYTES = 4 * 1024 * 1024
 /** Maximum size of one read. A socket may have 32 MB pending, which would starve the others. */
 const TARGET_BYTES_MAX = 1024 * 1024
 /** A complete record of this size moves to a pooled buffer, or its payload would be copied to a new one. */
-const POOLED_BYTES = 32 * 1024
+const POOLED_BYTES = 128 * 1024
 
 /**
  * Receives the record `buffer[start, end)`. If `owned`, the buffer holds only this record and may

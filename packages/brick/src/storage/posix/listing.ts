@@ -32,6 +32,8 @@ const ENTRY_BYTES = 32
 const ENTRY_PLUS_BYTES = 184
 /** An entry that took longer than this may have been read from the disk. */
 const SLOW_ENTRY_MS = 0.15
+/** Such an entry counts as read even on a file system that charges no reads to the process. */
+const SEEK_MS = 4
 /** Entries whose attributes are prefetched in parallel. */
 const WARM_ENTRIES = 64
 
@@ -129,7 +131,8 @@ export class Listing {
       }
       const start = clock.monotonic()
       const plus = this.#describe(open, entry, args)
-      if (!this.#cold && clock.monotonic() - start > SLOW_ENTRY_MS) this.#cold = this.#hasRead()
+      const tookMs = clock.monotonic() - start
+      this.#cold ||= tookMs > SEEK_MS || (tookMs > SLOW_ENTRY_MS && this.#hasRead())
       if (this.#cold) brick.disk.called(start)
       next = entry.offset
       if (plus === undefined || (filter && plus.type === DT_DIR)) continue
