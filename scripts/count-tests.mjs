@@ -5,7 +5,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import {
@@ -32,6 +32,9 @@ if (!/^\d+$/.test(values.elapsed)) throw new Error(`--elapsed: "${values.elapsed
 const override = process.env.ASHLAR_LONG_SHARE
   ? namedParts(process.env.ASHLAR_LONG_SHARE)
   : undefined
+
+if (values['fault-node'] !== undefined && basename(values['fault-node']) !== 'node')
+  throw new Error('--fault-node: the programs look for a file with the name "node"')
 
 const tally = new Tally()
 const print = text => process.stdout.write(`${text}\n`)
