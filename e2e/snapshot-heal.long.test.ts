@@ -187,6 +187,29 @@ describe.skipIf(unfit !== undefined)('snapshots', { timeout: 400_000 }, () => {
     expect(await fs.readFile(`${(await cluster.mount('gv0')).path}/torn`)).toEqual(data)
   })
 
+  test('do not count a disperse brick that was not healed at the cut, until it is rebuilt', async () => {
+    await using site = await startSite()
+    const { cluster, run, brick } = site
+    await cluster.volume('gv0', 3, {}, ['disperse', '3'])
+    await run('volume heal gv0 disable')
+    const live = await cluster.mount('gv0')
+    await fs.writeFile(`${live.path}/changed`, 'old')
+    await site.kill(2)
+    for (const name of ['changed', 'new'])
+      await fs.writeFile(`${live.path}/${name}`, LARGE, { flush: true })
+    await live.unmount()
+    await run('volume start gv0 force')
+    const tree = await site.take('s1')
+    await site.reports(/SNAPSHOT_DEGRADED .*-2 lacks .*s1/)
+    await run('volume heal gv0 enable')
+    await site.rebuilt(`${tree(2)}/new`)
+    await run(`volume replace-brick gv0 ${brick(1)} ${brick(4)} commit force`)
+    await run('snapshot activate s1')
+    const old = await cluster.mount('/snaps/s1/gv0')
+    for (const name of ['changed', 'new'])
+      expect((await fs.readFile(`${old.path}/${name}`)).equals(LARGE), name).toBe(true)
+  })
+
   test('reach a brick that was down at the cut, which the arbiter then accepts as a source', async () => {
     await using site = await startSite()
     const { cluster, run, brick } = site

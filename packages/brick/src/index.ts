@@ -136,6 +136,7 @@ export {
 } from './storage/snapshot/restore-check.ts'
 export {
   isServedBy,
+  staleAmong,
   type SnapshotSet,
   type UnhealedObject,
   unhealedObjects,

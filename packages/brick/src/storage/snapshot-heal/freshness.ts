@@ -98,3 +98,23 @@ export function isServedBy(
     freshAmong(set, witnesses, kind).some(({ brick }) => holders.includes(brick)),
   )
 }
+
+/** The holders that lack the current state of an object. None if the others could not replace them. */
+export function staleAmong(
+  set: SnapshotSet,
+  objects: readonly (readonly Witness[])[],
+  holders: readonly string[],
+): string[] {
+  const served = objects.filter(witnesses => isServedBy(set, witnesses, holders))
+  // An arbiter is no source of data, but that does not make it stale.
+  const equals = { ...set, arbiter: undefined }
+  const stale = holders.filter(id => served.some(witnesses => !isServedBy(equals, witnesses, [id])))
+  const others = holders.filter(id => !stale.includes(id))
+  const canReplace = objects.every(witnesses => {
+    const left = witnesses.filter(({ brick }) => others.includes(brick))
+    // An object that is unreadable and that only stale bricks have was deleted without them.
+    if (!isServedBy(set, witnesses, holders)) return left.length === 0
+    return isServedBy(set, left, others)
+  })
+  return canReplace ? stale : []
+}

@@ -28,7 +28,7 @@ import {
 } from '../../model/definition/snapshot-loss.ts'
 import { scheduleOf, withSchedule } from '../../model/definition/snapshot-schedule.ts'
 import { isOn } from '../../model/volgen/switches.ts'
-import type { Volume } from '../../model/volume/volume.ts'
+import { brickName, type Volume } from '../../model/volume/volume.ts'
 import { isoTime } from '../access/iso-time.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { isActive, volumeJob } from '../shared/jobs.ts'
@@ -48,6 +48,7 @@ import {
   snapshotViewOf,
 } from './lookup.ts'
 import { needsSettling, settle } from './settle.ts'
+import { staleBricks } from './unhealed.ts'
 
 /** The name becomes a directory in `.snaps` and a part of volfile ids. */
 const SNAPSHOT_NAME = /^\w[\w-]*$/
@@ -236,8 +237,11 @@ export class Creator {
       )
       warnings.push(...(await settle(context, found)))
     }
+    const stale = await staleBricks(context, found)
+    for (const brick of found.origin.bricks.filter(({ id }) => stale.includes(id)))
+      warnings.push(`Brick ${brickName(brick)} is not healed yet, and gets the snapshot later.`)
     if (signal.reason instanceof ManagementError) throw signal.reason
-    found = await this.#advance(found, withReady)
+    found = await this.#advance(found, (latest, definition) => withReady(latest, stale, definition))
     this.#record([snapshotEvent('SNAPSHOT_CREATED', found)])
     if (cut.omitted)
       this.#record([
@@ -279,12 +283,19 @@ export class Creator {
 }
 
 /** A scheduled snapshot is activated where users can reach it in `.snaps`. */
-function withReady({ snapshot, origin }: Found, definition: Definition): Definition {
+function withReady(
+  { snapshot, origin }: Found,
+  stale: readonly string[],
+  definition: Definition,
+): Definition {
   const { due } = snapshot
   const active =
     settingsOf(definition).activateOnCreate ||
     (due !== undefined && isOn(origin.options, 'features.uss'))
-  const ready = withSnapshot(definition, { ...snapshot, state: 'ready', active })
+  const methods = Object.fromEntries(
+    Object.entries(snapshot.methods).filter(([id]) => !stale.includes(id)),
+  )
+  const ready = withSnapshot(definition, { ...snapshot, state: 'ready', active, methods })
   const schedule = scheduleOf(definition, origin.id)
   if (due === undefined || schedule === undefined) return ready
   return withSchedule(ready, origin.id, { ...schedule, last: due, failure: undefined })

@@ -1,19 +1,21 @@
-/** Finds the files whose current state a snapshot lacks, because a brick is absent while heals were pending. */
+/** What the heals that were pending at the cut mean for a snapshot: files that it lacks, and bricks that are stale. */
 
 import {
   isServedBy,
   type Omitted,
   type SnapshotSet,
+  staleAmong,
   type UnhealedObject,
   type Witness,
 } from '@ashlar/brick'
 import { ManagementError } from '@ashlar/contract'
 import { setOf } from '../../model/definition/snapshot-loss.ts'
+import { setWidth } from '../../model/volume/volume.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { type Found, omissionsText } from './lookup.ts'
 import { SNAPSHOT_UNHEALED } from './procedures.ts'
-import { about, isOfEarlierRelease } from './servers.ts'
+import { about, inspectDirectories, isOfEarlierRelease } from './servers.ts'
 
 const HOLDER_MS_MAX = 120_000
 /** The disk of a brick that is down may hang. */
@@ -27,13 +29,11 @@ export async function unhealedFiles(
   absent: readonly string[],
   atCut: boolean,
 ): Promise<Omitted> {
-  const sets = new Map(
-    absent.map(id => setOf(found.origin, found.snapshot, id)).map(set => [set.bricks[0], set]),
-  )
   const paths: string[] = []
-  for (const set of sets.values()) {
+  for (const set of setsOf(found, absent)) {
     const holders = set.bricks.filter(id => !absent.includes(id))
-    paths.push(...(await unhealedInSet(context, found, set, holders, atCut)))
+    for (const { path, witnesses } of await pendingIn(context, found, set, holders, atCut))
+      if (!isServedBy(set, witnesses, holders)) paths.push(path)
   }
   return { count: paths.length, files: paths.map(path => ({ path, reason: REASON })) }
 }
@@ -48,13 +48,42 @@ export async function flawsOf(
   return omitted.count === 0 ? [] : [`Snapshot ${name} is incomplete. ${omissionsText(omitted)}`]
 }
 
-async function unhealedInSet(
+/**
+ * The ids of the bricks that hold outdated files of the snapshot, and that their sets can rebuild.
+ * Counting them as holders would hide that those files lack redundancy.
+ */
+export async function staleBricks(context: CommandContext, found: Found): Promise<string[]> {
+  if (setWidth(found.origin) === 1) return []
+  const directories = [...(await inspectDirectories(context, found)).values()]
+  const indexed = directories.filter(({ unhealed }) => unhealed).map(({ brick }) => brick)
+  const stale: string[] = []
+  for (const set of setsOf(found, indexed)) {
+    const holders = set.bricks.filter(id => Object.hasOwn(found.snapshot.methods, id))
+    const pending = await pendingIn(context, found, set, holders, false)
+    stale.push(
+      ...staleAmong(
+        set,
+        pending.map(({ witnesses }) => witnesses),
+        holders,
+      ),
+    )
+  }
+  return stale
+}
+
+function setsOf({ origin, snapshot }: Found, bricks: readonly string[]): Iterable<SnapshotSet> {
+  const sets = bricks.map(id => setOf(origin, snapshot, id))
+  return new Map(sets.map(set => [set.bricks[0], set])).values()
+}
+
+/** The objects in the set's heal indices. None if a server of an earlier release cannot list them. */
+async function pendingIn(
   context: CommandContext,
   { snapshot }: Found,
   set: SnapshotSet,
   holders: readonly string[],
   atCut: boolean,
-): Promise<string[]> {
+): Promise<{ path: string; witnesses: Witness[] }[]> {
   let isUnknown = false
   const read = async (
     bricks: readonly string[],
@@ -98,9 +127,6 @@ async function unhealedInSet(
   for (const state of states) files.get(state.gfid)?.witnesses.push(state)
   const blameless = isReplicated ? holders.map(brick => ({ brick, xattrs: [] })) : []
   return [...files.values()]
-    .filter(
-      ({ witnesses }) =>
-        witnesses.length > 0 && !isServedBy(set, [...witnesses, ...blameless], holders),
-    )
-    .map(({ path }) => path)
+    .filter(({ witnesses }) => witnesses.length > 0)
+    .map(({ path, witnesses }) => ({ path, witnesses: [...witnesses, ...blameless] }))
 }
