@@ -60,6 +60,10 @@ export class Cursors {
     }))
   }
 
+  get sources(): readonly RecordSource[] {
+    return this.#sources
+  }
+
   /** `HOST:/PATH` of the bricks that have not replied to `open`. */
   get unreachable(): string[] {
     return this.#sources.filter(({ cursor }) => !cursor).map(({ journal }) => journal.brick)

@@ -17,6 +17,8 @@ export interface ChangedEntry {
   readonly certain: boolean
   /** Only bricks that have joined since the last backup have recorded it, as when they get the directories. */
   readonly onlyNewBricks: boolean
+  /** The bricks that have recorded it. An entry that only some have created may be an old one that a client has healed. */
+  readonly recordedBy: 'all' | 'whole set' | 'some'
 }
 
 interface EntryRecords {
@@ -55,7 +57,15 @@ export class History {
   }
 
   /** Heal and rebalance change no entry of the volume, so their records alone do not count. */
-  *entries(): Generator<ChangedEntry> {
+  *entries(sources: readonly RecordSource[]): Generator<ChangedEntry> {
+    const widths = new Map<string, number>()
+    for (const { set } of sources) widths.set(set, (widths.get(set) ?? 0) + 1)
+    const coverageOf = (first: EntryRecords['first']): ChangedEntry['recordedBy'] => {
+      if (first.length === sources.length) return 'all'
+      const isWhole = (set: string): boolean =>
+        first.filter(([source]) => source.set === set).length === widths.get(set)
+      return first.some(([{ set }]) => isWhole(set)) ? 'whole set' : 'some'
+    }
     for (const [parent, names] of this.#entries) {
       for (const [name, { first, seen, byClient, certain: trusted }] of names) {
         if (!byClient) continue
@@ -73,6 +83,7 @@ export class History {
           name,
           candidates,
           certain,
+          recordedBy: coverageOf(first),
           onlyNewBricks: first.every(([{ isNew }]) => isNew),
         }
       }

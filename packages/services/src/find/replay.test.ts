@@ -7,7 +7,7 @@ import { History } from './history.ts'
 import { type FindLine, Replay } from './replay.ts'
 
 const NAMES = ['a', 'b', 'c']
-const SOURCE = { set: 'set', brick: 'brick', isNew: false }
+const SOURCES = ['one', 'other'].map(brick => ({ set: 'set', brick, isNew: false }))
 
 class Tree {
   /** A file has no entries. */
@@ -56,18 +56,24 @@ class Tree {
     }
   }
 
-  /** The first `doubted` records were written during the last backup. */
-  async lines(doubted: number): Promise<FindLine[]> {
+  /** The first `doubted` records were written during the last backup. One brick has lacked the `healed` entries. */
+  async lines(doubted: number, healed: object[]): Promise<FindLine[]> {
     const history = new History()
+    for (const { parent, name } of healed)
+      history.add(
+        SOURCES[1],
+        { kind: 'entry', origin: 'client', gfid: parent, name, previous: NULL_GFID },
+        true,
+      )
     for (const [n, record] of this.records.splice(0).entries())
-      history.add(SOURCE, record, n >= doubted)
+      for (const source of SOURCES) history.add(source, record, n >= doubted)
     const all = this.walk()
     const places = {
       of: (gfid: Gfid) => all.filter(each => each.gfid === gfid),
       children: async (gfid: Gfid) =>
         [...this.entries.get(gfid)].map(([name, child]) => ({ name, stat: this.stat(child) })),
     }
-    const entries = [...history.entries()].map(entry => ({
+    const entries = [...history.entries(SOURCES)].map(entry => ({
       ...entry,
       now: this.stat(this.entries.get(entry.parent).get(entry.name)),
     }))
@@ -100,9 +106,14 @@ function apply(copy: Map<string, Gfid>, lines: readonly FindLine[], tree: Tree):
   })
 }
 
-test.each([false, true])(
-  'the copy equals the tree (changes during backups: %s)',
-  async busy => {
+test.each([
+  [false, false],
+  [true, false],
+  [false, true],
+  [true, true],
+])(
+  'the copy equals the tree (changes during backups: %s, heals by clients: %s)',
+  async (busy, heals) => {
     for (let seed = 0; seed < sized(300, 20_000); seed++) {
       const rng = new SeededRandom(seed, 'replay')
       const tree = new Tree()
@@ -111,8 +122,9 @@ test.each([false, true])(
         for (let steps = rng.integer(most); steps >= 0; steps--) tree.change(rng)
       }
       for (let round = 0, doubted = 0; round < 6; round++) {
+        const healed = tree.walk().filter(() => heals && rng.integer(4) === 0)
         change(round === 0 ? 30 : 10)
-        const lines = await tree.lines(doubted)
+        const lines = await tree.lines(doubted, healed)
         if (busy && round % 2 === 0) change(3)
         doubted = tree.records.length
         const failed = apply(copy, lines, tree)

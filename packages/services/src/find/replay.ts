@@ -45,7 +45,9 @@ export class Replay {
       const { candidates, certain, now } = entry
       const isHealed = entry.onlyNewBricks && candidates.length === 0 && now?.isDirectory === true
       if (isHealed || (certain && candidates[0] === now?.gfid)) continue
-      const slot: Slot = { ...entry, outdated: candidates.length > 0, progress: 'waiting' }
+      const outdated =
+        candidates.length > 0 || (now?.isDirectory === true && entry.recordedBy !== 'all')
+      const slot: Slot = { ...entry, outdated, progress: 'waiting' }
       this.#slots.set(keyOf(entry), slot)
       const siblings = this.#slotsIn.get(slot.parent) ?? []
       siblings.push(slot)
@@ -82,6 +84,8 @@ export class Replay {
     for (const slot of slots) {
       const source = slot.now && sources.get(slot.now.gfid)?.pop()
       if (source === undefined) continue
+      // The copy may have this name as another hard link, onto which a rename does nothing.
+      slot.outdated ||= slot.recordedBy === 'some'
       slot.source = source
       source.target = slot
     }
