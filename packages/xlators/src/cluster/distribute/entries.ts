@@ -183,13 +183,18 @@ export async function link(
   if (isFailure(state)) return state
   if (!volume.single && state.cached === undefined) return failure(Errno.EPERM) // a directory
   const loc = args.newloc
+  const linktos = new Set<Subvolume>()
   // The migrator moves only the names that it knows: a link added while it copies would be left on
   // the stub.
   return onFile<'link'>(volume, ctx, {
     inode: args.oldloc.inode,
     once: true,
     exclusive: true,
-    call: cached => linkOn(volume, ctx, args, cached),
+    call: async cached => {
+      const reply = await linkOn(volume, ctx, args, cached, linktos)
+      if (reply.ok || reply.errno !== Errno.EEXIST || !linktos.has(cached)) return reply
+      return (await ownLink(volume, ctx, args, cached)) ?? reply
+    },
     undo: async source => {
       await source.unlink(internalCtx(ctx), { loc, xflags: 0 })
       const hashed = volume.hashedChild(loc.parent, loc.name)
@@ -198,11 +203,32 @@ export async function link(
   })
 }
 
+/** The linkto file of an earlier attempt is a hard link to the data if the file has migrated to its subvolume. */
+async function ownLink(
+  volume: Distribution,
+  ctx: Ctx,
+  { oldloc, newloc }: FopArgs['link'],
+  cached: Subvolume,
+): Promise<Reply<'link'> | undefined> {
+  const found = await cached.lookup(internalCtx(ctx), { loc: newInodeLoc(newloc) })
+  if (!found.ok || found.stat.gfid !== oldloc.gfid) return undefined
+  await followLayout(volume, ctx, newloc, cached)
+  const { stat, postparent } = found
+  return remembered(volume, newloc, cached, {
+    ok: true,
+    stat,
+    preparent: postparent.clone(),
+    postparent,
+  })
+}
+
+/** Adds the subvolume that gets a linkto file to `linktos`. */
 function linkOn(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['link'],
   cached: Subvolume,
+  linktos: Set<Subvolume>,
 ): Promise<Reply<'link'>> {
   const { newloc, oldloc } = args
   return onVerifiedHashed<EntryReply>(volume, ctx, newloc, async hashed => {
@@ -218,6 +244,7 @@ function linkOn(
       const link = { loc, gfid: oldloc.gfid, on: hashed, to: cached, owner: ctx }
       const failed = await makeLinkto(volume, ctx, link)
       if (failed !== undefined) return failed
+      linktos.add(hashed)
       // If a power failure took the linkto file alone, lookups would miss the new name.
       const reply = (await syncName(volume, ctx, hashed, newloc)) ?? (await cached.link(ctx, args))
       // After an unknown outcome the link may exist, and needs its linkto file.

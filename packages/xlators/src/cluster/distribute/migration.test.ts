@@ -169,6 +169,28 @@ it.each(['stub', 'unlinked', 'migrated back'])('an open file follows its data: %
   expect(onDisk(stage === 'migrated back' ? first : second)).toBe('ab23456789')
 })
 
+it.each(['stub', 'unlinked'])(
+  'links a file that has moved to the hashed subvolume: %s',
+  async stage => {
+    const { client, migrator, direct, second } = await setUp()
+    const oldloc = await client.loc('/f')
+    const names = []
+    for (const name of 'abcdeghijklm') {
+      const key = `dht.file.hashed-subvol.${name}`
+      if (good(await client.getxattr('/', key)).dict.getString(key) === `c${second}`)
+        names.push(name)
+    }
+    await migrator.begin()
+    await migrator.switchOver()
+    if (stage !== 'stub') await migrator.finish()
+    const newloc = entryLoc(oldloc.inode.table.root, names[0], oldloc.inode)
+    const link = () => client.top.link(client.ctx, { oldloc, newloc })
+    expect(good(await link()).stat).toMatchObject({ nlink: 2, size: 10 })
+    expect(String(await direct[second]!.read(`/${names[0]}`))).toBe('0123456789')
+    expect(errnoOf(await link())).toBe(Errno.EEXIST)
+  },
+)
+
 it('a write that hits the stub runs again on the destination', async () => {
   const { client, fd, migrator, onDisk, second } = await setUp(OpenFlag.RDWR | OpenFlag.APPEND)
   await migrator.run()
