@@ -1,7 +1,7 @@
 // Provisioning of all nine types, health with its remedies, and the life cycle of the TLS listener.
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { connect } from 'node:tls'
@@ -18,6 +18,7 @@ import {
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
 const MIB = 1024 ** 2
+const PAGE_BYTES = 4096
 const subject = 'provisioning'
 const skipped = rootSkipReason(subject) ?? skipReason(subject, programObstacle('etcd', 'openssl'))
 
@@ -87,8 +88,11 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     const bricks = volume.sets.flatMap(set => set.bricks)
     expect(volume.type).toBe(type)
     expect(bricks.map(each => each.path)).toEqual(plan.bricks.map(each => each.path))
-    expect(volume.capacity.freeBytes).toBe(plan.usableBytes)
+    // Each new brick takes one page for its own state.
+    const dataBricks = plan.usableBytes / (100 * MIB)
+    expect(volume.capacity.freeBytes).toBe(plan.usableBytes - dataBricks * PAGE_BYTES)
     await call('DELETE', `/volumes/${type}`)
+    for (const { path } of bricks) rmSync(path, { recursive: true, force: true })
   })
 
   test('does not promise the same space twice', async () => {

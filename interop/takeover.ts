@@ -27,7 +27,12 @@ export function healed(server: TestServer, bricks: number) {
 
 /** Restarts a server's brick and self-heal daemon with the software of its glusterd. */
 async function restartBrick(server: TestServer) {
-  await server.sh(`pids=$(cat /run/gluster/vols/gv0/*.pid /run/gluster/shd/gv0/*.pid)
+  const list = 'pids=$(cat /run/gluster/vols/gv0/*.pid /run/gluster/shd/gv0/*.pid)'
+  // A glusterd that has just started may still be replacing its self-heal daemon.
+  await until('the daemons run', WAIT_MS_MAX, () =>
+    server.sh(`${list}; for pid in $pids; do kill -0 $pid; done`).then(() => true),
+  )
+  await server.sh(`${list}
     kill $pids; for pid in $pids; do tail -s 0.05 --pid=$pid -f /dev/null; done`)
   await server.gluster('volume start gv0 force')
   await healed(server, 3)
