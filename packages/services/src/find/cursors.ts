@@ -60,8 +60,13 @@ export class Cursors {
     }))
   }
 
-  get sources(): readonly RecordSource[] {
-    return this.#sources
+  /** The bricks whose lack of a record counts. A majority speaks for the unreachable bricks of its set. */
+  get witnesses(): readonly RecordSource[] {
+    return this.#sources.filter(({ set, cursor }) => {
+      const members = this.#sources.filter(each => each.set === set)
+      const reachable = members.filter(each => each.cursor !== undefined)
+      return cursor !== undefined || 2 * reachable.length <= members.length
+    })
   }
 
   /** `HOST:/PATH` of the bricks that have not replied to `open`. */

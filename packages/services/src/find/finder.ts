@@ -38,7 +38,7 @@ export async function listChanges(
     throw new FindError(`A changed file cannot be examined: ${failed.reason}`)
 
   const places = new Places(volume, separator)
-  const changed = [...history.entries(cursors.sources)]
+  const changed = [...history.entries(cursors.witnesses)]
   const entries: CurrentEntry[] = []
   await forEachConcurrently(changed, LOOKUPS_AT_ONCE, async (entry, n) => {
     const now = await places.occupant(entry).catch((error: unknown) => {

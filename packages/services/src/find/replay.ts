@@ -84,8 +84,9 @@ export class Replay {
     for (const slot of slots) {
       const source = slot.now && sources.get(slot.now.gfid)?.pop()
       if (source === undefined) continue
-      // The copy may have this name as another hard link, onto which a rename does nothing.
-      slot.outdated ||= slot.recordedBy === 'some'
+      // A directory has no second name. A file's may be in the copy, where a rename onto it does nothing.
+      const mayBeLink = slot.now?.isDirectory === false && slot.recordedBy === 'some'
+      slot.outdated = slot.candidates.length > 0 || mayBeLink
       slot.source = source
       source.target = slot
     }
