@@ -89,7 +89,8 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     expect(volume.type).toBe(type)
     expect(bricks.map(each => each.path)).toEqual(plan.bricks.map(each => each.path))
     // Each new brick takes one page for its own state.
-    const dataBricks = plan.usableBytes / (100 * MIB)
+    const dataOfThree = { replicate: 1, disperse: 2 }[type.split('-').at(-1)] ?? 3
+    const dataBricks = (bricks.length * dataOfThree) / 3
     expect(volume.capacity.freeBytes).toBe(plan.usableBytes - dataBricks * PAGE_BYTES)
     await call('DELETE', `/volumes/${type}`)
     for (const { path } of bricks) rmSync(path, { recursive: true, force: true })
