@@ -213,10 +213,13 @@ async function ownLink(
   const found = await cached.lookup(internalCtx(ctx), { loc: newInodeLoc(newloc) })
   if (!found.ok || found.stat.gfid !== oldloc.gfid) return undefined
   await followLayout(volume, ctx, newloc, cached)
-  const { stat, postparent } = found
+  // A mknod has made the link: it neither sets the ctime nor invalidates the file on other clients.
+  const touch = { loc: oldloc, stat: found.stat, valid: 0 }
+  const touched = await cached.setattr(internalCtx(ctx), touch)
+  const { postparent } = found
   return remembered(volume, newloc, cached, {
     ok: true,
-    stat,
+    stat: touched.ok ? touched.poststat : found.stat,
     preparent: postparent.clone(),
     postparent,
   })

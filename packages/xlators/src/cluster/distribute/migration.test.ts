@@ -16,6 +16,7 @@ import {
   LINKTO_KEY,
   LockCommand,
   LockType,
+  MdataFlag,
   OpenFlag,
   SetAttr,
   SpecialPid,
@@ -184,8 +185,9 @@ it.each(['stub', 'unlinked'])(
     await migrator.switchOver()
     if (stage !== 'stub') await migrator.finish()
     const newloc = entryLoc(oldloc.inode.table.root, names[0], oldloc.inode)
-    const link = () => client.top.link(client.ctx, { oldloc, newloc })
-    expect(good(await link()).stat).toMatchObject({ nlink: 2, size: 10 })
+    const time = { flags: MdataFlag.CTIME, sec: 4_000_000_000, nsec: 0 }
+    const link = () => client.top.link({ ...client.ctx, time }, { oldloc, newloc })
+    expect(good(await link()).stat).toMatchObject({ nlink: 2, size: 10, ctime: time.sec })
     expect(String(await direct[second]!.read(`/${names[0]}`))).toBe('0123456789')
     expect(errnoOf(await link())).toBe(Errno.EEXIST)
   },
