@@ -186,6 +186,16 @@ test('one replica may lose its cursor, but a gap on two gives no list', async ()
   await expect(list()).rejects.toThrow(/has a gap/)
 })
 
+test.each([
+  [3, ['NEW d']],
+  [2, ['DELETE d', 'NEW d']],
+])('only a majority of %i replicas shows that a directory is new', async (replica, lines) => {
+  const { client, texts } = await start(replica, { replica })
+  good(await client.mkdir('/d'))
+  await graphs.brickGraphs.pop().stop()
+  expect(await texts()).toEqual(lines)
+})
+
 test('a brick that was removed with its records gives no list', async () => {
   const { client, list, session } = await start(1)
   await client.write('/a', 'data')
