@@ -28,7 +28,7 @@ import {
 } from '../../model/definition/snapshot-loss.ts'
 import { scheduleOf, withSchedule } from '../../model/definition/snapshot-schedule.ts'
 import { isOn } from '../../model/volgen/switches.ts'
-import { brickName, type Volume } from '../../model/volume/volume.ts'
+import { brickName, isReplicated, type Volume } from '../../model/volume/volume.ts'
 import { isoTime } from '../access/iso-time.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { isActive, volumeJob } from '../shared/jobs.ts'
@@ -47,8 +47,8 @@ import {
   snapshotEvent,
   snapshotViewOf,
 } from './lookup.ts'
-import { needsSettling, settle } from './settle.ts'
-import { staleBricks } from './unhealed.ts'
+import { settle } from './settle.ts'
+import { bricksWithHeals, staleBricks } from './unhealed.ts'
 
 /** The name becomes a directory in `.snaps` and a part of volfile ids. */
 const SNAPSHOT_NAME = /^\w[\w-]*$/
@@ -231,13 +231,14 @@ export class Creator {
         throw new ManagementError('JOB_CONFLICT', migrating(origin.name))
       return withSnapshot(definition, { ...snapshot, ...cut, layout: layoutOf(origin) })
     })
-    if (await needsSettling(context, found)) {
+    const withHeals = await bricksWithHeals(context, found)
+    if (withHeals.length > 0 && isReplicated(found.origin)) {
       found = await this.#advance(found, ({ snapshot }, definition) =>
         withSnapshot(definition, { ...snapshot, state: 'settling' }),
       )
       warnings.push(...(await settle(context, found)))
     }
-    const stale = await staleBricks(context, found)
+    const stale = await staleBricks(context, found, withHeals)
     for (const brick of found.origin.bricks.filter(({ id }) => stale.includes(id)))
       warnings.push(`Brick ${brickName(brick)} is not healed yet, and gets the snapshot later.`)
     if (signal.reason instanceof ManagementError) throw signal.reason

@@ -5,19 +5,11 @@
 
 import { ManagementError } from '@ashlar/contract'
 import * as z from 'zod'
-import { isReplicated } from '../../model/volume/volume.ts'
 import { snapshotHealVolfileId } from '../../store/snapshot-volfiles.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Found } from './lookup.ts'
-import { inspectDirectories } from './servers.ts'
 
 const healResult = z.object({ unhealed: z.number(), unreachable: z.array(z.string()) })
-
-export async function needsSettling(context: CommandContext, found: Found): Promise<boolean> {
-  if (!isReplicated(found.origin)) return false
-  const directories = await inspectDirectories(context, found)
-  return Object.keys(found.snapshot.methods).some(id => directories.get(id)?.unhealed !== false)
-}
 
 /** The snapshot's state must be `settling`. Returns the warnings. */
 export async function settle(context: CommandContext, { snapshot }: Found): Promise<string[]> {

@@ -48,16 +48,24 @@ export async function flawsOf(
   return omitted.count === 0 ? [] : [`Snapshot ${name} is incomplete. ${omissionsText(omitted)}`]
 }
 
+/** The ids of the snapshot's bricks whose heal index is not known to be empty. */
+export async function bricksWithHeals(context: CommandContext, found: Found): Promise<string[]> {
+  if (setWidth(found.origin) === 1) return []
+  const directories = await inspectDirectories(context, found)
+  return Object.keys(found.snapshot.methods).filter(id => directories.get(id)?.unhealed !== false)
+}
+
 /**
  * The ids of the bricks that hold outdated files of the snapshot, and that their sets can rebuild.
  * Counting them as holders would hide that those files lack redundancy.
  */
-export async function staleBricks(context: CommandContext, found: Found): Promise<string[]> {
-  if (setWidth(found.origin) === 1) return []
-  const directories = [...(await inspectDirectories(context, found)).values()]
-  const indexed = directories.filter(({ unhealed }) => unhealed).map(({ brick }) => brick)
+export async function staleBricks(
+  context: CommandContext,
+  found: Found,
+  withHeals: readonly string[],
+): Promise<string[]> {
   const stale: string[] = []
-  for (const set of setsOf(found, indexed)) {
+  for (const set of setsOf(found, withHeals)) {
     const holders = set.bricks.filter(id => Object.hasOwn(found.snapshot.methods, id))
     const pending = await pendingIn(context, found, set, holders, false)
     stale.push(
