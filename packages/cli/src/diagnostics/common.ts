@@ -43,4 +43,5 @@ export function notAvailable(message: string): RefusedError {
   return new RefusedError({ code: 'NOT_AVAILABLE', message, exitStatus: 1 })
 }
 
-export const NO_NFS = "Gluster's NFS server is not available in Ashlar"
+export const NO_NFS =
+  "Gluster's NFS server is not supported. Use 'gluster volume share VOLNAME nfs on hosts NETWORKS'."
