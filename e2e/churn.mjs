@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 
-const [directory, stop, counter] = process.argv.slice(2)
+const [directory, stop, counter, pauseMs = 20] = process.argv.slice(2)
 const files = new Map()
 const errors = []
 fs.mkdirSync(`${directory}/d`, { recursive: true })
@@ -45,7 +45,7 @@ for (let n = 0; !fs.existsSync(stop); n++) {
     if (n % 2 === 0 && files.delete(oldest)) fs.unlinkSync(at(oldest))
   })
   fs.appendFileSync(counter, '.')
-  await setTimeout(20)
+  await setTimeout(Number(pauseMs))
 }
 attempt(['journal'], () => fs.closeSync(journal))
 const sums = [...files].map(([name, text]) => [name, createHash('md5').update(text).digest('hex')])

@@ -5,13 +5,21 @@ import { join } from 'node:path'
 import { type TestServer, until } from '@ashlar/testkit'
 import { expect } from 'vitest'
 
-export function startChurn(client: TestServer, mount: string, name: string) {
+export function startChurn(
+  client: TestServer,
+  mount: string,
+  name: string,
+  { pauseMs = 20, timeoutMs = 600_000 } = {},
+) {
   const [stop, counter] = [join(client.disk, `${name}.stop`), join(client.disk, `${name}.count`)]
   rmSync(stop, { force: true })
   writeFileSync(counter, '')
-  const done = client.machine.script(`node e2e/churn.mjs ${mount}/${name} ${stop} ${counter}`, {
-    timeoutMs: 600_000,
-  })
+  const done = client.machine.script(
+    `node e2e/churn.mjs ${mount}/${name} ${stop} ${counter} ${pauseMs}`,
+    {
+      timeoutMs,
+    },
+  )
   // A failed test powers the client off under the program.
   done.catch(() => undefined)
   let sums: Record<string, string> = {}

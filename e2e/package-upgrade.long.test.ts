@@ -9,10 +9,12 @@ import {
   LAST_RELEASE,
   releaseObstacle,
   skipReason,
+  TestCertificates,
   TestPool,
   type TestServer,
 } from '@ashlar/testkit'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { startChurn } from './churn.ts'
 import { buildDeb, containerOf, createImage, SLOW, systemdObstacle } from './systemd-servers.ts'
 import { startWriter } from './writer.ts'
 
@@ -40,6 +42,27 @@ async function createVolumes(server: Container) {
     gluster webhook add http://127.0.0.1:8080/ VOLUME_DELETE
     gluster volume quota gv0 enable
     gluster volume bitrot gv0 enable; gluster volume bitrot gv0 signing-time 1`,
+    SLOW,
+  )
+}
+
+/** Has two subvolumes, stripes, GlusterFS's TLS and multiplexed bricks. */
+async function createWideVolume(
+  servers: readonly Container[],
+  client: TestServer,
+  scratch: string,
+) {
+  const certificates = new TestCertificates(mkdtempSync(join(scratch, 'tls-')))
+  certificates.issue('root')
+  certificates.issue('member', { issuer: 'root' })
+  for (const machine of [...servers, client])
+    await machine.sh(`mkdir -p /usr/lib/ssl\n${certificates.installScript('member', 'root')}`)
+  const bricks = [1, 2, 3, 4].map(set => `server{1,2,3}:/data/wide${set}`).join(' ')
+  await servers[0].sh(
+    `gluster --mode=script volume set all cluster.brick-multiplex on
+    gluster volume create wide stripe 2 replica 3 ${bricks} force
+    gluster volume set wide server.ssl on client.ssl on
+    gluster volume start wide`,
     SLOW,
   )
 }
@@ -90,6 +113,7 @@ describe.skipIf(reason !== undefined)('a pool of the last release', () => {
     await Promise.all([client.powerOn(), archivist.powerOn(), ...servers.map(each => each.boot())])
 
     await createVolumes(one)
+    await createWideVolume(servers, archivist, scratch)
     writeFileSync(
       client.machine.path('/run/client.pem'),
       await one.sh('gluster client create writer gv0'),
@@ -98,6 +122,7 @@ describe.skipIf(reason !== undefined)('a pool of the last release', () => {
       Promise.all([
         client.mount('gv0', { flags: '--credentials=/run/client.pem' }),
         archivist.mount('records'),
+        archivist.mount('wide', { at: '/run/wide' }),
       ])
     const append = () => client.sh('head -c 5M /dev/urandom | tee -a /run/sharded >> /mnt/sharded')
     await mount()
@@ -111,7 +136,12 @@ describe.skipIf(reason !== undefined)('a pool of the last release', () => {
       startWriter(client, '/mnt', pace),
       startWriter(archivist, '/mnt', pace),
     ] as const
-    const progress = () => Promise.all(writers.map(writer => writer.progress()))
+    const churn = startChurn(archivist, '/run/wide', 'churn', pace)
+    const progress = () => Promise.all([...writers, churn].map(writer => writer.progress()))
+    await archivist.mount('wide', { at: '/run/holder' })
+    await archivist.sh(
+      'exec 9> /run/holder/lock; flock 9; setsid -f sleep infinity <&- &> /dev/null',
+    )
 
     for (const server of servers) {
       await progress()
@@ -127,7 +157,8 @@ describe.skipIf(reason !== undefined)('a pool of the last release', () => {
     await progress()
     await append()
     const [written, archived] = await Promise.all([writers[0].stop(), writers[1].stop()])
-    expect([...written.errors, ...archived.errors]).toEqual([])
+    expect([...written.errors, ...archived.errors, ...(await churn.stop())]).toEqual([])
+    expect(await archivist.sh('flock -n -E 9 /run/wide/lock true || echo $?')).toBe('9\n')
     expect(await one.sh(DEFINITIONS)).toBe(before)
 
     await expect(
@@ -150,11 +181,13 @@ describe.skipIf(reason !== undefined)('a pool of the last release', () => {
     expectFiles(join(one.root, 'data/mirror'), written.names)
     await client.sh(`cmp /run/sharded ${one.root}/data/mirror/sharded`)
     await eventually(one, 'gluster pool health || true').toMatch(/^Health: ok/i)
-    await one.sh('for volume in gv0 records; do gluster volume check $volume; done', SLOW)
+    await one.sh('for volume in gv0 records wide; do gluster volume check $volume; done', SLOW)
 
     // New mounts of the release have nothing cached.
     for (const each of [client, archivist]) await each.sh('umount /mnt')
+    await archivist.sh('umount /run/wide')
     const [, records] = await mount()
+    await churn.verify('/run/wide')
     await client.sh('cmp /run/sharded /mnt/sharded')
     expectFiles(records, archived.names)
     for (const { root } of servers) expectFiles(join(root, 'data/gv0'), written.names)
