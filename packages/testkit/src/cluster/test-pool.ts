@@ -218,9 +218,9 @@ export class TestServer {
     return this.sh(`gluster --mode=script ${words}`)
   }
 
-  attempt(words: string): Promise<Outcome> {
+  attempt(words: string, options?: RunOptions): Promise<Outcome> {
     const program = join(this.#bin, 'gluster')
-    return this.machine.run(program, ['--mode=script', ...words.split(' ')])
+    return this.machine.run(program, ['--mode=script', ...words.split(' ')], options)
   }
 
   /** Calls the HTTP API, which is much cheaper than a command when polling. */

@@ -3,6 +3,9 @@
 import type { TestServer } from '../cluster/test-pool.ts'
 import { eventually } from './broken-promise.ts'
 
+/** A job moves the whole volume, and competes with the workloads. */
+const JOB_MS_MAX = 600_000
+
 export interface VolumeType {
   /** The arguments of `volume create` before the bricks. */
   readonly words: string
@@ -63,7 +66,8 @@ export class Site {
   /** Rejects when the command fails. `VOL` stands for the volume. */
   async gluster(words: string): Promise<string> {
     const line = words.replace(/(?<= )VOL(?= |$)/, this.volume)
-    const { status, out, err } = await this.first.attempt(line.replace(/ +/g, ' '))
+    const limit = words.startsWith('--wait') ? { timeoutMs: JOB_MS_MAX } : undefined
+    const { status, out, err } = await this.first.attempt(line.replace(/ +/g, ' '), limit)
     if (status !== 0) throw new Error(`gluster ${line}`, { cause: `${out}${err}`.trim() })
     return out
   }
