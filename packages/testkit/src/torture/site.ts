@@ -51,6 +51,8 @@ export class Site {
   readonly features = new Set<string>()
   /** The clients' credentials file, if the volume is secure. */
   credentials: string | undefined
+  /** The victim of each outage so far. */
+  readonly outages: TestServer[] = []
   #bricksNamed = 0
 
   constructor(servers: readonly TestServer[], volume: string, type: VolumeType) {
@@ -102,7 +104,16 @@ export class Site {
   /** The problems in the pool's health. Those of geo-replication show in the check of the secondary. */
   async problems(): Promise<Problem[]> {
     const { health } = await this.first.get<{ health: { problems: Problem[] } }>('/inventory/pool')
-    return health.problems.filter(({ code }) => !code.startsWith('GEO_REPLICATION'))
+    return health.problems.filter(
+      problem => !problem.code.startsWith('GEO_REPLICATION') && !this.#reportsOutages(problem),
+    )
+  }
+
+  /** Health reports repeated outages of a brick for ten minutes. More drops than outages are a finding. */
+  #reportsOutages({ code, reason }: Problem): boolean {
+    const [, host, drops] = /^Brick (\w+):.* without it (\d+) times/.exec(reason) ?? []
+    const outages = this.outages.filter(({ name }) => name === host)
+    return code === 'BRICK_UNSTABLE' && Number(drops) <= outages.length
   }
 
   /** Waits until all bricks are online and `heal info` is empty. It starts no full heal. */
