@@ -53,8 +53,8 @@ async function createWideVolume(
   scratch: string,
 ) {
   const certificates = new TestCertificates(mkdtempSync(join(scratch, 'tls-')))
-  certificates.issue('root')
-  certificates.issue('member', { issuer: 'root' })
+  certificates.issue('root', { days: 365 })
+  certificates.issue('member', { issuer: 'root', days: 365 })
   for (const machine of [...servers, client])
     await machine.sh(`mkdir -p /usr/lib/ssl\n${certificates.installScript('member', 'root')}`)
   const bricks = [1, 2, 3, 4].map(set => `server{1,2,3}:/data/wide${set}`).join(' ')
