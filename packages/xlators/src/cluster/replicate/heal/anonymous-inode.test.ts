@@ -1,7 +1,7 @@
 /** What heals take out of the tree of a brick that may let removals wait. */
 
-import { existsSync, readdirSync } from 'node:fs'
-import { Dict, EntrylkCommand, type FopArgs } from '@ashlar/core'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { Dict, EntrylkCommand, type FopArgs, gfidText } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { anonymousDirectoryOf } from './anonymous-inode.ts'
@@ -62,5 +62,27 @@ it.each([[[1]], [[0, 1, 2]]])(
       true,
       false,
     ])
+  },
+)
+
+it.each(['on', 'off'])(
+  'fills a renamed directory whose handle a brick has lost, with use-anonymous-inode %s',
+  async use => {
+    const [from, to] = [await bricks.mkdir('/from'), await bricks.mkdir('/to')]
+    const moved = await bricks.mkdir('/from/d')
+    await bricks.write('/from/d/file', 'content')
+    for (const index of [0, 1]) {
+      good(await bricks.brick(index).rename('/from/d', '/to/d'))
+      for (const parent of ['/from', '/to']) await bricks.blame(index, parent, 2, [0, 0, 1], ['d'])
+    }
+    const handle = gfidText(moved).replace(/(..)(..).*/, '$1/$2/$&')
+    await bricks.restart(2, () => rmSync(`${bricks.roots[2]}/.glusterfs/${handle}`))
+    await bricks.join(bare, { 'volume-id': VOLUME_ID, 'use-anonymous-inode': use })
+    await healInode(bareSet(), to)
+    expect(await healInode(bareSet(), from)).toMatchObject({ kind: 'failed' })
+    for (const gfid of [moved, from]) await healInode(bareSet(), gfid)
+    expect(readdirSync(`${bricks.roots[2]}/to/d`)).toEqual(['file'])
+    expect(readdirSync(`${bricks.roots[2]}/from`)).toEqual([])
+    expect(bricks.indices(0)).toMatchObject({ xattrop: [], dirty: [] })
   },
 )

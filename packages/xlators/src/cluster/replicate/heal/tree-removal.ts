@@ -48,9 +48,15 @@ export async function removeTree(
   name: string,
   gfid: Gfid,
 ): Promise<Failure | undefined> {
-  const { set, ctx, on } = removal
-  const kept = await preserveRenamed(removal, gfid)
-  if (kept !== undefined) return kept
+  return (await preserveRenamed(removal, gfid)) ?? discardTree(removal, parent, name)
+}
+
+/** As `removeTree`, but preserves nothing. */
+export async function discardTree(
+  { set, ctx, on }: Removal,
+  parent: Inode,
+  name: string,
+): Promise<Failure | undefined> {
   const loc = entryLoc(parent, name, set.self.inodes.create())
   const reply = await set.child(on).rmdir(ctx, { loc, xflags: RECURSIVE })
   return reply.ok ? undefined : reply
@@ -69,7 +75,8 @@ export async function copiesElsewhere(
   const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
   try {
     const others = members & ~only(on) & ~besides
-    const replies = await set.onAll(others, child => child.lookup(ctx, { loc: inodeLoc(inode) }))
+    const args = { loc: inodeLoc(inode), xdata: set.requestChangelog() }
+    const replies = await set.onAll(others, child => child.lookup(ctx, args))
     return replies
       .filter((_, index) => has(others, index))
       .map(reply => parseReplica(set, reply))
