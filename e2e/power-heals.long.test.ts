@@ -87,6 +87,38 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout:
     },
   )
 
+  test('keep the handles of new and renamed entries on btrfs', async () => {
+    await using pool = await TestPool.create({ fileSystem: 'btrfs' })
+    const server = pool.server(1)
+    await server.boot()
+    // glusterd makes a subvolume only of a brick whose directory it creates.
+    await server.sh('mkdir -p /data/plain/brick')
+    const bricks = '/data/subvolume /data/plain/brick'
+    await server.gluster(
+      `volume create gv0 replica 2 ${bricks.replaceAll('/data', 'server1:$&')} force`,
+    )
+    await server.gluster('volume set gv0 cluster.self-heal-daemon off')
+    await server.gluster('volume start gv0')
+    await server.mount('gv0')
+    await server.sh('mkdir -p /mnt/old/inner')
+    await server.flush()
+    // No writes: their post-ops would sync the whole file system.
+    await server.sh(`cd /mnt; mkdir -p new/$'\\xff\\n'/{1..40}; touch new/{1..5}; ln -s 1 new/link
+      mv old moved; sync . new/*/*`)
+    await pool.pullPlug(server)
+    await server.boot()
+    await until('the bricks run', 60_000, async () => (await server.online('gv0')).every(Boolean))
+    for (const brick of bricks.split(' ')) {
+      const inodes = (command: string) => server.sh(`cd ${brick}; ${command} | sort`)
+      const named = await inodes("find . -path ./.glusterfs -prune -o -type d -printf '%i\\n'")
+      expect(await inodes('find new ! -type d -printf "%n\\n"')).toBe('2\n'.repeat(6))
+      expect(named.trim().split('\n')).toHaveLength(45)
+      expect(await inodes("find -L .glusterfs/??/??/* -maxdepth 0 -type d -printf '%i\\n'")).toBe(
+        named,
+      )
+    }
+  })
+
   test.each(['conv=fdatasync', 'oflag=dsync'])(
     'keep the blame for a degraded write with %s',
     async how => {

@@ -36,7 +36,10 @@ export function hasReflinks(directory: string): boolean {
 
 export function isSubvolume(path: string): boolean {
   const stat = new Stat()
-  if (statat(AT_FDCWD, path, stat, true) < 0 || stat.ino !== SUBVOLUME_INODE) return false
+  return statat(AT_FDCWD, path, stat, true) >= 0 && stat.ino === SUBVOLUME_INODE && isOnBtrfs(path)
+}
+
+export function isOnBtrfs(path: string): boolean {
   const statfs = Buffer.alloc(128)
   return statfsCall(text(path), statfs) === 0 && statfs.readUInt32LE(0) === BTRFS_SUPER_MAGIC
 }

@@ -5,6 +5,7 @@
  */
 
 export * from './boot.ts'
+export * from './btrfs-search.ts'
 export * from './cached.ts'
 export * from './clone.ts'
 export * from './constants.ts'

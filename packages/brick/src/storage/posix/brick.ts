@@ -7,6 +7,7 @@ import {
   type ContextKey,
   type Ctx,
   Errno,
+  errnoText,
   type Fd,
   type Gfid,
   gfidFromBytes,
@@ -33,6 +34,7 @@ import { ChangingName } from './changing-name.ts'
 import { Custody } from './custody.ts'
 import { Disk } from './disk/index.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
+import { restoreLostHandles } from './lost-handles.ts'
 import {
   applyTouch,
   coarsened,
@@ -136,6 +138,14 @@ export class Brick extends Tree {
     this.fds = self.contextKey<FdState>()
     this.removed = new RemovedFiles(self.env.clock)
     this.custody = new Custody(opened.root, self.env.random, opened.readOnly)
+    const restored = this.custody.behind ? restoreLostHandles(this) : 0
+    if (restored < 0)
+      self.env.log.warning(
+        "gfid handles may be missing after a power failure: run 'volume check'",
+        {
+          error: errnoText(-restored),
+        },
+      )
     this.changing = new ChangingName(opened.root, opened.readOnly)
     this.#recoverName()
     this.#unstored = new UnstoredTimes(opened.root, opened.readOnly)
