@@ -1,6 +1,14 @@
 /** Whole jobs on bricks in this process. e2e/rebalance*.ts and the simulator add clients and faults. */
 
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { locks, posix } from '@ashlar/brick'
 import {
@@ -157,7 +165,14 @@ it('resumes after the directory of its checkpoint', async () => {
   }
 })
 
-it('removes a stale linkto file that the destination has under an earlier name', async () => {
+it.each([
+  ['a file', readFileSync],
+  ['a symbolic link', readlinkSync],
+])('removes the stale linkto file of %s from the destination', async (_, read) => {
+  if (read === readlinkSync) {
+    good(await volume!.unlink('/dir00/1000'))
+    good(await volume!.symlink('/dir00/1000', '1000'))
+  }
   const { gfid } = await volume!.stat('/dir00/1000')
   await volume!.stop()
   volume = await TestVolume.start({
@@ -171,7 +186,7 @@ it('removes a stale linkto file that the destination has under an earlier name',
   await rebalancer.run()
   expect(rebalancer.progress.problems).toEqual([])
   expect(readdirSync(`${home}/3/dir00`)).not.toContain('earlier')
-  expect(readFileSync(`${home}/3/dir00/1000`, 'utf8')).toBe('1000')
+  expect(read(`${home}/3/dir00/1000`, 'utf8')).toBe('1000')
 })
 
 it('migrates the holes and the preallocation of a file', async () => {

@@ -4,13 +4,14 @@
  * finds it on both subvolumes continues from there.
  */
 
-import { type Iatt, inodeLoc, internalFop, type Loc, SetAttr } from '@ashlar/core'
+import { hasLinktoMode, type Iatt, inodeLoc, internalFop, type Loc, SetAttr } from '@ashlar/core'
 import { parentLoc } from '../directories.ts'
 import { isLinkto } from '../linkto.ts'
 import { ownTimesOnly } from '../volume.ts'
 import { copyAcl, copyXattrs, OWNER, setAttributes, TIMES } from './metadata.ts'
 import { claimName, dropDeletedNames, linkNames, removeName } from './names.ts'
-import { type Move, must, syncBricks } from './steps.ts'
+import { dropStaleLinks } from './stale-links.ts'
+import { type Move, must, syncBricks, unlessGone } from './steps.ts'
 
 const TARGET_BYTES_MAX = 4096
 
@@ -28,7 +29,14 @@ export async function migrateSpecial(
     if (isLinkto(volume, found.stat, found.xdata)) await removeName(move, destination, name)
     else exists ||= name === names[0]
   }
-  if (!exists) await create(move, names[0], stat)
+  if (!exists) {
+    const other = await unlessGone(
+      'lookup',
+      destination.lookup(move.ctx, { loc: inodeLoc(move.inode) }),
+    )
+    if (other !== undefined && hasLinktoMode(other.stat)) await dropStaleLinks(move)
+    await create(move, names[0], stat)
+  }
   await linkNames(move, names)
   await setAttributes(move, destination, stat, OWNER | (stat.isSymlink ? 0 : SetAttr.MODE))
   await copyAcl(move, (await copyXattrs(move)).source)

@@ -1,7 +1,8 @@
 /**
  * Removes stale links from the destination of a migration. An aborted migration leaves a linkto file
- * there, and a client with an older layout does not remove it when it renames the file. The next
- * copy has the same gfid, so the old name would come back as a hard link.
+ * there, and a client with an older layout does not remove it when it renames the file. A rename
+ * that a power failure has undone leaves one too. The next copy has the same gfid, so the old name
+ * would come back as a hard link, and a special file could not be created.
  */
 
 import { entryLoc, GFID_TO_PATH, type Inode, inodeLoc, type Loc } from '@ashlar/core'
