@@ -119,6 +119,20 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout:
     }
   })
 
+  test.each(['xfs', 'btrfs'] as const)('bring back no deleted snapshot on %s', async fileSystem => {
+    await using pool = await TestPool.create({ fileSystem })
+    const server = pool.server(1)
+    await server.boot()
+    await server.gluster('volume create gv0 server1:/data/gv0 force')
+    await server.gluster('volume start gv0')
+    await server.gluster('snapshot create old gv0 no-timestamp')
+    await server.flush()
+    await server.gluster('snapshot delete old')
+    await pool.pullPlug(server)
+    await server.powerOn()
+    expect(await server.sh('ls /data/gv0/.glusterfs/snapshots')).toBe('deleted\n')
+  })
+
   test.each(['conv=fdatasync', 'oflag=dsync'])(
     'keep the blame for a degraded write with %s',
     async how => {

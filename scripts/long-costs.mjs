@@ -59,7 +59,7 @@ export const LONG_COSTS = {
     'a recovery': 100,
     rest: 50,
   },
-  'e2e/power-heals.long.test.ts': { 'on xfs': 60, 'on ext4': 60, 'on btrfs': 80, 'fdatasync': 70, rest: 70 },
+  'e2e/power-heals.long.test.ts': { 'on xfs': 70, 'on ext4': 60, 'on btrfs': 90, 'fdatasync': 70, rest: 70 },
   'e2e/power-entries.long.test.ts': { 'on xfs': 70, rest: 70 },
   'e2e/power.long.test.ts': 60,
   'e2e/prometheus.long.test.ts': '.ci/run does not install Prometheus',

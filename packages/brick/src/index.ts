@@ -116,6 +116,7 @@ export {
   dropSpare,
   listSnapshots,
   purgeSnapshots,
+  purgeSnapshotsDurably,
   writeRecord as writeSnapshotRecord,
 } from './storage/snapshot/layout.ts'
 export { measureSnapshot, methodOf as snapshotMethodOf } from './storage/snapshot/space.ts'

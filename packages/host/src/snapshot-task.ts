@@ -13,7 +13,7 @@ import {
   measureSnapshot,
   type MirrorProgress,
   type Omitted,
-  purgeSnapshots,
+  purgeSnapshotsDurably,
   type RestoreNeeds,
   restoreSnapshot,
   type SnapshotMethod,
@@ -69,10 +69,10 @@ export async function runSnapshotTask(
       return findRetainedFile(env, brickPath, task.autoCommitSeconds, onProgress)
     case 'delete':
       deleteSnapshot(brickPath, task.id, { keepAsSpare: task.keepAsSpare })
-      return purgeSnapshots(brickPath)
+      return purgeSnapshotsDurably(brickPath)
     case 'drop-spare':
       dropSpare(brickPath)
-      return purgeSnapshots(brickPath)
+      return purgeSnapshotsDurably(brickPath)
     case 'method':
       return snapshotMethodOf(brickPath)
     case 'unhealed':

@@ -140,12 +140,9 @@ export class Brick extends Tree {
     this.custody = new Custody(opened.root, self.env.random, opened.readOnly)
     const restored = this.custody.behind ? restoreLostHandles(this) : 0
     if (restored < 0)
-      self.env.log.warning(
-        "gfid handles may be missing after a power failure: run 'volume check'",
-        {
-          error: errnoText(-restored),
-        },
-      )
+      self.env.log.warning("gfid handles may be missing: run 'volume check'", {
+        error: errnoText(-restored),
+      })
     this.changing = new ChangingName(opened.root, opened.readOnly)
     this.#recoverName()
     this.#unstored = new UnstoredTimes(opened.root, opened.readOnly)

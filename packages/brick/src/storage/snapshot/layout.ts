@@ -154,6 +154,12 @@ export async function purgeSnapshots(brickPath: string, signal?: AbortSignal): P
   for (const name of namesIn(home)) await removeTree(`${home}/${name}`, signal)
 }
 
+/** As `purgeSnapshots`, and no power failure brings back a tree whose record the pool then drops. */
+export async function purgeSnapshotsDurably(brickPath: string): Promise<void> {
+  await purgeSnapshots(brickPath)
+  if (existsSync(homeOf(brickPath))) await syncHome(brickPath)
+}
+
 export function moveTree(from: string, to: string): void {
   must(sys.renameat2(sys.AT_FDCWD, from, sys.AT_FDCWD, to), `rename ${from}`)
 }
