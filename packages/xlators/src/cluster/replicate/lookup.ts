@@ -33,7 +33,7 @@ import {
   size,
   without,
 } from '../shared/child-mask.ts'
-import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
+import { isGone, failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import { accusedBy } from './direction.ts'
 import type { ReplicaSet } from './replica-set.ts'
@@ -93,7 +93,7 @@ async function lookupReplicas(
   let asking = args
   for (let attempt = 0; ; attempt++) {
     let round = await lookupAll(deps, ctx, asking)
-    if (isReplaced(args, round)) return failure(Errno.ESTALE)
+    if (isReplaced(args, round) || isOrphan(set, args, round)) return failure(Errno.ESTALE)
     if (asking === args && needsFreshLookup(args, round)) {
       asking = { ...args, loc: { ...loc, gfid: NULL_GFID, inode: set.self.inodes.create() } }
       round = await lookupAll(deps, ctx, asking)
@@ -152,6 +152,7 @@ async function lookupOne(
   if (reply === undefined || set.generation !== generation) return undefined
   if (!reply.ok) return reply.errno === Errno.ENOENT && !loc.inode.linked ? reply : undefined
   if (loc.inode.linked && reply.stat.gfid !== loc.inode.gfid) return undefined
+  if (loc.name === '' && reply.stat.nlink === 0) return undefined
   selector.cacheAllGood(set.self.inodes.find(reply.stat.gfid) ?? loc.inode)
   return reply
 }
@@ -189,6 +190,14 @@ function isReplaced({ loc }: FopArgs['lookup'], { asked, replies }: Round): bool
   if (loc.name === '' || !loc.inode.linked) return false
   const stale = whose(replies, asked, reply => !reply.ok && reply.errno === Errno.ESTALE)
   return size(stale) > size(succeeded(replies))
+}
+
+/** True if most bricks have deleted the file, and a power failure has left only its handle on the others. */
+function isOrphan(set: ReplicaSet, { loc }: FopArgs['lookup'], { asked, replies }: Round): boolean {
+  if (loc.name !== '') return false
+  const nameless = whose(replies, asked, reply => reply.ok && reply.stat.nlink === 0)
+  if (nameless === NO_CHILDREN || nameless !== succeeded(replies)) return false
+  return 2 * size(whose(replies, asked, reply => !reply.ok && isGone(reply))) > set.count
 }
 
 /** True if no two bricks disagree on the entry's existence or gfid. */

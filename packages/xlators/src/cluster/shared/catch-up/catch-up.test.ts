@@ -10,7 +10,7 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
-import { Errno, failure, SetAttr } from '@ashlar/core'
+import { Errno, failure, inodeLoc, SetAttr } from '@ashlar/core'
 import { CatchUpCall } from '@ashlar/formats'
 import { xlators } from '@ashlar/host'
 import { BrickSet, errnoOf, faultInjector, faultInjectorOf, good, until } from '@ashlar/testkit'
@@ -233,4 +233,15 @@ it('shows the history only to root', async () => {
   expect(errnoOf(await top.ipc({ ...ctx, uid: 1000 }, { op: CatchUpCall.HISTORY }))).toBe(
     Errno.EPERM,
   )
+})
+
+it('takes a file for deleted if one brick has kept only its handle', async () => {
+  bricks = await BrickSet.start({ count: 3 })
+  const gfid = await bricks.write('/file', 'content')
+  rmSync(`${bricks.roots[0]}/file`)
+  for (const index of [1, 2]) good(await bricks.brick(index).unlink('/file'))
+  const { volume, allUp } = await join()
+  await allUp()
+  const loc = inodeLoc((await volume.loc('/')).inode.table.obtain(gfid))
+  expect(errnoOf(await volume.top.lookup(volume.ctx, { loc }))).toBe(Errno.ESTALE)
 })
