@@ -87,7 +87,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout:
     },
   )
 
-  test('keep the handles of new and renamed entries on btrfs', async () => {
+  test('keep the handles of new, renamed and half-deleted entries on btrfs', async () => {
     await using pool = await TestPool.create({ fileSystem: 'btrfs' })
     const server = pool.server(1)
     await server.boot()
@@ -100,8 +100,11 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout:
     await server.gluster('volume set gv0 cluster.self-heal-daemon off')
     await server.gluster('volume start gv0')
     await server.mount('gv0')
+    await server.sh('mkdir /mnt/kept; ln -s 1 /mnt/kept/deleted')
+    await server.flush()
     await server.sh('mkdir -p /mnt/old/inner')
     await server.flush()
+    await server.sh(`rm /mnt/kept/deleted; for b in ${bricks}; do sync $b/.glusterfs/??/??; done`)
     // No writes: their post-ops would sync the whole file system.
     await server.sh(`cd /mnt; mkdir -p new/$'\\xff\\n'/{1..40}; touch new/{1..5}; ln -s 1 new/link
       mv old moved; sync . new/*/*`)
@@ -111,8 +114,8 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout:
     for (const brick of bricks.split(' ')) {
       const inodes = (command: string) => server.sh(`cd ${brick}; ${command} | sort`)
       const named = await inodes("find . -path ./.glusterfs -prune -o -type d -printf '%i\\n'")
-      expect(await inodes('find new ! -type d -printf "%n\\n"')).toBe('2\n'.repeat(6))
-      expect(named.trim().split('\n')).toHaveLength(45)
+      expect(await inodes('find new kept ! -type d -printf "%n\\n"')).toBe('2\n'.repeat(7))
+      expect(named.trim().split('\n')).toHaveLength(46)
       expect(await inodes("find -L .glusterfs/??/??/* -maxdepth 0 -type d -printf '%i\\n'")).toBe(
         named,
       )

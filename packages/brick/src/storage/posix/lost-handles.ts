@@ -1,9 +1,10 @@
 /**
- * Restores gfid handles after a power failure on btrfs. Its log replays the names that an fsync has
- * covered, but not their handles, which are in other directories. A heal would not find such an
- * object by its gfid, and would create a duplicate.
+ * Restores gfid handles after a power failure on btrfs. Its log replays each directory on its own, so
+ * it can keep a new name without the handle, or a deleted name whose handle is gone. A heal would
+ * create a duplicate of such an object, and geo-replication would take it for deleted.
  */
 
+import { basename, dirname } from 'node:path'
 import {
   Errno,
   type Gfid,
@@ -31,37 +32,33 @@ export function restoreLostHandles(tree: Tree): number {
   const generations = MARKERS.map(marker =>
     sys.statat(rootFd, marker, stat) < 0 ? 0 : sys.inodeGeneration(rootFd, stat.ino),
   )
-  const added = sys.namesAddedSince(rootFd, Math.max(0, ...generations))
-  if (typeof added === 'number') return added
+  const inodes = sys.inodesChangedSince(rootFd, Math.max(0, ...generations))
+  if (typeof inodes === 'number') return inodes
   const root = sys.fstat(rootFd, stat) || sys.pathInSubvolume(rootFd, stat.ino)
   if (typeof root === 'number') return root
   const results = new Set<number>()
-  const directories: { path: string; names: string[] }[] = []
-  for (const [inode, names] of added) {
+  const paths: string[] = []
+  for (const inode of inodes) {
     const path = sys.pathInSubvolume(rootFd, inode)
     if (typeof path === 'number') results.add(path)
-    else if (path.startsWith(root)) directories.push({ path: path.slice(root.length), names })
+    else if (path !== root && path.startsWith(root)) paths.push(path.slice(root.length, -1))
   }
   // Parents first: a directory's handle leads through that of its parent.
-  directories.sort((one, other) => one.path.length - other.path.length)
-  for (const { path, names } of directories)
-    for (const name of names) results.add(restoreHandle(tree, path, name))
-  // At the next power failure, the markers will be newer than these names.
+  for (const path of paths.sort()) results.add(restoreHandle(tree, path))
+  // At the next power failure, the markers will be newer than these changes.
   results.add(sys.syncfs(rootFd))
   return [...results].find(result => !HARMLESS.has(result)) ?? 0
 }
 
-/** `directory` is empty or ends with a slash. */
-function restoreHandle(tree: Tree, directory: string, name: string): number {
+function restoreHandle(tree: Tree, path: string): number {
   const { handles } = tree
-  const path = directory + name
   if (isBrickEntry(ROOT_GFID, path.split('/')[0] as string)) return 0
   const stat = new sys.Stat()
   const gfid = sys.statat(handles.rootFd, path, stat) || gfidAt(tree, path)
   if (typeof gfid === 'number') return gfid
   if ((stat.mode & S_IFMT) !== S_IFDIR) return handles.linkFile(gfid, handles.rootFd, path)
-  const parent = gfidAt(tree, `${directory}.`)
-  return typeof parent === 'number' ? parent : handles.repairDirectory(gfid, parent, name)
+  const parent = gfidAt(tree, dirname(path))
+  return typeof parent === 'number' ? parent : handles.repairDirectory(gfid, parent, basename(path))
 }
 
 function gfidAt({ handles, xattrs }: Tree, path: string): Gfid | number {
