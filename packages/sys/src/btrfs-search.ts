@@ -55,7 +55,7 @@ export function inodesChangedSince(fd: number, generation: number): bigint[] | n
   }
 }
 
-/** An inode's first path from the subvolume's root, with a slash after each name, or −errno. */
+/** One of an inode's paths from the subvolume's root, with a slash after each name, or −errno. */
 export function pathInSubvolume(fd: number, inode: number | bigint): string | number {
   const args = Buffer.alloc(ARGS_BYTES)
   args.writeBigUInt64LE(BigInt(inode), AT.lookup.inode)
