@@ -1,6 +1,6 @@
 /** What heals take out of the tree of a brick that may let removals wait. */
 
-import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { Dict, EntrylkCommand, type FopArgs, gfidText } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -70,7 +70,9 @@ it.each(['on', 'off'])(
   async use => {
     const [from, to] = [await bricks.mkdir('/from'), await bricks.mkdir('/to')]
     const moved = await bricks.mkdir('/from/d')
+    const inner = await bricks.mkdir('/from/d/inner')
     await bricks.write('/from/d/file', 'content')
+    await bricks.write('/from/d/inner/deep', 'deep content')
     for (const index of [0, 1]) {
       good(await bricks.brick(index).rename('/from/d', '/to/d'))
       for (const parent of ['/from', '/to']) await bricks.blame(index, parent, 2, [0, 0, 1], ['d'])
@@ -78,10 +80,13 @@ it.each(['on', 'off'])(
     const handle = gfidText(moved).replace(/(..)(..).*/, '$1/$2/$&')
     await bricks.restart(2, () => rmSync(`${bricks.roots[2]}/.glusterfs/${handle}`))
     await bricks.join(bare, { 'volume-id': VOLUME_ID, 'use-anonymous-inode': use })
-    await healInode(bareSet(), to)
-    expect(await healInode(bareSet(), from)).toMatchObject({ kind: 'failed' })
-    for (const gfid of [moved, from]) await healInode(bareSet(), gfid)
-    expect(readdirSync(`${bricks.roots[2]}/to/d`)).toEqual(['file'])
+    for (const gfid of [to, moved]) {
+      await healInode(bareSet(), gfid)
+      expect(await healInode(bareSet(), from)).toMatchObject({ kind: 'failed' })
+    }
+    for (const gfid of [inner, from]) await healInode(bareSet(), gfid)
+    expect(readdirSync(`${bricks.roots[2]}/to/d`)).toEqual(['file', 'inner'])
+    expect(readFileSync(`${bricks.roots[2]}/to/d/inner/deep`, 'utf8')).toBe('deep content')
     expect(readdirSync(`${bricks.roots[2]}/from`)).toEqual([])
     expect(bricks.indices(0)).toMatchObject({ xattrop: [], dirty: [] })
   },

@@ -4,17 +4,53 @@
  * new, empty one would find nothing to do.
  */
 
-import type { Inode } from '@ashlar/core'
+import { Errno, failure, type Failure, type Gfid, type Inode, S_IFDIR } from '@ashlar/core'
+import { ChangeKind } from '@ashlar/formats'
+import { has } from '../../shared/child-mask.ts'
+import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { namesOn, type Place, placeByNames } from '../../shared/paths-on-brick.ts'
-import type { Removal } from './tree-removal.ts'
+import { accusedBy } from '../direction.ts'
+import { isAbsent, isReplica, logsOf } from './replicas.ts'
+import { copiesElsewhere, discardTree, type Removal } from './tree-removal.ts'
 
 /** True if the brick's handle of `inode` leads to another directory than `entry`. */
 export async function isDuplicate(
   { set, ctx, on }: Removal,
   inode: Inode,
   entry: Place,
-): Promise<boolean> {
+): Promise<boolean | Failure> {
   const child = set.child(on)
-  const place = await placeByNames(child, ctx, inode, await namesOn(child, ctx, inode))
-  return 'name' in place && (place.parent !== entry.parent || place.name !== entry.name)
+  const names = await namesOn(child, ctx, inode)
+  if (names === undefined) return false
+  const place = await placeByNames(child, ctx, inode, names)
+  if ('name' in place) return place.parent !== entry.parent || place.name !== entry.name
+  return isAbsent(place) ? false : place
+}
+
+/**
+ * Deletes the old directory. Its files may hold the only current data, so this fails with EAGAIN
+ * until the entry heals of the whole new tree have linked them.
+ */
+export async function removeDuplicate(
+  removal: Removal,
+  parent: Inode,
+  name: string,
+  gfid: Gfid,
+): Promise<Failure | undefined> {
+  const { set, ctx, on } = removal
+  const { inodes } = set.self
+  const unread = [gfid]
+  for (let next = unread.pop(); next !== undefined; next = unread.pop()) {
+    const others = await copiesElsewhere(removal, next)
+    if (!others.every(isReplica) || has(accusedBy(ChangeKind.ENTRY, logsOf(others)), on))
+      return failure(Errno.EAGAIN)
+    const directory = inodes.ref(inodes.link(inodes.create(), { gfid: next, type: S_IFDIR }))
+    const reading = { set, ctx, child: set.child(on), directory, plus: true }
+    const failed = await readDirectory(reading, async entries => {
+      for (const { stat } of entries) if (stat?.isDirectory) unread.push(stat.gfid)
+      return true
+    }).finally(() => inodes.unref(directory))
+    if (failed !== undefined) return failed
+  }
+  return discardTree(removal, parent, name)
 }

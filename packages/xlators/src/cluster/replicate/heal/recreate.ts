@@ -32,14 +32,14 @@ import { isWithin } from '../../shared/paths-on-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import { accusedBy } from '../direction.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
-import { isDuplicate } from './duplicate-directory.ts'
+import { isDuplicate, removeDuplicate } from './duplicate-directory.ts'
 import { type Replicas, isAbsent, isReplica, logsOf, parseReplica, statOf } from './replicas.ts'
 import type { HealJob } from './job.ts'
 import { confirmAbsent } from './name-lookup.ts'
 import { moveHere } from './moved-directory.ts'
 import type { NameAction } from './name-plan.ts'
 import { ctimeOf } from './split-brain.ts'
-import { copiesElsewhere, discardTree, removeTree } from './tree-removal.ts'
+import { copiesElsewhere, removeTree } from './tree-removal.ts'
 import { blameStep, touchCounters } from './undo.ts'
 
 const TARGET_BYTES = 4096
@@ -127,15 +127,10 @@ export class NameWorker {
     const elsewhere = await copiesElsewhere(removal, stat.gfid, alike)
     if (elsewhere.length > 0) {
       const entry = { parent: directory.gfid, name }
-      if (
-        stat.isDirectory &&
-        (await this.#holding(stat, inode => isDuplicate(removal, inode, entry)))
-      ) {
-        // The entry heal of the other one first links the files, which keep their data that way.
-        const isFilled =
-          elsewhere.every(isReplica) && !has(accusedBy(ChangeKind.ENTRY, logsOf(elsewhere)), on)
-        return isFilled ? discardTree(removal, directory, name) : failure(Errno.EAGAIN)
-      }
+      const duplicate =
+        stat.isDirectory && (await this.#holding(stat, inode => isDuplicate(removal, inode, entry)))
+      if (duplicate === true) return removeDuplicate(removal, directory, name, stat.gfid)
+      if (duplicate !== false) return duplicate
       const last = stat.isDirectory || stat.nlink <= 1
       const put = last
         ? await anonymous?.put(child, directory, name, stat.gfid)
