@@ -46,8 +46,17 @@ export function restoreLostHandles(tree: Tree): number {
   // Parents first: a directory's handle leads through that of its parent.
   for (const path of paths.sort()) results.add(restoreHandle(tree, path))
   // At the next power failure, the markers will be newer than these changes.
-  results.add(sys.syncfs(rootFd))
+  results.add(syncAll(rootFd))
   return [...results].find(result => !HARMLESS.has(result)) ?? 0
+}
+
+/** Uses its own descriptor, so that `BatchSync` also gets a writeback error. */
+function syncAll(rootFd: number): number {
+  const fd = sys.openat(rootFd, '.', sys.O.RDONLY | sys.O.CLOEXEC)
+  if (fd < 0) return fd
+  const result = sys.syncfs(fd)
+  sys.close(fd)
+  return result
 }
 
 function restoreHandle(tree: Tree, path: string): number {
