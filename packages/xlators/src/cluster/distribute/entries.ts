@@ -216,6 +216,11 @@ async function ownLink(
   // A mknod has made the link: it neither sets the ctime nor invalidates the file on other clients.
   const touch = { loc: oldloc, stat: found.stat, valid: 0 }
   const touched = await cached.setattr(internalCtx(ctx), touch)
+  if (!touched.ok)
+    volume.self.env.log.warning('cannot set the ctime after a link', {
+      name: newloc.name,
+      errno: touched.errno,
+    })
   const { postparent } = found
   return remembered(volume, newloc, cached, {
     ok: true,
