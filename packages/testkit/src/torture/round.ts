@@ -37,7 +37,7 @@ function draw<Row extends Fault | Operation>(
 async function begin(scene: Scene, fault: Named<Fault>): Promise<void> {
   scene.rig.options.log(`fault ${fault.name}`)
   if (fault.isOutage && !scene.site.type.isRedundant) scene.rig.expectLoss()
-  if (fault.isOutage) scene.site.outages.push(scene.victim)
+  if (fault.isOutage) scene.site.outages.push({ victim: scene.victim, at: performance.now() })
   await fault.begin(scene)
 }
 

@@ -5,6 +5,7 @@ import { eventually } from './broken-promise.ts'
 
 /** A job moves the whole volume, and competes with the workloads. */
 const JOB_MS_MAX = 600_000
+const OUTAGE_REPORTED_MS = 600_000
 
 export interface VolumeType {
   /** The arguments of `volume create` before the bricks. */
@@ -51,8 +52,8 @@ export class Site {
   readonly features = new Set<string>()
   /** The clients' credentials file, if the volume is secure. */
   credentials: string | undefined
-  /** The victim of each outage so far. */
-  readonly outages: TestServer[] = []
+  /** The victim and the start of each outage so far. */
+  readonly outages: { readonly victim: TestServer; readonly at: number }[] = []
   #bricksNamed = 0
 
   constructor(servers: readonly TestServer[], volume: string, type: VolumeType) {
@@ -112,8 +113,9 @@ export class Site {
   /** Health reports repeated outages of a brick for ten minutes. More drops than outages are a finding. */
   #reportsOutages({ code, reason }: Problem): boolean {
     const [, host, drops] = /^Brick (\w+):.* without it (\d+) times/.exec(reason) ?? []
-    const outages = this.outages.filter(({ name }) => name === host)
-    return code === 'BRICK_UNSTABLE' && Number(drops) <= outages.length
+    const outages = this.outages.filter(({ victim }) => victim.name === host)
+    const isRecent = outages.some(({ at }) => performance.now() - at < OUTAGE_REPORTED_MS)
+    return code === 'BRICK_UNSTABLE' && isRecent && Number(drops) <= outages.length
   }
 
   /** Waits until all bricks are online and `heal info` is empty. It starts no full heal. */
