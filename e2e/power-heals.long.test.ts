@@ -122,6 +122,34 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout:
     }
   })
 
+  test('hide no directory that only one subvolume has kept', async () => {
+    await using pool = await TestPool.create({ fileSystem: 'xfs' })
+    const server = pool.server(1)
+    await server.boot()
+    await server.gluster('volume create gv0 server1:/data/0 server1:/data/1 server1:/data/2 force')
+    await server.gluster('volume start gv0')
+    await server.mount('gv0')
+    await server.sh(`cd /mnt; mkdir -p made/{1..20} renamed/new{1..20}; touch made/{1..20}/{a..f}
+      cd /; umount /mnt`)
+    await server.gluster('volume stop gv0')
+    // Two bricks have lost each mkdir, and the third a rename from "old" to "new".
+    await server.sh(`cd /data
+      find /data/{0,2}/.glusterfs -type l -regex '.*/../../.*' -lname '../../??/??/*/[0-9]*' -delete
+      rm -r /data/{0,2}/made/{1..20}
+      for n in {1..20}; do
+        mv 1/renamed/{new,old}$n
+        handle=$(find 1/.glusterfs -lname "*/new$n")
+        ln -sfT $(readlink $handle | sed s/new/old/) $handle
+      done`)
+    const listing = (root: string) => server.sh(`cd ${root}; find made | sort`)
+    const kept = await listing('/data/1')
+    await server.gluster('volume start gv0')
+    await server.mount('gv0')
+    expect(await listing('/mnt')).toBe(kept)
+    await server.sh('ls -f /mnt/renamed')
+    expect(await server.sh('ls /data/{0,2}/renamed')).not.toContain('old')
+  })
+
   test.each(['xfs', 'btrfs'] as const)('bring back no deleted snapshot on %s', async fileSystem => {
     await using pool = await TestPool.create({ fileSystem })
     const server = pool.server(1)

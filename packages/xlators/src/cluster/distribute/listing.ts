@@ -27,6 +27,7 @@ import {
 import { hideMarks } from '@ashlar/formats'
 import { asDirectory } from './directory-stats.ts'
 import { MDS_BYTES } from './directory-view.ts'
+import { overdueNames, revealDirectories } from './hidden-directories.ts'
 import { isLinktoEntry, LINKTO_BYTES_MAX } from './linkto.ts'
 import type { RequestPage } from './listing-prefetch.ts'
 import { type Distribution, isGone } from './volume.ts'
@@ -96,6 +97,13 @@ export async function readdirp(
       continue
     }
     answered = true
+    const ended = reply.eof || reply.entries.length === 0
+    if (!leased && !volume.single) {
+      const seen = reply.entries.filter(each => isSubdirectory(volume, each)).map(each => each.name)
+      const names = overdueNames(volume, { fd: args.fd, child, names: seen, ended })
+      if (names.length > 0 && (await revealDirectories(volume, ctx, { fd: args.fd, child, names })))
+        continue
+    }
     const entries: DirentPlus[] = []
     for (const entry of reply.entries) {
       if (leased && isSubdirectory(volume, entry)) {
@@ -108,7 +116,6 @@ export async function readdirp(
       else if (leased) entries.push({ ...entry, stat: EMPTY_IATT, dict: undefined })
     }
     const next: Subvolume | undefined = volume.children[child.index + 1]
-    const ended = reply.eof || reply.entries.length === 0
     prefetch(volume, args, { child, offset, reply, ended }, ask)
     const lastShown = entries.at(-1)
     if (ended && next !== undefined && lastShown !== undefined)

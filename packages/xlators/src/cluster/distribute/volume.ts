@@ -49,6 +49,15 @@ export type Self = XlatorSelf<typeof distributeOptions>
 /** A client trusts the volume's commit hash for this long. Rebalance waits longer after changing it. */
 export const COMMIT_HASH_MS_MAX = 1000
 
+interface ListingState {
+  /** The directory's layout when the listing began. */
+  readonly layout: Layout | undefined
+  /** The subdirectories seen so far whose hashed subvolume is still to be listed. */
+  readonly awaited: Map<string, Subvolume>
+  /** The other ones, with the subvolume that shows them. */
+  readonly settled: Map<string, Subvolume>
+}
+
 export class Distribution {
   readonly self: Self
   readonly children: readonly Subvolume[]
@@ -64,8 +73,8 @@ export class Distribution {
   readonly absent: AbsentNames
   /** By parent and name: the latest rename to that name whose outcome is unknown. */
   readonly #unanswered = new Map<string, symbol>()
-  /** By fd: the layout that its directory had when the listing began. */
-  readonly #listedBy: ContextKey<{ readonly layout: Layout | undefined }>
+  /** By fd. */
+  readonly listings: ContextKey<ListingState>
   names: NameHash
   /** Subvolumes that are being removed. */
   decommissioned: ReadonlySet<string> = new Set()
@@ -96,7 +105,7 @@ export class Distribution {
     )
     this.listed = new Placements(self.env.clock)
     this.absent = new AbsentNames(self.env.clock)
-    this.#listedBy = self.contextKey()
+    this.listings = self.contextKey()
     this.names = this.#nameHash()
     this.reconfigure()
   }
@@ -201,17 +210,18 @@ export class Distribution {
 
   /** Pins the layout for one listing, so that a refresh cannot duplicate or omit a subdirectory. */
   beginListing(fd: Fd): void {
-    this.#listedBy.set(fd, { layout: this.states.get(fd.inode)?.layout })
+    const layout = this.states.get(fd.inode)?.layout
+    this.listings.set(fd, { layout, awaited: new Map(), settled: new Map() })
   }
 
   /**
    * The subvolume from which this listing shows a subdirectory; undefined if the layout is unknown.
    */
   listedChild(fd: Fd, name: string): Subvolume | undefined {
-    const begun = this.#listedBy.get(fd)
+    const begun = this.listings.get(fd)
     return begun === undefined
       ? this.hashedChild(fd.inode, name)
-      : this.#placeIn(begun.layout, name)
+      : (begun.settled.get(name) ?? this.#placeIn(begun.layout, name))
   }
 
   /**
