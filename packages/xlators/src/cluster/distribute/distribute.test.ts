@@ -710,11 +710,14 @@ describe.each([
       for (let i = 0; i < 12; i++)
         for (let at = 0; at < BRICKS; at++)
           if (at !== i % BRICKS) rmdirSync(brick(at, `/d/sub${i}`))
-      const shown = await volume.list('/d')
       entries = await underLease()
       const subs = Array.from({ length: 12 }, (_, i) => `sub${i}`)
-      expect(subs.filter(name => times(shown, name) === 0).length).toBeGreaterThan(0)
       for (const name of subs) expect(times(entries, name), name).toBe(1)
+      // An ordinary listing heals the hidden ones.
+      await volume.list('/d')
+      expect(subs.some(name => holders(`/d/${name}`).length === BRICKS)).toBe(true)
+      const shown = await volume.list('/d')
+      for (const name of subs) expect(times(shown, name), name).toBe(1)
     })
 
     it('give the holder of a names lease the directory attributes that a lookup would', async () => {
