@@ -73,6 +73,20 @@ describe.skipIf(diskPoolSkipReason() !== undefined).each(['xfs', 'ext4'] as cons
       expect(wrong).toBe('')
     })
 
+    it('a deleted striped file is gone or whole', async () => {
+      const data = '<(yes | head -c 400K)'
+      const wrong = await afterPowerFailure(
+        'deleted',
+        { shape: 'stripe 3' },
+        {
+          fill: `${EACH} cat ${data} > f$i; done`,
+          change: `${EACH} rm f$i; done`,
+          check: `for name in $(ls); do cmp -s $name ${data} || echo $name; done`,
+        },
+      )
+      expect(wrong).toBe('')
+    })
+
     it('a renamed file or directory has exactly one of its names', async () => {
       const found = await afterPowerFailure(
         'moved',

@@ -305,6 +305,11 @@ export function remove(
     if (object === undefined) return failure(Errno.ENOENT)
     const reply = await set.first[fop](ctx, args)
     if (!reply.ok) return reply
+    // If a power failure undid the unlink on the first child, the file would lack its pieces.
+    if (object.isRegular && args.loc.parent !== undefined) {
+      const unsynced = await syncEntries(set.self, asRoot(ctx), set.first, args.loc.parent)
+      if (unsynced !== undefined) return unsynced
+    }
     const entry = { loc: args.loc, gfid: object.gfid, directory: object.isDirectory }
     await Promise.all(holders.map(child => removeLink(set, ctx, child, entry)))
     return reply
