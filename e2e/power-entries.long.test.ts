@@ -27,13 +27,14 @@ describe.skipIf(diskPoolSkipReason() !== undefined).each(['xfs', 'ext4'] as cons
     }, TEST_MS)
     afterAll(() => pool[Symbol.asyncDispose](), TEST_MS)
 
-    /** Server 2, which has the first brick, loses power after `change`. Returns what `check` prints then. */
+    /** Server 2, by default with the first brick, loses power after `change`. Returns what `check` prints then. */
     async function afterPowerFailure(
       name: string,
-      type: { shape?: string; options?: string },
+      type: { shape?: string; order?: string; options?: string },
       scripts: Record<'fill' | 'change' | 'check', string>,
     ): Promise<string> {
-      await gluster(`create ${name} ${type.shape ?? ''} server{2,1,3}:/data/${name} force`)
+      const { shape = '', order = '2,1,3' } = type
+      await gluster(`create ${name} ${shape} server{${order}}:/data/${name} force`)
       if (type.options !== undefined) await gluster(`set ${name} ${type.options}`)
       await gluster(`start ${name}`)
       const client = await pool.client(name)
@@ -73,6 +74,19 @@ describe.skipIf(diskPoolSkipReason() !== undefined).each(['xfs', 'ext4'] as cons
       expect(wrong).toBe('')
     })
 
+    it('a new striped file has all its pieces', async () => {
+      const wrong = await afterPowerFailure(
+        'created',
+        { shape: 'stripe 3', order: '1,2,3' },
+        {
+          fill: 'true',
+          change: `${EACH} touch f$i; done`,
+          check: `${EACH} cat f$i || echo f$i; done`,
+        },
+      )
+      expect(wrong).toBe('')
+    })
+
     it('a deleted striped file is gone or whole', async () => {
       const data = '<(yes | head -c 400K)'
       const wrong = await afterPowerFailure(
@@ -81,7 +95,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined).each(['xfs', 'ext4'] as cons
         {
           fill: `${EACH} cat ${data} > f$i; done`,
           change: `${EACH} rm f$i; done`,
-          check: `for name in $(ls); do cmp -s $name ${data} || echo $name; done`,
+          check: `cd /mnt; for name in $(ls); do cmp -s $name ${data} || echo $name; done`,
         },
       )
       expect(wrong).toBe('')

@@ -98,6 +98,19 @@ async function removeLink(
   }
 }
 
+async function syncParent(
+  set: StripeSet,
+  ctx: Ctx,
+  { parent }: Loc,
+  children: readonly Subvolume[],
+): Promise<Failure | undefined> {
+  if (parent === undefined) return undefined
+  const results = await Promise.all(
+    children.map(child => syncEntries(set.self, asRoot(ctx), child, parent)),
+  )
+  return results.find(result => result !== undefined)
+}
+
 interface Addition {
   readonly name: Name
   readonly gfid: Gfid
@@ -105,6 +118,7 @@ interface Addition {
   /** The children other than the first that get the entry. */
   readonly others: readonly Subvolume[]
   add(child: Subvolume): Promise<EntryReply | Failure>
+  beforeCommit?(): Promise<Failure | undefined>
 }
 
 /** Adds an entry under a free name. Returns the replies of the first child and then of `others`. */
@@ -119,7 +133,7 @@ async function addEntry(
   const blocked = await clearLeftovers(set, ctx, name)
   if (blocked !== undefined) return blocked
   const replies = await Promise.all(others.map(child => addition.add(child)))
-  const failed = firstFailure(replies)
+  const failed = firstFailure(replies) ?? (await addition.beforeCommit?.())
   const committed = failed ?? (await addition.add(set.first))
   if (committed.ok) return [committed, ...(replies as EntryReply[])]
   if (failed !== undefined || (await hasNoEffect(set, ctx, addition, committed))) {
@@ -183,7 +197,10 @@ async function createPieces(
     const isOccupied = !reply.ok && reply.errno === Errno.EEXIST && child !== set.first
     return isOccupied && (await removeOrphan(set, ctx, child, gfid)) ? attempt() : reply
   }
-  const replies = await addEntry(set, ctx, { name, gfid, directory: false, others: set.rest, add })
+  // Otherwise a power failure could take a piece of a file that the first child keeps.
+  const beforeCommit = () => syncParent(set, ctx, name.loc, set.rest)
+  const addition = { name, gfid, directory: false, others: set.rest, add, beforeCommit }
+  const replies = await addEntry(set, ctx, addition)
   if ('ok' in replies) return replies
   set.remember(name.loc.inode, gfid, pieces)
   const stats = replies.map(reply => reply.stat)
@@ -306,8 +323,8 @@ export function remove(
     const reply = await set.first[fop](ctx, args)
     if (!reply.ok) return reply
     // If a power failure undid the unlink on the first child, the file would lack its pieces.
-    if (object.isRegular && args.loc.parent !== undefined) {
-      const unsynced = await syncEntries(set.self, asRoot(ctx), set.first, args.loc.parent)
+    if (object.isRegular) {
+      const unsynced = await syncParent(set, ctx, args.loc, [set.first])
       if (unsynced !== undefined) return unsynced
     }
     const entry = { loc: args.loc, gfid: object.gfid, directory: object.isDirectory }
@@ -333,8 +350,8 @@ export function rename(
     if (!reply.ok) return reply
     const { gfid, isRegular } = from.object
     // If a power failure undid the rename on the first child, the old target would lack its pieces.
-    if (to.object?.isRegular === true && newloc.parent !== undefined) {
-      const unsynced = await syncEntries(set.self, asRoot(ctx), set.first, newloc.parent)
+    if (to.object?.isRegular === true) {
+      const unsynced = await syncParent(set, ctx, newloc, [set.first])
       if (unsynced !== undefined) return unsynced
     }
     // A rename between two links of one file changes nothing.
