@@ -36,7 +36,7 @@ import { STALL_MS_MAX, type Tasks } from './tasks.ts'
 const INTERVAL_MS = 3_000
 const DISK_MS_MAX = 2_000
 /** The pause after an attempt doubles up to a limit. A failed attempt may have read the whole snapshot. */
-const WAIT_MS_MAX = 120_000
+const WAIT_MS_MAX = 20_000
 const RETRY_MS_MAX = 6 * 3_600_000
 
 interface Need extends Found {
