@@ -14,7 +14,7 @@ import {
 import { repairName } from './lookup.ts'
 import { type Distribution, internalCtx, isGone, namelessLoc, newInodeLoc } from './volume.ts'
 
-/** A listing with more subdirectories heals none of the rest. */
+/** A listing with more subdirectories stops healing, usually before it has found a hidden one. */
 const TRACKED_MAX = 20_000
 const CONCURRENT_HEALS = 16
 
