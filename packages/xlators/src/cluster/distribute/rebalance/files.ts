@@ -18,18 +18,21 @@ import { lookupXdata } from '../directory-view.ts'
 import { hashBytes } from '../hash.ts'
 import { isLinkto, isLinktoEntry } from '../linkto.ts'
 import { repairName } from '../lookup.ts'
-import { type Distribution, isGone, newInodeLoc } from '../volume.ts'
+import { type Distribution, isGone, namelessLoc, newInodeLoc } from '../volume.ts'
 import { handOverDirectory } from './hand-over.ts'
 import type { RebalanceJob, Share, Tally } from './job.ts'
 import { settleLayout } from './layouts.ts'
 import { migrate, type MigrationRequest } from './migrate.ts'
+import { recordedPaths, withLinksAt } from './recorded-links.ts'
 import type { Retrier } from './retry.ts'
-import { MigrationError, stepError, together, unlessGone } from './steps.ts'
+import { MigrationError, MissingLinksError, stepError, together, unlessGone } from './steps.ts'
 import { addProblem } from './tally.ts'
 import { MigrationSlots } from './migration-slots.ts'
 
 /** Names of hard-linked files that wait for their other names. Further files wait for the next pass. */
 const PENDING_LINKS_MAX = 200_000
+/** How often a pass asks the brick for the names of one file. */
+const LINK_QUERIES_MAX = 5
 
 export interface FileMoverDeps {
   readonly volume: Distribution
@@ -53,7 +56,7 @@ export class FileMover {
   bytes = 0
   /** Copied so far by the migrations in flight. */
   bytesInFlight = 0
-  /** The latest ctime of a directory on a drained subvolume, in seconds. */
+  /** When an entry on a drained subvolume was last seen to change, in seconds. */
   lastEntryChange = 0
   readonly #deps: FileMoverDeps
   readonly #slots: MigrationSlots
@@ -84,16 +87,13 @@ export class FileMover {
     await together(shares.map(share => this.#moveShare(directory, share, tally, requireStable)))
   }
 
-  /** Ends a pass: reports the hard-linked files of which some names were not found. */
-  flushLinks(tally: Tally): void {
-    for (const links of this.#links.values()) {
-      const [first] = links as [Candidate]
-      const reason = `only ${links.length} of its ${first.stat.nlink} hard links were found`
-      this.#report(tally, first, new MigrationError('skipped', reason))
-      for (const { directory } of links) directory.table.unref(directory)
+  /** Ends a pass: moves or reports the hard-linked files of which it has missed a name. */
+  async flushLinks(tally: Tally): Promise<void> {
+    for (const [gfid, links] of this.#links) {
+      this.#links.delete(gfid)
+      this.#pendingLinks -= links.length
+      await this.#moveFile(links, tally)
     }
-    this.#links.clear()
-    this.#pendingLinks = 0
   }
 
   async #moveShare(
@@ -193,11 +193,15 @@ export class FileMover {
     return { directory, name, stat, source, isStub: false }
   }
 
+  #needsAllLinks({ stat, isStub }: Candidate): boolean {
+    return this.#deps.job.kind === 'remove-brick' && !isStub && stat.nlink > 1
+  }
+
   /** Returns all names of the file, with references on their directories, once the last is found. */
   #withLinks(candidate: Candidate, tally: Tally): Candidate[] | undefined {
-    const { directory, stat, isStub } = candidate
+    const { directory, stat } = candidate
     const known = this.#links.get(stat.gfid)
-    const collects = this.#deps.job.kind === 'remove-brick' && !isStub && stat.nlink > 1
+    const collects = this.#needsAllLinks(candidate)
     if (collects && known === undefined && this.#pendingLinks >= PENDING_LINKS_MAX) {
       this.#report(
         tally,
@@ -227,7 +231,14 @@ export class FileMover {
     const { inodes } = volume.self
     const [first] = links as [Candidate]
     try {
-      const result = await retrier.run(requireStable => this.#attempt(links, requireStable))
+      const result = await retrier.run(requireStable =>
+        this.#needsAllLinks(first)
+          ? this.#attemptLinked(links, requireStable)
+          : this.#attempt(links, requireStable),
+      )
+      // The pass cannot see the ctime of a new link in a directory that it has left.
+      if (result instanceof MissingLinksError)
+        this.lastEntryChange = Math.max(this.lastEntryChange, volume.self.env.clock.wall().sec + 1)
       if (typeof result === 'number') {
         this.files += 1
         this.bytes += result
@@ -237,6 +248,53 @@ export class FileMover {
       return await this.#ensureLinkto(first)
     } finally {
       for (const { directory } of links) inodes.unref(directory)
+    }
+  }
+
+  /** Clients can change a file's names faster than a pass finds them. The brick then supplies them. */
+  async #attemptLinked(
+    listed: readonly Candidate[],
+    requireStable: () => void,
+  ): Promise<number | undefined> {
+    const { volume, ctx } = this.#deps
+    const { inodes } = volume.self
+    const last = listed.at(-1) as Candidate
+    const attempt = async (links: readonly Candidate[], { nlink }: Iatt) => {
+      try {
+        return links.length < nlink ? undefined : await this.#attempt(links, requireStable)
+      } catch (error) {
+        if (error instanceof MissingLinksError) return undefined
+        throw error
+      }
+    }
+    const inode = inodes.ref(inodes.link(inodes.create(), last.stat))
+    try {
+      let size = await attempt(listed, last.stat)
+      for (let queries = 0; size === undefined; queries++) {
+        const args = {
+          loc: namelessLoc(inodeLoc(inode), inode.gfid),
+          xdata: lookupXdata(volume, undefined),
+        }
+        const found = await unlessGone('lookup', last.source.lookup(ctx, args))
+        if (
+          found === undefined ||
+          found.stat.nlink === 0 ||
+          isLinkto(volume, found.stat, found.xdata)
+        )
+          break
+        if (queries === LINK_QUERIES_MAX) throw new MissingLinksError()
+        const paths = await recordedPaths(ctx, last.source, inode)
+        if (paths.length < found.stat.nlink) continue
+        size = await withLinksAt(volume, ctx, paths, links =>
+          attempt(
+            links.map(link => ({ ...last, ...link })),
+            found.stat,
+          ),
+        )
+      }
+      return size
+    } finally {
+      inodes.unref(inode)
     }
   }
 

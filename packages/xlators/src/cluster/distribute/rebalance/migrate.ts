@@ -23,7 +23,7 @@ import { type Distribution, newInodeLoc } from '../volume.ts'
 import { requireMovableLocks } from './posix-locks.ts'
 import { migrateRegular, recoverRegular, removeStub } from './regular-file.ts'
 import { migrateSpecial } from './special-file.ts'
-import { ArrivingError, MigrationError, type Move, unlessGone } from './steps.ts'
+import { ArrivingError, MissingLinksError, type Move, unlessGone } from './steps.ts'
 
 const POSIX_LOCK_COUNT = 'glusterfs.posixlk-count'
 
@@ -125,15 +125,12 @@ async function migrateLocked(
   return migrateRegular(move, names, found.stat)
 }
 
-/** A name that stayed behind would lead to the stub. */
 async function requireAllNames(move: Move, names: readonly Loc[], nlink: number): Promise<void> {
   const { volume, ctx, source, inode } = move
-  let present = 1
+  if (names.length !== nlink) throw new MissingLinksError()
   for (const name of names.slice(1)) {
-    if ((await lookupName(volume, ctx, source, name, inode)) !== undefined) present++
-  }
-  if (present !== names.length || present !== nlink) {
-    throw new MigrationError('skipped', `only ${present} of its ${nlink} hard links were found`)
+    if ((await lookupName(volume, ctx, source, name, inode)) === undefined)
+      throw new MissingLinksError()
   }
 }
 

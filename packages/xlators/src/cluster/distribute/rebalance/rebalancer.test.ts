@@ -1,6 +1,8 @@
 /** Whole jobs on bricks in this process. e2e/rebalance*.ts and the simulator add clients and faults. */
 
 import {
+  existsSync,
+  linkSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -42,6 +44,8 @@ const KEY = `${sys.geteuid() === 0 ? '' : 'user.'}trusted.glusterfs.dht`
 
 /** The fops that decide what a power failure leaves, each with the number of its brick. */
 const steps: string[] = []
+/** Listings omit this name, as if a client always renamed it just in time. */
+let unlisted: string | undefined
 
 /** Without protocol/client, a brick in this process announces no capabilities. */
 const ashlarPosix: typeof posix = {
@@ -57,6 +61,11 @@ const ashlarPosix: typeof posix = {
       fsync: (ctx, args) => (
         record(args.datasync ? 'fdatasync' : 'fsync'), brick.fsync!(ctx, args)
       ),
+      async readdirp(ctx, args) {
+        const reply = await brick.readdirp!(ctx, args)
+        if (!reply.ok) return reply
+        return { ...reply, entries: reply.entries.filter(({ name }) => name !== unlisted) }
+      },
       fsyncdir(ctx, args) {
         if (args.xdata?.has(SYNC_WHOLE_BRICK)) record('syncfs')
         return brick.fsyncdir!(ctx, args)
@@ -80,12 +89,13 @@ beforeEach(async ({ task }) => {
   await start(4)
 })
 afterEach(async () => {
+  unlisted = undefined
   await volume?.stop()
   volume = undefined
   rmSync(home, { recursive: true })
 })
 
-async function start(count: number) {
+async function start(count: number, options = '') {
   await volume?.stop()
   const names = Array.from({ length: count }, (_, n) => `dist3-client-${n}`)
   const bricks = names.map((name, n) => linkedBrick(n, `${home}/${n}`).replace(`link-${n}`, name))
@@ -95,6 +105,7 @@ async function start(count: number) {
 volume dht
   type cluster/distribute
   option min-free-disk 0%
+  ${options}
   subvolumes ${names.join(' ')}
 end-volume`,
   })
@@ -203,4 +214,29 @@ it('migrates the holes and the preallocation of a file', async () => {
   const moved = `${home}/3/dir00/1000`
   expect(Math.round((statSync(moved).blocks * 512) / MiB)).toBe(2)
   expect(readFileSync(moved, 'latin1').replaceAll('\0', '')).toBe('1000end')
+})
+
+it('drains a file of which every pass misses a hard link', async () => {
+  good(await volume!.link('/dir00/1000', '/dir01/hidden'))
+  await start(4, 'option decommissioned-bricks dist3-client-2')
+  const drain = job('remove-brick', undefined, [2])
+  unlisted = 'hidden'
+  expect(existsSync(`${home}/2/dir01/hidden`)).toBe(true)
+  await drain.run()
+  expect(drain.progress).toMatchObject({ state: 'completed', problems: [] })
+  for (const path of ['/dir00/1000', '/dir01/hidden']) {
+    expect(existsSync(`${home}/2${path}`)).toBe(false)
+    expect(await volume!.stat(path)).toMatchObject({ nlink: 2, size: 4 })
+  }
+})
+
+it('leaves and reports a file with a link that neither a pass nor the brick knows', async () => {
+  linkSync(`${home}/2/dir00/1000`, `${home}/outside`)
+  await start(4, 'option decommissioned-bricks dist3-client-2')
+  const drain = job('remove-brick', undefined, [2])
+  await drain.run()
+  expect(drain.progress.problems).toEqual([
+    { path: '/dir00/1000', outcome: 'skipped', reason: 'not all of its hard links were found' },
+  ])
+  expect(readFileSync(`${home}/2/dir00/1000`, 'utf8')).toBe('1000')
 })

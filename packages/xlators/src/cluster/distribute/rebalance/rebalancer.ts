@@ -183,7 +183,7 @@ export class Rebalancer {
         await must('lookup', lookup(this.#volume, REBALANCE_CTX, { loc: inodeLoc(root) }))
         return root
       })
-      this.#mover.flushLinks(this.#tally)
+      await this.#mover.flushLinks(this.#tally)
       const idle = !resumed && this.#mover.files === moved
       if (!idle) lastMove = { pass: this.#pass, seconds: this.#seconds }
       // A rename can hide a file from a whole pass.

@@ -5,21 +5,14 @@
  * would come back as a hard link, and a special file could not be created.
  */
 
-import { entryLoc, GFID_TO_PATH, type Inode, inodeLoc, type Loc } from '@ashlar/core'
+import { entryLoc, type Inode, type Loc } from '@ashlar/core'
 import { hasName, removeName } from './names.ts'
+import { recordedPaths } from './recorded-links.ts'
 import { type Move, unlessGone } from './steps.ts'
-
-/** The default of `storage.gfid2path-separator`, before the slash that begins each path. */
-const SEPARATOR = /:(?=\/)/
 
 export async function dropStaleLinks(move: Move): Promise<void> {
   const { volume, ctx, destination, inode } = move
-  // This request can crash a GlusterFS brick.
-  if (!destination.capabilities().stableHandles) return
-  const reply = await destination.getxattr(ctx, { loc: inodeLoc(inode), name: GFID_TO_PATH })
-  const paths = reply.ok ? reply.dict.getString(GFID_TO_PATH) : undefined
-  for (const path of paths?.split(SEPARATOR) ?? []) {
-    const components = path.split('/').filter(component => component !== '')
+  for (const components of await recordedPaths(ctx, destination, inode)) {
     await withEntry(move, volume.self.inodes.root, components, async name => {
       if (await hasName(move, move.source, name)) return
       if (await hasName(move, destination, name)) await removeName(move, destination, name)

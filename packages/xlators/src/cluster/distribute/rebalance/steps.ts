@@ -108,3 +108,10 @@ export class ArrivingError extends MigrationError {
     this.from = from
   }
 }
+
+/** A name that stayed behind would lead to the stub. */
+export class MissingLinksError extends MigrationError {
+  constructor() {
+    super('skipped', 'not all of its hard links were found')
+  }
+}
