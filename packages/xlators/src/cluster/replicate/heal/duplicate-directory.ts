@@ -46,11 +46,15 @@ export async function removeDuplicate(
       return failure(Errno.EAGAIN)
     const directory = inodes.ref(inodes.link(inodes.create(), { gfid: next, type: S_IFDIR }))
     const reading = { set, ctx, child: set.child(on), directory, plus: true }
+    let isComplete = true
     const failed = await readDirectory(reading, async entries => {
       for (const { stat } of entries) if (stat?.isDirectory) unread.push(stat.gfid)
-      return true
+      // An entry without attributes could be a subdirectory that is not healed yet.
+      isComplete = entries.every(({ stat }) => stat?.isEmpty === false)
+      return isComplete
     }).finally(() => inodes.unref(directory))
     if (failed !== undefined) return failed
+    if (!isComplete) return failure(Errno.EAGAIN)
   }
   return discardTree(removal, parent, name)
 }
