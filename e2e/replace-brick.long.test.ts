@@ -78,6 +78,37 @@ describe.skipIf(poolSkipReason() !== undefined)('brick moves', () => {
     TEST_MS,
   )
 
+  // The strict form of the option that is switched off above.
+  describe.skipIf(!existsSync(GLUSTERFS))("limit of GlusterFS's disperse client:", () => {
+    let pending: string
+    beforeAll(async () => {
+      await create('lost', VOLUME_TYPES.find(({ name }) => name === 'dispersed')!)
+      await one.sh('mkdir /mnt/a/d; umount /mnt/a')
+      await one.gluster('volume heal lost disable')
+      await one.gluster('volume set lost disperse.other-eager-lock-timeout 10')
+      await mount('lost', '/mnt/g', GLUSTERFS)
+      const version = (server: TestServer, brick: number) =>
+        server.sh(
+          `getfattr -e hex -n trusted.ec.version /data/lost-${brick}/d 2>&1 | grep = || true`,
+        )
+      // The client updates the version only when it releases its eager lock.
+      await one.sh(
+        'ln -s target /mnt/g/d/link; kill -STOP $(cat /run/gluster/vols/lost/*-data-lost-1.pid)',
+      )
+      await until(
+        'the version differs',
+        60_000,
+        async () => (await version(one, 1)) !== (await version(two, 0)),
+      )
+      await kill(one, 'lost', '1')
+      pending = await one.gluster('volume heal lost info')
+      await one.sh('umount /mnt/g')
+      await one.gluster('volume stop lost')
+    }, TEST_MS)
+    test.fails('heal info lists a directory whose brick has missed its new version', () =>
+      expect(pending).toMatch(/^\/d\b/m))
+  })
+
   test(
     'survives the death of either brick and either glusterd',
     async () => {
