@@ -247,3 +247,17 @@ it('does not report a file as deleted that a reconnected brick has only missed',
   await client.cut(0)
   expect(errnoOf(await volume.top.truncate(volume.ctx, { loc, offset: 1 }))).toBe(Errno.ENOTCONN)
 })
+
+it('syncs the acknowledged writes when a later write under the same lock gets no quorum', async () => {
+  const fd = await client.volume.open('/file')
+  client.faultInjector(0).interfere(fop => (fop === 'writev' ? failure(Errno.ENOSPC) : undefined))
+  good(await client.volume.writeFd(fd, 'acknowledged'))
+  client.faultInjector(1).interfere(fop => (fop === 'writev' ? failure(Errno.EIO) : undefined))
+  const fops: string[] = []
+  client.faultInjector(2).interfere(fop => void fops.push(fop))
+  expect(errnoOf(await client.volume.writeFd(fd, 'failed', 100))).toBe(Errno.EIO)
+  await until('the lock is released', LEFT_MS, () => fops.includes('inodelk'))
+  expect(fops).toContain('fsync')
+  expect(dataCounter(2, 'dirty')).toBe(1)
+  fd.unref()
+})

@@ -612,7 +612,12 @@ export class EagerLock {
     this.#locked = NO_CHILDREN
     const flushes = this.#unstable && this.#set.options['ensure-durability']
     const doubtful = flushes && !this.#keepDirty ? this.#members & lost : NO_CHILDREN
-    let members = this.#keepDirty ? NO_CHILDREN : without(this.#members & this.#set.up, lost)
+    let members = without(this.#members & this.#set.up, lost)
+    if (this.#keepDirty) {
+      // No post-op follows, but these bricks can become the only source of acknowledged writes.
+      if (flushes) await this.#durable(members)
+      members = NO_CHILDREN
+    }
     if (doubtful !== NO_CHILDREN) members = await this.#blameDisconnected(doubtful, members)
     await new Promise<void>(done => {
       this.#set.postOps.add({
