@@ -78,7 +78,7 @@ export const LONG_COSTS = {
     'distributed.*: moves a brick': 140,
     "moves '?(replicated|dispersed|striped).*: moves a brick": 110,
     'survives the death': 90,
-    rest: 50,
+    rest: 80,
   },
   'e2e/round-trips.long.test.ts': 25,
   'e2e/secure.long.test.ts': 130,
