@@ -82,12 +82,13 @@ def turns(mount, errors):
             assert holder == name or (CRASH and mount == '/mnt/b'), 'the lock has two holders'
 
 
-def database(mount):
+def database(mount, rival):
     db = sqlite3.connect(f'{mount}/db', timeout=120, isolation_level=None)
     db.execute('create table if not exists t (mount, n)')
     for n in steps():
+        # SQLite polls for its locks, so a writer that runs ahead can starve the other.
+        while os.path.getsize(f'/run/load/{rival}') < n and not os.path.exists('/run/stop'): time.sleep(0.02)
         db.execute('insert into t values (?, ?)', (mount, n))
-        time.sleep(0.3)
     assert db.execute('select count(*) from t where mount = ?', (mount,)).fetchone() == (n + 1,)
     assert db.execute('pragma integrity_check').fetchone() == ('ok',)
 
@@ -127,7 +128,7 @@ def holder():
 
 programs = dict(appends=appends, saves=saves, reader=reader, turns_a=lambda: turns('/mnt/a', EXPECTED), turns_b=lambda: turns('/mnt/b', ()))
 if not CRASH:
-    programs.update(db_a=lambda: database('/mnt/a'), db_b=lambda: database('/mnt/b'), deleted=deleted, holder=holder)
+    programs.update(db_a=lambda: database('/mnt/a', 'db_b'), db_b=lambda: database('/mnt/b', 'db_a'), deleted=deleted, holder=holder)
 for name in ('db', 'turns'): open(f'/mnt/a/{name}', 'a').close()
 os.mkdir('/run/new')
 for name in programs: open(f'/run/new/{name}', 'w').close()
