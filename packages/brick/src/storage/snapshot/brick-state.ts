@@ -57,7 +57,10 @@ export async function dropOtherFiles(
     step()
     for (const gfid of page) {
       const path = target.handles.path(gfid)
-      if (statOf(sys.AT_FDCWD, source.handles.path(gfid)) !== undefined) {
+      const original = statOf(sys.AT_FDCWD, source.handles.path(gfid))
+      // The mirror follows entries, so it would not refill a file that has only its handle.
+      const staysEmpty = rewrites && original?.nlink === 1 && isRegular(original.mode)
+      if (original !== undefined && !staysEmpty) {
         if (!rewrites || !isRegular(statOf(sys.AT_FDCWD, path)?.mode ?? 0)) continue
         sys.truncate(path, 0)
         // Xattrs that cannot be listed can be removed only with their inode.

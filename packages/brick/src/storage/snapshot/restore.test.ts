@@ -210,3 +210,17 @@ test('a restore keeps the entries that the table of state keeps, and no others',
   await emptyBrick(env, brickPath)
   expect(left()).toEqual(['old-files', 'set-aside'])
 })
+
+// A power failure can bring back the handle of a deleted file, and a btrfs snapshot keeps it.
+test('a restore leaves no emptied file behind a handle that has no entry', async () => {
+  const contents = await changedBrick()
+  const handles = '.glusterfs/ab/cd'
+  const orphan = `${handles}/abcd${crypto.randomUUID().slice(4)}`
+  for (const root of [brickPath, `${brickPath}/.glusterfs/snapshots/${id}`]) {
+    fs.mkdirSync(`${root}/${handles}`, { recursive: true })
+    fs.writeFileSync(`${root}/${orphan}`, 'deleted')
+  }
+  await restoreSnapshot({ env, brickPath, id })
+  expect(fs.existsSync(`${brickPath}/${orphan}`)).toBe(false)
+  expect(brickContents(brickPath)).toEqual(contents)
+})
