@@ -1,7 +1,7 @@
 /**
  * @packageDocumentation
  * System calls that Node lacks. Each returns a number ≥ 0 or −errno, as the kernel does, and does
- * not throw on failure.
+ * not throw on failure. Only the functions of files.ts, which are Node's own, do.
  */
 
 export * from './boot.ts'
@@ -12,6 +12,7 @@ export * from './constants.ts'
 export * from './directory.ts'
 export * from './entries.ts'
 export * from './extent-map.ts'
+export * from './files.ts'
 export * from './io.ts'
 export * from './locks.ts'
 export * from './memory.ts'

@@ -1,5 +1,7 @@
-/** Settings of this process: its effective uid, its session and its open file limit. */
+/** This process: its effective uid, its session, its open file limit, its reads and its event loop. */
 
+import { resourceUsage } from 'node:process'
+import { setImmediate } from 'node:timers/promises'
 import { native, outcome } from './ffi.ts'
 
 const getuidCall = native('uint geteuid()')
@@ -39,4 +41,14 @@ export function raiseOpenFilesMax(wanted: number): number {
     if (setrlimitCall(RLIMIT_NOFILE, asked) === 0) break
   }
   return openFilesMax()
+}
+
+/** Blocks that this process has read from disks, as opposed to the page cache. */
+export function blocksRead(): number {
+  return resourceUsage().fsRead
+}
+
+/** Resolves after the event loop has handled the pending I/O. A long scan awaits it between its steps. */
+export function nextTurn(): Promise<void> {
+  return setImmediate()
 }

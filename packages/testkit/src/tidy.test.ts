@@ -228,6 +228,19 @@ describe('tidy', () => {
     expect(findings.map(({ path }) => path)).toEqual([])
   })
 
+  it('lets simulated code reach the machine only through Env and sys', () => {
+    const pure = /^node:(crypto|events|net|path|zlib)$/
+    const findings = shipped
+      .filter(source => ['brick', 'xlators', 'services'].includes(source.package))
+      .flatMap(source =>
+        [
+          ...importsOf(source).filter(name => name.startsWith('node:') && !pure.test(name)),
+          ...(source.text.match(/\bsetImmediate\b/) ?? []),
+        ].map(name => `${source.path}: ${name} is banned, use @ashlar/sys`),
+      )
+    expect(findings).toEqual([])
+  })
+
   it('keeps relative imports inside a package', () => {
     const findings = sources.flatMap(source =>
       importsOf(source)

@@ -3,8 +3,8 @@
  * renames, so one gfid is a checkpoint, and the bricks of a set can be compared as sorted lists.
  */
 
-import { setImmediate } from 'node:timers/promises'
 import { type Gfid, gfidText, parseGfid } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import { pagesOf } from './disk.ts'
 import type { Tree } from './posix/tree.ts'
 
@@ -19,7 +19,7 @@ export async function handlesAfter(tree: Tree, after: Gfid | undefined): Promise
   const page: Gfid[] = []
   for (const first of list(home)) {
     if (!LEVEL_NAME.test(first) || first < last.slice(0, 2)) continue
-    await setImmediate()
+    await sys.nextTurn()
     for (const second of list(`${home}/${first}`)) {
       const prefix = first + second
       if (!LEVEL_NAME.test(second) || prefix < last.slice(0, 4)) continue

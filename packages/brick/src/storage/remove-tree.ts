@@ -1,6 +1,5 @@
 /** Deletes a tree of any depth, with any names and modes, without blocking the thread. */
 
-import { rmdir, unlink } from 'node:fs/promises'
 import { encodeName, Errno } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { fdPath, isDirectory, isMissing, must, statOf } from './disk.ts'
@@ -23,7 +22,7 @@ export async function removeTree(
 ): Promise<void> {
   const stat = statOf(sys.AT_FDCWD, path)
   if (stat === undefined || signal?.aborted === true) return
-  if (!isDirectory(stat.mode)) return unlink(encodeName(path)).catch(unlessMissing)
+  if (!isDirectory(stat.mode)) return sys.unlink(encodeName(path)).catch(unlessMissing)
   if ((await sys.deleteSubvolume(path)) === 0) return
   if ((stat.mode & 0o700) !== 0o700) sys.fchmodat(sys.AT_FDCWD, path, 0o700)
   const fd = sys.openat(sys.AT_FDCWD, path, OPEN)
@@ -48,7 +47,7 @@ export async function removeTree(
     sys.close(fd)
   }
   if (failure !== undefined) throw failure
-  await rmdir(encodeName(path)).catch(unlessMissing)
+  await sys.rmdir(encodeName(path)).catch(unlessMissing)
 }
 
 function unlessMissing(error: NodeJS.ErrnoException): void {

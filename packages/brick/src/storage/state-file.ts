@@ -1,7 +1,7 @@
 /** StateFile: a JSON file in `.glusterfs`, with a version and a schema. */
 
-import { readFileSync } from 'node:fs'
 import type { Log } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import type * as z from 'zod/mini'
 import { writeAtomically, writeDurably } from './posix/custody.ts'
 
@@ -29,7 +29,7 @@ export class StateFile<T extends object> {
   /** Undefined if there is no file. Throws StateFileError, or the error of the disk. */
   read(root: string): T | undefined {
     try {
-      return this.parse(readFileSync(this.path(root), 'utf8'))
+      return this.parse(sys.readFileSync(this.path(root), 'utf8'))
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
       if (code === 'ENOENT' || code === 'ENOTDIR') return undefined

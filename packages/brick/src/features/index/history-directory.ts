@@ -1,6 +1,5 @@
 /** The files of a brick's history of changes, in `.glusterfs/history`. */
 
-import { readFileSync } from 'node:fs'
 import { Errno } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { HistoryMedium } from './history.ts'
@@ -22,7 +21,7 @@ export class HistoryDirectory implements HistoryMedium {
 
   read(name: string): Buffer | number {
     try {
-      return readFileSync(`${this.#path}/${name}`)
+      return sys.readFileSync(`${this.#path}/${name}`)
     } catch (error) {
       return (error as NodeJS.ErrnoException).errno ?? -Errno.EIO
     }

@@ -4,7 +4,6 @@
  * Format: xlators/features/index/src/index.c.
  */
 
-import { setImmediate } from 'node:timers/promises'
 import { type Dirent, Errno, type Gfid, gfidText, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 
@@ -79,7 +78,7 @@ export class LinkDirectory {
     const path = `${this.path}/${folder}`
     let count = 0
     for (const { name } of entriesOf(path)) {
-      if (count++ % REMOVED_PER_TICK === 0) await setImmediate()
+      if (count++ % REMOVED_PER_TICK === 0) await sys.nextTurn()
       this.remove(name, folder)
     }
     return sys.unlinkat(sys.AT_FDCWD, path, sys.AT_REMOVEDIR)

@@ -3,7 +3,6 @@
  * at each start of the brick. Self-heal lists them, and unlinks the entries that it has healed.
  */
 
-import { setImmediate } from 'node:timers/promises'
 import {
   type ContextKey,
   type Dirent,
@@ -162,7 +161,7 @@ export class Views {
     const entries: Dirent[] = []
     for (const entry of listed.entries) {
       entries.push({ ...entry, type: await this.#typeOf(entry.name) })
-      if (entries.length % LOOKUPS_PER_TICK === 0) await setImmediate()
+      if (entries.length % LOOKUPS_PER_TICK === 0) await sys.nextTurn()
     }
     return { ...listed, entries }
   }

@@ -1,7 +1,6 @@
 /** Verifies the signed files of a restored brick before it serves them. */
 
 import { createHash } from 'node:crypto'
-import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { type Env, type Gfid, gfidText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -26,7 +25,7 @@ export interface RestoredBrick {
 export async function verifyRestored(brick: RestoredBrick): Promise<void> {
   const { env, tree } = brick
   // Bitrot detection has never run here.
-  if (!existsSync(`${tree.root}/${dirname(SUSPECTS_DIRECTORY)}`)) return
+  if (!sys.existsSync(`${tree.root}/${dirname(SUSPECTS_DIRECTORY)}`)) return
   const buffer = Buffer.allocUnsafe(CHUNK_BYTES)
   for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0; ) {
     for (const gfid of page) {

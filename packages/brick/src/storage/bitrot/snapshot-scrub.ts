@@ -3,7 +3,6 @@
  * together, so that one gfid remains the checkpoint and blocks that they share are read once.
  */
 
-import { existsSync, readdirSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { type Gfid, gfidText, haltOnAssertion, parseGfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -34,7 +33,7 @@ export class SnapshotScrub {
     const { brick } = this.#parts
     const home = `${brick.root}/.glusterfs/snapshots`
     const pages = [await handlesAfter(brick, after)]
-    for (const name of existsSync(home) ? readdirSync(home) : []) {
+    for (const name of sys.existsSync(home) ? sys.readdirSync(home) : []) {
       if (parseGfid(name) === undefined) continue
       await this.#reporting(`${home}/${name}`, async () => {
         const tree = Object.assign(openTree(`${home}/${name}`), { throttle: brick.throttle })

@@ -1,7 +1,7 @@
 /** BitrotState: what the signer and the scrubber remember across restarts, in `.glusterfs/bitrot`. */
 
-import { existsSync, mkdirSync } from 'node:fs'
 import type { Log } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import * as z from 'zod/mini'
 import type { Brick } from '../posix/brick.ts'
 import { attempt, CUSTODY_FILE, readText } from '../posix/custody.ts'
@@ -45,7 +45,7 @@ export class BitrotState {
   constructor(brick: Brick) {
     this.#brick = brick
     this.directory = `${brick.root}/.glusterfs/bitrot`
-    this.exists = existsSync(file.path(brick.root))
+    this.exists = sys.existsSync(file.path(brick.root))
     this.data = file.readIfUsable(brick.root, brick.self.env.log) ?? {
       custody: '',
       stamp: '',
@@ -68,7 +68,7 @@ export class BitrotState {
     if (this.stamp !== undefined) return
     const custody = this.#brick.custody.claim()
     const claimed = { custody, stamp: stampAt(this.#brick.self.env.clock.wall()) }
-    mkdirSync(this.directory, { mode: 0o700, recursive: true })
+    sys.mkdirSync(this.directory, { mode: 0o700, recursive: true })
     file.write(this.#brick.root, { ...this.data, ...claimed }, true)
     Object.assign(this.data, claimed)
     this.exists = true

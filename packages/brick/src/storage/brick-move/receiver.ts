@@ -4,7 +4,6 @@
  * glusterd restarts the brick before clients learn of it.
  */
 
-import { rmSync, writeFileSync } from 'node:fs'
 import { Errno, failure, type FopArgs, haltOnAssertion, type Reply } from '@ashlar/core'
 import type { CommandResult } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
@@ -84,10 +83,10 @@ export class Receiver {
     seal: () => {
       this.#session = undefined
       this.#destination.namespace.close()
-      rmSync(`${this.#brick.root}/${INCOMING_MARKER}`, { force: true })
+      sys.rmSync(`${this.#brick.root}/${INCOMING_MARKER}`, { force: true })
       const { root } = this.#brick
       if (unlinkedGfids(root).length > 0)
-        writeFileSync(`${root}/${CARRIED_MARKER}`, '', { mode: 0o600 })
+        sys.writeFileSync(`${root}/${CARRIED_MARKER}`, '', { mode: 0o600 })
       return this.#sync()
     },
   }
@@ -117,10 +116,10 @@ export class Receiver {
     this.#destination.namespace.open()
     this.#brick.handles.dropAllDirectories()
     const { root, handles, xattrs } = this.#brick
-    rmSync(`${root}/${CARRIED_MARKER}`, { force: true })
+    sys.rmSync(`${root}/${CARRIED_MARKER}`, { force: true })
     for (const path of unlinkedGfids(root).map(gfid => handles.unlinkedPath(gfid))) {
       xattrs.forget(path)
-      rmSync(path)
+      sys.rmSync(path)
     }
     return { since, checkpoint, takesUnlinked: true }
   }

@@ -1,6 +1,5 @@
 /** `.glusterfs/set-aside`: where a repair keeps what might be user data. Only the operator deletes it. */
 
-import { mkdirSync, mkdtempSync } from 'node:fs'
 import { type Gfid, gfidText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { isDirectoryGfid, must, statOf } from '../disk.ts'
@@ -9,9 +8,9 @@ import type { Brick } from '../posix/brick.ts'
 /** Returns a new, empty directory that is named after the date. */
 export function newAsideDirectory({ root, self }: Brick): string {
   const home = `${root}/.glusterfs/set-aside`
-  mkdirSync(home, { mode: 0o700, recursive: true })
+  sys.mkdirSync(home, { mode: 0o700, recursive: true })
   const date = new Date(self.env.clock.wall().sec * 1000).toISOString().slice(0, 10)
-  return mkdtempSync(`${home}/${date}-`)
+  return sys.mkdtempSync(`${home}/${date}-`)
 }
 
 /** Removes a handle to which no entry leads. Returns where its file is now, if it had data. */

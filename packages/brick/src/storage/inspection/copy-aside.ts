@@ -1,6 +1,5 @@
 /** Keeps the data of a replica or fragment that is about to be overwritten although no blame condemns it. */
 
-import { closeSync, openSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { type Gfid, gfidText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -22,7 +21,7 @@ export async function copyAside(brick: Brick, gfid: Gfid): Promise<string | null
     throw new Error(`no room above storage.reserve to set ${bytes} bytes aside`)
   const home = newAsideDirectory(brick)
   const kept = `${home}/${gfidText(gfid)}`
-  const target = openSync(kept, 'wx', 0o600)
+  const target = sys.openSync(kept, 'wx', 0o600)
   try {
     must(sys.ftruncate(target, size), 'set the size of a file')
     const copy = { source: reader.fd, target, step: (): void => {} }
@@ -37,10 +36,10 @@ export async function copyAside(brick: Brick, gfid: Gfid): Promise<string | null
     for (const path of [kept, home, dirname(home)]) await syncPath(brick, path)
     return kept
   } catch (error) {
-    rmSync(home, { recursive: true, force: true })
+    sys.rmSync(home, { recursive: true, force: true })
     throw error
   } finally {
-    closeSync(target)
+    sys.closeSync(target)
   }
 }
 

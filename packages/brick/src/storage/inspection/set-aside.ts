@@ -1,6 +1,5 @@
 /** Takes entries, trees and orphaned files out of a brick without deleting their data. */
 
-import { setImmediate } from 'node:timers/promises'
 import { type Gfid, NULL_GFID } from '@ashlar/core'
 import type { Place } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
@@ -33,7 +32,7 @@ export async function setAside(
     for (const page of pagesOf(brick, next.path)) {
       for (const inner of page)
         pending.push({ path: `${next.path}/${inner}`, parent: gfid, name: inner })
-      await setImmediate()
+      await sys.nextTurn()
     }
   }
   return sys.unlinkat(sys.AT_FDCWD, home, sys.AT_REMOVEDIR) === 0 ? null : kept

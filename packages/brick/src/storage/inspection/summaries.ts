@@ -1,7 +1,6 @@
 /** Summarizes a brick's objects a page at a time, without locks. A summary can race with a change. */
 
 import { createHash } from 'node:crypto'
-import { setImmediate } from 'node:timers/promises'
 import {
   forEachConcurrently,
   type Gfid,
@@ -131,7 +130,7 @@ async function entriesOf(
   let brokenEntry: true | undefined
   for (const page of pagesOf(brick, fdPath(directoryFd(brick, directory) ?? -1))) {
     for (const name of page) {
-      if (++count % ENTRIES_PER_TURN === 0) await brick.throttle.turn(0).then(setImmediate)
+      if (++count % ENTRIES_PER_TURN === 0) await brick.throttle.turn(0).then(sys.nextTurn)
       const view = viewEntry(brick, directory, name)
       if (view === null) continue
       if (view.handle !== 'ok') brokenEntry = true

@@ -3,7 +3,6 @@
  * failed write, further bytes stay in memory, so that a full brick can still be moved.
  */
 
-import { readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs'
 import { decodeRecords } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { attempt } from '../posix/custody.ts'
@@ -37,12 +36,12 @@ export class Segments {
 
   /** Continues after the files of an earlier process, without a record that it left incomplete. Throws. */
   load(): void {
-    const names = readdirSync(this.#directory).filter(name => SEGMENT_NAME.test(name))
+    const names = sys.readdirSync(this.#directory).filter(name => SEGMENT_NAME.test(name))
     this.#starts = names.sort().map(name => Number.parseInt(name, 16))
     const last = this.#starts.at(-1)
     if (last === undefined) return
-    const { length } = decodeRecords(readFileSync(this.#path(last)))
-    truncateSync(this.#path(last), length)
+    const { length } = decodeRecords(sys.readFileSync(this.#path(last)))
+    sys.truncateSync(this.#path(last), length)
     this.end = last + length
     this.#fd = this.#open(last, sys.O.WRONLY)
   }
@@ -118,7 +117,7 @@ export class Segments {
   }
 
   #remove(start: number): void {
-    attempt(() => rmSync(this.#path(start)))
+    attempt(() => sys.rmSync(this.#path(start)))
   }
 
   #path(start: number): string {

@@ -1,6 +1,6 @@
 /** JournalStore: where a journal's records and cursors are kept. The simulator has its own. */
 
-import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
+import * as sys from '@ashlar/sys'
 import * as z from 'zod/mini'
 import { attempt, writeAtomically } from '../posix/custody.ts'
 import { StateFile } from '../state-file.ts'
@@ -35,11 +35,11 @@ export function diskStore(root: string, segmentBytes: number): JournalStore {
   const stateFile = cursorsFile.path(root)
   return {
     segments: new Segments(directory, segmentBytes),
-    create: () => attempt(() => void mkdirSync(directory, { mode: 0o700, recursive: true })),
-    destroy: () => attempt(() => rmSync(directory, { recursive: true, force: true })),
-    readState: () => (existsSync(stateFile) ? readFileSync(stateFile, 'utf8') : undefined),
+    create: () => attempt(() => void sys.mkdirSync(directory, { mode: 0o700, recursive: true })),
+    destroy: () => attempt(() => sys.rmSync(directory, { recursive: true, force: true })),
+    readState: () => (sys.existsSync(stateFile) ? sys.readFileSync(stateFile, 'utf8') : undefined),
     writeState: (text, flush) =>
       attempt(() => (writeAtomically(stateFile, text, flush), true)) === true,
-    forgetState: () => attempt(() => rmSync(stateFile)),
+    forgetState: () => attempt(() => sys.rmSync(stateFile)),
   }
 }

@@ -1,6 +1,5 @@
 /** Destination: runs a mirror's commands on a brick directory that no client uses. They block. */
 
-import { rmSync, writeFileSync } from 'node:fs'
 import { Errno, type Gfid, isBrickEntry, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
@@ -70,9 +69,9 @@ export class Destination {
     unlinked: ({ gfid, exists }) => {
       const path = this.#tree.handles.unlinkedPath(gfidFrom(gfid))
       this.#tree.xattrs.forget(path)
-      rmSync(path, { force: true })
+      sys.rmSync(path, { force: true })
       if (!exists) return true
-      writeFileSync(path, '', { mode: 0o600 })
+      sys.writeFileSync(path, '', { mode: 0o600 })
       must(
         this.#tree.storeGfid({ directoryFd: sys.AT_FDCWD, name: path }, gfidFrom(gfid)),
         'store a gfid',
@@ -168,7 +167,7 @@ export class Destination {
     sys.mkdirat(sys.AT_FDCWD, `${root}/.glusterfs/indices`, mode)
     for (const kind of INDEX_KINDS) {
       const path = `${root}/.glusterfs/indices/${kind}`
-      rmSync(path, { recursive: true, force: true })
+      sys.rmSync(path, { recursive: true, force: true })
       sys.mkdirat(sys.AT_FDCWD, path, mode)
       this.#indices.set(kind, new LinkDirectory({ path, kind, start: random.uuid(), random, mode }))
     }

@@ -1,6 +1,5 @@
 /** LocalMirror: a session whose destination is a directory on the source's file system. */
 
-import { setImmediate } from 'node:timers/promises'
 import { type Env, type Gfid, gfidText, LOST_AND_FOUND, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../throttle.ts'
@@ -143,7 +142,7 @@ export class LocalMirror {
   async pace(): Promise<void> {
     const { clock } = this.#deps.env
     if (clock.monotonic() >= this.#sliceEnd) {
-      await setImmediate()
+      await sys.nextTurn()
       this.#sliceEnd = clock.monotonic() + SLICE_MS
     }
     this.#deps.step(0)

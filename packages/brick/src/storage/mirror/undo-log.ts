@@ -1,7 +1,7 @@
 /** Copies the undo log of a dispersed brick, while the source holds all fops. */
 
-import { rmSync } from 'node:fs'
 import { errnoText, type Failure } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import { FileMedium, UNDO_LOG_DIRECTORY, UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { markFlushed } from '../undo-log/slots.ts'
 import type { Send } from './commands.ts'
@@ -48,5 +48,5 @@ export function sealUndoLog(root: string): void {
 }
 
 export function removeUndoLog(root: string): void {
-  rmSync(`${root}/${UNDO_LOG_DIRECTORY}/${UNDO_LOG_NAME}`, { force: true })
+  sys.rmSync(`${root}/${UNDO_LOG_DIRECTORY}/${UNDO_LOG_NAME}`, { force: true })
 }

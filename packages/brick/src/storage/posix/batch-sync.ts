@@ -8,8 +8,8 @@
  * brick's descriptor therefore go through its BatchSync, which remembers the error.
  */
 
-import { release } from 'node:os'
 import { assert, type Clock, Errno } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 
 /** How long the first request waits for others, if the previous batch had more than one. */
 const GATHER_MS = 10
@@ -35,7 +35,7 @@ interface Waiting {
 }
 
 /** Before Linux 5.8, syncfs flushes everything, but returns 0 after a failed writeback. */
-export function syncfsReportsErrors(kernel: string = release()): boolean {
+export function syncfsReportsErrors(kernel: string = sys.kernelRelease()): boolean {
   const [major = 0, minor = 0] = kernel.split('.').map(part => Number.parseInt(part, 10))
   return major > 5 || (major === 5 && minor >= 8)
 }

@@ -3,8 +3,8 @@
  * when it starts, but these wait for their clients to open them again.
  */
 
-import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { type Gfid, parseGfid } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
 import { releaseUnlinked } from './remove.ts'
 
@@ -13,11 +13,11 @@ export const CARRIED_MARKER = '.glusterfs/unlink/.carried'
 export const CARRIED_MS = 300_000
 
 export function hasCarriedFiles(root: string): boolean {
-  return existsSync(`${root}/${CARRIED_MARKER}`)
+  return sys.existsSync(`${root}/${CARRIED_MARKER}`)
 }
 
 export function unlinkedGfids(root: string): Gfid[] {
-  return readdirSync(`${root}/.glusterfs/unlink`).flatMap(name => parseGfid(name) ?? [])
+  return sys.readdirSync(`${root}/.glusterfs/unlink`).flatMap(name => parseGfid(name) ?? [])
 }
 
 /** Deletes those that no client has opened. */
@@ -28,5 +28,5 @@ export function dropCarriedFiles(brick: Brick): void {
     const inode = brick.self.inodes.obtain(gfid)
     if (brick.state(inode).openFds === 0) releaseUnlinked(brick, inode)
   }
-  rmSync(`${brick.root}/${CARRIED_MARKER}`)
+  sys.rmSync(`${brick.root}/${CARRIED_MARKER}`)
 }

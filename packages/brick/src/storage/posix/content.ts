@@ -4,7 +4,6 @@
  * thread, so that a slow disk delays only the request that needs it.
  */
 
-import { setImmediate } from 'node:timers/promises'
 import {
   type Ctx,
   Dict,
@@ -67,7 +66,7 @@ export async function withContents(
   let turn = clock.monotonic()
   for (let from = 0; from < entries.length; from += BATCH) {
     if (clock.monotonic() - turn > TURN_MS) {
-      await setImmediate()
+      await sys.nextTurn()
       turn = clock.monotonic()
     }
     const batch = entries.slice(from, from + BATCH)

@@ -3,17 +3,6 @@
  * release maintains, such as the journal, is valid only if no other program has served the brick.
  */
 
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs'
 import { dirname } from 'node:path'
 import { gfidText, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -53,12 +42,12 @@ export class Custody {
     if (this.lastStop !== 'clean' && this.#uncheckedSince === undefined) {
       const alive = Math.max(mtimeOf(running), mtimeOf(`${this.#home}/health_check`))
       this.#uncheckedSince = alive - UNSYNCED_S
-      attempt(() => writeFileSync(`${this.#home}/unchecked`, `${this.#uncheckedSince}`))
+      attempt(() => sys.writeFileSync(`${this.#home}/unchecked`, `${this.#uncheckedSince}`))
     }
     // A rename needs no free space. If it fails, the old `running` stays as the record.
     const behind = `${root}/${BEHIND_FILE}`
-    if (this.lastStop === 'power-failure') attempt(() => renameSync(running, behind))
-    this.#behind = this.lastStop === 'power-failure' || existsSync(behind)
+    if (this.lastStop === 'power-failure') attempt(() => sys.renameSync(running, behind))
+    this.#behind = this.lastStop === 'power-failure' || sys.existsSync(behind)
     attempt(() => this.#recordStart())
   }
 
@@ -69,7 +58,7 @@ export class Custody {
 
   caughtUp(): void {
     this.#behind = false
-    attempt(() => rmSync(`${this.#home}/behind`))
+    attempt(() => sys.rmSync(`${this.#home}/behind`))
   }
 
   /** Changes whenever another program has served the brick. Undefined until `claim`. */
@@ -93,21 +82,21 @@ export class Custody {
 
   checked(): void {
     this.#uncheckedSince = undefined
-    attempt(() => rmSync(`${this.#home}/unchecked`))
+    attempt(() => sys.rmSync(`${this.#home}/unchecked`))
   }
 
   close(): void {
-    if (!this.#readOnly && !this.#keepsOldRecord) attempt(() => rmSync(`${this.#home}/running`))
+    if (!this.#readOnly && !this.#keepsOldRecord) attempt(() => sys.rmSync(`${this.#home}/running`))
   }
 
   get #keepsOldRecord(): boolean {
-    return this.#behind && !existsSync(`${this.#home}/behind`)
+    return this.#behind && !sys.existsSync(`${this.#home}/behind`)
   }
 
   /** Written in place: the empty file that a full disk leaves also counts as a power failure. */
   #recordStart(): void {
     if (this.#recorded || this.#keepsOldRecord) return
-    writeFileSync(`${this.#home}/running`, this.#cache, {
+    sys.writeFileSync(`${this.#home}/running`, this.#cache, {
       flag: this.lastStop === 'crash' ? 'r+' : 'w',
       flush: true,
     })
@@ -130,13 +119,13 @@ function isCacheLost(before: string, now: string): boolean {
 
 /** Undefined if the file cannot be read. */
 export function readText(path: string): string | undefined {
-  return attempt(() => readFileSync(path, 'utf8'))
+  return attempt(() => sys.readFileSync(path, 'utf8'))
 }
 
 /** Replaces a file atomically. A power failure can undo it, or leave the file empty. Throws. */
 export function writeAtomically(path: string, text: string, flush = false): void {
-  writeFileSync(`${path}.tmp`, text, { mode: 0o600, flush })
-  renameSync(`${path}.tmp`, path)
+  sys.writeFileSync(`${path}.tmp`, text, { mode: 0o600, flush })
+  sys.renameSync(`${path}.tmp`, path)
 }
 
 /** As `writeAtomically`, and the new content survives a power failure. Throws. */
@@ -147,16 +136,16 @@ export function writeDurably(path: string, text: string): void {
 
 /** Makes the entries and xattrs of a directory durable. Throws. */
 export function syncDirectory(path: string): void {
-  const fd = openSync(path, 'r')
+  const fd = sys.openSync(path, 'r')
   try {
-    fsyncSync(fd)
+    sys.fsyncSync(fd)
   } finally {
-    closeSync(fd)
+    sys.closeSync(fd)
   }
 }
 
 function mtimeOf(path: string): number {
-  return Math.floor((attempt(() => statSync(path).mtimeMs) ?? 0) / 1000)
+  return Math.floor((attempt(() => sys.statSync(path).mtimeMs) ?? 0) / 1000)
 }
 
 /** A brick must also start on a disk that is full or read-only. */

@@ -1,7 +1,5 @@
 /** Frees the trees that heals have moved to `.glusterfs/landfill`, with their gfid handles. */
 
-import { readdir } from 'node:fs/promises'
-import { setImmediate } from 'node:timers/promises'
 import { NULL_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { isDirectory, must, pagesOf, statOf } from '../disk.ts'
@@ -14,7 +12,7 @@ export async function emptyLandfill(brick: Brick, signal: AbortSignal): Promise<
   const home = `${brick.root}/.glusterfs/landfill`
   // The synchronous listing would block the brick on a disk that hangs.
   if (
-    await readdir(home).then(
+    await sys.readdir(home).then(
       names => names.length === 0,
       () => false,
     )
@@ -25,7 +23,7 @@ export async function emptyLandfill(brick: Brick, signal: AbortSignal): Promise<
   let failure: Error | undefined
   for (const tree of [...pagesOf(brick, home)].flat()) {
     await removeTree(`${home}/${tree}`, signal, async (directoryFd, name) => {
-      await setImmediate()
+      await sys.nextTurn()
       if (!signal.aborted) dropHandle(brick, directoryFd, name)
     }).catch((error: Error) => (failure ??= new Error(`${home}/${tree}: ${error.message}`)))
   }

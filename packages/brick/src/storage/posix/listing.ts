@@ -1,7 +1,5 @@
 /** Listing a directory: readdir and readdirp. Facts: `posix_do_readdir`, posix-inode-fd-ops.c. */
 
-import { resourceUsage } from 'node:process'
-import { setImmediate } from 'node:timers/promises'
 import {
   type Ctx,
   Dict,
@@ -42,7 +40,7 @@ export class Listing {
   readonly #reader = new sys.DirectoryReader()
   /** Attributes are currently coming from the disk, not from memory. */
   #cold = false
-  #blocksRead = resourceUsage().fsRead
+  #blocksRead = sys.blocksRead()
 
   constructor(brick: Brick) {
     this.#brick = brick
@@ -125,7 +123,7 @@ export class Listing {
         turn = clock.monotonic()
       }
       if (clock.monotonic() - turn > TURN_MS) {
-        await setImmediate()
+        await sys.nextTurn()
         if (brick.fds.get(args.fd) !== open) return failure(Errno.EBADF)
         turn = clock.monotonic()
       }
@@ -151,9 +149,9 @@ export class Listing {
   }
 
   async #warm(open: FdState, entries: readonly Dirent[]): Promise<void> {
-    const before = resourceUsage().fsRead
+    const before = sys.blocksRead()
     await sys.warmAttributes(entries.map(({ name }) => sys.pathAt(open.fd, name)))
-    this.#blocksRead = resourceUsage().fsRead
+    this.#blocksRead = sys.blocksRead()
     // It was all in memory: the disk is not cold any more.
     if (this.#blocksRead === before) this.#cold = false
   }
@@ -161,7 +159,7 @@ export class Listing {
   /** A busy processor and unoptimized code make an entry slow too, and threads would add to that. */
   #hasRead(): boolean {
     const before = this.#blocksRead
-    this.#blocksRead = resourceUsage().fsRead
+    this.#blocksRead = sys.blocksRead()
     return this.#blocksRead !== before
   }
 

@@ -1,7 +1,7 @@
 /** The checkpoint of a brick's accounts, `.glusterfs/quota.json`. */
 
-import { rmSync } from 'node:fs'
 import type { Log } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import * as z from 'zod/mini'
 import type { Brick } from '../posix/brick.ts'
 import { attempt } from '../posix/custody.ts'
@@ -44,7 +44,7 @@ export function writeCheckpoint(brick: Brick, checkpoint: Checkpoint, durably: b
 }
 
 export function removeCheckpoint(brick: Brick): void {
-  attempt(() => rmSync(file.path(brick.root), { force: true }))
+  attempt(() => sys.rmSync(file.path(brick.root), { force: true }))
 }
 
 /** For a stopped brick whose files were replaced: keeps the limits, and has the usage counted again. */
@@ -53,5 +53,5 @@ export function invalidateCheckpoint(root: string, custody: string, log: Log): v
   for (const account of saved?.accounts ?? []) account.exact = false
   const written =
     saved && attempt(() => (file.write(root, { ...saved, custody, restored: true }, true), true))
-  if (written === undefined) rmSync(file.path(root), { force: true })
+  if (written === undefined) sys.rmSync(file.path(root), { force: true })
 }

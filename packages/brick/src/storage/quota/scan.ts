@@ -4,7 +4,6 @@
  * not fit: it follows names, and would miss a directory that is renamed behind its position.
  */
 
-import { setImmediate } from 'node:timers/promises'
 import {
   errnoText,
   type Gfid,
@@ -85,14 +84,14 @@ export class Scan {
   }
 
   async #list(gfid: Gfid): Promise<void> {
-    await setImmediate()
+    await sys.nextTurn()
     const fd = this.cancelled ? undefined : directoryFd(this.#brick, gfid)
     if (fd === undefined) return
     for (const page of pagesOf(this.#brick, this.#brick.handles.directoryPath(fd, gfid))) {
       for (let at = 0; at < page.length; at += SLICE_ENTRIES) {
         this.#inspect(gfid, page.slice(at, at + SLICE_ENTRIES))
         if (page.length - at >= SLICE_ENTRIES) await this.#brick.throttle.turn(0)
-        await setImmediate()
+        await sys.nextTurn()
         if (this.cancelled) return
       }
     }

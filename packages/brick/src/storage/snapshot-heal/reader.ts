@@ -1,7 +1,5 @@
 /** SnapshotReader: serves the brick's snapshots to the servers that heal theirs. */
 
-import { existsSync } from 'node:fs'
-import { setImmediate } from 'node:timers/promises'
 import {
   decodeName,
   Dict,
@@ -128,7 +126,7 @@ export class SnapshotReader {
       names = []
       for (const page of pagesOf(tree, fdPath(fd))) {
         names.push(...page.filter(name => !isBrickEntry(gfid, name)))
-        await setImmediate()
+        await sys.nextTurn()
       }
       names.sort()
     }
@@ -153,7 +151,7 @@ export function describe(tree: Tree, object: Located): Description {
     ...readAttributes(tree, object),
     size: object.stat.size,
     signed: readSigning(tree.xattrs, object.path).signed,
-    hasUndoLog: existsSync(`${tree.root}/${UNDO_LOG_DIRECTORY}/${UNDO_LOG_NAME}`),
+    hasUndoLog: sys.existsSync(`${tree.root}/${UNDO_LOG_DIRECTORY}/${UNDO_LOG_NAME}`),
   }
 }
 

@@ -1,6 +1,5 @@
 /** Builds a brick's tree of a snapshot from the other bricks of its set. */
 
-import { mkdirSync } from 'node:fs'
 import {
   Crawler,
   forEachConcurrently,
@@ -93,7 +92,7 @@ export async function rebuildSnapshot(
     .sort((a, b) => Math.abs(a.cut - cut) - Math.abs(b.cut - cut))
   createHome(brickPath)
   const path = rebuildPath(brickPath, id)
-  mkdirSync(path, { mode: 0o700, recursive: true })
+  sys.mkdirSync(path, { mode: 0o700, recursive: true })
   using target = createTree(path)
   using live = openTree(brickPath)
   using tree = nearest && openTree(completePath(brickPath, nearest.id))

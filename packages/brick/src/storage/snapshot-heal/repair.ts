@@ -1,6 +1,5 @@
 /** Rewrites the files of a brick's snapshot that have failed their signatures, from the other bricks. */
 
-import { rmSync } from 'node:fs'
 import { type Gfid, gfidText } from '@ashlar/core'
 import { ChangeKind } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
@@ -38,7 +37,7 @@ export async function repairSnapshot(
     const flags = sys.O.CREAT | sys.O.TRUNC | sys.O.RDWR | sys.O.CLOEXEC
     const fd = must<number>(sys.openat(sys.AT_FDCWD, staged, flags, 0o600), `create ${staged}`)
     try {
-      rmSync(staged)
+      sys.rmSync(staged)
       await repairFile({ heal, gfid: gfidText(gfid), fd, hashes: true, step }, tree, gfid)
       unlistDamaged(tree, gfid)
       repaired += 1

@@ -1,7 +1,5 @@
 /** Removes what a brick process has recorded about a tree that is about to start a new life. */
 
-import { existsSync, readdirSync } from 'node:fs'
-import { setImmediate } from 'node:timers/promises'
 import { Errno, type Gfid, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
@@ -20,11 +18,11 @@ export async function clearState(
   spared: readonly Fate[],
 ): Promise<void> {
   const home = `${root}/.glusterfs`
-  for (const name of readdirSync(home))
+  for (const name of sys.readdirSync(home))
     if (!spared.includes(entryFates(name)?.[operation] ?? 'dropped'))
       await removeTree(`${home}/${name}`)
-  if (!existsSync(`${home}/unlink`)) return
-  for (const name of readdirSync(`${home}/unlink`))
+  if (!sys.existsSync(`${home}/unlink`)) return
+  for (const name of sys.readdirSync(`${home}/unlink`))
     if (name !== UNDO_LOG_NAME) await removeTree(`${home}/unlink/${name}`)
 }
 
@@ -76,7 +74,7 @@ export async function dropOtherFiles(
       }
       target.handles.unlink(gfid)
     }
-    await setImmediate()
+    await sys.nextTurn()
   }
 }
 

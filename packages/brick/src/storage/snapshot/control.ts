@@ -1,7 +1,7 @@
 /** SnapshotControl: executes the control call `snapshot`, and frees the space of deleted trees. */
 
-import { existsSync } from 'node:fs'
 import type { Timer } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import { attempt } from '../posix/custody.ts'
 import {
   checkUuid,
@@ -56,7 +56,7 @@ export class SnapshotControl {
     const { files = 0, bytes = 0, omitted } = taking?.report() ?? {}
     const method = readRecord(path, this.#deps.brick.self.env.log)?.method ?? null
     return {
-      phase: existsSync(path) ? 'done' : 'unknown',
+      phase: sys.existsSync(path) ? 'done' : 'unknown',
       method,
       files,
       bytes,
@@ -77,7 +77,7 @@ export class SnapshotControl {
     const { brick, gate } = this.#deps
     const checked = checkUuid(volumeId, 'volume id')
     const last = this.#taking
-    if ((last?.id === id && !last.isOver) || existsSync(completePath(brick.root, id))) return
+    if ((last?.id === id && !last.isOver) || sys.existsSync(completePath(brick.root, id))) return
     // Only one snapshot of a volume is taken at a time, so glusterd has given up on an uncut one.
     if (last?.phase !== 'finishing') last?.fail(new Error('a later snapshot has begun'))
     await last?.ended

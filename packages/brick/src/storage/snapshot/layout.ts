@@ -5,7 +5,6 @@
  * the live brick's handles of all gfids that it finds there.
  */
 
-import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { Errno, gfidText, gfidToBytes, type Log, parseGfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -70,7 +69,7 @@ export function rebuildPath(brickPath: string, id: string): string {
 /** Returns the snapshot's directory. */
 export function requireSnapshot(brickPath: string, id: string): string {
   const path = completePath(brickPath, id)
-  if (!existsSync(path)) throw new Error(`${brickPath} does not have the snapshot ${id}`)
+  if (!sys.existsSync(path)) throw new Error(`${brickPath} does not have the snapshot ${id}`)
   return path
 }
 
@@ -95,14 +94,14 @@ function makeDirectory(path: string): void {
 
 /** Creates the directory and its parents: on btrfs as a subvolume. An existing one is left as it is. */
 export function createBrickDirectory(path: string): void {
-  mkdirSync(dirname(path), { recursive: true })
-  if (existsSync(path)) return
-  if (sys.createSubvolume(path) < 0) mkdirSync(path, 0o755)
+  sys.mkdirSync(dirname(path), { recursive: true })
+  if (sys.existsSync(path)) return
+  if (sys.createSubvolume(path) < 0) sys.mkdirSync(path, 0o755)
   else must(sys.fchmodat(sys.AT_FDCWD, path, 0o755), `set the mode of ${path}`)
 }
 
 function namesIn(path: string): string[] {
-  return existsSync(path) ? readdirSync(path).sort() : []
+  return sys.existsSync(path) ? sys.readdirSync(path).sort() : []
 }
 
 export function listSnapshots(brickPath: string): SnapshotListing {
@@ -113,7 +112,7 @@ export function listSnapshots(brickPath: string): SnapshotListing {
     incomplete: partial.map(name => basename(name, PARTIAL)).filter(isUuid),
     hasSpare: names.includes(SPARE),
     hasDeleted: namesIn(`${homeOf(brickPath)}/${DELETED}`).length > 0,
-    isRestoring: existsSync(`${brickPath}/${RESTORE_MARKER}`),
+    isRestoring: sys.existsSync(`${brickPath}/${RESTORE_MARKER}`),
   }
 }
 
@@ -127,7 +126,7 @@ export function deleteSnapshot(
   { keepAsSpare = false }: { keepAsSpare?: boolean } = {},
 ): void {
   const path = completePath(brickPath, id)
-  if (keepAsSpare && existsSync(path) && !sys.isSubvolume(path)) {
+  if (keepAsSpare && sys.existsSync(path) && !sys.isSubvolume(path)) {
     dropSpare(brickPath)
     moveTree(path, sparePath(brickPath))
   } else discard(brickPath, path)
@@ -141,10 +140,10 @@ export function dropSpare(brickPath: string): void {
 
 /** Moves a tree of this brick to the deleted ones, if it exists. */
 export function discard(brickPath: string, path: string): void {
-  if (!existsSync(path)) return
+  if (!sys.existsSync(path)) return
   createHome(brickPath)
   let target = `${homeOf(brickPath)}/${DELETED}/${basename(path)}`
-  for (let n = 0, base = target; existsSync(target); n++) target = `${base}.${n}`
+  for (let n = 0, base = target; sys.existsSync(target); n++) target = `${base}.${n}`
   must(sys.renameat2(sys.AT_FDCWD, path, sys.AT_FDCWD, target), `delete ${path}`)
 }
 
@@ -157,7 +156,7 @@ export async function purgeSnapshots(brickPath: string, signal?: AbortSignal): P
 /** As `purgeSnapshots`, and no power failure brings back a tree whose record the pool then drops. */
 export async function purgeSnapshotsDurably(brickPath: string): Promise<void> {
   await purgeSnapshots(brickPath)
-  if (existsSync(homeOf(brickPath))) await syncHome(brickPath)
+  if (sys.existsSync(homeOf(brickPath))) await syncHome(brickPath)
 }
 
 export function moveTree(from: string, to: string): void {

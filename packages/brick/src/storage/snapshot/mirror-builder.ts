@@ -1,6 +1,5 @@
 /** MirrorBuilder: a snapshot as a mirror of the brick, with reflinks or as a full copy. */
 
-import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { assert, type FopArgs, type PlainFop } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { copyMarkedList } from '../bitrot/marks.ts'
@@ -155,11 +154,11 @@ export class MirrorBuilder implements Builder {
     let hasOrphans = false
     if (earlier === undefined) {
       step(this.#method === 'copy' ? (await estimateSnapshot(brick.root)).bytes : 0)
-      mkdirSync(path, 0o700)
+      sys.mkdirSync(path, 0o700)
     } else {
       moveTree(sparePath(brick.root), path)
       const landfill = `${path}/.glusterfs/landfill`
-      hasOrphans = existsSync(landfill) && readdirSync(landfill).length > 0
+      hasOrphans = sys.existsSync(landfill) && sys.readdirSync(landfill).length > 0
       await clearState(path, 'snapshot', ['mirrored'])
     }
     const target = createTree(path)

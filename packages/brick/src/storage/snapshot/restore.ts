@@ -3,7 +3,6 @@
  * from starting meanwhile. After a crash, the same call completes the work.
  */
 
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import {
   type Env,
@@ -86,15 +85,15 @@ export async function restoreSnapshot(job: RestoreJob): Promise<Omitted> {
 export async function cloneSnapshot(job: CloneJob): Promise<Omitted | undefined> {
   const { env, target } = job
   const volumeId = checkUuid(job.volumeId, 'volume id')
-  const resumes = existsSync(`${target}/${RESTORE_MARKER}`)
-  const isEmpty = !existsSync(target) || hasNoFiles(target)
+  const resumes = sys.existsSync(`${target}/${RESTORE_MARKER}`)
+  const isEmpty = !sys.existsSync(target) || hasNoFiles(target)
   if (!resumes && !isEmpty && volumeIdOf(target) === volumeId) return undefined
   const snapshot = requireSnapshot(job.brickPath, job.id)
   if (!resumes && !isEmpty && volumeIdOf(target) !== volumeIdOf(snapshot))
     throw new Error(`${target} is not empty`)
-  mkdirSync(dirname(target), { recursive: true })
+  sys.mkdirSync(dirname(target), { recursive: true })
   if (!resumes && isEmpty) {
-    const place = existsSync(target) ? target : dirname(target)
+    const place = sys.existsSync(target) ? target : dirname(target)
     requireSpace(place, (await estimateSnapshot(snapshot)).bytes)
     if (!(await cloneSubvolume(snapshot, target))) createBrickDirectory(target)
   }
@@ -136,10 +135,12 @@ export async function emptyBrick(env: Env, brickPath: string): Promise<void> {
 
 /** A crash can leave `.glusterfs` with nothing but a part of the marker. */
 function hasNoFiles(path: string): boolean {
-  if (!statSync(path).isDirectory()) throw new Error(`${path} is not a directory`)
+  if (!sys.statSync(path).isDirectory()) throw new Error(`${path} is not a directory`)
   const rootHandle = `${path}/.glusterfs/00/00/${gfidText(ROOT_GFID)}`
-  const names = readdirSync(path).filter(name => name !== '.glusterfs' && name !== LOST_AND_FOUND)
-  return names.length === 0 && !existsSync(rootHandle)
+  const names = sys
+    .readdirSync(path)
+    .filter(name => name !== '.glusterfs' && name !== LOST_AND_FOUND)
+  return names.length === 0 && !sys.existsSync(rootHandle)
 }
 
 function volumeIdOf(path: string): string | undefined {
@@ -177,7 +178,7 @@ async function withMarker<T>(env: Env, root: string, action: () => Promise<T>): 
       const result = await action()
       renewIncarnation(root, env.random)
       await syncTree(tree)
-      rmSync(`${root}/${RESTORE_MARKER}`)
+      sys.rmSync(`${root}/${RESTORE_MARKER}`)
       await syncTree(tree)
       return result
     })

@@ -1,7 +1,5 @@
 /** The method that a brick's file system allows, and the space that snapshots need and hold. */
 
-import { existsSync } from 'node:fs'
-import { setImmediate } from 'node:timers/promises'
 import { type Gfid, silentLog, type Statfs } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { must, statOf } from '../disk.ts'
@@ -31,7 +29,7 @@ const RESERVE_SHARE = 0.01
 export function methodOf(brickPath: string): SnapshotMethod {
   if (sys.isSubvolume(brickPath)) return 'btrfs'
   const home = `${brickPath}/.glusterfs`
-  return sys.hasReflinks(existsSync(home) ? home : brickPath) ? 'reflink' : 'copy'
+  return sys.hasReflinks(sys.existsSync(home) ? home : brickPath) ? 'reflink' : 'copy'
 }
 
 function statfsOf(path: string): Statfs {
@@ -77,7 +75,7 @@ export async function measureSnapshot(
   id: string | null,
 ): Promise<SnapshotUsage | undefined> {
   const root = id === null ? sparePath(brickPath) : completePath(brickPath, id)
-  if (!existsSync(root)) return undefined
+  if (!sys.existsSync(root)) return undefined
   // The brick process reports a damaged record.
   const method = readRecord(root, silentLog)?.method ?? methodOf(root)
   const { files, bytes, exact } = await sample(root, USAGE_SAMPLE, (path, stat) =>
@@ -126,7 +124,7 @@ async function sample(
         if (stat !== undefined) bytes += bytesOf(path, stat)
       }
       files += page.length
-      await setImmediate()
+      await sys.nextTurn()
     }
     return {
       files: Math.round(files / share),

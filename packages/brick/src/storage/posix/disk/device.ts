@@ -1,6 +1,5 @@
 /** The kernel's counters of a block device. btrfs and ZFS name no device. */
 
-import { readFileSync } from 'node:fs'
 import * as sys from '@ashlar/sys'
 
 export interface DeviceCounters {
@@ -17,7 +16,7 @@ const FAST_READ_MS = 0.5
 export function deviceCounters(dev: number): DeviceCounters | undefined {
   try {
     const path = `/sys/dev/block/${sys.majorOf(dev)}:${sys.minorOf(dev)}/stat`
-    const fields = readFileSync(path, 'latin1').trim().split(/\s+/)
+    const fields = sys.readFileSync(path, 'latin1').trim().split(/\s+/)
     // Sectors, because a frozen file system still passes empty flushes on.
     const completions = `${fields[6]} ${fields[13]}`
     return { reads: Number(fields[0]), readMs: Number(fields[3]), completions }

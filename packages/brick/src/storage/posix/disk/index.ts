@@ -1,6 +1,5 @@
 /** Disk: watches a brick's disk, so that only the requests that need it wait for it (../README.md). */
 
-import { resourceUsage } from 'node:process'
 import { type Clock, type Env, errnoText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { DiskControl, Target } from '../../../services.ts'
@@ -32,7 +31,7 @@ export class Disk implements DiskControl {
   #counters: DeviceCounters | undefined
   /** Undefined while the disk is fast. */
   #slowUntil: number | undefined
-  #blocksRead = resourceUsage().fsRead
+  #blocksRead = sys.blocksRead()
   #changedAt = Number.NEGATIVE_INFINITY
   #thawing: Promise<void> | undefined
 
@@ -89,7 +88,7 @@ export class Disk implements DiskControl {
     const now = this.#clock.monotonic()
     if (now - start < SLOW_CALL_MS) return
     // A busy processor makes calls slow too, and threads would only add to its load.
-    const { fsRead } = resourceUsage()
+    const fsRead = sys.blocksRead()
     if (fsRead === this.#blocksRead) return
     this.#blocksRead = fsRead
     const before = this.#counters

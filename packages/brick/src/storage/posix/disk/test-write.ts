@@ -1,8 +1,7 @@
 /** A small write that shows whether a brick's disk works. */
 
-import { constants } from 'node:fs'
-import { open } from 'node:fs/promises'
 import { type Clock, Errno } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 
 /** A full disk and an exhausted process are no failures of the disk. */
 const SHORTAGES: ReadonlySet<number> = new Set([
@@ -22,9 +21,9 @@ export async function testWrite(
   clock: Clock,
   newBlock = false,
 ): Promise<number | undefined> {
-  const flags = constants.O_WRONLY | constants.O_CREAT | (newBlock ? constants.O_TRUNC : 0)
+  const flags = sys.O.WRONLY | sys.O.CREAT | (newBlock ? sys.O.TRUNC : 0)
   try {
-    const file = await open(`${root}/.glusterfs/health_check`, flags)
+    const file = await sys.open(`${root}/.glusterfs/health_check`, flags)
     try {
       await file.write(`${clock.wall().sec}`)
       await file.datasync()
