@@ -21,6 +21,15 @@ export function isSetDomain(domain: string): boolean {
 }
 
 /**
+ * The name under which a brick keeps the locks of `domain`. Sets are named by their position, which
+ * changes when an earlier set is removed. A brick belongs to one set, so it takes all these names
+ * for one domain: otherwise clients on the old and the new graph could both hold a file's lock.
+ */
+export function canonicalDomain(domain: string): string {
+  return isSetDomain(domain) ? domain.replace(/^.*(replicate|disperse)-\d+/, 'set-$1-0') : domain
+}
+
+/**
  * The domain in which clients change an xattr that describes a file's data, by the name of distribute.
  * It is no option, because the volfiles of GlusterFS and of release 0.2.0 would lack that.
  */

@@ -4,6 +4,7 @@
  */
 
 import { Dict } from '@ashlar/core'
+import { canonicalDomain } from '@ashlar/formats'
 import type { InodeLocks } from './inode-locks.ts'
 
 const INODELK = 'glusterfs.inodelk-count'
@@ -42,16 +43,16 @@ export function addCounts(request: Dict, reply: Dict | undefined, counted: Count
   const entries = [...(locks?.entries.values() ?? [])]
   const sum = (parts: readonly { count: number }[]): number =>
     parts.reduce((total, part) => total + part.count, 0)
+  const countIn = (domain: string): number => locks?.ranges.get(canonicalDomain(domain))?.count ?? 0
   if (request.has(INODELK)) dict.setInt(INODELK, sum(ranges))
   const domain = request.getString(INODELK_DOMAIN)
-  if (domain !== undefined) dict.setInt(INODELK, locks?.ranges.get(domain)?.count ?? 0)
+  if (domain !== undefined) dict.setInt(INODELK, countIn(domain))
   if (request.has(ENTRYLK)) dict.setInt(ENTRYLK, sum(entries))
   if (request.has(POSIXLK)) dict.setInt(POSIXLK, locks?.posix.count ?? 0)
   if (request.has(PARENT_ENTRYLK)) dict.setInt(PARENT_ENTRYLK, nameIsLocked(counted) ? 1 : 0)
   if (request.has(MULTI)) {
     for (const [key] of request) {
-      if (key.startsWith(MULTI_PREFIX))
-        dict.setInt(key, locks?.ranges.get(key.slice(MULTI_PREFIX.length))?.count ?? 0)
+      if (key.startsWith(MULTI_PREFIX)) dict.setInt(key, countIn(key.slice(MULTI_PREFIX.length)))
     }
   }
   return dict

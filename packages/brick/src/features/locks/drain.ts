@@ -19,7 +19,7 @@ export interface DrainDeps {
   /** The inodes with inodelks. */
   readonly locked: ReadonlySet<InodeLocks>
   locksOf(gfid: Gfid): InodeLocks | undefined
-  recall(inode: Inode, domain: string, lock: RangeLock): void
+  recall(inode: Inode, lock: RangeLock): void
 }
 
 interface Parked {
@@ -61,7 +61,7 @@ export class Drain implements LockDrain {
   changed(gfid: Gfid): void {
     const locks = this.#deps.locksOf(gfid)
     if (locks === undefined) return
-    for (const [, lock] of grantedOn(locks)) this.#changedAt.set(lock, this.#deps.clock.monotonic())
+    for (const lock of grantedOn(locks)) this.#changedAt.set(lock, this.#deps.clock.monotonic())
   }
 
   park(): void {
@@ -74,10 +74,10 @@ export class Drain implements LockDrain {
   recall(): void {
     const now = this.#deps.clock.monotonic()
     for (const locks of this.#deps.locked) {
-      for (const [domain, lock] of grantedOn(locks)) {
+      for (const lock of grantedOn(locks)) {
         if (now - (this.#recalledAt.get(lock) ?? -RECALL_INTERVAL_MS) < RECALL_INTERVAL_MS) continue
         this.#recalledAt.set(lock, now)
-        this.#deps.recall(locks.inode, domain, lock)
+        this.#deps.recall(locks.inode, lock)
       }
     }
   }
@@ -86,7 +86,7 @@ export class Drain implements LockDrain {
     const now = this.#deps.clock.monotonic()
     const waiting = new Set(this.#parked?.map(({ client }) => client))
     for (const locks of this.#deps.locked) {
-      for (const [, lock] of grantedOn(locks)) {
+      for (const lock of grantedOn(locks)) {
         const changedAt = this.#changedAt.get(lock)
         if (changedAt === null) continue
         const quiet = now - Math.max(changedAt ?? 0, this.#parkedAt) >= QUIET_MS
@@ -113,8 +113,8 @@ export class Drain implements LockDrain {
   }
 }
 
-function* grantedOn({ ranges }: InodeLocks): Generator<[domain: string, lock: RangeLock]> {
+function* grantedOn({ ranges }: InodeLocks): Generator<RangeLock> {
   for (const [domain, { granted }] of ranges) {
-    if (isDisperseDomain(domain)) for (const lock of granted) yield [domain, lock]
+    if (isDisperseDomain(domain)) yield* granted
   }
 }

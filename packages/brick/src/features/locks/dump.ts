@@ -6,7 +6,7 @@
 import { gfidText } from '@ashlar/core'
 import type { EntryLock } from './entry-locks.ts'
 import type { InodeLocks } from './inode-locks.ts'
-import { RANGE_END, type RangeLock } from './range-locks.ts'
+import { METADATA_SUFFIX, RANGE_END, type RangeLock } from './range-locks.ts'
 import type { Holder } from './waiting.ts'
 
 /** Locks that are listed individually; the rest are only counted. */
@@ -41,17 +41,18 @@ export function dumpLocks(all: Iterable<InodeLocks>): Record<string, string | nu
 }
 
 function* linesOf(locks: InodeLocks): Generator<Line> {
-  for (const [domain, group] of locks.entries) {
-    yield* groupLines(`entrylk.${domain}`, group, entryText)
+  for (const group of locks.entries.values()) {
+    yield* groupLines(({ domain }) => `entrylk.${domain}`, group, entryText)
   }
-  for (const [domain, group] of locks.ranges) {
-    yield* groupLines(`inodelk.${domain}`, group, rangeText)
+  for (const [name, group] of locks.ranges) {
+    const suffix = name.endsWith(METADATA_SUFFIX) ? METADATA_SUFFIX : ''
+    yield* groupLines<RangeLock>(({ domain }) => `inodelk.${domain}${suffix}`, group, rangeText)
   }
-  yield* groupLines('posixlk', locks.posix, rangeText)
+  yield* groupLines(() => 'posixlk', locks.posix, rangeText)
 }
 
 function* groupLines<L extends Holder>(
-  title: string,
+  title: (lock: L) => string,
   group: Group<L>,
   text: (lock: L) => string,
 ): Generator<Line> {
@@ -60,7 +61,7 @@ function* groupLines<L extends Holder>(
     ['BLOCKED', group.blocked],
   ] as const) {
     for (const [i, lock] of locks.entries()) {
-      yield [`${title}[${i}](${state})`, `${text(lock)}, ${holderText(lock)}`]
+      yield [`${title(lock)}[${i}](${state})`, `${text(lock)}, ${holderText(lock)}`]
     }
   }
 }

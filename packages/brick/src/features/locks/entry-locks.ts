@@ -4,9 +4,9 @@
  */
 
 import type { LockRules } from './lock-domain.ts'
-import type { Holder } from './waiting.ts'
+import type { DomainHolder } from './waiting.ts'
 
-export interface EntryLock extends Holder {
+export interface EntryLock extends DomainHolder {
   /** undefined: the whole directory. */
   readonly name: string | undefined
   readonly type: number

@@ -41,6 +41,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import {
+  canonicalDomain,
   LOCK_COPIED,
   LOCK_FREEZE,
   LOCK_MOVABLE,
@@ -58,8 +59,8 @@ import { lockHolders } from './holders.ts'
 import { InodeLocks } from './inode-locks.ts'
 import { parseLockInfo, printLockInfo } from './lock-info.ts'
 import type { PosixLock } from './posix-locks.ts'
-import { RANGE_END, type RangeLock } from './range-locks.ts'
-import { type Holder, holderOf, type Outcome, ownerOf } from './waiting.ts'
+import { METADATA_SUFFIX, RANGE_END, type RangeLock } from './range-locks.ts'
+import { type DomainHolder, type Holder, holderOf, type Outcome, ownerOf } from './waiting.ts'
 
 const options = defineOptions({
   'notify-contention': {
@@ -93,9 +94,6 @@ interface Removal<A> {
    */
   readonly sparing: (directory: Gfid) => Promise<Failure | A | undefined>
 }
-
-/** Metadata locks go into a separate domain: the requested one with this suffix. */
-const METADATA_SUFFIX = ':metadata'
 
 /** Limit on the combined length of a domain and an entry name, which are stored with the lock. */
 const NAMES_LENGTH_MAX = 2048
@@ -155,7 +153,7 @@ class Locks implements Xlator {
         const inode = self.inodes.find(gfid)
         return inode && this.#key.get(inode)
       },
-      recall: (inode, domain, lock) => self.notify(contentionEvent(inode, domain, lock, undefined)),
+      recall: (inode, lock) => self.notify(contentionEvent(inode, lock, undefined)),
     })
     hooks.locks = this.#drain
     hooks.lockHolders = () => lockHolders(this.#locked)
@@ -179,12 +177,13 @@ class Locks implements Xlator {
     if (args.command !== LockCommand.SETLK && args.command !== LockCommand.SETLKW)
       return failure(Errno.EOPNOTSUPP)
     const metadata = flock.start === METADATA_START && flock.len === 0n
-    const domain = metadata ? `${args.domain}${METADATA_SUFFIX}` : args.domain
+    const domain = canonicalDomain(args.domain) + (metadata ? METADATA_SUFFIX : '')
     const { owner, client, lkOwner, pid } = holderOf(ctx)
     const lock: RangeLock = {
       start: flock.start,
       end: flock.len === 0n ? RANGE_END : flock.start + flock.len - 1n,
       write: flock.type === LockType.WRLCK,
+      domain: args.domain,
       owner,
       client,
       lkOwner,
@@ -195,7 +194,7 @@ class Locks implements Xlator {
     const parked = this.#drain.watching && !unlocks ? this.#drain.admit(domain, lock) : undefined
     if (parked !== undefined && !(await parked)) return failure(Errno.EAGAIN)
     const locks = this.#obtain(inode)
-    const refusal = this.#refusal(ctx, unlocks, locks.ranges, domain)
+    const refusal = this.#refusal(ctx, unlocks, locks.ranges, domain, args.domain)
     if (refusal !== undefined) return refusal
     if (this.#rangeLocked.size === 0) this.#onlyClient = ctx.client
     else if (this.#onlyClient !== ctx.client) this.#onlyClient = undefined
@@ -204,7 +203,7 @@ class Locks implements Xlator {
       : locks
           .range(domain)
           .acquire(lock, args.command === LockCommand.SETLKW, holder =>
-            this.#contend(inode, args.domain, holder, undefined),
+            this.#contend(inode, holder, undefined),
           )
     return this.#finish(locks, outcome)
   }
@@ -225,16 +224,31 @@ class Locks implements Xlator {
     if (ctx.lkOwner === '') return failure(Errno.EINVAL)
     const locks = this.#obtain(inode)
     const unlocks = args.command === EntrylkCommand.UNLOCK
-    const refusal = this.#refusal(ctx, unlocks, locks.entries, args.domain, args.name)
+    const domain = canonicalDomain(args.domain)
+    const refusal = this.#refusal(
+      ctx,
+      unlocks,
+      locks.entries,
+      domain,
+      args.domain + (args.name ?? ''),
+    )
     if (refusal !== undefined) return refusal
     const { owner, client, lkOwner, pid } = holderOf(ctx)
-    const lock = { name: args.name, type: args.type, owner, client, lkOwner, pid }
+    const lock = {
+      name: args.name,
+      type: args.type,
+      domain: args.domain,
+      owner,
+      client,
+      lkOwner,
+      pid,
+    }
     const outcome = unlocks
-      ? locks.entry(args.domain).release(lock)
+      ? locks.entry(domain).release(lock)
       : locks
-          .entry(args.domain)
+          .entry(domain)
           .acquire(lock, args.command === EntrylkCommand.LOCK, holder =>
-            this.#contend(inode, args.domain, holder, args.name ?? ''),
+            this.#contend(inode, holder, args.name ?? ''),
           )
     return this.#finish(locks, outcome)
   }
@@ -302,8 +316,10 @@ class Locks implements Xlator {
   #freeze(locks: InodeLocks, migrator: PosixLock, destination: string): boolean {
     const uncopied = locks.posix.freeze(migrator, destination)
     this.#settle(locks)
-    for (const holder of new Map(uncopied?.map(lock => [lock.client, lock])).values())
-      this.#self.notify(contentionEvent(locks.inode, LOCK_TRANSFER_DOMAIN, holder, undefined))
+    for (const client of new Set(uncopied?.map(lock => lock.client)))
+      this.#self.notify(
+        contentionEvent(locks.inode, { client, domain: LOCK_TRANSFER_DOMAIN }, undefined),
+      )
     return uncopied?.length === 0
   }
 
@@ -537,8 +553,8 @@ class Locks implements Xlator {
     // rmdir that holds the directory's lock and waits for the parent's, which the caller holds.
     const spared = found.stat.isDirectory ? await sparing(inode.gfid) : undefined
     if (spared !== undefined) return spared
-    const free = await this.#key.get(inode)?.removable(ctx, (holder, domain) => {
-      this.#contend(inode, domain.replace(METADATA_SUFFIX, ''), holder, undefined)
+    const free = await this.#key.get(inode)?.removable(ctx, holder => {
+      this.#contend(inode, holder, undefined)
     })
     return free === false ? failure(Errno.ENOTCONN) : args
   }
@@ -549,9 +565,9 @@ class Locks implements Xlator {
     unlocks: boolean,
     domains: ReadonlyMap<string, unknown>,
     domain: string,
-    name = '',
+    storedNames: string,
   ): Failure | undefined {
-    if (domain.length + name.length > NAMES_LENGTH_MAX) return failure(Errno.ENAMETOOLONG)
+    if (storedNames.length > NAMES_LENGTH_MAX) return failure(Errno.ENAMETOOLONG)
     if (domains.size >= DOMAINS_MAX && !domains.has(domain)) return failure(Errno.ENOLCK)
     const errno = unlocks ? undefined : this.#clients.refusal(client)
     return errno === undefined ? undefined : failure(errno)
@@ -573,25 +589,23 @@ class Locks implements Xlator {
   }
 
   /** Sends a contention upcall to the lock's holder, at most once per notify-contention-delay. */
-  #contend(inode: Inode, domain: string, holder: Holder, name: string | undefined): void {
+  #contend(inode: Inode, holder: DomainHolder, name: string | undefined): void {
     const { options: set, env } = this.#self
     if (!set['notify-contention']) return
     const now = env.clock.monotonic()
     const told = this.#notified.get(holder) ?? Number.NEGATIVE_INFINITY
     if (now - told <= set['notify-contention-delay'] * 1000) return
     this.#notified.set(holder, now)
-    this.#self.notify(contentionEvent(inode, domain, holder, name))
+    this.#self.notify(contentionEvent(inode, holder, name))
   }
 }
 
 function contentionEvent(
   inode: Inode,
-  domain: string,
-  holder: Holder,
+  { client, domain }: Pick<DomainHolder, 'client' | 'domain'>,
   name: string | undefined,
 ): Parameters<Self['notify']>[0] {
   const { gfid } = inode
-  const { client } = holder
   return name === undefined
     ? { kind: 'inodelk-contention', gfid, domain, client }
     : { kind: 'entrylk-contention', gfid, domain, name, client }

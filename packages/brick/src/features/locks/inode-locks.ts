@@ -7,21 +7,19 @@ import { ENTRY_RULES, type EntryLock } from './entry-locks.ts'
 import { LockDomain } from './lock-domain.ts'
 import { PosixLocks } from './posix-locks.ts'
 import { RANGE_RULES, type RangeLock } from './range-locks.ts'
-import type { Holder } from './waiting.ts'
-
-/** Notifies the holder of a lock in a domain of contention. */
-type Notice = (holder: Holder, domain: string) => void
+import type { Contention, DomainHolder, Holder } from './waiting.ts'
 
 interface Removal {
   readonly client: string
   /** Resumes the removal, or cancels it if `free` is false. */
   readonly go: (free: boolean) => void
-  readonly contention: Notice
+  readonly contention: Contention
 }
 
 export class InodeLocks {
   readonly inode: Inode
   readonly posix: PosixLocks
+  /** By `canonicalDomain`, as are the entry locks. */
   readonly ranges = new Map<string, LockDomain<RangeLock>>()
   readonly entries = new Map<string, LockDomain<EntryLock>>()
   /** Removals that wait until no other client holds an inodelk. */
@@ -74,7 +72,7 @@ export class InodeLocks {
    */
   async removable(
     { client, signal }: Pick<Ctx, 'client' | 'signal'>,
-    contention: Notice,
+    contention: Contention,
   ): Promise<boolean> {
     if (!this.#lockedByOthers(client)) return true
     if (signal?.aborted === true) return false
@@ -96,7 +94,7 @@ export class InodeLocks {
   #notifyHolders({ client, contention }: Removal): void {
     for (const [domain, locks] of this.ranges) {
       if (isDistributeDomain(domain)) continue
-      for (const lock of locks.granted) if (blocksRemoval(lock, client)) contention(lock, domain)
+      for (const lock of locks.granted) if (blocksRemoval(lock, client)) contention(lock)
     }
   }
 
@@ -110,7 +108,7 @@ export class InodeLocks {
 
   /** Calls `visit` for each lock of replicate or disperse, and again with each request that it blocks. */
   visitSetLocks(visit: (lock: Holder, waiter?: Pick<Holder, 'client' | 'pid'>) => void): void {
-    const inDomain = <L extends Holder>(locks: LockDomain<L>): void => {
+    const inDomain = <L extends DomainHolder>(locks: LockDomain<L>): void => {
       for (const lock of locks.granted) visit(lock)
       for (const waiter of locks.blocked) {
         visit(waiter)
@@ -148,7 +146,7 @@ function blocksRemoval(lock: Holder, client: string): boolean {
   return lock.client !== client && lock.pid >= 0
 }
 
-function obtain<L extends Holder>(
+function obtain<L extends DomainHolder>(
   domains: Map<string, LockDomain<L>>,
   name: string,
   make: () => LockDomain<L>,

@@ -9,10 +9,16 @@
 
 import { assert, Errno } from '@ashlar/core'
 import type { ClientLocks } from './client-locks.ts'
-import { type Contention, type Holder, LOCKS_MAX, type Outcome, type Waiter } from './waiting.ts'
+import {
+  type Contention,
+  type DomainHolder,
+  LOCKS_MAX,
+  type Outcome,
+  type Waiter,
+} from './waiting.ts'
 
 /** The rules of one kind of lock. */
-export interface LockRules<L extends Holder> {
+export interface LockRules<L extends DomainHolder> {
   /** True when both cannot be held at once. */
   readonly conflicts: (one: L, other: L) => boolean
   /** True if an unlock of `asked` matches `held`. The caller has compared the owners. */
@@ -30,7 +36,7 @@ interface Waiting<L> extends Waiter {
   readonly contention: Contention
 }
 
-export class LockDomain<L extends Holder> {
+export class LockDomain<L extends DomainHolder> {
   readonly #rules: LockRules<L>
   readonly #clients: ClientLocks
   #granted: L[] = []

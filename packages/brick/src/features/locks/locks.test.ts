@@ -261,6 +261,41 @@ describe('entrylks', () => {
   })
 })
 
+describe('a set that has been renumbered by remove-brick', () => {
+  it.each(['replicate', 'disperse'])('has one domain for the old and the new %s', async type => {
+    const [old, renamed] = [`gv0-${type}-1`, `gv0-${type}-0`]
+    good(await inodelk(by('a', 'c1'), LockType.WRLCK, { domain: old }))
+    const waiting = inodelk(by('b', 'c2'), LockType.WRLCK, { domain: renamed, wait: true })
+    // The holder recognizes only its own name of the domain.
+    expect(volume.events).toContainEqual(
+      expect.objectContaining({ kind: 'inodelk-contention', client: 'c1', domain: old }),
+    )
+    const xdata = new Dict().setString('glusterfs.inodelk-dom-count', `gv0-${type}-7`)
+    const counted = good(await volume.top.stat(volume.ctx, { loc: inodeLoc(file), xdata }))
+    expect(counted.xdata?.getNumber('glusterfs.inodelk-count')).toBe(2)
+    expect(said().join()).toMatch(
+      new RegExp(`inodelk.${old}.0..ACTIVE.*inodelk.${renamed}.0..BLOCKED`),
+    )
+    good(await inodelk(by('a', 'c1'), LockType.UNLCK, { domain: old }))
+    good(await waiting)
+  })
+
+  it('has one domain for entries, and another for its healers', async () => {
+    const lock = (client: string, domain: string) =>
+      volume.top.entrylk(by('a', client), {
+        domain,
+        loc: inodeLoc(volume.graph.inodes.root),
+        name: 'f',
+        command: EntrylkCommand.LOCK_NB,
+        type: EntrylkType.WRLCK,
+      })
+    good(await lock('c1', 'gv0-replicate-10'))
+    expect(errnoOf(await lock('c2', 'gv0-replicate-9'))).toBe(Errno.EAGAIN)
+    good(await lock('c2', 'gv0-replicate-9:self-heal'))
+    expect(errnoOf(await lock('c1', 'gv0-replicate-10:self-heal'))).toBe(Errno.EAGAIN)
+  })
+})
+
 describe('holders', () => {
   const told = (): string[] =>
     volume.events.flatMap(event =>

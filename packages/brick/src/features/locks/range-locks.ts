@@ -3,14 +3,17 @@
  */
 
 import type { LockRules } from './lock-domain.ts'
-import type { Holder } from './waiting.ts'
+import type { DomainHolder } from './waiting.ts'
 
-export interface RangeLock extends Holder {
+export interface RangeLock extends DomainHolder {
   readonly start: bigint
   /** Inclusive. */
   readonly end: bigint
   readonly write: boolean
 }
+
+/** Metadata locks go into a separate domain: the requested one with this suffix. */
+export const METADATA_SUFFIX = ':metadata'
 
 /** The end offset of a lock that extends to the end of the file. */
 export const RANGE_END = (1n << 63n) - 1n

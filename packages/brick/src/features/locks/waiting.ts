@@ -15,6 +15,12 @@ export interface Holder {
   readonly pid: number
 }
 
+/** The holder of an inodelk or entrylk. */
+export interface DomainHolder extends Holder {
+  /** The domain as the holder has named it. It ignores a contention upcall with another name. */
+  readonly domain: string
+}
+
 /** Connection and lk-owner in one. */
 export function ownerOf(client: string, lkOwner: string): string {
   return `${client}\0${lkOwner}`
@@ -44,4 +50,4 @@ export interface Waiter {
 }
 
 /** Called with the lock that blocks a request. */
-export type Contention = (held: Holder) => void
+export type Contention = (held: DomainHolder) => void
