@@ -6,9 +6,13 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 // Packages export their sources under the `ashlar-source` condition.
 const conditions = ['ashlar-source', 'node', 'import', 'module', 'default']
-const sources = { resolve: { conditions }, ssr: { resolve: { conditions } } }
+const resolving = (names: string[]) => ({
+  resolve: { conditions: names },
+  ssr: { resolve: { conditions: names } },
+})
+const sources = resolving(conditions)
 
-// `npm test` runs every project but `long`. `npm run test:long` runs them all, with ASHLAR_LONG=1.
+// `npm test` runs every project but the `long` ones. `npm run test:long` runs them all, with ASHLAR_LONG=1.
 const LONG = '**/*.long.test.ts'
 const exclude = [LONG, '**/node_modules/**']
 
@@ -42,7 +46,33 @@ const compiledModules: Plugin = {
     return source === null ? resolved : `${source[1]}/dist/${source[2]}.js`
   },
 }
-const modules = process.env['ASHLAR_COMPILED'] === '1' ? { plugins: [compiledModules] } : sources
+const compiled = process.env['ASHLAR_COMPILED'] === '1'
+const modules = compiled ? { plugins: [compiledModules] } : sources
+
+// Under this condition `@ashlar/sys` is its model, for Vite and for the modules that Node imports itself.
+const SIMULATION = 'ashlar-simulation'
+const SIMULATOR = 'packages/testkit/src/simulation'
+const execArgv = [`--conditions=${SIMULATION}`]
+const simulated = compiled
+  ? { ...modules, ...resolving([SIMULATION, ...conditions.slice(1)]) }
+  : { plugins: [], ...resolving([SIMULATION, ...conditions]) }
+
+/** Tests of the brick that run twice: on a real disk, and on the model of sys. */
+const ON_MODEL = [
+  'storage/posix/{posix,xattr-room}',
+  'storage/journal/journal',
+  'features/index/index',
+].map(name => `packages/brick/src/${name}.test.ts`)
+
+/** Lets those tests inspect the model's files. */
+const modelFs: Plugin = {
+  name: 'model-fs',
+  enforce: 'pre',
+  transform: (code, id) =>
+    id.endsWith('.test.ts')
+      ? code.replace(/'node:fs(\/promises)?'/g, `'/${SIMULATOR}/model-fs.ts'`)
+      : undefined,
+}
 
 // Node parses these certificates at every start, which can add a third to the cost of a command.
 // Only long tests connect to a registry.
@@ -77,7 +107,31 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['packages/*/src/**/*.test.ts'],
-          exclude: [...exclude, ...mocking],
+          exclude: [...exclude, ...mocking, `${SIMULATOR}/**`],
+          maxWorkers: unitWorkers,
+          sequence: { groupOrder: 0 },
+        },
+      },
+      {
+        extends: true,
+        ...simulated,
+        test: {
+          name: 'simulation',
+          include: [`${SIMULATOR}/**/*.test.ts`],
+          exclude,
+          execArgv,
+          maxWorkers: unitWorkers,
+          sequence: { groupOrder: 0 },
+        },
+      },
+      {
+        extends: true,
+        ...simulated,
+        plugins: [modelFs, ...(simulated.plugins ?? [])],
+        test: {
+          name: 'model',
+          include: ON_MODEL,
+          execArgv,
           maxWorkers: unitWorkers,
           sequence: { groupOrder: 0 },
         },
@@ -124,8 +178,21 @@ export default defineConfig({
         test: {
           name: 'long',
           include: [`packages/*/src/${LONG}`, `e2e/${LONG}`, `interop/${LONG}`],
+          exclude: [`${SIMULATOR}/**`],
           // Loading the sources once for each file would triple the time of a mere listing.
           isolate: process.env['ASHLAR_LISTING'] !== '1',
+          testTimeout: 180_000,
+          hookTimeout: 180_000,
+          sequence: { groupOrder: 2 },
+        },
+      },
+      {
+        extends: true,
+        ...simulated,
+        test: {
+          name: 'long-simulation',
+          include: [`${SIMULATOR}/${LONG}`],
+          execArgv,
           testTimeout: 180_000,
           hookTimeout: 180_000,
           sequence: { groupOrder: 2 },

@@ -241,6 +241,18 @@ describe('tidy', () => {
     expect(findings).toEqual([])
   })
 
+  it('has a model of every system call that a brick makes', () => {
+    const textOf = (path: string) => sources.find(source => source.path === path)?.text ?? ''
+    const modelled = new Set(textOf('packages/sys/src/model/index.ts').match(/\w+/g))
+    // The first three make no call, and the others follow `isOnBtrfs` or `isSubvolume`.
+    const exempt =
+      /^(majorOf|minorOf|pathAt|inodeGeneration|inodesChangedSince|pathInSubvolume|snapshotSubvolume)$/
+    const called = shipped
+      .filter(source => source.package === 'brick')
+      .flatMap(source => source.text.match(/(?<=\bsys\.)[a-z]\w+/g) ?? [])
+    expect(called.filter(name => !modelled.has(name) && !exempt.test(name))).toEqual([])
+  })
+
   it('keeps relative imports inside a package', () => {
     const findings = sources.flatMap(source =>
       importsOf(source)
@@ -282,9 +294,9 @@ describe('tidy', () => {
 
   it('has no file that is never imported', () => {
     const used = new Set(sources.flatMap(importedFiles))
-    // Programs that bin/ loads by name, and a thread's.
+    // Programs that bin/ loads by name, a thread's, and the second entry of sys.
     const programs =
-      /^packages\/(cli\/src\/(.*\/)?(main|gluster|glusterd|glfsheal|mount-helper)|sys\/src\/warm-worker|console\/src\/main)\.tsx?$/
+      /^packages\/(cli\/src\/(.*\/)?(main|gluster|glusterd|glfsheal|mount-helper)|sys\/src\/(warm-worker|model\/index)|console\/src\/main)\.tsx?$/
     const findings = shipped
       .filter(
         source =>
