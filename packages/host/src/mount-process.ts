@@ -224,6 +224,7 @@ export class MountProcess {
       succession,
       served,
       previous: takeover?.previous,
+      graph: () => this.#graph(),
       connections: () => ({
         bricks: [...this.#graph().xlators()]
           .filter(({ xlator }) => xlator.isConnected?.())

@@ -1,6 +1,15 @@
 /** MountControl: a worker's control socket, through which it hands its mount over. */
 
-import { type Env, gfidText, type Timer, VERSION } from '@ashlar/core'
+import {
+  type Env,
+  GFID_TO_PATH,
+  gfidText,
+  type Graph,
+  inodeLoc,
+  ROOT_CTX,
+  type Timer,
+  VERSION,
+} from '@ashlar/core'
 import {
   type Departure,
   type FuseBridge,
@@ -44,6 +53,7 @@ export interface ControlDeps {
   readonly succession: Succession
   readonly served: Served
   readonly previous: MountStatus | undefined
+  graph(): Graph
   connections(): Pick<MountStatus, 'bricks' | 'servers'>
 }
 
@@ -106,6 +116,7 @@ export class MountControl {
       build: RUNNING_BUILD,
       program: succession.program,
       recovery: served.ledger === undefined ? 'off' : held,
+      locatesRoot: true,
     }
   }
 
@@ -121,6 +132,7 @@ export class MountControl {
     })
     return channel.serve({
       status: () => this.status(),
+      root: () => this.#root(),
       descriptor: name => this.#descriptor(name),
       watch: () => this.ending ?? new Promise(resolve => this.#watchers.set(channel, resolve)),
       remount: ({ program }) => {
@@ -137,6 +149,13 @@ export class MountControl {
         return true
       },
     })
+  }
+
+  async #root(): Promise<Calls['root'][1]> {
+    const { top, inodes } = this.#deps.graph()
+    const reply = await top.getxattr(ROOT_CTX, { loc: inodeLoc(inodes.root), name: GFID_TO_PATH })
+    if (!reply.ok) return { errno: reply.errno }
+    return { path: reply.dict.getString(GFID_TO_PATH) ?? '' }
   }
 
   #descriptor(name: DescriptorName): number {

@@ -3,7 +3,7 @@
  * any later one, and a holder is never upgraded, so calls and fields may only be added.
  */
 
-import type { Address } from '@ashlar/core'
+import type { Address, Errno } from '@ashlar/core'
 import type { LockClaims, SavedMount } from '@ashlar/fuse'
 
 /** Node, and the path of `glusterfs`. */
@@ -24,6 +24,8 @@ export interface MountStatus {
   readonly servers: readonly Address[]
   /** The option `recover`; `unheld` if the holder has died. */
   readonly recovery: 'off' | 'on' | 'unheld'
+  /** It serves the call `root`, which 0.3.0 lacks. */
+  readonly locatesRoot?: true
   /** Set by a holder, which reports the last status of the dead worker. */
   readonly crashed?: true
 }
@@ -40,6 +42,8 @@ type Nothing = Record<never, never>
 /** Arguments and result of each call. A holder serves only `status` and the descriptors. */
 export interface Calls {
   status: [Nothing, MountStatus]
+  /** Reads from a brick where the mounted directory is in the volume now. */
+  root: [Nothing, { readonly path: string } | { readonly errno: Errno }]
   /** Replies when the worker is about to exit. */
   watch: [Nothing, 'replaced' | 'unmounted']
   /** Starts a successor, and replies when it serves. */

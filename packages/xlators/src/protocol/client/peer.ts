@@ -393,7 +393,8 @@ export class Peer {
     }
     const refusal =
       (errno === Errno.EACCES && reason !== '') ||
-      (errno === Errno.ENOENT && this.#self.graph.process.subdirectory !== undefined)
+      ((errno === Errno.ENOENT || errno === Errno.ENOTDIR) &&
+        this.#self.graph.process.subdirectory !== undefined)
     this.#later(reason)
     if (refusal) this.#events.refused(reason)
   }
