@@ -33,6 +33,8 @@ const { values } = parseArgs({
     targets: { type: 'string', default: TARGETS.join() },
     protocols: { type: 'string', default: 'nfs,smb' },
     volume: { type: 'string', default: 'replica 3' },
+    /** Further words for Ashlar's SMB share, such as `name-search on`. */
+    smb: { type: 'string', default: '' },
     mebibytes: { type: 'string', default: '256' },
     files: { type: 'string', default: '1000' },
     /** A row of small files ends early after this time, which bounds the whole run. */
@@ -89,7 +91,9 @@ function smbSession({ machine }: TestServer): (commands: string) => Promise<void
 async function overSmb(server: TestServer): Promise<Transfers> {
   const ashlar = server.software === 'ashlar'
   await server.gluster(
-    ashlar ? 'volume share gv0 smb on users daemon' : 'volume set gv0 group samba',
+    ashlar
+      ? `volume share gv0 smb on users daemon ${values.smb}`.trim()
+      : 'volume set gv0 group samba',
   )
   await startSamba(server, ashlar ? undefined : GLUSTERFS_SHARE)
   const run = smbSession(server)

@@ -5,30 +5,33 @@ import { tagged } from './operation.ts'
 
 export const SHARES_MAX = 128
 /** Hosts, and users, of one share. */
-const ADMITTED_MAX = 64
+export const ADMITTED_MAX = 64
 
 export const shareProtocol = z.enum(['smb', 'nfs'])
 export type ShareProtocol = z.infer<typeof shareProtocol>
 
-// Neither gateway's configuration can escape a character, so these schemas admit only plain text.
-
+/** Neither gateway's configuration can escape a character. A final `$` hides an SMB share. */
 export const shareName = z
   .string()
-  .regex(/^\w[\w.-]{0,79}$/, 'must be up to 80 letters, digits, dots, dashes and underscores')
-  .refine(name => !/^(globals?|homes|printers)$/i.test(name), 'is reserved by Samba')
+  .regex(/^\w[\w.-]{0,79}\$?$/, 'must be up to 80 letters, digits, dots, dashes and underscores')
 
-const host = z
-  .union(
-    [z.ipv4(), z.ipv6(), z.cidrv4(), z.cidrv6()],
-    'must be an address, or a network such as 192.0.2.0/24',
-  )
-  // Ganesha would take it for every host.
-  .refine(text => !/^[0.:]+(\/128)?$/.test(text), 'is not the address of a host')
+/** The server checks each entry, so that a refusal can quote it. */
+const admitted = z.array(z.string().max(256)).max(ADMITTED_MAX).default([])
 
-const user = z
-  .string()
-  .max(256)
-  .regex(/^@?([\w.-]+\\)?\w([\w. -]*[\w$])?$/, 'must be USER, DOMAIN\\USER or @GROUP')
+/** A request that omits one keeps the value of the share that it replaces. */
+export const shareSwitches = z.object({
+  /** NFS: requests must come from a port below 1024. On for a new share. */
+  privilegedPorts: z.boolean().optional(),
+  /** SMB: clients must encrypt. On for a new share of a secure volume. */
+  encrypt: z.boolean().optional(),
+  /** SMB: clients may cache files, and then miss the changes that do not pass through Samba. */
+  leases: z.boolean().optional(),
+  /** SMB: Samba's module for macOS, which stores resource forks of any size. On for a new share. */
+  fruit: z.boolean().optional(),
+  /** SMB: the bricks search for another spelling of a name, which limits names to 227 bytes. */
+  nameSearch: z.boolean().optional(),
+})
+export type ShareSwitches = z.infer<typeof shareSwitches>
 
 const directory = z
   .string()
@@ -48,10 +51,11 @@ export const shareRequest = z.strictObject({
   directory: directory.default('/'),
   readOnly: z.boolean().default(false),
   /** NFS needs hosts. SMB needs hosts or users, and requires a password in either case. */
-  hosts: z.array(host).max(ADMITTED_MAX).default([]),
-  users: z.array(user).max(ADMITTED_MAX).default([]),
+  hosts: admitted,
+  users: admitted,
   /** NFS: a client's root acts as an anonymous user. */
   rootSquash: z.boolean().default(true),
+  ...shareSwitches.shape,
 })
 export type ShareRequest = z.output<typeof shareRequest>
 
@@ -68,13 +72,32 @@ export const shareView = z.object({
   hosts: z.array(z.string()),
   users: z.array(z.string()),
   rootSquash: z.boolean(),
+  ...shareSwitches.shape,
   /** NFS: file handles outlast a reboot of the server, and a move to another. */
   lastingHandles: z.boolean(),
   online: z.boolean(),
   /** Why it is not online. */
   reason: z.string().optional(),
+  /** Ways in which it is more open than its volume, and a grace period of its gateway. */
+  notices: z.array(z.string()).optional(),
 })
 export type ShareView = z.infer<typeof shareView>
+
+export type ShareAccess = Pick<ShareView, 'protocol' | 'name' | 'hosts' | 'users' | 'encrypt'>
+
+/** True if it keeps the promise of a secure volume: clients authenticate, and the traffic is encrypted. */
+export function isProtectedShare({ protocol, encrypt }: ShareAccess): boolean {
+  return protocol === 'smb' && encrypt === true
+}
+
+/** One sentence on the clients that a share admits, whatever the rules of its volume. */
+export function shareAccessText({ protocol, name, hosts, users, encrypt }: ShareAccess): string {
+  if (protocol === 'nfs')
+    return `The NFS share ${name} admits ${hosts.join(',')} without credentials, in cleartext.`
+  const from = hosts.length > 0 ? ` from ${hosts.join(',')}` : ''
+  const traffic = encrypt === true ? 'encrypted' : 'and allows cleartext'
+  return `The SMB share ${name} admits ${users.join(',') || "Samba's users"}${from} with a password, ${traffic}.`
+}
 
 export const sharesView = z.object({
   volume: z.string(),

@@ -29,6 +29,10 @@ export async function startSamba(server: TestServer, configuration?: string): Pr
   await until('smbd listens', START_MS_MAX, () => server.sh('ss -ltn | grep :445'))
 }
 
+export async function stopSamba(server: TestServer): Promise<void> {
+  await server.sh('pid=$(cat /run/samba/smbd.pid); kill $pid; tail -s 0.1 --pid=$pid -f /dev/null')
+}
+
 /** Runs smbclient's commands on `client` against `//SERVER/SHARE`. Rejects if one of them fails. */
 export async function smb(
   client: TestServer,
@@ -56,12 +60,24 @@ EXPORT { Export_Id = 1; Pseudo = /gv0; Access_Type = RW; Squash = None; SecType 
 `
 }
 
-/** Starts Ganesha without a grace period. `configuration` replaces the machine's ganesha.conf. */
-export async function startGanesha(server: TestServer, configuration?: string): Promise<void> {
+/** `configuration` replaces the machine's ganesha.conf. Without `grace`, it gets a block against the grace period. */
+export async function startGanesha(
+  server: TestServer,
+  configuration?: string,
+  { grace = false } = {},
+): Promise<void> {
   const [file, log] = ['/etc/ganesha/ganesha.conf', '/var/log/glusterfs/ganesha.log']
   if (configuration !== undefined) writeFileSync(server.machine.path(file), configuration)
+  if (!grace) {
+    await server.sh(
+      `grep -q ^NFSV4 ${file} || echo 'NFSV4 { Graceless = true; Only_Numeric_Owners = true; }' >> ${file}`,
+    )
+    // Ganesha allows the block only once.
+    await until('glusterd withdraws its own block', START_MS_MAX, () =>
+      server.sh(`! grep -q ashlar.conf ${file} || ! grep -q NFSV4 /etc/ganesha/ashlar.conf`),
+    )
+  }
   await server.sh(`${NAME_SELF}; mkdir -p /run/rpcbind /run/ganesha /var/lib/nfs/ganesha; : > ${log}
-    grep -q ^NFSV4 ${file} || echo 'NFSV4 { Graceless = true; Only_Numeric_Owners = true; }' >> ${file}
     pidof rpcbind || rpcbind
     ganesha.nfsd -f ${file} -L ${log} < /dev/null &> /dev/null`)
   await until('Ganesha serves', START_MS_MAX, () =>

@@ -15,6 +15,7 @@ import { failure, type Finding, ok, warning } from './finding.ts'
 import { checkEtcd, checkFuse, checkKernel, checkMountHelper, checkOpenFiles } from './machine.ts'
 import { checkMounts } from './mounts.ts'
 import { checkClock, checkFreePorts, checkServerPorts } from './network.ts'
+import { checkSelinux } from './selinux.ts'
 import { checkLibgfapi, checkTakeover } from './takeover.ts'
 
 const API_MS_MAX = 20_000
@@ -88,12 +89,19 @@ async function checkServer(settings: Settings): Promise<Finding[]> {
 }
 
 async function checkVolumes(api: ApiClient, server: ServerView): Promise<Finding[]> {
-  return (await api.call('listVolumes')).flatMap(volume => [
-    ...volume.bricks
-      .filter(({ peer }) => peer === server.uuid)
-      .map(({ path }) => checkBrick(volume, path)),
-    checkAccess(volume),
-  ])
+  const volumes = await api.call('listVolumes')
+  const shares = await Promise.all(
+    volumes.map(async ({ name }) => (await api.call('listShares', { name, query: {} })).shares),
+  )
+  return [
+    ...volumes.flatMap((volume, at) => [
+      ...volume.bricks
+        .filter(({ peer }) => peer === server.uuid)
+        .map(({ path }) => checkBrick(volume, path)),
+      checkAccess(volume, shares[at]),
+    ]),
+    ...checkSelinux(new Set(shares.flat().map(({ protocol }) => protocol))),
+  ]
 }
 
 async function checkPool(api: ApiClient, self: ServerView, settings: Settings): Promise<Finding[]> {

@@ -1,12 +1,14 @@
 /** Judges a volume's protection from measured facts. It does no I/O. */
 
-import type {
-  GeoSession,
-  InventoryVolume,
-  ProblemCode,
-  ProtectionItem,
-  VolumeProtection,
-  WebhookView,
+import {
+  type GeoSession,
+  type InventoryVolume,
+  isProtectedShare,
+  type ProblemCode,
+  type ProtectionItem,
+  shareAccessText,
+  type VolumeProtection,
+  type WebhookView,
 } from '@ashlar/contract'
 import { parseBoolean } from '@ashlar/core'
 import { type ClientAccess, clientsOf, isSecure } from '../../model/definition/client-access.ts'
@@ -23,6 +25,7 @@ import { SCRUB_END_FIGURE } from '../integrity/scrub-director.ts'
 import { quoted } from '../inventory/problems.ts'
 import type { Snapshot } from '../inventory/snapshot.ts'
 import { filesystemAt } from '../inventory/survey.ts'
+import { sharesOf } from '../shares/records.ts'
 import { marginOf } from './margin.ts'
 import type { PROTECTION_FACTS } from './procedures.ts'
 
@@ -259,7 +262,17 @@ function secondary(facts: Facts, session: GeoSession | undefined): Verdict {
     : gap(`${session.secondary} has not caught up.`, `${command} status detail`)
 }
 
+/** The clients of a share need nothing that the volume requires of a mount. */
 function access(facts: Facts): Verdict {
+  const mounts = mountAccess(facts)
+  const shares = sharesOf(facts.definition, facts.volume)
+  const summary = [mounts.summary, ...shares.map(shareAccessText)].join(' ')
+  return mounts.state !== 'ok' || shares.every(isProtectedShare)
+    ? { ...mounts, summary }
+    : gap(summary, `gluster volume share ${facts.name} status`)
+}
+
+function mountAccess(facts: Facts): Verdict {
   const { volume, clientAccess, name } = facts
   // Such a brick applies its earlier rules.
   const fault = problem(facts, 'VOLFILE_REJECTED')

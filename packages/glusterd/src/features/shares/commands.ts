@@ -1,25 +1,33 @@
 /** `gluster volume share`. */
 
-import { posix } from 'node:path'
 import {
   ManagementError,
   type ShareProtocol,
   type ShareRequest,
   type SharesView,
   type ShareView,
-  shareName,
   type UnshareRequest,
 } from '@ashlar/contract'
-import { isOn } from '../../model/volgen/switches.ts'
+import { isSecure } from '../../model/definition/client-access.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { updateSection } from '../../pool/sections.ts'
 import type { ReplyOf } from '../../pool/transport/procedure.ts'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
+import { exposuresOf, setupNotices } from './notices.ts'
 import { SHARE_CHECK, SHARE_STATE } from './procedures.ts'
-import { eventValues, SHARES, type Share, shareKey, withoutShare, withShare } from './records.ts'
+import {
+  eventValues,
+  SHARES,
+  type Share,
+  shareKey,
+  sharesOf,
+  withoutShare,
+  withShare,
+} from './records.ts'
+import { settingsFor } from './settings.ts'
 
-/** Longer than a server waits for the status of a mount. */
+/** Longer than a server waits for the probe of a mount. */
 const REPLY_MS_MAX = 15_000
 /** Longer than a mount waits for its bricks. */
 const START_MS_MAX = 90_000
@@ -39,36 +47,38 @@ export class ShareCommands {
     return { volume: name, shares: await Promise.all(shares) }
   }
 
-  /** Rolls the change back if the share cannot be mounted, as when its directory does not exist. */
+  /** The share's server first tries the new settings, so that a refusal disturbs no client. */
   set(volumeName: string, request: ShareRequest): Promise<SharesView> {
     const context = this.#context
     const { pool } = context
-    const { server, name = volumeName, ...settings } = request
-    const { protocol } = request
+    const { protocol, name = volumeName } = request
     const key = shareKey({ protocol, name })
+    const hasKey = (each: Share): boolean => shareKey(each) === key
     return context.change(async () => {
       const volume = context.find(volumeName)
-      const fault = requestFault(request, name)
-      if (fault !== undefined) throw new ManagementError('REQUEST_INVALID', fault)
+      const previous = this.#sharesOf(volume, protocol).find(hasKey)
+      const secureVolume = isSecure(pool.state.clientAccess, volume)
+      const resolve = (host: string): Promise<string[]> => pool.hosts.resolve(host)
+      const requested = await settingsFor(request, name, { previous, secureVolume, resolve })
       if (volume.status !== 'started')
         throw new ManagementError('VOLUME_NOT_STARTED', `Volume ${volumeName} is not started`)
-      const previous = this.#sharesOf(volume, protocol).filter(each => shareKey(each) === key)
-      const serverId = await this.#serverId(server, previous[0])
-      const restart = await this.#check(serverId, protocol, name)
-      const directory = posix.resolve(request.directory)
-      const shares = await updateSection(pool, SHARES, all =>
-        withShare(all, { ...settings, name, directory, serverId, volumeId: volume.id }),
+      const serverId = await this.#serverId(request.server, previous)
+      const plan = (all: readonly Share[]): Share[] =>
+        withShare(all, { ...requested.settings, serverId, volumeId: volume.id })
+      const checked = await this.#check(
+        plan(SHARES.read(pool.state.definition)).find(hasKey) as Share,
       )
-      const share = shares.find(each => shareKey(each) === key) as Share
+      const share = (await updateSection(pool, SHARES, plan)).find(hasKey) as Share
       const applied = await context.apply()
-      const { mountFailure } = await this.#state(share, true)
-      if (mountFailure !== undefined) {
-        await updateSection(pool, SHARES, all => [...withoutShare(all, key), ...previous])
-        await context.apply()
-        throw new ManagementError('SHARE_REFUSED', `The share cannot be mounted: ${mountFailure}`)
-      }
+      await this.#confirm(share, previous)
       this.#record([occurrence('SHARE_ON', volumeName, eventValues(share, volumeName))])
-      const warnings = [...applied.warnings, ...noticesFor(volume, share, restart)]
+      const warnings = [
+        ...applied.warnings,
+        ...requested.notices,
+        ...(checked.notices ?? []),
+        ...exposuresOf(share, volume, secureVolume),
+        ...setupNotices(share, volume, checked.restart),
+      ]
       return { ...(await this.list(volumeName, protocol)), warnings }
     })
   }
@@ -93,9 +103,9 @@ export class ShareCommands {
     })
   }
 
-  #sharesOf({ id }: Volume, protocol: ShareProtocol | undefined): Share[] {
-    return SHARES.read(this.#context.pool.state.definition).filter(
-      each => each.volumeId === id && each.protocol === (protocol ?? each.protocol),
+  #sharesOf(volume: Volume, protocol: ShareProtocol | undefined): Share[] {
+    return sharesOf(this.#context.pool.state.definition, volume).filter(
+      each => each.protocol === (protocol ?? each.protocol),
     )
   }
 
@@ -107,17 +117,25 @@ export class ShareCommands {
     return id
   }
 
-  async #check(serverId: string, protocol: ShareProtocol, name: string): Promise<boolean> {
+  async #check(share: Share): Promise<ReplyOf<typeof SHARE_CHECK>> {
     const context = this.#context
-    const [outcome] = await context.callAll(
-      [serverId],
-      SHARE_CHECK,
-      () => ({ protocol, name }),
-      REPLY_MS_MAX,
-    )
-    if (outcome?.reply !== undefined) return outcome.reply.restart
+    const { serverId, protocol, name } = share
+    const request = { protocol, name, share }
+    const [outcome] = await context.callAll([serverId], SHARE_CHECK, () => request, START_MS_MAX)
+    if (outcome?.reply !== undefined) return outcome.reply
     const code = outcome?.error instanceof ManagementError ? outcome.error.code : 'PEER_UNREACHABLE'
     throw new ManagementError(code, `${context.pool.nameOf(serverId)}: ${outcome?.error.message}`)
+  }
+
+  /** Restores `previous` if the mount fails in spite of the check, as when its directory has just been deleted. */
+  async #confirm(share: Share, previous: Share | undefined): Promise<void> {
+    const { mountFailure } = await this.#state(share, true)
+    if (mountFailure === undefined) return
+    await updateSection(this.#context.pool, SHARES, all =>
+      withoutShare(all, shareKey(share)).concat(previous ?? []),
+    )
+    await this.#context.apply()
+    throw new ManagementError('SHARE_REFUSED', `The share cannot be mounted: ${mountFailure}`)
   }
 
   async #state(share: Share, settle: boolean): Promise<ReplyOf<typeof SHARE_STATE>> {
@@ -135,7 +153,7 @@ export class ShareCommands {
       serverId,
       ...settings
     } = share
-    const { reason } =
+    const { reason, notices = [] }: ReplyOf<typeof SHARE_STATE> =
       volume.status === 'started'
         ? await this.#state(share, false)
         : { reason: 'The volume is not started.' }
@@ -145,44 +163,8 @@ export class ShareCommands {
       volume.bricks.find(({ peer }) => peer === serverId)?.hostname ??
       pool.state.definition.peers.get(serverId)?.hostnames[0] ??
       pool.nameOf(serverId)
-    return { ...settings, server, online: reason === undefined, reason }
+    const exposures = exposuresOf(share, volume, isSecure(pool.state.clientAccess, volume))
+    const online = reason === undefined
+    return { ...settings, server, online, reason, notices: [...exposures, ...notices] }
   }
-}
-
-function requestFault(
-  { protocol, hosts, users, rootSquash }: ShareRequest,
-  name: string,
-): string | undefined {
-  if (!shareName.safeParse(name).success) return `A share cannot be named ${name}: give it a name`
-  if (protocol === 'nfs') {
-    if (users.length > 0) return 'NFS admits hosts, not users'
-    const narrow = hosts.find(each => /\/(?!128)\d{3}$/.test(each))
-    if (narrow !== undefined)
-      return `NFS-Ganesha cannot read the prefix of ${narrow}: name its addresses`
-    return hosts.length === 0 ? 'Name the hosts that may use the share' : undefined
-  }
-  if (!rootSquash) return 'Only NFS squashes root'
-  return hosts.length + users.length === 0
-    ? 'Name the users or hosts that may use the share'
-    : undefined
-}
-
-function noticesFor(volume: Volume, share: Share, restart: boolean): string[] {
-  const notices: string[] = []
-  const nfs = share.protocol === 'nfs'
-  if (!nfs && !isOn(volume.options, 'features.uss'))
-    notices.push(`For Previous Versions: gluster volume set ${volume.name} features.uss on`)
-  if (nfs && isOn(volume.options, 'server.root-squash'))
-    notices.push(
-      'NFS-Ganesha opens files as root, so server.root-squash can deny clients their own files',
-    )
-  if (nfs && restart)
-    notices.push(
-      "NFS-Ganesha reads its global settings at its start: run 'systemctl restart nfs-ganesha' once on the share's server",
-    )
-  if (nfs && !share.lastingHandles)
-    notices.push(
-      "Only a server's first NFS share has lasting handles. The clients of this one must mount again when its server or its volume has restarted",
-    )
-  return notices
 }

@@ -28,6 +28,8 @@ export interface Gateway {
   defines(main: string, name: string): boolean
   render(shares: readonly MountedShare[], main: string): string
   pid(): number | undefined
+  /** Sentences for the status of each share. */
+  notices?(main: string, nowMs: number): string[]
   /** Makes the running gateway apply a change of the include file's text. */
   reload(pid: number, before: string, after: string): Promise<void>
   /** Whether it exports the mount. Absent if it opens a share only for a client. */

@@ -40,6 +40,11 @@ export class IncludeFile {
     return existsSync(mainFile) ? undefined : `${mainFile} does not exist`
   }
 
+  /** Conditions of the gateway that affect its clients while their shares are online. */
+  notices(nowMs: number): string[] {
+    return this.gateway.notices?.(this.#main(), nowMs) ?? []
+  }
+
   /** Throws ManagementError if a share of this name cannot be offered. */
   check(name: string): void {
     const taken = `${this.gateway.mainFile} has a share named ${name}: remove it, or give another name`

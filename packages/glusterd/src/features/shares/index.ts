@@ -7,10 +7,12 @@ import { Periodic } from '../../system/periodic.ts'
 import type { Occurrence } from '../events/catalog.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
+import { unknownUserNotices } from './admitted.ts'
 import { ShareCommands } from './commands.ts'
 import { ShareMonitor } from './monitor.ts'
 import { SHARE_CHECK, SHARE_STATE } from './procedures.ts'
 import { SHARES, shareKey } from './records.ts'
+import { hasModule, SEARCH_MODULE } from './samba.ts'
 import { ShareService } from './service.ts'
 
 const POLL_MS = 5000
@@ -30,17 +32,24 @@ export function sharesFeature(
       removeShare: ({ name, body }) => commands.remove(name, body),
     },
     procedures: [
-      handle(SHARE_CHECK, async ({ protocol, name }) => {
+      handle(SHARE_CHECK, async ({ protocol, name, share }) => {
         service.check(protocol, name)
+        if (share !== undefined) await service.tryMount(share)
+        const notices = await unknownUserNotices(share?.users ?? [])
+        if (share?.nameSearch === true && !hasModule(SEARCH_MODULE))
+          notices.push(`Samba lacks the module ${SEARCH_MODULE}, so name-search has no effect`)
         const { included, gateway } = service.files[protocol]
-        return { restart: !included && gateway.pid() !== undefined }
+        return { restart: !included && gateway.pid() !== undefined, notices }
       }),
       handle(SHARE_STATE, async ({ key, settle }) => {
         const instance = service.wanted().find(({ share }) => shareKey(share) === key)
         if (instance === undefined) return { reason: 'Its server has not applied the change yet.' }
         if (settle) await service.settled(instance)
         const reason = (await monitor.outage(instance))?.reason
-        return { reason, mountFailure: service.mountFailures.get(instance.id) }
+        const notices = service.files[instance.share.protocol].notices(
+          context.pool.env.clock.wall().sec * 1000,
+        )
+        return { reason, mountFailure: service.mountFailures.get(instance.id), notices }
       }),
     ],
     services: [service],

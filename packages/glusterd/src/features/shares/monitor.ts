@@ -1,9 +1,9 @@
 /** ShareMonitor: whether this server's shares are online, for status, health and events. */
 
 import type { HealthProblem } from '@ashlar/contract'
-import { workerAt } from '@ashlar/host'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
 import { quoted } from '../inventory/problems.ts'
+import { type MountFault, probeMount } from './probe.ts'
 import { eventValues, shareKey } from './records.ts'
 import type { ShareService, WantedShare } from './service.ts'
 
@@ -26,7 +26,7 @@ export class ShareMonitor {
     this.#record = record
   }
 
-  /** Undefined while the share is online. */
+  /** Undefined while the share is online. Replaces a mount whose directory has left its path. */
   async outage(instance: WantedShare): Promise<Outage | undefined> {
     const { id, share, volume, path, spec } = instance
     const file = this.#service.files[share.protocol]
@@ -35,13 +35,9 @@ export class ShareMonitor {
       const cause = this.#service.mountFailures.get(id) ?? 'it is being started'
       return { reason: `Its mount is down: ${cause}.`, remedy: `tail ${quoted(spec.logFile)}` }
     }
-    try {
-      const { channel } = await workerAt(path)
-      channel.close()
-    } catch (error) {
-      const reason = `Its mount does not reply: ${(error as Error).message}.`
-      return { reason, remedy: `kill -9 $(cat ${quoted(spec.pidFile)})` }
-    }
+    const mountFault = await probeMount(instance)
+    if (mountFault?.kind === 'displaced') this.#service.remount(instance)
+    if (mountFault !== undefined) return outageOf(instance, mountFault)
     const fault = file.obstacle() ?? file.failure
     if (fault !== undefined)
       return { reason: `${fault}.`, remedy: `gluster volume share ${quoted(volume.name)} status` }
@@ -57,10 +53,12 @@ export class ShareMonitor {
 
   async poll(): Promise<void> {
     const offline = new Map<string, Outage & { instance: WantedShare; polls: number }>()
-    for (const instance of this.#service.wanted()) {
+    const instances = this.#service.wanted()
+    const outages = await Promise.all(instances.map(each => this.outage(each)))
+    for (const [at, instance] of instances.entries()) {
       const { share, volume } = instance
       const polls = (this.#offline.get(shareKey(share))?.polls ?? 0) + 1
-      const outage = await this.outage(instance)
+      const outage = outages[at]
       const values = eventValues(share, volume.name)
       if (outage === undefined) {
         if (polls > OFFLINE_POLLS) this.#record([occurrence('SHARE_UP', volume.name, values)])
@@ -85,4 +83,17 @@ export class ShareMonitor {
         serverId: share.serverId,
       }))
   }
+}
+
+function outageOf({ share, volume, spec }: WantedShare, { kind, cause }: MountFault): Outage {
+  if (kind === 'process') {
+    const remedy = `kill -9 $(cat ${quoted(spec.pidFile)})`
+    return { reason: `Its mount does not reply: ${cause}.`, remedy }
+  }
+  if (kind === 'bricks') {
+    const remedy = `gluster volume status ${quoted(volume.name)}`
+    return { reason: `Its directory cannot be read from the bricks: ${cause}.`, remedy }
+  }
+  const reason = `Its directory was ${cause}, so ${share.directory} is being mounted again.`
+  return { reason, remedy: `tail ${quoted(spec.logFile)}` }
 }

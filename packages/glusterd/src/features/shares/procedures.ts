@@ -3,15 +3,23 @@
 import { shareProtocol } from '@ashlar/contract'
 import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
+import { shareRecord } from './records.ts'
 
-/** Fails if the callee cannot offer the share. `restart`: its gateway has started without the include file. */
+/**
+ * Fails if the callee cannot offer the share. `restart`: its gateway has started without the include
+ * file. 0.3.0 knows neither the planned `share` nor `notices`.
+ */
 export const SHARE_CHECK = procedure('shareCheck', {
-  request: z.object({ protocol: shareProtocol, name: z.string() }),
-  reply: z.object({ restart: z.boolean() }),
+  request: z.object({ protocol: shareProtocol, name: z.string(), share: shareRecord.optional() }),
+  reply: z.object({ restart: z.boolean(), notices: z.array(z.string()).optional() }),
 })
 
 /** Why a share of the callee is offline, if it is. `settle` first waits for the end of its start. */
 export const SHARE_STATE = procedure('shareState', {
   request: z.object({ key: z.string(), settle: z.boolean() }),
-  reply: z.object({ reason: z.string().optional(), mountFailure: z.string().optional() }),
+  reply: z.object({
+    reason: z.string().optional(),
+    mountFailure: z.string().optional(),
+    notices: z.array(z.string()).optional(),
+  }),
 })

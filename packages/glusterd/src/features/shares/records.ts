@@ -3,24 +3,44 @@
 import { createHash } from 'node:crypto'
 import { ManagementError, SHARES_MAX, type ShareProtocol, shareView } from '@ashlar/contract'
 import * as z from 'zod'
+import type { Definition } from '../../model/definition/definition.ts'
+import { Format } from '../../model/definition/format.ts'
 import { Section } from '../../model/definition/section.ts'
 
 /** The range of Ganesha's Export_Id that shares use. The others are left to the operator. */
 const FIRST_EXPORT_ID = 32_768
 const EXPORT_IDS = 32_000
 
-const shareRecord = shareView.omit({ server: true, online: true, reason: true }).extend({
-  volumeId: z.string(),
-  serverId: z.string(),
-  /** A part of each NFS handle. */
-  exportId: z.number(),
-  /** The changes that have withdrawn access. Each ends the mount, in case the gateway keeps its old rules. */
-  withdrawals: z.number().optional(),
-})
+export const shareRecord = shareView
+  .omit({ server: true, online: true, reason: true, notices: true })
+  .extend({
+    volumeId: z.string(),
+    serverId: z.string(),
+    /** A part of each NFS handle. */
+    exportId: z.number(),
+    /** The changes that have withdrawn access. Each ends the mount, in case the gateway keeps its old rules. */
+    withdrawals: z.number().optional(),
+  })
 export type Share = z.infer<typeof shareRecord>
 export type ShareSettings = Omit<Share, 'exportId' | 'lastingHandles'>
 
-export const SHARES = new Section<Share[]>('shares', z.array(shareRecord), [])
+/** 0.3.0 stored no switches, and its SMB shares have the name search. */
+const storedShare = shareRecord.transform(
+  (share): Share => (share.protocol === 'smb' ? { nameSearch: true, ...share } : share),
+)
+
+export const SHARES = new Section<Share[]>('shares', z.array(storedShare), [], shares =>
+  shares.some(needsSwitches) ? Format.SHARE_SWITCHES : Format.SECTIONS,
+)
+
+/** 0.3.0 would ignore the switch, and drop it with its next change of the section. */
+function needsSwitches({ privilegedPorts, encrypt, leases, fruit }: Share): boolean {
+  return [privilegedPorts, encrypt, leases, fruit].includes(true)
+}
+
+export function sharesOf(definition: Definition, volume: { readonly id: string }): Share[] {
+  return SHARES.read(definition).filter(({ volumeId }) => volumeId === volume.id)
+}
 
 /** Unique in the pool. SMB ignores letter case. */
 export function shareKey({ protocol, name }: { protocol: ShareProtocol; name: string }): string {
@@ -65,8 +85,9 @@ function withdrawsAccess(before: Share, after: ShareSettings): boolean {
   const shrinks = (list: 'hosts' | 'users'): boolean =>
     after[list].length > 0 &&
     (before[list].length === 0 || before[list].some(each => !after[list].includes(each)))
-  const begins = (rule: 'readOnly' | 'rootSquash'): boolean => after[rule] && !before[rule]
-  return shrinks('hosts') || shrinks('users') || begins('readOnly') || begins('rootSquash')
+  const restrictions = ['readOnly', 'rootSquash', 'privilegedPorts', 'encrypt'] as const
+  const restricts = restrictions.some(rule => after[rule] === true && before[rule] !== true)
+  return restricts || shrinks('hosts') || shrinks('users')
 }
 
 /** Follows from `seed`, so that a share that is switched off and on keeps its handles. */

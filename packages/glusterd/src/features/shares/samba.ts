@@ -1,15 +1,28 @@
-/** Samba as a gateway: plain shares over mounts. Facts: smb.conf(5), vfs_shadow_copy2(8). */
+/** Samba as a gateway: plain shares over mounts. Facts: smb.conf(5), and the manual pages of the modules. */
 
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { promisify } from 'node:util'
-import { readIfPresent } from '../../system/files.ts'
 import { type Gateway, hasLibrary, type MountedShare, runningPid } from './gateway.ts'
+import type { Share } from './records.ts'
+import { type Globals, globalsOf, sectionsOf, withIncludes } from './smb-conf.ts'
 
 const INCLUDE_FILE = '/etc/samba/ashlar.conf'
-const MODULES = ['acl_xattr', 'streams_xattr', 'shadow_copy2']
+/**
+ * `fileid` gives a file the same identity in all shares of its volume, so that their share modes
+ * conflict. It inspects only the share's own mount, because another one may hang.
+ */
+const MODULES = ['acl_xattr', 'fruit', 'streams_xattr', 'shadow_copy2', 'fileid']
 /** Searches for another spelling of a name on the bricks. Without it, Samba lists the directory for each create. */
-const SEARCH_MODULE = 'glusterfs_fuse'
+export const SEARCH_MODULE = 'glusterfs_fuse'
+/** A share keeps these if [global] has them. Others could replace the way in which files are stored. */
+const OPERATOR_MODULES = ['audit', 'extd_audit', 'full_audit', 'recycle', 'virusfilter']
+/** Finder's metadata stays where a share without `fruit` has it, and other clients' `._` files stay as they are. */
+const FRUIT_DEFAULTS = {
+  'fruit:metadata': 'stream',
+  'fruit:veto_appledouble': 'no',
+  'fruit:convert_adouble': 'no',
+}
 /** Keeps the parameters that follow the include line out of the last share. */
 const LAST_SECTION = '\n[ashlar end]\n  available = no\n  browseable = no\n'
 const CONTROL_MS_MAX = 20_000
@@ -23,10 +36,13 @@ export const SAMBA: Gateway = {
   unit: () => (existsSync('/etc/debian_version') ? 'smbd' : 'smb'),
   missingPackages() {
     if (!existsSync('/usr/sbin/smbd')) return ['samba']
-    return MODULES.every(name => hasLibrary(`samba/vfs/${name}.so`)) ? [] : ['samba-vfs-modules']
+    return MODULES.every(hasModule) ? [] : ['samba-vfs-modules']
   },
-  defines: (main, name) => sectionsOf(withIncludes(main)).has(name.toLowerCase()),
-  render: shares => shares.map(section).join('') + LAST_SECTION,
+  defines: (main, name) => sectionsOf(withIncludes(main, INCLUDE_FILE)).has(name.toLowerCase()),
+  render(shares, main) {
+    const globals = globalsOf(withIncludes(main, INCLUDE_FILE))
+    return shares.map(each => section(each, globals)).join('') + LAST_SECTION
+  },
   pid: () => runningPid('smbd', ['/run/samba/smbd.pid', '/run/smbd.pid']),
   async reload(_pid, before, after) {
     await control('reload-config')
@@ -37,35 +53,32 @@ export const SAMBA: Gateway = {
   },
 }
 
+export function hasModule(name: string): boolean {
+  return hasLibrary(`samba/vfs/${name}.so`)
+}
+
 function control(...words: string[]): Promise<unknown> {
   return promisify(execFile)('smbcontrol', ['smbd', ...words], { timeout: CONTROL_MS_MAX })
 }
 
-/** Adds the operator's files that `main` includes. */
-function withIncludes(main: string): string {
-  const files = [...main.matchAll(/^\s*include\s*=\s*(\/.*\S)/gim)].flatMap(
-    ([, file]) => file ?? [],
-  )
+/** In the order of their stack. */
+function modulesOf({ fruit, nameSearch }: Share, globals: Globals): string[] {
+  const inheritable = fruit === true ? [...OPERATOR_MODULES, 'catia'] : OPERATOR_MODULES
+  const listed = globals('vfs objects', 'vfs object')?.split(/[\s,]+/) ?? []
   return [
-    main,
-    ...files.filter(file => file !== INCLUDE_FILE).map(file => readIfPresent(file)),
-  ].join('\n')
-}
-
-/** The text of each section, by its name in lower case. */
-function sectionsOf(text: string): Map<string, string> {
-  const sections = text.split(/^\s*\[/m).slice(1)
-  return new Map(
-    sections.map(each => [each.slice(0, each.indexOf(']')).toLowerCase(), each.trim()]),
-  )
+    ...listed.filter(name => inheritable.includes(name)),
+    ...MODULES.filter(name => name !== 'fruit' || fruit === true),
+    ...(nameSearch === true && hasModule(SEARCH_MODULE) ? [SEARCH_MODULE] : []),
+  ]
 }
 
 /** Empty lists are written too: at a reload Samba keeps the value of a parameter that is left out. */
-function section({ share, volume, path }: MountedShare): string {
+function section({ share, volume, path }: MountedShare, globals: Globals): string {
   const snapshots = volume.options.get('features.snapshot-directory') ?? ''
-  const modules = hasLibrary(`samba/vfs/${SEARCH_MODULE}.so`)
-    ? [...MODULES, SEARCH_MODULE]
-    : MODULES
+  const encrypt = share.encrypt === true ? 'required' : globals('server smb encrypt', 'smb encrypt')
+  const fruit = Object.entries(share.fruit === true ? FRUIT_DEFAULTS : {}).map(
+    ([name, value]) => `  ${name} = ${globals(name) ?? value}\n`,
+  )
   return `
 [${share.name}]
   path = ${path}
@@ -75,13 +88,17 @@ function section({ share, volume, path }: MountedShare): string {
   valid users = ${share.users.map(user => `"${user}",`).join(' ')}
   hosts allow = ${share.hosts.join(' ')}
   hosts deny = ${share.hosts.length > 0 ? 'ALL' : ''}
+  smb encrypt = ${encrypt ?? 'default'}
+  oplocks = ${share.leases === true ? 'yes' : 'no'}
   kernel share modes = no
-  vfs objects = ${modules.join(' ')}
+  vfs objects = ${modulesOf(share, globals).join(' ')}
+  fileid:algorithm = fsname
+  fileid:mntdir allow = ${path}
   shadow:mountpoint = ${path}
   shadow:snapdir = ${/^[\w.-]+$/.test(snapshots) ? snapshots : '.snaps'}
   shadow:snapprefix = .*
   shadow:delimiter = _GMT
   shadow:format = _GMT-%Y.%m.%d-%H.%M.%S
   shadow:sort = desc
-`
+${fruit.join('')}`
 }

@@ -34,10 +34,15 @@ export class ShareService implements Service<WantedShare> {
   readonly title = 'mount of a share'
   readonly restart = { healthyMs: 30_000, pauseMsMin: 1000, pauseMsMax: 30_000 }
   readonly files: Readonly<Record<ShareProtocol, IncludeFile>>
-  /** Why the last attempt to mount failed. This and the next two are keyed by instance id. */
+  /** Why the last attempt to mount failed. This and the next four are keyed by instance id. */
   readonly mountFailures = new Map<string, string>()
   readonly #mounting = new Map<string, Promise<void>>()
   readonly #leaving = new Set<string>()
+  /** The mounts that are bound to a deleted or renamed directory. */
+  readonly #displaced = new Set<string>()
+  /** The running calls of `tryMount`. */
+  readonly #trials = new Set<string>()
+  #trialCount = 0
   readonly #context: CommandContext
   /** Without symbolic links, as the kernel lists mount points. */
   readonly #directory: string
@@ -63,12 +68,38 @@ export class ShareService implements Service<WantedShare> {
       throw new ManagementError('SHARE_REFUSED', `A gateway cannot use the path ${this.#directory}`)
   }
 
+  /** Mounts the share without publishing it, unless its mount is up. Throws ManagementError if that fails. */
+  async tryMount(share: Share): Promise<void> {
+    const volume = this.#volumeOf(share)
+    if (volume === undefined || this.isUp(this.#instance(share, volume))) return
+    const trial = this.#instance(share, volume, `trial${++this.#trialCount}`)
+    this.#trials.add(trial.id)
+    try {
+      await this.#mount(trial)
+    } catch (error) {
+      const { message } = error as Error
+      throw new ManagementError('SHARE_REFUSED', `The share cannot be mounted: ${message}`)
+    } finally {
+      // The pass now finds the trial, and removes it as unwanted.
+      this.#trials.delete(trial.id)
+      await this.#context.supervisor.run()
+    }
+  }
+
+  /** Has the next pass withdraw the share, and mount its path again. */
+  remount({ id, share }: WantedShare): void {
+    const { log } = this.#context.pool.env
+    log.warning("a share's directory was deleted or renamed", { share: shareKey(share) })
+    this.#displaced.add(id)
+    void this.#context.supervisor.run()
+  }
+
   wanted(): WantedShare[] {
     const { state } = this.#context.pool
     return SHARES.read(state.definition)
       .filter(share => share.serverId === state.serverId)
       .flatMap(share => {
-        const volume = state.volumes().find(({ id }) => id === share.volumeId)
+        const volume = this.#volumeOf(share)
         return volume?.status === 'started' ? this.#instance(share, volume) : []
       })
   }
@@ -76,12 +107,12 @@ export class ShareService implements Service<WantedShare> {
   found(): Instance[] {
     if (!existsSync(this.#directory)) return []
     return readdirSync(this.#directory, { withFileTypes: true })
-      .filter(entry => entry.isDirectory())
+      .filter(entry => entry.isDirectory() && !this.#trials.has(entry.name))
       .map(({ name }) => ({ id: name, volumes: [], spec: this.#spec(name, []) }))
   }
 
   isUp({ id, spec, path }: WantedShare): boolean {
-    if (this.#leaving.has(id) || this.#mounting.has(id)) return false
+    if (this.#leaving.has(id) || this.#mounting.has(id) || this.#displaced.has(id)) return false
     return this.#context.launcher.running(spec) !== undefined && isMounted(path)
   }
 
@@ -93,6 +124,7 @@ export class ShareService implements Service<WantedShare> {
   async start(instance: WantedShare): Promise<void> {
     const { id, volume } = instance
     const { pool, supervisor } = this.#context
+    this.#displaced.delete(id)
     const mounting = this.#mount(instance).then(
       () => {
         this.#mounting.delete(id)
@@ -123,8 +155,8 @@ export class ShareService implements Service<WantedShare> {
   }
 
   /** A process outlives a lazy unmount while the gateway has files open. */
-  async configure({ path }: WantedShare): Promise<boolean> {
-    return isMounted(path)
+  async configure({ id, path }: WantedShare): Promise<boolean> {
+    return isMounted(path) && !this.#displaced.has(id)
   }
 
   /** NFS clients would get ESTALE while the export is withdrawn. */
@@ -147,6 +179,7 @@ export class ShareService implements Service<WantedShare> {
 
   cleanUp({ id, spec }: Instance): void {
     this.#leaving.delete(id)
+    this.#displaced.delete(id)
     this.mountFailures.delete(id)
     // A later pass finds the directory again.
     if (this.#mounting.has(id)) return
@@ -195,7 +228,12 @@ export class ShareService implements Service<WantedShare> {
     }
   }
 
-  #instance(share: Share, volume: Volume): WantedShare {
+  #volumeOf({ volumeId }: Share): Volume | undefined {
+    return this.#context.pool.state.volumes().find(({ id }) => id === volumeId)
+  }
+
+  /** `suffix` replaces the end of the id, which otherwise follows from the mount's settings. */
+  #instance(share: Share, volume: Volume, suffix?: string): WantedShare {
     const { settings, state } = this.#context.pool
     const secure = isSecure(state.clientAccess, volume)
     const words = volfileArguments(settings, ownHost(settings), volume.name)
@@ -205,6 +243,9 @@ export class ShareService implements Service<WantedShare> {
     words.push(...this.files[share.protocol].gateway.mountFlags)
     // Not a path below the mount: a client could replace it with a link to the server's own files.
     if (share.directory !== '/') words.push(`--subdir-mount=${share.directory}`)
+    // Samba identifies a file by the source of its mount, so all shares of a volume need the same one.
+    const renamed = share.protocol === 'smb' && share.directory !== '/'
+    if (renamed) words.push(`--fs-display-name=${ownHost(settings)}:/${volume.name}`)
     if (secure) words.push(`--credentials=${state.credentialsFile}`)
     // A change of any of these needs a new mount.
     const identity = JSON.stringify([
@@ -213,8 +254,10 @@ export class ShareService implements Service<WantedShare> {
       share.directory,
       secure,
       share.withdrawals,
+      ...(renamed ? ['renamed'] : []),
     ])
-    const id = `${shareKey(share)}-${createHash('sha256').update(identity).digest('hex').slice(0, 12)}`
+    const hash = createHash('sha256').update(identity).digest('hex').slice(0, 12)
+    const id = `${shareKey(share)}-${suffix ?? hash}`
     const spec = this.#spec(id, words)
     return { id, spec, volumes: [volume.name], share, volume, path: spec.sign }
   }

@@ -14,6 +14,8 @@ export const Format = {
   FEATURES: 4,
   /** Adds a client's earlier credentials, a second authority of secure volumes, and quota tokens. */
   RENEWALS: 5,
+  /** Adds the switches of a share, such as privileged ports and encryption. */
+  SHARE_SWITCHES: 6,
 } as const
 
 /** The newest format that this release reads. */

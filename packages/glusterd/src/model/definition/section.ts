@@ -12,11 +12,16 @@ export class Section<T> {
   readonly #name: string
   readonly #schema: z.ZodType<T>
   readonly #empty: T
-  readonly #format: number
+  readonly #format: number | ((value: T) => number)
   #parsed: { readonly text: string; readonly value: T } | undefined
 
   /** `format` keeps the section out of a pool in which a server would ignore it. */
-  constructor(name: string, schema: z.ZodType<T>, empty: T, format: number = Format.SECTIONS) {
+  constructor(
+    name: string,
+    schema: z.ZodType<T>,
+    empty: T,
+    format: number | ((value: T) => number) = Format.SECTIONS,
+  ) {
     this.#format = format
     this.#name = name
     this.#schema = schema
@@ -35,7 +40,8 @@ export class Section<T> {
 
   write(definition: Definition, value: T): Definition {
     const sections = new Map(definition.sections).set(this.#name, JSON.stringify(value))
-    return withFormat({ ...definition, sections }, this.#format)
+    const format = typeof this.#format === 'number' ? this.#format : this.#format(value)
+    return withFormat({ ...definition, sections }, format)
   }
 }
 

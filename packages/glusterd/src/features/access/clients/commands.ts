@@ -9,6 +9,7 @@ import {
   ManagementError,
   type RevokedClient,
   type SecureVolumeRequest,
+  shareAccessText,
   type VolumeSecurity,
 } from '@ashlar/contract'
 import {
@@ -30,6 +31,7 @@ import type { Volume } from '../../../model/volume/volume.ts'
 import { updateSection } from '../../../pool/sections.ts'
 import { issueCredentials } from '../../../pool/transport/certificates.ts'
 import type { CommandContext } from '../../shared/command-context.ts'
+import { sharesOf } from '../../shares/records.ts'
 import { grantedAccess, revoke } from '../../shared/revoke.ts'
 import { isoTime } from '../iso-time.ts'
 import { WITHOUT_SERVER_QUORUM } from '../tokens.ts'
@@ -53,6 +55,7 @@ export function secureVolume(
     const notices = changes && secure ? await turnOn(context, volume, force) : []
     if (changes && !secure) await turnOff(context, volume)
     if (changes && secure) notices.push(...sessionsOf(definition, volume).map(secondaryNotice))
+    if (secure) notices.push(...sharesOf(definition, volume).map(shareAccessText))
     return { name, secure, warnings: [...notices, ...(await enforce(context, [volume.id]))] }
   })
 }
