@@ -1,5 +1,6 @@
 /** The operator's commands. The clients keep working unless the manual says to stop them. */
 
+import { gatewaySkipReason } from '../cluster/gateways.ts'
 import { until } from '../cluster/until.ts'
 import { explain, requireNone } from './broken-promise.ts'
 import { compareSnapshot } from './checks.ts'
@@ -8,6 +9,7 @@ import { enable, type Feature, optionFeatures } from './features.ts'
 import type { GeoSession } from './geo-session.ts'
 import { Load } from './load.ts'
 import type { Rig, Scene, Snapshot } from './rig.ts'
+import { workThroughShares } from './shares.ts'
 import type { Brick } from './site.ts'
 import { numbers } from './workloads/workload.ts'
 
@@ -173,6 +175,7 @@ export const OPERATIONS = {
     applies: ({ site }) => site.type.isRedundant,
     run: ({ site }) => site.gluster('--wait pool restart all'),
   },
+  shares: { weight: 2, applies: () => gatewaySkipReason() === undefined, run: workThroughShares },
   'switch-option': {
     weight: 2,
     async run({ rig, site, random }) {
