@@ -1,5 +1,6 @@
 /** Turns PersistentVolumes of Kubernetes' removed GlusterFS plug-in into static volumes of this driver. */
 
+import { parseAllDocuments } from 'yaml'
 import * as z from 'zod'
 import { DRIVER_NAME } from './identity.ts'
 import { type OptionParser, optionProblem } from './mount-options.ts'
@@ -47,36 +48,55 @@ const volumeSchema = z.object({
     persistentVolumeReclaimPolicy: z.string().default('Retain'),
   }),
 })
-const listSchema = z.object({
-  items: z.array(z.looseObject({ kind: z.string(), metadata, spec: z.looseObject({}).optional() })),
-})
+const manifestSchema = z.looseObject({ kind: z.string(), spec: z.looseObject({}).optional() })
+const listSchema = z.object({ items: z.array(z.unknown()) })
 
+type Manifest = z.output<typeof manifestSchema>
 type OldVolume = z.output<typeof volumeSchema>
 type Endpoints = z.output<typeof endpointsSchema>
 
-/** Takes and returns a Kubernetes List. Throws unless it can convert every GlusterFS volume. */
+/** Takes manifests as YAML or JSON, and returns a Kubernetes List. Throws unless it can convert every GlusterFS volume. */
 export function convertVolumes(
-  json: string,
+  text: string,
   parse: OptionParser,
   warn: (warning: string) => void,
 ): object {
-  const { items } = explained(
-    "the input is not the output of 'kubectl get pv,endpoints -A -o json'",
-    () => listSchema.parse(JSON.parse(json)),
+  const items = explained('the input is not Kubernetes manifests in YAML or JSON', () =>
+    manifestsIn(text),
   )
   const endpoints = items
     .filter(({ kind }) => kind === 'Endpoints')
-    .map(item => explained(item.metadata.name, () => endpointsSchema.parse(item)))
+    .map(item => explained(nameOf(item), () => endpointsSchema.parse(item)))
   const volumes = items
     .filter(({ kind, spec }) => kind === 'PersistentVolume' && spec?.['glusterfs'] !== undefined)
     .map(item => {
-      const { name } = item.metadata
+      const name = nameOf(item)
       return explained(name, () =>
         convert(volumeSchema.parse(item), endpoints, parse, text => warn(`${name}: ${text}`)),
       )
     })
   if (volumes.length === 0) throw new Error('the input has no PersistentVolume of type glusterfs')
   return { apiVersion: 'v1', kind: 'List', items: volumes }
+}
+
+/** Each document is a manifest, a List of them, or empty. */
+function manifestsIn(text: string): Manifest[] {
+  // Kubernetes reads YAML 1.1, in which `yes` is true, but leaves dates as text.
+  const documents = parseAllDocuments(text, {
+    version: '1.1',
+    customTags: tags =>
+      tags.filter(tag => typeof tag === 'string' || !tag.tag.endsWith(':timestamp')),
+  })
+  return documents.flatMap(document => {
+    if (document.errors[0] !== undefined) throw document.errors[0]
+    const value: unknown = document.toJS()
+    const items = listSchema.safeParse(value).data?.items ?? (value === null ? [] : [value])
+    return items.map(item => manifestSchema.parse(item))
+  })
+}
+
+function nameOf(item: Manifest): string {
+  return metadata.pick({ name: true }).safeParse(item['metadata']).data?.name ?? `a ${item.kind}`
 }
 
 function convert(
@@ -144,7 +164,8 @@ function serversOf(
   const [found, other] = endpoints.filter(
     each =>
       each.metadata.name === glusterfs.endpoints &&
-      (namespace === undefined || each.metadata.namespace === namespace),
+      // A manifest can leave its namespace to kubectl.
+      (namespace === undefined || (each.metadata.namespace ?? namespace) === namespace),
   )
   const title = `the Endpoints ${namespace ?? '*'}/${glusterfs.endpoints}`
   if (found === undefined) throw new Error(`${title} are not in the input`)

@@ -65,5 +65,28 @@ test('names the volume that it cannot convert', () => {
     convert([volume({ glusterfs: { endpoints: 'gluster', path: 'gv0/..' } }), BOTH[0]!]),
   ).toThrow('old: the volume attribute path')
   expect(() => convert(BOTH)).toThrow('no PersistentVolume')
-  expect(() => convertVolumes('kind: List', parseOptions, () => {})).toThrow('-o json')
+  expect(() => convertVolumes('text', parseOptions, () => {})).toThrow('not Kubernetes manifests')
+  expect(() => convertVolumes('a: 1\nb: [', parseOptions, () => {})).toThrow('at line 2')
+})
+
+test('reads several documents of YAML, as Kubernetes does', () => {
+  const manifests = `---
+# Only a comment
+---
+kind: Kustomization
+---
+kind: List
+items:
+  - {kind: Endpoints, metadata: {name: gluster}, subsets: [{addresses: [{ip: 192.0.2.1}]}]}
+---
+kind: PersistentVolume
+metadata: {name: web, labels: {since: 2021-03-04}}
+spec:
+  accessModes: [ReadWriteMany]
+  glusterfs: {endpoints: gluster, endpointsNamespace: shop, path: gv0, readOnly: yes}
+`
+  const csi = { readOnly: true, volumeAttributes: { servers: '192.0.2.1', volume: 'gv0' } }
+  expect(convertVolumes(manifests, parseOptions, () => {})).toMatchObject({
+    items: [{ metadata: { labels: { since: '2021-03-04' } }, spec: { csi } }],
+  })
 })

@@ -8,7 +8,7 @@ export const CSI_USAGE = `Usage: ashlar csi convert [FILE]
                        [--registration-socket PATH] [--ready-file FILE]
        ashlar csi holder [--state DIRECTORY]
 
-The Kubernetes driver. 'convert' reads the output of 'kubectl get pv,endpoints -A -o json', and prints
+The Kubernetes driver. 'convert' reads PersistentVolumes and their Endpoints, as YAML or JSON, and prints
 the volumes of type glusterfs as volumes of this driver. The Helm chart runs the other commands.
 
   --socket PATH               where to serve CSI
