@@ -2,6 +2,7 @@
 
 import {
   type Env,
+  Errno,
   GFID_TO_PATH,
   gfidText,
   type Graph,
@@ -155,7 +156,8 @@ export class MountControl {
     const { top, inodes } = this.#deps.graph()
     const reply = await top.getxattr(ROOT_CTX, { loc: inodeLoc(inodes.root), name: GFID_TO_PATH })
     if (!reply.ok) return { errno: reply.errno }
-    return { path: reply.dict.getString(GFID_TO_PATH) ?? '' }
+    const path = reply.dict.getString(GFID_TO_PATH)
+    return path === undefined ? { errno: Errno.ENODATA } : { path }
   }
 
   #descriptor(name: DescriptorName): number {
