@@ -89,6 +89,8 @@ describe.skipIf(rootSkipReason('the CSI driver') !== undefined)('the CSI driver'
       ['INVALID_ARGUMENT', 'subdir-mount', () => driver.stage('main/x', withOption('ro,subdir-mount=/'))],
       ['INVALID_ARGUMENT', 'noexce', () => driver.stage('main/x', withOption('noexce'))],
       ['ALREADY_EXISTS', volumeId, () => driver.stage(volumeId)],
+      ['FAILED_PRECONDITION', 'kubeletDirectory', () => driver.stage('main/x', { stagingTargetPath: driver.path('unseen/staged') })],
+      ['FAILED_PRECONDITION', 'kubeletDirectory', () => driver.publish(volumeId, { targetPath: driver.path('unseen/pod') })],
       ['ALREADY_EXISTS', 'readonly', () => driver.publish(volumeId, { targetPath: pod, readonly: true })],
       ['FAILED_PRECONDITION', 'not staged', () => driver.publish('main/x')],
       ['NOT_FOUND', 'main/x', () => node.NodeGetVolumeStats({ volumeId: 'main/x', volumePath: pod })],

@@ -32,12 +32,14 @@ describe.skipIf(obstacle !== undefined)('Kubernetes', { timeout: 400_000 }, () =
   const size = async () => Number(await exec('root', `df -Pm /data | awk 'NR == 2 { print $2 }'`))
   const rolledOut = (name: string) => sh(`kubectl -n ashlar rollout status --timeout=150s ${name}`)
 
-  async function startPod(name: string, claim: object, securityContext = {}) {
+  async function createPod(name: string, claim: object, securityContext = {}, resources = {}) {
     const volumeMounts = [
       { name: 'data', mountPath: '/data' },
       { name: 'data', mountPath: '/sub', subPath: 'sub' },
     ]
-    const containers = [{ name, image: 'localhost/base:1', imagePullPolicy: 'Never', volumeMounts }]
+    const containers = [
+      { name, image: 'localhost/base:1', imagePullPolicy: 'Never', volumeMounts, resources },
+    ]
     await cluster.create('Pod', name, {
       spec: {
         securityContext,
@@ -46,7 +48,11 @@ describe.skipIf(obstacle !== undefined)('Kubernetes', { timeout: 400_000 }, () =
         volumes: [{ name: 'data', persistentVolumeClaim: claim }],
       },
     })
-    await sh(`kubectl wait --for=condition=Ready --timeout=120s pod/${name}`)
+  }
+
+  async function startPod(...args: Parameters<typeof createPod>) {
+    await createPod(...args)
+    await sh(`kubectl wait --for=condition=Ready --timeout=120s pod/${args[0]}`)
   }
 
   async function provisionDirectly() {
@@ -93,7 +99,7 @@ describe.skipIf(obstacle !== undefined)('Kubernetes', { timeout: 400_000 }, () =
       await cluster.image(`${name}:1`, SIDECARS ?? 'cni', ['FROM localhost/base:1', ...lines])
     }
     const ashlar = {
-      servers: ['10.99.0.1'],
+      servers: ['server1'],
       port: 24107,
       volume: 'gv0',
       tokenSecret: 'token',
@@ -119,6 +125,7 @@ describe.skipIf(obstacle !== undefined)('Kubernetes', { timeout: 400_000 }, () =
         image: 'localhost/ashlar:1',
         imagePullPolicy: 'Never',
         sidecars,
+        hostAliases: [{ ip: '10.99.0.1', hostnames: ['server1'] }],
         stores: { ashlar },
       }),
     )
@@ -218,6 +225,50 @@ describe.skipIf(obstacle !== undefined)('Kubernetes', { timeout: 400_000 }, () =
     expect(await sh('cat /proc/mounts')).toMatch(/\/mount fuse.glusterfs ro,noexec/)
   })
 
+  test('a rollout evicts no pod from a node whose processors are all requested', async () => {
+    const total = Number(await sh('kubectl get node server1 -o jsonpath={.status.allocatable.cpu}'))
+    const used = await sh(`kubectl describe node server1 | awk '$1 == "cpu" { print $2 + 0 }'`)
+    const requests = { cpu: `${total * 1000 - Number(used)}m` }
+    await startPod('big', { claimName: 'shared' }, {}, { requests })
+    await sh('kubectl -n ashlar rollout restart daemonset/ashlar-csi-node')
+    await rolledOut('daemonset/ashlar-csi-node')
+    expect(await sh('kubectl events -A')).not.toContain('Preempted')
+    await sh('kubectl delete pod big')
+  })
+
+  test("an upgrade changes a store's immutable settings, and otherwise keeps its class", async () => {
+    const upgrade = `helm upgrade ashlar ${CHART} -n ashlar -f values.json`
+    const storageClass = async () => JSON.parse(await sh('kubectl get sc ashlar -o json'))
+    const { uid } = (await storageClass()).metadata
+    await sh(upgrade)
+    expect((await storageClass()).metadata.uid).toBe(uid)
+    await sh(
+      `${upgrade} --set stores.ashlar.parameters.onDelete=archive,stores.ashlar.reclaimPolicy=Retain`,
+    )
+    expect(await storageClass()).toMatchObject({
+      reclaimPolicy: 'Retain',
+      parameters: { store: 'ashlar', onDelete: 'archive' },
+    })
+    await sh(upgrade)
+    expect((await storageClass()).parameters).not.toHaveProperty('onDelete')
+    expect(await exec('user', 'cat /sub/note')).toBe('hello')
+  })
+
+  test("an abnormal condition and its end are among the claim's events", async () => {
+    const shows = (pattern: RegExp) =>
+      until(`the event ${pattern}`, WAIT_MS, async () =>
+        pattern.test(await sh('kubectl describe pvc shared')),
+      )
+    const holders = (selector: string) =>
+      sh(
+        `kubectl -n ashlar patch ds ashlar-csi-holder -p '{"spec": {"template": {"spec": {"nodeSelector": {"absent": ${selector}}}}}}'`,
+      )
+    await holders('"yes"')
+    await shows(/VolumeConditionAbnormal.*no holder/)
+    await holders('null')
+    await shows(/no holder.*VolumeConditionNormal/s)
+  })
+
   test('deleting the claim leaves no mount and no file', async () => {
     await sh('kubectl delete pod user root reader; kubectl delete pvc shared')
     await controller?.DeleteVolume({ volumeId })
@@ -263,6 +314,19 @@ describe.skipIf(obstacle !== undefined)('Kubernetes', { timeout: 400_000 }, () =
     await startPod('old', { claimName: 'old' })
     expect(await exec('old', 'echo more >> /data/file; cat /data/file')).toBe('kept\nmore')
   })
+
+  test("a pod does not start if the plug-in has another path to kubelet's directory", async () => {
+    await sh(`kubectl delete pod old; ln -s kubelet /var/lib/alias
+      helm upgrade ashlar ${CHART} -n ashlar -f values.json --set kubeletDirectory=/var/lib/alias`)
+    await rolledOut('daemonset/ashlar-csi-node')
+    await createPod('unseen', { claimName: 'old' })
+    await until('an event names the value', WAIT_MS, async () =>
+      (await sh('kubectl events --for pod/unseen')).includes(
+        'kubeletDirectory to /var/lib/kubelet',
+      ),
+    )
+    expect(await sh('kubectl get pod unseen -o jsonpath={.status.phase}')).toBe('Pending')
+  })
 })
 
 describe.skipIf(obstacle !== undefined)('without a cluster', () => {
@@ -277,12 +341,30 @@ describe.skipIf(obstacle !== undefined)('without a cluster', () => {
     const render = (values: string) =>
       succeed('helm', ['template', CHART, '--kube-version=1.26.0', '--set', values])
     expect((await render('image=a')).match(/(?<=^kind: ).*/gm)).toEqual([
+      'ServiceAccount',
       'ConfigMap',
+      'ClusterRole',
+      'ClusterRoleBinding',
       'DaemonSet',
       'DaemonSet',
       'CSIDriver',
     ])
     await expect(render('image=')).rejects.toThrow('Set image')
     await expect(render('image=a,stores.a.server=b')).rejects.toThrow('servers')
+  })
+
+  test('on OpenShift the chart fixes no uid, and lets the node pods be privileged', async () => {
+    const values =
+      'image=a,sidecars.repository=b,stores.a.servers={c},stores.a.volume=d,stores.a.tokenSecret=e'
+    const render = (...flags: string[]) =>
+      succeed('helm', ['template', CHART, '--set', values, ...flags])
+    const [plain, openShift] = [
+      await render(),
+      await render('--api-versions=security.openshift.io/v1'),
+    ]
+    expect(plain.match(/runAsUser|securitycontextconstraints/g)).toEqual(['runAsUser'])
+    expect(openShift.match(/runAsUser|securitycontextconstraints/g)).toEqual([
+      'securitycontextconstraints',
+    ])
   })
 })

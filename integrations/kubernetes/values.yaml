@@ -25,7 +25,12 @@ sidecars:
   provisioner: csi-provisioner:v5.3.0
   resizer: csi-resizer:v1.14.0
 
+# kubelet's --root-dir. On MicroK8s: /var/snap/microk8s/common/var/lib/kubelet
 kubeletDirectory: /var/lib/kubelet
+
+# Servers that DNS does not know. The controller does not get the node's /etc/hosts.
+hostAliases: []
+#  - {ip: 192.0.2.1, hostnames: [server1]}
 
 controller:
   nodeSelector: {kubernetes.io/os: linux}
@@ -38,5 +43,10 @@ node:
   tolerations: [{operator: Exists}]
   priorityClassName: system-node-critical
   # All mounts of a node share the container, so one that reaches a memory limit would end them all.
+  # A rollout runs two of these pods on a node, so requests here can evict another pod from a full node.
+  resources: {}
+
+holder:
+  # Its requests also reserve room for the node plug-in and its mounts.
   resources:
-    requests: {cpu: 50m, memory: 256Mi}
+    requests: {cpu: 55m, memory: 320Mi}

@@ -11,11 +11,15 @@ imagePullPolicy: {{ .Values.imagePullPolicy }}
 {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
+{{- define "ashlar.onOpenShift" -}}
+{{ if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}true{{ end }}
+{{- end }}
+
 {{- define "ashlar.onEachNode" -}}
 # Mounts read their callers' groups from /proc, and the holder watches the mounts' processes.
 hostPID: true
 hostNetwork: true
-automountServiceAccountToken: false
+serviceAccountName: ashlar-csi-node
 priorityClassName: {{ .Values.node.priorityClassName | quote }}
 nodeSelector: {{ toJson .Values.node.nodeSelector }}
 tolerations: {{ toJson .Values.node.tolerations }}

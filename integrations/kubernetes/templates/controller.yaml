@@ -15,7 +15,15 @@ spec:
       labels: {{ include "ashlar.labels" "controller" }}
     spec:
       serviceAccountName: ashlar-csi-controller
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
+        {{- /* OpenShift assigns the ids itself, and rejects others. */}}
+        {{- if not (include "ashlar.onOpenShift" .) }}
+        runAsUser: 65532
+        runAsGroup: 65532
+        {{- end }}
+      hostAliases: {{ toJson .Values.hostAliases }}
       nodeSelector: {{ toJson .Values.controller.nodeSelector }}
       tolerations: {{ toJson .Values.controller.tolerations }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}

@@ -13,13 +13,13 @@ spec:
       labels: {{ include "ashlar.labels" "holder" }}
     spec:
       {{- include "ashlar.onEachNode" . | nindent 6 }}
+      automountServiceAccountToken: false
       containers:
         - name: holder
           {{- include "ashlar.image" . | nindent 10 }}
           args: [csi, holder]
           securityContext: {{ include "ashlar.unprivileged" . }}
-          resources:
-            requests: {cpu: 5m, memory: 64Mi}
+          resources: {{ toJson (.Values.holder).resources }}
           volumeMounts:
             - {name: state, mountPath: /run/ashlar-csi}
       volumes:

@@ -16,6 +16,7 @@ spec:
       labels: {{ include "ashlar.labels" "node" }}
     spec:
       {{- include "ashlar.onEachNode" . | nindent 6 }}
+      hostAliases: {{ toJson .Values.hostAliases }}
       # A deleted pod serves its mounts for so long, or until its replacement has them.
       terminationGracePeriodSeconds: 300
       containers:

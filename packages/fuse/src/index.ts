@@ -6,7 +6,7 @@
 export { FuseBridge, type BridgeStatus } from './bridge/bridge.ts'
 export { allowsLongCaching, type BridgeOptions } from './bridge/options.ts'
 export { FuseDevice, type FuseDeviceOptions, mountFuse } from './device.ts'
-export { type MountedVolume, mountedVolumes, volumeAt } from './mount-table.ts'
+export { type MountedVolume, mountedVolumes, unescapePath, volumeAt } from './mount-table.ts'
 export {
   FS_SUBTYPE,
   MountError,

@@ -39,8 +39,17 @@ export function isReadOnly(path: string): boolean {
   return optionsOf(path).includes('ro')
 }
 
+/** Never recursive: a missing parent means that kubelet has another directory. */
+export function createMountPoint(path: string): void {
+  try {
+    mkdirSync(path, { mode: 0o750 })
+  } catch (error) {
+    tolerate('EEXIST')(error)
+  }
+}
+
 export function bind(source: string, target: string): void {
-  mkdirSync(target, { recursive: true, mode: 0o750 })
+  createMountPoint(target)
   mount(source, target, sys.MS_BIND)
 }
 

@@ -9,6 +9,8 @@ import type { Handlers } from '../grpc/services.ts'
 import { DRIVER_NAME, IDENTITY } from '../identity.ts'
 import type { OptionParser } from '../mount-options.ts'
 import { Stores } from '../stores.ts'
+import { clusterApi } from './cluster-api.ts'
+import { ConditionEvents } from './condition-events.ts'
 import { Election, lockFile, POLL_MS } from './election.ts'
 import { Records } from './records.ts'
 import { nodeService } from './service.ts'
@@ -50,7 +52,10 @@ export async function runNode(options: NodeOptions): Promise<void> {
   const records = new Records(directory)
   const workers = new Workers(env, records, options.glusterfs)
   const volumes = new NodeVolumes(env, records, workers)
-  const service = nodeService(options.nodeId, volumes, stores, options.parseOptions)
+  const { nodeId, parseOptions } = options
+  const events = new ConditionEvents(env, nodeId, clusterApi())
+  const servesKubelet = options.registrationSocket !== undefined
+  const service = nodeService({ nodeId, volumes, stores, events, parseOptions, servesKubelet })
   const election = new Election(directory)
   let stopping = false
   void options.stopped.then(() => {

@@ -6,18 +6,32 @@ import { CsiError, invalid, quoted } from '../grpc/status.ts'
 import { mountFlags, type OptionParser } from '../mount-options.ts'
 import { checkCapability, required } from '../requests.ts'
 import type { Stores } from '../stores.ts'
+import type { Condition, ConditionEvents } from './condition-events.ts'
 import { statfs, tablePath } from './kernel-mounts.ts'
+import { requireParent, requirePropagation } from './kubelet-paths.ts'
 import { hasEnded, type NodeVolumes, workerStatusAt } from './volumes.ts'
 
 type Service = Handlers<'csi.v1.Node'>
-type Statistics = Awaited<ReturnType<Service['NodeGetVolumeStats']>>
+type Statistics = Awaited<ReturnType<Service['NodeGetVolumeStats']>> & {
+  volumeCondition: Condition
+}
 
-export function nodeService(
-  nodeId: string,
-  volumes: NodeVolumes,
-  stores: Stores,
-  parseOptions: OptionParser,
-): Service {
+export interface NodeServiceDeps {
+  readonly nodeId: string
+  readonly volumes: NodeVolumes
+  readonly stores: Stores
+  readonly events: ConditionEvents
+  readonly parseOptions: OptionParser
+  /** The caller is a kubelet, which has another mount namespace than the plug-in. */
+  readonly servesKubelet: boolean
+}
+
+export function nodeService(deps: NodeServiceDeps): Service {
+  const { nodeId, volumes, stores, events, parseOptions } = deps
+  const requireVisible = (path: string): void => {
+    requireParent(path)
+    if (deps.servesKubelet) requirePropagation(path)
+  }
   return {
     NodeGetInfo: () => ({ nodeId }),
     NodeGetCapabilities: () => ({
@@ -41,6 +55,7 @@ export function nodeService(
         ...(source.path === '/' ? [] : [`--subdir-mount=${source.path}`]),
         ...mountFlags(parseOptions, options),
       ]
+      requireVisible(mountpoint)
       await volumes.stage({ id, mountpoint, servers, flags }, credentials)
       return {}
     },
@@ -54,23 +69,33 @@ export function nodeService(
     },
 
     async NodePublishVolume(request) {
-      await volumes.publish(required('volume_id', request.volumeId), {
-        target: pathOf('target_path', request.targetPath),
-        readOnly: checkCapability(request.volumeCapability).readOnly || request.readonly,
-        mountpoint: pathOf('staging_target_path', request.stagingTargetPath),
-      })
+      const id = required('volume_id', request.volumeId)
+      const target = pathOf('target_path', request.targetPath)
+      const readOnly = checkCapability(request.volumeCapability).readOnly || request.readonly
+      const mountpoint = pathOf('staging_target_path', request.stagingTargetPath)
+      requireVisible(target)
+      await volumes.publish(id, { target, readOnly, mountpoint })
       return {}
     },
 
     async NodeUnpublishVolume({ volumeId, targetPath }) {
-      await volumes.unpublish(required('volume_id', volumeId), pathOf('target_path', targetPath))
+      const id = required('volume_id', volumeId)
+      const target = pathOf('target_path', targetPath)
+      await volumes.unpublish(id, target)
+      events.forget(target)
       return {}
     },
 
-    NodeGetVolumeStats({ volumeId, volumePath }) {
+    async NodeGetVolumeStats({ volumeId, volumePath }) {
       const path = tablePath(required('volume_path', volumePath))
-      if (volumes.isAt(required('volume_id', volumeId), path)) return statistics(path)
-      throw new CsiError('NOT_FOUND', `volume ${quoted(volumeId)} is not mounted at ${volumePath}`)
+      if (!volumes.isAt(required('volume_id', volumeId), path))
+        throw new CsiError(
+          'NOT_FOUND',
+          `volume ${quoted(volumeId)} is not mounted at ${volumePath}`,
+        )
+      const reply = await statistics(path)
+      void events.report(path, reply.volumeCondition)
+      return reply
     },
   }
 }

@@ -1,12 +1,20 @@
 /** NodeVolumes: one FUSE mount for each staged volume, and a bind mount of it for each pod. */
 
-import { mkdirSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { delay, type Env, forEachConcurrently, KeyedMutex } from '@ashlar/core'
 import { volumeAt } from '@ashlar/fuse'
 import { findWorker, type MountStatus, socketDirectory, workerSockets } from '@ashlar/host'
 import { CsiError, quoted } from '../grpc/status.ts'
-import { bind, bindReadOnly, isReadOnly, statfs, unbind, unmount } from './kernel-mounts.ts'
+import {
+  bind,
+  bindReadOnly,
+  createMountPoint,
+  isReadOnly,
+  statfs,
+  unbind,
+  unmount,
+} from './kernel-mounts.ts'
 import type { Records, Staged } from './records.ts'
 import type { Workers } from './workers.ts'
 
@@ -169,7 +177,7 @@ export class NodeVolumes {
     if (!this.#workers.pids.has(Number.parseInt(this.#records.read(id, 'process') ?? '', 10)))
       await this.#workers.endLeftover(id)
     await unmount(mountpoint, { lazy: true })
-    mkdirSync(mountpoint, { recursive: true, mode: 0o750 })
+    createMountPoint(mountpoint)
     await this.#workers.start(staged)
     const deadline = clock.monotonic() + HOLDER_MS_MAX
     while (
