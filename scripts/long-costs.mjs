@@ -97,7 +97,7 @@ export const LONG_COSTS = {
   'e2e/shares.long.test.ts': { 'an SMB share': 60, 'an NFS share': 80, rest: 60 },
   'e2e/system-packages.long.test.ts': 'it bootstraps Debian, with tools that .ci/run does not install',
   'e2e/torture-seeds.long.test.ts': 200,
-  'e2e/torture-shares.long.test.ts': 130,
+  'e2e/torture-shares.long.test.ts': 200,
   'e2e/torture.long.test.ts': 350,
   'e2e/units.long.test.ts': 5,
   'e2e/upgrade.long.test.ts': 'it builds the previous release from git history, in about 300 s',
