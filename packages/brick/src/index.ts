@@ -119,6 +119,7 @@ export {
   purgeSnapshotsDurably,
   writeRecord as writeSnapshotRecord,
 } from './storage/snapshot/layout.ts'
+export { type HeldSpace, type HeldSpan, measureHeldSpace } from './storage/snapshot/held-space.ts'
 export { measureSnapshot, methodOf as snapshotMethodOf } from './storage/snapshot/space.ts'
 export {
   type MirrorProgress,

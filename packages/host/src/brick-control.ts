@@ -11,7 +11,7 @@ type Handlers = ProcessControl &
   XlatorControls['features/changelog'] &
   Pick<XlatorControls['features/bitrot-stub'], 'bitrot'> &
   Pick<XlatorControls['features/quota'], 'quota-report' | 'quota-totals' | 'quota-locate'> &
-  Pick<XlatorControls['protocol/server'], 'dropouts'> &
+  Pick<XlatorControls['protocol/server'], 'dropouts' | 'activity'> &
   Pick<XlatorControls['storage/posix'], 'move' | 'snapshot'>
 type ArgumentsOf<H> = H extends (request: infer A) => unknown ? A : never
 
@@ -38,6 +38,7 @@ export const CONTROL_TARGETS: Readonly<Record<ControlKind, keyof XlatorControls 
   'quota-totals': 'features/quota',
   'quota-locate': 'features/quota',
   dropouts: 'protocol/server',
+  activity: 'protocol/server',
   move: 'storage/posix',
   snapshot: 'storage/posix',
   bitrot: 'features/bitrot-stub',

@@ -17,9 +17,6 @@ export class UnsupportedVolumeError extends Error {
   override name = 'UnsupportedVolumeError'
 }
 
-/** Debug and performance translators are skipped without a warning. */
-const QUIET = /^(performance|debug)\//
-
 /** Throws UnsupportedVolumeError if a required translator is missing. */
 export function definitionsFor(
   volfile: Volfile,
@@ -41,10 +38,11 @@ export function definitionsFor(
     }
     if (definitions.has(node.type)) continue
     definitions.set(node.type, passThrough(node.type))
-    if (!QUIET.test(node.type)) missing.push(node.type)
+    missing.push(node.type)
   }
+  // Every default volfile has some. `volume set` warns of an option that has no effect.
   if (missing.length > 0)
-    log.warning('skipping translators that have no effect in Ashlar', { types: missing.join(' ') })
+    log.debug('skipping translators that have no effect in Ashlar', { types: missing.join(' ') })
   return definitions
 }
 

@@ -9,7 +9,9 @@ import {
   emptyBrick,
   type EmptyBricks,
   findRetainedFile,
+  type HeldSpace,
   markForEmptyBricks,
+  measureHeldSpace,
   measureSnapshot,
   type MirrorProgress,
   type Omitted,
@@ -30,6 +32,7 @@ export const SNAPSHOT_TASK_FLAG = '--snapshot-task'
 /** `id` is the snapshot's; null empties a brick that lacks it, or measures the spare tree. `blame` names the empty bricks of the set. */
 export type SnapshotTask = { readonly brickPath: string } & Readonly<
   | { kind: 'measure'; id: string | null }
+  | { kind: 'held'; ids: readonly string[]; budgetMs: number }
   | { kind: 'unhealed'; gfids: readonly string[] | undefined }
   | { kind: 'check'; id: string }
   | SnapshotHealTask
@@ -43,6 +46,7 @@ export type SnapshotTask = { readonly brickPath: string } & Readonly<
 
 interface Results {
   measure: SnapshotUsage | null
+  held: HeldSpace
   unhealed: UnhealedObject[]
   check: RestoreNeeds
   heal: SnapshotHealResult
@@ -65,6 +69,8 @@ export async function runSnapshotTask(
   switch (task.kind) {
     case 'measure':
       return measureSnapshot(brickPath, task.id)
+    case 'held':
+      return measureHeldSpace(env.clock, task)
     case 'retained':
       return findRetainedFile(env, brickPath, task.autoCommitSeconds, onProgress)
     case 'delete':

@@ -14,6 +14,8 @@ const XFS_SUPER_MAGIC = 0x58465342
 const HEADER_BYTES = 32
 const EXTENT_BYTES = 56
 const EXTENT_LAST = 0x1
+const EXTENT_UNKNOWN = 0x2
+const EXTENT_INLINE = 0x200
 const EXTENT_UNWRITTEN = 0x800
 const EXTENT_SHARED = 0x2000
 /** Extents of any kind that one call inspects. */
@@ -54,6 +56,33 @@ export function unsharedShare(fd: number): number {
     if ((map.readUInt32LE(at + 40) & EXTENT_SHARED) === 0) unshared += length
   }
   return all === 0 ? 0 : unshared / all
+}
+
+export interface DiskExtent {
+  /** Addresses on the file system's disk, in bytes. */
+  readonly start: number
+  readonly end: number
+  /** Another file has some of these blocks too. */
+  readonly shared: boolean
+}
+
+/** All extents that have blocks of their own, or −errno. */
+export function diskExtents(fd: number): DiskExtent[] | number {
+  const extents: DiskExtent[] = []
+  for (let offset = 0, count = EXTENTS_MAX; count === EXTENTS_MAX; ) {
+    const map = extentMap(fd, offset)
+    if (typeof map === 'number') return map
+    count = map.readUInt32LE(20)
+    for (let at = HEADER_BYTES; at < HEADER_BYTES + count * EXTENT_BYTES; at += EXTENT_BYTES) {
+      const start = Number(map.readBigUInt64LE(at + 8))
+      const length = Number(map.readBigUInt64LE(at + 16))
+      const flags = map.readUInt32LE(at + 40)
+      offset = Number(map.readBigUInt64LE(at)) + length
+      if ((flags & (EXTENT_UNKNOWN | EXTENT_INLINE)) === 0)
+        extents.push({ start, end: start + length, shared: (flags & EXTENT_SHARED) !== 0 })
+    }
+  }
+  return extents
 }
 
 /** Equal for two files of a file system only if they have the same blocks. Undefined if that is unknown. */

@@ -22,6 +22,7 @@ import {
   livenessProgram,
 } from '@ashlar/wire'
 import type { Throttle } from '../throttle.ts'
+import { Activity } from './activity.ts'
 import type { Brick } from './brick.ts'
 import type { Callers } from './callers.ts'
 import { mayWait, runCompound } from './compound.ts'
@@ -67,6 +68,7 @@ export interface CallsDeps {
 }
 
 export class Calls {
+  readonly activity: Activity
   readonly #self: XlatorSelf<ServerOptions>
   readonly #callers: Callers
   readonly #liveness: Liveness
@@ -74,6 +76,7 @@ export class Calls {
   readonly #throttle: Throttle
 
   constructor({ self, callers, liveness, diskQueue, throttle }: CallsDeps) {
+    this.activity = new Activity(self.env.clock)
     this.#self = self
     this.#callers = callers
     this.#liveness = liveness
@@ -191,7 +194,10 @@ export class Calls {
       session.waiting += 1
       session.waitingBytes += call.size
     } else session.begun()
-    attempt(() => this.#asCaller(call, session, run)).then(
+    const startedAt = this.activity.samplers > 0 ? this.#self.env.clock.monotonic() : undefined
+    const running = attempt(() => this.#asCaller(call, session, run))
+    if (startedAt !== undefined) this.activity.count(session, waits, running, startedAt)
+    running.then(
       result => {
         if (waits) this.#waited(call, session, result)
         else session.ended()

@@ -35,6 +35,7 @@ import {
 } from '@ashlar/transport'
 import { handshakeProgram, type RequestOf } from '@ashlar/wire'
 import type { BrickServices } from '../services.ts'
+import type { ActivitySample } from './activity.ts'
 import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
 import { refusal } from './authentication.ts'
 import { Brick } from './brick.ts'
@@ -275,6 +276,11 @@ export class Server implements Xlator {
 
   dropouts(): Dropout[] {
     return this.#liveness.dropouts.recent()
+  }
+
+  activity({ ms }: { ms: number }): Promise<ActivitySample> {
+    const sessions = () => Array.from(this.#clients.values(), ({ session }) => session)
+    return this.#calls.activity.sample(ms, sessions)
   }
 
   *pendingCalls(): IterableIterator<PendingCall> {

@@ -101,3 +101,17 @@ test('a blocked lock, and a compound with one, until their replies', async () =>
   await compound
   await until('no call is left', WAIT_MS, () => calls().length === 0)
 })
+
+test('a sample of activity has the calls of each client that were made during it', async () => {
+  const busy = await brick.mount()
+  await brick.mount()
+  const { top, inodes } = busy.graph
+  const statfs = async () => good(await top.statfs(ctx, { loc: inodeLoc(inodes.root) }))
+  await statfs()
+  const sampling = server.activity({ ms: 1000 })
+  await Promise.all([statfs(), statfs(), statfs()])
+  const [first, second] = (await sampling).clients
+  expect(first).toMatchObject({ calls: 3, timedCalls: 3, pending: 0 })
+  expect(Math.min(first!.busyMs, first!.bytesSent, first!.bytesReceived)).toBeGreaterThan(0)
+  expect(second).toMatchObject({ calls: 0, busyMs: 0 })
+})

@@ -5,6 +5,7 @@
 import { addressText, type Dropout, type Fd } from '@ashlar/core'
 import type { IncomingCall } from '@ashlar/transport'
 import { type CompoundStep, compoundProgram } from '@ashlar/wire'
+import type { ActivitySample } from './activity.ts'
 import type { Brick } from './brick.ts'
 import type { Session } from './session.ts'
 
@@ -61,6 +62,8 @@ export interface ServerControl {
   servedClients(): Iterable<ServedClient>
   pendingCalls(): Iterable<PendingCall>
   dropouts(): Dropout[]
+  /** Resolves after `ms`. */
+  activity(request: { ms: number }): Promise<ActivitySample>
 }
 
 export function servedClient(session: Session): ServedClient {

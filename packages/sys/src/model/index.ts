@@ -38,6 +38,6 @@ export {
 export {
   alignedBuffer, blocksRead, bootId, createSubvolume, deleteSubvolume, dropCachedPages, flock,
   geteuid, hasReflinks, isCached, isOnBtrfs, isSubvolume, kernelRelease, maySetAnyAttributes,
-  mountId, nextTurn, openFilesMax, readahead, sharedExtentsDigest, umask, unsharedShare,
+  diskExtents, mountId, nextTurn, openFilesMax, readahead, sharedExtentsDigest, umask, unsharedShare,
   unwrittenRanges, warmAttributes, warmEntries, warmObject, whenThawed,
 } from './system.ts'

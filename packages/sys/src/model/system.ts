@@ -66,5 +66,6 @@ export const isSubvolume = (): boolean => false
 export const createSubvolume = (): number => -Errno.ENOTTY
 export const deleteSubvolume = (): Promise<number> => Promise.resolve(-Errno.EINVAL)
 export const unwrittenRanges = (): number => -Errno.EOPNOTSUPP
+export const diskExtents = (): number => -Errno.EOPNOTSUPP
 export const unsharedShare = (): number => -Errno.EOPNOTSUPP
 export const sharedExtentsDigest = (): undefined => undefined

@@ -35,6 +35,7 @@ import { index } from '../../features/index/index.ts'
 import { brickStorage } from '../index.ts'
 import { openTree, VOLUME_ID_KEY } from '../posix/setup.ts'
 import { takeSnapshot } from './coordinator.ts'
+import { measureHeldSpace } from './held-space.ts'
 import { createBrickDirectory, deleteSnapshot, listSnapshots, purgeSnapshots } from './layout.ts'
 import { HOLD_MS_MAX, snapshotPath } from './protocol.ts'
 import { cloneSnapshot, restoreSnapshot } from './restore.ts'
@@ -225,6 +226,32 @@ describe.each(['scratch', ...longCases('xfs', 'btrfs').filter(() => !lacksDisks(
       execFileSync('sync', ['-f', home])
       expect(await held()).toBe(8)
       expect(await measureSnapshot(root, VOLUME_ID)).toBeUndefined()
+    })
+
+    test('holds deleted and overwritten data together with the other snapshots that have it', async () => {
+      const ids: string[] = []
+      const snapshot = async () => {
+        await take()
+        ids.push(id)
+      }
+      await brick.volume.write('/kept', 'k'.repeat(2 * MiB))
+      await snapshot()
+      await brick.volume.write('/export', 'x'.repeat(8 * MiB))
+      await snapshot()
+      await snapshot()
+      const { method } = await send('report')
+      good(await brick.volume.unlink('/export'))
+      await write('/kept', 'y'.repeat(2 * MiB))
+      execFileSync('sync', ['-f', home])
+      const held = await measureHeldSpace(systemClock, { brickPath: root, ids, budgetMs: WAIT_MS })
+      const spans = held.spans
+        .map(({ first, last, bytes }) => `${first}-${last}: ${Math.round(bytes / MiB)}`)
+        .filter(text => !text.endsWith(' 0'))
+      expect([held.exact, ...spans.sort()]).toEqual(
+        method === 'copy' ? [true, '0-0: 2', '1-1: 10', '2-2: 10'] : [true, '0-2: 2', '1-2: 8'],
+      )
+      const hurried = await measureHeldSpace(systemClock, { brickPath: root, ids, budgetMs: 0 })
+      expect(hurried.exact).toBe(false)
     })
 
     test('has the heal indices of the cut', async () => {

@@ -10,7 +10,7 @@ import type { Tree } from '../posix/tree.ts'
 import { completePath, readRecord, sparePath } from './layout.ts'
 import type { SnapshotEstimate, SnapshotMethod, SnapshotUsage } from './protocol.ts'
 
-const SECTOR_BYTES = 512
+export const SECTOR_BYTES = 512
 const MiB = 1024 * 1024
 /** Gfids are random, so the first handles in sorted order are a fair sample. */
 const ESTIMATE_SAMPLE = 16_384
@@ -104,6 +104,11 @@ export function overheadOf(method: SnapshotMethod, files: number): number {
   return files * OBJECT_BYTES + directories * DIRECTORY_BYTES
 }
 
+/** The share of all possible gfids that sort before this one. It is never 0. */
+export function gfidShare(gfid: Gfid): number {
+  return (Buffer.from(gfid, 'latin1').readUInt32BE() + 1) / 2 ** 32
+}
+
 /** Counts a brick's objects and sums `bytesOf`. Beyond `countMax` objects, it extrapolates. */
 async function sample(
   root: string,
@@ -115,7 +120,7 @@ async function sample(
     let [files, bytes, share] = [0, 0, 1]
     for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0; ) {
       if (files >= countMax) {
-        share = (Buffer.from(page[0] as Gfid, 'latin1').readUInt32BE() + 1) / 2 ** 32
+        share = gfidShare(page[0] as Gfid)
         break
       }
       for (const gfid of page) {
