@@ -162,6 +162,9 @@ describe.skipIf(skipped !== undefined)('protection', { timeout: 240_000 }, () =>
     await gluster(`webhook add ${url}/starts VOLUME_START`)
     expect(await item('bare', 'alerts')).toMatchObject({ state: 'gap' })
     await gluster(`webhook add ${url}/all`)
+    const untested = await item('bare', 'alerts')
+    expect(untested).toMatchObject({ state: 'gap' })
+    await gluster(untested?.remedy?.replace('gluster ', '') ?? '')
     expect(await item('bare', 'alerts')).toMatchObject({ summary: 'Events go to 1 webhook.' })
     status = 503
     await gluster('volume set bare user.note 1')

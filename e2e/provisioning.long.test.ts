@@ -227,4 +227,12 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     await gluster(`--mode=script peer detach ${host}`)
     await until('the key is deleted', 30_000, () => !existsSync(key))
   })
+
+  test('with --wait, grow returns when its rebalance has ended', async () => {
+    await gluster('volume provision waited distribute 1MB')
+    const { result } = JSON.parse(
+      await gluster('--wait --json volume grow waited 1MB distribute 1'),
+    )
+    expect(result.job).toMatchObject({ kind: 'grow', state: 'completed' })
+  })
 })

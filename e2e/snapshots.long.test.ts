@@ -263,6 +263,35 @@ describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () =>
     )
   })
 
+  test('of a schedule are named after the time at which they are taken, also if that is late', async () => {
+    await using site = await start()
+    const { cluster, run, json } = site
+    await cluster.volume('gv0', 1)
+    await run('volume stop gv0')
+    await run('snapshot schedule gv0 monthly 1')
+    const late = Date.now() + 2000
+    await until('the snapshot is late', WAIT_MS, () => Date.now() > late)
+    await run('volume start gv0')
+    const name = await until(
+      'it is taken',
+      WAIT_MS,
+      async () => (await json('snapshot list')).snapshots[0]?.name,
+    )
+    const time = name.replace(/.*GMT-(\d+)\.(\d+)\.(\d+)-(\d+)\.(\d+)\.(\d+)/, '$1-$2-$3T$4:$5:$6Z')
+    expect(Date.parse(time)).toBeGreaterThan(late - 1000)
+  })
+
+  test('are deleted from one through another, and not if either is wrong', async () => {
+    await using site = await start()
+    const { cluster, run, json, stderr } = site
+    await cluster.volume('gv0', 1)
+    for (const name of ['a', 'b', 'c', 'd']) await run(`snapshot create ${name} gv0 no-timestamp`)
+    expect(await stderr('snapshot delete c through b')).toContain('not a later snapshot')
+    expect(await stderr('snapshot delete b through x')).toContain('(x) does not exist')
+    await run('snapshot delete b through c')
+    expect((await json('snapshot list')).snapshots).toMatchObject([{ name: 'a' }, { name: 'd' }])
+  })
+
   test('of a schedule leave no spare tree when the operator deletes them', async () => {
     await using site = await start()
     const { cluster, run, json, trees } = site

@@ -11,9 +11,11 @@ const IN_EVERY_RUN = 'every CI run has it'
 // biome-ignore format: one line for each file or part
 export const LONG_COSTS = {
   'e2e/alert-rules.long.test.ts': '.ci/run does not install Prometheus',
+  'e2e/alerts.long.test.ts': 170,
   'e2e/api.long.test.ts': 60,
+  'e2e/bad-week.long.test.ts': { 'Friday': 150, rest: 170 },
   'e2e/brick-place.long.test.ts': { 'wrong place': 40, rest: 80 },
-  'e2e/console.long.test.ts': 95,
+  'e2e/console.long.test.ts': 115,
   'e2e/csi.long.test.ts': 60,
   'e2e/diagnostics.long.test.ts': 45,
   'e2e/empty-brick.long.test.ts': 30,
@@ -31,6 +33,8 @@ export const LONG_COSTS = {
   'e2e/kubernetes.long.test.ts': '.ci/run does not install Kubernetes',
   'e2e/moving-locks.long.test.ts': 100,
   'e2e/quota-edges.long.test.ts': 40,
+  'e2e/remedies.long.test.ts': 230,
+  'e2e/report.long.test.ts': 50,
   'e2e/manageiq.long.test.ts': 55,
   'e2e/manual.long.test.ts': 120,
   'e2e/multiplex.long.test.ts': 50,

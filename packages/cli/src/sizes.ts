@@ -1,21 +1,17 @@
 /** Sizes on the command line. As in GlusterFS, the units are powers of 1024 however they are spelled. */
 
-import { readSize } from '@ashlar/contract'
-import { UsageError } from './command.ts'
+import { readingWarning, readSize } from '@ashlar/contract'
+import { type CommandInput, UsageError } from './command.ts'
 
-const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
+export { sizeText } from '@ashlar/contract'
 
 /** `512MB`, `1.5T`, `10GiB`, or bytes. */
-export function parseSize(word: string): number {
+export function parseSize({ terminal }: CommandInput, word: string): number {
   const bytes = readSize(word)
+  const warning = readingWarning(word)
+  if (warning !== undefined) terminal.err(`Warning: ${warning}`)
   if (bytes > 0) return bytes
   throw new UsageError(`${word} is not a size between 1 byte and 8 PiB, such as 100GB`)
-}
-
-export function sizeText(bytes: number | null | undefined): string {
-  if (bytes === null || bytes === undefined) return '-'
-  const power = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
-  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${UNITS[power]}`
 }
 
 /** `9.8GB`, in units of 1024. */

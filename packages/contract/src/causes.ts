@@ -31,6 +31,11 @@ export function groupByCause(problems: readonly HealthProblem[]): ProblemGroup[]
   return groups.sort((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
 }
 
+/** The remedy and its alternatives, one on each line. */
+export function remedyLines({ remedy, alternatives = [] }: ProblemCause): string[] {
+  return [`Remedy: ${remedy}`, ...alternatives.map(each => `${each.condition}: ${each.remedy}`)]
+}
+
 /** Undefined if all files are available. */
 export function unavailableText(volumes: readonly UnavailableVolume[]): string | undefined {
   const parts = [true, false].flatMap(all => {

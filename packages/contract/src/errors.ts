@@ -199,6 +199,16 @@ export const MANAGEMENT_ERRORS = {
     exitStatus: 1,
     meaning: 'A webhook has this URL already, or the pool has too many webhooks.',
   },
+  ALERT_DESTINATION_NOT_FOUND: {
+    httpStatus: 404,
+    exitStatus: 1,
+    meaning: 'There is no such destination of alerts.',
+  },
+  ALERT_DESTINATION_REFUSED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'A destination has these settings already, or the pool has too many destinations.',
+  },
   VOLFILE_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'No volfile has this id.' },
   NOT_AVAILABLE: {
     httpStatus: 501,

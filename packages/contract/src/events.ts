@@ -1,6 +1,7 @@
 /** Events of the pool, under GlusterFS's names, and the webhooks that receive them. */
 
 import * as z from 'zod'
+import { deliveryTest } from './alerts.ts'
 import { tagged } from './operation.ts'
 
 export const EVENTS_PAGE_MAX = 1000
@@ -85,6 +86,8 @@ export const webhookDelivery = z.object({
   dropped: z.number().int(),
   /** Why the latest attempt failed; null if it succeeded. */
   failure: z.string().nullable(),
+  /** The latest delivery or test has succeeded. False also before the first. */
+  confirmed: z.boolean().optional(),
 })
 
 export type WebhookDelivery = z.infer<typeof webhookDelivery>
@@ -105,13 +108,6 @@ export type WebhookView = z.infer<typeof webhookView>
 export const createdWebhook = webhookView.extend({ secret: z.string() })
 
 export type CreatedWebhook = z.infer<typeof createdWebhook>
-
-/** The result of sending a test event from each server. */
-export const webhookTest = z.object({
-  servers: z.array(z.object({ server: z.string(), failure: z.string().nullable() })),
-})
-
-export type WebhookTest = z.infer<typeof webhookTest>
 
 export const EVENT_OPERATIONS = tagged('events', {
   listEvents: {
@@ -155,6 +151,6 @@ export const EVENT_OPERATIONS = tagged('events', {
     method: 'POST',
     path: '/v1/webhooks/:id/test',
     summary: 'Sends the event WEBHOOK_TEST to a webhook from every server.',
-    reply: webhookTest,
+    reply: deliveryTest,
   },
 })

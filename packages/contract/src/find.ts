@@ -39,7 +39,7 @@ export const findSessionRequest = z.object({
   name: z
     .string()
     .max(255)
-    .regex(/^\w[\w.-]*$/, "use letters, digits, '_', '.' and '-'"),
+    .regex(/^\w[\w.-]*$/, "must have only letters, digits, '_', '.' and '-'"),
 })
 
 export const FIND_OPERATIONS = tagged('glusterfind', {

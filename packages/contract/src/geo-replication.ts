@@ -127,7 +127,7 @@ export const geoAttachment = geoSecondary.extend({
   /** Replaces the invitation's token if the caller has displaced another primary. */
   token: z
     .string()
-    .regex(/^\w{1,128}$/)
+    .regex(/^\w{1,128}$/, 'must be 1 to 128 letters, digits or underscores')
     .optional(),
   /** The secondary is a secure volume. Absent in 0.2.0. */
   secure: z.boolean().optional(),

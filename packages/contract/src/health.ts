@@ -47,6 +47,7 @@ export const problemCode = z.enum([
   'PROCESS_OUTDATED',
   'VOLFILE_REJECTED',
   'VOLUME_UNSUPPORTED',
+  'ALERTS_FAILING',
 ])
 export type ProblemCode = z.infer<typeof problemCode>
 
@@ -73,10 +74,14 @@ export const problemCause = z.object({
   /** A shell command. Words in capitals are for the operator to fill in. */
   remedy: z.string(),
   action: remedyAction.optional(),
+  /** The remedies of other situations. A `condition` reads like "If the disk can be repaired". */
+  alternatives: z.array(z.object({ condition: z.string(), remedy: z.string() })).optional(),
   /** The name of the affected volume, and the ids of the affected server and brick. */
   volume: z.string().optional(),
   serverId: z.string().optional(),
   brickId: z.string().optional(),
+  /** Tells problems with the same code and volume apart where those ids do not, as a directory does. */
+  subject: z.string().optional(),
 })
 export type ProblemCause = z.infer<typeof problemCause>
 

@@ -5,6 +5,8 @@
  */
 
 export * from './access.ts'
+export * from './activity.ts'
+export * from './alerts.ts'
 export * from './bricks.ts'
 export * from './causes.ts'
 export * from './clients.ts'
@@ -29,6 +31,7 @@ export * from './process-state.ts'
 export * from './protection.ts'
 export * from './provisioning.ts'
 export * from './quota.ts'
+export * from './report.ts'
 export * from './shares.ts'
 export * from './snapshots.ts'
 export * from './status.ts'

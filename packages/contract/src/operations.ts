@@ -5,6 +5,8 @@
 
 import * as z from 'zod'
 import { ACCESS_OPERATIONS } from './access.ts'
+import { ACTIVITY_OPERATIONS } from './activity.ts'
+import { ALERT_OPERATIONS } from './alerts.ts'
 import { BRICK_OPERATIONS } from './bricks.ts'
 import { CLIENT_OPERATIONS } from './clients.ts'
 import { DIAGNOSTIC_OPERATIONS } from './diagnostics.ts'
@@ -22,6 +24,7 @@ import { POOL_OPERATIONS } from './pool.ts'
 import { PROTECTION_OPERATIONS } from './protection.ts'
 import { PROVISIONING_OPERATIONS } from './provisioning.ts'
 import { QUOTA_OPERATIONS } from './quota.ts'
+import { REPORT_OPERATIONS } from './report.ts'
 import { SHARE_OPERATIONS } from './shares.ts'
 import { SNAPSHOT_OPERATIONS } from './snapshots.ts'
 import { SERVER_OPERATIONS, STATUS_OPERATIONS } from './status.ts'
@@ -45,8 +48,11 @@ export const OPERATIONS = {
   ...FIND_OPERATIONS,
   ...JOB_OPERATIONS,
   ...EVENT_OPERATIONS,
+  ...ALERT_OPERATIONS,
   ...METRIC_OPERATIONS,
   ...DIAGNOSTIC_OPERATIONS,
+  ...ACTIVITY_OPERATIONS,
+  ...REPORT_OPERATIONS,
   ...ACCESS_OPERATIONS,
   ...CLIENT_OPERATIONS,
   ...INVENTORY_OPERATIONS,

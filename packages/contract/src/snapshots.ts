@@ -99,6 +99,18 @@ export const snapshotStatus = snapshotView.extend({
 })
 export type SnapshotStatus = z.infer<typeof snapshotStatus>
 
+/** In usable space, as the volume's capacity. Null: no brick of some set could be measured. */
+export const snapshotSpace = z.object({
+  volume: z.string(),
+  /** The space that deleting all snapshots of the volume would free. */
+  heldBytes: z.number().nullable(),
+  /** The figures are extrapolated from a sample of the files. */
+  estimated: z.boolean(),
+  /** Oldest first. `freedBytes` is for deleting that snapshot and all older ones. */
+  snapshots: z.array(z.object({ name: z.string(), freedBytes: z.number().nullable() })),
+})
+export type SnapshotSpace = z.infer<typeof snapshotSpace>
+
 export const createSnapshotRequest = z.object({
   name: z.string().max(SNAPSHOT_NAME_LENGTH_MAX),
   /** Appends `_GMT-YYYY.MM.DD-HH.MM.SS` to the name. */
@@ -174,6 +186,14 @@ export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
     summary: 'A snapshot, with the method and the space on each brick.',
     access: 'read-only',
     reply: snapshotStatus,
+  },
+  getSnapshotSpace: {
+    method: 'GET',
+    path: '/v1/volumes/:name/snapshot-space',
+    summary:
+      "Measures what a volume's snapshots hold together, and what deleting the oldest would free.",
+    access: 'read-only',
+    reply: snapshotSpace,
   },
   createSnapshot: {
     method: 'POST',

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { readCount, readDate, readDuration, readSize } from './values.ts'
+import { readCount, readDate, readDuration, readingWarning, readSize } from './values.ts'
 
 test.each([
   ['10 GB', 10 * 2 ** 30, readSize],
@@ -29,3 +29,12 @@ test.each([
   ['01/02/2030', 'the day or the month', readDate],
   ['1900000000000', 'milliseconds', readDate],
 ])('%s is refused: %s', (text, cause, read) => expect(() => read(text)).toThrow(cause))
+
+test('a point that may mark thousands is read as a decimal point, with a warning', () => {
+  expect(readSize('1.500MB')).toBe(1.5 * 2 ** 20)
+  expect(readingWarning('1.500MB')).toBe(
+    "'1.500MB' is read as 1.5 MB. If the point marks thousands, write 1500MB.",
+  )
+  for (const text of ['1.5MB', '0.500GB', '1500.250MB', '1.500x'])
+    expect(readingWarning(text)).toBeUndefined()
+})

@@ -51,6 +51,15 @@ export function readSize(text: string, defaultUnit = 'B'): number {
   throw new ValueError(`'${text}' is not a size below 8 PiB, such as 512MB or 1.5 GiB`)
 }
 
+/** For `1.500MB`, which is accepted as 1.5 MB although many people write thousands so. Otherwise undefined. */
+export function readingWarning(text: string): string | undefined {
+  const [, whole, fraction, unit = ''] =
+    /^([1-9]\d{0,2})\.(\d{3})\s*([a-z]+)$/i.exec(text.trim()) ?? []
+  if (!isUnit(unit)) return undefined
+  const amount = Number(`${whole}.${fraction}`)
+  return `'${text}' is read as ${amount} ${unit}. If the point marks thousands, write ${whole}${fraction}${unit}.`
+}
+
 export function readCount(text: string): number {
   const { amount, unit } = quantityOf(text)
   if (unit === '' && Number.isSafeInteger(amount)) return amount
@@ -100,4 +109,13 @@ export function readIfValid(read: (text: string) => number, text: string): numbe
     if (error instanceof ValueError && !(error instanceof AmbiguousValueError)) return undefined
     throw error
   }
+}
+
+const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
+
+/** `1.5 GiB`, or a dash for an unknown size. */
+export function sizeText(bytes: number | null | undefined): string {
+  if (bytes === null || bytes === undefined) return '-'
+  const power = Math.min(BYTE_UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
+  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${BYTE_UNITS[power]}`
 }

@@ -1,6 +1,7 @@
 /** The grammar of the commands for logs, profiles and state dumps. */
 
 import type { GrammarRow } from '../grammar.ts'
+import { volumeActivity } from './activity.ts'
 import { clearLocks } from './clear-locks.ts'
 import { getState, volumeStatedump } from './dumps.ts'
 import { logFilename, logLocate, logRotate, logVolumeFirst } from './log.ts'
@@ -35,6 +36,14 @@ export const DIAGNOSTIC_ROWS: readonly GrammarRow[] = [
     help: 'the same as `volume log rotate`, in the word order of GlusterFS 10',
     helpClass: 'volume',
     run: logVolumeFirst,
+  },
+  {
+    words: 'volume activity',
+    pattern: 'volume activity <VOLNAME> [seconds <COUNT>]',
+    help: 'measure the present operations, bytes and latency of each client and brick',
+    helpClass: 'volume',
+    spelledOut: true,
+    run: volumeActivity,
   },
   {
     words: 'volume profile',

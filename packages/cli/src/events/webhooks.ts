@@ -1,9 +1,10 @@
 /** `webhook add`, `list`, `test` and `delete`. */
 
 import type { WebhookView } from '@ashlar/contract'
-import { type Command, type CommandInput, UsageError } from '../command.ts'
+import { type Command, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element, type XmlElement } from '../xml.ts'
+import { idOf, reportDeliveryTest } from './deliveries.ts'
 
 export const webhookAdd: Command = input => {
   const [url, ...events] = input.words
@@ -30,24 +31,8 @@ export const webhookList: Command = async input => {
   })
 }
 
-export const webhookTest: Command = input => {
-  const id = idOf(input)
-  return reporting(input, failed('test'), async () => {
-    const { servers } = await input.api.call('testWebhook', { id })
-    const passed = servers.every(({ failure }) => failure === null)
-    const result = passed ? SUCCESS : { ret: -1, errno: 0, message: 'A delivery has failed.' }
-    const lines = servers.map(({ server, failure }) => `${server}: ${failure ?? 'delivered'}`)
-    const elements = servers.map(({ server, failure }) =>
-      element('server', [element('hostname', server), element('failure', failure ?? '')]),
-    )
-    show(input, {
-      json: { servers },
-      xml: () => cliOutput(result, [element('servers', elements)]),
-      text: () => input.terminal.out(lines.join('\n')),
-    })
-    return passed ? 0 : 1
-  })
-}
+export const webhookTest: Command = input =>
+  reportDeliveryTest(input, 'webhook test', input.api.call('testWebhook', { id: idOf(input) }))
 
 export const webhookDelete: Command = input => {
   const id = idOf(input)
@@ -59,11 +44,6 @@ export const webhookDelete: Command = input => {
       text: () => input.terminal.out('webhook delete: success'),
     })
   })
-}
-
-function idOf({ words: [id, ...rest] }: CommandInput): string {
-  if (id === undefined || rest.length > 0) throw new UsageError('')
-  return id
 }
 
 function failed(verb: string): { text: (message: string) => string } {
@@ -91,7 +71,9 @@ function webhookElement({ id, url, events, deliveries }: WebhookView): XmlElemen
     ...deliveries.map(delivery =>
       element(
         'delivery',
-        Object.entries(delivery).map(([key, value]) => element(key, value ?? '')),
+        Object.entries(delivery).map(([key, value]) =>
+          element(key, typeof value === 'boolean' ? Number(value) : (value ?? '')),
+        ),
       ),
     ),
   ])

@@ -26,7 +26,7 @@ const create: Command = input => {
       name,
       volumes: volumes.split(','),
       readOnly: given.has('read-only'),
-      days: countOf(given, 'days', text => readDuration(text, 'd') / readDuration('1d')),
+      days: daysOf(given),
     },
   })
   return report(input, { title: 'client create', key: 'client' }, request, ({ credentials }) => [
@@ -62,7 +62,7 @@ const revoke: Command = input => {
 const renew: Command = input => {
   const [name, ...rest] = input.words
   if (name === undefined) throw new UsageError('')
-  const days = countOf(keywords(rest, { valued: ['days'] }), 'days')
+  const days = daysOf(keywords(rest, { valued: ['days'] }))
   const request = input.api.call('renewClient', { name, body: { days } })
   return report(input, { title: 'client renew', key: 'client' }, request, ({ credentials }) => [
     credentials.trimEnd(),
@@ -90,6 +90,10 @@ function authorityStep(step: 'replace' | 'retire'): Command {
       ...authorityLines(reply),
     ])
   }
+}
+
+function daysOf(given: ReadonlyMap<string, string>): number | undefined {
+  return countOf(given, 'days', text => readDuration(text, 'd') / readDuration('1d'))
 }
 
 function authorityLines({ current, previous, outdatedClients }: ClientAuthority): string[] {

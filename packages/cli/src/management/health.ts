@@ -5,6 +5,7 @@ import {
   type InventoryPool,
   printable,
   type ProblemGroup,
+  remedyLines,
   unavailableText,
 } from '@ashlar/contract'
 import type { Command } from '../command.ts'
@@ -40,7 +41,7 @@ function groupLines({ cause, severity, consequences, unavailable }: ProblemGroup
     '',
     `${severity === 'critical' ? 'Critical' : 'Warning'}: ${cause.reason}`,
     ...(files === undefined ? [] : [files]),
-    `Remedy: ${cause.remedy}`,
+    ...remedyLines(cause),
     ...(consequences.length > 0 ? ['Consequences:'] : []),
     ...consequences.map(({ reason }) => `  - ${reason}`),
   ]

@@ -5,6 +5,7 @@ import { RefusedError } from '../api-client.ts'
 import { parseBricks } from '../brick-words.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
+import { exitStatusOf, waitIfAsked } from '../jobs/wait.ts'
 import { report, table } from './output.ts'
 import { parseSize, sizeText } from '../sizes.ts'
 import { countOf, joinUnits, keywords } from './words.ts'
@@ -63,7 +64,12 @@ const provision: Command = input => {
   const meaning = limit ? A_QUOTA : NOT_A_QUOTA
   const counts = Object.fromEntries(COUNTS.map(count => [count, countOf(given, count)]))
   // glusterd validates the type, and lists the valid ones.
-  const body = { name, type: type as PlanRequest['type'], sizeBytes: parseSize(size), ...counts }
+  const body = {
+    name,
+    type: type as PlanRequest['type'],
+    sizeBytes: parseSize(input, size),
+    ...counts,
+  }
   const title = `volume provision: ${name}`
   if (given.has('dry-run')) {
     const plan = input.api.call('planVolume', { body })
@@ -76,25 +82,35 @@ const provision: Command = input => {
   ])
 }
 
-const grow: Command = input => {
+const grow: Command = async input => {
   const [name = '', size, ...rest] = joinUnits(input.words)
   if (size === undefined) throw new UsageError('')
   const given = keywords(rest, { valued: ['distribute'], flags: ['no-rebalance'] })
   const request = input.api.call('growVolume', {
     name,
     body: {
-      bySizeBytes: parseSize(size),
+      bySizeBytes: parseSize(input, size),
       distribute: countOf(given, 'distribute'),
       rebalance: !given.has('no-rebalance'),
     },
   })
   const title = `volume grow: ${name}`
-  return report(input, { title, key: 'result' }, request, ({ sizeBytes, job }) => [
+  let jobStatus = 0
+  const ended = request.then(async result => {
+    const job = { ...result.job, ...(await waitIfAsked(input, result.job)) }
+    jobStatus = exitStatusOf(input, { ...job, kind: 'rebalance' })
+    return { ...result, job }
+  })
+  const status = await report(input, { title, key: 'result' }, ended, ({ sizeBytes, job }) => [
     `${title}: success: ${sizeText(sizeBytes)}, ${job.created.brickIds.length} new bricks`,
     ...(job.state === 'running'
       ? [`Follow it with 'gluster volume rebalance ${name} status'.`]
       : []),
+    ...(jobStatus === 0
+      ? []
+      : [`Its rebalance is incomplete. See 'gluster volume rebalance ${name} status'.`]),
   ])
+  return status || jobStatus
 }
 
 function planLines({ type, usableBytes, summary, bricks }: VolumePlan, meaning: string): string[] {

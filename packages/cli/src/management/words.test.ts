@@ -6,9 +6,13 @@ import { cliDocument, element } from '../xml.ts'
 import { parseSize, sizeText } from '../sizes.ts'
 
 test('sizes are powers of 1024', () => {
-  expect(['7', '2kb', '1.5G', '1TiB'].map(parseSize)).toEqual([7, 2048, 3 * 2 ** 29, 2 ** 40])
+  const err = vi.fn()
+  const parse = (word: string) => parseSize({ terminal: { err } } as never, word)
+  expect(['7', '2kb', '1.5G', '1TiB'].map(parse)).toEqual([7, 2048, 3 * 2 ** 29, 2 ** 40])
   expect([0, 1023, 3 * 2 ** 29].map(sizeText)).toEqual(['0 B', '1023 B', '1.5 GiB'])
-  for (const word of ['0', '-1G', 'GB', '1e3', '9PB']) expect(() => parseSize(word)).toThrow(word)
+  for (const word of ['0', '-1G', 'GB', '1e3', '9PB']) expect(() => parse(word)).toThrow(word)
+  expect(parse('1.500MB')).toBe(3 * 2 ** 19)
+  expect(err.mock.calls).toEqual([[expect.stringContaining('is read as 1.5 MB')]])
 })
 
 test('provision does not take the abbreviations of profile', () => {

@@ -78,7 +78,7 @@ const volumeQuota: Command = async input => {
     case 'limit-objects': {
       const path = absolute(first)
       if (value === undefined) throw new UsageError('Please enter the limit value to be set')
-      const hard = kind === 'bytes' ? parseSize(value) : objectCount(value)
+      const hard = kind === 'bytes' ? parseSize(input, value) : objectCount(value)
       const body = {
         path,
         kind,

@@ -2,11 +2,13 @@
 
 import {
   isUnit,
+  ManagementError,
   readDuration,
   SNAPSHOT_DEADLINE_SECONDS_MAX,
   type SnapshotView,
 } from '@ashlar/contract'
-import { type Command, sure, UsageError } from '../command.ts'
+import { RefusedError } from '../api-client.ts'
+import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { checkName } from '../commands/create-words.ts'
 import { element } from '../xml.ts'
 import { identity, NO_SNAPSHOTS, parseSelection, reportSnapshot } from './output.ts'
@@ -104,20 +106,13 @@ export const cloneSnapshot: Command = async input => {
 
 export const deleteSnapshots: Command = async input => {
   const { api, options, terminal } = input
-  const { snapshot: word, volume } = parseSelection(input.words)
-  if (word === undefined && volume === undefined) throw new UsageError('')
-  const single = word === 'all' ? undefined : word
-  const scope = volume === undefined ? 'all snapshots of the pool' : `all snapshots of ${volume}`
-  if (!sure(input, `This deletes ${single ?? scope} for good. Do you still want to continue?`))
-    return 0
+  const { scope, names } = deletionOf(input)
+  if (!sure(input, `This deletes ${scope} for good. Do you still want to continue?`)) return 0
   return reportSnapshot(input, 'snapshot delete', async () => {
-    const listed =
-      single === undefined ? await api.call('listSnapshots', { query: { volume } }) : undefined
-    const own = listed?.snapshots.filter(({ state }) => state !== 'foreign').map(({ name }) => name)
     const snapshots: SnapshotView[] = []
     const removed = (): string[] =>
       snapshots.slice(-1).map(({ name }) => `snapshot delete: ${name}: snap removed successfully`)
-    for (const snapshot of own ?? [single ?? '']) {
+    for (const snapshot of await names()) {
       // Each line appears before the next deletion, which may fail.
       if (options.format === 'text') for (const line of removed()) terminal.out(line)
       snapshots.push(await api.call('deleteSnapshot', { snapshot }))
@@ -135,6 +130,42 @@ export const deleteSnapshots: Command = async input => {
       text: snapshots.length === 0 ? [NO_SNAPSHOTS] : removed(),
     }
   })
+}
+
+/** `scope` describes the snapshots that `snapshot delete` names. `names` lists them, oldest first. */
+function deletionOf({ api, words }: CommandInput): {
+  scope: string
+  names: () => Promise<string[]>
+} {
+  const own = async (volume?: string): Promise<SnapshotView[]> => {
+    const { snapshots } = await api.call('listSnapshots', { query: { volume } })
+    return snapshots.filter(({ state }) => state !== 'foreign')
+  }
+  const [first = '', keyword, last = ''] = words
+  if (words.length === 3 && keyword === 'through') {
+    const scope = `${first}, ${last} and all snapshots of their volume between them`
+    return { scope, names: async () => between(await own(), first, last) }
+  }
+  const { snapshot, volume } = parseSelection(words)
+  if (snapshot === undefined && volume === undefined) throw new UsageError('')
+  if (snapshot !== undefined && snapshot !== 'all')
+    return { scope: snapshot, names: async () => [snapshot] }
+  const scope = `all snapshots of ${volume ?? 'the pool'}`
+  return { scope, names: async () => (await own(volume)).map(({ name }) => name) }
+}
+
+function between(all: readonly SnapshotView[], first: string, last: string): string[] {
+  const missing = [first, last].find(name => !all.some(each => each.name === name))
+  if (missing !== undefined) {
+    const message = `Snapshot (${missing}) does not exist`
+    throw new RefusedError(new ManagementError('SNAPSHOT_NOT_FOUND', message).body)
+  }
+  const volume = all.find(({ name }) => name === first)?.volume
+  const names = all.filter(each => each.volume === volume).map(({ name }) => name)
+  if (names.indexOf(last) >= names.indexOf(first))
+    return names.slice(names.indexOf(first), names.indexOf(last) + 1)
+  const message = `${last} is not a later snapshot of volume ${volume} than ${first}`
+  throw new RefusedError(new ManagementError('REQUEST_INVALID', message).body)
 }
 
 function takeDeadline(words: string[]): number | undefined {

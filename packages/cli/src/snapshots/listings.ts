@@ -13,6 +13,7 @@ import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { sizeText } from '../sizes.ts'
 import { element, type XmlElement } from '../xml.ts'
 import { NO_SNAPSHOTS, parseSelection, reportSnapshot } from './output.ts'
+import { spaceElement, spaceLines } from './space.ts'
 
 type Row = readonly [label: string, value: string | number]
 
@@ -85,10 +86,17 @@ export const snapshotStatus: Command = async input => {
     const snapshots: SnapshotStatus[] = []
     for (const { name } of (await select(input, selection)).snapshots)
       snapshots.push(await input.api.call('getSnapshotStatus', { snapshot: name }))
+    const { volume: name } = selection
+    const measures = name !== undefined && snapshots.some(({ state }) => state === 'ready')
+    const space = measures ? await input.api.call('getSnapshotSpace', { name }) : undefined
+    const lines = [...snapshots.flatMap(statusLines), ...(space ? spaceLines(space) : [])]
     return {
-      json: { snapshots },
-      xml: element('snapStatus', [element('snapshots', snapshots.map(statusElement))]),
-      text: snapshots.length === 0 ? [NO_SNAPSHOTS] : snapshots.flatMap(statusLines),
+      json: { snapshots, space },
+      xml: element('snapStatus', [
+        element('snapshots', snapshots.map(statusElement)),
+        space && spaceElement(space),
+      ]),
+      text: snapshots.length === 0 ? [NO_SNAPSHOTS] : lines,
     }
   })
 }

@@ -44,7 +44,7 @@ export const SNAPSHOT_ROWS: readonly GrammarRow[] = [
   {
     words: 'snapshot status',
     pattern: 'snapshot status [(snapname | volume <volname>)]',
-    help: 'show the method and the space held on each brick',
+    help: 'show the method and the space held on each brick; for a volume, also what its snapshots hold together',
     helpClass: 'snapshot',
     run: snapshotStatus,
   },
@@ -72,7 +72,7 @@ export const SNAPSHOT_ROWS: readonly GrammarRow[] = [
   },
   {
     words: 'snapshot delete',
-    pattern: 'snapshot delete (all | snapname | volume <volname>)',
+    pattern: 'snapshot delete (all | snapname [through <snapname>] | volume <volname>)',
     help: 'delete snapshots, or cancel their creation',
     helpClass: 'snapshot',
     run: deleteSnapshots,

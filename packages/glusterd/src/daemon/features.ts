@@ -3,6 +3,7 @@
 import type { PoolEvent } from '@ashlar/contract'
 import { clientsFeature } from '../features/access/clients/index.ts'
 import { accessFeature } from '../features/access/index.ts'
+import { alertsFeature } from '../features/alerts/index.ts'
 import { bricksFeature } from '../features/bricks/index.ts'
 import { diagnosticsFeature } from '../features/diagnostics/index.ts'
 import { failoverFeature } from '../features/failover/index.ts'
@@ -26,6 +27,7 @@ import { protectionFeature } from '../features/protection/index.ts'
 import { provisioningFeature } from '../features/provisioning/index.ts'
 import { quotaFeature } from '../features/quota/index.ts'
 import { rebalanceFeature } from '../features/rebalance/index.ts'
+import { reportFeature } from '../features/report/index.ts'
 import { retentionFeature } from '../features/retention/index.ts'
 import { CommandContext } from '../features/shared/command-context.ts'
 import type { Feature } from '../features/shared/feature.ts'
@@ -78,8 +80,10 @@ export function createFeatures(
     sharesFeature(context, occurrences => events.journal.record(occurrences)),
     diagnosticsFeature(context),
     eventsFeature(context, events, onAlarm),
-    inventoryFeature(inventory, new Surveyor(context, healer)),
+    inventoryFeature(inventory, new Surveyor(context, healer, () => snapshots.meter.holds())),
+    alertsFeature(context, inventory, events.journal),
     protectionFeature(context, inventory, occurrences => events.journal.record(occurrences)),
+    reportFeature(context, inventory, events.journal),
     metricsFeature(context, inventory),
     provisioningFeature(context, inventory),
   ]

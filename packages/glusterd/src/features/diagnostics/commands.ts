@@ -21,6 +21,7 @@ import {
   type TopList,
   type TopResult,
   topResult,
+  type VolumeActivity,
   type VolumeView,
 } from '@ashlar/contract'
 import { parseBoolean } from '@ashlar/core'
@@ -28,6 +29,7 @@ import type { z } from 'zod'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { withOptions } from '../../model/changes/with-options.ts'
+import { activityOf, activitySample } from './activity.ts'
 import { runOnBricks, selectBricks } from './fan-out.ts'
 import { withLogPath } from '../../model/options/log-options.ts'
 import type { BrickTask } from './procedures.ts'
@@ -38,6 +40,7 @@ const READ_ONLY_TASKS: ReadonlySet<BrickTask['kind']> = new Set([
   'tail-log',
   'profile',
   'top',
+  'activity',
 ])
 
 type Results<T> = Promise<BrickResults<T>>
@@ -132,6 +135,14 @@ export class DiagnosticCommands {
       throw invalid(`The block size times the count must not exceed ${TEST_BYTES_MAX} bytes`)
     }
     return this.#run(this.#started(name), brick, { ...test, kind: 'throughput' }, throughputResult)
+  }
+
+  async activity(name: string, seconds: number): Promise<VolumeActivity> {
+    const task = { kind: 'activity', ms: seconds * 1000 } as const
+    return activityOf(
+      await this.#run(this.#started(name), undefined, task, activitySample),
+      seconds,
+    )
   }
 
   statedump(name: string): Results<FileResult> {

@@ -1,4 +1,4 @@
-/** Logs, profiles, top lists, statedumps, locks and `get-state`. */
+/** Logs, profiles, top lists, activity, statedumps, locks and `get-state`. */
 
 import { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
@@ -22,6 +22,7 @@ export function diagnosticsFeature(context: CommandContext): Feature {
       clearTop: ({ name, query }) => commands.clearTop(name, query.brick),
       testBrickThroughput: ({ name, body: { brick, ...test } }) =>
         commands.testThroughput(name, test, brick),
+      getVolumeActivity: ({ name, query }) => commands.activity(name, query.seconds),
       writeStatedumps: ({ name }) => commands.statedump(name),
       clearLocks: ({ name, body }) => commands.clearLocks(name, body),
       writeStateFile: ({ body }) => writeStateFile(context, body),

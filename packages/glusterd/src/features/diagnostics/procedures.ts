@@ -1,6 +1,6 @@
 /** The pool procedures behind the diagnostic commands. */
 
-import { LOG_LINES_MAX, throughputTest, topList } from '@ashlar/contract'
+import { ACTIVITY_SECONDS_MAX, LOG_LINES_MAX, throughputTest, topList } from '@ashlar/contract'
 import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
@@ -17,6 +17,7 @@ const brickTask = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('top'), list: topList, limit: z.number() }),
   z.object({ kind: z.literal('clear-top') }),
   throughputTest.extend({ kind: z.literal('throughput') }),
+  z.object({ kind: z.literal('activity'), ms: z.number().max(ACTIVITY_SECONDS_MAX * 1000) }),
   z.object({ kind: z.literal('statedump') }),
   z.object({ kind: z.literal('clear-locks'), names: z.array(z.string()), xattr: z.string() }),
 ])

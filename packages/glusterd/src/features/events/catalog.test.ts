@@ -14,3 +14,11 @@ test('the summary names the observing server, and the message keeps the keys of 
   const { summary, message } = occurrence('SVC_DISCONNECTED', undefined, { svc_name: 'snapd' }, 'h')
   expect([summary, message]).toEqual(['The daemon snapd has exited on h.', { svc_name: 'snapd' }])
 })
+
+test('the summary shows a size for people, and the message keeps the bytes', () => {
+  const values = { volume: 'v', path: '/a', limit: '1610612736' }
+  expect(occurrence('QUOTA_SET_USAGE_LIMIT', 'v', values)).toMatchObject({
+    summary: '/a of v was limited to 1.5 GiB.',
+    message: values,
+  })
+})

@@ -3,10 +3,16 @@
  * except for those of features that it lacks.
  */
 
-import type { EventSeverity, JobKindName } from '@ashlar/contract'
+import { type EventSeverity, type JobKindName, sizeText } from '@ashlar/contract'
 
-/** Severity, and the summary in which `{key}` stands for a value of the message, and `{server}` for the observing server. */
+/**
+ * Severity, and the summary. In it, `{key}` stands for a value of the message, `{key:size}` for one that
+ * counts bytes, and `{server}` for the observing server.
+ */
 const CATALOG = {
+  // It has the severity of its problem.
+  PROBLEM_RAISED: ['warning', '{reason}'],
+  PROBLEM_CLEARED: ['info', 'Resolved: {reason}'],
   PEER_ATTACH: ['info', 'Server {host} joined the pool.'],
   PEER_READMIT: ['warning', 'Server {host} rejoined with a new key. Its old key is revoked.'],
   PEER_MAINTENANCE_ON: ['info', 'Server {host} is in maintenance.'],
@@ -53,7 +59,7 @@ const CATALOG = {
   SHARE_UP: ['info', 'The {protocol} share {share} of {volume} is online again.'],
   QUOTA_ENABLE: ['info', 'Quota was enabled on {volume}.'],
   QUOTA_DISABLE: ['info', 'Quota was disabled on {volume}.'],
-  QUOTA_SET_USAGE_LIMIT: ['info', '{path} of {volume} was limited to {limit} bytes.'],
+  QUOTA_SET_USAGE_LIMIT: ['info', '{path} of {volume} was limited to {limit:size}.'],
   QUOTA_SET_OBJECTS_LIMIT: ['info', '{path} of {volume} was limited to {limit} objects.'],
   QUOTA_REMOVE_USAGE_LIMIT: ['info', 'The byte limit of {path} of {volume} was removed.'],
   QUOTA_REMOVE_OBJECTS_LIMIT: ['info', 'The object limit of {path} of {volume} was removed.'],
@@ -171,18 +177,15 @@ export function occurrence(
   const { peer, brick, error } = values
   const words: Readonly<Record<string, string>> = { server, ...values }
   // Most errors of a brick's start are complete sentences about that brick.
+  const fill = (_match: string, key: string, isSize?: string): string =>
+    isSize === undefined ? (words[key] ?? '') : sizeText(Number(words[key]))
   const summary = error?.startsWith(`Brick ${peer}:${brick} `)
     ? error
-    : template.replace(/\{([\w-]+)\}/g, (_match, key: string) => words[key] ?? '')
+    : template.replace(/\{([\w-]+)(:size)?\}/g, fill)
   const message = Object.fromEntries(
     Object.entries(values).map(([key, value]) => [key, truncated(value, VALUE_LENGTH_MAX)]),
   )
   return { event, severity, summary: truncated(summary, SUMMARY_LENGTH_MAX), volume, message }
-}
-
-/** True for the name of a warning or a critical event. */
-export function isAlarm(name: string): boolean {
-  return Object.hasOwn(CATALOG, name) && CATALOG[name as EventName][0] !== 'info'
 }
 
 function truncated(text: string, length: number): string {

@@ -113,6 +113,11 @@ export class Journal extends EventEmitter<Signals> {
     return this.#entries.some(({ event }) => matches(event))
   }
 
+  /** Oldest first. */
+  filter(matches: (event: PoolEvent) => boolean): PoolEvent[] {
+    return this.#entries.filter(({ event }) => matches(event)).map(({ event }) => event)
+  }
+
   /** This server's stored events after a sequence number. */
   ownAfter(sequence: number): Entry[] {
     return this.#entries.filter(each => each.origin === this.#origin && each.sequence > sequence)

@@ -16,7 +16,6 @@ import { Observer } from './observer.ts'
 import { PUSH_EVENTS, TEST_WEBHOOK, WEBHOOK_DELIVERIES } from './procedures.ts'
 import { Replicator } from './replicator.ts'
 import { findWebhook } from './webhooks/commands.ts'
-import { postEvent } from './webhooks/post.ts'
 import { Sender } from './webhooks/sender.ts'
 import { WEBHOOKS } from './webhooks/webhook.ts'
 
@@ -71,10 +70,9 @@ export class EventService {
         Object.fromEntries([...this.#senders].map(([id, sender]) => [id, sender.status])),
       ),
       handle(TEST_WEBHOOK, async ({ id }) => {
-        const { env, state } = this.#pool
-        const webhook = findWebhook(state.definition, id)
-        const failure = await postEvent(env.clock, webhook, this.#testEvent())
-        return { failure: failure?.reason ?? null }
+        findWebhook(this.#pool.revocations.enforced, id)
+        const sender = this.#senders.get(id)
+        return { failure: sender ? await sender.test(this.#testEvent()) : 'glusterd is starting' }
       }),
     ]
   }

@@ -8,9 +8,10 @@ import { callBrick } from '../../system/brick-call.ts'
 import { Periodic } from '../../system/periodic.ts'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
 import { brickId } from '../inventory/brick-id.ts'
-import { quoted } from '../inventory/problems.ts'
+import { replaceCommand } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
+import { Inheritance } from './inheritance.ts'
 
 const POLL_MS = 10_000
 const REPLY_MS = 2000
@@ -20,6 +21,8 @@ const UNSTABLE_DROPS = 2
 interface Dropped extends Omit<Dropout, 'brick'> {
   readonly volume: Volume
   readonly brick: Brick
+  /** The other bricks of its set. */
+  readonly witnesses: readonly Brick[]
 }
 
 export function failoverFeature(
@@ -28,13 +31,22 @@ export function failoverFeature(
 ): Feature {
   /** By brick id. */
   let known = new Map<string, Dropped>()
+  const inheritance = new Inheritance()
   const poll = new Periodic(context.pool.env, 'reading the dropped bricks', POLL_MS, async () => {
-    const volumes = context.pool.state.volumes().filter(volume => setWidth(volume) > 1)
-    const reports = volumes.flatMap(volume =>
-      inSets(volume.bricks, setWidth(volume)).map(set => droppedIn(context, volume, set)),
+    const { pool } = context
+    const sets = pool.state
+      .volumes()
+      .filter(volume => setWidth(volume) > 1)
+      .flatMap(volume => inSets(volume.bricks, setWidth(volume)).map(set => ({ volume, set })))
+    const reports = await Promise.all(
+      sets.map(({ volume, set }) => reportsIn(context, volume, set)),
     )
+    const own = inheritance.without(reports.flat())
+    // Only the leader of a brick's witnesses reports it, so that the pool has each event once.
     const found = new Map(
-      (await Promise.all(reports)).flat().map(each => [brickId(each.volume, each.brick), each]),
+      own
+        .filter(({ drops, witnesses }) => drops > 0 && pool.leads(witnesses))
+        .map(each => [brickId(each.volume, each.brick), each]),
     )
     for (const [id, { volume, brick, drops, latencyMs }] of found) {
       if (known.get(id)?.drops === drops) continue
@@ -57,8 +69,8 @@ export function failoverFeature(
   }
 }
 
-/** Only the leader of a brick's witnesses reports it, so that the pool has each event once. */
-async function droppedIn(
+/** One for each brick of the set. It has no drops if this server's bricks have no report on it. */
+async function reportsIn(
   { pool, portmap, bricks }: CommandContext,
   volume: Volume,
   set: readonly Brick[],
@@ -74,12 +86,16 @@ async function droppedIn(
   const reports = replies
     .flatMap(reply => (reply.ok ? reply.result : []))
     .toSorted((a, b) => b.drops - a.drops)
-  return set.flatMap(brick => {
-    const report = reports.find(each => each.brick === brick.id)
-    return report !== undefined && pool.leads(set.filter(each => each !== brick))
-      ? [{ ...report, volume, brick }]
-      : []
-  })
+  return set.map(brick => ({
+    ...(reports.find(each => each.brick === brick.id) ?? {
+      drops: 0,
+      latencyMs: 0,
+      setLatencyMs: 0,
+    }),
+    volume,
+    brick,
+    witnesses: set.filter(each => each !== brick),
+  }))
 }
 
 function problemOf({ volume, brick, drops, latencyMs, setLatencyMs }: Dropped): HealthProblem {
@@ -89,7 +105,7 @@ function problemOf({ volume, brick, drops, latencyMs, setLatencyMs }: Dropped): 
     reason:
       `Brick ${brickName(brick)} of volume ${volume.name} keeps dropping out: a client has gone on without it ${drops} times. ` +
       `It last kept the client waiting for ${latencyMs} ms, while its set replied in ${setLatencyMs} ms. Check its disk and network.`,
-    remedy: `gluster volume replace-brick ${quoted(volume.name)} ${quoted(brickName(brick))} NEW-BRICK commit force`,
+    remedy: replaceCommand(volume, brick),
     volume: volume.name,
     serverId: brick.peer,
     brickId: brickId(volume, brick),

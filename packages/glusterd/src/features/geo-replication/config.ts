@@ -1,6 +1,6 @@
 /** The keys of `volume geo-replication … config`. */
 
-import { ManagementError, readDate, ValueError } from '@ashlar/contract'
+import { ManagementError, readDate, readingWarning, ValueError } from '@ashlar/contract'
 import { parseBoolean, parseSize } from '@ashlar/core'
 import type { Session } from '../../model/definition/geo-replication.ts'
 import { readOption, storedCount, storedSeconds, storedSize } from '../../model/options/typed.ts'
@@ -98,8 +98,9 @@ export function withSetting(session: Session, name: string, typed: string | null
   }
 }
 
-export function noticesFor(name: string): string[] {
-  return NO_EFFECT.has(name) ? [`${name} is stored, but has no effect in Ashlar`] : []
+export function noticesFor(name: string, typed: string | null): string[] {
+  if (NO_EFFECT.has(name)) return [`${name} is stored, but has no effect in Ashlar`]
+  return [readingWarning(typed ?? '') ?? []].flat()
 }
 
 /** In seconds since 1970. Throws OPTION_INVALID. */

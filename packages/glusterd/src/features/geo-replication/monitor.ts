@@ -111,6 +111,7 @@ function problemsOf(view: GeoSession, lagSecondsMax: number): HealthProblem[] {
     reason,
     remedy,
     volume,
+    subject: secondary,
   })
   const problems: HealthProblem[] = []
   if (fault !== null)

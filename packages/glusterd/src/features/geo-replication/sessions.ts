@@ -148,7 +148,7 @@ export class Sessions {
     this.#record([
       occurrence(event, name, { primary: name, secondary, option: key, value: value ?? '' }),
     ])
-    const notices = noticesFor(key)
+    const notices = noticesFor(key, value)
     if (
       key === 'snapshots' &&
       parseBoolean(value ?? '') === true &&

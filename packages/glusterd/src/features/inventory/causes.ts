@@ -7,9 +7,8 @@ import type { Survey } from './survey.ts'
 /** One problem for all servers that are down outside of maintenance; undefined if none is. */
 export function serverOutage(survey: Survey): HealthProblem | undefined {
   const down = [...survey.values()].filter(each => !each.connected && !each.maintenance)
-  const hosts = down.map(({ hostname }) => hostname)
-  if (hosts.length > 1) return serversDown(hosts.sort(compareHosts))
-  return down.map(({ id, hostname }) => serverDown(id, hostname))[0]
+  if (down.length > 1) return serversDown(down.sort((a, b) => compareHosts(a.hostname, b.hostname)))
+  return down.map(serverDown)[0]
 }
 
 export function compareHosts(a: string, b: string): number {

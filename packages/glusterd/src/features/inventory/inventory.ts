@@ -118,6 +118,9 @@ export class Inventory {
       if (reply !== undefined) this.#reports.set(server, { report: reply, at })
     }
     for (const id of this.#reports.keys()) if (!ids.includes(id)) this.#reports.delete(id)
+    const bricks = pool.state
+      .volumes()
+      .flatMap(volume => volume.bricks.map(brick => ({ volume, brick })))
     const surveyed = (id: string): SurveyedServer => {
       const last = this.#reports.get(id)
       const connected = pool.links.isConnected(id)
@@ -127,6 +130,7 @@ export class Inventory {
         local: id === pool.state.serverId,
         connected,
         maintenance: inMaintenance(pool.state.definition, id),
+        bricks: bricks.filter(({ brick }) => brick.peer === id),
         report: last?.report,
         current: connected && last !== undefined && at - last.at < REPORT_AGE_MS_MAX,
       }

@@ -1,7 +1,6 @@
 /** The problems that the inventory reports, each with its reason and the command that fixes it. */
 
 import {
-  type Capacity,
   type DaemonKind,
   DAEMONS,
   type Health,
@@ -17,14 +16,11 @@ import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import { brickId } from './brick-id.ts'
 import type { Fault, RejectedVolfile, ServerReport } from './procedures.ts'
+import type { SurveyedServer } from './survey.ts'
 import { unsupportedReason } from '../../model/support/unsupported.ts'
 
-/** By default, distribute avoids a brick for new files from here on (`cluster.min-free-disk`). */
-const FILLING_PERCENT = 90
-/** By default, a brick fails writes with ENOSPC from here on (`storage.reserve`). */
-const FULL_PERCENT = 99
-
 const NAMED_PROCESSES_MAX = 10
+const NAMED_BRICKS_MAX = 3
 const START_GLUSTERD = 'systemctl start glusterd'
 const POOL_STATUS = 'gluster pool status'
 
@@ -57,25 +53,41 @@ export function causedBy(parent: HealthProblem | undefined, problem: HealthProbl
   return { ...problem, cause: cause ?? own }
 }
 
-export function serverDown(serverId: string, host: string): HealthProblem {
-  return {
-    code: 'SERVER_DOWN',
-    severity: 'critical',
-    reason: `Server ${host} does not reply: it is down or cut off, or its glusterd has stopped.`,
-    remedy: `ssh ${quoted(host)} ${START_GLUSTERD}`,
-    serverId,
+export type DownServer = Pick<SurveyedServer, 'id' | 'hostname' | 'bricks'>
+
+export function serverDown({ id, hostname: host, bricks }: DownServer): HealthProblem {
+  const reason = `Server ${host} does not reply: it is down or cut off, or its glusterd has stopped.`
+  const start = `ssh ${quoted(host)} ${START_GLUSTERD}`
+  const common = { code: 'SERVER_DOWN', severity: 'critical', serverId: id } as const
+  if (bricks.length === 0) {
+    return {
+      ...common,
+      reason: `${reason} It has no bricks, so detach it if it is lost for good.`,
+      remedy: `gluster peer detach ${quoted(host)} force`,
+      alternatives: [{ condition: 'To bring it back', remedy: start }],
+    }
   }
+  // The next bricks are named when these have been replaced.
+  const alternatives = bricks
+    .filter(({ volume }) => canHeal(volume) && volume.status === 'started')
+    .slice(0, NAMED_BRICKS_MAX)
+    .map(({ volume, brick }) => ({
+      condition: 'If it is lost for good',
+      remedy: replaceCommand(volume, brick),
+    }))
+  return { ...common, reason, remedy: start, ...(alternatives.length > 0 && { alternatives }) }
 }
 
 /** The common cause of the problems of several servers. */
-export function serversDown(hosts: readonly string[]): HealthProblem {
+export function serversDown(servers: readonly DownServer[]): HealthProblem {
+  const needed = servers.filter(({ bricks }) => bricks.length > 0)
   return {
     code: 'SERVERS_DOWN',
     severity: 'critical',
     reason:
-      `Servers ${listOf(hosts)} do not reply: they are down or cut off from this server, or ` +
+      `Servers ${listOf(servers.map(({ hostname }) => hostname))} do not reply: they are down or cut off from this server, or ` +
       'their glusterds have stopped. Their bricks count as down.',
-    remedy: hosts.map(host => `ssh ${quoted(host)} ${START_GLUSTERD}`).join('; '),
+    remedy: (needed.length > 0 ? needed : servers).map(each => serverDown(each).remedy).join('; '),
   }
 }
 
@@ -127,7 +139,15 @@ export function faultProblems(
   const common = { severity: 'warning', serverId } as const
   if (pid !== undefined) {
     const reason = `The ${title} of ${host} runs, but does not reply. It restarts when it is killed.`
-    return [{ code: 'PROCESS_HUNG', reason, remedy: killCommand(host, pid), ...common }]
+    return [
+      {
+        code: 'PROCESS_HUNG',
+        reason,
+        remedy: killCommand(host, pid),
+        subject: `${title} ${serverId}`,
+        ...common,
+      },
+    ]
   }
   if (daemon === undefined || !Object.hasOwn(DAEMONS, daemon)) return []
   const { down: code, process } = DAEMONS[daemon as DaemonKind]
@@ -146,7 +166,15 @@ function statusProblem(text: string): HealthProblem {
     return { code, severity: 'critical', reason: `${text}.`, remedy: POOL_STATUS }
   if (!text.startsWith('etcd has no quorum')) {
     const reason = `${text}.`
-    return { code: 'POOL_NEEDS_ATTENTION', severity: 'warning', reason, remedy: POOL_STATUS }
+    // The rest of the text is advice or an error, which may change.
+    const [subject] = text.split(/[.:;] /)
+    return {
+      code: 'POOL_NEEDS_ATTENTION',
+      severity: 'warning',
+      reason,
+      remedy: POOL_STATUS,
+      subject,
+    }
   }
   // On the minority side of a partition, a recovery would drop the changes of the majority.
   const reason =
@@ -162,8 +190,13 @@ export function brickDown(volume: Volume, brick: Brick, startFailure = ''): Heal
     code: 'BRICK_DOWN',
     severity: 'critical',
     reason: `Brick ${brickName(brick)} of volume ${volume.name} ${cause}. ${startFailure}`.trim(),
-    remedy: `gluster volume start ${quoted(volume.name)} force`,
+    remedy: startCommand(volume),
     action: action('Restart brick', volume, 'start', { force: true }),
+    ...(brick.offline === true && {
+      alternatives: [
+        { condition: 'When its new disk is mounted', remedy: resetCommand(volume, brick) },
+      ],
+    }),
     ...subject(volume, brick),
   }
 }
@@ -176,7 +209,7 @@ export function brickHung(volume: Volume, brick: Brick, pid: number): HealthProb
     reason:
       `Brick ${brickName(brick)} of volume ${volume.name} runs, but does not reply. ` +
       'Clients that need it wait until their ping timeout.',
-    remedy: `${killCommand(brick.hostname, pid)} && gluster volume start ${quoted(volume.name)} force`,
+    remedy: `${killCommand(brick.hostname, pid)} && ${startCommand(volume)}`,
     ...subject(volume, brick),
   }
 }
@@ -187,26 +220,35 @@ export function diskFailed(
   brick: Brick,
   { disk, error }: DiskFailure,
 ): HealthProblem {
-  const start = `gluster volume start ${quoted(volume.name)} force`
-  const otherwise = canHeal(volume) ? 'Or replace the brick.' : 'No other brick has its files.'
+  const stopped = `Brick ${brickName(brick)} of volume ${volume.name} has stopped because its disk, ${disk}, has failed: ${error}.`
+  const common = { code: 'BRICK_DOWN', severity: 'critical', ...subject(volume, brick) } as const
+  const start = startCommand(volume)
+  if (!canHeal(volume)) {
+    const reason = `${stopped} No other brick has its files. Unmount, repair and mount the disk first.`
+    return { ...common, reason, remedy: start }
+  }
   return {
-    ...brickMissing(volume, brick),
-    reason:
-      `Brick ${brickName(brick)} of volume ${volume.name} has stopped because its disk, ${disk}, ` +
-      `has failed: ${error}. Unmount, repair and mount the disk, and run '${start}'. ${otherwise}`,
+    ...common,
+    reason: `${stopped} Unmount the disk, and mount a new one in its place first.`,
+    remedy: resetCommand(volume, brick),
+    alternatives: [
+      { condition: 'For a new disk at another path', remedy: replaceCommand(volume, brick) },
+      { condition: 'If the disk is repaired and mounted again', remedy: start },
+    ],
   }
 }
 
 export function brickMissing(volume: Volume, brick: Brick): HealthProblem {
-  const [name, place] = [quoted(volume.name), quoted(brickName(brick))]
-  const advice = canHeal(volume) ? 'Mount its disk, or replace the brick.' : 'Mount its disk first.'
+  const alternatives = [
+    { condition: 'For a new disk at the same path', remedy: resetCommand(volume, brick) },
+    { condition: 'For a new disk at another path', remedy: replaceCommand(volume, brick) },
+  ]
   return {
     code: 'BRICK_DOWN',
     severity: 'critical',
-    reason: `The directory of brick ${brickName(brick)} is missing or has no volume id. ${advice}`,
-    remedy: canHeal(volume)
-      ? `gluster volume replace-brick ${name} ${place} NEW-BRICK commit force`
-      : `gluster volume start ${name} force`,
+    reason: `The directory of brick ${brickName(brick)} is missing or has no volume id. Mount its disk first.`,
+    remedy: startCommand(volume),
+    ...(canHeal(volume) && { alternatives }),
     ...subject(volume, brick),
   }
 }
@@ -234,23 +276,6 @@ export function brickUnreachable(volume: Volume, brick: Brick): HealthProblem {
   }
 }
 
-/** None while the brick has enough free space. */
-export function brickSpace(volume: Volume, brick: Brick, capacity: Capacity): HealthProblem[] {
-  const percent = Math.floor((100 * capacity.usedBytes) / (capacity.usedBytes + capacity.freeBytes))
-  if (!(percent >= FILLING_PERCENT)) return []
-  const full = percent >= FULL_PERCENT
-  const name = quoted(volume.name)
-  return [
-    {
-      code: full ? 'BRICK_FULL' : 'BRICK_FILLING',
-      severity: full ? 'critical' : 'warning',
-      reason: `The file system of brick ${brickName(brick)} is ${percent}% full.`,
-      remedy: `gluster volume add-brick ${name} NEW-BRICKS && gluster volume rebalance ${name} start`,
-      ...subject(volume, brick),
-    },
-  ]
-}
-
 /**
  * `cause` is the problem of one of the set's bricks, whose remedy is the first step. Sets are
  * numbered from 1, as in the console's brick map.
@@ -267,6 +292,7 @@ export function setUnavailable(
     remedy: cause.remedy,
     ...(cause.action === undefined ? {} : { action: cause.action }),
     volume: volume.name,
+    subject: `Set ${set.number}`,
   }
 }
 
@@ -345,6 +371,24 @@ export function splitBrain(volume: Volume, entries: number): HealthProblem {
 export function quoted(word: string): string {
   if (printable(word) !== word) return `$'${printable(word.replace(/['\\]/g, '\\$&'))}'`
   return /^[\w.:/@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
+}
+
+/** Health is read on any server. The remote shell reads the command once more, so it is quoted again. */
+export function onServer(host: string, command: string): string {
+  return `ssh ${quoted(host)} ${/^[\w.:/@ -]+$/.test(command) ? command : quoted(command)}`
+}
+
+export function replaceCommand(volume: Volume, brick: Brick): string {
+  return `gluster volume replace-brick ${quoted(volume.name)} ${quoted(brickName(brick))} NEW-BRICK commit force`
+}
+
+function resetCommand(volume: Volume, brick: Brick): string {
+  const place = quoted(brickName(brick))
+  return `gluster volume reset-brick ${quoted(volume.name)} ${place} ${place} commit force`
+}
+
+function startCommand(volume: Volume): string {
+  return `gluster volume start ${quoted(volume.name)} force`
 }
 
 function killCommand(host: string, pid: number): string {

@@ -44,6 +44,18 @@ export type Fault = z.infer<typeof fault>
 const rejectedVolfile = z.object({ title: z.string(), volume: z.string(), reason: z.string() })
 export type RejectedVolfile = z.infer<typeof rejectedVolfile>
 
+/** The snapshots on a brick that is filling. The figures are absent until it has been measured. */
+const snapshotHold = z.object({
+  count: z.number().int(),
+  heldBytes: z.number().optional(),
+  estimated: z.boolean().optional(),
+  /** The consecutive snapshots to delete. Absent if no deletion helps. */
+  deletion: z
+    .object({ first: z.string(), last: z.string(), count: z.number().int(), bytes: z.number() })
+    .optional(),
+})
+export type SnapshotHold = z.infer<typeof snapshotHold>
+
 const serverReport = z.object({
   version: z.string(),
   /** Releases before format 3 send and read this instead of `faults`. */
@@ -71,6 +83,8 @@ const serverReport = z.object({
   serverQuorumLost: z.boolean().optional(),
   /** glusterd has started with `secure-access`. Absent in the report of an earlier release. */
   secureAccess: z.boolean().optional(),
+  /** By brick path. An earlier release reports the problem SNAPSHOT_SPACE instead. */
+  snapshotHolds: z.record(z.string(), snapshotHold).optional(),
   filesystems: z.array(filesystemReport),
   /** All bricks and registered storage, by path. */
   directories: z.record(z.string(), directoryReport),

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { groupByCause, POOL_PROBLEMS_MAX } from '@ashlar/contract'
+import { groupByCause, type HealthProblem, POOL_PROBLEMS_MAX } from '@ashlar/contract'
 import { type Env, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { QUORUM_TYPE } from '../../pool/server-quorum.ts'
@@ -8,8 +8,8 @@ import { toleranceOf } from '../provisioning/tolerance.ts'
 import { emptyDefinition, withVolume } from '../../model/definition/definition.ts'
 import { newVolume } from '../volumes/shape.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
-import { poolProblem, quoted } from './problems.ts'
-import type { RejectedVolfile } from './procedures.ts'
+import { poolProblem, quoted, serverDown } from './problems.ts'
+import type { RejectedVolfile, SnapshotHold } from './procedures.ts'
 import { buildSnapshot } from './snapshot.ts'
 
 /** One letter for each brick's server. A server has one file system of 100 bytes, 10 of them used. */
@@ -31,6 +31,9 @@ function snapshotOf(
     splitBrains = 0,
     serverQuorumLost = false,
     rejectedVolfiles = [] as RejectedVolfile[],
+    usedBytes = 10,
+    hold = undefined as SnapshotHold | undefined,
+    problems = [] as HealthProblem[],
   } = {},
 ) {
   const perBrick = <T>(value: (n: number) => T) =>
@@ -42,7 +45,11 @@ function snapshotOf(
     outdated: { glusterd: false, others: [] },
     serverQuorumLost,
     rejectedVolfiles,
-    filesystems: [{ id: '1', isRoot: false, totalBytes: 100, usedBytes: 10, freeBytes: 90 }],
+    filesystems: [
+      { id: '1', isRoot: false, totalBytes: 100, usedBytes, freeBytes: 100 - usedBytes },
+    ],
+    snapshotHolds: hold && perBrick(() => hold),
+    problems,
     directories: perBrick(() => ({ filesystem: '1', missing: false })),
     bricks: perBrick(n => ({ online: !down.includes(n), pid: 1, port: 1, ...heals })),
   }
@@ -55,6 +62,7 @@ function snapshotOf(
       connected,
       maintenance: false,
       current: connected,
+      bricks: volume.bricks.filter(({ peer }) => peer === id).map(brick => ({ volume, brick })),
       report,
     }
   }
@@ -229,4 +237,49 @@ test("the history of the pool's space has a gap until every server has reported"
   const survey = new Map(whole.survey).set('b', { ...whole.survey.get('b')!, report: undefined })
   const partial = buildSnapshot(whole.definition, survey, { quorum: true, problems: [] })
   expect(capacitiesOf(partial).has('pool')).toBe(false)
+})
+
+test('a full set is one problem, which explains a failed snapshot and advises what helps', () => {
+  const reason = 'The scheduled snapshot of v failed: not enough space on /b0'
+  const missed = {
+    code: 'SNAPSHOT_MISSED',
+    severity: 'warning',
+    reason,
+    remedy: '',
+    volume: 'v',
+  } as const
+  const causes = (usedBytes: number, hold?: SnapshotHold) => {
+    const given = { usedBytes, hold, problems: [missed] }
+    return groupByCause(snapshotOf(volumeOn('abc', { replica: 3 }), given).problems)
+  }
+  const deletion = { first: 's2', last: 's3', count: 2, bytes: 60 }
+  expect(causes(99, { count: 3, heldBytes: 61, deletion })).toMatchObject([
+    {
+      severity: 'critical',
+      cause: {
+        code: 'BRICK_FULL',
+        reason:
+          'The file system of brick a:/b0 of volume v is 99% full. 2 more bricks of its set are filling too. ' +
+          'It holds 3 snapshots, which take 61 B. Deleting 2 of them frees 60 B.',
+        remedy: 'gluster snapshot delete s2 through s3',
+      },
+      consequences: [missed],
+    },
+  ])
+  const [useless] = causes(85, { count: 3, heldBytes: 1 })
+  expect(useless?.cause).toMatchObject({
+    code: 'SNAPSHOT_SPACE',
+    remedy: expect.stringContaining('add-brick'),
+  })
+  expect(causes(85).map(({ cause }) => cause.code)).toEqual(['SNAPSHOT_MISSED'])
+})
+
+test('the remedy of a lost server replaces its bricks, and then detaches it', () => {
+  const [problem] = snapshotOf(volumeOn('abc', { replica: 3 }), { unreachable: 'c' }).problems
+  expect(problem?.alternatives?.map(({ remedy }) => remedy)).toEqual([
+    'gluster volume replace-brick v c:/b2 NEW-BRICK commit force',
+  ])
+  expect(serverDown({ id: 'c', hostname: 'c', bricks: [] }).remedy).toBe(
+    'gluster peer detach c force',
+  )
 })

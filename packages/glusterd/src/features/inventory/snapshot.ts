@@ -32,6 +32,8 @@ export interface Snapshot {
   readonly definition: Definition
   readonly survey: Survey
   readonly pool: Omit<InventoryPool, 'ageMs'>
+  /** Those of `pool.health`, without its limit. */
+  readonly problems: readonly HealthProblem[]
   /** In the order of their names. */
   readonly servers: readonly InventoryServer[]
   readonly volumes: readonly InventoryVolume[]
@@ -80,7 +82,7 @@ export function buildSnapshot(
     },
     health: poolHealth(problems),
   }
-  return { definition, survey, pool, servers, volumes, bricks }
+  return { definition, survey, pool, problems, servers, volumes, bricks }
 }
 
 /** `started` has the ids of the started volumes. */
@@ -110,12 +112,10 @@ function serverEntry(
 }
 
 /** `common` is the problem of several servers that are down. */
-function ownProblems(
-  { id, hostname, connected, maintenance, current, report }: SurveyedServer,
-  common: HealthProblem | undefined,
-): HealthProblem[] {
+function ownProblems(server: SurveyedServer, common: HealthProblem | undefined): HealthProblem[] {
+  const { id, hostname, connected, maintenance, current, report } = server
   if (maintenance) return [serverInMaintenance(id, hostname)]
-  if (!connected) return [causedBy(common, serverDown(id, hostname))]
+  if (!connected) return [causedBy(common, serverDown(server))]
   if (!current || report === undefined) return []
   const earlier = report.selfHealDown ? [{ title: 'self-heal daemon', daemon: 'selfHeal' }] : []
   return [
@@ -135,8 +135,9 @@ function secureAccessProblems(survey: Survey): HealthProblem[] {
   )
   if (on === '' || off === '') return []
   const reason = `secure-access is in effect on ${on}, but not on ${off}. A client reaches the bricks of only one of these groups.`
+  const subject = 'secure-access'
   const remedy = 'touch /var/lib/glusterd/secure-access && systemctl restart glusterd'
-  return [{ code: 'POOL_NEEDS_ATTENTION', severity: 'warning', reason, remedy }]
+  return [{ code: 'POOL_NEEDS_ATTENTION', severity: 'warning', reason, remedy, subject }]
 }
 
 /** One server that is down must not fill the pool's list with its bricks. */

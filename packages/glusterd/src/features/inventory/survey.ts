@@ -1,5 +1,6 @@
 /** Survey: the reports of all servers at one time, which the inventory and placement read. */
 
+import type { Brick, Volume } from '../../model/volume/volume.ts'
 import type { Filesystem } from './capacity.ts'
 import type { ServerReport } from './procedures.ts'
 
@@ -9,6 +10,8 @@ export interface SurveyedServer {
   readonly local: boolean
   readonly connected: boolean
   readonly maintenance: boolean
+  /** The bricks that the definition places on it. */
+  readonly bricks: readonly { readonly volume: Volume; readonly brick: Brick }[]
   /** Its last report, however old. */
   readonly report: ServerReport | undefined
   /** The report describes the present. */

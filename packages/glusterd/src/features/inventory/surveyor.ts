@@ -31,15 +31,21 @@ const NO_HEALS: Heals = { pendingHeals: null, splitBrains: 0 }
 export class Surveyor {
   readonly #context: CommandContext
   readonly #healer: HealService
+  readonly #snapshotHolds: () => ServerReport['snapshotHolds']
   readonly #measured: Latest<Disks & { heals: Map<string, Heals> }>
   readonly #marks = new MarkCheck()
   /** glusterd reads the file only at its start. */
   readonly #secureAccess: boolean
   #lastDisks = NO_DISKS
 
-  constructor(context: CommandContext, healer: HealService) {
+  constructor(
+    context: CommandContext,
+    healer: HealService,
+    snapshotHolds: () => ServerReport['snapshotHolds'],
+  ) {
     this.#context = context
     this.#healer = healer
+    this.#snapshotHolds = snapshotHolds
     this.#secureAccess = context.pool.env.network.secureAccess?.() !== undefined
     this.#measured = new Latest(context.pool.env.clock, async () => {
       this.#lastDisks = await this.#measureDisks(this.#lastDisks)
@@ -85,6 +91,7 @@ export class Surveyor {
       selfHealDown: faults.some(({ daemon }) => daemon === 'selfHeal'),
       serverQuorumLost: !pool.state.frozen && !hasServerQuorum(pool),
       secureAccess: this.#secureAccess,
+      snapshotHolds: this.#snapshotHolds(),
       ...this.#lastDisks,
       bricks: Object.fromEntries(await Promise.all(reports)),
     }

@@ -24,6 +24,7 @@ import { brickId } from './brick-id.ts'
 import { usableSpace } from './capacity.ts'
 import { serverOutage } from './causes.ts'
 import type { ServerReport } from './procedures.ts'
+import { isSpaceProblem, spaceProblems, withSpaceCause } from './space-problems.ts'
 import { filesystemAt, type Survey } from './survey.ts'
 import * as problem from './problems.ts'
 
@@ -60,6 +61,9 @@ export function volumeEntry(
   )
   const splitBrains = sum(sets.map(set => Math.max(...set.bricks.map(splitBrainsOf(survey)))))
   const retention = retentionOf(volume)
+  const ofSpace = sets.flatMap(set =>
+    spaceProblems(volume, set.bricks, survey).map(each => ({ ...each, subject: set.name })),
+  )
   return {
     id: volume.id,
     name: volume.name,
@@ -80,8 +84,9 @@ export function volumeEntry(
     health: problem.healthOf([
       ...problem.unsupported(volume),
       ...sets.flatMap(set => setProblems(volume, set, sets)),
+      ...ofSpace,
       ...volfileProblems(volume, survey),
-      ...featureProblems(volume, survey),
+      ...featureProblems(volume, survey).map(each => withSpaceCause(each, ofSpace)),
       ...(splitBrains > 0 ? [problem.splitBrain(volume, splitBrains)] : []),
       // A brick in maintenance is expected to fall behind.
       ...(pendingHeals > 0 &&
@@ -98,7 +103,13 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
   const process = volume.status === 'started' ? report?.bricks[brick.path] : undefined
   const filesystem = filesystemAt(survey, brick.peer, brick.path)
   const capacity = filesystem === undefined ? null : scaled(filesystem, 1)
-  const problems = capacity === null ? [] : problem.brickSpace(volume, brick, capacity)
+  const place = {
+    id: brickId(volume, brick),
+    name: brickName(brick),
+    path: brick.path,
+    serverId: brick.peer,
+  }
+  const problems = spaceProblems(volume, [{ ...place, capacity }], survey)
   let state: InventoryBrick['state'] = 'online'
   if (volume.status !== 'started') state = 'stopped'
   else if (server?.maintenance === true && process?.online !== true) {
@@ -120,11 +131,8 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
     problems.unshift(offlineProblem(volume, brick, survey, report))
   }
   return {
-    id: brickId(volume, brick),
-    name: brickName(brick),
+    ...place,
     host: brick.hostname,
-    path: brick.path,
-    serverId: brick.peer,
     volume: volume.name,
     volumeId: volume.id,
     set: Math.floor(index / setWidth(volume)),
@@ -183,8 +191,9 @@ function widestOutage(problems: readonly HealthProblem[]): HealthProblem | undef
   return outages[widths.indexOf(Math.max(...widths))]
 }
 
+/** The set has one problem for the space of all its bricks. */
 function problemsOf({ bricks }: InventorySet): HealthProblem[] {
-  return bricks.flatMap(brick => brick.health.problems)
+  return bricks.flatMap(brick => brick.health.problems).filter(each => !isSpaceProblem(each))
 }
 
 function setProblems(

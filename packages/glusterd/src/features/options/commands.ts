@@ -4,6 +4,7 @@ import {
   ManagementError,
   type OptionSetting,
   type OptionValueView,
+  readingWarning,
   type VolumeView,
 } from '@ashlar/contract'
 import {
@@ -62,7 +63,9 @@ export class OptionCommands {
         context.vetoOptions(current, next.options)
         return next
       })
-      return context.view(volume, await context.apply({ hook }))
+      const { warnings } = await context.apply({ hook })
+      const readings = typed.flatMap(({ value }) => readingWarning(value) ?? [])
+      return context.view(volume, { warnings: [...readings, ...warnings] })
     }, quorumRule(keys))
   }
 

@@ -1,6 +1,7 @@
 /** Judges a volume's protection from measured facts. It does no I/O. */
 
 import {
+  type AlertDestination,
   type GeoSession,
   type InventoryVolume,
   isProtectedShare,
@@ -19,7 +20,6 @@ import { snapshotsOf } from '../../model/definition/snapshot.ts'
 import { isOn } from '../../model/volgen/switches.ts'
 import { type Brick, isArbiter, setWidth, type Volume } from '../../model/volume/volume.ts'
 import type { ReplyOf } from '../../pool/transport/procedure.ts'
-import { isAlarm } from '../events/catalog.ts'
 import { brickSettings, settingsOf } from '../integrity/bitrot-settings.ts'
 import { SCRUB_END_FIGURE } from '../integrity/scrub-director.ts'
 import { quoted } from '../inventory/problems.ts'
@@ -39,6 +39,7 @@ export interface PoolFacts extends Pick<Snapshot, 'definition' | 'survey'> {
   readonly nowSeconds: number
   readonly clientAccess: ClientAccess
   readonly sessions: readonly GeoSession[]
+  readonly destinations: readonly AlertDestination[]
   readonly webhooks: readonly WebhookView[]
   /** By server id. */
   readonly servers: ReadonlyMap<string, ReplyOf<typeof PROTECTION_FACTS> | undefined>
@@ -295,24 +296,36 @@ function mountAccess(facts: Facts): Verdict {
   )
 }
 
-/** Names no URL: it may hold a credential, and read-only callers get this text. */
-function alerts({ webhooks, servers }: Facts): Verdict {
-  const alarming = webhooks.filter(({ events }) => events.length === 0 || events.some(isAlarm))
-  const working = alarming.filter(each => each.deliveries.every(({ failure }) => failure === null))
+/** Names no URL or address: they may hold a credential, and read-only callers get this text. */
+function alerts({ destinations, webhooks, servers }: Facts): Verdict {
+  const told = destinations.filter(({ lastAttempt }) => lastAttempt?.failure === null)
+  const alarming = webhooks.filter(
+    ({ events }) => events.length === 0 || events.includes('PROBLEM_RAISED'),
+  )
+  const working = alarming.filter(
+    ({ deliveries }) =>
+      deliveries.some(({ confirmed, delivered }) => confirmed ?? delivered > 0) &&
+      deliveries.every(({ failure }) => failure === null),
+  )
   const age = Math.min(...[...servers.values()].map(each => each?.scrapeAgeSeconds ?? Infinity))
   const paths = [
+    ...(told.length > 0 ? [`Alerts go to ${counted(told.length, 'destination')}.`] : []),
     ...(working.length > 0 ? [`Events go to ${counted(working.length, 'webhook')}.`] : []),
     ...(age <= SCRAPE_AGE_SECONDS_MAX
       ? [`The metrics were scraped ${durationText(age)} ago.`]
       : []),
   ]
   if (paths.length > 0) return ok(paths.join(' '))
-  return alarming.length > 0
-    ? gap('Deliveries to every webhook fail.', 'gluster webhook list')
-    : gap(
-        'No webhook receives warnings, and the metrics are not scraped.',
-        'gluster webhook add URL',
+  const [test] = [
+    ...destinations.map(({ id }) => `gluster alert test ${id}`),
+    ...alarming.map(({ id }) => `gluster webhook test ${id}`),
+  ]
+  return test === undefined
+    ? gap(
+        'Nothing receives alerts, and the metrics are not scraped.',
+        'gluster alert add mail ADDRESS server SMTP-SERVER',
       )
+    : gap('No destination of alerts is known to work.', test)
 }
 
 /** The volume's worst problem with one of these codes, as a gap. */

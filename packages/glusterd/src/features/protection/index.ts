@@ -81,8 +81,9 @@ async function listProtection(
   const { env, state } = context.pool
   const id = volume === undefined ? undefined : context.find(volume).id
   const { definition, survey, volumes } = await inventory.snapshot({ keepFresh: false })
-  const [{ sessions }, webhooks, outcomes] = await Promise.all([
+  const [{ sessions }, destinations, webhooks, outcomes] = await Promise.all([
     invoke('getGeoReplication', { query: { volume } }),
+    invoke('listAlertDestinations', {}),
     invoke('listWebhooks', {}),
     context.callAll(context.servers(), PROTECTION_FACTS, () => ({ volume }), PROMPT_MS_MAX),
   ])
@@ -90,6 +91,7 @@ async function listProtection(
     definition,
     survey,
     sessions,
+    destinations,
     webhooks,
     servers: new Map(outcomes.map(({ server, reply }) => [server, reply])),
     clientAccess: state.clientAccess,

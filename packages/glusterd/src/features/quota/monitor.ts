@@ -9,6 +9,7 @@ import {
   type QuotaDirectory,
   type QuotaLimitKind,
   type QuotaLimitView,
+  sizeText,
 } from '@ashlar/contract'
 import { LIMIT_KINDS } from '@ashlar/brick'
 import { quotaSettingsOf } from '../../model/changes/quota.ts'
@@ -63,7 +64,10 @@ export class Monitor {
       else if (limit.softExceeded) {
         alerted.set(key, now)
         const values = { Usage: `${used} ${kind}`, volume: volume.name, path: directory.path }
-        this.#record([occurrence('QUOTA_CROSSED_SOFT_LIMIT', volume.name, values)])
+        const shown = kind === 'bytes' ? { ...values, Usage: sizeText(used) } : values
+        // Programs read the exact figure from the message.
+        const { summary } = occurrence('QUOTA_CROSSED_SOFT_LIMIT', volume.name, shown)
+        this.#record([{ ...occurrence('QUOTA_CROSSED_SOFT_LIMIT', volume.name, values), summary }])
       }
     }
     if (alerted.size > 0) this.#alerted.set(volume.id, alerted)
@@ -115,15 +119,17 @@ export class Monitor {
 /** A full directory is a warning: the volume works as it was told to. */
 function problemOf({ volume, directory: { path }, kind, limit }: Limited): HealthProblem {
   const [verb, value] = kind === 'bytes' ? ['limit-usage', 'SIZE'] : ['limit-objects', 'NUMBER']
+  const hard = kind === 'bytes' ? sizeText(limit.hard) : `${limit.hard} ${kind}`
   const state = limit.hardExceeded
-    ? `has reached its limit of ${limit.hard} ${kind}, and cannot grow`
-    : `has exceeded ${limit.softPercent} % of its limit of ${limit.hard} ${kind}`
+    ? `has reached its limit of ${hard}, and cannot grow`
+    : `has exceeded ${limit.softPercent} % of its limit of ${hard}`
   return {
     code: limit.hardExceeded ? 'QUOTA_FULL' : 'QUOTA_FILLING',
     severity: 'warning',
     reason: `Directory ${path} of volume ${volume.name} ${state}.`,
     remedy: `gluster volume quota ${quoted(volume.name)} ${verb} ${quoted(path)} ${value}`,
     volume: volume.name,
+    subject: `${kind} ${path}`,
   }
 }
 

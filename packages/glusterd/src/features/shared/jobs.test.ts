@@ -8,7 +8,7 @@ import { deserialize, serialize } from '../../store/records.ts'
 import { newVolume } from '../volumes/shape.ts'
 import type { CommandContext } from './command-context.ts'
 import { type JobKind, JobTable } from './job-kind.ts'
-import { withJobChange } from './jobs.ts'
+import { sumProgress, withJobChange } from './jobs.ts'
 
 const brick = {
   hostname: 'a',
@@ -73,4 +73,14 @@ test.each([
 test('the state of a later release is refused with its format', () => {
   const records = { ...serialize(base).records, format: '99', 'future/x': '' }
   expect(() => deserialize({ generation: 0, records })).toThrow(/has format 99, .* Upgrade it/)
+})
+
+test.each([
+  [3, 93_600, null],
+  [3, 50, 50],
+  [600, 93_600, 93_600],
+  [0, 0, 0],
+])('after %d s, an estimate of %d s is reported as %s', (seconds, secondsLeft, expected) => {
+  const server = { state: 'running', seconds, secondsLeft, problems: [] }
+  expect(sumProgress([server as never]).secondsLeft).toBe(expected)
 })

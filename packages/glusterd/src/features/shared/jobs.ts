@@ -22,6 +22,13 @@ import { startOfJob } from './job-id.ts'
 import type { Activity } from './job-kind.ts'
 import { JOB_PROGRESS } from './procedures.ts'
 
+/**
+ * A job has no estimate until this share of the estimated time, or this much time, has passed. The rate
+ * of the first small files says little about the large ones.
+ */
+const ESTIMATE_SHARE_MIN = 0.05
+const ESTIMATE_WAIT_SECONDS_MAX = 600
+
 /** Collects the progress of a job from its servers. */
 export async function collectProgress(
   context: CommandContext,
@@ -144,6 +151,11 @@ export function sumProgress(servers: readonly ServerJobProgress[]): JobProgress 
   }
   const states = ['running', 'failed', 'stopped'] as const
   const explained = servers.find(({ reason }) => reason !== undefined)
+  const seconds = max(servers.map(each => each.seconds))
+  const secondsLeft = ifKnown('secondsLeft', max)
+  const isEarly =
+    seconds <
+    Math.min(ESTIMATE_WAIT_SECONDS_MAX, ESTIMATE_SHARE_MIN * (seconds + (secondsLeft ?? 0)))
   return {
     state: states.find(state => servers.some(server => server.state === state)) ?? 'completed',
     files: add(servers.map(({ files }) => files)),
@@ -153,8 +165,8 @@ export function sumProgress(servers: readonly ServerJobProgress[]): JobProgress 
     scanned: add(servers.map(({ scanned }) => scanned)),
     failures: add(servers.map(({ failures }) => failures)),
     skipped: add(servers.map(({ skipped }) => skipped)),
-    seconds: max(servers.map(({ seconds }) => seconds)),
-    secondsLeft: ifKnown('secondsLeft', max),
+    seconds,
+    secondsLeft: isEarly ? null : secondsLeft,
     ...(explained === undefined ? {} : { reason: `${explained.host}: ${explained.reason}` }),
     problems: servers.flatMap(({ problems }) => problems),
   }

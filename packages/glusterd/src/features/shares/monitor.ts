@@ -81,6 +81,7 @@ export class ShareMonitor {
         remedy,
         volume: volume.name,
         serverId: share.serverId,
+        subject: `${share.protocol} ${share.name}`,
       }))
   }
 }

@@ -1,5 +1,6 @@
 /** SnapshotBricks: serves this server's bricks of all settling and active snapshots, in one process. */
 
+import { readDiskFailure } from '@ashlar/host'
 import type { Definition } from '../../model/definition/definition.ts'
 import {
   originOf,
@@ -41,6 +42,20 @@ export class SnapshotBricks extends AttachedService<SnapshotBrickInstance> {
         brick,
         origin,
       })
+    })
+  }
+
+  /** The open files of a snapshot would keep a failed disk from being unmounted. */
+  override wanted(): SnapshotBrickInstance[] {
+    const failed = new Map<Brick, boolean>()
+    return super.wanted().filter(({ origin, brick }) => {
+      const live = origin.bricks.find(({ id }) => id === brick.id)
+      if (live === undefined) return true
+      if (!failed.has(live)) {
+        const { socket } = this.context.bricks.spec(origin, live)
+        failed.set(live, readDiskFailure(socket) !== undefined)
+      }
+      return failed.get(live) === false
     })
   }
 

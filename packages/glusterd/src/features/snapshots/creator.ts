@@ -112,7 +112,7 @@ export class Creator {
     const { env, state, store, settings } = context.pool
     const { description = '', due } = order
     const now = isoTime(env.clock)
-    const name = nameOf(order, due ?? now)
+    const name = nameOf(order, now)
     if (/\p{Cc}/u.test(description))
       throw new ManagementError('REQUEST_INVALID', 'The description has a control character')
     const job = await volumeJob(context, findVolume(context, volumeName))
@@ -123,6 +123,14 @@ export class Creator {
       const volume = findVolume(context, volumeName)
       if (snapshotNamed(definition, name) !== undefined || foreign.some(each => each.name === name))
         throw new ManagementError('SNAPSHOT_EXISTS', `Snapshot ${name} already exists`)
+      const twin = snapshotsOf(definition, volume).find(
+        each => due !== undefined && each.due === due,
+      )
+      if (twin !== undefined)
+        throw new ManagementError(
+          'SNAPSHOT_EXISTS',
+          `Snapshot ${twin.name} was due at the same time`,
+        )
       this.#requireRoom(definition, volume)
       if (movementOf(definition, volume.name)?.id !== job?.id)
         throw new ManagementError('JOB_CONFLICT', migrating(volumeName))

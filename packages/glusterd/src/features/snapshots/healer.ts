@@ -16,6 +16,7 @@ import { requirePlace } from '../../services/bricks/place.ts'
 import { Periodic } from '../../system/periodic.ts'
 import { ownHost } from '../../system/settings.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
+import { brickId } from '../inventory/brick-id.ts'
 import { quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { newJobId } from '../shared/job-id.ts'
@@ -132,6 +133,7 @@ export class Healer {
           remedy: `gluster snapshot status volume ${quoted(origin.name)}`,
           volume: origin.name,
           serverId,
+          brickId: brickId(origin, brick),
         }
       },
     )

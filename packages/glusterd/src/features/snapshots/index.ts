@@ -25,18 +25,22 @@ import {
   SNAPSHOT_INSPECT,
   SNAPSHOT_JOBS,
   SNAPSHOT_RETAINED,
+  SNAPSHOT_SPACE,
   SNAPSHOT_UNHEALED,
 } from './procedures.ts'
 import { Remover } from './remover.ts'
 import { restoreSnapshot } from './restore.ts'
 import { Restorer } from './restorer.ts'
 import { Scheduler } from './scheduler.ts'
+import { SpaceMeter } from './space-meter.ts'
 import { Tasks } from './tasks.ts'
 import { Watcher } from './watcher.ts'
 
 export interface SnapshotsFeature extends Feature {
   /** For other features. `create` resolves when the snapshot is ready. */
   readonly commands: Pick<Creator, 'create'> & Pick<Remover, 'delete'>
+  /** For health. */
+  readonly meter: Pick<SpaceMeter, 'holds'>
 }
 
 export function snapshotsFeature(context: CommandContext, record: RecordEvents): SnapshotsFeature {
@@ -48,7 +52,8 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
   const creator = new Creator(context, jobs, record)
   const remover = new Remover(context, creator, record)
   const scheduler = new Scheduler(context, creator, record)
-  const watcher = new Watcher(context, tasks)
+  const meter = new SpaceMeter(context, tasks)
+  const watcher = new Watcher(context, tasks, meter)
   const duties = [remover, scheduler, watcher, healer, new Restorer(context, jobs, tasks, record)]
   const wake = (): void => {
     for (const duty of duties) duty.wake()
@@ -69,9 +74,11 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
       create: (volume, order) => creator.create(volume, order),
       delete: name => remover.delete(name),
     },
+    meter,
     routes: {
       listSnapshots: ({ query }) => listSnapshots(context, query.volume),
       getSnapshotStatus: ({ snapshot }) => snapshotStatus(context, jobs, snapshot),
+      getSnapshotSpace: ({ name }) => meter.ofVolume(name),
       createSnapshot: ({ name, body }) => creator.create(name, body),
       activateSnapshot: ({ snapshot, body }) =>
         activateSnapshot(context, record, snapshot, body.force),
@@ -131,13 +138,17 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
         SNAPSHOT_UNHEALED,
         caughtUp(async request => ({ objects: await local.unhealed(request) })),
       ),
+      handle(
+        SNAPSHOT_SPACE,
+        caughtUp(({ volume, ids }) => meter.ofLocalBricks(volume, ids)),
+      ),
       handle(SNAPSHOT_JOBS, () => ({ shares: jobs.own() })),
     ],
     vetoBricks: (...change) => checkSnapshotLoss(context.pool.state.definition, ...change),
     veto(command, volume, force) {
       const restore = restoreOf(context.pool.state.definition, volume)
       if (command !== 'start' || force || restore === undefined) return
-      const message = `Volume ${volume.name} is being restored. 'gluster health' shows on which servers.`
+      const message = `Volume ${volume.name} is being restored. 'gluster pool health' shows on which servers.`
       throw new ManagementError('BUSY', message)
     },
     dropRecords: withoutSnapshotsOf,

@@ -247,6 +247,11 @@ export class LocalBricks {
       throw new ManagementError('BUSY', 'the snapshot is still being served')
     const origin = originOf(definition, snapshot)
     const recycles = expired === true && scheduleOf(definition, snapshot.volume) !== undefined
+    // The spare tree is older still, and would keep the space that the operator wants back.
+    const dropsSpare =
+      !recycles &&
+      scheduleOf(definition, snapshot.volume) !== undefined &&
+      snapshotsOf(definition, origin).every(({ serial }) => serial > snapshot.serial)
     for (const brick of this.#bricksOf(snapshot)) {
       const isLive = origin !== undefined && liveBrick(origin, brick) !== undefined
       if ((await this.#exists(`${brick.path}/.glusterfs`)) !== true) {
@@ -258,7 +263,7 @@ export class LocalBricks {
         await this.call({ snapshot: id, brick: brick.id, action: 'abort' }).catch(() => {})
       const keepAsSpare = isLive && recycles
       await this.#tasks.run({ kind: 'delete', brickPath: brick.path, id, keepAsSpare })
-      if (!isLive && snapshot.due !== undefined)
+      if (isLive ? dropsSpare : snapshot.due !== undefined)
         await this.#tasks.run({ kind: 'drop-spare', brickPath: brick.path })
     }
   }

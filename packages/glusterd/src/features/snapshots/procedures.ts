@@ -125,3 +125,13 @@ export const SNAPSHOT_JOBS = procedure('snapshotJobs', {
     ),
   }),
 })
+
+/** For each of the callee's data bricks and each of `ids`: the bytes that deleting it and the earlier ones frees. */
+export const SNAPSHOT_SPACE = procedure('snapshotSpace', {
+  request: z.object({ position: positionSchema, volume: z.string(), ids: z.array(z.string()) }),
+  reply: z.object({
+    bricks: z.array(
+      z.object({ brick: z.string(), freedBytes: z.array(z.number()), exact: z.boolean() }),
+    ),
+  }),
+})

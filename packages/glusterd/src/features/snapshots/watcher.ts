@@ -16,22 +16,23 @@ import { type Brick, brickName, serversOf, type Volume } from '../../model/volum
 import { Periodic } from '../../system/periodic.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import { isoTime } from '../access/iso-time.ts'
-import { quoted } from '../inventory/problems.ts'
+import { brickId } from '../inventory/brick-id.ts'
+import { onServer, quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Figure } from '../shared/feature.ts'
 import { omissionsText } from './lookup.ts'
+import type { SpaceMeter } from './space-meter.ts'
 import type { Tasks } from './tasks.ts'
 
 const INTERVAL_MS = 30_000
 const DISK_MS_MAX = 2_000
-/** Earlier than the brick's own warning: with snapshots, deleting files frees no space. */
-const FILLING_PERCENT = 80
 /** A scheduled snapshot that has not begun this long after it was due is missed. */
 const LATE_MS_MAX = 600_000
 
 export class Watcher {
   readonly #context: CommandContext
   readonly #tasks: Tasks
+  readonly #meter: SpaceMeter
   readonly #periodic: Periodic
   #ofBricks: HealthProblem[] = []
   /** The paths of the bricks that had a schedule in the last pass. */
@@ -39,9 +40,10 @@ export class Watcher {
   /** By volume id: since when this server has seen the volume started (wall time). */
   readonly #startedAt = new Map<string, number>()
 
-  constructor(context: CommandContext, tasks: Tasks) {
+  constructor(context: CommandContext, tasks: Tasks, meter: SpaceMeter) {
     this.#context = context
     this.#tasks = tasks
+    this.#meter = meter
     this.#periodic = new Periodic(context.pool.env, 'watching snapshots', INTERVAL_MS, () =>
       this.#run(),
     )
@@ -127,14 +129,22 @@ export class Watcher {
     const home = hasSnapshots ? `${brick.path}/.glusterfs` : snapshotPath(brick.path, '')
     const probe = statfs(home).catch(() => undefined)
     const space = await withTimeLimit(env.clock, DISK_MS_MAX, probe, undefined)
-    if (space === undefined) return []
+    if (space === undefined) {
+      this.#meter.forget(brick)
+      return []
+    }
     const { definition, serverId } = state
     const { snapshots, hasSpare } = listSnapshots(brick.path)
     // Without quorum the next pass tries again.
     await this.#recordMissing(volume, brick, snapshots).catch(() => {})
     if (hasSpare && scheduleOf(definition, volume.id) === undefined)
       await this.#tasks.run({ kind: 'drop-spare', brickPath: brick.path })
-    const subject = { severity: 'warning', volume: volume.name, serverId } as const
+    const subject = {
+      severity: 'warning',
+      volume: volume.name,
+      serverId,
+      brickId: brickId(volume, brick),
+    } as const
     const known = snapshotRecords(definition).map(({ id }) => id)
     const problems = snapshots
       .filter(id => !known.includes(id))
@@ -143,21 +153,15 @@ export class Watcher {
         (id): HealthProblem => ({
           code: 'SNAPSHOT_LEFTOVER',
           reason: `Brick ${brickName(brick)} holds a snapshot that the pool has no record of.`,
-          remedy: `rm -rf ${quoted(snapshotPath(brick.path, id))}`,
+          remedy: onServer(brick.hostname, `rm -rf ${quoted(snapshotPath(brick.path, id))}`),
           ...subject,
         }),
       )
-    const used = space.blocks - space.bfree
-    const percent = Math.floor((100 * used) / (used + space.bavail))
-    const held = snapshotsOf(definition, volume).filter(({ id }) => snapshots.includes(id))
-    if (held[0] !== undefined && percent >= FILLING_PERCENT) {
-      problems.push({
-        code: 'SNAPSHOT_SPACE',
-        reason: `The file system of brick ${brickName(brick)} is ${percent}% full, and holds ${held.length} snapshots.`,
-        remedy: `gluster snapshot status volume ${quoted(volume.name)}; gluster snapshot delete ${quoted(held[0].name)}`,
-        ...subject,
-      })
-    }
+    const { bsize, blocks, bfree, bavail } = space
+    this.#meter.follow(volume, brick, {
+      usedBytes: (blocks - bfree) * bsize,
+      freeBytes: bavail * bsize,
+    })
     return problems
   }
 

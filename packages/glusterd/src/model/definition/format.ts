@@ -16,6 +16,8 @@ export const Format = {
   RENEWALS: 5,
   /** Adds the switches of a share, such as privileged ports and encryption. */
   SHARE_SWITCHES: 6,
+  /** Adds the destinations of alerts. */
+  ALERTS: 6,
 } as const
 
 /** The newest format that this release reads. */

@@ -7,6 +7,7 @@ import { isSecure } from '../../../model/definition/client-access.ts'
 import { usesTls } from '../../../model/volgen/tls.ts'
 import type { Pool } from '../../../pool/pool.ts'
 import { expiryAt } from '../expiry.ts'
+import { onServer, quoted } from '../../inventory/problems.ts'
 import { authorityStatus } from './authority.ts'
 import { nameList } from './bricks.ts'
 import type { ServerCredentials } from './server-credentials.ts'
@@ -20,7 +21,13 @@ export function certificateProblems(pool: Pool, { failure }: ServerCredentials):
   if (failure === undefined) return problems
   const reason = `${pool.publicNameOf(serverId)} cannot renew its certificate: ${failure}`
   return [
-    { code, severity: 'critical', reason, remedy: `ls -l ${state.credentialsFile}`, serverId },
+    {
+      code,
+      severity: 'critical',
+      reason,
+      remedy: onServer(pool.publicNameOf(serverId), `ls -l ${quoted(state.credentialsFile)}`),
+      serverId,
+    },
     ...problems,
   ]
 }
@@ -33,7 +40,9 @@ function clientProblems(pool: Pool): HealthProblem[] {
     const notice = expiryAt(env.clock, `The certificate of client ${name}`, new Date(expires))
     if (notice === undefined) return []
     const reason = `${notice.text} Renew it, and replace its file.`
-    return [{ code, severity: 'warning', reason, remedy: `gluster client renew ${name}` }]
+    return [
+      { code, severity: 'warning', reason, remedy: `gluster client renew ${name}`, subject: name },
+    ]
   })
 }
 
@@ -75,7 +84,17 @@ function machineProblems(pool: Pool): HealthProblem[] {
     const reason = `On ${pool.publicNameOf(serverId)}: ${notice.text} Replace the file; new connections use it.`
     const severity = notice.expired ? 'critical' : 'warning'
     return [
-      { code, severity, reason, remedy: `openssl x509 -noout -enddate -in ${file}`, serverId },
+      {
+        code,
+        severity,
+        reason,
+        remedy: onServer(
+          pool.publicNameOf(serverId),
+          `openssl x509 -noout -enddate -in ${quoted(file)}`,
+        ),
+        serverId,
+        subject: `${serverId} ${subject}`,
+      },
     ]
   })
 }

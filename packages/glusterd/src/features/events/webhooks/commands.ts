@@ -2,9 +2,9 @@
 
 import {
   type CreatedWebhook,
+  type DeliveryTest,
   ManagementError,
   type WebhookRequest,
-  type WebhookTest,
   type WebhookView,
 } from '@ashlar/contract'
 import type { Definition } from '../../../model/definition/definition.ts'
@@ -76,7 +76,7 @@ export async function listWebhooks(context: CommandContext): Promise<WebhookView
 }
 
 /** Every server sends its own events, so every server must reach the receiver. */
-export async function testWebhook(context: CommandContext, id: string): Promise<WebhookTest> {
+export async function testWebhook(context: CommandContext, id: string): Promise<DeliveryTest> {
   findWebhook(context.pool.state.definition, id)
   const timeoutMs = POST_MS_MAX + PROMPT_MS_MAX
   const outcomes = await context.callAll(context.servers(), TEST_WEBHOOK, () => ({ id }), timeoutMs)
@@ -100,7 +100,8 @@ function view(webhook: Webhook, deliveries: WebhookView['deliveries']): WebhookV
   return { id, url, events, created, deliveries }
 }
 
-function normalizedUrl(text: string): string {
+/** Throws REQUEST_INVALID. */
+export function normalizedUrl(text: string): string {
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:') {
     throw invalid("A webhook's URL must begin with http:// or https://.")

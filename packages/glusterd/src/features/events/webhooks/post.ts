@@ -1,7 +1,7 @@
-/** One signed POST of an event to a webhook. Redirects are not followed, and TLS is verified. */
+/** One POST to a webhook, signed if it is that of an event. Redirects are not followed, and TLS is verified. */
 
 import { createHmac } from 'node:crypto'
-import { request as httpRequest } from 'node:http'
+import { type OutgoingHttpHeaders, request as httpRequest } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import type { PoolEvent } from '@ashlar/contract'
 import type { Clock } from '@ashlar/core'
@@ -17,7 +17,6 @@ export interface PostFailure {
   readonly permanent: boolean
 }
 
-/** Resolves with undefined after a 2xx status. Never rejects. */
 export function postEvent(
   clock: Clock,
   { url, secret }: Webhook,
@@ -27,11 +26,21 @@ export function postEvent(
   const body = JSON.stringify(event)
   const now = clock.wall().sec
   const headers = {
-    'content-type': 'application/json',
-    'content-length': Buffer.byteLength(body),
     authorization: `Bearer ${glusterToken(secret, event, now)}`,
     'x-ashlar-signature': `t=${now},v1=${hmac(secret, `${now}.${body}`).toString('hex')}`,
   }
+  return postJson(clock, { url, body, headers }, signal)
+}
+
+/** Resolves with undefined after a 2xx status. Never rejects. */
+export function postJson(
+  clock: Clock,
+  post: { readonly url: string; readonly body: string; readonly headers?: OutgoingHttpHeaders },
+  signal?: AbortSignal,
+): Promise<PostFailure | undefined> {
+  const { url, body } = post
+  const length = Buffer.byteLength(body)
+  const headers = { 'content-type': 'application/json', 'content-length': length, ...post.headers }
   const target = new URL(url)
   const send = target.protocol === 'https:' ? httpsRequest : httpRequest
   return new Promise(resolve => {

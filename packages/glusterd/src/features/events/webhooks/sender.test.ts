@@ -91,7 +91,13 @@ describe('a webhook', () => {
     record('a', 'b', 'c', 'd')
     await drained()
     expect(volumes()).toEqual(['a', 'a', 'a', 'b', 'c', 'd'])
-    expect(sender.status).toEqual({ pending: 0, delivered: 2, dropped: 2, failure: null })
+    expect(sender.status).toEqual({
+      pending: 0,
+      delivered: 2,
+      dropped: 2,
+      failure: null,
+      confirmed: true,
+    })
   })
 
   it('is retried after a timeout, until the event is a day old', async () => {

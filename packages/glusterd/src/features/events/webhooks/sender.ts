@@ -5,18 +5,20 @@
 
 import { mkdirSync } from 'node:fs'
 import { dirname } from 'node:path'
-import type { WebhookDelivery } from '@ashlar/contract'
+import type { PoolEvent, WebhookDelivery } from '@ashlar/contract'
 import { delay, type Env } from '@ashlar/core'
 import { Periodic } from '../../../system/periodic.ts'
 import { readIfPresent, replaceFile } from '../../../system/files.ts'
 import type { Entry, Journal } from '../journal.ts'
-import { postEvent } from './post.ts'
+import { postEvent, type PostFailure } from './post.ts'
 import type { Webhook } from './webhook.ts'
 
 const RETRY_MS_MIN = 1_000
 const RETRY_MS_MAX = 60_000
 /** An event of this age is dropped at its next failure. */
 const EVENT_SECONDS_MAX = 24 * 3600
+/** Follows the position in the file if the latest attempt has succeeded. */
+const CONFIRMED = 'confirmed\n'
 
 export class Sender {
   readonly #env: Env
@@ -30,6 +32,7 @@ export class Sender {
   #delivered = 0
   #dropped = 0
   #failure: string | null = null
+  #confirmed = false
 
   /** A new webhook receives the events from now on. */
   constructor(env: Env, journal: Journal, webhook: Webhook, file: string) {
@@ -46,7 +49,15 @@ export class Sender {
 
   get status(): Omit<WebhookDelivery, 'server'> {
     const pending = this.#pending().length
-    return { pending, delivered: this.#delivered, dropped: this.#dropped, failure: this.#failure }
+    const counts = { pending, delivered: this.#delivered, dropped: this.#dropped }
+    return { ...counts, failure: this.#failure, confirmed: this.#confirmed }
+  }
+
+  /** Sends an event that is not in the journal, once. Resolves with the reason of a failure. */
+  async test(event: PoolEvent): Promise<string | null> {
+    const failure = await postEvent(this.#env.clock, this.#webhook, event)
+    this.#recordAttempt(failure)
+    return this.#failure
   }
 
   wake(): void {
@@ -70,7 +81,7 @@ export class Sender {
         // The URL may contain a credential.
         log.warning('a webhook has failed', { webhook: this.#webhook.id, reason: failure.reason })
       }
-      this.#failure = failure?.reason ?? null
+      this.#recordAttempt(failure)
       if (failure === undefined) this.#delivered += 1
       else if (failure.permanent || clock.wall().sec - entry.event.ts > EVENT_SECONDS_MAX) {
         this.#dropped += 1
@@ -85,6 +96,13 @@ export class Sender {
     }
   }
 
+  #recordAttempt(failure: PostFailure | undefined): void {
+    this.#failure = failure?.reason ?? null
+    if (this.#confirmed === (failure === undefined)) return
+    this.#confirmed = failure === undefined
+    this.#save()
+  }
+
   #pending(): Entry[] {
     const { events } = this.#webhook
     const entries = this.#journal.ownAfter(this.#position)
@@ -93,7 +111,9 @@ export class Sender {
 
   #load(): number | undefined {
     try {
-      const position = Number.parseInt(readIfPresent(this.#file) ?? '', 10)
+      const text = readIfPresent(this.#file) ?? ''
+      this.#confirmed = text.endsWith(CONFIRMED)
+      const position = Number.parseInt(text, 10)
       return Number.isSafeInteger(position) ? position : undefined
     } catch (error) {
       this.#warnAboutFile(error)
@@ -105,7 +125,7 @@ export class Sender {
   #save(): void {
     try {
       mkdirSync(dirname(this.#file), { recursive: true, mode: 0o700 })
-      replaceFile(this.#file, `${this.#position}\n`)
+      replaceFile(this.#file, `${this.#position}\n${this.#confirmed ? CONFIRMED : ''}`)
     } catch (error) {
       this.#warnAboutFile(error)
     }

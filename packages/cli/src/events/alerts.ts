@@ -1,0 +1,103 @@
+/** `alert add`, `list`, `test` and `delete`. */
+
+import { readFileSync } from 'node:fs'
+import type { AlertDestination, MailSecurity, OperationRequest } from '@ashlar/contract'
+import { type Command, type CommandInput, UsageError } from '../command.ts'
+import { report } from '../management/output.ts'
+import { keywords } from '../management/words.ts'
+import { idOf, reportDeliveryTest } from './deliveries.ts'
+
+type Settings = OperationRequest<'addAlertDestination'>['body']
+
+const MAIL_KEYWORDS = ['server', 'security', 'from', 'user', 'password-file', 'ca-file', 'severity']
+/** An IPv6 address needs brackets. */
+const SERVER = /^(?:\[(.+)\]|([^:]+))(?::(\d+))?$/
+
+export const alertAdd: Command = input => {
+  const [kind, target, ...rest] = input.words
+  if (target === undefined || (kind !== 'mail' && kind !== 'slack')) throw new UsageError('')
+  const body = kind === 'mail' ? mailSettings(input, target, rest) : slackSettings(target, rest)
+  const request = input.api.call('addAlertDestination', { body })
+  return report(input, { title: 'alert add', key: 'destination' }, request, ({ id }) => [
+    `alert add: success: ${id}`,
+    `Try it with 'gluster alert test ${id}'.`,
+  ])
+}
+
+export const alertList: Command = input => {
+  keywords(input.words, {})
+  const request = input.api.call('listAlertDestinations')
+  return report(input, { title: 'alert list', key: 'destinations' }, request, all => [
+    all.map(destinationText).join('\n\n') || 'No destinations of alerts present',
+  ])
+}
+
+export const alertTest: Command = input =>
+  reportDeliveryTest(
+    input,
+    'alert test',
+    input.api.call('testAlertDestination', { id: idOf(input) }),
+  )
+
+export const alertDelete: Command = input => {
+  const request = input.api.call('deleteAlertDestination', { id: idOf(input) })
+  return report(input, { title: 'alert delete', key: 'destination' }, request, () => [
+    'alert delete: success',
+  ])
+}
+
+/** glusterd checks the values. */
+function slackSettings(url: string, words: readonly string[]): Settings {
+  const severity = keywords(words, { valued: ['severity'] }).get('severity')
+  return { kind: 'slack', url, severity: severity as Settings['severity'] }
+}
+
+function mailSettings(input: CommandInput, recipients: string, words: readonly string[]): Settings {
+  // Before `keywords`, which would quote the password as an unknown argument.
+  if (words.some((word, n) => word === 'password' && n % 2 === 0))
+    throw new UsageError('Other users can read a command line. Use password-file <FILE>.')
+  const given = keywords(words, { valued: MAIL_KEYWORDS })
+  const [, bracketed, host = bracketed, port] = SERVER.exec(given.get('server') ?? '') ?? []
+  if (host === undefined)
+    throw new UsageError('Name the SMTP server, as in: server smtp.example.com:587')
+  const [passwordFile, authorityFile] = [given.get('password-file'), given.get('ca-file')]
+  return {
+    kind: 'mail',
+    to: recipients.split(',').map(each => each.trim()),
+    from: given.get('from'),
+    host,
+    port: port === undefined ? undefined : Number(port),
+    security: given.get('security') as MailSecurity | undefined,
+    severity: given.get('severity') as Settings['severity'],
+    user: given.get('user'),
+    password: passwordFile === undefined ? undefined : readPassword(input, passwordFile),
+    authority: authorityFile === undefined ? undefined : readText(authorityFile),
+  }
+}
+
+/** The first line of the file, or of standard input for `-`. */
+function readPassword({ terminal }: CommandInput, file: string): string {
+  const [password] = (file === '-' ? (terminal.readLine() ?? '') : readText(file)).split(/\r?\n/)
+  if (password) return password
+  throw new UsageError(`The first line of ${file === '-' ? 'the input' : file} has no password`)
+}
+
+function readText(file: string): string {
+  try {
+    return readFileSync(file, 'utf8')
+  } catch (error) {
+    throw new UsageError(`${file} cannot be read: ${(error as NodeJS.ErrnoException).code}`)
+  }
+}
+
+function destinationText(destination: AlertDestination): string {
+  const { id, kind, target, severity, pending, lastAttempt: last } = destination
+  const result = last?.failure === null ? 'delivered' : `failed: ${last?.failure}`
+  return [
+    `ID: ${id}`,
+    `${kind === 'mail' ? 'Mail to' : 'Slack webhook at'}: ${target}`,
+    `Least severity: ${severity}`,
+    `Last attempt: ${last === null ? 'none yet' : `${last.time}, ${result}`}`,
+    `Pending alerts: ${pending}`,
+  ].join('\n')
+}

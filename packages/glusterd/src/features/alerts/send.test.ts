@@ -1,0 +1,90 @@
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { type AddressInfo, createServer as createTcpServer } from 'node:net'
+import { json } from 'node:stream/consumers'
+import type { MailSecurity, MailSettings } from '@ashlar/contract'
+import { systemClock } from '@ashlar/core'
+import { MailServer, mailSkipReason, until } from '@ashlar/testkit'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { testMessage } from './message.ts'
+import { send } from './send.ts'
+
+const MESSAGE = testMessage('m1', 'bücher\r\nBcc: eve@example.com')
+
+describe.skipIf(mailSkipReason() !== undefined)('mail', () => {
+  const servers = {} as Record<MailSecurity, MailServer>
+  beforeAll(async () => {
+    for (const security of ['starttls', 'tls', 'none'] as const)
+      servers[security] = await new MailServer(security).start()
+  }, 60_000)
+  afterAll(() => Promise.all(Object.values(servers).map(each => each[Symbol.asyncDispose]())))
+
+  function mail(security: MailSecurity, changes: Partial<MailSettings> = {}, clock = systemClock) {
+    const { host, port, user, password, authorityFile } = servers[security]
+    const login = security === 'none' ? {} : { user, password }
+    const authority = readFileSync(authorityFile, 'utf8')
+    const common = { kind: 'mail', severity: 'warning', host, port, security, authority } as const
+    return send(clock, { ...common, to: ['ops@example.com'], ...login, ...changes }, MESSAGE)
+  }
+
+  test.each(['starttls', 'tls', 'none'] as const)(
+    'arrives with %s, and names stay text',
+    async kind => {
+      expect(await mail(kind)).toBeUndefined()
+      const { to, headers } = await until('the mail', 10_000, () => servers[kind].mails[0])
+      expect(to).toEqual(['ops@example.com'])
+      expect(headers).toMatchObject({ subject: MESSAGE.subject, 'message-id': '<m1@example.com>' })
+      expect(headers).not.toHaveProperty('bcc')
+    },
+  )
+
+  test('is retried after a wrong password, which is not quoted', async () => {
+    const failure = await mail('starttls', { password: 'credentials' })
+    expect(failure).toEqual({ reason: expect.stringContaining('535'), permanent: false })
+    expect(failure?.reason).not.toContain('credentials')
+  })
+
+  test('is not sent to a server with an unknown certificate, or without TLS', async () => {
+    for (const security of ['starttls', 'tls'] as const)
+      expect((await mail(security, { authority: undefined }))?.reason).toMatch(/certificate/)
+    expect((await mail('starttls', { host: 'localhost' }))?.reason).toMatch(/altnames/)
+    expect((await mail('starttls', { port: servers.none.port }))?.reason).toMatch(/STARTTLS/)
+  })
+
+  test('fails if one recipient is rejected', async () => {
+    expect(await mail('tls', { to: ['ops@example.com', 'unknown@example.com'] })).toEqual({
+      reason: 'the server has rejected unknown@example.com',
+      permanent: true,
+    })
+  })
+
+  test('fails if the server stays silent, or is down', async () => {
+    let expire = () => {}
+    const after = (ms: number, action: () => void) => systemClock.after(ms, (expire = action))
+    const silent = createTcpServer(socket => socket.on('error', () => {}).resume() && expire())
+    await once(silent.listen(0, '127.0.0.1'), 'listening')
+    const { port } = silent.address() as AddressInfo
+    for (const security of ['starttls', 'tls'] as const)
+      expect((await mail(security, { port }, { ...systemClock, after }))?.reason).toBe(
+        'no reply within 30 s',
+      )
+    await once(silent.close(), 'close')
+    expect((await mail('starttls', { port }))?.reason).toContain('ECONNREFUSED')
+  })
+})
+
+test('a chat gets a text in which names are no markup', async () => {
+  let body: unknown
+  const receiver = createServer((request, response) => {
+    void json(request).then(parsed => response.end(void (body = parsed)))
+  })
+  await once(receiver.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void receiver.close())
+  const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/hook`
+  const message = { id: '', subject: '', lines: ['``` <!channel> & more'] }
+  expect(
+    await send(systemClock, { kind: 'slack', severity: 'warning', url }, message),
+  ).toBeUndefined()
+  expect(body).toEqual({ text: '```\n\\x60\\x60\\x60 &lt;!channel&gt; &amp; more\n```' })
+})
