@@ -8,6 +8,7 @@ import {
   isAlive,
   longOnly,
   programObstacle,
+  reservePortBlock,
   signal,
   skipReason,
   until,
@@ -219,6 +220,7 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await button('Take snapshot').click()
     await page.getByRole('cell', { name: 'Not active' }).waitFor()
     await page.getByText(MARKUP).waitFor()
+    await page.getByText(/^Together they hold \d/).waitFor()
     await checkAccessibility()
     await button('Space').click()
     await page
@@ -281,6 +283,10 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await visit('/volumes/photos')
     await tab('Clients').click()
     await page.getByText('Cleartext').first().waitFor()
+    await page
+      .getByRole('region', { name: 'Load of the bricks' })
+      .getByText(pool.first.host)
+      .waitFor()
     await button('Secure the volume').click()
     await page.getByLabel('Force').check()
     await button('Secure').click()
@@ -350,6 +356,96 @@ describe.skipIf(skipped !== undefined)('the console', () => {
       return (second?.y ?? 0) > (first?.y ?? 0)
     })
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390)
+  })
+
+  test('shows every brick of six servers without scrolling sideways, also on a phone', async () => {
+    const desktop = page.viewportSize() as { width: number; height: number }
+    onTestFinished(async () => {
+      await page.unrouteAll({ behavior: 'wait' })
+      await page.setViewportSize(desktop)
+    })
+    const volume = await pool.call<InventoryVolume>('GET', '/v1/inventory/volumes/photos')
+    const sets = [0, 1].map(set => ({
+      ...volume.sets[0],
+      bricks: volume.sets[0]?.bricks.map((brick, n) => {
+        const host = `server${3 * set + n + 1}`
+        return { ...brick, host, serverId: host, name: `${host}:${brick.path}` }
+      }),
+    }))
+    await page.route('**/v1/inventory/volumes/photos', route =>
+      route.fulfill({ json: { ...volume, sets } }),
+    )
+    await visit('/volumes/photos')
+    for (const width of [desktop.width, 390]) {
+      await page.setViewportSize({ width, height: 800 })
+      await until(`six bricks fit into ${width} pixels`, 10_000, async () => {
+        const boxes = await Promise.all(
+          (await page.locator('.brick').all()).map(each => each.boundingBox()),
+        )
+        return boxes.filter(box => box !== null && box.x + box.width <= width).length === 6
+      })
+    }
+    await checkAccessibility()
+  })
+
+  test('resets a brick for a new disk', async () => {
+    const { sets } = await pool.call<InventoryVolume>('GET', '/v1/inventory/volumes/photos')
+    const { name, path } = sets[0]!.bricks[1]!
+    const tile = page.getByRole('group', { name, exact: true })
+    const step = async (submit: string, state: string) => {
+      await button(`Actions for ${name}`).click()
+      await page.getByRole('menuitem', { name: 'New disk at the same path' }).click()
+      await button(submit).click()
+      await tile.getByText(state).waitFor()
+    }
+    await visit('/volumes/photos')
+    await step('Stop the brick', 'Offline')
+    await fs.rename(path, `${path}.old`)
+    await page.getByText('For a new disk at the same path:').waitFor()
+    await step('Reset and heal', 'Online')
+  })
+
+  test('edits a share, and keeps what was not changed', async () => {
+    onTestFinished(() => page.unrouteAll({ behavior: 'wait' }))
+    const settings = {
+      protocol: 'nfs',
+      name: 'export',
+      server: pool.first.host,
+      directory: '/a',
+      readOnly: false,
+      hosts: ['10.0.0.0/8', '192.0.2.1'],
+      users: [],
+      rootSquash: false,
+    }
+    const json = { volume: 'photos', shares: [{ ...settings, lastingHandles: true, online: true }] }
+    await page.route('**/v1/volumes/photos/shares', route => route.fulfill({ json }))
+    await visit('/volumes/photos/shares')
+    await button('Edit').click()
+    await page.getByLabel('Read-only').check()
+    await checkAccessibility()
+    const [request] = await Promise.all([
+      page.waitForRequest(each => each.method() === 'POST'),
+      button('Save').click(),
+    ])
+    expect(request.postDataJSON()).toMatchObject({ ...settings, readOnly: true })
+  })
+
+  test('adds a destination of alerts, shows that it fails, and deletes it', async () => {
+    const panel = page.getByRole('region', { name: 'Alerts' })
+    await link('Access').click()
+    await button('Add mail').click()
+    await page.getByLabel('Recipients').fill('ops@example.com')
+    await page.getByLabel('SMTP server').fill('127.0.0.1')
+    await page.getByLabel('Port').fill(String(await reservePortBlock()))
+    await checkAccessibility()
+    await button('Add').click()
+    await panel.getByText('Not tested').waitFor()
+    await panel.getByRole('button', { name: 'Test' }).click()
+    await panel.getByText(/ECONNREFUSED/).waitFor()
+    await panel.getByRole('button', { name: 'Delete' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
+    await panel.getByText('ops@example.com').waitFor({ state: 'detached' })
+    await page.reload()
   })
 
   test('creates a token for the quota of one volume', async () => {

@@ -57,6 +57,14 @@ export const useSnapshots = (volume: string) =>
 /** Each request has the bricks measure the snapshot. */
 export const useSnapshotStatus = (snapshot: string) =>
   usePolled(false, 'getSnapshotStatus', { snapshot })
+/** Each request has the bricks compare all snapshots. `count` repeats it when their number changes. */
+export const useSnapshotSpace = (name: string, count: number) =>
+  useQuery({
+    queryKey: ['snapshot-space', name, count],
+    queryFn: () => call('getSnapshotSpace', { name }),
+    enabled: count > 0,
+    refetchOnWindowFocus: false,
+  })
 export const useSnapshotConfig = (volume: string) =>
   usePolled(SLOW, 'getSnapshotConfig', { query: { volume } })
 export const useSchedules = (volume: string) =>
@@ -70,8 +78,11 @@ export const useEvents = (volume?: string, limit = EVENTS_MAX) =>
 export const useHistory = (volume: string | undefined, seconds: number) =>
   usePolled(SLOW, 'getMetricHistory', { query: { volume, seconds } })
 export const useTokens = () => usePolled(SLOW, 'listTokens')
+export const useAlertDestinations = () => usePolled(SLOW, 'listAlertDestinations')
 export const useWebhooks = () => usePolled(SLOW, 'listWebhooks')
 export const useAudit = () => usePolled(SLOW, 'listAuditEntries', { query: { limit: 500 } })
 export const useClients = () => usePolled(SLOW, 'listClients')
+/** Each request takes two seconds. */
+export const useActivity = (name: string) => usePolled(HEALTH, 'getVolumeActivity', { name })
 export const useConnections = (name: string) =>
   usePolled(SLOW, 'getVolumeStatus', { name, query: { detail: 'clients' } })

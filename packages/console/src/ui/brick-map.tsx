@@ -1,9 +1,14 @@
-/** A picture of a volume: one row for each set, and one column for each server. */
+/** A picture of a volume: one row for each set, and one column for each server where those fit. */
 
 import { Group, Text } from '@mantine/core'
+import { useElementSize } from '@mantine/hooks'
 import { Server } from 'lucide-react'
 import { Fragment, type ReactNode } from 'react'
 import './brick-map.css'
+
+/** In pixels, with their gaps. */
+const HEADING_WIDTH = 130
+const COLUMN_WIDTH = 198
 
 interface Placed {
   readonly host: string
@@ -18,20 +23,50 @@ interface BrickMapProps<B extends Placed> {
 
 export function BrickMap<B extends Placed>({ sets, tile }: BrickMapProps<B>) {
   const servers = [...new Map(sets.flatMap(set => set.bricks.map(b => [b.serverId, b.host])))]
+  const { ref, width } = useElementSize()
+  const fits = width === 0 || width >= HEADING_WIDTH + servers.length * COLUMN_WIDTH
   return (
-    <div className="brick-map" tabIndex={0} role="group" aria-label="Bricks by set and server">
+    <div ref={ref} role="group" aria-label="Bricks by set and server">
+      {fits ? (
+        <Columns sets={sets} tile={tile} servers={servers} />
+      ) : (
+        <Rows sets={sets} tile={tile} />
+      )}
+    </div>
+  )
+}
+
+/** The bricks of a set wrap, and each is labelled with its server. */
+function Rows<B extends Placed>({ sets, tile }: BrickMapProps<B>) {
+  return sets.map(({ heading, bricks }, index) => (
+    <div key={index} className="brick-map-row">
+      <div>{heading}</div>
+      <div className="brick-map-cell">
+        {bricks.map(brick => (
+          <div key={`${brick.serverId} ${brick.path}`}>
+            <ServerLabel host={brick.host} />
+            {tile(brick)}
+          </div>
+        ))}
+      </div>
+    </div>
+  ))
+}
+
+function Columns<B extends Placed>({
+  sets,
+  tile,
+  servers,
+}: BrickMapProps<B> & { servers: [id: string, host: string][] }) {
+  return (
+    <div className="brick-map" tabIndex={0}>
       <table>
         <thead>
           <tr>
             <td />
             {servers.map(([id, host]) => (
               <th key={id} scope="col">
-                <Group gap={6} wrap="nowrap" c="dimmed">
-                  <Server size={14} />
-                  <Text size="xs" fw={560}>
-                    {host}
-                  </Text>
-                </Group>
+                <ServerLabel host={host} />
               </th>
             ))}
           </tr>
@@ -56,6 +91,17 @@ export function BrickMap<B extends Placed>({ sets, tile }: BrickMapProps<B>) {
         </tbody>
       </table>
     </div>
+  )
+}
+
+function ServerLabel({ host }: { host: string }) {
+  return (
+    <Group gap={6} wrap="nowrap" c="dimmed">
+      <Server size={14} />
+      <Text size="xs" fw={560} truncate>
+        {host}
+      </Text>
+    </Group>
   )
 }
 

@@ -32,7 +32,14 @@ interface DataTableProps<T> {
 
 export function DataTable<T>({ columns, rows, rowKey, empty, paging }: DataTableProps<T>) {
   const local = usePage(rows)
-  if (rows.length === 0) return empty
+  if (rows.length === 0)
+    return typeof empty === 'string' ? (
+      <Text className="panel-row" c="dimmed">
+        {empty}
+      </Text>
+    ) : (
+      empty
+    )
   return (
     <>
       <div className="data-table" tabIndex={0}>

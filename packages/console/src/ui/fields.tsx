@@ -1,6 +1,6 @@
 /** Form fields that several dialogs share. */
 
-import { readSize } from '@ashlar/contract/values'
+import { readingWarning, readSize } from '@ashlar/contract/values'
 import { Checkbox, Group, NativeSelect, TextInput } from '@mantine/core'
 import { type ChangeEvent, useState } from 'react'
 
@@ -58,6 +58,9 @@ export function SizeInput({ label, value, onChange }: { label: string } & Field<
         required
         data-autofocus
         flex={1}
+        description={readingWarning(
+          /[a-z]/i.test(value.amount) ? value.amount : value.amount + value.unit,
+        )}
         value={value.amount}
         onChange={event => onChange({ ...value, amount: event.target.value })}
       />

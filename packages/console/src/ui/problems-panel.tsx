@@ -61,7 +61,7 @@ function identity({ code, volume, serverId, brickId, reason, action }: ProblemCa
 
 function Problem({ group, partial }: { group: ProblemGroup; partial: boolean }) {
   const { cause, severity, consequences, unavailable } = group
-  const { code, reason, remedy, action, volume, brickId } = cause
+  const { code, reason, remedy, alternatives = [], action, volume, brickId } = cause
   const files = unavailableText(unavailable)
   const hasLog = code === 'BRICK_DOWN' || code === 'PROCESS_HUNG'
   return (
@@ -75,6 +75,14 @@ function Problem({ group, partial }: { group: ProblemGroup; partial: boolean }) 
           </Text>
         )}
         <Command text={remedy} />
+        {alternatives.map(each => (
+          <Stack key={each.remedy} gap={4}>
+            <Text size="xs" c="dimmed">
+              {each.condition}:
+            </Text>
+            <Command text={each.remedy} />
+          </Stack>
+        ))}
         {consequences.length > 0 && <Consequences problems={consequences} partial={partial} />}
       </Stack>
       <Group gap="xs" justify="flex-end" ml="auto">
@@ -134,11 +142,13 @@ function DetailsLink({ cause }: { cause: ProblemCause }) {
   )
 }
 
-function detailsOf({ code, volume, serverId }: ProblemCause): [string, string] | undefined {
+function detailsOf({ code, volume, serverId, remedy }: ProblemCause): [string, string] | undefined {
   if (code === 'SERVERS_DOWN') return ['/servers', 'Show servers']
   if (volume === undefined || code === 'SERVER_MAINTENANCE')
     return serverId === undefined ? undefined : [serverPath(serverId), 'Show server']
   if (code === 'SPLIT_BRAIN' || code === 'HEAL_PENDING')
     return [volumePath(volume, 'healing'), 'Show files']
+  if (remedy.startsWith('gluster snapshot '))
+    return [volumePath(volume, 'snapshots'), 'Show snapshots']
   return [volumePath(volume), 'Show volume']
 }

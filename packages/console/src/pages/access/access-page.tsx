@@ -1,6 +1,7 @@
-/** For administrators: tokens, clients, webhooks and the audit log. */
+/** For administrators: tokens, clients, alerts, webhooks and the audit log. */
 
 import { Page } from '../../ui/page.tsx'
+import { AlertsPanel } from './alerts-panel.tsx'
 import { AuditPanel } from './audit-panel.tsx'
 import { ClientsPanel } from './clients-panel.tsx'
 import { TokensPanel } from './tokens-panel.tsx'
@@ -10,10 +11,11 @@ export function AccessPage() {
   return (
     <Page
       title="Access"
-      subtitle="Tokens for people and programs, clients of volumes, webhooks, and the audit log"
+      subtitle="Tokens for people and programs, clients of volumes, alerts, webhooks, and the audit log"
     >
       <TokensPanel />
       <ClientsPanel />
+      <AlertsPanel />
       <WebhooksPanel />
       <AuditPanel />
     </Page>

@@ -4,7 +4,6 @@ import type { WebhookView } from '@ashlar/contract'
 import { Group, Text, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useWebhooks } from '../../api/queries.ts'
-import { ChangeButton } from '../../ui/change-button.tsx'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
 import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
@@ -13,6 +12,7 @@ import { Loaded } from '../../ui/loaded.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
 import { SecretDialog } from './secret-dialog.tsx'
+import { TestButton } from './test-button.tsx'
 
 const COLUMNS: readonly Column<WebhookView>[] = [
   {
@@ -23,14 +23,7 @@ const COLUMNS: readonly Column<WebhookView>[] = [
   {
     cell: hook => (
       <Group gap={6} wrap="nowrap">
-        <ChangeButton
-          size="xs"
-          variant="default"
-          run={() => test(hook)}
-          done="The test has passed."
-        >
-          Test
-        </ChangeButton>
+        <TestButton test={() => call('testWebhook', { id: hook.id })} />
         <DialogButton size="xs" variant="default" dialog={<DeleteDialog hook={hook} />}>
           Delete
         </DialogButton>
@@ -72,14 +65,6 @@ function Deliveries({ hook: { deliveries } }: { hook: WebhookView }) {
   )
 }
 
-/** The route replies 200 also if deliveries have failed. */
-async function test({ id }: WebhookView): Promise<void> {
-  const { servers } = await call('testWebhook', { id })
-  const failed = servers.filter(({ failure }) => failure !== null)
-  if (failed.length > 0)
-    throw new Error(failed.map(({ server, failure }) => `${server}: ${failure}`).join('; '))
-}
-
 function AddDialog() {
   const show = useShowDialog()
   const target = useText()
@@ -101,7 +86,7 @@ function AddDialog() {
       <TextInput label="URL" type="url" required data-autofocus {...target} />
       <TextInput
         label="Events"
-        description="Names such as BRICK_DISCONNECTED, separated by commas. Empty: all events."
+        description="Names such as PROBLEM_RAISED, separated by commas. Empty: all events."
         {...events}
       />
     </ChangeDialog>

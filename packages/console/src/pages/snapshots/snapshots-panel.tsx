@@ -2,8 +2,8 @@
 
 import type { InventoryVolume, SnapshotView } from '@ashlar/contract'
 import { Button, Group, Text } from '@mantine/core'
-import { useSnapshots } from '../../api/queries.ts'
-import { formatTime } from '../../format.ts'
+import { useSnapshots, useSnapshotSpace } from '../../api/queries.ts'
+import { formatBytes, formatTime } from '../../format.ts'
 import { ActionMenu } from '../../ui/action-menu.tsx'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
 import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
@@ -21,20 +21,39 @@ import { METHODS, SpaceDialog } from './space-dialog.tsx'
 
 export function SnapshotsPanel({ volume: { name, status } }: { volume: InventoryVolume }) {
   const started = status === 'started'
+  const query = useSnapshots(name)
+  const ready = query.data?.snapshots.filter(({ state }) => state === 'ready') ?? []
+  const { data: space, isError } = useSnapshotSpace(name, ready.length)
+  const sizeOf = (bytes: number | null | undefined): string => {
+    if (space === undefined && !isError) return 'Measuring …'
+    return typeof bytes === 'number'
+      ? `${space?.estimated ? 'About ' : ''}${formatBytes(bytes)}`
+      : 'Unknown'
+  }
+  const held =
+    typeof space?.heldBytes === 'number'
+      ? `Together they hold ${sizeOf(space.heldBytes).replace('About', 'about')}. `
+      : ''
   const columns: Column<SnapshotView>[] = [
     { title: 'Snapshot', cell: snapshot => <Name snapshot={snapshot} /> },
     { title: 'Taken', cell: ({ created }) => formatTime(created) },
     { title: 'State', cell: snapshot => <State snapshot={snapshot} /> },
     { title: 'Method', cell: ({ methods }) => methods.map(method => METHODS[method]).join(', ') },
+    {
+      title: 'Freed with all older ones',
+      cell: snapshot =>
+        snapshot.state === 'ready' &&
+        sizeOf(space?.snapshots.find(each => each.name === snapshot.name)?.freedBytes),
+    },
     { title: 'Actions', cell: snapshot => <Actions snapshot={snapshot} started={started} /> },
   ]
   return (
-    <Loaded query={useSnapshots(name)}>
+    <Loaded query={query}>
       {({ snapshots }) => (
         <Panel
           flush
           title="Snapshots"
-          description="They are stored on the volume’s own bricks, so they do not replace a backup."
+          description={`${held}They are stored on the volume’s own bricks, so they do not replace a backup.`}
           actions={
             started && (
               <DialogButton size="xs" dialog={<CreateDialog volume={name} />}>

@@ -21,7 +21,7 @@ const COLUMNS: Column<SnapshotBrickStatus>[] = [
     cell: ({ method }) => (method === null ? 'Lacks the snapshot' : METHODS[method]),
   },
   {
-    title: 'Freed by deleting it',
+    title: 'Freed by deleting only it',
     cell: ({ heldBytes, estimated }) =>
       heldBytes === null ? 'Unknown' : `${estimated ? 'About ' : ''}${formatBytes(heldBytes)}`,
   },

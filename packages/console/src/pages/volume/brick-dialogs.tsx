@@ -1,4 +1,4 @@
-/** Moving, replacing and draining a brick. */
+/** Moving, replacing, resetting and draining a brick. */
 
 import type { InventoryBrick, InventoryVolume } from '@ashlar/contract'
 import { List, Text, TextInput } from '@mantine/core'
@@ -54,6 +54,40 @@ export function ReplaceBrickDialog({ brick }: { brick: InventoryBrick }) {
         filled the new brick.
       </Text>
       <NewBrickInput {...replacement} />
+    </ChangeDialog>
+  )
+}
+
+/** The two steps of `reset-brick`: a running brick is stopped, and a stopped one gets its new disk. */
+export function ResetBrickDialog({ brick }: { brick: InventoryBrick }) {
+  const step = brick.state === 'online' ? 'start' : 'commit'
+  const body = { step, brick: parsePlace(brick.name), force: true } as const
+  const run = () => call('resetBrick', { name: brick.volume, body })
+  return step === 'start' ? (
+    <ChangeDialog
+      destructive
+      title="Stop a brick for a new disk?"
+      submit="Stop the brick"
+      run={run}
+      done="The brick is stopped."
+    >
+      <Text>
+        {brick.name} stops, and its set has less redundancy. Mount the new disk at the same path,
+        and then choose this action again.
+      </Text>
+    </ChangeDialog>
+  ) : (
+    <ChangeDialog
+      destructive
+      title="Use a new disk at the same path?"
+      submit="Reset and heal"
+      run={run}
+      done="The brick is reset, and is being healed."
+    >
+      <Text>
+        Mount the new disk first. Otherwise self-heal fills whichever file system holds {brick.name}{' '}
+        now.
+      </Text>
     </ChangeDialog>
   )
 }

@@ -11,7 +11,12 @@ import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
 import { hasRedundancy, VOLUME_TYPES } from '../../volume-types.ts'
 import { brickState } from '../volumes/states.tsx'
-import { DrainDialog, MoveBrickDialog, ReplaceBrickDialog } from './brick-dialogs.tsx'
+import {
+  DrainDialog,
+  MoveBrickDialog,
+  ReplaceBrickDialog,
+  ResetBrickDialog,
+} from './brick-dialogs.tsx'
 
 const DESCRIPTIONS = {
   none: 'Each row is a brick without redundancy.',
@@ -66,6 +71,11 @@ function Tile({ volume, brick }: { volume: InventoryVolume; brick: InventoryBric
       label: 'Replace and heal',
       dialog: <ReplaceBrickDialog brick={brick} />,
       disabled: !hasRedundancy(volume),
+    },
+    {
+      label: 'New disk at the same path',
+      dialog: <ResetBrickDialog brick={brick} />,
+      disabled: !hasRedundancy(volume) || (brick.state !== 'online' && brick.state !== 'offline'),
     },
     {
       label: 'Drain for removal',

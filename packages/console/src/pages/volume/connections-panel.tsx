@@ -1,29 +1,15 @@
-/** Whether a volume is secure, and the clients that are connected to its bricks. */
+/** Whether a volume is secure, and its clients with their present load. */
 
-import type { BrickClient, InventoryVolume } from '@ashlar/contract'
+import type { InventoryVolume } from '@ashlar/contract'
 import { Checkbox, Text } from '@mantine/core'
 import { call } from '../../api/client.ts'
-import { useConnections, useVolumeDefinition } from '../../api/queries.ts'
+import { useVolumeDefinition } from '../../api/queries.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
-import { type Column, DataTable } from '../../ui/data-table.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
 import { useCheck } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Panel } from '../../ui/panel.tsx'
-import { Status } from '../../ui/status.tsx'
-
-const COLUMNS: readonly Column<BrickClient & { brick: string }>[] = [
-  { title: 'Name', cell: ({ certificateName = '–' }) => <Text fw={520}>{certificateName}</Text> },
-  { title: 'Address', cell: ({ hostname }) => hostname },
-  { title: 'Process', cell: ({ name }) => name },
-  { title: 'Brick', cell: ({ brick }) => brick },
-  {
-    title: 'Connection',
-    cell: ({ encrypted }) => (
-      <Status tone={encrypted ? 'ok' : 'neutral'}>{encrypted ? 'Encrypted' : 'Cleartext'}</Status>
-    ),
-  },
-]
+import { ClientActivityTable } from './activity-tables.tsx'
 
 export function ConnectionsPanel({ volume: { name, status } }: { volume: InventoryVolume }) {
   const definition = useVolumeDefinition(name)
@@ -49,34 +35,11 @@ export function ConnectionsPanel({ volume: { name, status } }: { volume: Invento
           }
         >
           {status === 'started' ? (
-            <Connections name={name} />
+            <ClientActivityTable name={name} />
           ) : (
-            <DataTable
-              columns={COLUMNS}
-              rows={[]}
-              rowKey={(_, index) => index}
-              empty="The volume is not started."
-            />
+            <Text className="panel-row">The volume is not started.</Text>
           )}
         </Panel>
-      )}
-    </Loaded>
-  )
-}
-
-function Connections({ name }: { name: string }) {
-  const processes = useConnections(name)
-  return (
-    <Loaded query={processes}>
-      {({ bricks }) => (
-        <DataTable
-          columns={COLUMNS}
-          rows={bricks.flatMap(({ host, path, clients = [] }) =>
-            clients.map(client => ({ ...client, brick: `${host}:${path}` })),
-          )}
-          rowKey={({ brick, hostname }) => `${brick} ${hostname}`}
-          empty="No client is connected."
-        />
       )}
     </Loaded>
   )

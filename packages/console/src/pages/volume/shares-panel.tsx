@@ -1,17 +1,16 @@
 /** A volume's SMB and NFS shares. */
 
-import type { InventoryVolume, ShareProtocol, ShareView } from '@ashlar/contract'
-import { Checkbox, NativeSelect, Text, TextInput } from '@mantine/core'
-import { useState } from 'react'
+import type { InventoryVolume, ShareView } from '@ashlar/contract'
+import { Group, Text } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useShares } from '../../api/queries.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
-import { useText } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
+import { ShareDialog } from './share-dialog.tsx'
 
 function addressOf({ protocol, server, name }: ShareView): string {
   return `${protocol}://${server}/${name}`
@@ -35,13 +34,22 @@ function columns(name: string): Column<ShareView>[] {
     {
       title: 'Actions',
       cell: share => (
-        <DialogButton
-          size="xs"
-          variant="default"
-          dialog={<RemoveDialog name={name} share={share} />}
-        >
-          Remove
-        </DialogButton>
+        <Group gap={6} wrap="nowrap">
+          <DialogButton
+            size="xs"
+            variant="default"
+            dialog={<ShareDialog name={name} share={share} />}
+          >
+            Edit
+          </DialogButton>
+          <DialogButton
+            size="xs"
+            variant="default"
+            dialog={<RemoveDialog name={name} share={share} />}
+          >
+            Remove
+          </DialogButton>
+        </Group>
       ),
     },
   ]
@@ -72,69 +80,6 @@ export function SharesPanel({ volume: { name, status } }: { volume: InventoryVol
         </Panel>
       )}
     </Loaded>
-  )
-}
-
-function listOf(text: string): string[] {
-  return text.split(',').flatMap(item => item.trim() || [])
-}
-
-function ShareDialog({ name }: { name: string }) {
-  const [protocol, setProtocol] = useState<ShareProtocol>('smb')
-  const [readOnly, setReadOnly] = useState(false)
-  const shareName = useText(name)
-  const server = useText('')
-  const directory = useText('/')
-  const hosts = useText('')
-  const users = useText('')
-  const body = {
-    protocol,
-    readOnly,
-    name: shareName.value,
-    server: server.value || undefined,
-    directory: directory.value,
-    hosts: listOf(hosts.value),
-    users: protocol === 'smb' ? listOf(users.value) : [],
-  }
-  return (
-    <ChangeDialog
-      title="Add a share"
-      submit="Share"
-      run={() => call('setShare', { name, body })}
-      done="The share is saved."
-    >
-      <NativeSelect
-        label="Protocol"
-        data={[
-          { value: 'smb', label: 'SMB' },
-          { value: 'nfs', label: 'NFS' },
-        ]}
-        value={protocol}
-        onChange={event => setProtocol(event.target.value as ShareProtocol)}
-      />
-      <TextInput
-        label="Name"
-        description="A share of this name is replaced."
-        required
-        {...shareName}
-      />
-      <TextInput label="Server" placeholder="This server" spellCheck={false} {...server} />
-      <TextInput label="Directory" required spellCheck={false} {...directory} />
-      <TextInput
-        label="Hosts"
-        description="Addresses or networks, between commas."
-        required={protocol === 'nfs'}
-        {...hosts}
-      />
-      {protocol === 'smb' && (
-        <TextInput label="Users" description="Users or @groups, between commas." {...users} />
-      )}
-      <Checkbox
-        label="Read-only"
-        checked={readOnly}
-        onChange={event => setReadOnly(event.target.checked)}
-      />
-    </ChangeDialog>
   )
 }
 

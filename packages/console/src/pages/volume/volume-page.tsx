@@ -18,6 +18,7 @@ import { SchedulePanel } from '../snapshots/schedule-panel.tsx'
 import { SnapshotSettingsPanel } from '../snapshots/settings-panel.tsx'
 import { SnapshotsPanel } from '../snapshots/snapshots-panel.tsx'
 import { VolumeStatus } from '../volumes/states.tsx'
+import { BrickActivityPanel } from './activity-tables.tsx'
 import { ConnectionsPanel } from './connections-panel.tsx'
 import { QuotaPanel } from './quota-panel.tsx'
 import { SharesPanel } from './shares-panel.tsx'
@@ -81,7 +82,10 @@ function Sections({ volume, tab }: { volume: InventoryVolume; tab: string }) {
         </Stack>
       </Tabs.Panel>
       <Tabs.Panel value="clients">
-        <ConnectionsPanel volume={volume} />
+        <Stack>
+          <ConnectionsPanel volume={volume} />
+          {volume.status === 'started' && <BrickActivityPanel name={name} />}
+        </Stack>
       </Tabs.Panel>
       <Tabs.Panel value="shares">
         <SharesPanel volume={volume} />

@@ -1,0 +1,188 @@
+/** Lists, adds, tests and deletes the destinations of alerts. */
+
+import type { AlertDestination, AlertSettings, MailSecurity } from '@ashlar/contract'
+import { Group, NativeSelect, PasswordInput, Text, Textarea, TextInput } from '@mantine/core'
+import { call } from '../../api/client.ts'
+import { useAlertDestinations } from '../../api/queries.ts'
+import { count, formatTime } from '../../format.ts'
+import { ChangeDialog } from '../../ui/change-dialog.tsx'
+import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
+import { DialogButton } from '../../ui/dialogs.tsx'
+import { useText } from '../../ui/fields.tsx'
+import { Loaded } from '../../ui/loaded.tsx'
+import { Panel } from '../../ui/panel.tsx'
+import { Status } from '../../ui/status.tsx'
+import { TestButton } from './test-button.tsx'
+
+const SEVERITIES = { warning: 'All problems', critical: 'Critical problems' }
+const SECURITIES = { starttls: 'STARTTLS', tls: 'TLS', none: 'None' }
+const ADDED = 'The destination is added. Test it now.'
+
+const COLUMNS: readonly Column<AlertDestination>[] = [
+  {
+    title: 'Destination',
+    cell: ({ kind, target }) => (
+      <Stacked below={kind === 'mail' ? 'Mail' : 'Chat'}>{target}</Stacked>
+    ),
+  },
+  { title: 'Gets', cell: ({ severity }) => SEVERITIES[severity] },
+  { title: 'Last delivery', cell: destination => <LastAttempt {...destination} /> },
+  {
+    cell: destination => (
+      <Group gap={6} wrap="nowrap">
+        <TestButton test={() => call('testAlertDestination', { id: destination.id })} />
+        <DialogButton size="xs" variant="default" dialog={<DeleteDialog {...destination} />}>
+          Delete
+        </DialogButton>
+      </Group>
+    ),
+  },
+]
+
+export function AlertsPanel() {
+  return (
+    <Panel
+      flush
+      title="Alerts"
+      description="Each problem is reported to these destinations when it appears, and when it ends."
+      actions={
+        <Group gap="xs">
+          <DialogButton size="xs" variant="default" dialog={<MailDialog />}>
+            Add mail
+          </DialogButton>
+          <DialogButton size="xs" variant="default" dialog={<ChatDialog />}>
+            Add chat
+          </DialogButton>
+        </Group>
+      }
+    >
+      <Loaded query={useAlertDestinations()}>
+        {rows => <DataTable columns={COLUMNS} rows={rows} rowKey={({ id }) => id} />}
+      </Loaded>
+    </Panel>
+  )
+}
+
+function LastAttempt({ lastAttempt, pending }: AlertDestination) {
+  if (lastAttempt === null) return <Status tone="warning">Not tested</Status>
+  const { time, failure } = lastAttempt
+  const notes = [failure ?? formatTime(time), pending > 0 && `${count(pending, 'alert')} pending`]
+  return (
+    <Stacked below={notes.filter(Boolean).join('; ')}>
+      <Status tone={failure === null ? 'ok' : 'critical'}>
+        {failure === null ? 'Delivered' : 'Failing'}
+      </Status>
+    </Stacked>
+  )
+}
+
+function choices(labels: Readonly<Record<string, string>>) {
+  return Object.entries(labels).map(([value, label]) => ({ value, label }))
+}
+
+function MailDialog() {
+  const [to, from, host, port] = [useText(), useText(), useText(), useText()]
+  const [user, password, authority] = [useText(), useText(), useText()]
+  const [security, severity] = [useText('starttls'), useText('warning')]
+  const encrypted = security.value !== 'none'
+  const body: AlertSettings = {
+    kind: 'mail',
+    severity: severity.value as AlertSettings['severity'],
+    to: to.value.match(/[^\s,;]+/g) ?? [],
+    from: from.value.trim() || undefined,
+    host: host.value.trim(),
+    port: port.value === '' ? undefined : Number(port.value),
+    security: security.value as MailSecurity,
+    ...(encrypted && {
+      user: user.value || undefined,
+      password: password.value || undefined,
+      authority: authority.value || undefined,
+    }),
+  }
+  return (
+    <ChangeDialog
+      title="Send alerts by mail"
+      submit="Add"
+      run={() => call('addAlertDestination', { body })}
+      done={ADDED}
+    >
+      <TextInput
+        label="Recipients"
+        description="Addresses, between commas."
+        required
+        data-autofocus
+        {...to}
+      />
+      <Group grow align="flex-start">
+        <TextInput label="Sender" placeholder="The first recipient" {...from} />
+        <NativeSelect label="Send" data={choices(SEVERITIES)} {...severity} />
+      </Group>
+      <TextInput label="SMTP server" required spellCheck={false} {...host} />
+      <Group grow align="flex-start">
+        <NativeSelect label="Security" data={choices(SECURITIES)} {...security} />
+        <TextInput
+          label="Port"
+          placeholder="The usual one"
+          inputMode="numeric"
+          pattern="\d*"
+          {...port}
+        />
+      </Group>
+      {encrypted && (
+        <>
+          <Group grow align="flex-start">
+            <TextInput label="User" autoComplete="off" {...user} />
+            <PasswordInput label="Password" autoComplete="new-password" {...password} />
+          </Group>
+          <Textarea
+            label="Private authority"
+            description="Its PEM certificate, if no public authority vouches for the server."
+            rows={2}
+            {...authority}
+          />
+        </>
+      )}
+    </ChangeDialog>
+  )
+}
+
+function ChatDialog() {
+  const [url, severity] = [useText(), useText('warning')]
+  const body = {
+    kind: 'slack',
+    url: url.value,
+    severity: severity.value as AlertSettings['severity'],
+  } as const
+  return (
+    <ChangeDialog
+      title="Send alerts to a chat"
+      submit="Add"
+      run={() => call('addAlertDestination', { body })}
+      done={ADDED}
+    >
+      <TextInput
+        label="Webhook URL"
+        description="An incoming webhook of Slack or a compatible chat. It is not shown again."
+        type="url"
+        required
+        data-autofocus
+        {...url}
+      />
+      <NativeSelect label="Send" data={choices(SEVERITIES)} {...severity} />
+    </ChangeDialog>
+  )
+}
+
+function DeleteDialog({ id, target }: AlertDestination) {
+  return (
+    <ChangeDialog
+      destructive
+      title="Delete the destination?"
+      submit="Delete"
+      run={() => call('deleteAlertDestination', { id })}
+      done="The destination is deleted."
+    >
+      <Text>No more alerts will go to {target}.</Text>
+    </ChangeDialog>
+  )
+}
