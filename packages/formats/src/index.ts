@@ -5,6 +5,7 @@
 
 export * from './afr-changelog.ts'
 export * from './catch-up-protocol.ts'
+export * from './child-mask.ts'
 export * from './connection/brick-generation.ts'
 export * from './connection/fencing.ts'
 export * from './connection/heal-generation.ts'

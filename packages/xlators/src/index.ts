@@ -65,15 +65,6 @@ export type {
 export { Rebalancer } from './cluster/distribute/rebalance/rebalancer.ts'
 export { newSubvolumesOf, rebalancerOf } from './cluster/rebalancer.ts'
 export { replicate } from './cluster/replicate/index.ts'
-export {
-  type ChildMask,
-  first,
-  groupBy,
-  indices,
-  NO_CHILDREN,
-  size,
-  where,
-} from './cluster/shared/child-mask.ts'
 export { ChildSet } from './cluster/shared/child-set.ts'
 export { HEAL_CTX, untouched } from './cluster/shared/heal/context.ts'
 export {

@@ -16,6 +16,10 @@ import {
   S_IFREG,
 } from '@ashlar/core'
 import {
+  type ChildMask,
+  first,
+  indices,
+  NO_CHILDREN,
   parseBlockName,
   type Place,
   SHARD_DIRECTORY_GFID,
@@ -23,15 +27,11 @@ import {
   type Summary,
 } from '@ashlar/formats'
 import {
-  type ChildMask,
   CommandFailed,
   type Draft,
   type Examination,
-  first,
   HEAL_CTX,
-  indices,
   isGone,
-  NO_CHILDREN,
   type Remedy,
   repairedKeeping,
   succeeded,

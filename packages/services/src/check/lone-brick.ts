@@ -1,7 +1,8 @@
 /** The `Redundancy` of a brick that has none. Its check finds only what one brick can show. */
 
 import { Dict, type Subvolume, type XlatorSelf } from '@ashlar/core'
-import { type ChildMask, ChildSet, NO_CHILDREN, type Redundancy } from '@ashlar/xlators'
+import { type ChildMask, NO_CHILDREN } from '@ashlar/formats'
+import { ChildSet, type Redundancy } from '@ashlar/xlators'
 
 const NO_SOURCE = 'the volume has no redundancy'
 

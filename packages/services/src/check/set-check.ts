@@ -1,21 +1,24 @@
 /** Checks one page of a set's objects: compares the bricks' summaries, and inspects those that differ. */
 
 import { forEachConcurrently, S_IFDIR, S_IFREG } from '@ashlar/core'
-import { SMALL_FILE_BYTES, type Summary } from '@ashlar/formats'
 import {
-  checkAttributes,
-  checkData,
-  checkEntries,
   type ChildMask,
-  CommandFailed,
-  type Examination,
   first,
   groupBy,
   indices,
   NO_CHILDREN,
   size,
-  toGfid,
+  SMALL_FILE_BYTES,
+  type Summary,
   where,
+} from '@ashlar/formats'
+import {
+  checkAttributes,
+  checkData,
+  checkEntries,
+  CommandFailed,
+  type Examination,
+  toGfid,
 } from '@ashlar/xlators'
 
 const PARALLEL_OBJECTS = 8

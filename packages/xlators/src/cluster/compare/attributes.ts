@@ -1,7 +1,7 @@
 /** Compares the owner, mode and xattrs of one object, and the versions of its fragments. */
 
 import { errnoText, gfidText, type Inode, isComparedXattr, type LookupReply } from '@ashlar/core'
-import { type ChildMask, first, groupBy, NO_CHILDREN, size, without } from '../shared/child-mask.ts'
+import { type ChildMask, first, groupBy, NO_CHILDREN, size, without } from '@ashlar/formats'
 import { sharedXattrs, xattrChange } from '../shared/heal/attributes.ts'
 import { setOwnEntriesAside } from './entries.ts'
 import {

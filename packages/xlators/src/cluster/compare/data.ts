@@ -1,8 +1,17 @@
 /** Compares the data of one file on the bricks of a set, and decides which bricks are wrong. */
 
 import { gfidText, type Inode } from '@ashlar/core'
-import { type Verification, WINDOW_BYTES, type WindowDigest } from '@ashlar/formats'
-import { type ChildMask, indices, NO_CHILDREN, size, where, without } from '../shared/child-mask.ts'
+import {
+  type ChildMask,
+  indices,
+  NO_CHILDREN,
+  size,
+  type Verification,
+  where,
+  WINDOW_BYTES,
+  type WindowDigest,
+  without,
+} from '@ashlar/formats'
 import {
   type Examination,
   REPAIRED,

@@ -1,17 +1,18 @@
 /** Compares the entries of one directory on the bricks of a set, and the handles that they need. */
 
 import { gfidText, type Inode, inodeLoc, S_IFREG } from '@ashlar/core'
-import { type EntryView, NAMES_MAX } from '@ashlar/formats'
 import {
   type ChildMask,
+  type EntryView,
   first,
   groupBy,
   indices,
+  NAMES_MAX,
   NO_CHILDREN,
   size,
   where,
   without,
-} from '../shared/child-mask.ts'
+} from '@ashlar/formats'
 import { HEAL_CTX } from '../shared/heal/context.ts'
 import { readDirectory } from '../shared/heal/directory-reader.ts'
 import { isGone, succeeded } from '../shared/replies.ts'

@@ -16,8 +16,13 @@ import {
   type LookupReply,
   parseGfid,
 } from '@ashlar/core'
-import type { InspectionName, Inspections } from '@ashlar/formats'
-import { type ChildMask, indices, NO_CHILDREN } from '../shared/child-mask.ts'
+import {
+  type ChildMask,
+  indices,
+  type InspectionName,
+  type Inspections,
+  NO_CHILDREN,
+} from '@ashlar/formats'
 import type { ChildSet } from '../shared/child-set.ts'
 import { LIST_XATTRS } from '../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../shared/heal/context.ts'

@@ -11,7 +11,7 @@ import {
   type Subdirectory,
   type Visit,
 } from '@ashlar/core'
-import type { ChildMask } from '../shared/child-mask.ts'
+import type { ChildMask } from '@ashlar/formats'
 import { HEAL_CTX } from '../shared/heal/context.ts'
 import { readDirectory } from '../shared/heal/directory-reader.ts'
 import type { Aspect } from '../shared/heal/redundancy.ts'

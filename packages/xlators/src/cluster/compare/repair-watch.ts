@@ -4,7 +4,7 @@
  */
 
 import { type Gfid, gfidText, onBug, S_IFREG } from '@ashlar/core'
-import { indices, only } from '../shared/child-mask.ts'
+import { indices, only } from '@ashlar/formats'
 import type { Redundancy } from '../shared/heal/redundancy.ts'
 import { checkAttributes } from './attributes.ts'
 import { checkData } from './data.ts'

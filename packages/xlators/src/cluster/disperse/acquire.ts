@@ -21,17 +21,20 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import {
+  type ChildMask,
   decodeState,
   EC_CONFIG_KEY,
   encodeDelta,
   FRAGMENT_BYTES_KEY,
+  has,
   isZeroPair,
+  NO_CHILDREN,
+  only,
   type Pair,
   pairDifference,
   SessionAction,
   ZERO_PAIR,
 } from '@ashlar/formats'
-import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
 import { type LockHow, lockAll } from '../shared/lock-forwarding.ts'
 import { failuresIn, isGone, succeeded } from '../shared/replies.ts'
 import { resolve, type States, vote } from './combine.ts'

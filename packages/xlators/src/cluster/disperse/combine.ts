@@ -3,22 +3,20 @@
 import { crc32 } from 'node:zlib'
 import { Errno, type Failure, failure, type Iatt } from '@ashlar/core'
 import {
-  CHUNK_BYTES,
-  type FragmentState,
-  isZeroPair,
-  type Pair,
-  pairDifference,
-} from '@ashlar/formats'
-import {
   type ChildMask,
+  CHUNK_BYTES,
   first,
+  type FragmentState,
   groupBy,
   has,
   indices,
+  isZeroPair,
   NO_CHILDREN,
+  type Pair,
+  pairDifference,
   size,
   where,
-} from '../shared/child-mask.ts'
+} from '@ashlar/formats'
 import { failuresIn, isGone } from '../shared/replies.ts'
 
 export { groupBy }

@@ -26,7 +26,7 @@ import {
   Seek,
   type Subvolume,
 } from '@ashlar/core'
-import { NO_CHILDREN } from '../shared/child-mask.ts'
+import { NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { failuresIn, succeeded, whose, worstOf } from '../shared/replies.ts'
 import { fragmentBytes, type Success } from './combine.ts'

@@ -20,8 +20,14 @@ import {
   Xattrop,
   type XlatorSelf,
 } from '@ashlar/core'
-import { type Delta, encodeConfig, encodeDelta } from '@ashlar/formats'
-import { type ChildMask, indices, size } from '../shared/child-mask.ts'
+import {
+  type ChildMask,
+  type Delta,
+  encodeConfig,
+  encodeDelta,
+  indices,
+  size,
+} from '@ashlar/formats'
 import { ChildSet } from '../shared/child-set.ts'
 import { PostOpBatch } from '../shared/post-op-batch.ts'
 import { Codec, DATA_BRICKS_MAX } from './code/codec.ts'

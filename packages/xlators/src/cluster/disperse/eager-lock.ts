@@ -5,7 +5,7 @@
  */
 
 import { Dict, type Failure, type Inode, inodeLoc } from '@ashlar/core'
-import { only } from '../shared/child-mask.ts'
+import { only } from '@ashlar/formats'
 import { Claims, rangesConflict } from '../shared/claims.ts'
 import type { Idle, IdleSweep } from '../shared/idle-sweep.ts'
 import type { DisperseSet } from './disperse-set.ts'

@@ -25,8 +25,7 @@ import {
   S_IFREG,
   type StatReply,
 } from '@ashlar/core'
-import { withInitialState } from '@ashlar/formats'
-import { has, indices } from '../shared/child-mask.ts'
+import { has, indices, withInitialState } from '@ashlar/formats'
 import type { Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change, type InodeLock } from './inode-lock.ts'

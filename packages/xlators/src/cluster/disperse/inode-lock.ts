@@ -23,15 +23,19 @@ import {
   SYNC_BATCHED,
 } from '@ashlar/core'
 import {
+  type ChildMask,
   type Delta,
   type FragmentState,
+  has,
+  indices,
   isZeroPair,
+  NO_CHILDREN,
   type Pair,
   pairDifference,
   SessionAction,
+  where,
   ZERO_PAIR,
 } from '@ashlar/formats'
-import { type ChildMask, has, indices, NO_CHILDREN, where } from '../shared/child-mask.ts'
 import type { Losses } from '../shared/child-set.ts'
 import { isGone, succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'

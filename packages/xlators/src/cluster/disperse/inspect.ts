@@ -21,8 +21,15 @@ import {
   type StatReply,
   type Subvolume,
 } from '@ashlar/core'
-import { decodeState, requestState, withoutEcXattrs } from '@ashlar/formats'
-import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
+import {
+  type ChildMask,
+  decodeState,
+  has,
+  NO_CHILDREN,
+  only,
+  requestState,
+  withoutEcXattrs,
+} from '@ashlar/formats'
 import { succeeded, whose } from '../shared/replies.ts'
 import { type Replies, type Resolved, resolve, typical, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'

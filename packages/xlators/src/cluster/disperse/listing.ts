@@ -21,8 +21,15 @@ import {
   NAMES_LEASE,
   type Reply,
 } from '@ashlar/core'
-import { decodeState, EC_SIZE_KEY, withoutEcXattrs } from '@ashlar/formats'
-import { type ChildMask, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
+import {
+  type ChildMask,
+  decodeState,
+  EC_SIZE_KEY,
+  has,
+  NO_CHILDREN,
+  only,
+  withoutEcXattrs,
+} from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { IndexView } from '../shared/heal/index-view.ts'
 import { brickOfOffset, ListingProgress } from '../shared/listing-progress.ts'

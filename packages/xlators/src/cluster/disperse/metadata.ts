@@ -13,8 +13,7 @@ import {
   type Reply,
   isComparedXattr,
 } from '@ashlar/core'
-import { isEcXattr, withoutEcXattrs } from '@ashlar/formats'
-import { NO_CHILDREN } from '../shared/child-mask.ts'
+import { isEcXattr, NO_CHILDREN, withoutEcXattrs } from '@ashlar/formats'
 import { mergeLockInfo } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import { type Replies, type Success, vote } from './combine.ts'

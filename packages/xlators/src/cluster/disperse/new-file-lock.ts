@@ -18,8 +18,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { ZERO_PAIR } from '@ashlar/formats'
-import { NO_CHILDREN, only } from '../shared/child-mask.ts'
+import { NO_CHILDREN, only, ZERO_PAIR } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { succeeded } from '../shared/replies.ts'
 import { lockStep, StateRequest, unlock } from './acquire.ts'

@@ -15,7 +15,7 @@ import {
   type ReadReply,
   type Reply,
 } from '@ashlar/core'
-import { type ChildMask, has, indices, NO_CHILDREN, only, size } from '../shared/child-mask.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, only, size } from '@ashlar/formats'
 import { whose } from '../shared/replies.ts'
 import { decodeVerified } from './code/verify.ts'
 import { vote } from './combine.ts'

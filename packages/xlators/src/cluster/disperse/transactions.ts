@@ -12,8 +12,7 @@ import {
   S_IFREG,
   type Subvolume,
 } from '@ashlar/core'
-import { isZeroPair } from '@ashlar/formats'
-import type { ChildMask } from '../shared/child-mask.ts'
+import { type ChildMask, isZeroPair } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
 import { isBrickFault } from '../shared/replies.ts'

@@ -1,8 +1,15 @@
 /** The direction of heals, case by case: what bricks say of each other, and who is right. */
 
-import { type BrickChangelog, ChangeKind, type Counters, ZERO_COUNTERS } from '@ashlar/formats'
+import {
+  type BrickChangelog,
+  ChangeKind,
+  type Counters,
+  has,
+  indices,
+  size,
+  ZERO_COUNTERS,
+} from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
-import { has, indices, size } from '../shared/child-mask.ts'
 import { accusedBy, findDirection, majority } from './direction.ts'
 
 const { DATA, METADATA, ENTRY } = ChangeKind

@@ -4,16 +4,18 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-common.c (`afr_selfheal_find_direction`).
  */
 
-import { type BrickChangelog, ChangeKind, pendingOf } from '@ashlar/formats'
 import {
+  type BrickChangelog,
+  ChangeKind,
   type ChildMask,
   has,
   indices,
   NO_CHILDREN,
   only,
+  pendingOf,
   where,
   without,
-} from '../shared/child-mask.ts'
+} from '@ashlar/formats'
 
 export interface Direction {
   /** Heal sources: replicas that no brick blames. */

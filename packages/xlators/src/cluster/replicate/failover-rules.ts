@@ -1,6 +1,6 @@
 /** Whether some bricks of a replica set can serve an inode without the others. */
 
-import { NO_CHILDREN, without } from '../shared/child-mask.ts'
+import { NO_CHILDREN, without } from '@ashlar/formats'
 import type { FailoverRules } from '../shared/failover/index.ts'
 import { succeeded } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'

@@ -22,7 +22,7 @@ import {
   type StatfsReply,
   type Subvolume,
 } from '@ashlar/core'
-import { type ChildMask, first, has, NO_CHILDREN, only } from '../shared/child-mask.ts'
+import { type ChildMask, first, has, NO_CHILDREN, only } from '@ashlar/formats'
 import { brickOfOffset } from '../shared/listing-progress.ts'
 import {
   failuresIn,

@@ -43,13 +43,13 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
+import { NO_CHILDREN } from '@ashlar/formats'
 import { Failover } from '../shared/failover/index.ts'
 import { waitForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { failoverRules } from './failover-rules.ts'
 import { passFence } from './read-fence.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
-import { NO_CHILDREN } from '../shared/child-mask.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import type { ListingProgress } from '../shared/listing-progress.ts'
 import * as above from '../shared/lock-forwarding.ts'

@@ -4,18 +4,20 @@
  */
 
 import type { Iatt } from '@ashlar/core'
-import { type BrickChangelog, ChangeKind, isClean } from '@ashlar/formats'
 import {
+  type BrickChangelog,
+  ChangeKind,
   type ChildMask,
   first,
   groupBy,
   has,
+  isClean,
   NO_CHILDREN,
   only,
   size,
   where,
   without,
-} from '../shared/child-mask.ts'
+} from '@ashlar/formats'
 import {
   accusedBy,
   blamedOnlyByOutvoted,

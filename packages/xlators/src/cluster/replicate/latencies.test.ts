@@ -1,7 +1,7 @@
 import { systemClock } from '@ashlar/core'
+import { allChildren, only } from '@ashlar/formats'
 import { BrickSet, type SetGraph, until } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
-import { allChildren, only } from '../shared/child-mask.ts'
 import { replicate } from './index.ts'
 import { Latencies } from './latencies.ts'
 

@@ -4,7 +4,7 @@
  * is used again once it has become fast.
  */
 
-import { type ChildMask, first, indices } from '../shared/child-mask.ts'
+import { type ChildMask, first, indices } from '@ashlar/formats'
 
 /** Weight of a new sample in the exponential moving average. */
 const WEIGHT = 0.25

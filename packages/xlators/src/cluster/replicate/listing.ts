@@ -15,7 +15,7 @@ import {
   type FopArgs,
   type Reply,
 } from '@ashlar/core'
-import { has, NO_CHILDREN, only } from '../shared/child-mask.ts'
+import { has, NO_CHILDREN, only } from '@ashlar/formats'
 import { ListingProgress } from '../shared/listing-progress.ts'
 import { isBrickFault } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'

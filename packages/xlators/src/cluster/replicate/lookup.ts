@@ -22,17 +22,18 @@ import {
   NULL_GFID,
   type Reply,
 } from '@ashlar/core'
-import { ChangeKind, LOOKUP_CONTENT } from '@ashlar/formats'
 import {
+  ChangeKind,
   type ChildMask,
   first,
   has,
   indices,
+  LOOKUP_CONTENT,
   NO_CHILDREN,
   only,
   size,
   without,
-} from '../shared/child-mask.ts'
+} from '@ashlar/formats'
 import { isGone, failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import { accusedBy } from './direction.ts'

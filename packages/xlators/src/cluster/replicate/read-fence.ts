@@ -1,7 +1,7 @@
 /** Replicate's part of rebalance's read fence (../shared/read-fence.ts). */
 
 import { type Ctx, delay, type Failure, type Inode } from '@ashlar/core'
-import { NO_CHILDREN } from '../shared/child-mask.ts'
+import { NO_CHILDREN } from '@ashlar/formats'
 import { ReadFence } from '../shared/read-fence.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'

@@ -30,8 +30,8 @@ import {
   valueText,
   writeGfid,
 } from '@ashlar/core'
-import { BAD_INODE } from '@ashlar/formats'
 import {
+  BAD_INODE,
   type ChildMask,
   first,
   has,
@@ -39,7 +39,7 @@ import {
   NO_CHILDREN,
   only,
   without,
-} from '../shared/child-mask.ts'
+} from '@ashlar/formats'
 import type { Use } from '../shared/failover/index.ts'
 import { isBrickFault, NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
 import { InSyncCheck } from './in-sync-check.ts'

@@ -1,8 +1,16 @@
 /** ReplicaSet: the bricks of one replica set, their changelog keys, the arbiter and the quorum. */
 
 import { Dict, type OptionValues, type Subvolume, type XlatorSelf } from '@ashlar/core'
-import { type BrickChangelog, CHANGELOG_BYTES, readChangelog } from '@ashlar/formats'
-import { type ChildMask, has, only, size, without } from '../shared/child-mask.ts'
+import {
+  type BrickChangelog,
+  CHANGELOG_BYTES,
+  type ChildMask,
+  has,
+  only,
+  readChangelog,
+  size,
+  without,
+} from '@ashlar/formats'
 import { ChildSet } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
 import { PostOpBatch } from '../shared/post-op-batch.ts'

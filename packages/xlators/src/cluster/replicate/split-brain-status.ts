@@ -5,8 +5,7 @@
  */
 
 import { Dict, Errno, failure, type Failure, type Inode, type Reply } from '@ashlar/core'
-import { ChangeKind } from '@ashlar/formats'
-import { indices } from '../shared/child-mask.ts'
+import { ChangeKind, indices } from '@ashlar/formats'
 import { directionOf, isAbsent, isReplica, lookupReplicas, present } from './heal/replicas.ts'
 import { HealJob } from './heal/job.ts'
 import type { ReplicaSet } from './replica-set.ts'

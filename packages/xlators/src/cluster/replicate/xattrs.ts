@@ -13,7 +13,7 @@ import {
   type Reply,
   valueText,
 } from '@ashlar/core'
-import { type ChildMask, NO_CHILDREN } from '../shared/child-mask.ts'
+import { type ChildMask, NO_CHILDREN } from '@ashlar/formats'
 import { mergeLockInfo } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'

@@ -14,16 +14,16 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
-import { onBehalfOf } from '@ashlar/formats'
 import {
   allChildren,
   type ChildMask,
   has,
   NO_CHILDREN,
+  onBehalfOf,
   only,
   where,
   without,
-} from './child-mask.ts'
+} from '@ashlar/formats'
 import { LateReads } from './failover/late-reads.ts'
 
 /** By child: the number of disconnects so far. */

@@ -17,7 +17,7 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
-import { type ChildMask, first, indices, NO_CHILDREN, only } from './child-mask.ts'
+import { type ChildMask, first, indices, NO_CHILDREN, only } from '@ashlar/formats'
 import type { ChildSet } from './child-set.ts'
 import { failuresIn, NO_QUORUM, succeeded, worstOf } from './replies.ts'
 

@@ -15,7 +15,7 @@ import {
   SYNC_BATCHED,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
-import { type ChildMask, has, indices, NO_CHILDREN, only, without } from './child-mask.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { ChildSet } from './child-set.ts'
 
 /** One file whose eager lock is being released. */

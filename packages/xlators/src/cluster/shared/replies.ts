@@ -1,7 +1,7 @@
 /** Helpers for the replies of several children, indexed by child. */
 
 import { Errno, type Failure, failure } from '@ashlar/core'
-import { type ChildMask, has, NO_CHILDREN, only, where } from './child-mask.ts'
+import { type ChildMask, has, NO_CHILDREN, only, where } from '@ashlar/formats'
 
 /** The error of a set without quorum, as in GlusterFS. */
 export const NO_QUORUM: Failure = Object.freeze(failure(Errno.ENOTCONN))

@@ -13,7 +13,7 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
-import { type ChildMask, has } from '../shared/child-mask.ts'
+import { type ChildMask, has } from '@ashlar/formats'
 import { ChildSet, internalCtx } from '../shared/child-set.ts'
 import { isGone } from '../shared/replies.ts'
 import type { Geometry } from './geometry.ts'

@@ -12,10 +12,17 @@ import {
   S_IFREG,
   Xattrop,
 } from '@ashlar/core'
-import { decodeState, encodeDelta, requestState } from '@ashlar/formats'
+import {
+  decodeState,
+  encodeDelta,
+  groupBy,
+  has,
+  NO_CHILDREN,
+  only,
+  requestState,
+} from '@ashlar/formats'
 import type { CatchUpRules, Lookups } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
-import { groupBy, has, NO_CHILDREN, only } from '../../shared/child-mask.ts'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'

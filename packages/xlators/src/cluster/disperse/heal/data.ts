@@ -17,8 +17,15 @@ import {
   type Seeker,
   seekerOf,
 } from '@ashlar/core'
-import { CHUNK_BYTES, READ_SUSPECT, ZERO_PAIR } from '@ashlar/formats'
-import { type ChildMask, indices, NO_CHILDREN, where } from '../../shared/child-mask.ts'
+import {
+  type ChildMask,
+  CHUNK_BYTES,
+  indices,
+  NO_CHILDREN,
+  READ_SUSPECT,
+  where,
+  ZERO_PAIR,
+} from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { verifySource } from '../../shared/heal/inspect-brick.ts'
 import { fragmentBytes } from '../combine.ts'

@@ -6,8 +6,15 @@
  */
 
 import { Errno, gfidText, type Inode, isBrickEntry, nameByteLength } from '@ashlar/core'
-import { entryWatchCall, WATCHED_NAMES_MAX, WATCHED_NAMES_PER_REPLY } from '@ashlar/formats'
-import { type ChildMask, indices, NO_CHILDREN, without } from '../../shared/child-mask.ts'
+import {
+  type ChildMask,
+  entryWatchCall,
+  indices,
+  NO_CHILDREN,
+  WATCHED_NAMES_MAX,
+  WATCHED_NAMES_PER_REPLY,
+  without,
+} from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { eachDifferingName } from '../../shared/heal/differing-names.ts'
 import { syncBricks } from '../../shared/heal/sync.ts'

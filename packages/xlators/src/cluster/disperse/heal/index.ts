@@ -3,8 +3,8 @@
  */
 
 import { forEachConcurrently, Errno, type Failure, failure, type Gfid } from '@ashlar/core'
+import { first, NO_CHILDREN, only, size } from '@ashlar/formats'
 import type { Admission } from '../../shared/catch-up/admission.ts'
-import { first, NO_CHILDREN, only, size } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { RepairWatch } from '../../compare/repair-watch.ts'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'

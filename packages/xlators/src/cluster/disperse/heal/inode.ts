@@ -4,8 +4,17 @@
  */
 
 import { Errno, type Gfid, type Inode, S_IFDIR, S_IFREG } from '@ashlar/core'
-import { type FragmentState, pairDifference, ZERO_PAIR } from '@ashlar/formats'
-import { type ChildMask, first, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
+import {
+  type ChildMask,
+  first,
+  type FragmentState,
+  has,
+  NO_CHILDREN,
+  only,
+  pairDifference,
+  where,
+  ZERO_PAIR,
+} from '@ashlar/formats'
 import type { Losses } from '../../shared/child-set.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { setOrphanAside } from '../../shared/heal/orphans.ts'

@@ -12,8 +12,7 @@ import {
   SetAttr,
   type Step,
 } from '@ashlar/core'
-import { withoutEcXattrs } from '@ashlar/formats'
-import { type ChildMask, first } from '../../shared/child-mask.ts'
+import { type ChildMask, first, withoutEcXattrs } from '@ashlar/formats'
 import { LIST_XATTRS, sameTimes, sharedXattrs, xattrChange } from '../../shared/heal/attributes.ts'
 import { untouched } from '../../shared/heal/context.ts'
 import { groupBy } from '../combine.ts'

@@ -23,8 +23,15 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
-import { isZeroPair, withInitialState } from '@ashlar/formats'
-import { type ChildMask, first, indices, NO_CHILDREN, size } from '../../shared/child-mask.ts'
+import {
+  type ChildMask,
+  first,
+  indices,
+  isZeroPair,
+  NO_CHILDREN,
+  size,
+  withInitialState,
+} from '@ashlar/formats'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX, untouched } from '../../shared/heal/context.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'

@@ -1,7 +1,7 @@
 /** How the heal of one inode ended, and the helpers that its steps share. */
 
 import { errnoText, Errno, type Failure, type Inode } from '@ashlar/core'
-import { type ChildMask, indices } from '../../shared/child-mask.ts'
+import { type ChildMask, indices } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'

@@ -1,17 +1,21 @@
 /** The `Redundancy` of a disperse set. */
 
 import { type LookupReply, S_IFDIR } from '@ashlar/core'
-import { BAD_INODE, decodeState, isZeroPair, requestState, ZERO_PAIR } from '@ashlar/formats'
 import {
+  BAD_INODE,
   type ChildMask,
+  decodeState,
   groupBy,
   has,
+  isZeroPair,
   NO_CHILDREN,
   only,
+  requestState,
   size,
   where,
   without,
-} from '../../shared/child-mask.ts'
+  ZERO_PAIR,
+} from '@ashlar/formats'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import { decodeVerified } from '../code/verify.ts'

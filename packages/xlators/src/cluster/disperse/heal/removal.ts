@@ -5,8 +5,15 @@
  */
 
 import { type Iatt, type Inode, inodeLoc, type LookupReply } from '@ashlar/core'
-import { decodeState, requestState } from '@ashlar/formats'
-import { type ChildMask, has, indices, NO_CHILDREN, where } from '../../shared/child-mask.ts'
+import {
+  type ChildMask,
+  decodeState,
+  has,
+  indices,
+  NO_CHILDREN,
+  requestState,
+  where,
+} from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { isGone, succeeded, whose } from '../../shared/replies.ts'
 import type { Replies } from '../combine.ts'

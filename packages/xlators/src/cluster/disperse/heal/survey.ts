@@ -1,8 +1,15 @@
 /** Decides whether an inode needs healing. On Ashlar bricks that takes no lock. */
 
 import { type Iatt, type Inode, inodeLoc, type LookupReply, MARK_HELD } from '@ashlar/core'
-import { decodeState, isZeroPair, requestState } from '@ashlar/formats'
-import { type ChildMask, first, has, NO_CHILDREN } from '../../shared/child-mask.ts'
+import {
+  type ChildMask,
+  decodeState,
+  first,
+  has,
+  isZeroPair,
+  NO_CHILDREN,
+  requestState,
+} from '@ashlar/formats'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { isGone, succeeded, whose } from '../../shared/replies.ts'

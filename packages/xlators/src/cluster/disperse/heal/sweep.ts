@@ -13,8 +13,7 @@ import {
   type Subdirectory,
   type Visit,
 } from '@ashlar/core'
-import { decodeState, isZeroPair, requestState, ZERO_PAIR } from '@ashlar/formats'
-import { only } from '../../shared/child-mask.ts'
+import { decodeState, isZeroPair, only, requestState, ZERO_PAIR } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'

@@ -14,8 +14,16 @@ import {
   internalFop,
   OpenFlag,
 } from '@ashlar/core'
-import { CHUNK_BYTES, RecordKind, withTag } from '@ashlar/formats'
-import { has, indices, NO_CHILDREN, only, size } from '../../shared/child-mask.ts'
+import {
+  CHUNK_BYTES,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  RecordKind,
+  size,
+  withTag,
+} from '@ashlar/formats'
 import { untouched } from '../../shared/heal/context.ts'
 import { fragmentBytes } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'

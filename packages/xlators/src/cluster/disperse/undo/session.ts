@@ -1,8 +1,16 @@
 /** UndoSession: numbers the changes made under one lock, for the undo logs of the bricks. */
 
 import type { Dict, Random } from '@ashlar/core'
-import { flagsOf, SessionAction, UndoFlag, withAction, withTag } from '@ashlar/formats'
-import { type ChildMask, NO_CHILDREN, where } from '../../shared/child-mask.ts'
+import {
+  type ChildMask,
+  flagsOf,
+  NO_CHILDREN,
+  SessionAction,
+  UndoFlag,
+  where,
+  withAction,
+  withTag,
+} from '@ashlar/formats'
 
 const SESSION_ID_MAX = 2 ** 47
 

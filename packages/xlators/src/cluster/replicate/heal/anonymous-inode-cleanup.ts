@@ -6,7 +6,7 @@
  */
 
 import { entryLoc, gfidText, inodeLoc, type Loc, parseGfid, type Subvolume } from '@ashlar/core'
-import { indices, only } from '../../shared/child-mask.ts'
+import { indices, only } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import type { ReplicaSet } from '../replica-set.ts'

@@ -9,14 +9,19 @@ import {
   CatchUpCall,
   CatchUpKey,
   ChangeKind,
+  type ChildMask,
   type Counters,
   encodeCounters,
+  has,
+  indices,
   isZero,
+  NO_CHILDREN,
+  only,
   setPeers,
+  where,
 } from '@ashlar/formats'
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
-import { type ChildMask, has, indices, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'

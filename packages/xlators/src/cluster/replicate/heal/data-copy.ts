@@ -19,15 +19,16 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { FROM_DISK, READ_SUSPECT } from '@ashlar/formats'
 import {
   type ChildMask,
+  FROM_DISK,
   has,
   indices,
   NO_CHILDREN,
   only,
+  READ_SUSPECT,
   without,
-} from '../../shared/child-mask.ts'
+} from '@ashlar/formats'
 import type { HealJob } from './job.ts'
 
 export const BLOCK_BYTES = 128 * 1024

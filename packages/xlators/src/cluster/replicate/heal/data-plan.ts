@@ -5,8 +5,8 @@
  */
 
 import { Errno } from '@ashlar/core'
-import { ChangeKind } from '@ashlar/formats'
 import {
+  ChangeKind,
   type ChildMask,
   first,
   has,
@@ -15,7 +15,7 @@ import {
   only,
   where,
   without,
-} from '../../shared/child-mask.ts'
+} from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { accusersOf, blamedOnlyByOutvoted, tornAmong } from '../direction.ts'
 import { sizeMajority } from '../inode-state.ts'

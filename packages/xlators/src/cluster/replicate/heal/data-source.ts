@@ -1,8 +1,7 @@
 /** SourceChoice: plans a data heal around the replicas that fail their signatures. */
 
 import { Dict, Errno, OpenFlag } from '@ashlar/core'
-import { SIGNATURE_KEY } from '@ashlar/formats'
-import { type ChildMask, has, NO_CHILDREN, only, without } from '../../shared/child-mask.ts'
+import { type ChildMask, has, NO_CHILDREN, only, SIGNATURE_KEY, without } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { verifySource } from '../../shared/heal/inspect-brick.ts'
 import { NO_INTACT_SOURCE, type Plan, planData } from './data-plan.ts'

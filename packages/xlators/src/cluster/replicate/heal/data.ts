@@ -15,16 +15,18 @@ import {
   SetAttr,
   type Step,
 } from '@ashlar/core'
-import { ChangeKind, countersOf, pendingOf } from '@ashlar/formats'
 import {
+  ChangeKind,
   type ChildMask,
+  countersOf,
   has,
   indices,
   NO_CHILDREN,
   only,
+  pendingOf,
   where,
   without,
-} from '../../shared/child-mask.ts'
+} from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'

@@ -5,8 +5,7 @@
  */
 
 import { Errno, failure, type Failure, type Gfid, type Inode, S_IFDIR } from '@ashlar/core'
-import { ChangeKind } from '@ashlar/formats'
-import { has } from '../../shared/child-mask.ts'
+import { ChangeKind, has } from '@ashlar/formats'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { namesOn, type Place, placeByNames } from '../../shared/paths-on-brick.ts'
 import { accusedBy } from '../direction.ts'

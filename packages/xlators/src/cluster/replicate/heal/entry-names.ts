@@ -4,8 +4,7 @@
  */
 
 import { Errno, errnoText, type Failure, isInternalEntry } from '@ashlar/core'
-import { ChangeKind } from '@ashlar/formats'
-import { indices, without } from '../../shared/child-mask.ts'
+import { ChangeKind, indices, without } from '@ashlar/formats'
 import { eachDifferingName } from '../../shared/heal/differing-names.ts'
 import { IndexView } from '../../shared/heal/index-view.ts'
 import { type Replicas, isReplica } from './replicas.ts'

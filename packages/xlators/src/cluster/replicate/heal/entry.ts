@@ -8,8 +8,16 @@
  */
 
 import { Dict, Errno, errnoText, S_IFDIR, type Step } from '@ashlar/core'
-import { ChangeKind, pendingOf } from '@ashlar/formats'
-import { type ChildMask, first, has, NO_CHILDREN, only, without } from '../../shared/child-mask.ts'
+import {
+  ChangeKind,
+  type ChildMask,
+  first,
+  has,
+  NO_CHILDREN,
+  only,
+  pendingOf,
+  without,
+} from '@ashlar/formats'
 import { syncBricks } from '../../shared/heal/sync.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {

@@ -23,7 +23,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { indices, NO_CHILDREN, size, without } from '../../shared/child-mask.ts'
+import { indices, NO_CHILDREN, size, without } from '@ashlar/formats'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { HealJob } from './job.ts'
 

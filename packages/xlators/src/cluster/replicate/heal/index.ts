@@ -4,6 +4,7 @@
  */
 
 import { type Failure, type Gfid, parseBoolean } from '@ashlar/core'
+import { indices } from '@ashlar/formats'
 import { RepairWatch } from '../../compare/repair-watch.ts'
 import type { Admission } from '../../shared/catch-up/admission.ts'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
@@ -24,7 +25,6 @@ import { crawl } from './crawl.ts'
 import { healInfo } from './info.ts'
 import { healInode, type Needs } from './inode.ts'
 import { markEmpty } from './mark-empty.ts'
-import { indices } from '../../shared/child-mask.ts'
 import { healName } from './name.ts'
 import { canHealAmong } from './partial.ts'
 import { HealQueue } from './heal-queue.ts'

@@ -5,8 +5,16 @@
  */
 
 import { forEachConcurrently, failure, type Failure, Errno, type Gfid } from '@ashlar/core'
-import { type BrickChangelog, ChangeKind, isZero } from '@ashlar/formats'
-import { type ChildMask, NO_CHILDREN, only, size, without } from '../../shared/child-mask.ts'
+import {
+  type BrickChangelog,
+  ChangeKind,
+  type ChildMask,
+  isZero,
+  NO_CHILDREN,
+  only,
+  size,
+  without,
+} from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type {
   BrickHealInfo,

@@ -5,8 +5,7 @@
  */
 
 import { Errno, errnoText, type Gfid } from '@ashlar/core'
-import { ChangeKind } from '@ashlar/formats'
-import { type ChildMask, has, size } from '../../shared/child-mask.ts'
+import { ChangeKind, type ChildMask, has, size } from '@ashlar/formats'
 import type { ReplicaSet } from '../replica-set.ts'
 import { anonymousDirectoryOf } from './anonymous-inode.ts'
 import { resetChangelog } from './clear-index.ts'

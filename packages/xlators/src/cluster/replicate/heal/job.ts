@@ -4,7 +4,7 @@
  */
 
 import { type Ctx, Errno, type Fd, type Gfid, type Inode, inodeLoc, type Loc } from '@ashlar/core'
-import { type ChildMask, indices } from '../../shared/child-mask.ts'
+import { type ChildMask, indices } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 

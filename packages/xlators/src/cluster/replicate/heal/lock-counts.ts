@@ -5,8 +5,7 @@
  */
 
 import { Dict } from '@ashlar/core'
-import { ChangeKind, isZero } from '@ashlar/formats'
-import { has } from '../../shared/child-mask.ts'
+import { ChangeKind, has, isZero } from '@ashlar/formats'
 import { type Replicas, isReplica } from './replicas.ts'
 import type { HealJob } from './job.ts'
 

@@ -5,8 +5,7 @@
  */
 
 import { Errno, failure, type Failure, ROOT_GFID, S_IFDIR } from '@ashlar/core'
-import type { Counters } from '@ashlar/formats'
-import { only, size } from '../../shared/child-mask.ts'
+import { type Counters, only, size } from '@ashlar/formats'
 import { syncBricks } from '../../shared/heal/sync.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'

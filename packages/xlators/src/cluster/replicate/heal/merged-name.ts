@@ -5,7 +5,7 @@
  */
 
 import { Errno, type Gfid, inodeLoc } from '@ashlar/core'
-import { type ChildMask, first, NO_CHILDREN, only, size, where } from '../../shared/child-mask.ts'
+import { type ChildMask, first, NO_CHILDREN, only, size, where } from '@ashlar/formats'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { NameAction } from './name-plan.ts'

@@ -5,18 +5,20 @@
  */
 
 import { Dict, Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
-import { ChangeKind, countersOf, METADATA_START } from '@ashlar/formats'
 import {
+  ChangeKind,
   type ChildMask,
+  countersOf,
   first,
   has,
   indices,
+  METADATA_START,
   NO_CHILDREN,
   only,
   size,
   where,
   without,
-} from '../../shared/child-mask.ts'
+} from '@ashlar/formats'
 import {
   LIST_XATTRS,
   sameStat,

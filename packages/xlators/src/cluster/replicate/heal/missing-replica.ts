@@ -13,7 +13,7 @@ import {
   ROOT_GFID,
   S_IFDIR,
 } from '@ashlar/core'
-import { indices, only } from '../../shared/child-mask.ts'
+import { indices, only } from '@ashlar/formats'
 import { setOrphanAside } from '../../shared/heal/orphans.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica, lookupReplicas, present } from './replicas.ts'

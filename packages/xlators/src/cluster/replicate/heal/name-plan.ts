@@ -4,8 +4,8 @@
  */
 
 import { Errno, hasLinktoMode, NULL_GFID } from '@ashlar/core'
-import { ChangeKind } from '@ashlar/formats'
 import {
+  ChangeKind,
   type ChildMask,
   first,
   has,
@@ -14,7 +14,7 @@ import {
   only,
   where,
   without,
-} from '../../shared/child-mask.ts'
+} from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import type { Direction } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'

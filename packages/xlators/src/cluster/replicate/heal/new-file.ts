@@ -16,18 +16,16 @@ import {
 import {
   addCounters,
   ChangeKind,
+  type ChildMask,
   decodeCounters,
   encodeCounters,
-  METADATA_START,
-} from '@ashlar/formats'
-import {
-  type ChildMask,
   has,
   indices,
+  METADATA_START,
   NO_CHILDREN,
   only,
   without,
-} from '../../shared/child-mask.ts'
+} from '@ashlar/formats'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   lookupStep,

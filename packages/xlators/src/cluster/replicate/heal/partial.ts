@@ -7,8 +7,8 @@
  */
 
 import { Errno } from '@ashlar/core'
-import { ChangeKind } from '@ashlar/formats'
 import {
+  ChangeKind,
   type ChildMask,
   has,
   indices,
@@ -16,7 +16,7 @@ import {
   size,
   where,
   without,
-} from '../../shared/child-mask.ts'
+} from '@ashlar/formats'
 import { accusedBy } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Unhealed, unhealed } from './job.ts'

@@ -1,7 +1,7 @@
 /** Resolves a gfid to a path in the volume, and a path to its replicas. */
 
 import { Errno, type Failure, failure, type Gfid, ROOT_GFID, S_IFDIR } from '@ashlar/core'
-import { type ChildMask, indices } from '../../shared/child-mask.ts'
+import { type ChildMask, indices } from '@ashlar/formats'
 import { namesOn } from '../../shared/paths-on-brick.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica } from './replicas.ts'

@@ -16,9 +16,14 @@ import {
   systemClock,
   systemRandom,
 } from '@ashlar/core'
-import { type BrickChangelog, ChangeKind, type Counters, ZERO_COUNTERS } from '@ashlar/formats'
+import {
+  type BrickChangelog,
+  ChangeKind,
+  type Counters,
+  indices,
+  ZERO_COUNTERS,
+} from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
-import { indices } from '../../shared/child-mask.ts'
 import { replicateOptions } from '../options.ts'
 import { ReplicaSet } from '../replica-set.ts'
 import { logsOf, type Replica, type Replicas } from './replicas.ts'

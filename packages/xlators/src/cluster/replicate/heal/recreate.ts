@@ -24,8 +24,17 @@ import {
   S_IFMT,
   type Subvolume,
 } from '@ashlar/core'
-import { ChangeKind, type Counters, encodeCounters } from '@ashlar/formats'
-import { type ChildMask, has, NO_CHILDREN, only, where, without } from '../../shared/child-mask.ts'
+import {
+  ChangeKind,
+  type ChildMask,
+  type Counters,
+  encodeCounters,
+  has,
+  NO_CHILDREN,
+  only,
+  where,
+  without,
+} from '@ashlar/formats'
 import { untouched } from '../../shared/heal/context.ts'
 import { syncInode } from '../../shared/heal/sync.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'

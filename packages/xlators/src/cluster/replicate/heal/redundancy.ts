@@ -1,8 +1,15 @@
 /** The `Redundancy` of a replica set. */
 
 import { Dict, type LookupReply } from '@ashlar/core'
-import { ChangeKind, countersOf, isClean } from '@ashlar/formats'
-import { groupBy, NO_CHILDREN, size, without } from '../../shared/child-mask.ts'
+import {
+  ChangeKind,
+  countersOf,
+  groupBy,
+  isClean,
+  NO_CHILDREN,
+  size,
+  without,
+} from '@ashlar/formats'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import { majority } from '../direction.ts'

@@ -15,8 +15,15 @@ import {
   runEach,
   type Step,
 } from '@ashlar/core'
-import { BAD_INODE, type BrickChangelog, type ChangeKind } from '@ashlar/formats'
-import { type ChildMask, has, indices, where } from '../../shared/child-mask.ts'
+import {
+  BAD_INODE,
+  type BrickChangelog,
+  type ChangeKind,
+  type ChildMask,
+  has,
+  indices,
+  where,
+} from '@ashlar/formats'
 import { type Direction, findDirection } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'

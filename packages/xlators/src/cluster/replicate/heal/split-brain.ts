@@ -5,8 +5,7 @@
  */
 
 import { Errno, type Iatt, type Reply } from '@ashlar/core'
-import { ChangeKind } from '@ashlar/formats'
-import { type ChildMask, has, indices, where } from '../../shared/child-mask.ts'
+import { ChangeKind, type ChildMask, has, indices, where } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {

@@ -16,7 +16,7 @@ import {
   NULL_GFID,
   S_IFDIR,
 } from '@ashlar/core'
-import { type ChildMask, has, NO_CHILDREN, only } from '../../shared/child-mask.ts'
+import { type ChildMask, has, NO_CHILDREN, only } from '@ashlar/formats'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { AnonymousInodeDirectory } from './anonymous-inode.ts'

@@ -14,8 +14,17 @@ import {
   type Step,
   Xattrop,
 } from '@ashlar/core'
-import { ChangeKind, type Counters, countersOf, encodeCounters } from '@ashlar/formats'
-import { type ChildMask, has, NO_CHILDREN, only, where } from '../../shared/child-mask.ts'
+import {
+  ChangeKind,
+  type ChildMask,
+  type Counters,
+  countersOf,
+  encodeCounters,
+  has,
+  NO_CHILDREN,
+  only,
+  where,
+} from '@ashlar/formats'
 import { syncInode } from '../../shared/heal/sync.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'

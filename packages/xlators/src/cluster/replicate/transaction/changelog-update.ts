@@ -6,12 +6,14 @@ import { type Ctx, Dict, type Fd, type Loc, type Reply, type Step, Xattrop } fro
 import {
   addCounters,
   type BrickChangelog,
+  type ChildMask,
   type Counters,
   encodeCounters,
+  indices,
   isZero,
+  NO_CHILDREN,
   ZERO_COUNTERS,
 } from '@ashlar/formats'
-import { type ChildMask, indices, NO_CHILDREN } from '../../shared/child-mask.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
 const ENTRY_CREATE = 'glusterfs.xattrop-entry-create'

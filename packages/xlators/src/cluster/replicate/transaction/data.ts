@@ -17,7 +17,7 @@ import {
   type Step,
   type WriteReply,
 } from '@ashlar/core'
-import type { ChildMask } from '../../shared/child-mask.ts'
+import type { ChildMask } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
 import type { RangeClaim } from '../../shared/claims.ts'
 import type { ReadSelector } from '../read-selector.ts'

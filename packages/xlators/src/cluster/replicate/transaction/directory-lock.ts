@@ -13,7 +13,7 @@
  */
 
 import { assert, type Ctx, type Inode } from '@ashlar/core'
-import { type ChildMask, NO_CHILDREN } from '../../shared/child-mask.ts'
+import { type ChildMask, NO_CHILDREN } from '@ashlar/formats'
 import { Claims, type NameClaim, namesConflict } from '../../shared/claims.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { tryLockAll, gfidLoc, type LockRequest, unlockAll } from './lock-calls.ts'

@@ -31,18 +31,16 @@ import {
 import {
   type BrickChangelog,
   ChangeKind,
-  countersOf,
-  negated,
-  ZERO_COUNTERS,
-} from '@ashlar/formats'
-import {
   type ChildMask,
+  countersOf,
   has,
   indices,
+  negated,
   NO_CHILDREN,
   size,
   without,
-} from '../../shared/child-mask.ts'
+  ZERO_COUNTERS,
+} from '@ashlar/formats'
 import type { Losses } from '../../shared/child-set.ts'
 import { type Claim, Claims, type RangeClaim, rangesConflict } from '../../shared/claims.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'

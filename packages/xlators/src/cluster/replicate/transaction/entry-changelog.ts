@@ -19,8 +19,16 @@ import {
   type Reply,
   type Step,
 } from '@ashlar/core'
-import { ChangeKind, countersOf, negated, ZERO_COUNTERS } from '@ashlar/formats'
-import { type ChildMask, indices, NO_CHILDREN, only } from '../../shared/child-mask.ts'
+import {
+  ChangeKind,
+  type ChildMask,
+  countersOf,
+  indices,
+  negated,
+  NO_CHILDREN,
+  only,
+  ZERO_COUNTERS,
+} from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { gfidLoc } from './lock-calls.ts'

@@ -4,7 +4,7 @@
  */
 
 import { type ContextKey, type Ctx, type Failure, type Loc, ROOT_CTX } from '@ashlar/core'
-import { type ChildMask, NO_CHILDREN } from '../../shared/child-mask.ts'
+import { type ChildMask, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
 import type { Claim, NameClaim } from '../../shared/claims.ts'
 import { worstOf } from '../../shared/replies.ts'

@@ -4,7 +4,7 @@
  */
 
 import type { Ctx, Failure, Gfid, Inode } from '@ashlar/core'
-import { type ChildMask, first, NO_CHILDREN } from '../../shared/child-mask.ts'
+import { type ChildMask, first, NO_CHILDREN } from '@ashlar/formats'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { EntryChange } from './entry-changelog.ts'

@@ -23,8 +23,8 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { ChangeKind } from '@ashlar/formats'
 import {
+  ChangeKind,
   type ChildMask,
   has,
   indices,
@@ -32,7 +32,7 @@ import {
   size,
   where,
   without,
-} from '../../shared/child-mask.ts'
+} from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'

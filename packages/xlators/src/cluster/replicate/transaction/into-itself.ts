@@ -4,7 +4,7 @@
  */
 
 import { type Ctx, Errno, type Failure, failure, type Step } from '@ashlar/core'
-import { type ChildMask, has, where } from '../../shared/child-mask.ts'
+import { type ChildMask, has, where } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'
 import type { ReplicaSet } from '../replica-set.ts'

@@ -26,15 +26,15 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { METADATA_START } from '@ashlar/formats'
 import {
   type ChildMask,
   has,
   indices,
+  METADATA_START,
   NO_CHILDREN,
   only,
   without,
-} from '../../shared/child-mask.ts'
+} from '@ashlar/formats'
 import type { Losses } from '../../shared/child-set.ts'
 import type { LockHow } from '../../shared/lock-forwarding.ts'
 import type { ReplicaSet } from '../replica-set.ts'

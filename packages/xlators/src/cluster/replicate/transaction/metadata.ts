@@ -21,11 +21,15 @@ import {
 import {
   type BrickChangelog,
   ChangeKind,
+  type ChildMask,
   countersOf,
+  has,
   negated,
+  NO_CHILDREN,
+  size,
+  without,
   ZERO_COUNTERS,
 } from '@ashlar/formats'
-import { type ChildMask, has, NO_CHILDREN, size, without } from '../../shared/child-mask.ts'
 import { internalCtx } from '../../shared/child-set.ts'
 import { NO_QUORUM, succeeded } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'

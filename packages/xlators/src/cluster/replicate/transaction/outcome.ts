@@ -3,14 +3,7 @@
  */
 
 import { Errno, type Failure, failure, isOutcomeUnknown } from '@ashlar/core'
-import {
-  type ChildMask,
-  has,
-  indices,
-  NO_CHILDREN,
-  where,
-  without,
-} from '../../shared/child-mask.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, where, without } from '@ashlar/formats'
 import { worstOf } from '../../shared/replies.ts'
 
 export type Outcome =

@@ -13,8 +13,7 @@ import {
   type Subvolume,
   SYNC_WITHOUT,
 } from '@ashlar/core'
-import { setPeers } from '@ashlar/formats'
-import { type ChildMask, has, NO_CHILDREN, without } from '../../shared/child-mask.ts'
+import { type ChildMask, has, NO_CHILDREN, setPeers, without } from '@ashlar/formats'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'

@@ -5,7 +5,7 @@
  */
 
 import { type Ctx, Errno, type Failure, type Inode, type Step } from '@ashlar/core'
-import { type ChildMask, NO_CHILDREN, without } from '../../shared/child-mask.ts'
+import { type ChildMask, NO_CHILDREN, without } from '@ashlar/formats'
 import { succeeded, whose } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'

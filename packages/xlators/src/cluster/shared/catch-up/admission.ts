@@ -14,7 +14,7 @@ import {
   type Subvolume,
   type Timer,
 } from '@ashlar/core'
-import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '../child-mask.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { BrickHealInfo, HealEntry } from '../heal/healer.ts'
 import { type CatchUpRules, Comparison } from './comparison.ts'

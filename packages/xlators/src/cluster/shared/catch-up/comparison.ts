@@ -21,8 +21,20 @@ import {
   runEach,
   type Step,
 } from '@ashlar/core'
-import { BEHIND, CatchUpCall, CatchUpKey, peersIn, setPeers } from '@ashlar/formats'
-import { type ChildMask, first, indices, NO_CHILDREN, only, where, without } from '../child-mask.ts'
+import {
+  BEHIND,
+  CatchUpCall,
+  CatchUpKey,
+  type ChildMask,
+  first,
+  indices,
+  NO_CHILDREN,
+  only,
+  peersIn,
+  setPeers,
+  where,
+  without,
+} from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from '../heal/context.ts'
 import { syncBricks } from '../heal/sync.ts'

@@ -1,6 +1,6 @@
 /** Decides from the bricks' standings which bricks must be compared, and which of two is trusted. Pure. */
 
-import { type ChildMask, has, indices, only, where, without } from '../child-mask.ts'
+import { type ChildMask, has, indices, only, where, without } from '@ashlar/formats'
 
 export interface BrickStanding {
   /** The bricks whose changes this one may have lost, and with which it has not been compared. */

@@ -4,7 +4,7 @@
  */
 
 import type { BrickLink, Timer } from '@ashlar/core'
-import { type ChildMask, indices, only, without } from '../child-mask.ts'
+import { type ChildMask, indices, only, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 
 /** From the second drop on, a brick is kept out for this time, which doubles with each further one. */

@@ -1,7 +1,7 @@
 /** Failover: drops a silent brick early if the rest of its set can do without it. README.md has the design. */
 
 import { delay, type Dict, type Gfid, inodeLoc, onBug, type Reply, ROOT_CTX } from '@ashlar/core'
-import { type ChildMask, indices, NO_CHILDREN, without } from '../child-mask.ts'
+import { type ChildMask, indices, NO_CHILDREN, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { succeeded } from '../replies.ts'
 import { Absences } from './absences.ts'

@@ -4,7 +4,7 @@
  */
 
 import type { Subvolume } from '@ashlar/core'
-import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '../child-mask.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { TICK_MS } from './silence.ts'
 

@@ -4,7 +4,7 @@
  */
 
 import type { BrickLink, GraphInfo, Timer } from '@ashlar/core'
-import { type ChildMask, has, indices, NO_CHILDREN, only, where, without } from '../child-mask.ts'
+import { type ChildMask, has, indices, NO_CHILDREN, only, where, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 
 export const TICK_MS = 125

@@ -18,7 +18,7 @@ import {
   type Step,
   type Xlator,
 } from '@ashlar/core'
-import { NO_CHILDREN } from '../child-mask.ts'
+import { NO_CHILDREN } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { Failover } from './index.ts'
 

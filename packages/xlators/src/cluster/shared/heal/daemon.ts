@@ -6,7 +6,7 @@
  */
 
 import { inodeLoc, onBug, type Timer } from '@ashlar/core'
-import { indices } from '../child-mask.ts'
+import { indices } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from './context.ts'
 import { FreeSpaceWatch } from './free-space.ts'

@@ -1,8 +1,7 @@
 /** Redundancy: what a check must know about a replica or disperse set, and how it has a brick healed. */
 
 import type { Ctx, Dict, Failure, Gfid, Inode, LookupReply } from '@ashlar/core'
-import type { WindowDigest } from '@ashlar/formats'
-import type { ChildMask } from '../child-mask.ts'
+import type { ChildMask, WindowDigest } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 
 export type Aspect = 'data' | 'metadata'

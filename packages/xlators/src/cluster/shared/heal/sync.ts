@@ -10,7 +10,7 @@ import {
   SYNC_BATCHED,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
-import type { ChildMask } from '../child-mask.ts'
+import type { ChildMask } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from './context.ts'
 
