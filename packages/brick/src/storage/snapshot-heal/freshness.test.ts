@@ -1,6 +1,6 @@
-import { encodeCounters } from '@ashlar/formats'
+import { ChangeKind, encodeCounters } from '@ashlar/formats'
 import { expect, test } from 'vitest'
-import { AFR_PREFIX, staleAmong } from './freshness.ts'
+import { AFR_PREFIX, freshAmong, staleAmong } from './freshness.ts'
 
 const bricks = ['a', 'b', 'c']
 const BLAME = encodeCounters([1, 0, 0]).toString('base64')
@@ -23,4 +23,10 @@ test.each([
   ['a split-brain', ['ab', 'ab ac ba'], undefined, []],
 ])('a snapshot gives up only stale bricks that it can rebuild: %s', (_, files, arbiter, stale) => {
   expect(staleAmong({ bricks, arbiter }, files.map(witnessesOf), bricks)).toEqual(stale)
+})
+
+test('a rebuild does not copy an unfilled replica whose accuser is lost', () => {
+  const [, ...holders] = witnessesOf('ab bb')
+  const fresh = freshAmong({ bricks }, holders, ChangeKind.DATA)
+  expect(fresh.map(({ brick }) => brick)).toEqual(['c'])
 })

@@ -1,7 +1,17 @@
 /** Which bricks of a set have the current state of an object. */
 
 import { Dict, type Gfid, parseGfid } from '@ashlar/core'
-import { ChangeKind, decodeCounters, decodeState } from '@ashlar/formats'
+import {
+  ChangeKind,
+  type ChildMask,
+  decodeCounters,
+  decodeState,
+  indices,
+  judgeReplicas,
+  NO_CHILDREN,
+  resolveFragments,
+  withDataOf,
+} from '@ashlar/formats'
 import { gfidFrom, locate, pagesOf, pathOf } from '../disk.ts'
 import { readAttributes } from '../mirror/attributes.ts'
 import type { Attributes } from '../mirror/commands.ts'
@@ -44,26 +54,48 @@ export function freshAmong<W extends Witness>(
   witnesses: readonly W[],
   kind: ChangeKind,
 ): W[] {
-  const { fragments, arbiter } = set
-  if (fragments === undefined) {
-    return witnesses.filter(
-      ({ brick }) =>
-        (brick !== arbiter || kind !== ChangeKind.DATA) &&
-        // A brick's blame of itself only means that the object is dirty.
-        witnesses.every(
-          other =>
-            other.brick === brick || decodeCounters(xattrOf(other, AFR_PREFIX + brick))[kind] === 0,
-        ),
-    )
-  }
-  const states = witnesses
-    .map(witness => ({ witness, ...fragmentStateOf(witness) }))
-    .filter(({ healing }) => !healing)
-    .sort((a, b) => b.version[1] - a.version[1])
-  const groups = states.map(({ version, size }) =>
-    states.filter(other => other.version[0] === version[0] && other.size === size),
+  const byBrick = set.bricks.map(id => witnesses.find(({ brick }) => brick === id))
+  const fresh =
+    set.fragments === undefined
+      ? freshReplicas(set, byBrick, kind)
+      : freshFragments(set.fragments, byBrick)
+  return fresh.map(index => byBrick[index] as W)
+}
+
+type ByBrick = readonly (Witness | undefined)[]
+
+function freshReplicas(
+  { bricks, arbiter }: SnapshotSet,
+  byBrick: ByBrick,
+  kind: ChangeKind,
+): number[] {
+  const logs = byBrick.map(
+    witness =>
+      witness && {
+        pending: bricks.map(id => decodeCounters(xattrOf(witness, AFR_PREFIX + id))),
+        dirty: decodeCounters(xattrOf(witness, `${AFR_PREFIX}dirty`)),
+      },
   )
-  return groups.find(group => group.length >= fragments)?.map(({ witness }) => witness) ?? []
+  // The volume's quorum at the cut is unknown, so one brick alone may have acknowledged a change.
+  const rule = {
+    count: bricks.length,
+    arbiter: bricks.findIndex(id => id === arbiter),
+    hasQuorum: (members: ChildMask): boolean => members !== NO_CHILDREN,
+  }
+  const { current, readable } = judgeReplicas(rule, kind, logs)
+  return indices(kind === ChangeKind.DATA ? readable : current)
+}
+
+function freshFragments(dataCount: number, byBrick: ByBrick): number[] {
+  const states = byBrick.map(witness => witness && fragmentStateOf(witness))
+  // A rebuild decodes only data, so a fragment that has missed a change of metadata still serves.
+  const ofData = states.map(state => state && { ...state, version: [state.version[0], 0] as const })
+  const resolved = resolveFragments({ count: states.length, dataCount }, ofData)
+  const fresh = resolved === undefined ? [] : indices(withDataOf(states, resolved))
+  const metadataVersion = (index: number): number => states[index]?.version[1] ?? 0
+  return fresh.length < dataCount
+    ? []
+    : fresh.sort((a, b) => metadataVersion(b) - metadataVersion(a))
 }
 
 export interface UnhealedObject extends Pick<Attributes, 'xattrs'> {

@@ -32,12 +32,14 @@ import {
   only,
   type Pair,
   pairDifference,
+  resolveFragments,
   SessionAction,
+  type FragmentStates,
   ZERO_PAIR,
 } from '@ashlar/formats'
 import { type LockHow, lockAll } from '../shared/lock-forwarding.ts'
 import { failuresIn, isGone, succeeded } from '../shared/replies.ts'
-import { resolve, type States, vote } from './combine.ts'
+import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { UndoSession } from './undo/session.ts'
 
@@ -50,7 +52,7 @@ export interface Acquired {
   readonly ok: true
   readonly locked: ChildMask
   /** As before the dirty mark. Undefined where the brick has no usable fragment. */
-  readonly states: States
+  readonly states: FragmentStates
   /** The error for the case that the states have no majority. */
   readonly failure: Failure
   readonly undo: UndoSession
@@ -202,7 +204,8 @@ export async function acquire(
       locked,
       replies,
     )
-    if (undo.abandoned !== NO_CHILDREN || resolve(set, states)?.suspect !== false) return false
+    if (undo.abandoned !== NO_CHILDREN || resolveFragments(set, states)?.suspect !== false)
+      return false
     skipped = set.all & ~granted
     return true
   }

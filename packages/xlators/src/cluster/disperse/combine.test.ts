@@ -1,7 +1,7 @@
 import { Errno, failure } from '@ashlar/core'
-import type { FragmentState } from '@ashlar/formats'
+import { type FragmentState, resolveFragments } from '@ashlar/formats'
 import { expect, test } from 'vitest'
-import { resolve, vote } from './combine.ts'
+import { vote } from './combine.ts'
 
 const GEOMETRY = { count: 6, dataCount: 4 }
 
@@ -37,7 +37,7 @@ test.each([
   ['replaced bricks may have had a newer version', '0 0 1d 2d 2d 2d', undefined, undefined],
   ['sizes differ without a cause', '1 1 1 1:9 1:9 1:9', undefined, undefined],
 ])('resolve: %s', (_, text, good, size) => {
-  const resolved = resolve(GEOMETRY, states(text))
+  const resolved = resolveFragments(GEOMETRY, states(text))
   expect([resolved?.good, resolved?.size]).toEqual([good, size])
 })
 

@@ -26,10 +26,10 @@ import {
   Seek,
   type Subvolume,
 } from '@ashlar/core'
-import { NO_CHILDREN } from '@ashlar/formats'
+import { fragmentBytes, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { failuresIn, succeeded, whose, worstOf } from '../shared/replies.ts'
-import { fragmentBytes, type Success } from './combine.ts'
+import type { Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { Extent } from './eager-lock.ts'
 import { Change, type InodeLock } from './inode-lock.ts'

@@ -25,6 +25,7 @@ import {
 import {
   type ChildMask,
   type Delta,
+  fragmentBytes,
   type FragmentState,
   has,
   indices,
@@ -32,14 +33,18 @@ import {
   NO_CHILDREN,
   type Pair,
   pairDifference,
+  resolveFragments,
+  type Resolved,
   SessionAction,
+  type FragmentStates,
+  versionStep,
   where,
   ZERO_PAIR,
 } from '@ashlar/formats'
 import type { Losses } from '../shared/child-set.ts'
 import { isGone, succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
-import { fragmentBytes, type Resolved, resolve, type States, versionStep, vote } from './combine.ts'
+import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { Overlay } from './undo/overlay.ts'
 import type { UndoSession } from './undo/session.ts'
@@ -60,7 +65,7 @@ export class InodeLock {
   /** Root, with the lock's owner. */
   readonly ctx: Ctx
   /** As read when the lock was taken. */
-  readonly states: States
+  readonly states: FragmentStates
   readonly initial: Resolved
   /** See `Acquired.partial`. */
   readonly partial: boolean
@@ -125,7 +130,7 @@ export class InodeLock {
     change: Change,
     acquired: Acquired,
   ): InodeLock | undefined {
-    const resolved = resolve(set, acquired.states)
+    const resolved = resolveFragments(set, acquired.states)
     return resolved && new InodeLock(set, ctx, inode, change, acquired, resolved)
   }
 

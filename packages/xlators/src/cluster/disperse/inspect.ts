@@ -28,10 +28,12 @@ import {
   NO_CHILDREN,
   only,
   requestState,
+  resolveFragments,
+  type Resolved,
   withoutEcXattrs,
 } from '@ashlar/formats'
 import { succeeded, whose } from '../shared/replies.ts'
-import { type Replies, type Resolved, resolve, typical, vote } from './combine.ts'
+import { type Replies, typical, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change } from './inode-lock.ts'
 import { READ_ALL, type Transactions } from './transactions.ts'
@@ -53,7 +55,7 @@ export function resolveReplies(
   const states = replies.map((reply, index) =>
     has(holders, index) && reply?.ok === true ? decodeState(reply.xdata) : undefined,
   )
-  return resolve(set, states)
+  return resolveFragments(set, states)
 }
 
 function isUnanimous(set: DisperseSet, replies: Replies<StatReply>, bricks: ChildMask): boolean {

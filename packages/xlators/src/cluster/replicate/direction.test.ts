@@ -1,7 +1,9 @@
 /** The direction of heals, case by case: what bricks say of each other, and who is right. */
 
 import {
+  blamedBy,
   type BrickChangelog,
+  majority,
   ChangeKind,
   type Counters,
   has,
@@ -10,7 +12,7 @@ import {
   ZERO_COUNTERS,
 } from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
-import { accusedBy, findDirection, majority } from './direction.ts'
+import { findDirection } from './direction.ts'
 
 const { DATA, METADATA, ENTRY } = ChangeKind
 
@@ -206,15 +208,15 @@ describe('findDirection', () => {
     const isQuorum = (accusers: number): boolean =>
       size(accusers) >= quorum || (size(accusers) * 2 === matrix.length && has(accusers, 0))
     const given = logs(matrix, dirty, kind)
-    const members = given.reduce((all, log, i) => (log === undefined ? all : all | (1 << i)), 0)
-    const direction = findDirection(kind, given, members, isQuorum)
+    const rule = { count: matrix.length, arbiter: -1, hasQuorum: isQuorum }
+    const direction = findDirection(rule, kind, given)
     expect(indices(direction.sources)).toEqual(each.sources)
     expect(indices(direction.sinks)).toEqual(each.sinks)
     expect(direction.splitBrain).toBe(each.split ?? false)
     if (each.witness !== undefined) expect(direction.witness).toEqual(each.witness)
     const others = [DATA, METADATA, ENTRY].filter(other => other !== kind)
     for (const other of others) {
-      const unrelated = findDirection(other, given, members, isQuorum)
+      const unrelated = findDirection(rule, other, given)
       expect(unrelated.pending || unrelated.dirty || unrelated.splitBrain).toBe(false)
     }
   })
@@ -229,13 +231,14 @@ it('counts a negative dirty counter as a witness', () => {
     ],
     [-1, 0],
   )
-  expect(findDirection(DATA, given, 0b11, () => true).witness).toEqual([1, 0])
+  const rule = { count: 2, arbiter: -1, hasQuorum: () => true }
+  expect(findDirection(rule, DATA, given).witness).toEqual([1, 0])
 })
 
 it('finds the replicas that any brick blames', () => {
   const given = logs([[0, 1, 0], [0, 0, 0], undefined])
-  expect(indices(accusedBy(DATA, given))).toEqual([1])
-  expect(indices(accusedBy(ENTRY, given))).toEqual([])
+  expect(indices(blamedBy(DATA, given))).toEqual([1])
+  expect(indices(blamedBy(ENTRY, given))).toEqual([])
 })
 
 it('counts majorities', () => {

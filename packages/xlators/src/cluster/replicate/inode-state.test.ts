@@ -1,7 +1,11 @@
 import { Iatt, S_IFDIR, S_IFREG } from '@ashlar/core'
 import { type BrickChangelog, type Counters, ZERO_COUNTERS } from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
-import { type ReplicaReply, interpret } from './inode-state.ts'
+import { interpret as interpretBy, type ReplicaReply } from './inode-state.ts'
+
+/** On a volume without quorum. */
+const interpret = (answers, arbiter) =>
+  interpretBy({ count: answers.length, arbiter, hasQuorum: members => members !== 0 }, answers)
 
 type Blame = Readonly<Record<number, Counters>>
 

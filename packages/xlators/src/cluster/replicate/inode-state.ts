@@ -11,20 +11,17 @@ import {
   first,
   groupBy,
   has,
+  indices,
   isClean,
+  judgeReplicas,
+  majority,
   NO_CHILDREN,
   only,
+  type ReplicaRule,
   size,
   where,
   without,
 } from '@ashlar/formats'
-import {
-  accusedBy,
-  blamedOnlyByOutvoted,
-  majority,
-  type QuorumRule,
-  tornAmong,
-} from './direction.ts'
 
 export interface InodeState {
   /** Replicas with good data (of a directory: entries). Never an arbiter. */
@@ -72,42 +69,26 @@ export interface Interpretation {
 
 /** Finds the good replicas from a lookup on all bricks that are up. `answers` is by child. */
 export function interpret(
+  rule: ReplicaRule,
   answers: readonly (ReplicaReply | undefined)[],
-  arbiter: number,
-  rule?: QuorumRule,
 ): Interpretation {
   const logs = answers.map(answer => answer?.changelog)
   const directory = answers.some(answer => answer?.stat.isDirectory === true)
-  let accused = accusedBy(directory ? ChangeKind.ENTRY : ChangeKind.DATA, logs)
-  const accusedMetadata = accusedBy(ChangeKind.METADATA, logs)
-  let present = NO_CHILDREN
-  for (const [index, answer] of answers.entries()) {
-    if (answer !== undefined && !answer.bad) present |= only(index)
-  }
-  // Follow the quorum as the heal will. A server that was cut off with a mount of its own blames the others.
-  const allBlamed =
-    without(present, accused | (arbiter < 0 ? NO_CHILDREN : only(arbiter))) === NO_CHILDREN
-  if (allBlamed && !directory && rule !== undefined && answers.length > 2)
-    accused = without(accused, blamedOnlyByOutvoted(rule, logs))
-  let data = without(present, accused)
-  let metadata = without(present, accusedMetadata)
-  const disputed = present !== NO_CHILDREN && metadata === NO_CHILDREN
-  if (arbiter >= 0) {
-    data = without(data, only(arbiter))
-    metadata = without(metadata, only(arbiter))
-  }
+  const content = judgeReplicas(rule, directory ? ChangeKind.ENTRY : ChangeKind.DATA, logs)
+  const attributes = judgeReplicas(rule, ChangeKind.METADATA, logs)
+  const sound = where(answers.length, index => answers[index]?.bad === false)
+  let data = content.readable & sound
+  if (!directory) data = without(data, leftOut(answers, data) | wrongSize(answers, data))
   // Rot affects only the data. `rm` needs the attributes of a file that has no intact replica.
-  const holders = where(answers.length, index => index !== arbiter && answers[index] !== undefined)
-  if ((holders & present) === NO_CHILDREN) metadata = without(holders, accusedMetadata | accused)
-  if (!directory) {
-    data = without(data, tornAmong(data, logs))
-    data = without(data, leftOut(answers, data) | wrongSize(answers, data))
+  const allRotten = indices(sound).every(index => index === rule.arbiter)
+  return {
+    data,
+    metadata: attributes.readable & (allRotten ? content.current : sound),
+    accused: content.stale,
+    accusedMetadata: attributes.stale,
+    disputed: sound !== NO_CHILDREN && (attributes.current & sound) === NO_CHILDREN,
+    needsHeal: logs.some(log => log !== undefined && !isClean(log)),
   }
-  const needsHeal =
-    accused !== NO_CHILDREN ||
-    accusedMetadata !== NO_CHILDREN ||
-    logs.some(log => log !== undefined && !isClean(log))
-  return { data, metadata, accused, accusedMetadata, disputed, needsHeal }
 }
 
 /**

@@ -23,7 +23,6 @@ import {
   type Reply,
 } from '@ashlar/core'
 import {
-  ChangeKind,
   type ChildMask,
   first,
   has,
@@ -36,7 +35,6 @@ import {
 } from '@ashlar/formats'
 import { isGone, failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
-import { accusedBy } from './direction.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { parentLoc } from './transaction/entry.ts'
 
@@ -349,10 +347,11 @@ function conclude(
   const reply = round.replies[chosen] as LookupReply
   if (found.needsHeal) reply.xdata?.delete(LOOKUP_CONTENT)
   if (both !== NO_CHILDREN || wanted !== undefined) return reply
-  const gfidOf = attributes === NO_CHILDREN ? withArbiter(set, round, reply) : reply
+  const asksArbiter = attributes === NO_CHILDREN && !has(found.accusedMetadata, set.arbiter)
+  const merged = asksArbiter ? withArbiter(set, round, reply) : reply
   const sizes = there & found.data
-  if (sizes !== NO_CHILDREN) return withLongest(round, gfidOf, sizes)
-  const longest = withLongest(round, gfidOf, data)
+  if (sizes !== NO_CHILDREN) return withLongest(round, merged, sizes)
+  const longest = withLongest(round, merged, data)
   return data === set.dataBricks ? longest : notEmpty(longest)
 }
 
@@ -388,10 +387,6 @@ function withLongest(round: Round, reply: LookupReply, members: ChildMask): Look
 function withArbiter(set: ReplicaSet, round: Round, reply: LookupReply): LookupReply {
   const arbiter = round.replies[set.arbiter]
   if (arbiter?.ok !== true) return reply
-  const logs = round.replies.map(each =>
-    each?.ok === true ? set.changelog(each.xdata) : undefined,
-  )
-  if (has(accusedBy(ChangeKind.METADATA, logs), set.arbiter)) return reply
   const { size, blocks } = reply.stat
   return { ...reply, stat: Object.assign(new Iatt(), arbiter.stat, { size, blocks }) }
 }

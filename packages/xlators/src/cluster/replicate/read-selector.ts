@@ -246,9 +246,8 @@ export class ReadSelector {
   /** Derives the good replicas from the replies to such lookups. */
   interpret(replies: readonly (Reply<'lookup'> | undefined)[]): Interpretation {
     const found = interpret(
-      replies.map(reply => (reply?.ok === true ? this.replicaReply(reply) : undefined)),
-      this.#set.arbiter,
       this.#set,
+      replies.map(reply => (reply?.ok === true ? this.replicaReply(reply) : undefined)),
     )
     const split = found.data === NO_CHILDREN || found.metadata === NO_CHILDREN
     if (!split || this.#set.options['favorite-child-policy'] === 'none') return found
@@ -382,9 +381,9 @@ export class ReadSelector {
     // A directory without a complete replica is still listed, since the entries that it shows do
     // exist. Not while a brick is down, which may have the complete replica: a program that
     // compares directories would take the missing entries as deleted.
-    const gfidOf = directory && good === NO_CHILDREN && up === this.#set.all
+    const isIncomplete = directory && good === NO_CHILDREN && up === this.#set.all
     const rotten = kind === 'size' && state.data === NO_CHILDREN
-    const usable = gfidOf ? attributes : rotten ? without(attributes, state.accused) : good
+    const usable = isIncomplete ? attributes : rotten ? without(attributes, state.accused) : good
     if (usable === NO_CHILDREN) return []
     const chosen = this.choose(usable, inode, ctx)
     return [chosen, ...indices(without(usable, only(chosen)))]

@@ -3,18 +3,23 @@
 import { Dict, type OptionValues, type Subvolume, type XlatorSelf } from '@ashlar/core'
 import {
   type BrickChangelog,
+  ChangeKind,
   CHANGELOG_BYTES,
+  type Changelogs,
   type ChildMask,
   has,
+  judgeReplicas,
+  majority,
+  NO_CHILDREN,
   only,
   readChangelog,
+  reporters,
   size,
   without,
 } from '@ashlar/formats'
 import { ChildSet } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
 import { PostOpBatch } from '../shared/post-op-batch.ts'
-import { majority } from './direction.ts'
 import { Latencies } from './latencies.ts'
 import type { ReplicateOptions } from './options.ts'
 
@@ -81,6 +86,13 @@ export class ReplicaSet extends ChildSet<Self> {
     if (needed === 0 || present >= needed) return true
     // Half of an even set is enough when the first brick is in it.
     return this.quorumType === 'auto' && present * 2 === this.count && has(members, 0)
+  }
+
+  /** True if some bricks returned a changelog, and none of them can take a change of `kind`. */
+  lacksGoodReplica(kind: ChangeKind, logs: Changelogs): boolean {
+    const eligible = kind === ChangeKind.DATA ? this.dataBricks : this.all
+    const { current } = judgeReplicas(this, kind, logs)
+    return reporters(logs) !== NO_CHILDREN && (current & eligible) === NO_CHILDREN
   }
 
   /** xdata that makes a lookup or stat return the whole changelog. */

@@ -20,13 +20,13 @@ import {
   NO_CHILDREN,
   only,
   requestState,
+  resolveFragments,
 } from '@ashlar/formats'
 import type { CatchUpRules, Lookups } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'
-import { resolve } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change } from '../inode-lock.ts'
 import { attributesKey } from './survey.ts'
@@ -52,11 +52,11 @@ async function mark(
       : undefined,
   )
   const doubted = doubts.reduce((bricks, { brick }) => bricks | only(brick), NO_CHILDREN)
-  const intact = resolve(
+  const intact = resolveFragments(
     set,
     states.map((state, index) => (has(doubted, index) ? undefined : state)),
   )
-  const good = resolve(set, states)?.good ?? NO_CHILDREN
+  const good = resolveFragments(set, states)?.good ?? NO_CHILDREN
   const torn = inode.type === S_IFREG && intact?.suspect === true ? doubted & good : NO_CHILDREN
   const same = groupBy(present, index => attributesKey(lookups[index] as LookupReply)).length === 1
   if (torn === NO_CHILDREN && same && good === present && failuresIn(lookups).length === 0)

@@ -20,15 +20,17 @@ import {
 import {
   type ChildMask,
   CHUNK_BYTES,
+  fragmentBytes,
+  has,
   indices,
   NO_CHILDREN,
   READ_SUSPECT,
   where,
+  withDataOf,
   ZERO_PAIR,
 } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { verifySource } from '../../shared/heal/inspect-brick.ts'
-import { fragmentBytes } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { BATCHED, Change, type InodeLock } from '../inode-lock.ts'
 import { readStripes, writeStripes } from '../stripes.ts'
@@ -58,12 +60,12 @@ export interface Rebuild {
 /** The bricks to rebuild. A brick that missed only metadata changes keeps its fragment. */
 export function dataSinks(set: DisperseSet, { states, good, initial }: InodeLock): ChildMask {
   const expected = fragmentBytes(set, initial.size)
+  const current = withDataOf(states, initial)
   const outdated = where(set.count, index => {
     const state = states[index]
     if (state === undefined) return false
-    const current = state.version[0] === initial.version[0] && state.size === initial.size
-    const whole = !state.healing && (state.fragmentBytes ?? expected) === expected
-    return !current || !whole || state.dirty[0] !== 0 || initial.suspect
+    const whole = (state.fragmentBytes ?? expected) === expected
+    return !has(current, index) || !whole || state.dirty[0] !== 0 || initial.suspect
   })
   return outdated & ~good
 }

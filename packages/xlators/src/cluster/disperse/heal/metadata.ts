@@ -12,10 +12,9 @@ import {
   SetAttr,
   type Step,
 } from '@ashlar/core'
-import { type ChildMask, first, withoutEcXattrs } from '@ashlar/formats'
+import { type ChildMask, first, groupBy, withoutEcXattrs } from '@ashlar/formats'
 import { LIST_XATTRS, sameTimes, sharedXattrs, xattrChange } from '../../shared/heal/attributes.ts'
 import { untouched } from '../../shared/heal/context.ts'
-import { groupBy } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import { firstFailure, type Unhealed, unhealed } from './outcome.ts'

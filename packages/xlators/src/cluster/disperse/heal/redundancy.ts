@@ -5,12 +5,14 @@ import {
   BAD_INODE,
   type ChildMask,
   decodeState,
+  fragmentBytes,
   groupBy,
   has,
   isZeroPair,
   NO_CHILDREN,
   only,
   requestState,
+  resolveFragments,
   size,
   where,
   without,
@@ -19,7 +21,6 @@ import {
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import { decodeVerified } from '../code/verify.ts'
-import { fragmentBytes, resolve } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { healInode } from './inode.ts'
 import { NameHealer } from './name.ts'
@@ -51,7 +52,7 @@ export function disperseRedundancy(set: DisperseSet): Redundancy {
     standing(replies) {
       const states = replies.map(({ xdata }) => decodeState(xdata))
       if (states.some(({ dirty }) => !isZeroPair(dirty))) return 'pending'
-      return without(set.all, resolve(set, states)?.good ?? NO_CHILDREN)
+      return without(set.all, resolveFragments(set, states)?.good ?? NO_CHILDREN)
     },
     outliers(windows, members, replies) {
       const readable = where(set.count, index => typeof windows[index]?.digest === 'string')
@@ -65,7 +66,7 @@ export function disperseRedundancy(set: DisperseSet): Redundancy {
     },
     lacksIntactSource(replies) {
       const states = replies.map(({ xdata }) => decodeState(xdata))
-      const good = resolve(set, states)?.good ?? set.all
+      const good = resolveFragments(set, states)?.good ?? set.all
       const marked = where(set.count, index => replies[index]?.xdata?.has(BAD_INODE) === true)
       return size(without(good, marked)) < set.dataCount
     },

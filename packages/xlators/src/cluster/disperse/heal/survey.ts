@@ -5,15 +5,16 @@ import {
   type ChildMask,
   decodeState,
   first,
+  groupBy,
   has,
   isZeroPair,
   NO_CHILDREN,
   requestState,
+  resolveFragments,
 } from '@ashlar/formats'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { isGone, succeeded, whose } from '../../shared/replies.ts'
-import { groupBy, resolve } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
 import { xattrsKey } from '../metadata.ts'
@@ -53,7 +54,7 @@ export async function survey(set: DisperseSet, inode: Inode): Promise<Survey> {
     const { stat, xdata } = found(index)
     return decodeState(xdata, stat.isRegular ? stat.size : undefined)
   })
-  const good = resolve(set, states)?.good
+  const good = resolveFragments(set, states)?.good
   const stale = good === undefined ? undefined : present & ~good
   const result = { present, missing, stale, stat: found(first(good ?? present)).stat }
   if (present === set.all) {

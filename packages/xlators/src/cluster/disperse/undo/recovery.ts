@@ -16,6 +16,7 @@ import {
 } from '@ashlar/core'
 import {
   CHUNK_BYTES,
+  fragmentBytes,
   has,
   indices,
   NO_CHILDREN,
@@ -25,7 +26,6 @@ import {
   withTag,
 } from '@ashlar/formats'
 import { untouched } from '../../shared/heal/context.ts'
-import { fragmentBytes } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, InodeLock } from '../inode-lock.ts'
 import { StripeChooser } from './choose.ts'

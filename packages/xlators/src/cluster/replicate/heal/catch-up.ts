@@ -15,6 +15,7 @@ import {
   has,
   indices,
   isZero,
+  judgeReplicas,
   NO_CHILDREN,
   only,
   setPeers,
@@ -26,7 +27,6 @@ import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { attributesDiffer, requestXattrs } from './metadata.ts'
-import { unblamed } from './partial.ts'
 import {
   isReplica,
   logsOf,
@@ -73,7 +73,8 @@ export async function announceReturn(set: ReplicaSet, index: number): Promise<vo
 
 /** The counters for which the witnesses blame the brick. Without a good witness that would be a split-brain. */
 function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doubt): Counters {
-  const good = (kind: ChangeKind): number[] => indices(witnesses & unblamed(replicas, kind))
+  const good = (kind: ChangeKind): number[] =>
+    indices(witnesses & judgeReplicas(set, kind, logsOf(replicas)).current)
   const lacks = !isReplica(replicas[brick])
   const metadata = good(ChangeKind.METADATA).some(
     other =>

@@ -6,6 +6,7 @@
 
 import { Errno } from '@ashlar/core'
 import {
+  accusersOf,
   ChangeKind,
   type ChildMask,
   first,
@@ -17,7 +18,6 @@ import {
   without,
 } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
-import { accusersOf, blamedOnlyByOutvoted, tornAmong } from '../direction.ts'
 import { sizeMajority } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, directionOf, logsOf, marked, present, statOf } from './replicas.ts'
@@ -82,12 +82,8 @@ function planByChangelogs(
   const direction = directionOf(set, replicas, ChangeKind.DATA)
   if (direction.splitBrain) return planSplit(set, replicas, data, resolution)
   if (resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
-  const unaccused = direction.sources & data
-  const good =
-    unaccused === NO_CHILDREN ? blamedOnlyByOutvoted(set, logsOf(replicas)) & data : unaccused
-  if (good === NO_CHILDREN) return arbiterOnly(set, replicas, direction.sinks)
-  const whole = without(good, tornAmong(good, logsOf(replicas)))
-  const current = confirmed(replicas, whole, direction.sinks)
+  if (direction.contentSources === NO_CHILDREN) return arbiterOnly(set, replicas, direction.sinks)
+  const current = confirmed(replicas, direction.contentSources, direction.sinks)
   const candidates = without(current, damaged) || current
   const sources = settleSources(replicas, candidates, direction.witness)
   // Unless it may have missed a write, a damaged replica waits for a repair that verifies its source.

@@ -16,6 +16,7 @@ import {
   type Step,
 } from '@ashlar/core'
 import {
+  accusersOf,
   ChangeKind,
   type ChildMask,
   countersOf,
@@ -30,7 +31,6 @@ import {
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
-import { accusersOf } from '../direction.ts'
 import { requestSignature, SourceChoice } from './data-source.ts'
 import {
   isReplica,

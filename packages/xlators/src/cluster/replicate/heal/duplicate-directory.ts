@@ -5,10 +5,9 @@
  */
 
 import { Errno, failure, type Failure, type Gfid, type Inode, S_IFDIR } from '@ashlar/core'
-import { ChangeKind, has } from '@ashlar/formats'
+import { blamedBy, ChangeKind, has } from '@ashlar/formats'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { namesOn, type Place, placeByNames } from '../../shared/paths-on-brick.ts'
-import { accusedBy } from '../direction.ts'
 import { isAbsent, isReplica, logsOf } from './replicas.ts'
 import { copiesElsewhere, discardTree, type Removal } from './tree-removal.ts'
 
@@ -41,7 +40,7 @@ export async function removeDuplicate(
   const unread = [gfid]
   for (let next = unread.pop(); next !== undefined; next = unread.pop()) {
     const others = await copiesElsewhere(removal, next)
-    if (!others.every(isReplica) || has(accusedBy(ChangeKind.ENTRY, logsOf(others)), on))
+    if (!others.every(isReplica) || has(blamedBy(ChangeKind.ENTRY, logsOf(others)), on))
       return failure(Errno.EAGAIN)
     const directory = inodes.ref(inodes.link(inodes.create(), { gfid: next, type: S_IFDIR }))
     const reading = { set, ctx, child: set.child(on), directory, plus: true }

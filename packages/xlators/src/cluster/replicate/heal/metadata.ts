@@ -6,12 +6,15 @@
 
 import { Dict, Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
 import {
+  accusersOf,
   ChangeKind,
   type ChildMask,
   countersOf,
   first,
   has,
   indices,
+  judgeReplicas,
+  majority,
   METADATA_START,
   NO_CHILDREN,
   only,
@@ -29,7 +32,6 @@ import {
 } from '../../shared/heal/attributes.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { syncInode } from '../../shared/heal/sync.ts'
-import { accusedBy, accusersOf, majority } from '../direction.ts'
 import {
   lookupStep,
   type Replicas,
@@ -185,7 +187,7 @@ async function blame(job: HealJob, plan: Plan): Promise<void> {
 async function apply(job: HealJob, plan: Plan, replicas: Replicas): Promise<Map<number, Errno>> {
   const failures = new Map<number, Errno>()
   const source = replicas[plan.source] as Replica
-  const outdated = has(accusedBy(ChangeKind.DATA, logsOf(replicas)), plan.source)
+  const outdated = has(judgeReplicas(job.set, ChangeKind.DATA, logsOf(replicas)).stale, plan.source)
   await job.set.onAll(plan.sinks, async (child, index) => {
     const sink = replicas[index] as Replica
     // The source has missed a write that the sink has, or was read just before it: the sink keeps its times.

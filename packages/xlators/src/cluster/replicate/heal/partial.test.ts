@@ -175,3 +175,18 @@ it('takes neither data nor entries from an arbiter', async () => {
   expect(await healInode(bareSet(), ROOT_GFID)).toMatchObject(WAITING)
   expect(await bricks.brick(0).read('/f')).toBe('last replica')
 })
+
+it('serves no stale replica beside an unfilled one that has taken a write', async () => {
+  // Brick 0 has missed a write that the source, brick 1, and the unfilled brick 2 have acknowledged.
+  await bricks.write('/f', 'old')
+  for (const index of [1, 2]) {
+    await bricks.overwrite(index, '/f', 'new')
+    await bricks.blame(index, '/f', 0, [1, 0, 0])
+  }
+  for (const index of [0, 1, 2]) await bricks.blame(index, '/f', 2, [1, 0, 0])
+  const client = await bricks.join(replicate, { 'data-self-heal': 'off' })
+  await client.cut(1)
+  await expect(client.volume.read('/f')).rejects.toThrow(`errno ${Errno.EIO}`)
+  await client.reconnect(1)
+  expect(await client.volume.read('/f')).toBe('new')
+})

@@ -1,23 +1,24 @@
 /**
  * Partial heals, which run among a quorum while other bricks are down. Pure.
  *
- * Every acknowledged change is recorded on a quorum, and so on a member of the heal. A member that
- * no member blames is therefore a heal source. Everything else waits for the absent bricks, whose
+ * Every acknowledged change is recorded on a quorum, and so on a member of the heal. A current
+ * member is therefore a heal source. Everything else waits for the absent bricks, whose
  * changelogs may decide it.
  */
 
 import { Errno } from '@ashlar/core'
 import {
+  blamedBy,
   ChangeKind,
   type ChildMask,
   has,
   indices,
+  judgeReplicas,
   NO_CHILDREN,
   size,
   where,
   without,
 } from '@ashlar/formats'
-import { accusedBy } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Unhealed, unhealed } from './job.ts'
 import { brickNames, logsOf, present, type Replicas } from './replicas.ts'
@@ -39,11 +40,6 @@ export function waitsForAbsent(set: ReplicaSet, members: ChildMask): Unhealed {
   return { ...unhealed(Errno.ENOTCONN, reason), waiting: true }
 }
 
-/** The replicas that no replica blames for `kind`. A replica's blame of itself counts. */
-export function unblamed(replicas: Replicas, kind: ChangeKind): ChildMask {
-  return without(present(replicas), accusedBy(kind, logsOf(replicas)))
-}
-
 /**
  * Returns the outcome if the replicas, one from each member, allow no heal of `kind` without the
  * absent bricks. An arbiter alone is a source of metadata only: it would replace the last reachable
@@ -57,7 +53,7 @@ export function lacksSource(
   const members = present(replicas)
   if (members === set.all) return undefined
   const eligible = kind === ChangeKind.METADATA ? members : set.dataBricks
-  return (unblamed(replicas, kind) & eligible) === NO_CHILDREN
+  return (judgeReplicas(set, kind, logsOf(replicas)).current & eligible) === NO_CHILDREN
     ? waitsForAbsent(set, members)
     : undefined
 }
@@ -81,9 +77,9 @@ export function absentToBlame(
   const absent = without(set.all, members)
   if (absent === NO_CHILDREN) return NO_CHILDREN
   const logs = logsOf(replicas)
-  const sources = unblamed(replicas, kind)
+  const sources = judgeReplicas(set, kind, logs).current
   const ofSources = logs.map((log, index) => (has(sources, index) ? log : undefined))
-  const blamed = absent & accusedBy(kind, ofSources)
+  const blamed = absent & blamedBy(kind, ofSources)
   if (blamed === absent) return blamed
   const torn =
     kind === ChangeKind.DATA ? where(set.count, index => logs[index]?.torn === true) : NO_CHILDREN

@@ -25,11 +25,13 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import {
+  blamedBy,
   ChangeKind,
   type ChildMask,
   type Counters,
   encodeCounters,
   has,
+  judgeReplicas,
   NO_CHILDREN,
   only,
   where,
@@ -39,7 +41,6 @@ import { untouched } from '../../shared/heal/context.ts'
 import { syncInode } from '../../shared/heal/sync.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
-import { accusedBy } from '../direction.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
 import { isDuplicate, removeDuplicate } from './duplicate-directory.ts'
 import { type Replicas, isAbsent, isReplica, logsOf, parseReplica, statOf } from './replicas.ts'
@@ -75,10 +76,7 @@ export class NameWorker {
 
   /** Call with the directory's replicas, as read under the lock. */
   begin(directory: Replicas): void {
-    const logs = logsOf(directory)
-    this.#unfilled = where(logs.length, index =>
-      has(accusedBy(ChangeKind.ENTRY, [logs[index]]), index),
-    )
+    this.#unfilled = judgeReplicas(this.#job.set, ChangeKind.ENTRY, logsOf(directory)).unfilled
   }
 
   /** Call after the directory's locks have been released. */
@@ -149,7 +147,7 @@ export class NameWorker {
       // A renamed directory is moved by the entry heal of its new parent.
       if (stat.isDirectory) return failure(Errno.EAGAIN)
       // The last link may hold the only good data. A data heal or the new name must come first.
-      const lacking = accusedBy(ChangeKind.DATA, [logsOf(replicas)[on]]) & removal.members
+      const lacking = blamedBy(ChangeKind.DATA, [logsOf(replicas)[on]]) & removal.members
       if (last && without(lacking, only(on)) !== NO_CHILDREN) return failure(Errno.EAGAIN)
     }
     if (stat.isDirectory) return removeTree(removal, directory, name, stat.gfid)

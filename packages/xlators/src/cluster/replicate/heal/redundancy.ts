@@ -6,13 +6,13 @@ import {
   countersOf,
   groupBy,
   isClean,
+  majority,
   NO_CHILDREN,
   size,
   without,
 } from '@ashlar/formats'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
 import { failuresIn } from '../../shared/replies.ts'
-import { majority } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { NO_INTACT_SOURCE, planData } from './data-plan.ts'
 import { ALL_HEALS, healInode, type InodeOutcome } from './inode.ts'

@@ -138,9 +138,7 @@ export function sameIdentity(replicas: Replicas): boolean {
 }
 
 export function directionOf(set: ReplicaSet, replicas: Replicas, kind: ChangeKind): Direction {
-  // Without a quorum, any blame disqualifies a heal source.
-  const isQuorum = (accusers: ChildMask): boolean => set.hasQuorum(accusers)
-  return findDirection(kind, logsOf(replicas), present(replicas), isQuorum)
+  return findDirection(set, kind, logsOf(replicas))
 }
 
 /** The bricks' names, for messages. */

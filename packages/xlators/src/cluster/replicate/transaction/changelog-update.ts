@@ -75,8 +75,8 @@ export function changelogsOf(
   step = 0,
 ): (BrickChangelog | undefined)[] {
   return answers.map(answer => {
-    const hasPreOp = answer?.ok === true ? (answer.replies[step] as Reply<'xattrop'>) : undefined
-    return hasPreOp?.ok === true ? set.changelog(hasPreOp.dict) : undefined
+    const preOp = answer?.ok === true ? (answer.replies[step] as Reply<'xattrop'>) : undefined
+    return preOp?.ok === true ? set.changelog(preOp.dict) : undefined
   })
 }
 

@@ -35,8 +35,10 @@ import {
   countersOf,
   has,
   indices,
+  judgeReplicas,
   negated,
   NO_CHILDREN,
+  reporters,
   size,
   without,
   ZERO_COUNTERS,
@@ -45,7 +47,6 @@ import type { Losses } from '../../shared/child-set.ts'
 import { type Claim, Claims, type RangeClaim, rangesConflict } from '../../shared/claims.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
-import { accusedBy, noneGood, reporters } from '../direction.ts'
 import type { InodeState } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type DataOperation, isGone, shortAsFailures } from './data-operation.ts'
@@ -310,7 +311,7 @@ export class EagerLock {
     this.#locked = locks.granted
     this.#members = locks.granted
     if (!set.hasQuorum(locks.granted)) return this.#lockQuorumFailed(steps)
-    if (absent !== NO_CHILDREN && noneGood(ChangeKind.DATA, logs, set.dataBricks))
+    if (absent !== NO_CHILDREN && set.lacksGoodReplica(ChangeKind.DATA, logs))
       return this.#abortStale(absent, reporters(logs))
     const own = steps.map(each =>
       Array.isArray(each) ? ((each[at] ?? each.at(-1)) as R | Failure) : each,
@@ -359,8 +360,8 @@ export class EagerLock {
     }
     const replies = await this.#selector.blaming(this.#lacking(absent), members, ask)
     // The previous lock holder may have blamed a brick since the last refresh.
-    this.#selector.blame(this.#inode, accusedBy(ChangeKind.DATA, logs), 'data')
-    if (absent !== NO_CHILDREN && noneGood(ChangeKind.DATA, logs, set.dataBricks))
+    this.#selector.blame(this.#inode, judgeReplicas(set, ChangeKind.DATA, logs).stale, 'data')
+    if (absent !== NO_CHILDREN && set.lacksGoodReplica(ChangeKind.DATA, logs))
       return this.#abortStale(absent, reporters(logs))
     return this.#settle(ctx, operation, members, replies)
   }

@@ -29,6 +29,7 @@ import {
   has,
   indices,
   NO_CHILDREN,
+  reporters,
   size,
   where,
   without,
@@ -36,7 +37,6 @@ import {
 import { internalCtx } from '../../shared/child-set.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
-import { noneGood, reporters } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type RepliedChange, bestReply } from './entry-reply.ts'
 import type { EntryLocking, Lockee } from './entry-locking.ts'
@@ -258,7 +258,7 @@ export class EntryTransactions {
     const recorded = changelogs.map(logs => reporters(logs) | able)
     if (
       absent !== NO_CHILDREN &&
-      changelogs.some(logs => noneGood(ChangeKind.ENTRY, logs, set.all))
+      changelogs.some(logs => set.lacksGoodReplica(ChangeKind.ENTRY, logs))
     )
       return this.#abortStale(ctx, operation, absent, recorded, replies)
     const hasPreOp = !optimistic
@@ -321,7 +321,7 @@ export class EntryTransactions {
     const recorded = operation.changes.map(() => able)
     if (this.#set.hasQuorum(able)) {
       const isKept = (_: Step, k: number): boolean =>
-        !noneGood(ChangeKind.ENTRY, changelogsOf(this.#set, replies, k), this.#set.all)
+        !this.#set.lacksGoodReplica(ChangeKind.ENTRY, changelogsOf(this.#set, replies, k))
       if (absent === NO_CHILDREN || steps.every(isKept)) return failures
       // The only good replica of a parent is down. A change on the stale ones would cause a
       // split-brain.

@@ -26,6 +26,7 @@ import {
   has,
   negated,
   NO_CHILDREN,
+  reporters,
   size,
   without,
   ZERO_COUNTERS,
@@ -33,7 +34,6 @@ import {
 import { internalCtx } from '../../shared/child-set.ts'
 import { NO_QUORUM, succeeded } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
-import { noneGood, reporters } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   tryLockAll,
@@ -250,7 +250,7 @@ export class MetadataTransactions {
     const set = this.#set
     const { members, replies, logs } = asked
     if (logs === undefined) return this.#settle(ctx, operation, owner, members, replies)
-    if (members !== set.all && noneGood(ChangeKind.METADATA, logs, set.all)) {
+    if (members !== set.all && set.lacksGoodReplica(ChangeKind.METADATA, logs)) {
       // Only stale replicas ran the fop. They stay dirty, and must not blame the good one that is
       // down.
       await this.#rollBackBlame(operation.inode, owner, asked)

@@ -1,0 +1,120 @@
+/** The rule against a model of disperse's protocol, in which any step can reach only some bricks. */
+
+import { expect, test } from 'vitest'
+import { allChildren, has, indices, size, where, without } from './child-mask.ts'
+import { resolveFragments, versionStep } from './current-fragments.ts'
+
+interface Brick {
+  version: number
+  dirty: boolean
+  healing: boolean
+  /** It has every acknowledged write. The rule cannot see this. */
+  complete: boolean
+}
+
+const subsetsOf = (mask: number) =>
+  Array.from({ length: mask + 1 }, (_, each) => each).filter(each => (each & mask) === each)
+
+const changed = (bricks: Brick[], mask: number, change: (brick: Brick) => Partial<Brick>) =>
+  bricks.map((brick, index) => (has(mask, index) ? { ...brick, ...change(brick) } : brick))
+
+function model(count: number, dataCount: number) {
+  const all = allChildren(count)
+  const quorumsOf = (mask: number) => subsetsOf(mask).filter(each => size(each) >= dataCount)
+
+  const resolve = (bricks: Brick[], reachable: number) =>
+    resolveFragments(
+      { count, dataCount },
+      bricks.map(({ version, dirty, healing }, index) => {
+        const state = { version: [version, version], dirty: [+dirty, +dirty], healing, size: 1 }
+        return has(reachable, index) ? state : undefined
+      }),
+    )
+
+  /** Yields the states in which a crash can leave an update of `mask`, and returns the final one. */
+  function* update(bricks: Brick[], mask: number, change: (brick: Brick) => Partial<Brick>) {
+    for (const reached of subsetsOf(mask)) yield changed(bricks, reached, change)
+    return changed(bricks, mask, change)
+  }
+
+  function* write(start: Brick[], reachable: number) {
+    const resolved = resolve(start, reachable)
+    if (resolved === undefined) return
+    const { good } = resolved
+    let [version] = resolved.version
+    let bricks = yield* update(start, reachable, () => ({ dirty: true }))
+    bricks = yield* update(bricks, good, () => ({ version }))
+    if (good !== all) {
+      version += versionStep([version, version], good)
+      bricks = yield* update(bricks, good, () => ({ version }))
+    }
+    for (const written of quorumsOf(good)) {
+      const next = written === good ? version : version + versionStep([version, version], written)
+      const stepped = yield* update(bricks, written, () => ({ version: next }))
+      const acknowledged = changed(stepped, without(all, written), () => ({ complete: false }))
+      yield acknowledged
+      if (written === all)
+        yield* update(acknowledged, all, () => ({ version: next + 1, dirty: false }))
+    }
+  }
+
+  function* heal(start: Brick[], reachable: number) {
+    const resolved = resolve(start, reachable)
+    if (resolved === undefined) return
+    const [version] = resolved.version
+    const sinks = without(reachable, resolved.good)
+    let bricks = yield* update(start, resolved.good, () => ({ version }))
+    bricks = yield* update(bricks, sinks, () => ({ healing: true, complete: false }))
+    bricks = yield* update(bricks, sinks, () => ({ healing: false, complete: true, version }))
+    if (reachable === all) yield* update(bricks, all, () => ({ dirty: false }))
+  }
+
+  /** Every state after at most `depth` writes and heals. */
+  function explore(depth: number): Brick[][] {
+    const start = indices(all).map(() => ({
+      version: 1,
+      dirty: false,
+      healing: false,
+      complete: true,
+    }))
+    const seen = new Map([[JSON.stringify(start), start]])
+    let frontier = [start]
+    for (let step = 0; step < depth; step++) {
+      const known = seen.size
+      for (const bricks of frontier)
+        for (const reachable of quorumsOf(all))
+          for (const next of [...write(bricks, reachable), ...heal(bricks, reachable)])
+            seen.set(JSON.stringify(next), next)
+      frontier = [...seen.values()].slice(known)
+    }
+    return [...seen.values()]
+  }
+
+  return { all, resolve, explore }
+}
+
+test.each([
+  { count: 3, dataCount: 2, depth: 4 },
+  { count: 5, dataCount: 3, depth: 1 },
+  { count: 6, dataCount: 4, depth: 1 },
+])(
+  '$dataCount of $count: good fragments have every acknowledged write',
+  ({ count, dataCount, depth }) => {
+    const { all, resolve, explore } = model(count, dataCount)
+    const states = explore(depth)
+    const broken = states.flatMap(bricks => {
+      const complete = where(count, index => bricks[index].complete && !bricks[index].healing)
+      const isWrong = (reachable: number) => {
+        const good = resolve(bricks, reachable)?.good
+        // With all bricks up, no history may leave the file unreadable.
+        if (good === undefined) return reachable === all
+        return size(good) < dataCount || without(good, complete & reachable) !== 0
+      }
+      return subsetsOf(all)
+        .filter(isWrong)
+        .map(reachable => `${JSON.stringify(bricks)} ${reachable}`)
+    })
+    expect(broken.slice(0, 5)).toEqual([])
+    expect(states.length).toBeGreaterThan(500)
+  },
+)
