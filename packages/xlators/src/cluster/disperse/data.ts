@@ -26,7 +26,7 @@ import {
   Seek,
   type Subvolume,
 } from '@ashlar/core'
-import { fragmentBytes, NO_CHILDREN } from '@ashlar/formats'
+import { first, fragmentBytes, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { failuresIn, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { Success } from './combine.ts'
@@ -248,7 +248,7 @@ export class DataFops {
     }
     synced()
     lock.drop(members & ~done)
-    if (done === members) return replies.find(reply => reply?.ok === true) as R
+    if (done === members) return replies[first(done & lock.good)] as R
     // The version that outdates the failed bricks must be on the disks too.
     return (await lock.prepare(Change.DATA)) ?? this.#flush(lock, call)
   }

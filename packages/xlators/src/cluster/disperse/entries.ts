@@ -8,16 +8,17 @@ import {
   Dict,
   type EntryReply,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type FopArgs,
   type Gfid,
+  Iatt,
   type Loc,
   NULL_GFID,
   OpenFlag,
-  type RenameReply,
-  renameOnly,
   RENAME_GFID,
+  renameOnly,
+  type RenameReply,
   type Reply,
   RMDIR_GFID,
   S_IFDIR,
@@ -75,8 +76,12 @@ export class EntryFops {
     return this.#make(ctx, args, child => child.symlink(ctx, args))
   }
 
-  async link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
-    return this.#sized(ctx, await this.#run(ctx, [args.newloc], child => child.link(ctx, args)))
+  link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
+    return this.#naming<EntryReply>(
+      ctx,
+      child => child.link(ctx, args),
+      call => this.#run(ctx, [args.newloc], call),
+    )
   }
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
@@ -108,11 +113,18 @@ export class EntryFops {
     if (inode.linked && !inode.isDirectory && this.#bricksSpareDirectories) {
       // The source's name may be a directory's by now, which could replace another directory.
       const request = args.xdata?.has(RENAME_GFID) === true ? args : renameOnly(args, inode.gfid)
-      const reply = await this.#run(ctx, entries, child => child.rename(ctx, request))
-      if (reply.ok || reply.errno !== Errno.ESTALE) return this.#sized(ctx, reply)
+      const reply = await this.#naming<RenameReply>(
+        ctx,
+        child => child.rename(ctx, request),
+        call => this.#run(ctx, entries, call),
+      )
+      if (reply.ok || reply.errno !== Errno.ESTALE) return reply
     }
-    const call: Call<RenameReply> = child => child.rename(ctx, args)
-    return this.#sized(ctx, await this.#removeDirectory(ctx, entries, newloc, call))
+    return this.#naming<RenameReply>(
+      ctx,
+      child => child.rename(ctx, args),
+      call => this.#removeDirectory(ctx, entries, newloc, call),
+    )
   }
 
   /**
@@ -142,11 +154,26 @@ export class EntryFops {
   ): Promise<EntryReply | Failure> {
     // All bricks must assign the same gfid.
     if ((xdata?.getGfid('gfid-req') ?? NULL_GFID) === NULL_GFID) return failure(Errno.EINVAL)
-    return this.#sized(ctx, await this.#run(ctx, [loc], call))
+    const reply = await this.#run(ctx, [loc], call)
+    if (!reply.ok || !reply.stat.isRegular || reply.stat.size === 0) return reply
+    // A mknod of a linkto file can find the destination of a migration.
+    return { ...reply, stat: await this.#inspector.attributesOf(ctx, reply.stat, [reply.stat]) }
   }
 
-  async #sized<R extends StatReply>(ctx: Ctx, reply: R | Failure): Promise<R | Failure> {
-    return reply.ok ? { ...reply, stat: await this.#inspector.complete(ctx, reply.stat) } : reply
+  /** Lets `run` send a `call` that gives an existing inode a name, and corrects its attributes. */
+  async #naming<R extends StatReply>(
+    ctx: Ctx,
+    call: Call<R>,
+    run: (call: Call<R>) => Promise<R | Failure>,
+  ): Promise<R | Failure> {
+    const fragments: Iatt[] = []
+    const reply = await run(async (child, index) => {
+      const own = await call(child, index)
+      if (own.ok) fragments.push(own.stat)
+      return own
+    })
+    if (!reply.ok) return reply
+    return { ...reply, stat: await this.#inspector.attributesOf(ctx, reply.stat, fragments) }
   }
 
   /**

@@ -22,14 +22,17 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import {
+  allChildren,
   type ChildMask,
   decodeState,
+  first,
+  groupBy,
   has,
   NO_CHILDREN,
   only,
   requestState,
-  resolveFragments,
   type Resolved,
+  resolveFragments,
   withoutEcXattrs,
 } from '@ashlar/formats'
 import { succeeded, whose } from '../shared/replies.ts'
@@ -135,15 +138,25 @@ export class Inspector {
     )
   }
 
-  /** The attributes of a file, given those of a fragment from the reply to an entry operation. */
-  async complete(ctx: Ctx, fragment: Iatt): Promise<Iatt> {
-    if (!fragment.isRegular || fragment.size === 0) return fragment
+  /**
+   * The attributes of the inode that an entry operation has named. Only the directory was locked, so
+   * any one of the `fragments` may be stale or still empty. A majority includes a current one.
+   */
+  async attributesOf(ctx: Ctx, { gfid, type }: Iatt, fragments: readonly Iatt[]): Promise<Iatt> {
     const set = this.#set
-    const found = await set.withInode(fragment.gfid, fragment.type, inode =>
+    const own = fragments.filter(each => each.gfid === gfid)
+    const [equal = NO_CHILDREN] = groupBy(allChildren(own.length), index => {
+      const { mode, uid, gid, nlink, mtime, mtimeNsec, size, isRegular } = own[index] as Iatt
+      return `${mode} ${uid} ${gid} ${nlink} ${mtime} ${mtimeNsec} ${isRegular && size > 0}`
+    })
+    const common = own[first(equal)] as Iatt
+    if (set.hasQuorum(equal) && (!common.isRegular || common.size === 0)) return common
+    const found = await set.withInode(gfid, type, inode =>
       this.lookup(ctx, { loc: inodeLoc(inode) }),
     )
+    if (found.ok) return found.stat
     // The file was deleted, or its bricks are down: no caller can read up to the rounded size.
-    return set.fileStat(fragment, found.ok ? found.stat.size : fragment.size * set.dataCount)
+    return set.fileStat(common, Math.max(...own.map(({ size }) => size)) * set.dataCount)
   }
 
   /** The bricks on which a directory is up to date. */
@@ -219,6 +232,11 @@ export class Inspector {
   ): R {
     const reply = replies[typical(good, index => (replies[index] as R).stat)] as R
     const xdata = reply.xdata && withoutEcXattrs(reply.xdata)
-    return { ...reply, stat: this.#set.fileStat(reply.stat, size), xdata }
+    const merged = { ...reply, stat: this.#set.fileStat(reply.stat, size), xdata }
+    if (!('postparent' in reply)) return merged
+    // A brick that is current for the inode can be stale for its directory.
+    const parentOf = (index: number): Iatt =>
+      (replies[index] as StatReply as LookupReply).postparent
+    return { ...merged, postparent: parentOf(typical(succeeded(replies), parentOf)) }
   }
 }

@@ -12,12 +12,13 @@ import {
   delay,
   type Dict,
   Errno,
-  failure,
   type Failure,
+  failure,
   type FopArgs,
   type Gfid,
-  Iatt,
+  type Iatt,
   isInternalEntry,
+  type Loc,
   type LookupReply,
   NULL_GFID,
   type Reply,
@@ -36,6 +37,7 @@ import {
 import { isGone, failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
+import { joinAttributes } from './reply-attributes.ts'
 import { parentLoc } from './transaction/entry.ts'
 
 const GFID_REQ = 'gfid-req'
@@ -344,49 +346,20 @@ function conclude(
   const good = both !== NO_CHILDREN ? both : attributes !== NO_CHILDREN ? attributes : data
   const wanted = both === NO_CHILDREN ? selector.chosenBy(inode, data) : undefined
   const chosen = wanted ?? selector.choose(good, any.stat, ctx)
-  const reply = round.replies[chosen] as LookupReply
+  const reply = {
+    ...(round.replies[chosen] as LookupReply),
+    postparent: parentStat(deps, args.loc, round, chosen),
+  }
   if (found.needsHeal) reply.xdata?.delete(LOOKUP_CONTENT)
   if (both !== NO_CHILDREN || wanted !== undefined) return reply
-  const asksArbiter = attributes === NO_CHILDREN && !has(found.accusedMetadata, set.arbiter)
-  const merged = asksArbiter ? withArbiter(set, round, reply) : reply
-  const sizes = there & found.data
-  if (sizes !== NO_CHILDREN) return withLongest(round, merged, sizes)
-  const longest = withLongest(round, merged, data)
-  return data === set.dataBricks ? longest : notEmpty(longest)
+  const statOf = (index: number): Iatt => (round.replies[index] as LookupReply).stat
+  return { ...reply, stat: joinAttributes(set, found, there, statOf) }
 }
 
-/**
- * Reports size 1 when the good replica is down and the stale ones are empty. With size 0 the kernel
- * would send no read, and the application would see an empty file instead of an error.
- */
-function notEmpty(reply: LookupReply): LookupReply {
-  if (!reply.stat.isRegular || reply.stat.size > 0) return reply
-  return { ...reply, stat: Object.assign(new Iatt(), reply.stat, { size: 1 }) }
-}
-
-/**
- * When no replica is good for both data and metadata, reports the largest size among `members`. A
- * smaller size would cut reads short, and hide a split-brain in which one side is empty.
- */
-function withLongest(round: Round, reply: LookupReply, members: ChildMask): LookupReply {
-  let longest = reply.stat
-  if (!longest.isRegular) return reply
-  for (const index of indices(members)) {
-    const other = round.replies[index]
-    if (other?.ok !== true || !other.stat.isRegular) continue
-    if (longest === reply.stat || other.stat.size > longest.size) longest = other.stat
-  }
-  const { size, blocks } = longest
-  return { ...reply, stat: Object.assign(new Iatt(), reply.stat, { size, blocks }) }
-}
-
-/**
- * When no data brick has good metadata but the arbiter has, returns the arbiter's attributes with
- * the data brick's size and blocks.
- */
-function withArbiter(set: ReplicaSet, round: Round, reply: LookupReply): LookupReply {
-  const arbiter = round.replies[set.arbiter]
-  if (arbiter?.ok !== true) return reply
-  const { size, blocks } = reply.stat
-  return { ...reply, stat: Object.assign(new Iatt(), arbiter.stat, { size, blocks }) }
+/** The parent's attributes, from a replica that is known to be good for the parent if there is one. */
+function parentStat({ selector }: LookupDeps, { parent }: Loc, round: Round, chosen: number): Iatt {
+  const state = parent && selector.known(parent)
+  const good = succeeded(round.replies) & (state?.metadata ?? NO_CHILDREN)
+  const brick = good === NO_CHILDREN || has(good, chosen) ? chosen : first(good)
+  return (round.replies[brick] as LookupReply).postparent
 }

@@ -21,6 +21,7 @@ import {
   type Gfid,
   GFID_BYTES,
   hasDataXattr,
+  Iatt,
   type Inode,
   inodeLoc,
   type LookupReply,
@@ -52,6 +53,7 @@ import {
 } from './inode-state.ts'
 import { superFastHash } from './read-hash.ts'
 import type { ReplicaSet } from './replica-set.ts'
+import { joinAttributes } from './reply-attributes.ts'
 import type { SplitBrainChoices } from './split-brain-choice.ts'
 import { gfidLoc } from './transaction/lock-calls.ts'
 
@@ -71,6 +73,16 @@ interface Identified {
   readonly gfid: Gfid
   readonly isDirectory: boolean
 }
+
+/** The replies to a change, by child. */
+interface Changed<R> {
+  readonly replies: readonly (R | Failure | undefined)[]
+  /** The bricks on which it has succeeded. */
+  readonly done: ChildMask
+  /** The fields of a reply that have the inode's attributes. */
+  readonly fields?: readonly string[]
+}
+const CHANGE_FIELDS = ['prestat', 'poststat']
 
 /** The part of an inode that a fop reads. */
 export type ReadKind = 'data' | 'metadata'
@@ -390,34 +402,34 @@ export class ReadSelector {
   }
 
   /**
-   * Of `done`, on which a fop succeeded, the child whose reply is returned. It should be a good
-   * replica: a brick that took part may have missed earlier changes and return stale attributes.
+   * The reply of a change. A brick that took part may have missed earlier changes, so the inode's
+   * attributes come from its good replicas. Returns a promise only if no state is cached.
    */
-  async replyChild(ctx: Ctx, inode: Inode, done: ChildMask): Promise<number> {
-    return this.#replyChildBy(
-      this.known(inode) ?? (await this.#refreshedState(ctx, inode)),
-      ctx,
-      inode,
-      done,
+  reply<R extends object>(ctx: Ctx, inode: Inode, changed: Changed<R>): R | Promise<R> {
+    const known = this.known(inode)
+    if (known !== undefined) return this.#replyBy(known, ctx, inode, changed)
+    return this.state(ctx, inode).then(state =>
+      this.#replyBy('ok' in state ? undefined : state, ctx, inode, changed),
     )
   }
 
-  /** Like `replyChild`, from the cached state alone; undefined if there is none. */
-  cachedReplyChild(ctx: Ctx, inode: Inode, done: ChildMask): number | undefined {
-    const state = this.known(inode)
-    return state === undefined ? undefined : this.#replyChildBy(state, ctx, inode, done)
-  }
-
-  #replyChildBy(state: InodeState | undefined, ctx: Ctx, inode: Inode, done: ChildMask): number {
+  #replyBy<R extends object>(
+    state: InodeState | undefined,
+    ctx: Ctx,
+    inode: Inode,
+    { replies, done, fields = CHANGE_FIELDS }: Changed<R>,
+  ): R {
     const data = done & (state?.data ?? NO_CHILDREN)
-    const best =
-      data & (state?.metadata ?? NO_CHILDREN) || data || done & this.#set.dataBricks || done
-    return this.choose(best, inode, ctx)
-  }
-
-  async #refreshedState(ctx: Ctx, inode: Inode): Promise<InodeState | undefined> {
-    const state = await this.state(ctx, inode)
-    return 'ok' in state ? undefined : state
+    const both = data & (state?.metadata ?? NO_CHILDREN)
+    const best = both || data || done & this.#set.dataBricks || done
+    const reply = replies[this.choose(best, inode, ctx)] as R
+    if (both !== NO_CHILDREN || state === undefined) return reply
+    const joined = { ...reply } as Record<string, unknown>
+    for (const field of fields.filter(each => each in reply)) {
+      const statOf = (index: number): Iatt => (replies[index] as R)[field as keyof R] as Iatt
+      joined[field] = joinAttributes(this.#set, state, done, statOf)
+    }
+    return joined as R
   }
 
   /**

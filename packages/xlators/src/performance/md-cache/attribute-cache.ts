@@ -169,13 +169,8 @@ export class AttributeCache {
     const inode = this.#inodeOf(loc.inode, reply.stat.gfid)
     const now = this.#now()
     const metadata = this.seen(inode, reply.stat, before, now)
-    if (loc.name !== '') {
-      metadata.named(parentGfid(loc), loc.name, now)
-      // These are one subvolume's times, which the kernel must not cache for long.
-      const cachesLong = this.#self.graph.watchedLeaves.size > 0
-      if (loc.parent !== undefined && !reply.postparent.isEmpty && !cachesLong)
-        this.#store(loc.parent, reply.postparent, now)
-    }
+    // The parent's attributes are not cached: the brick that replied may be stale for the parent.
+    if (loc.name !== '') metadata.named(parentGfid(loc), loc.name, now)
     if (inode === loc.inode || metadata.xattrTicket === before.xattrs)
       for (const name of this.#wanted)
         metadata.storeXattr(name, reply.xdata?.get(name), now, this.#since(now), before.xattrs)

@@ -530,10 +530,7 @@ export class EagerLock {
         return NO_QUORUM
       }
     }
-    const replyChild =
-      this.#selector.cachedReplyChild(ctx, this.#inode, done) ??
-      (await this.#selector.replyChild(ctx, this.#inode, done))
-    return replies[replyChild] as R
+    return this.#selector.reply<R>(ctx, this.#inode, { replies, done })
   }
 
   /**

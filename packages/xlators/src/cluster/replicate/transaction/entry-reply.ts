@@ -1,9 +1,9 @@
 /**
- * Chooses the reply of an entry operation: that of a brick with good replicas of both the directory
- * and the inode.
+ * Composes the reply of an entry operation. The directories and the inode each get their attributes
+ * from their own good replicas, which can be on different bricks.
  */
 
-import type { Ctx, Failure, Gfid, Inode } from '@ashlar/core'
+import type { Ctx, Failure, Gfid, Iatt, Inode } from '@ashlar/core'
 import { type ChildMask, first, NO_CHILDREN } from '@ashlar/formats'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -15,26 +15,54 @@ export interface RepliedChange<R> extends EntryChange {
   readonly gfidOf: (reply: R) => Gfid | undefined
 }
 
-/**
- * Picks among the replies of `done`, which all succeeded. Returns a promise only if it needs an
- * inode refresh.
- */
-export function bestReply<R>(
+interface Replies<R> {
+  readonly replies: readonly (R | Failure | undefined)[]
+  /** The bricks on which the operation has succeeded. */
+  readonly done: ChildMask
+}
+
+/** By change, the fields of a reply that describe its directory. A rename removes, then creates. */
+const PARENT_FIELDS = [['preparent', 'postparent']]
+const RENAME_FIELDS = [
+  ['preoldparent', 'postoldparent'],
+  ['prenewparent', 'postnewparent'],
+]
+
+/** Returns a promise only if some brick may have a stale replica. */
+export function bestReply<R extends object>(
   set: ReplicaSet,
   selector: ReadSelector,
   ctx: Ctx,
   operation: RepliedChange<R>,
-  { replies, done }: { replies: readonly (R | Failure | undefined)[]; done: ChildMask },
+  { replies, done }: Replies<R>,
 ): R | Promise<R> {
   const { parent } = operation.changes[0] as { parent: Inode }
-  let good = done & set.dataBricks
-  if (good === NO_CHILDREN) good = done
-  const narrowed = good & (selector.known(parent)?.data ?? good)
-  if (narrowed !== NO_CHILDREN) good = narrowed
-  const gfid = operation.gfidOf(replies[first(good)] as R)
-  const object = gfid === undefined ? undefined : set.self.inodes.find(gfid)
-  if (object === undefined) return replies[selector.choose(good, parent, ctx)] as R
-  const known = selector.cachedReplyChild(ctx, object, good)
-  if (known !== undefined) return replies[known] as R
-  return selector.replyChild(ctx, object, good).then(index => replies[index] as R)
+  if (done !== set.all || !selector.inSync.holds())
+    return compose(set, selector, ctx, operation, { replies, done })
+  return replies[selector.choose(set.dataBricks, parent, ctx)] as R
+}
+
+async function compose<R extends object>(
+  set: ReplicaSet,
+  selector: ReadSelector,
+  ctx: Ctx,
+  { changes, creates, gfidOf }: RepliedChange<R>,
+  { replies, done }: Replies<R>,
+): Promise<R> {
+  const holders = done & set.dataBricks
+  let reply = replies[first(holders === NO_CHILDREN ? done : holders)] as R
+  const gfid = gfidOf(reply)
+  if (gfid !== undefined && gfid !== creates?.gfid) {
+    const { type } = (reply as { stat: Iatt }).stat
+    reply = await set.withInode(gfid, type, async inode =>
+      selector.reply<R>(ctx, inode, { replies, done, fields: ['stat'] }),
+    )
+  }
+  const composed = { ...reply } as Record<string, unknown>
+  for (const [at, fields] of ('preparent' in reply ? PARENT_FIELDS : RENAME_FIELDS).entries()) {
+    const { parent } = (changes[at] ?? changes[0]) as { parent: Inode }
+    const own = await selector.reply<R>(ctx, parent, { replies, done, fields })
+    for (const field of fields) composed[field] = own[field as keyof R]
+  }
+  return composed as R
 }

@@ -148,8 +148,8 @@ export class MetadataTransactions {
     const written = await write(follows ? followUp : undefined)
     const changed = succeeded(changes)
     if (written.ok && changed === set.all) {
-      const replyChild = await this.#selector.replyChild(ctx, inode, changed)
-      return [written, changes[replyChild] as Reply<PlainFop>]
+      const replies = { replies: changes, done: changed }
+      return [written, await this.#selector.reply<Reply<PlainFop>>(ctx, inode, replies)]
     }
     const repeated = written.ok ? await this.run<ChangeReply>(ctx, operation) : undefined
     // The first attempt has changed some bricks only: leave them to self-heal.
@@ -309,7 +309,7 @@ export class MetadataTransactions {
         .onAll(done, child => callStep(child, lazy, clear))
         .catch(onBug(set.env, 'a changelog update'))
     }
-    return replies[await this.#selector.replyChild(ctx, inode, done)] as R
+    return this.#selector.reply<R>(ctx, inode, { replies, done })
   }
 
   /** Rolls back the pre-op's blame of the absent bricks. */

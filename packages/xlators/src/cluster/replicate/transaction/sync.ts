@@ -52,8 +52,7 @@ export class Syncs {
       return set.hasQuorum(rest) ? this.fsync(ctx, args, rest) : (judged.failure ?? NO_QUORUM)
     }
     if (members === set.up) synced?.()
-    const good = data & (this.#selector.known(inode)?.data ?? data)
-    return replies[this.#selector.choose(good || data, inode, ctx)] as Reply<'fsync'>
+    return this.#selector.reply<Reply<'fsync'>>(ctx, inode, { replies, done })
   }
 
   async fsyncdir(

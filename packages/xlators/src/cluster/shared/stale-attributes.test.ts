@@ -1,0 +1,112 @@
+/** A brick that is current for a directory can be stale for an inode in it, and the reverse. */
+
+import { truncateSync } from 'node:fs'
+import { Dict, SetAttr, Xattrop } from '@ashlar/core'
+import { encodeDelta } from '@ashlar/formats'
+import { BrickSet, good } from '@ashlar/testkit'
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { disperse } from '../disperse/index.ts'
+import { replicate } from '../replicate/index.ts'
+
+const NO_HEALS = { 'data-self-heal': 'off', 'metadata-self-heal': 'off', 'entry-self-heal': 'off' }
+const TEXT = 'synced data'
+
+let bricks: BrickSet
+beforeEach(async () => {
+  bricks = await BrickSet.start({ count: 3 })
+})
+afterEach(() => bricks.stop())
+
+const NAMING = {
+  rename: volume => volume.rename('/f', '/g'),
+  link: volume => volume.link('/f', '/g'),
+}
+
+describe.each([0, 2])('disperse, while brick %i is being healed', stale => {
+  async function halfHealed(content: string) {
+    const join = () => bricks.join(disperse, { redundancy: '1' })
+    const writer = await join()
+    await writer.volume.write('/f', content, 0o600)
+    await bricks.leave(writer)
+    const brick = bricks.brick(stale)
+    truncateSync(`${bricks.roots[stale]}/f`)
+    good(await brick.setattr('/f', SetAttr.MODE, { mode: 0o666 }))
+    const dict = encodeDelta({ version: [0, 0], healing: 1 })
+    const request = { loc: await brick.loc('/f'), op: Xattrop.ADD_ARRAY64, dict, xdata: new Dict() }
+    good(await brick.top.xattrop(brick.ctx, request))
+    return (await join()).volume
+  }
+
+  test.each([
+    ['rename', TEXT],
+    ['rename', ''],
+    ['link', TEXT],
+    ['link', ''],
+  ])('%s returns the attributes of the current fragments of "%s"', async (fop, content) => {
+    const { stat } = good(await NAMING[fop](await halfHealed(content)))
+    expect(stat).toMatchObject({ size: content.length, mode: 0o100600 })
+  })
+
+  test('so does fsync', async () => {
+    const volume = await halfHealed(TEXT)
+    const fd = await volume.open('/f')
+    const { poststat } = good(await volume.top.fsync(volume.ctx, { fd, datasync: false }))
+    fd.unref()
+    expect(poststat).toMatchObject({ size: TEXT.length, mode: 0o100600 })
+  })
+})
+
+describe('replicate', () => {
+  /** Brick 0 has an empty replica of the file. */
+  async function writeWithoutFirst() {
+    await bricks.write('/f', '')
+    for (const index of [1, 2]) {
+      await bricks.overwrite(index, '/f', TEXT)
+      await bricks.blame(index, '/f', 0, [1, 0, 0])
+    }
+  }
+
+  test.each(['rename', 'link'])(
+    '%s takes the size from a brick that is stale for the directory',
+    async fop => {
+      await writeWithoutFirst()
+      for (const accused of [1, 2]) await bricks.blame(0, '/', accused, [0, 0, 1])
+      const { volume } = await bricks.join(replicate, NO_HEALS)
+      expect(good(await NAMING[fop](volume)).stat.size).toBe(TEXT.length)
+    },
+  )
+
+  test('setattr joins the size of one replica with the owner of another', async () => {
+    await writeWithoutFirst()
+    good(await bricks.brick(0).setattr('/f', SetAttr.GID, { gid: process.getgid() || 7 }))
+    for (const accused of [1, 2]) await bricks.blame(0, '/f', accused, [0, 1, 0])
+    const { volume } = await bricks.join(replicate, NO_HEALS)
+    const { poststat } = good(await volume.setattr('/f', SetAttr.MODE, { mode: 0o600 }))
+    expect(poststat).toMatchObject({ size: TEXT.length, gid: process.getgid() || 7 })
+  })
+
+  test('no reply calls a file empty while its only good replica is down', async () => {
+    await bricks.write('/f', '')
+    await bricks.overwrite(2, '/f', TEXT)
+    for (const [accuser, accused] of [
+      [0, 1],
+      [1, 0],
+    ])
+      await bricks.blame(accuser, '/f', accused, [1, 0, 0])
+    const client = await bricks.join(replicate, NO_HEALS)
+    await client.cut(2)
+    const { volume } = client
+    expect(good(await volume.setattr('/f', SetAttr.MODE, { mode: 0o600 })).poststat.size).toBe(1)
+    expect(good(await volume.rename('/f', '/g')).stat.size).toBe(1)
+  })
+
+  test("mkdir returns the directory's mode from a replica with good metadata", async () => {
+    await bricks.mkdir('/d')
+    for (const index of [1, 2]) {
+      good(await bricks.brick(index).setattr('/d', SetAttr.MODE, { mode: 0o700 }))
+      await bricks.blame(index, '/d', 0, [0, 1, 0])
+    }
+    const { volume } = await bricks.join(replicate, { ...NO_HEALS, 'read-subvolume-index': '0' })
+    expect(good(await volume.mkdir('/d/e')).postparent.mode).toBe(0o40700)
+  })
+})
