@@ -124,11 +124,6 @@ export function failure(errno: Errno, xdata?: Dict): Failure {
   return { ok: false, errno, xdata }
 }
 
-/** True if the fop may or may not have been applied: the brick disconnected or failed midway. */
-export function isOutcomeUnknown({ errno }: Failure): boolean {
-  return errno === Errno.ENOTCONN || errno === Errno.EIO
-}
-
 interface Ok {
   readonly ok: true
   readonly xdata?: Dict | undefined

@@ -3,7 +3,16 @@
  */
 
 import { createHash } from 'node:crypto'
-import { Errno, errnoText, type Gfid, parseGfid, ROOT_GFID, S_IFDIR, S_IFMT } from '@ashlar/core'
+import {
+  Errno,
+  errnoText,
+  type Gfid,
+  isDiskError,
+  parseGfid,
+  ROOT_GFID,
+  S_IFDIR,
+  S_IFMT,
+} from '@ashlar/core'
 import type { Place } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { recordedNames } from './posix/names-record.ts'
@@ -22,18 +31,9 @@ export function isMissing(result: unknown): boolean {
   return result === -Errno.ENOENT || result === -Errno.ESTALE
 }
 
-/** The errors of a bad sector or checksum. A direct read returns the block layer's own errno. */
-const UNREADABLE: ReadonlySet<number> = new Set([
-  Errno.EIO,
-  Errno.EBADMSG,
-  Errno.EILSEQ,
-  Errno.ENODATA,
-  Errno.EUCLEAN,
-])
-
 /** `result` is that of a read of file data. */
 export function isUnreadable(result: unknown): boolean {
-  return typeof result === 'number' && UNREADABLE.has(-result)
+  return isDiskError('readv', result)
 }
 
 export function isDirectory(mode: number): boolean {

@@ -365,7 +365,7 @@ async function moveTo(
     state.ok(request)
   } else {
     // The rename may have succeeded. A write to the old name must not reach the renamed file.
-    if (isOutcomeUnknown(reply)) {
+    if (isOutcomeUnknown('rename', reply)) {
       const node = state.nodes.find(oldloc.inode.gfid)
       const invalidated = from && state.invalidations.expireNames(from, [oldloc.name])
       if (node !== undefined && invalidated !== undefined)

@@ -24,7 +24,7 @@ import type { Brick, Entry } from './brick.ts'
 import { withContent } from './content.ts'
 import { GFID_KEY } from './handles.ts'
 import { answer } from './requested.ts'
-import { isReadError } from './xattr-space.ts'
+import { isReadError, unreadable } from './xattr-space.ts'
 
 /** A file younger than this may still be in the middle of its create. */
 const FRESH_SECONDS = 1
@@ -40,7 +40,7 @@ export function lookup(
 
 function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   const entry = brick.entry(args.loc)
-  if (typeof entry === 'number') return failure(-entry)
+  if (typeof entry === 'number') return unreadable(entry)
   const result = sys.statat(entry.directoryFd, entry.name, brick.stat)
   if (result < 0) {
     const postparent = brick.directoryIatt(entry.parent)
@@ -48,7 +48,7 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
       brick.handles.dropDirectory(entry.parent)
       return failure(Errno.ESTALE)
     }
-    return failure(-result)
+    return unreadable(result)
   }
   let gfid = brick.storedGfid(entry)
   if (gfid === NULL_GFID) {
@@ -103,7 +103,8 @@ function lookupGfid(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   const { inode } = args.loc
   if (!inode.linked) return failure(Errno.EINVAL)
   const object = brick.object(inode)
-  if (typeof object === 'number') return failure(object === -Errno.ENOENT ? Errno.ESTALE : -object)
+  if (typeof object === 'number')
+    return object === -Errno.ENOENT ? failure(Errno.ESTALE) : unreadable(object)
   const state = brick.state(inode)
   if (state.unlinked && args.xdata?.getNumber('unlinked-lookup') === undefined)
     return failure(Errno.ESTALE)

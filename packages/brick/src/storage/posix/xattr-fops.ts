@@ -26,7 +26,7 @@ import { MDATA_KEY } from './mdata.ts'
 import { recordedNames } from './names-record.ts'
 import { gfidsByPrefix } from './prefix-search.ts'
 import { hasRoomFor, isOfUser } from './xattr-room.ts'
-import { isReadError } from './xattr-space.ts'
+import { isReadError, unreadable } from './xattr-space.ts'
 
 const MDATA_REQUEST = 'set-ctime-mdata'
 const PATHINFO = new Set(['trusted.glusterfs.pathinfo', 'glusterfs.pathinfo'])
@@ -50,7 +50,7 @@ export function fgetxattr(brick: Brick, ctx: Ctx, args: FopArgs['fgetxattr']): R
 
 function read(brick: Brick, ctx: Ctx, inode: Inode, name: string): Reply<'getxattr'> {
   const object = brick.object(inode)
-  if (typeof object === 'number') return failure(-object)
+  if (typeof object === 'number') return unreadable(object)
   if (name === '') return listAll(brick, object)
   if (PATHINFO.has(name)) return text(name, pathinfo(brick, inode, object))
   if (NODE_UUID.has(name))
@@ -75,7 +75,7 @@ function text(name: string, value: string): Reply<'getxattr'> {
 
 function listAll(brick: Brick, object: ObjectPath): Reply<'getxattr'> {
   const names = brick.xattrs.list(object.path)
-  if (typeof names === 'number') return failure(-names)
+  if (typeof names === 'number') return unreadable(names)
   const dict = new Dict()
   for (const name of names) {
     if (xattrRules(name).hidden) continue

@@ -8,7 +8,7 @@
  * linkto files and many others lack, so those bits are set for the duration of the call.
  */
 
-import { Errno } from '@ashlar/core'
+import { Errno, type Failure, failure, isDiskError } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 
 const HIDDEN_PREFIX = 'user.trusted.'
@@ -34,9 +34,17 @@ export interface XattrSpace {
   forget(subject: string | Place): void
 }
 
-/** True if a `get` or `list` has failed for a bad sector or checksum. The xattr may well exist. */
+/** True if a `get` or `list` has failed because of the disk. The xattr may well exist. */
 export function isReadError(result: unknown): result is number {
-  return result === -Errno.EIO || result === -Errno.EUCLEAN || result === -Errno.EBADMSG
+  return isDiskError('getxattr', result)
+}
+
+/**
+ * The failure for −errno of a call that reads no xattr. Its ENODATA is a medium error, which a client
+ * would take for a missing xattr or gfid.
+ */
+export function unreadable(result: number): Failure {
+  return failure(result === -Errno.ENODATA ? Errno.EIO : -result)
 }
 
 function pathOf(subject: string | Place): string {

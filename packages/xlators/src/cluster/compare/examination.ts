@@ -1,6 +1,7 @@
 /** Examination: the requests, locks and findings that the steps of a check share, for one set. */
 
 import {
+  causeOf,
   type Ctx,
   EntrylkCommand,
   EntrylkType,
@@ -31,14 +32,6 @@ import type { Redundancy } from '../shared/heal/redundancy.ts'
 import { entrylk, inodelk } from '../shared/lock-forwarding.ts'
 import { failuresIn, isGone } from '../shared/replies.ts'
 import type { Finding } from './finding.ts'
-
-/** How file systems report a damaged inode, or one with too many xattrs. */
-const OBJECT_ERRNOS: ReadonlySet<number> = new Set([
-  Errno.EIO,
-  Errno.EUCLEAN,
-  Errno.EBADMSG,
-  Errno.E2BIG,
-])
 
 /** A brick is down or has failed, or the check is stopped. The step can be repeated later. */
 export class Interrupted extends Error {
@@ -217,7 +210,9 @@ export class Examination {
   /** For a brick's failure of a fop on one object. A damaged inode must not end the check. */
   errorOf(failure: Failure, index: number): Error {
     const interrupted = this.interruption(failure, index)
-    return OBJECT_ERRNOS.has(failure.errno) ? new CommandFailed(interrupted.message) : interrupted
+    // E2BIG: the inode has more xattrs than Linux can list.
+    const isOfObject = failure.errno === Errno.E2BIG || causeOf('stat', failure.errno) === 'disk'
+    return isOfObject ? new CommandFailed(interrupted.message) : interrupted
   }
 
   interruption({ errno }: Failure, index?: number): Interrupted {

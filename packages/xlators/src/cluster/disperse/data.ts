@@ -11,8 +11,8 @@ import {
   type Dict,
   encodeRanges,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type Fd,
   type FopArgs,
   type Inode,
@@ -20,6 +20,7 @@ import {
   isAppend,
   isInternal,
   KEEP_SIZE,
+  mayLoseData,
   OpenFlag,
   type Reply,
   RESERVED_RANGES,
@@ -38,8 +39,6 @@ import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactio
 
 /** Offsets stay exact integers when rounded up to a stripe. */
 const FILE_BYTES_MAX = Number.MAX_SAFE_INTEGER - 16_384
-/** A write that fails like this may have been applied in part. */
-const PARTIAL: ReadonlySet<Errno> = new Set([Errno.EIO, Errno.ENOSPC, Errno.EDQUOT])
 
 /** Sends a change to one brick, with the xdata that has the change's number. */
 type Send = (child: Subvolume, xdata: Dict | undefined) => Promise<ChangeReply | Failure>
@@ -69,7 +68,7 @@ export class DataFops {
       const end = Math.min(offset + size, fileSize)
       if (end <= offset) {
         // Only for the attributes and the permission check. GlusterFS rejects a size of 0.
-        const reply = await this.#transactions.fromOne(fd.inode.gfid, lock.good, child =>
+        const reply = await this.#transactions.fromOne('readv', fd.inode.gfid, lock.good, child =>
           child.readv(ctx, { fd, offset: fragmentBytes(set, fileSize), size: 1, flags }),
         )
         if (!reply.ok) return reply
@@ -201,7 +200,7 @@ export class DataFops {
       const listing = args.xdata?.has(RESERVED_RANGES) === true
       if (offset >= lock.size && !listing) return failure(Errno.ENXIO)
       const request = { ...args, offset: set.stripeFloor(offset) / set.dataCount }
-      const reply = await this.#transactions.fromOne(fd.inode.gfid, lock.good, child =>
+      const reply = await this.#transactions.fromOne('seek', fd.inode.gfid, lock.good, child =>
         child.seek(ctx, request),
       )
       if (!reply.ok) return reply
@@ -367,7 +366,7 @@ export class DataFops {
     lock.stripes.clear()
     return lock.undo.numbered(xdata, async tagged => {
       const reply = await this.#transactions.apply([lock], child => send(child, tagged))
-      if (!reply.ok && PARTIAL.has(reply.errno)) lock.interrupted()
+      if (!reply.ok && mayLoseData('writev', reply)) lock.interrupted()
       return reply
     })
   }
@@ -418,7 +417,7 @@ export class DataFops {
     const replies = await writeStripes(set, lock.members, request)
     const reply = this.#transactions.settle([lock], replies)
     lock.undo.written(replies)
-    if (!reply.ok && PARTIAL.has(reply.errno)) {
+    if (!reply.ok && mayLoseData('writev', reply)) {
       lock.interrupted()
       // Only some bricks were full. They may use their reserve, or the stripes would be
       // undecodable.

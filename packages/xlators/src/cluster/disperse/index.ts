@@ -139,9 +139,9 @@ class Disperse implements HealingXlator {
   readdirp: Fops['readdirp'] = (ctx, args) => this.#listings.readdirp(ctx, args)
 
   access: Fops['access'] = (ctx, args) =>
-    this.#metadata.query(ctx, args.loc.inode, child => child.access(ctx, args))
+    this.#metadata.query('access', ctx, args.loc.inode, child => child.access(ctx, args))
   readlink: Fops['readlink'] = (ctx, args) =>
-    this.#transactions.fromOne(args.loc.inode.gfid, this.#set.up, child =>
+    this.#transactions.fromOne('readlink', args.loc.inode.gfid, this.#set.up, child =>
       child.readlink(ctx, args),
     )
   getxattr: Fops['getxattr'] = (ctx, args) =>

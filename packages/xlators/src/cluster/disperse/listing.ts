@@ -17,6 +17,7 @@ import {
   type Fd,
   type FopArgs,
   inodeLoc,
+  isBrickFault,
   jointNamesLease,
   NAMES_LEASE,
   type Reply,
@@ -33,7 +34,7 @@ import {
 import { internalCtx } from '../shared/child-set.ts'
 import { IndexView } from '../shared/heal/index-view.ts'
 import { brickOfOffset, ListingProgress } from '../shared/listing-progress.ts'
-import { isBrickFault, isGone } from '../shared/replies.ts'
+import { isGone } from '../shared/replies.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { Inspector } from './inspect.ts'
@@ -167,7 +168,7 @@ export class Listings {
         offset = last.offset
         continue
       }
-      if (!isBrickFault(reply)) return reply
+      if (!isBrickFault('readdir', reply)) return reply
       failed |= only(brick)
       if (!restart(offset === 0n ? state.progress : state.progress.takeOver(offset))) return reply
     }

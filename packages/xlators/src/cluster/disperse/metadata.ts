@@ -6,12 +6,13 @@ import {
   Dict,
   type DictReply,
   Errno,
-  type Failure,
   failure,
+  type Failure,
   type Inode,
-  LOCK_INFO,
-  type Reply,
   isComparedXattr,
+  LOCK_INFO,
+  type PlainFop,
+  type Reply,
 } from '@ashlar/core'
 import { isEcXattr, NO_CHILDREN, withoutEcXattrs } from '@ashlar/formats'
 import { mergeLockInfo } from '../shared/lock-info.ts'
@@ -75,12 +76,13 @@ export class MetadataFops {
     if (name === LOCK_INFO) return mergeLockInfo(await set.onAll(set.up, call))
     if (PATHINFO.has(name) || name === NODE_UUIDS || name.startsWith(CLEAR_LOCKS_PREFIX))
       return this.#fromAll(name, call)
-    const reply = await this.query(ctx, inode, call, ({ dict }) => xattrsKey(dict))
+    const reply = await this.query('getxattr', ctx, inode, call, ({ dict }) => xattrsKey(dict))
     return reply.ok ? { ...reply, dict: withoutEcXattrs(reply.dict) } : reply
   }
 
   /** Any majority includes a good brick, so its reply is valid without the lock. */
   async query<R extends Success>(
+    fop: PlainFop,
     ctx: Ctx,
     inode: Inode,
     call: Call<R>,
@@ -99,7 +101,7 @@ export class MetadataFops {
       if (agreeing !== NO_CHILDREN) return reply
     }
     return this.#transactions.run(ctx, inode, Change.READ, { ...READ_ALL, end: 0 }, lock =>
-      this.#transactions.fromOne(inode.gfid, lock.good, call),
+      this.#transactions.fromOne(fop, inode.gfid, lock.good, call),
     )
   }
 

@@ -7,15 +7,16 @@ import {
   failure,
   type Gfid,
   type Inode,
+  isBrickFault,
   type Loc,
   NULL_GFID,
+  type PlainFop,
   S_IFREG,
   type Subvolume,
 } from '@ashlar/core'
 import { type ChildMask, isZeroPair } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
-import { isBrickFault } from '../shared/replies.ts'
 import { groupReplies, type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { EagerLock, type Extent } from './eager-lock.ts'
@@ -180,6 +181,7 @@ export class Transactions {
 
   /** Sends a query to one good brick, or to the next if that brick fails. */
   async fromOne<R extends Success>(
+    fop: PlainFop,
     gfid: Gfid,
     good: ChildMask,
     call: Call<R>,
@@ -193,7 +195,7 @@ export class Transactions {
       index => call(set.child(index), index),
       reply => {
         last = reply
-        return reply.ok || !isBrickFault(reply)
+        return reply.ok || !isBrickFault(fop, reply)
       },
     )
     return last

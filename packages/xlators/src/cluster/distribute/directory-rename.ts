@@ -57,7 +57,7 @@ export class DirectoryRename {
         else if (await this.#isMissing(child, reply)) this.#missing.push(child)
         else {
           failures.push(reply)
-          lost ||= child === this.#sourceHashed && isOutcomeUnknown(reply)
+          lost ||= child === this.#sourceHashed && isOutcomeUnknown('rename', reply)
         }
       }),
     )

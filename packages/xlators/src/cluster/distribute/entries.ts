@@ -69,7 +69,7 @@ async function place(
       if (failed !== undefined) return failed
       const reply = await make(chosen, args.xdata)
       // After an unknown outcome the file may exist, and needs its linkto file.
-      if (!reply.ok && !isOutcomeUnknown(reply)) await removeLinkto(ctx, loc, hashed)
+      if (!reply.ok && !isOutcomeUnknown('create', reply)) await removeLinkto(ctx, loc, hashed)
       return remembered(volume, loc, chosen, reply)
     })
   })
@@ -256,7 +256,7 @@ function linkOn(
       // If a power failure took the linkto file alone, lookups would miss the new name.
       const reply = (await syncName(volume, ctx, hashed, newloc)) ?? (await cached.link(ctx, args))
       // After an unknown outcome the link may exist, and needs its linkto file.
-      if (!reply.ok && reply.errno !== Errno.EEXIST && !isOutcomeUnknown(reply))
+      if (!reply.ok && reply.errno !== Errno.EEXIST && !isOutcomeUnknown('link', reply))
         await removeLinkto(ctx, newloc, hashed)
       return remembered(volume, newloc, cached, reply)
     })

@@ -51,7 +51,7 @@ export async function failedUnlink(
   removed: Reply<'unlink'> | undefined,
 ): Promise<FailedUnlink | undefined> {
   if (removed === undefined || removed.ok || isGone(removed)) return undefined
-  if (!isOutcomeUnknown(removed)) return { failure: removed, open: false }
+  if (!isOutcomeUnknown('unlink', removed)) return { failure: removed, open: false }
   const there = await on.lookup(ctx, { loc: newInodeLoc(loc) })
   return isGone(there) ? undefined : { failure: removed, open: !there.ok }
 }

@@ -216,7 +216,7 @@ async function renameLocked(
   if (taken && (await dropHidden(root, sourceCached, args.newloc))) linked = await link()
   if (!linked.ok) {
     if (targetHashed !== sourceHashed) await removeLinkto(ctx, args.oldloc, targetHashed)
-    if (isOutcomeUnknown(linked)) recoverLater(volume, ctx, args, places)
+    if (isOutcomeUnknown('link', linked)) recoverLater(volume, ctx, args, places)
     return linked
   }
   const unsynced = await syncName(volume, ctx, sourceCached, args.newloc)
@@ -224,7 +224,8 @@ async function renameLocked(
   if (moved?.ok === false) {
     // After an unknown outcome the old target may be gone, and this link is then the only file with
     // the name.
-    if (unsynced === undefined && isOutcomeUnknown(moved)) recoverLater(volume, ctx, args, places)
+    if (unsynced === undefined && isOutcomeUnknown('rename', moved))
+      recoverLater(volume, ctx, args, places)
     else {
       const undone = await sourceCached.unlink(root, { loc: args.newloc, xflags: 0 })
       if (!undone.ok) recoverLater(volume, ctx, args, places)
@@ -309,7 +310,7 @@ async function renameBehindLinkto(
     const uncommitted = await syncName(volume, ctx, sourceCached, args.newloc)
     if (uncommitted !== undefined) return uncommitted
     await removeLinkto(ctx, args.oldloc, sourceHashed)
-  } else if (!isOutcomeUnknown(reply)) {
+  } else if (!isOutcomeUnknown('unlink', reply)) {
     // After an unknown outcome the file may have the target name, and needs its linkto file.
     await removeLinkto(ctx, args.newloc, targetHashed)
   }
@@ -374,7 +375,7 @@ async function renameInPlace(
   // The target's linkto file is replaced afterwards, so that a failed rename leaves it intact.
   const reply = await sourceCached.rename(ctx, args)
   if (!reply.ok) {
-    if (isOutcomeUnknown(reply)) recoverLater(volume, ctx, args, places)
+    if (isOutcomeUnknown('rename', reply)) recoverLater(volume, ctx, args, places)
     return reply
   }
   const uncommitted = await syncOrRecover(volume, ctx, args, places, [sourceCached, args.newloc])

@@ -15,6 +15,7 @@ import {
   type FopArgs,
   type Inode,
   inodeLoc,
+  isBrickFault,
   jointNamesLease,
   NAMES_LEASE,
   OpenFlag,
@@ -24,15 +25,7 @@ import {
 } from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN, only } from '@ashlar/formats'
 import { brickOfOffset } from '../shared/listing-progress.ts'
-import {
-  failuresIn,
-  isBrickFault,
-  isGone,
-  NO_QUORUM,
-  succeeded,
-  whose,
-  worstOf,
-} from '../shared/replies.ts'
+import { failuresIn, isGone, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { InodeState } from './inode-state.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
@@ -122,7 +115,7 @@ export class Files {
     const leases = agreed && args.xdata?.has(NAMES_LEASE) === true
     const asked = agreed && !leases ? one : set.up
     let replies = await set.onAll(asked, child => child.opendir(ctx, args))
-    if (asked === one && failuresIn(replies).some(isBrickFault))
+    if (asked === one && failuresIn(replies).some(each => isBrickFault('opendir', each)))
       replies = await set.onAll(set.up, child => child.opendir(ctx, args))
     const opened = succeeded(replies)
     if (opened === NO_CHILDREN) return worstOf(failuresIn(replies))

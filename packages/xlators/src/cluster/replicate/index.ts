@@ -160,43 +160,51 @@ class Replicate implements HealingXlator {
   // Reads.
 
   stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
-    return this.#selector.read(ctx, args.loc.inode, statKind(args.loc.inode, args.xdata), index =>
-      this.#set.child(index).stat(ctx, args),
+    return this.#selector.read(
+      'stat',
+      ctx,
+      args.loc.inode,
+      statKind(args.loc.inode, args.xdata),
+      index => this.#set.child(index).stat(ctx, args),
     )
   }
 
   fstat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
-    return this.#selector.read(ctx, args.fd.inode, statKind(args.fd.inode, args.xdata), index =>
-      this.#set.child(index).fstat(ctx, args),
+    return this.#selector.read(
+      'fstat',
+      ctx,
+      args.fd.inode,
+      statKind(args.fd.inode, args.xdata),
+      index => this.#set.child(index).fstat(ctx, args),
     )
   }
 
   access(ctx: Ctx, args: FopArgs['access']): Promise<Reply<'access'>> {
-    return this.#selector.read(ctx, args.loc.inode, 'metadata', index =>
+    return this.#selector.read('access', ctx, args.loc.inode, 'metadata', index =>
       this.#set.child(index).access(ctx, args),
     )
   }
 
   readlink(ctx: Ctx, args: FopArgs['readlink']): Promise<Reply<'readlink'>> {
-    return this.#selector.read(ctx, args.loc.inode, 'data', index =>
+    return this.#selector.read('readlink', ctx, args.loc.inode, 'data', index =>
       this.#set.child(index).readlink(ctx, args),
     )
   }
 
   readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
-    return this.#selector.read(ctx, args.fd.inode, 'data', index =>
+    return this.#selector.read('readv', ctx, args.fd.inode, 'data', index =>
       this.#set.child(index).readv(ctx, args),
     )
   }
 
   seek(ctx: Ctx, args: FopArgs['seek']): Promise<Reply<'seek'>> {
-    return this.#selector.read(ctx, args.fd.inode, 'data', index =>
+    return this.#selector.read('seek', ctx, args.fd.inode, 'data', index =>
       this.#set.child(index).seek(ctx, args),
     )
   }
 
   rchecksum(ctx: Ctx, args: FopArgs['rchecksum']): Promise<Reply<'rchecksum'>> {
-    return this.#selector.read(ctx, args.fd.inode, 'data', index =>
+    return this.#selector.read('rchecksum', ctx, args.fd.inode, 'data', index =>
       this.#set.child(index).rchecksum(ctx, args),
     )
   }

@@ -13,11 +13,11 @@ import {
   Errno,
   failure,
   type FopArgs,
+  isBrickFault,
   type Reply,
 } from '@ashlar/core'
 import { has, NO_CHILDREN, only } from '@ashlar/formats'
 import { ListingProgress } from '../shared/listing-progress.ts'
-import { isBrickFault } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { Files } from './files.ts'
 import { isHidden } from './lookup.ts'
@@ -60,7 +60,8 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
       continue
     }
     const begins = offset === 0n
-    const failsOver = from >= 0 ? isBrickFault(reply) : !begins && reply.errno === Errno.ENOTCONN
+    const failsOver =
+      from >= 0 ? isBrickFault('readdir', reply) : !begins && reply.errno === Errno.ENOTCONN
     if (from >= 0) {
       failed |= only(from)
       lastFailure = reply

@@ -24,7 +24,9 @@ import {
   Iatt,
   type Inode,
   inodeLoc,
+  isBrickFault,
   type LookupReply,
+  type PlainFop,
   type Reply,
   ROOT_CTX,
   type Subvolume,
@@ -42,7 +44,7 @@ import {
   without,
 } from '@ashlar/formats'
 import type { Use } from '../shared/failover/index.ts'
-import { isBrickFault, NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
+import { NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
 import { InSyncCheck } from './in-sync-check.ts'
 import { favoriteOf } from './heal/split-brain.ts'
 import {
@@ -493,6 +495,7 @@ export class ReadSelector {
 
   /** Read transaction: reads from a good replica, and fails over to the next. */
   async read<R extends { readonly ok: true }>(
+    fop: PlainFop,
     ctx: Ctx,
     inode: Inode,
     kind: Sought,
@@ -520,7 +523,7 @@ export class ReadSelector {
     }
     await set.late.some(order, 1, counted, reply => {
       result = reply
-      if (reply.ok || !isBrickFault(reply)) return true
+      if (reply.ok || !isBrickFault(fop, reply)) return true
       this.forget(inode)
       return false
     })

@@ -49,7 +49,7 @@ export class Xattrs {
     if (name === SPLIT_BRAIN_STATUS) return splitBrainStatus(this.#set, inode)
     if (name === LOCK_INFO) return mergeLockInfo(await this.#askAll(ask))
     if (name.startsWith(CLEAR_LOCKS_PREFIX)) return this.#fromAll(ask)
-    const reply = await this.#selector.read(ctx, inode, 'metadata', ask)
+    const reply = await this.#selector.read('getxattr', ctx, inode, 'metadata', ask)
     if (reply.ok && ctx.pid >= 0) {
       for (const key of [...reply.dict.keys()]) if (isReserved(key)) reply.dict.delete(key)
     }

@@ -9,6 +9,7 @@ const SHAPES = {
   disperse: [disperse, { redundancy: '1' }],
 } as const
 const READS = /^(lookup|f?stat|open|opendir|readv|readlink|readdirp?|f?getxattr|access|statfs)$/
+const UNKNOWN_ERRNO = 200
 const NAMES = Array.from({ length: 20 }, (_, n) => `file-${n}`).sort()
 
 let bricks: BrickSet
@@ -45,9 +46,11 @@ test.each(['replicate', 'disperse'] as const)(
       return names.filter(name => name.startsWith('file-')).sort()
     }
 
-    for (const errno of [Errno.EIO, Errno.EBADMSG, Errno.EMFILE]) {
+    for (const errno of [Errno.EIO, Errno.EBADMSG, Errno.EMFILE, Errno.ENODATA, UNKNOWN_ERRNO]) {
       for (const injector of [0, 1, 2].map(index => client.faultInjector(index))) {
-        const fail = () => injector.interfere(fop => (READS.test(fop) ? failure(errno) : undefined))
+        // From getxattr, ENODATA means that the xattr does not exist.
+        const fails = fop => READS.test(fop) && !(errno === Errno.ENODATA && fop.endsWith('xattr'))
+        const fail = () => injector.interfere(fop => (fails(fop) ? failure(errno) : undefined))
         for (const step of [0, 1, 2]) {
           const [loc, link] = [await volume.loc('/file-0'), await volume.loc('/link')]
           expect(await list(step, fail)).toEqual(NAMES)

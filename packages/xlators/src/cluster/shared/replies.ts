@@ -1,6 +1,6 @@
 /** Helpers for the replies of several children, indexed by child. */
 
-import { Errno, type Failure, failure } from '@ashlar/core'
+import { causeOf, Errno, type Failure, failure, type PlainFop } from '@ashlar/core'
 import { type ChildMask, has, NO_CHILDREN, only, where } from '@ashlar/formats'
 
 /** The error of a set without quorum, as in GlusterFS. */
@@ -14,33 +14,6 @@ export function succeeded(replies: readonly ({ readonly ok: boolean } | undefine
 /** The brick does not have the inode or entry. */
 export function isGone({ errno }: Failure): boolean {
   return errno === Errno.ENOENT || errno === Errno.ESTALE
-}
-
-/** Errors that describe the request or the object, so that every good brick would return them. */
-const REQUEST_ERRORS: ReadonlySet<Errno> = new Set([
-  Errno.E2BIG,
-  Errno.EACCES,
-  Errno.EAGAIN,
-  Errno.EINTR,
-  Errno.EINVAL,
-  Errno.EISDIR,
-  Errno.ENAMETOOLONG,
-  Errno.ENODATA,
-  Errno.ENOSYS,
-  Errno.ENOTDIR,
-  Errno.ENXIO,
-  Errno.EOPNOTSUPP,
-  Errno.EOVERFLOW,
-  Errno.EPERM,
-  Errno.ERANGE,
-])
-
-/**
- * True if a read should be retried on another brick. Failing disks and servers return many errors
- * besides EIO, such as EUCLEAN, EBADMSG, EROFS and EMFILE.
- */
-export function isBrickFault({ errno }: Failure): boolean {
-  return !REQUEST_ERRORS.has(errno)
 }
 
 /** The failures among the replies. */
@@ -60,6 +33,14 @@ export function worstOf(failures: readonly Failure[]): Failure {
   return (
     failures.find(each => each.errno !== Errno.ENOTCONN) ?? failures[0] ?? failure(Errno.ENOTCONN)
   )
+}
+
+/** Like `worstOf`, but a failing disk does not hide why the other bricks have refused `fop`. */
+export function reasonOf(fop: PlainFop, failures: readonly Failure[]): Failure {
+  const refusals = failures.filter(
+    ({ errno }) => !['disk', 'connection'].includes(causeOf(fop, errno)),
+  )
+  return worstOf(refusals.length > 0 ? refusals : failures)
 }
 
 /** The members that satisfy a test of their reply. */

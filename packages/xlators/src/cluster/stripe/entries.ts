@@ -152,7 +152,7 @@ async function hasNoEffect(
   failed: Failure,
 ): Promise<boolean> {
   if (failed.xdata?.has(PARENT_CHECK_FAILED) === true) return true
-  if (isOutcomeUnknown(failed)) return false
+  if (isOutcomeUnknown('create', failed)) return false
   const found = await set.first.lookup(asRoot(ctx), { loc: set.nameLoc(name.loc) })
   return found.ok ? found.stat.gfid !== gfid : isAbsent(found)
 }

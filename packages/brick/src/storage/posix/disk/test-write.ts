@@ -1,16 +1,7 @@
 /** A small write that shows whether a brick's disk works. */
 
-import { type Clock, Errno } from '@ashlar/core'
+import { causeOf, type Clock, Errno } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-
-/** A full disk and an exhausted process are no failures of the disk. */
-const SHORTAGES: ReadonlySet<number> = new Set([
-  Errno.ENOSPC,
-  Errno.EDQUOT,
-  Errno.EMFILE,
-  Errno.ENFILE,
-  Errno.ENOMEM,
-])
 
 /**
  * Returns an errno if the disk fails. Syncing an overwrite reaches the device without a journal
@@ -33,6 +24,7 @@ export async function testWrite(
     return undefined
   } catch (error) {
     const errno = Math.abs((error as NodeJS.ErrnoException).errno ?? Errno.EIO)
-    return SHORTAGES.has(errno) ? undefined : errno
+    // A full disk and an exhausted process are no failures of the disk.
+    return causeOf('fsync', errno) === 'shortage' ? undefined : errno
   }
 }

@@ -1,6 +1,6 @@
 /** SourceChoice: plans a data heal around the replicas that fail their signatures. */
 
-import { Dict, Errno, OpenFlag } from '@ashlar/core'
+import { causeOf, Dict, Errno, OpenFlag } from '@ashlar/core'
 import { type ChildMask, has, NO_CHILDREN, only, SIGNATURE_KEY, without } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { verifySource } from '../../shared/heal/inspect-brick.ts'
@@ -54,7 +54,8 @@ export class SourceChoice {
     fd.unref()
     this.#tried |= only(source)
     if (failed?.errno === Errno.EBADMSG) this.#suspects |= only(source)
-    else if (failed?.errno === Errno.EIO) this.#damaged |= only(source)
+    else if (failed !== undefined && causeOf('readv', failed.errno) === 'disk')
+      this.#damaged |= only(source)
     else return failed?.errno
     return undefined
   }

@@ -6,6 +6,7 @@
  */
 
 import {
+  causeOf,
   Errno,
   errnoText,
   gfidText,
@@ -133,7 +134,10 @@ class DataHeal {
     const source = statOf(replicas, plan.source)
     const times = await this.#transfer(plan, replicas, source)
     if ('kind' in times) return times
-    const failing = where(set.count, sink => this.#copy?.failures.get(sink) === Errno.EIO)
+    const failing = where(set.count, sink => {
+      const errno = this.#copy?.failures.get(sink)
+      return errno !== undefined && causeOf('writev', errno) === 'disk'
+    })
     if (without(failing, this.#cut) === NO_CHILDREN)
       return this.#finish(plan, replicas, times, absent)
     this.#cut |= failing

@@ -45,7 +45,7 @@ import {
 } from '@ashlar/formats'
 import type { Losses } from '../../shared/child-set.ts'
 import { type Claim, Claims, type RangeClaim, rangesConflict } from '../../shared/claims.ts'
-import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
+import { failuresIn, NO_QUORUM, reasonOf, succeeded, whose } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { InodeState } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -478,7 +478,7 @@ export class EagerLock {
     done: ChildMask,
     replies: readonly ({ readonly ok: boolean } | undefined)[],
   ): Failure {
-    const said = worstOf(failuresIn(replies))
+    const said = reasonOf('writev', failuresIn(replies))
     if (done === NO_CHILDREN || !CONTENT_ERRORS.has(said.errno)) return said
     const failures = replies.map(reply => (reply?.ok === false ? (reply as Failure) : undefined))
     return deletedByMajority(this.#set, done, failures) ?? NO_QUORUM
@@ -495,7 +495,7 @@ export class EagerLock {
     const unsynced = this.#unstable
     if (operation.unstable) this.#unstable = true
     const whole = shortAsFailures(operation, replies)
-    const judged = judge(whole, members)
+    const judged = judge('writev', whole, members)
     if (judged.kind === 'refused') return judged.failure
     const { done, failed } = judged
     const overruled = failed !== NO_CHILDREN && (await this.#overrule(ctx, done, whole))

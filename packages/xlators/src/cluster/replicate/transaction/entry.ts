@@ -35,7 +35,7 @@ import {
   without,
 } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
-import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
+import { failuresIn, NO_QUORUM, reasonOf, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type RepliedChange, bestReply } from './entry-reply.ts'
@@ -422,7 +422,7 @@ export class EntryTransactions {
       operation.moves === undefined
         ? sameCreated(operation, run.replies)
         : this.#sameMoved(operation, run)
-    const outcome = judge(replies, members)
+    const outcome = judge(operation.step.fop, replies, members)
     if (outcome.kind === 'refused') {
       this.#changelog.rollBack(ctx, operation, absent, recorded)
       return this.#chooseError(ctx, operation, { replies, members })
@@ -434,7 +434,7 @@ export class EntryTransactions {
     ) {
       const left = await this.#undo(ctx, operation, replies, done)
       // A hung brick may still run the fop later, so the bricks that replied are marked dirty.
-      const unknown = undecided(replies, members)
+      const unknown = undecided(operation.step.fop, replies, members)
       const noting = unknown === NO_CHILDREN ? left : without(members, unknown)
       if (!hasPreOp && noting !== NO_CHILDREN)
         await this.#changelog.markDirty(ctx, operation, noting)
@@ -462,7 +462,7 @@ export class EntryTransactions {
    */
   async #chooseError<R extends EntryFopReply>(
     ctx: Ctx,
-    { changes }: EntryOperation<R>,
+    { changes, step }: EntryOperation<R>,
     { replies, members }: Pick<Run<R>, 'replies' | 'members'>,
   ): Promise<Failure> {
     const failuresOf = (who: ChildMask): Failure[] =>
@@ -471,7 +471,7 @@ export class EntryTransactions {
         .filter((reply): reply is Failure => !reply.ok)
     const good = await this.#goodFor(ctx, changes, members)
     const own = typeof good === 'number' ? failuresOf(good) : []
-    if (own.length > 0) return worstOf(own)
+    if (own.length > 0) return reasonOf(step.fop, own)
     const others = failuresOf(members)
     const reasons = others.filter(({ errno }) => !CONTENT_ERRORS.has(errno))
     if (reasons.length > 0) return worstOf(reasons)

@@ -274,7 +274,7 @@ export class MetadataTransactions {
     const hasPreOp = recorded !== undefined
     const lazy: Ctx = { ...owner, lazy: true }
     const absent = without(set.all, members)
-    const judged = judge(replies, members)
+    const judged = judge(operation.step.fop, replies, members)
     if (judged.kind === 'refused') {
       if (recorded !== undefined) {
         const back = this.#changelogStep(inode, lazy, absent, negated(ONCE), negated(ONCE))

@@ -16,7 +16,7 @@ describe('the outcome of a fop on all bricks', () => {
     ['all fail half way', [failure(EIO), failure(EIO)], { done: 0, failed: 0b11, errno: EIO }],
     ['they refuse for different reasons', [failure(EEXIST), failure(EIO)], { done: 0, failed: 3 }],
   ])('%s', (_, replies, expected) => {
-    const outcome = judge(replies, 2 ** replies.length - 1)
+    const outcome = judge('rename', replies, 2 ** replies.length - 1)
     expect(outcome).toMatchObject({
       kind: 'attempted',
       done: expected.done,
@@ -26,18 +26,21 @@ describe('the outcome of a fop on all bricks', () => {
   })
 
   it('the same errno everywhere: nothing has changed, and no brick is blamed', () => {
-    expect(judge([failure(EEXIST), failure(EEXIST)], 0b11)).toMatchObject({
+    expect(judge('rename', [failure(EEXIST), failure(EEXIST)], 0b11)).toMatchObject({
       kind: 'refused',
       failure: { errno: EEXIST },
     })
   })
 
   it('ignores bricks to which the fop was not sent', () => {
-    expect(judge([ok, undefined, ok], 0b101)).toMatchObject({ done: 0b101, failed: 0 })
+    expect(judge('rename', [ok, undefined, ok], 0b101)).toMatchObject({ done: 0b101, failed: 0 })
   })
 
   it('a member without a reply has failed', () => {
-    expect(judge([ok, undefined, ok], 0b111)).toMatchObject({ done: 0b101, failed: 0b010 })
+    expect(judge('rename', [ok, undefined, ok], 0b111)).toMatchObject({
+      done: 0b101,
+      failed: 0b010,
+    })
   })
 
   it('returns the most informative failure', () => {

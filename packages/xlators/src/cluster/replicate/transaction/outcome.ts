@@ -2,9 +2,9 @@
  * Combines the bricks' replies to one fop into an outcome. Pure; outcome.test.ts has the cases.
  */
 
-import { Errno, type Failure, failure, isOutcomeUnknown } from '@ashlar/core'
+import { Errno, type Failure, failure, isOutcomeUnknown, type PlainFop } from '@ashlar/core'
 import { type ChildMask, has, indices, NO_CHILDREN, where, without } from '@ashlar/formats'
-import { worstOf } from '../../shared/replies.ts'
+import { reasonOf } from '../../shared/replies.ts'
 
 export type Outcome =
   /** Every brick failed with the same errno: nothing has changed anywhere. */
@@ -22,6 +22,7 @@ export type Outcome =
 
 /** Judges the replies of `members`. */
 export function judge(
+  fop: PlainFop,
   replies: readonly ({ readonly ok: true } | Failure | undefined)[],
   members: ChildMask,
 ): Outcome {
@@ -32,9 +33,9 @@ export function judge(
     const reply = replies[index] ?? failure(Errno.ENOTCONN)
     if (!reply.ok) failures.push(reply)
   }
-  const worst = failures.length === 0 ? undefined : worstOf(failures)
+  const worst = failures.length === 0 ? undefined : reasonOf(fop, failures)
   const alike = failures.every(each => each.errno === failures[0]?.errno)
-  if (done === NO_CHILDREN && worst !== undefined && alike && !isOutcomeUnknown(worst)) {
+  if (done === NO_CHILDREN && worst !== undefined && alike && !isOutcomeUnknown(fop, worst)) {
     return { kind: 'refused', failure: worst }
   }
   return { kind: 'attempted', done, failed: without(members, done), failure: worst }
@@ -42,12 +43,15 @@ export function judge(
 
 /** Members on which the outcome is unknown: a hung brick may still run the fop. */
 export function undecided(
+  fop: PlainFop,
   replies: readonly ({ readonly ok: true } | Failure | undefined)[],
   members: ChildMask,
 ): ChildMask {
   return where(replies.length, index => {
     const reply = replies[index]
-    return has(members, index) && (reply === undefined || (!reply.ok && isOutcomeUnknown(reply)))
+    return (
+      has(members, index) && (reply === undefined || (!reply.ok && isOutcomeUnknown(fop, reply)))
+    )
   })
 }
 

@@ -6,9 +6,9 @@
 import {
   type Ctx,
   Dict,
-  Errno,
   type Failure,
   type FopArgs,
+  mayLoseData,
   type Reply,
   type Subvolume,
   SYNC_WITHOUT,
@@ -19,9 +19,6 @@ import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { DataTransactions } from './data.ts'
 import { judge } from './outcome.ts'
-
-/** The errors of a failed writeback. Linux reports one only once, so the post-op's fsync would succeed. */
-const WRITEBACK_ERRORS: ReadonlySet<Errno> = new Set([Errno.EIO, Errno.ENOSPC, Errno.EDQUOT])
 
 export class Syncs {
   readonly #set: ReplicaSet
@@ -40,14 +37,15 @@ export class Syncs {
     if (!set.hasQuorum(members)) return NO_QUORUM
     const synced = this.#data.lockOf(inode)?.syncing()
     const replies = await this.#send(members, args, (child, request) => child.fsync(ctx, request))
-    const judged = judge(replies, members)
+    const judged = judge('fsync', replies, members)
     if (judged.kind === 'refused') return judged.failure
     const { done, failed } = judged
     if (!set.hasQuorum(done)) return judged.failure ?? NO_QUORUM
     const data = done & set.dataBricks
     if (data === NO_CHILDREN) return NO_QUORUM
     if (failed !== NO_CHILDREN) {
-      const lossy = whose(replies, failed, reply => !reply.ok && WRITEBACK_ERRORS.has(reply.errno))
+      // Linux reports a failed writeback only once, so the post-op's fsync would succeed.
+      const lossy = whose(replies, failed, reply => !reply.ok && mayLoseData('fsync', reply))
       const rest = lossy === NO_CHILDREN ? done : await this.#data.blameUnsynced(inode, lossy, done)
       return set.hasQuorum(rest) ? this.fsync(ctx, args, rest) : (judged.failure ?? NO_QUORUM)
     }
