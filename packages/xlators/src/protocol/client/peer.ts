@@ -5,6 +5,8 @@
  *     connect ─▶ DUMP ─▶ glusterd? PORTBYBRICK, connect to the brick's port ─┐
  *        ▲         └──▶ brick: SETVOLUME ─▶ reopen fds, locks ─▶ ready       │
  *        └───────────── back-off ◀─ any failure ◀────────────────────────────┘
+ *
+ * If glusterd does not reply, the brick's last port is tried before the attempt counts as failed.
  */
 
 import {
@@ -42,6 +44,7 @@ import {
   portmapProgram,
   type Reader,
 } from '@ashlar/wire'
+import { LastPort } from './last-port.ts'
 import { Liveness } from './liveness.ts'
 import type { ClientOptions } from './options.ts'
 import { setvolumeRequest } from './setvolume.ts'
@@ -87,6 +90,9 @@ export class Peer {
   /** The port from the portmap. Valid for one attempt. */
   #brickPort: number | undefined
   #atBrickPort = false
+  readonly #lastPort: LastPort
+  /** The current attempt goes to the last port, which another brick may have got since. */
+  #guessing = false
   #ready = false
   #compounds = false
   #stepsAfterWrite = false
@@ -114,6 +120,7 @@ export class Peer {
     this.#self = self
     this.#events = events
     this.#target = this.#brick
+    this.#lastPort = new LastPort(self.env, () => this.#brick)
     this.rpc = new RpcClient({
       env: self.env,
       name: self.name,
@@ -224,7 +231,23 @@ export class Peer {
     const port = this.#brickPort ?? options['remote-port']
     this.#atBrickPort = this.#brickPort !== undefined
     this.#brickPort = undefined
+    if (!this.#atBrickPort) {
+      this.#guessing = false
+      this.#lastPort.awaitGlusterd(() => this.#tryLastPort())
+    }
     return { host, port: port ?? GLUSTERD_PORT }
+  }
+
+  /** Returns false unless an attempt at glusterd has failed, and the brick's last port is known. */
+  #tryLastPort(): boolean {
+    const { port } = this.#lastPort
+    this.#lastPort.stopWaiting()
+    if (this.#atBrickPort || port === undefined) return false
+    this.#brickPort = port
+    this.#guessing = true
+    this.#connections += 1
+    this.rpc.reconnect('now')
+    return true
   }
 
   #connected(): void {
@@ -239,10 +262,12 @@ export class Peer {
   /** Also called for failed connection attempts. */
   #disconnected(reason: string): void {
     this.#connections += 1
+    // The brick is not known to be down. Reporting that would let a new graph come up without it.
+    if (this.#tryLastPort()) return
     // `remote-port` may be the brick's own port, where a brick with TLS rejects cleartext.
     if (this.#silent && this.#lacksTls) this.#brickPort = this.#self.options['remote-port']
     this.#silent = false
-    if (reason.startsWith(TLS_FAILURE)) {
+    if (reason.startsWith(TLS_FAILURE) && !this.#guessing) {
       // The reverse: TLS that was meant for a glusterd may have reached a brick without it.
       if (!this.#atBrickPort) this.#brickPort = this.#self.options['remote-port']
       this.#tlsFailed(reason)
@@ -265,6 +290,7 @@ export class Peer {
   }
 
   #closed(): void {
+    this.#lastPort.stopWaiting()
     this.#admitted = false
     this.liveness.end()
     this.#events.lost()
@@ -298,6 +324,7 @@ export class Peer {
       dump.programs.some(each => each.number === program.number && each.version === program.version)
     if (has(portmapProgram) && !has(fopProgram) && !this.#atBrickPort)
       return this.#queryPortmap(current)
+    this.#lastPort.stopWaiting()
     if (!has(fopProgram)) return this.#later('it does not serve GlusterFS 4.x v1')
     if (this.#lacksTls) {
       this.#brickPort = this.#self.options['remote-port']
@@ -335,10 +362,10 @@ export class Peer {
     const brick = this.#self.options['remote-subvolume'] as string
     const answer = await this.rpc.call(portmapProgram, PORTBYBRICK, { brick })
     if (!current()) return
-    if (isFailure(answer) || answer.ret < 0 || answer.port <= 0) {
-      return this.#later('glusterd knows no port of the brick')
-    }
-    this.#brickPort = answer.port
+    if (isFailure(answer)) return this.#later('no reply to PORTBYBRICK')
+    this.#brickPort = answer.ret < 0 || answer.port <= 0 ? undefined : answer.port
+    this.#lastPort.named(this.#brickPort)
+    if (this.#brickPort === undefined) return this.#later('glusterd knows no port of the brick')
     this.#connections += 1
     this.rpc.reconnect('now')
   }
@@ -350,6 +377,8 @@ export class Peer {
     const answer = await this.rpc.call(handshakeProgram, SETVOLUME, { dict }, BRICK_CREDENTIAL)
     if (!current()) return
     if (isFailure(answer)) return this.#later('no reply to SETVOLUME')
+    if (answer.ret < 0 && this.#guessing && !isOwnRejection(answer.dict))
+      return this.#later('its last port does not admit this client')
     if (answer.ret < 0) {
       const healed = answer.errno === Errno.ENOENT && (await this.#healSubdirectory())
       if (!current()) return
@@ -412,4 +441,9 @@ export class Peer {
   childDown(): void {
     this.#reportDown()
   }
+}
+
+/** True if a rejection can only have come from the right brick. */
+function isOwnRejection(dict: Dict | undefined): boolean {
+  return dict?.getString('ERROR') === OUTDATED_CLIENT
 }
