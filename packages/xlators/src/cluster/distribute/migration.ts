@@ -260,7 +260,8 @@ async function repeat<F extends FopName>(
     const next = await destinationOf(volume, ctx, fop, done.child, 'copying')
     if (next === undefined || 'ok' in next) return next
     // Rebalance marks the source only after it has created the destination file.
-    if (next === destination) return isGone(repeated) ? undefined : repeated
+    if (next === destination)
+      return isGone(repeated) ? misnamedDestination(volume, ctx, fop.inode, done.child) : repeated
     destination = next
   }
   return fop.repeat === undefined ? undefined : failure(Errno.EBUSY)
@@ -330,7 +331,7 @@ export async function destinationOf(
     const target = linktoTarget(volume, xattrs)
     // The destination is in a volfile that this client has not loaded yet.
     if (target === undefined) return failure(Errno.ENOTCONN)
-    return target === source ? undefined : target
+    return target === source ? misnamedDestination(volume, ctx, inode, source) : target
   }
   const search = found.ok ? undefined : await searchElsewhere(volume, ctx, inode, source)
   const elsewhere = search?.found
@@ -341,6 +342,24 @@ export async function destinationOf(
   const stub = await source.fgetxattr(internalCtx(ctx), { fd, name: volume.linktoKey })
   if (!stub.ok) return undefined
   return found.ok ? source : failure(Errno.ESTALE)
+}
+
+/**
+ * Call if a marked file's linkto xattr names no subvolume that has its destination. Usually the
+ * migration was aborted. But remove-brick renames subvolumes, so that the value can be that of a newer
+ * graph. Going on with the source alone would then lose the change.
+ */
+async function misnamedDestination(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  source: Subvolume,
+): Promise<Failure | undefined> {
+  const others = volume.upChildren().filter(child => child !== source)
+  const replies = await Promise.all(others.map(child => lookupOn(volume, ctx, inode, child)))
+  const isCopy = (reply: Reply<'lookup'>): boolean =>
+    reply.ok && (reply.stat.size > 0 || linktoTarget(volume, reply.xdata) !== source)
+  return replies.some(isCopy) ? failure(Errno.ENOTCONN) : undefined
 }
 
 /**

@@ -3,6 +3,7 @@
 import { existsSync, statSync } from 'node:fs'
 import {
   defineXlator,
+  Dict,
   Errno,
   LINKTO_KEY,
   MdataFlag,
@@ -151,4 +152,52 @@ it('a drain completes an abandoned migration into the drained subvolume', async 
   })!.run()
   expect(statSync(`${bricks.roots[0]}/f`).mode).toBe(0o100644)
   expect(await bricks.brick(0).read('/f')).toBe('text')
+})
+
+it.each([
+  ['the source', 0],
+  ['a third subvolume', 2],
+])('a write fails if a newer graph’s name of the destination means %s', async (_, named) => {
+  const bricks = await BrickSet.start({ count: 3 })
+  onTestFinished(() => bricks.stop())
+  const gfid = await bricks.write('/f', 'text', [0])
+  const { volume } = await bricks.join(distribute, { 'lookup-optimize': 'off' })
+  good(await volume.lookup('/'))
+  const fd = await volume.open('/f')
+  for (const index of [1, 2])
+    await bricks
+      .brick(index)
+      .unlink('/f')
+      .catch(() => {})
+  await bricks.write('/f', 'text', [1], gfid)
+  for (const [index, mode, target] of [
+    [0, 0o3644, named],
+    [1, 0o1000, 0],
+  ]) {
+    const linkto = { [LINKTO_KEY]: Buffer.from(`${bricks.childName(target)}\0`) }
+    good(await bricks.brick(index).setxattr('/f', linkto))
+    good(await bricks.brick(index).setattr('/f', SetAttr.MODE, { mode }))
+  }
+  const write = { fd, data: Buffer.from('new'), offset: 0, flags: 0 }
+  expect(errnoOf(await volume.top.writev(volume.ctx, write))).toBe(Errno.ENOTCONN)
+  fd.unref()
+})
+
+it('a file is found after remove-brick has renamed the subvolume that its linkto file names', async () => {
+  const { bricks, join, hashedOf } = await setUp()
+  for (const [name, target] of [
+    ['itself', undefined],
+    ['unknown', 7],
+  ]) {
+    const hashed = hashedOf(name)
+    const gfid = await bricks.write(`/${name}`, 'text', [1 - hashed])
+    const xdata = new Dict()
+      .setGfid('gfid-req', gfid)
+      .setString(LINKTO_KEY, bricks.childName(target ?? hashed))
+    good(await bricks.brick(hashed).mknod(`/${name}`, 0o101000, xdata))
+    expect(await (await join()).volume.read(`/${name}`)).toBe('text')
+    expect(bricks.xattr(hashed, `/${name}`, LINKTO_KEY)?.toString()).toContain(
+      bricks.childName(1 - hashed),
+    )
+  }
 })
