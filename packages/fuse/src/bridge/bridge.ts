@@ -20,6 +20,7 @@ import type { Ledger } from './succession/ledger.ts'
 import type { SavedMount } from './succession/saved-mount.ts'
 import { ConnectionGuard } from './connection-guard.ts'
 import { moveToGraph } from './graph-switch.ts'
+import { OpenFileCheck } from './open-file-check.ts'
 import { CHANGING, HANDLERS } from './handlers.ts'
 import { allowsLongCaching, type BridgeOptions, completeOptions } from './options.ts'
 import { raiseReadAhead } from './read-ahead.ts'
@@ -53,6 +54,7 @@ export class FuseBridge {
   readonly #state: BridgeState
   readonly #virtual: VirtualNodes
   readonly #linger: Linger
+  readonly #openFiles: OpenFileCheck
   readonly #allowsLongCaching: boolean
   #current: GraphUse
   /** Blocked lock requests that have moved to another graph, by unique id. */
@@ -80,6 +82,7 @@ export class FuseBridge {
       options: completeOptions(options.options ?? {}),
     })
     this.#allowsLongCaching = allowsLongCaching(options.options ?? {})
+    this.#openFiles = new OpenFileCheck(this.#state)
     this.#virtual = new VirtualNodes(this.#state)
     this.#state.virtualLookup = (request, name) => this.#virtual.lookupInRoot(request, name)
     this.#current = { graph, running: 0, whenIdle: undefined }
@@ -158,8 +161,8 @@ export class FuseBridge {
 
   /** Handles an event from the top of the graph (`GraphOptions.onEvent`). */
   graphEvent(event: GraphEvent): void {
-    const { cache, graph, invalidations, nodes } = this.#state
-    if (event.kind === 'watches-lost') return cache.reset(graph)
+    const { cache, invalidations, nodes } = this.#state
+    if (event.kind === 'watches-lost') return this.#resetCaches()
     if (event.kind === 'inode-invalidate') cache.changedHere(nodes.find(event.inode.gfid))
     if (event.kind === 'cache-invalidation') {
       const { change } = event
@@ -194,7 +197,7 @@ export class FuseBridge {
     await this.#quiet(use)
     this.#adoptTable(next)
     const left = await moveToGraph(this.#state, next)
-    this.#state.cache.reset(next)
+    this.#resetCaches(next)
     use.graph.inodes.setInvalidator(undefined)
     this.#current = { graph: next, running: 0, whenIdle: undefined }
     this.#carryOver(use)
@@ -329,7 +332,8 @@ export class FuseBridge {
     this.#useSession(negotiation.session)
     negotiation.reply(device.scratch, OUT_HEADER_BYTES)
     device.reply(request.unique, INIT_OUT.size)
-    env.log.info('FUSE session started', { minor: negotiation.session.minor })
+    const { minor, flags2 } = negotiation.session
+    env.log.info('FUSE session started', { minor, syncfs: (flags2 & Init2.HAS_SYNCFS) !== 0 })
     raiseReadAhead(device.mountpoint, options.readAheadKib)
     this.#guard()
     this.#markReady()
@@ -337,11 +341,17 @@ export class FuseBridge {
 
   #useSession(session: Session): void {
     this.#state.session = session
-    const { cache, graph, nodes } = this.#state
+    const { cache, nodes } = this.#state
     nodes.ledger?.putSession(session)
     cache.enabled = this.#allowsLongCaching && (session.flags2 & Init2.HAS_EXPIRE_ONLY) !== 0
     cache.checksAcls = (session.flags & Init.POSIX_ACL) !== 0
-    cache.reset(graph)
+    this.#resetCaches()
+  }
+
+  /** Call when notifications of changes may have been missed. */
+  #resetCaches(graph = this.#state.graph): void {
+    this.#state.cache.reset(graph)
+    this.#openFiles.request()
   }
 
   #guard(): void {
@@ -357,6 +367,7 @@ export class FuseBridge {
   /** After the unmount: cancels blocked lock requests and closes all open files. */
   #abandon(): void {
     const { files, waiting } = this.#state
+    this.#openFiles.stop()
     files.ledger = undefined
     for (const each of waiting.values()) {
       each.reason = 'interrupted'

@@ -462,6 +462,36 @@ describe('a change by another client', () => {
     network.set('reader', 'brick', 'good')
     expect(await run(reading)).toBe('new')
   })
+
+  // A mapping uses the pages without any request to the bridge.
+  test('drops the pages of a mapping after an outage, and only then', async () => {
+    const { kernel, network, overwrite, pass, run, writer } = await start()
+    await run(writer.write('/d/same', 'old'))
+    await pass(2 * QUIET_MS)
+    const files = [await run(kernel.open('/d/f')), await run(kernel.open('/d/same'))]
+    for (const file of files) await run(kernel.pread(file))
+    const pages = () => files.map(({ inode }) => inode.pages)
+    network.set('reader', 'brick', 'silent')
+    await pass(60_000)
+    await run(overwrite('/d/f'))
+    expect(pages()).toEqual(['old', 'old'])
+    network.set('reader', 'brick', 'good')
+    await pass(20_000)
+    expect(pages()).toEqual([undefined, 'old'])
+    await run(overwrite('/d/same'))
+    await pass(DELIVERY_MS)
+    expect(pages()).toEqual([undefined, undefined])
+  })
+
+  test('drops the pages of a mapping that has caused no request for an hour', async () => {
+    const { kernel, overwrite, pass, run } = await start()
+    const file = await run(kernel.open('/d/f'))
+    await run(kernel.pread(file))
+    await pass(3_600_000)
+    await run(overwrite('/d/f'))
+    await pass(DELIVERY_MS)
+    expect(file.inode.pages).toBe(undefined)
+  })
 })
 
 describe('a missing name', () => {

@@ -38,7 +38,7 @@ import {
   WRITE_OUT,
 } from '../protocol/table.ts'
 import { dropPrivileges } from './attributes.ts'
-import { isWritable, type OpenFile } from './files.ts'
+import type { OpenFile } from './files.ts'
 import { unlockAll } from './locks.ts'
 import type { Node } from './nodes.ts'
 import { graphOpenFlags, graphWriteFlags, kernelOpenFlags } from './open-flags.ts'
@@ -251,21 +251,6 @@ export async function fsync(state: BridgeState, request: Request): Promise<void>
   if (file.syncing !== undefined) await file.syncing
   if (reply.ok) state.files.markFlushed(file, acknowledged)
   replyWithWriteError(state, request, file, reply)
-}
-
-/** Fsyncs every file that is open for writing on this mount. */
-export async function syncfs(state: BridgeState, request: Request): Promise<void> {
-  const ctx = state.callers.ctx(request)
-  for (const file of state.files) {
-    if (file.damaged) return state.fail(request, failure(Errno.EIO))
-    if (file.writeError !== undefined) return state.failInode(request, failure(file.writeError))
-    if (file.reopenState !== 'open' || !isWritable(file.fd) || file.fd.references === 0) continue
-    const fd = file.fd.ref()
-    const reply = await state.graph.top.fsync(ctx, { fd, datasync: false })
-    fd.unref()
-    if (!reply.ok) return state.failInode(request, reply)
-  }
-  state.ok(request)
 }
 
 export async function fallocate(state: BridgeState, request: Request): Promise<void> {

@@ -86,7 +86,7 @@ export function placeholderFd(graph: Graph, { flags, pid }: Pick<Fd, 'flags' | '
   return new Fd({ inode: graph.inodes.root, flags, pid, anonymous: true })
 }
 
-/** Syncs a file's writes through the graph that it leaves. Its next fsync or close reports a failure. */
+/** Syncs a file's writes through `old`, the graph that it is open on. Its next fsync or close reports a failure. */
 export async function flushWrites(state: BridgeState, old: Graph, file: OpenFile): Promise<void> {
   const syncing = Promise.all([file.syncing, sync(state, old, file)])
   file.syncing = syncing

@@ -10,6 +10,7 @@ import * as entries from './entries.ts'
 import * as locks from './locks.ts'
 import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
+import { syncfs } from './syncfs.ts'
 import * as xattrs from './xattrs.ts'
 
 /** Replies to a request, now or later. The request's buffer is valid until the first `await`. */
@@ -88,7 +89,7 @@ const TABLE: readonly (readonly [number, Handler])[] = [
   [Opcode.RENAME2, entries.rename2],
   [Opcode.LSEEK, data.lseek],
   [Opcode.COPY_FILE_RANGE, data.copyFileRange32],
-  [Opcode.SYNCFS, data.syncfs],
+  [Opcode.SYNCFS, syncfs],
   [Opcode.TMPFILE, refuse(Errno.EOPNOTSUPP)],
   [Opcode.STATX, refuse(Errno.ENOSYS)],
   [Opcode.COPY_FILE_RANGE_64, data.copyFileRange64],

@@ -60,7 +60,7 @@ export function negotiate(request: Request, options: FullBridgeOptions): Negotia
     (offer.flags & Init.INIT_EXT) !== 0 && request.at + INIT_EXT_IN.size <= request.end
   const offered2 = extended ? request.take(INIT_EXT_IN).flags2 : 0
   const resend = options.resend ? Init2.HAS_RESEND : 0
-  const wanted2 = Init2.DIRECT_IO_ALLOW_MMAP | Init2.HAS_EXPIRE_ONLY | resend
+  const wanted2 = Init2.DIRECT_IO_ALLOW_MMAP | Init2.HAS_EXPIRE_ONLY | Init2.HAS_SYNCFS | resend
   const session: Session = {
     minor: Math.min(offer.minor, FUSE_MINOR),
     flags: (wantedFlags(options) & offer.flags) >>> 0,
