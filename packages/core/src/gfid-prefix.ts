@@ -1,12 +1,16 @@
 /** Finding an inode on a brick. The prefix of a gfid is 51 of its leading bits, which fit a file handle. */
 
+import { confined, extensionKey } from './extension-keys.ts'
 import type { Gfid } from './gfid.ts'
 
 /**
  * A getxattr of the root with this name, and a prefix under the same key in its xdata, returns the
  * brick's gfids that have the prefix. A mount's users cannot send xdata, so they cannot search.
  */
-export const GFIDS_BY_PREFIX = 'ashlar.gfids-by-prefix'
+export const GFIDS_BY_PREFIX = extensionKey(
+  'gfids-by-prefix',
+  confined('a mount sends it to single bricks'),
+)
 export const GFID_PREFIXES = 2 ** 51
 
 /** The first six bytes, and the low three bits of the seventh, whose high bits are the UUID's version. */

@@ -3,6 +3,7 @@
  * brick drops a client's locks with its connection, and a graph switch creates new connections.
  */
 
+import { extensionKey, OF_OWN_LOCKS } from './extension-keys.ts'
 import { type Flock, LockType } from './fops.ts'
 
 /**
@@ -15,7 +16,7 @@ export const LOCK_INFO = 'trusted.glusterfs.lockinfo'
  * Ashlar xdata key: migrate only granted locks, and leave blocked requests on the old connection.
  * Their caller has retried or cancelled them, and would never release a lock that they obtained.
  */
-export const ONLY_GRANTED = 'ashlar.only-granted'
+export const ONLY_GRANTED = extensionKey('only-granted', OF_OWN_LOCKS)
 
 /** End of a range that goes to the end of the file. */
 const END = (1n << 63n) - 1n

@@ -5,6 +5,7 @@
  */
 
 import type { Dict } from './dict.ts'
+import { CONDITION, crossing, extensionKey } from './extension-keys.ts'
 import { S_IFMT, S_IFREG } from './iatt.ts'
 
 export const LINKTO_KEY = 'trusted.glusterfs.dht.linkto'
@@ -13,11 +14,11 @@ export const LINKTO_MODE = 0o1000
  * Unlink xdata: fail with ENOENT if a linkto file has replaced the file. GlusterFS bricks ignore
  * the key.
  */
-export const UNLINK_NO_LINKTO = 'ashlar.unlink-no-linkto'
+export const UNLINK_NO_LINKTO = extensionKey('unlink-no-linkto', CONDITION)
 /** Unlink xdata: fail with ENOENT unless the entry has this gfid. */
-export const UNLINK_GFID = 'ashlar.unlink-gfid'
+export const UNLINK_GFID = extensionKey('unlink-gfid', CONDITION)
 /** Unlink xdata: fail with EMLINK unless the entry is the file's last hard link. */
-export const UNLINK_LAST = 'ashlar.unlink-last'
+export const UNLINK_LAST = extensionKey('unlink-last', CONDITION)
 /** The domain of the inodelk that excludes a file's migration. */
 export const MIGRATE_DOMAIN = 'dht.file.migrate'
 /** The mode bits that rebalance adds to a file while it copies it. */
@@ -26,7 +27,10 @@ export const COPYING_BITS = 0o3000
  * Setattr xdata: fail with EBUSY if the file has a linkto xattr and a mode that the value names. A
  * chmod would erase that mode, and another client's write would not notice the migration.
  */
-export const KEEP_MARKS = 'ashlar.keep-marks'
+export const KEEP_MARKS = extensionKey(
+  'keep-marks',
+  crossing('after a refusal the change is repeated on all pieces'),
+)
 export const KeepMarks = { STUB: 1, STUB_OR_COPYING: 2 } as const
 const PERMISSION_BITS = 0o7777
 

@@ -1,5 +1,6 @@
 /** Lists a directory of one subvolume, a page at a time. */
 
+import { crossing, extensionKey } from './extension-keys.ts'
 import { type Ctx, type Dirent, type DirentPlus, failure, type Failure, OpenFlag } from './fops.ts'
 import type { Dict } from './dict.ts'
 import { Errno } from './errno.ts'
@@ -14,7 +15,10 @@ const PAGES_MAX = 1_000_000
  * In readdirp xdata: distribute fails the listing instead of skipping a subvolume that is down, and
  * lists a subdirectory once for each subvolume that has it.
  */
-export const WHOLE_LISTING = 'ashlar.whole-listing'
+export const WHOLE_LISTING = extensionKey(
+  'whole-listing',
+  crossing('it must pass shard, and distribute consumes it'),
+)
 
 export interface Listing {
   readonly self: Pick<XlatorSelf, 'openFd'>

@@ -10,10 +10,14 @@
  * GlusterFS bricks ignore the key and grant nothing; GlusterFS clients never send it.
  */
 
+import { confined, extensionKey } from './extension-keys.ts'
 import type { Reply } from './fops.ts'
 
 /** xdata key: requests a lease, or carries the lease id in a reply or callback. */
-export const NAMES_LEASE = 'ashlar.names-lease'
+export const NAMES_LEASE = extensionKey(
+  'names-lease',
+  confined("one child's lease can cause a false ENOENT"),
+)
 /**
  * Lease duration. The brick counts from the grant and the client from its request, so the lease
  * expires on the client first.

@@ -6,9 +6,10 @@
  */
 
 import { Dict } from './dict.ts'
+import { crossing, extensionKey } from './extension-keys.ts'
 import type { Gfid } from './gfid.ts'
 
-export const OBJECT_GONE = 'ashlar.object-gone'
+export const OBJECT_GONE = extensionKey('object-gone', crossing('it never leaves a brick'))
 /** Shared by requests without other xdata. This is safe because request xdata is read-only. */
 const REQUEST_XDATA = new Dict().setUint(OBJECT_GONE, 1)
 

@@ -5,11 +5,12 @@
  */
 
 import { Dict } from './dict.ts'
+import { CONDITION, extensionKey } from './extension-keys.ts'
 import type { FopArgs } from './fops.ts'
 import type { Gfid } from './gfid.ts'
 
-export const RENAME_NOREPLACE_KEY = 'ashlar.rename-noreplace'
-export const RENAME_GFID = 'ashlar.rename-gfid'
+export const RENAME_NOREPLACE_KEY = extensionKey('rename-noreplace', CONDITION)
+export const RENAME_GFID = extensionKey('rename-gfid', CONDITION)
 
 /** Returns xdata for RENAME_NOREPLACE: the rename fails with EEXIST if the target exists. */
 export function exclusiveXdata(xdata?: Dict): Dict {

@@ -2,4 +2,6 @@
  * Rmdir xdata: fail with ESTALE unless the entry has this gfid, which the caller has locked.
  * GlusterFS bricks ignore the key.
  */
-export const RMDIR_GFID = 'ashlar.rmdir-gfid'
+
+import { CONDITION, extensionKey } from './extension-keys.ts'
+export const RMDIR_GFID = extensionKey('rmdir-gfid', CONDITION)

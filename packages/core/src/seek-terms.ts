@@ -1,6 +1,7 @@
 /** The arguments of seek and fallocate, and Ashlar's query of preallocated ranges. */
 
 import { Dict } from './dict.ts'
+import { confined, extensionKey } from './extension-keys.ts'
 
 /** The `what` of a seek. */
 export const Seek = { DATA: 0, HOLE: 1 } as const
@@ -12,7 +13,10 @@ export const KEEP_SIZE = 1
  * A seek reports these as holes, and they can lie beyond the end of the file. The reply's offset is
  * where the list continues, or 0 at its end. A brick that cannot list them ignores the key.
  */
-export const RESERVED_RANGES = 'ashlar.reserved-ranges'
+export const RESERVED_RANGES = extensionKey(
+  'reserved-ranges',
+  confined('the offsets are those of one piece'),
+)
 
 export type ByteRange = readonly [offset: number, length: number]
 

@@ -1,8 +1,10 @@
 /** xdata keys of fsync that make many files durable with one flush of the brick. */
 
+import { crossing, extensionKey, OF_CHANGELOG } from './extension-keys.ts'
+
 /** No user waits for this fsync, so it may be batched (`posix_fsync`, posix-inode-fd-ops.c). */
 export const SYNC_BATCHED = 'batch-fsync'
 /** In an fsync of the root, or any fsyncdir: flush the whole brick. Ashlar bricks echo the key. */
-export const SYNC_WHOLE_BRICK = 'ashlar.sync-brick'
+export const SYNC_WHOLE_BRICK = extensionKey('sync-brick', crossing('each brick flushes itself'))
 /** From replicate: the changelog keys of the bricks that miss this sync, separated by spaces. */
-export const SYNC_WITHOUT = 'ashlar.sync-without'
+export const SYNC_WITHOUT = extensionKey('sync-without', OF_CHANGELOG)

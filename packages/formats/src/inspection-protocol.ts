@@ -4,6 +4,7 @@
  * in text form.
  */
 
+import { confined, extensionKey } from '@ashlar/core'
 import * as z from 'zod/mini'
 import { commandResult, JsonCall } from './json-call.ts'
 
@@ -17,9 +18,12 @@ export const BAD_INODE = 'glusterfs.bad-inode'
 /** The xattr of a signed file. storage/bitrot/format.ts has its format. */
 export const SIGNATURE_KEY = 'trusted.bit-rot.signature'
 /** In a heal's readv: no other brick has the data, so read it even if it fails a foreign signature. */
-export const READ_SUSPECT = 'ashlar.read-suspect'
+export const READ_SUSPECT = extensionKey(
+  'read-suspect',
+  confined('a heal sends it to single bricks'),
+)
 /** In an rchecksum: read the disk. After a failed writeback, Linux keeps the lost page as clean. */
-export const FROM_DISK = 'ashlar.from-disk'
+export const FROM_DISK = extensionKey('from-disk', confined('a heal sends it to single bricks'))
 
 /** A scan includes the digest of a file up to this size. */
 export const SMALL_FILE_BYTES = 64 * 1024

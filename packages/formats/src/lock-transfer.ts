@@ -11,13 +11,14 @@
  * A lock is thus held on whichever subvolume is authoritative, wherever the migrator stops.
  */
 
+import { extensionKey, OF_OWN_LOCKS } from '@ashlar/core'
 /** On a request for a lock: its client takes part. On GETLK: report only the locks of other clients. */
-export const LOCK_MOVABLE = 'ashlar.lock-movable'
+export const LOCK_MOVABLE = extensionKey('lock-movable', OF_OWN_LOCKS)
 /** On the migrator's SETLK, with the destination's name. After EAGAIN the locks stay frozen. */
-export const LOCK_FREEZE = 'ashlar.lock-freeze'
+export const LOCK_FREEZE = extensionKey('lock-freeze', OF_OWN_LOCKS)
 /** On a holder's GETLK, with the name of the destination on which it has this lock. */
-export const LOCK_COPIED = 'ashlar.lock-copied'
+export const LOCK_COPIED = extensionKey('lock-copied', OF_OWN_LOCKS)
 /** On the migrator's unlock, which ends the freeze: the source has become a stub. */
-export const LOCK_MOVED = 'ashlar.lock-moved'
+export const LOCK_MOVED = extensionKey('lock-moved', OF_OWN_LOCKS)
 /** The upcall is an inodelk contention in this domain. */
 export const LOCK_TRANSFER_DOMAIN = 'dht.lock.transfer'

@@ -3,9 +3,9 @@
  * are carried by one xdata key, which GlusterFS and earlier releases ignore.
  */
 
-import { Dict } from '@ashlar/core'
+import { confined, Dict, extensionKey } from '@ashlar/core'
 
-export const UNDO_KEY = 'ashlar.undo'
+export const UNDO_KEY = extensionKey('undo', confined("it concerns one fragment's undo log"))
 
 /** The session of changes that carry no numbers, such as those of GlusterFS's clients. */
 export const NO_SESSION = 0

@@ -1,6 +1,6 @@
 import { Dict, type Fd, type Fops, INTERNAL_FOP, LINKTO_KEY, ROOT_CTX } from '@ashlar/core'
 import { expect, test } from 'vitest'
-import { UPDATE_ATOMIC } from './extensions.ts'
+import { UPDATE_ATOMIC } from './glusterfs-keys.ts'
 import { SHARD_BLOCK_SIZE_KEY } from './shard.ts'
 import { mustReopen } from './unopened-writes.ts'
 

@@ -9,7 +9,7 @@
  */
 
 import { type Ctx, type Fops, isInternal, LINKTO_KEY, type OnFd, ROOT_CTX } from '@ashlar/core'
-import { UPDATE_ATOMIC } from './extensions.ts'
+import { UPDATE_ATOMIC } from './glusterfs-keys.ts'
 import { markedPhase } from './migration-marks.ts'
 import { SHARD_BLOCK_SIZE_KEY } from './shard.ts'
 

@@ -3,6 +3,7 @@
  * brick's control socket. A request's `kind` is the handler's name, and selects the translator.
  */
 
+import { extensionKey, OF_MANAGEMENT } from '@ashlar/core'
 import type { XlatorControls } from './controls.ts'
 import type { ProcessControl } from './brick-diagnostics.ts'
 
@@ -53,8 +54,8 @@ export interface ControlEnvelope {
 
 export const CONTROL_ENVELOPE: ControlEnvelope = {
   operation: 'XLATOR_INFO',
-  requestKey: 'ashlar.request',
-  resultKey: 'ashlar.result',
+  requestKey: extensionKey('request', OF_MANAGEMENT),
+  resultKey: extensionKey('result', OF_MANAGEMENT),
 }
 
 /** Bricks keep running across an upgrade, and those of release 0.1 accept a move only in this form. */

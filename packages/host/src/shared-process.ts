@@ -10,8 +10,10 @@ import {
   Dict,
   type Env,
   Errno,
+  extensionKey,
   haltOnAssertion,
   type LogLevel,
+  OF_MANAGEMENT,
   openLog,
   type Timer,
 } from '@ashlar/core'
@@ -26,9 +28,9 @@ import { addRejection } from './rejections.ts'
 /** The value of `--process-name` that selects this process. */
 export const SHARED_PROCESS = 'shared-bricks'
 /** The key, in the dict of SVC_ATTACH, of an AttachRequest as JSON. */
-export const ATTACH_KEY = 'ashlar.attach'
+export const ATTACH_KEY = extensionKey('attach', OF_MANAGEMENT)
 /** In the reply to SVC_ATTACH: the process is full or is exiting, and the brick needs another. */
-export const DECLINED_KEY = 'ashlar.declined'
+export const DECLINED_KEY = extensionKey('declined', OF_MANAGEMENT)
 
 /** How long a new process waits for its first brick. */
 const FIRST_BRICK_MS_MAX = 30_000

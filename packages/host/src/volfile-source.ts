@@ -12,11 +12,13 @@ import {
   Errno,
   errnoFromName,
   errnoText,
+  extensionKey,
   haltOnAssertion,
+  OF_MANAGEMENT,
   type TcpAddress,
-  type UnixAddress,
   TLS_FAILURE,
   TLS_FAILURES_MAX,
+  type UnixAddress,
 } from '@ashlar/core'
 import { isFailure, RpcClient } from '@ashlar/transport'
 import { callbackProgram, handshakeProgram, portmapProgram } from '@ashlar/wire'
@@ -33,9 +35,9 @@ const PING_TIMEOUT_MS = 20_000
 const NEXT_SERVER_MS = 3000
 
 /** In the xdata of GETSPEC: the caller is a server's own process, and uses the server's certificate. */
-export const SERVER_PROCESS_KEY = 'ashlar.server-process'
+export const SERVER_PROCESS_KEY = extensionKey('server-process', OF_MANAGEMENT)
 /** In the xdata of a failed GETSPEC. */
-export const REFUSAL_KEY = 'ashlar.refusal'
+export const REFUSAL_KEY = extensionKey('refusal', OF_MANAGEMENT)
 
 export interface VolfileListener {
   /** The volfile, at first and whenever its text has changed. */

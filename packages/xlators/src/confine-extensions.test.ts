@@ -1,7 +1,10 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import * as core from '@ashlar/core'
 import { Dict, LISTED_CONTENT, ONLY_GRANTED, ROOT_CTX, UNLINK_GFID } from '@ashlar/core'
-import { EXTENSIONS, LOOKUP_CONTENT } from '@ashlar/formats'
+import { LOOKUP_CONTENT } from '@ashlar/formats'
 import { expect, test } from 'vitest'
+import './cluster/shared/read-fence.ts'
 import { confineExtensions } from './confine-extensions.ts'
 
 const KEYS = [LISTED_CONTENT, LOOKUP_CONTENT, UNLINK_GFID, ONLY_GRANTED, 'ashlar.new', 'user.a']
@@ -18,12 +21,29 @@ class Recorder {
   }
 }
 
-test('every extension key that core exports is registered', () => {
-  const keys = Object.values(core).filter(
-    key => typeof key === 'string' && key.startsWith('ashlar.'),
+test('no source spells out an extension key, so each one is registered', () => {
+  const packages = join(import.meta.dirname, '../..')
+  const sources = readdirSync(packages).flatMap(name =>
+    readdirSync(join(packages, name, 'src'), { recursive: true })
+      .filter(file => /(?<!\.test)\.ts$/.test(file))
+      .map(file => join(name, 'src', file)),
   )
-  expect(keys.length).toBeGreaterThan(10)
-  expect(keys.filter(key => !EXTENSIONS.has(key))).toEqual([])
+  const spelled = sources.filter(file =>
+    /['"`]ashlar\.(?:[a-z-]+['"`]|['"]|\$)/.test(readFileSync(join(packages, file), 'utf8')),
+  )
+  expect(spelled).toEqual(['core/src/extension-keys.ts'])
+})
+
+test('the manual describes every extension key of a fop', () => {
+  const page = readFileSync(
+    join(import.meta.dirname, '../../../docs/protocol-extensions.md'),
+    'utf8',
+  )
+  const keys = [...core.EXTENSIONS].filter(
+    ([key, use]) => key !== LOOKUP_CONTENT && use !== core.OF_MANAGEMENT,
+  )
+  expect(keys.length).toBeGreaterThan(30)
+  expect(keys.map(([key]) => key).filter(key => !page.includes(`\`${key}\``))).toEqual([])
 })
 
 test.each([

@@ -1,6 +1,7 @@
 /** Applies the registry at the upper edge of a translator that splits data. */
 
 import {
+  crossesSplit,
   type Ctx,
   type Dict,
   type DirentPlus,
@@ -8,7 +9,6 @@ import {
   type PlainFop,
   type Xlator,
 } from '@ashlar/core'
-import { crossesSplit } from '@ashlar/formats'
 
 interface WithXdata {
   readonly xdata?: Dict | undefined

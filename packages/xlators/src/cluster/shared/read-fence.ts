@@ -3,10 +3,13 @@
  * another client's blame only after a second, so a read can come from a replica that lacks a write.
  */
 
-import { Dict } from '@ashlar/core'
+import { crossing, Dict, extensionKey } from '@ashlar/core'
 
 /** In the xdata of an fsync or setxattr; the value is a `ReadFence`. */
-export const READ_FENCE_KEY = 'ashlar.read-fence'
+export const READ_FENCE_KEY = extensionKey(
+  'read-fence',
+  crossing('each replica set of a stripe has its own stale replicas'),
+)
 
 export const ReadFence = {
   /** This client's later reads include every change that other clients have begun before. */

@@ -129,9 +129,10 @@ function metadataFops(set: StripeSet): Partial<Fops> {
       const target = { loc: pathlessLoc(args.fd.inode), name: args.name }
       return inode.getxattr(set, ctx, target, child => child.fgetxattr(ctx, args))
     },
-    setxattr: (ctx, args) => {
+    setxattr: async (ctx, args) => {
       const target = { loc: args.loc, keys: [...args.dict.keys()] }
-      return inode.changeXattrs(set, ctx, target, child => child.setxattr(ctx, args))
+      const reply = await inode.changeXattrs(set, ctx, target, child => child.setxattr(ctx, args))
+      return (reply.ok && (await inode.fenceOthers(set, ctx, args))) || reply
     },
     fsetxattr: (ctx, args) => {
       const target = { loc: pathlessLoc(args.fd.inode), keys: [...args.dict.keys()] }

@@ -7,15 +7,18 @@ import {
   Errno,
   failure,
   type Failure,
+  fullestDeemed,
   type Iatt,
   type Loc,
+  type OnLoc,
+  OpenFlag,
   type Reply,
   SetAttr,
   type Statfs,
   type StatReply,
   type Subvolume,
-  fullestDeemed,
 } from '@ashlar/core'
+import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { mergeChanges, mergeStats } from './attributes.ts'
 import { onPieces, stripedFile } from './fan-out.ts'
 import { toPiece } from './geometry.ts'
@@ -114,6 +117,22 @@ export function setattr(
 ): Promise<ChangeReply | Failure> {
   const permissions = (valid & PERMISSIONS) !== 0
   return changeEverywhere(set, ctx, { loc, permissions }, call, mergeChanges)
+}
+
+/** Rebalance's read fence (../shared/read-fence.ts) on the children that a setxattr does not reach. */
+export async function fenceOthers(
+  set: StripeSet,
+  ctx: Ctx,
+  { loc, xdata }: OnLoc,
+): Promise<Failure | undefined> {
+  if (xdata?.has(READ_FENCE_KEY) !== true) return undefined
+  const file = await stripedFile(set, ctx, loc)
+  if (file?.ok !== true) return file
+  const fd = set.self.anonymousFd(loc.inode, OpenFlag.RDONLY)
+  const replies = await onPieces<Done>(file, child =>
+    child === set.first ? { ok: true } : child.fsync(ctx, { fd, datasync: true, xdata }),
+  ).finally(() => fd.unref())
+  return 'ok' in replies ? replies : undefined
 }
 
 /** Sets or removes the xattrs `keys`. They are stored on the first child, and ACLs on all. */

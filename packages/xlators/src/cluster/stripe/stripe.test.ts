@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { Dict, Errno, failure, OpenFlag, SetAttr, UpcallFlag } from '@ashlar/core'
 import { BrickSet, SeededRandom, errnoOf, good, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { fenceXdata, READ_FENCE_KEY, ReadFence } from '../shared/read-fence.ts'
 import { stripe } from './index.ts'
 
 const BLOCK = 16384
@@ -33,6 +34,27 @@ async function contentOf(volume, path) {
 function interrupt(graph, index, fop) {
   graph.faultInjector(index).interfere(seen => (seen === fop ? failure(Errno.ENOTCONN) : undefined))
 }
+
+it.each(['fsync', 'setxattr'])(
+  "passes rebalance's read fence in a %s to every piece",
+  async fop => {
+    const graph = await join()
+    const { volume } = graph
+    await volume.write('/f', TEXT)
+    const fenced = new Set()
+    for (const index of [0, 1, 2])
+      graph.faultInjector(index).interfere((_, { xdata }) => {
+        if (xdata?.has(READ_FENCE_KEY)) fenced.add(index)
+        return undefined
+      })
+    const [fd, loc] = [await volume.open('/f'), await volume.loc('/f')]
+    const dict = new Dict().setString('user.a', 'b')
+    const xdata = fenceXdata(ReadFence.OWN_READS)
+    good(await volume.top[fop](volume.ctx, { fd, loc, dict, flags: 0, datasync: false, xdata }))
+    fd.unref()
+    expect(fenced).toEqual(new Set([0, 1, 2]))
+  },
+)
 
 describe.each(['on', 'off'])('with coalesce %s', coalesce => {
   it('stores blocks and xattrs as GlusterFS 3.12 does', async () => {
