@@ -13,7 +13,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { lookup } from './lookup.ts'
-import { type Distribution, internalCtx, type InodeState, namelessLoc } from './volume.ts'
+import { type Distribution, internalCtx, type InodeState, isGone, namelessLoc } from './volume.ts'
 
 /** Returns the inode's state, after a nameless lookup if necessary. */
 export async function locate(
@@ -27,7 +27,12 @@ export async function locate(
   const reply = await lookup(volume, internalCtx(ctx), {
     loc: namelessLoc(inodeLoc(inode), inode.gfid),
   })
-  if (!reply.ok) return reply.errno === Errno.ENOENT ? failure(Errno.ESTALE) : reply
+  if (!reply.ok && !isGone(reply)) return reply
+  if (!reply.ok) {
+    // No lookup finds a file that was deleted, but it stays usable where it is open.
+    const cached = inode.isDirectory ? undefined : volume.files.subvolumeOf(inode)
+    return cached === undefined ? failure(Errno.ESTALE) : { cached }
+  }
   return volume.states.get(inode) ?? failure(Errno.ESTALE)
 }
 

@@ -65,6 +65,11 @@ export class OpenFiles {
     this.#key.set(fd, { on, reopening: undefined, locks: undefined })
   }
 
+  /** The subvolume on which one of the inode's fds is open. */
+  subvolumeOf(inode: Inode): Subvolume | undefined {
+    return [...inode.fds].map(fd => this.#key.get(fd)?.on).find(on => on !== undefined)
+  }
+
   /** Anonymous fds are usable everywhere. */
   isUsableOn(fd: Fd, child: Subvolume): boolean {
     const file = this.#key.get(fd)
