@@ -403,7 +403,17 @@ class MdCache implements Xlator {
   async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const reply = await this.#child.create(ctx, args)
     this.#cache.created(args.loc, reply)
+    this.#distrustIfOpen(reply)
     return reply
+  }
+
+  /**
+   * The reply to a create, link or rename of an existing file can be older than a write that
+   * write-behind has acknowledged meanwhile. Its attributes would hide that write.
+   */
+  #distrustIfOpen(reply: Reply<'create' | 'link' | 'rename'>): void {
+    const inode = reply.ok ? this.#self.inodes.find(reply.stat.gfid) : undefined
+    if (inode !== undefined && inode.fdCount > 0) this.#cache.of(inode).invalidate()
   }
 
   async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
@@ -429,6 +439,7 @@ class MdCache implements Xlator {
     this.#cache.of(args.oldloc.inode).invalidate()
     const reply = await this.#child.link(ctx, args)
     this.#cache.created(args.newloc, reply)
+    this.#distrustIfOpen(reply)
     return reply
   }
 
@@ -451,6 +462,7 @@ class MdCache implements Xlator {
     this.#cache.beginRemoval(args.newloc)
     const reply = await this.#child.rename(ctx, args)
     this.#cache.renamed(args.oldloc, args.newloc, reply)
+    this.#distrustIfOpen(reply)
     return reply
   }
 
