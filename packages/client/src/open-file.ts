@@ -162,8 +162,10 @@ export class OpenFile {
     if (this.#lost) return
     if (!this.#disconnected && isWritable(this.flags)) {
       const xdata = new Dict().setInt('last-fsync', 1)
-      const args = { fd: this.#fd, datasync: false, xdata }
+      // A close does not wait for the switch unless the file was written.
+      const args = { fd: this.#fd.ref(), datasync: false, xdata }
       const reply = await this.session.graph.top.fsync(this.session.ctx, args)
+      args.fd.unref()
       if (!reply.ok && this.#written) this.#writeError ??= reply
     }
     await this.#openOn(next)
@@ -186,6 +188,10 @@ export class OpenFile {
   async #openOn(graph: Graph): Promise<Failure | undefined> {
     const old = this.#fd
     const fd = await this.#reopened(graph)
+    if (this.#closed) {
+      if (!('ok' in fd)) fd.unref()
+      return failure(Errno.EBADF)
+    }
     if (!('ok' in fd)) {
       this.#disconnected = false
       this.#fd = fd
