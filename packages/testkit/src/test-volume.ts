@@ -84,7 +84,14 @@ export class TestVolume {
     return volume
   }
 
-  constructor(options: TestVolumeOptions) {
+  /** Builds a graph, or uses one that is running. */
+  constructor(options: TestVolumeOptions | { readonly graph: Graph; readonly env: Env }) {
+    if ('graph' in options) {
+      this.#brick = false
+      this.env = options.env
+      this.graph = options.graph
+      return
+    }
     this.#brick = options.brick ?? false
     this.env = {
       clock: systemClock,

@@ -7,6 +7,7 @@ import { Stat } from '../stat.ts'
 import { fstat, statat } from './attributes.ts'
 import { close, DirectoryReader, mkdirat, openat, renameat2, unlinkat } from './entries.ts'
 import { fdatasyncAsync, fsync, pread, pwrite, truncate } from './io.ts'
+import { Machine } from './machine.ts'
 import { machineOf } from './paths.ts'
 
 const FLAGS = {
@@ -15,6 +16,7 @@ const FLAGS = {
   w: O.WRONLY | O.CREAT | O.TRUNC,
   wx: O.WRONLY | O.CREAT | O.EXCL,
 } as const
+const DEVICE_COUNTERS = /^\/sys\/dev\/block\/0:(\d+)\/stat$/
 type Flags = keyof typeof FLAGS | number
 
 /** Returns the result of a system call, or throws the error that Node would. */
@@ -80,6 +82,8 @@ export function readdirSync(path: string): string[] {
 }
 
 export function readFileSync(path: string, encoding?: BufferEncoding): Buffer | string {
+  const counters = Machine.countersOf(Number(DEVICE_COUNTERS.exec(path)?.[1]))
+  if (counters !== undefined) return counters
   return withFile(openSync(path, 'r'), fd => {
     const stat = new Stat()
     checked(fstat(fd, stat), 'fstat')

@@ -90,6 +90,15 @@ export class Machine {
     return machine && machine.#descriptors[fd % DESCRIPTORS_PER_MACHINE]
   }
 
+  /** The content of `/sys/dev/block/0:DEVICE/stat`. A slow disk is busy, so it completes other writes. */
+  static countersOf(device: number): string | undefined {
+    const machine = machines[device - 1]
+    if (machine === undefined) return undefined
+    const isBusy = machine.isSlow && machine.hangMs === 0
+    const sectors = machine.completed + (isBusy ? Math.ceil(machine.#clock.monotonic()) : 0)
+    return `0 0 0 0 0 0 ${sectors}`
+  }
+
   /** Forgets all machines, so that the next simulation starts from the same state. */
   static reset(): void {
     mounted.clear()

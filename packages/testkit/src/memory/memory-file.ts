@@ -94,16 +94,6 @@ export class MemoryFile {
     this.mtime = this.ctime = now
   }
 
-  /** Returns a function that restores the present attributes, xattrs and entries, but not the data. */
-  checkpoint(): () => void {
-    const { mode, uid, gid, nlink, atime, mtime, ctime, parent } = this
-    const restorers = [checkpointOf(this.xattrs), checkpointOf(this.entries)]
-    return () => {
-      Object.assign(this, { mode, uid, gid, nlink, atime, mtime, ctime, parent })
-      for (const restore of restorers) restore()
-    }
-  }
-
   iatt(): Iatt {
     const iatt = new Iatt()
     iatt.gfid = this.gfid
@@ -129,17 +119,5 @@ export class MemoryFile {
     iatt.btime = this.btime.sec
     iatt.btimeNsec = this.btime.nsec
     return iatt
-  }
-}
-
-/** Returns a function that restores the present members of `collection`. */
-export function checkpointOf<K, V>(collection: Map<K, V> | Set<K>): () => void {
-  const saved = [...collection.entries()]
-  return () => {
-    collection.clear()
-    for (const [key, value] of saved) {
-      if (collection instanceof Set) collection.add(key)
-      else collection.set(key, value as V)
-    }
   }
 }

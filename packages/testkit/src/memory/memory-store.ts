@@ -14,7 +14,7 @@ import {
   ROOT_GFID,
   S_IFDIR,
 } from '@ashlar/core'
-import { checkpointOf, MemoryFile, type Moment } from './memory-file.ts'
+import { MemoryFile, type Moment } from './memory-file.ts'
 
 const NAME_MAX = 255
 const LINK_MAX = 65_000
@@ -43,11 +43,6 @@ export class MemoryStore {
   /** Everything there is. */
   files(): IterableIterator<MemoryFile> {
     return this.#byGfid.values()
-  }
-
-  /** Functions that together restore the present tree, without the files' data. */
-  checkpoint(): (() => void)[] {
-    return [checkpointOf(this.#byGfid), ...[...this.files()].map(file => file.checkpoint())]
   }
 
   /** The path of each of a file's names. */

@@ -1,142 +1,184 @@
 /**
- * SimulatedCluster: the bricks of a volume, clients of it, and its self-heal daemon, each with the
- * graph that it has in a process of its own, on one timeline and one network.
+ * SimulatedCluster: the bricks of a volume, its clients and its self-heal daemon. Each runs the graph
+ * that glusterd generates for it, and the bricks store their files on the model of sys. The cluster
+ * takes glusterd's part: it holds the definition, and starts and stops the processes.
  */
 
-import { gfidText } from '@ashlar/core'
+import { type AnyXlatorDefinition, type Graph, type ProcessInfo } from '@ashlar/core'
+import {
+  type Brick,
+  brickVolfile,
+  clientVolfile,
+  healVolfile,
+  inSets,
+  setWidth,
+  type Volume,
+} from '@ashlar/glusterd/volumes'
+import { controlOf, HEAL_DAEMON_PID, HEAL_SESSION_PID } from '@ashlar/host'
+import * as sys from '@ashlar/sys/model'
 import { type Healer, healerOf } from '@ashlar/xlators'
-import { xlators } from '@ashlar/host'
-import { TestVolume } from '../test-volume.ts'
 import { SeededRandom } from '../seeded-random.ts'
-import { Disk } from './disk.ts'
-import { healIndex } from './heal-index.ts'
+import type { TestVolume } from '../test-volume.ts'
+import { brickOn, defineVolume, smallShards, xlatorOptionsOf } from './definition.ts'
+import { GraphProcess, type GraphProcessOptions } from './graph-process.ts'
 import { type Host, SimulatedHosts } from './hosts.ts'
-import { modelOf } from './models/index.ts'
 import type { SimulatedNetwork } from './network.ts'
 import type { Plan } from './plan.ts'
-import { simulatedStorage } from './storage.ts'
 import type { Timeline } from './timeline.ts'
-import { type Layer, layerText, type VolumeModel } from './volume-model.ts'
 
-const VOLUME = 'gv0'
-const PORT = 49_152
+/** Files are signed and scrubbed within a round. */
+const BITROT = {
+  ...{ signingSeconds: 1, signerFiles: 2, scrubFiles: 2, scrubSeconds: 20 },
+  ...{ paused: false, compared: true },
+}
 
-/** A brick: its disk, and its graph while it runs. */
 export interface SimulatedBrick extends Host {
-  disk: Disk
-  volume: TestVolume | undefined
+  disk: sys.Machine
+  /** Of the brick's directory. */
+  readonly path: string
+  /** Undefined while it is down. */
+  process: GraphProcess | undefined
+  /** A command has taken it down, so that it does not start. */
+  isOffline?: boolean
 }
 
 export interface SimulatedClient extends Host {
+  readonly process: GraphProcess
   readonly volume: TestVolume
+}
+
+export interface ClusterOptions {
+  /** Those of another cluster, so that the two can reach each other. */
+  readonly hosts?: SimulatedHosts
+  /** Of the volume, and a prefix of its hosts' names. */
+  readonly name?: string
+  /** Returns a translator that is put on top of a client's graph. */
+  readonly topOf?: (client: string) => AnyXlatorDefinition
 }
 
 export class SimulatedCluster {
   readonly plan: Plan
-  readonly model: VolumeModel
+  readonly hosts: SimulatedHosts
   readonly timeline: Timeline
   readonly network: SimulatedNetwork
-  readonly bricks: SimulatedBrick[] = []
+  /** The published definition. */
+  definition: Volume
+  /** Also those that have died. */
   readonly clients: SimulatedClient[] = []
-  readonly #hosts: SimulatedHosts
-  readonly #volumeId: string
-  #daemon: SimulatedClient | undefined
-  /** Clients that there have been. */
-  #joined = 0
-  #rebalances = 0
+  /** The processes that heal or migrate, also those that have ended. */
+  readonly daemons: SimulatedClient[] = []
+  readonly #options: ClusterOptions
+  readonly #prefix: string
+  /** By host, also those that have left the volume. */
+  readonly #bricks = new Map<string, SimulatedBrick>()
+  #healer: SimulatedClient | undefined
 
   /** `trace` gets a line for everything that is logged. */
-  constructor(plan: Plan, trace: (text: string) => void) {
+  constructor(plan: Plan, trace: (text: string) => void, options: ClusterOptions = {}) {
+    const { name = 'gv0', hosts = new SimulatedHosts(plan.seed, trace) } = options
     this.plan = plan
-    this.model = modelOf(plan)
-    this.#hosts = new SimulatedHosts(plan.seed, trace)
-    this.timeline = this.#hosts.timeline
-    this.network = this.#hosts.network
-    this.#volumeId = gfidText(new SeededRandom(plan.seed, 'volume').uuid())
+    this.hosts = hosts
+    this.timeline = hosts.timeline
+    this.network = hosts.network
+    this.#options = options
+    this.#prefix = options.name === undefined ? '' : `${name}-`
+    const bricks = Array.from({ length: plan.sets * plan.setSize }, (_, index) =>
+      brickOn(`${this.#prefix}brick-${index}`, `${name}-client-${index}`),
+    )
+    const glusterd = hosts.boot(hosts.add(`${this.#prefix}glusterd`))
+    this.definition = defineVolume(name, plan, bricks, glusterd)
+    for (const { hostname } of bricks) this.#createBrick(hostname)
   }
 
   async start(): Promise<void> {
-    for (let i = 0; i < this.plan.sets * this.plan.setSize; i++) {
-      const name = `brick-${i}`
-      const host = this.#hosts.add(name)
-      const brick: SimulatedBrick = Object.assign(host, {
-        disk: this.#disk(host, `disk ${name}`),
-        volume: undefined,
-      })
-      this.bricks.push(brick)
-      await this.startBrick(i)
-    }
-    this.#daemon = await this.#join('healer', true)
-    for (let i = 0; i < this.plan.clients; i++) await this.addClient()
+    for (const index of this.bricks.keys()) await this.startBrick(index)
+    await this.startHealer()
+    for (let count = 0; count < this.plan.clients; count++) await this.addClient()
+  }
+
+  /** In the order of the definition. */
+  get bricks(): SimulatedBrick[] {
+    return this.definition.bricks.map(brick => this.brickOf(brick))
+  }
+
+  /** The replica sets or disperse sets; without redundancy each brick is one. */
+  get sets(): SimulatedBrick[][] {
+    return inSets(this.bricks, setWidth(this.definition))
+  }
+
+  /** Does not exist on a volume without redundancy. */
+  get healer(): SimulatedClient {
+    return this.#healer as SimulatedClient
+  }
+
+  /** The healers of all sets, as the daemon has them. */
+  get healers(): Healer[] {
+    return this.#healer === undefined ? [] : healersOf(this.#healer.process.graph)
   }
 
   brick(index: number): SimulatedBrick {
     return this.bricks[index] as SimulatedBrick
   }
 
-  /** Child name of a brick, as clients and changelogs have it. */
-  childName(index: number): string {
-    return `${VOLUME}-client-${index}`
+  brickOf({ hostname }: Brick): SimulatedBrick {
+    return this.#bricks.get(hostname) as SimulatedBrick
   }
 
-  async startBrick(index: number): Promise<void> {
-    const brick = this.brick(index)
-    if (brick.volume !== undefined) return
-    const env = this.#hosts.boot(brick)
-    const type = this.model.brickLayer(index)
-    const below = type?.split('/')[1] ?? 'storage'
-    const layer =
-      type === undefined ? '' : `${layerText({ name: below, type, subvolumes: ['storage'] })}\n`
-    brick.volume = await TestVolume.start({
-      brick: true,
-      env,
-      uuid: gfidText(new SeededRandom(this.plan.seed, `${brick.name} ${brick.life}`).uuid()),
-      definitions: [
-        ...xlators.values(),
-        simulatedStorage(brick.disk, this.plan.disperse?.undoLog),
-        healIndex(brick.disk),
-      ],
-      volfile: `volume storage
-  type testing/simulated-storage
-end-volume
-${layer}volume locks
-  type features/locks
-  subvolumes ${below}
-end-volume
-volume index
-  type testing/heal-index
-  subvolumes locks
-end-volume
-volume server
-  type protocol/server
-  option listen-port ${PORT}
-  option auth.addr.index.allow *
-  subvolumes index
-end-volume`,
-    })
+  /** Child name of a brick, as clients and changelogs have it. */
+  childName(index: number): string {
+    return (this.definition.bricks[index] as Brick).id
+  }
+
+  /** Whether a client has its connection to a brick. */
+  reaches(client: SimulatedClient, index: number): boolean {
+    return client.process.graph.xlator(this.childName(index))?.dump?.()['ready'] === true
+  }
+
+  /** Prepares a directory on a new host, for a definition that is yet to be published. */
+  newBrick(id: string): Brick {
+    const host = `${this.#prefix}brick-${this.#bricks.size}`
+    this.#createBrick(host)
+    return brickOn(host, id)
   }
 
   /**
-   * Kills a brick. `power`: its machine loses power, and unsynced data. Returns a description of
-   * the losses.
+   * Does nothing if the brick runs, or has left the volume. It does not wait until the brick serves,
+   * because the start may need the disk, and so the timeline.
    */
-  stopBrick(index: number, power: boolean): string[] {
-    const brick = this.brick(index)
-    if (brick.volume === undefined) return []
-    this.#hosts.kill(brick, !power)
-    brick.volume = undefined
-    return power ? brick.disk.lose() : []
+  async startBrick(which: number | SimulatedBrick, definition = this.definition): Promise<void> {
+    const brick = typeof which === 'number' ? this.brick(which) : which
+    const volfile = volfileOf(brick, definition)
+    if (brick.up || brick.isOffline === true || volfile === undefined) return
+    const process = this.#process(brick, {
+      process: { name: 'brick', hostname: brick.name },
+      onEvent: ({ kind }) => {
+        if (kind === 'disk-failed') this.stopBrick(brick, false)
+      },
+    })
+    brick.process = process
+    process
+      .apply(volfile)
+      .then(() => this.#configureFeatures(process.graph))
+      .catch((error: Error) => process.env.log.critical('cannot start', { error: error.message }))
   }
 
-  /** An empty brick takes a brick's place, in the order in which glusterd does it. */
+  /** Kills a brick. With `power`, its machine loses power. Returns a description of the loss. */
+  stopBrick(which: number | SimulatedBrick, power: boolean): string {
+    const brick = typeof which === 'number' ? this.brick(which) : which
+    this.hosts.kill(brick, !power)
+    brick.process = undefined
+    return power ? brick.disk.losePower() : ''
+  }
+
+  /** An empty disk takes the place of a brick's, on the same host. */
   async replaceBrick(index: number): Promise<void> {
     this.stopBrick(index, false)
     const brick = this.brick(index)
-    brick.disk = this.#disk(brick, `new disk ${brick.name}`)
+    brick.disk = this.#formatDisk(brick)
     await this.admitBrick(index)
   }
 
-  /** Has the other bricks blame a stopped brick for the root, and starts it. */
+  /** Has the self-heal daemon mark a stopped brick as empty, and starts the brick. */
   async admitBrick(index: number): Promise<void> {
     const healer = this.healers[Math.floor(index / this.plan.setSize)]
     const failed = await healer?.markEmpty(this.childName(index))
@@ -144,106 +186,130 @@ end-volume`,
     await this.startBrick(index)
   }
 
+  /** Starts the self-heal daemon, unless it runs or the volume has no redundancy. */
+  async startHealer(): Promise<void> {
+    const volfile = healVolfile(this.definition)
+    if (volfile === undefined || this.#healer?.up === true) return
+    const newestVolfile = async (): Promise<string | undefined> => healVolfile(this.definition)
+    const info = { name: 'glustershd', clientPid: HEAL_DAEMON_PID, newestVolfile }
+    this.#healer = this.#client('healer', info)
+    this.daemons.push(this.#healer)
+    await this.#healer.process.apply(volfile)
+  }
+
   async addClient(): Promise<SimulatedClient> {
-    const client = await this.#join(`client-${this.#joined++}`, false)
+    const name = `client-${this.clients.length}`
+    const top = this.#options.topOf?.(name)
+    const info = { name: 'gfapi', watchesChanges: this.plan.notifications }
+    const client = this.#client(name, info, top)
     this.clients.push(client)
+    await this.update(client)
     return client
   }
 
-  /** `leaving`: the subvolume that it drains. */
-  addRebalanceProcess(leaving: number | undefined): Promise<SimulatedClient> {
-    const name = leaving === undefined ? undefined : this.#setLayers(false)[leaving]?.name
-    const options = name === undefined ? {} : { 'decommissioned-bricks': name }
-    return this.#join(`rebalance-${this.#rebalances++}`, false, options)
-  }
-
-  /** A client's process ends in the midst of its work. */
-  stopClient(client: SimulatedClient, told: boolean): void {
-    this.#hosts.kill(client, told)
-  }
-
-  get healer(): SimulatedClient {
-    return this.#daemon as SimulatedClient
-  }
-
-  /** The healers of all sets, as the daemon has them. */
-  get healers(): Healer[] {
-    const { graph } = this.healer.volume
-    return this.#setLayers(true).map(({ name }) => {
-      const xlator = graph.xlator(name)
-      return (xlator === undefined ? undefined : healerOf(xlator)) as Healer
-    })
-  }
-
-  /** Whether a client has its connection to a brick. */
-  reaches(client: SimulatedClient, index: number): boolean {
-    return client.volume.graph.xlator(this.childName(index))?.dump?.()['ready'] === true
-  }
-
-  #disk(host: Host, seedName: string): Disk {
-    const rng = new SeededRandom(this.plan.seed, seedName)
-    return new Disk({ name: host.name, env: this.#hosts.env(host), rng })
-  }
-
-  async #join(
+  /** Starts a process with a graph of its own, such as a rebalance. */
+  async addDaemon(
     name: string,
-    daemon: boolean,
-    distribute: Layer['options'] = {},
+    volfile: string,
+    clientPid = HEAL_SESSION_PID,
   ): Promise<SimulatedClient> {
-    const host = this.#hosts.add(name)
-    host.life = 1
-    const volume = new TestVolume({
-      env: this.#hosts.env(host),
-      uuid: gfidText(new SeededRandom(this.plan.seed, `uuid ${name}`).uuid()),
-      definitions: xlators.values(),
-      volfile: this.#clientVolfile(daemon, distribute),
-    })
-    // One owner of locks for each client's programs.
-    volume.ctx = { ...volume.ctx, lkOwner: name }
-    await volume.graph.start()
-    return Object.assign(host, { volume })
+    const daemon = this.#client(`${name}-${this.daemons.length}`, { name, clientPid })
+    this.daemons.push(daemon)
+    await daemon.process.apply(volfile)
+    return daemon
   }
 
-  #setLayers(daemon: boolean): Layer[] {
-    const { sets, setSize } = this.plan
-    return Array.from({ length: sets }, (_, index) => {
-      const members = Array.from({ length: setSize }, (_, i) => this.childName(index * setSize + i))
-      return this.model.setLayer({
-        volume: VOLUME,
-        volumeId: this.#volumeId,
-        index,
-        members,
-        daemon,
-      })
-    })
+  /** Kills a client or daemon. Unless `told`, its machine vanishes without closing its connections. */
+  stopClient(client: SimulatedClient, told: boolean): void {
+    this.hosts.kill(client, told)
   }
 
-  #clientVolfile(daemon: boolean, distribute: Layer['options'] = {}): string {
-    const layers: Layer[] = this.bricks.map((brick, index) => ({
-      name: this.childName(index),
-      type: 'protocol/client',
-      options: {
-        'remote-host': brick.name,
-        'remote-port': String(PORT),
-        'remote-subvolume': 'index',
-        ...this.plan.timeouts,
-      },
-      subvolumes: [],
-    }))
-    let tops: string[] = []
-    const stack = (next: readonly Layer[]): void => {
-      layers.push(...next)
-      if (next.length > 0) tops = next.map(layer => layer.name)
+  /** Applies a definition to the bricks and the self-heal daemon. Each client needs an `update`. */
+  publish(definition: Volume): void {
+    this.definition = definition
+    for (const brick of this.#bricks.values()) {
+      const volfile = volfileOf(brick, definition)
+      if (volfile === undefined) this.stopBrick(brick, false)
+      else void brick.process?.apply(volfile)
     }
-    const over = (name: string, type: string, options = {}): void =>
-      stack([{ name, type, options, subvolumes: tops }])
-    stack(this.#setLayers(daemon))
-    if (daemon) over('glustershd', 'debug/io-stats')
-    else {
-      stack(this.model.groupLayers(VOLUME, tops))
-      if (tops.length > 1) over(`${VOLUME}-dht`, 'cluster/distribute', distribute)
-      over(`${VOLUME}-utime`, 'features/utime')
-    }
-    return layers.map(layerText).join('\n')
+    if (this.#healer?.up === true)
+      void this.#healer.process.apply(healVolfile(definition) as string)
   }
+
+  /** Resolves when the client uses the published definition. */
+  update(client: SimulatedClient): Promise<void> {
+    const top = `volume top\n  type testing/top\n  subvolumes ${this.definition.name}\nend-volume\n`
+    const volfile = clientVolfile(this.definition, 'trusted')
+    return client.process.apply(this.#options.topOf === undefined ? volfile : `${volfile}${top}`)
+  }
+
+  #createBrick(name: string): void {
+    const host = this.hosts.add(name)
+    const brick = { disk: this.#formatDisk(host), path: brickOn(name, '').path, process: undefined }
+    this.#bricks.set(name, Object.assign(host, brick))
+  }
+
+  #formatDisk({ name, life }: Host): sys.Machine {
+    const { seed, fileSystem: type } = this.plan
+    const dice = new SeededRandom(seed, `disk ${name} ${life}`)
+    const disk = new sys.Machine({ name, type, dice, clock: this.timeline.clock(() => true) })
+    const { path } = brickOn(name, '')
+    const id = Buffer.from(this.definition.id.replaceAll('-', ''), 'hex')
+    sys.mkdirSync(`${path}/.glusterfs`, { recursive: true })
+    sys.lsetxattr(path, 'trusted.glusterfs.volume-id', id)
+    disk.files.syncAll()
+    return disk
+  }
+
+  /** The control calls that glusterd sends to a brick that has started. */
+  #configureFeatures(graph: Graph): void {
+    const { quota, options } = this.definition
+    if (options.get('features.bitrot') === 'on')
+      controlOf(graph, 'features/bitrot-stub')?.bitrot({ settings: BITROT })
+    if (quota === undefined) return
+    // As the only set, a brick needs no totals from the others.
+    const settings = { version: 1, sets: 1, scale: 1 }
+    const request = { settings, limits: quota.limits, measure: [], waitMs: 0, urgent: false }
+    // The reply waits for the disk, which needs the timeline to run.
+    controlOf(graph, 'features/quota')
+      ?.['quota-report'](request)
+      .catch(() => {})
+  }
+
+  #client(
+    name: string,
+    info: Pick<ProcessInfo, 'name'> & Partial<ProcessInfo>,
+    top?: AnyXlatorDefinition,
+  ): SimulatedClient {
+    const host = this.hosts.add(`${this.#prefix}${name}`)
+    const definitions = top === undefined ? [] : [{ ...top, type: 'testing/top' }]
+    const process = this.#process(host, { process: { hostname: name, ...info }, definitions })
+    return Object.defineProperties(host, {
+      process: { value: process, configurable: true },
+      volume: { get: () => process.volume, configurable: true },
+    }) as SimulatedClient
+  }
+
+  #process(
+    host: Host,
+    options: Pick<GraphProcessOptions, 'process'> & Partial<GraphProcessOptions>,
+  ): GraphProcess {
+    return new GraphProcess({
+      ...options,
+      env: this.hosts.boot(host),
+      xlatorOptions: xlatorOptionsOf(this.plan),
+      definitions: [smallShards(this.plan), ...(options.definitions ?? [])],
+    })
+  }
+}
+
+export function healersOf(graph: Graph): Healer[] {
+  return [...graph.xlators()].flatMap(({ xlator }) => healerOf(xlator) ?? [])
+}
+
+/** Undefined if the brick is not part of the definition. */
+function volfileOf({ name }: SimulatedBrick, definition: Volume): string | undefined {
+  const index = definition.bricks.findIndex(({ hostname }) => hostname === name)
+  const place = { workDirectory: `/${name}/glusterd`, peer: name }
+  return index < 0 ? undefined : brickVolfile(definition, index, place)
 }

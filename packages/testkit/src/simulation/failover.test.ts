@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { makePlan, type Plan } from './plan.ts'
+import { differences } from './stored.ts'
 
 const REPLICA: Plan = {
   ...makePlan(1, { shape: 'replica-3' }),
@@ -15,13 +16,11 @@ const REPLICA: Plan = {
 const ARBITER: Plan = {
   ...REPLICA,
   arbiter: true,
-  options: { ...REPLICA.options, 'arbiter-count': '1' },
 }
 const DISPERSE: Plan = {
   ...REPLICA,
   shape: 'dispersed',
-  disperse: { redundancy: 1, fallible: [], undoLog: 'on', crashes: false },
-  options: { ...REPLICA.options, redundancy: '1' },
+  disperse: { redundancy: 1, undoLog: 'on' },
 }
 const TYPES = Object.entries({ replica: REPLICA, arbiter: ARBITER, disperse: DISPERSE })
 const BRICKS = [0, 1, 2]
@@ -60,6 +59,8 @@ async function start(plan: Plan) {
     clients.push({
       host,
       write: (text, file = 'f') => timed(volume.writeFd(fds[file], text).then(good)),
+      sync: file =>
+        timed(volume.top.fsync(volume.ctx, { fd: fds[file], datasync: false }).then(good)),
       read: (file = 'f') =>
         timed(
           volume.graph.top
@@ -85,8 +86,12 @@ async function start(plan: Plan) {
     drops: () => count('and is dropped'),
     fences: () => count('loses its internal locks'),
     heals: async () => {
-      await pass(130_000)
-      expect(cluster.model.differences(cluster)).toEqual([])
+      // Idle bricks cost time, so this looks at them every few seconds.
+      for (let polls = 0; polls < 26; polls++) {
+        await pass(5000)
+        if (differences(cluster).length === 0) break
+      }
+      expect(differences(cluster)).toEqual([])
     },
   }
 }
@@ -117,11 +122,9 @@ describe.each(TYPES)('%s', (_, plan) => {
   it('keeps a brick that is busy', async () => {
     const { cluster, one, finish, drops } = await start(plan)
     cluster.brick(0).disk.troubles.slowMs = 30_000
-    expect(
-      (await finish(Promise.all([one.write('new'), one.write('new', 'g')]))).some(
-        ({ ms }) => ms > 5000,
-      ),
-    ).toBe(true)
+    const synced = file => one.write('new', file).then(() => one.sync(file))
+    const times = await finish(Promise.all(['f', 'g'].map(synced)))
+    expect(times.some(({ ms }) => ms > 5000)).toBe(true)
     expect(drops()).toBe(0)
   })
 
@@ -281,10 +284,10 @@ it('lets no late write undo a heal', async () => {
   await pass(3000)
   await finish(cluster.healers[0].healInode((await finish(other.host.volume.stat('/f'))).gfid))
   await pass(3000)
-  expect(cluster.model.differences(cluster)).toEqual([])
+  expect(differences(cluster)).toEqual([])
   one.link('good')
   await pass(100)
-  expect(cluster.model.differences(cluster)).toEqual([])
+  expect(differences(cluster)).toEqual([])
 })
 
 it('takes a brick back ever more slowly, reports it, and recalls it when the set needs it', async () => {
@@ -302,7 +305,7 @@ it('takes a brick back ever more slowly, reports it, and recalls it when the set
     await pass(70_000)
   }
   expect(absences).toEqual([0, 5, 10])
-  expect(cluster.brick(1).volume.graph.xlator('server').control.dropouts()).toMatchObject([
+  expect(cluster.brick(1).process.graph.xlator('gv0-server').control.dropouts()).toMatchObject([
     { brick: 'gv0-client-0', drops: 3 },
   ])
   await dropOut()

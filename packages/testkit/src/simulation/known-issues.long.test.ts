@@ -3,11 +3,16 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
+import { lsetxattr, SECTOR_BYTES } from '@ashlar/sys/model'
+import { Errno } from '@ashlar/core'
+import { changed } from '@ashlar/glusterd/volumes'
 import { beforeAll, describe, expect, test } from 'vitest'
-import { good } from '../test-volume.ts'
+import { errnoOf, good } from '../test-volume.ts'
 import { SimulatedCluster } from './cluster.ts'
-import { SECTOR_BYTES } from './disk.ts'
+import { DirectedVolume, lockFile } from './directed.ts'
+import { KnownFault } from './oracle/known-faults.ts'
 import { makePlan, type Plan } from './plan.ts'
+import { differences, rootOf } from './stored.ts'
 
 /** Longer than a ping timeout, a reconnect and a sweep of the self-heal daemon. */
 const SETTLE_MS = 90_000
@@ -16,13 +21,13 @@ const BRICKS = [0, 1, 2]
 const REPLICATED: Plan = {
   ...makePlan(1, { shape: 'replica-3' }),
   clients: 0,
+  fileSystem: 'ext4',
   options: { 'heal-timeout': '60' },
 }
 const DISPERSED: Plan = {
   ...REPLICATED,
   shape: 'dispersed-crash',
-  disperse: { redundancy: 1, fallible: [], undoLog: 'on', crashes: true },
-  options: { ...REPLICATED.options, redundancy: '1' },
+  disperse: { redundancy: 1, undoLog: 'on' },
 }
 
 /** Starts a volume whose file `/f` is on all disks, and a client that has opened it. */
@@ -38,16 +43,16 @@ async function start(plan: Plan) {
   }
   await cluster.start()
   const client = await cluster.addClient()
-  await settle()
+  await timeline.run(timeline.now + 200)
   await finish(client.volume.write('/f', OLD))
   await settle()
   const fd = await finish(client.volume.open('/f'))
-  for (const { disk } of cluster.bricks) disk.syncAll()
+  for (const { disk } of cluster.bricks) disk.files.syncAll()
   return {
     cluster,
     client,
     finish,
-    differences: () => cluster.model.differences(cluster),
+    differences: () => differences(cluster),
     write: async (text: string, offset = 0) => {
       good(await finish(client.volume.writeFd(fd, text, offset)))
     },
@@ -62,24 +67,36 @@ describe('known issue:', () => {
   // A few seeds of `power-cut` in a hundred fail for this reason.
   describe('a blackout can leave replicas that differ in bytes whose sync had not returned', () => {
     /** The power fails `ms` after an overwrite, of which each disk keeps other sectors. */
-    async function differencesAfterBlackout(ms: number) {
-      const { cluster, client, write, startBricks, differences } = await start(REPLICATED)
+    async function differencesAfterBlackout(ms: number, seed: number) {
+      const { cluster, client, write, startBricks, differences } = await start({
+        ...REPLICATED,
+        seed,
+      })
       for (let offset = 0; offset < NEW.length; offset += SECTOR_BYTES)
         await write(NEW.slice(0, SECTOR_BYTES), offset)
       await cluster.timeline.run(cluster.timeline.now + ms)
       cluster.stopClient(client, false)
       for (const index of BRICKS) cluster.stopBrick(index, true)
-      expect(differences().join()).toContain('/f differs')
+      if (!differences().join().includes('/f differs')) return undefined
       await startBricks(BRICKS)
       return differences()
     }
+    /** The disks decide at random what they keep. */
+    async function inSeveralTrials(ms: number, most: number) {
+      const trials = []
+      for (let seed = 1; seed <= most && !trials.some(each => each?.length > 0); seed++)
+        trials.push(await differencesAfterBlackout(ms, seed))
+      const torn = trials.filter(each => each !== undefined)
+      expect(torn).not.toEqual([])
+      return torn.flat()
+    }
     let found: string[]
     beforeAll(async () => {
-      found = await differencesAfterBlackout(0)
+      found = await inSeveralTrials(0, 20)
     })
     test.fails('an overwrite just before it is healed', () => expect(found).toEqual([]))
     test('an overwrite 100 ms before it is healed', async () =>
-      expect(await differencesAfterBlackout(100)).toEqual([]))
+      expect(await inSeveralTrials(100, 4)).toEqual([]))
   })
 
   // Rare seeds with both `kill` and `power` fail for this reason.
@@ -99,13 +116,120 @@ describe('known issue:', () => {
   })
 })
 
+/** `observe` builds the situation, and its result must equal `expected`. */
+function knownFault(name: string, expected: unknown, observe: () => Promise<unknown>) {
+  describe(`known issue: ${name}`, () => {
+    let observed: unknown
+    beforeAll(async () => void (observed = await observe()))
+    test.fails('does not happen', () => expect(observed).toEqual(expected))
+  })
+}
+
+/** Two clients that have both opened `/f`. */
+async function twoClients(plan = REPLICATED) {
+  const rig = await DirectedVolume.start({ ...plan, clients: 2 })
+  const clients = [rig.client(0), rig.client(1)]
+  await rig.finish(clients[0].volume.write('/f', OLD))
+  const fds = await rig.finish(Promise.all(clients.map(({ volume }) => volume.open('/f'))))
+  const lock = (who, type, command?) => lockFile(clients[who], fds[who], type, command)
+  const both = (type, command?) =>
+    rig.finish(Promise.all([0, 1].map(who => lock(who, type, command))))
+  return { rig, clients, fds, lock, both }
+}
+
+knownFault(KnownFault.LOST_LOCK, false, async () => {
+  const { rig, lock } = await twoClients()
+  good(await rig.finish(lock(0, 'WRLCK')))
+  let isGranted = false
+  void lock(1, 'WRLCK', 'SETLKW').then(({ ok }) => (isGranted = ok))
+  for (const index of BRICKS) {
+    rig.cluster.network.set('client-0', `brick-${index}`, 'cut')
+    await rig.pass(6000)
+    rig.cluster.network.set('client-0', `brick-${index}`, 'good')
+    await rig.pass(10_000)
+  }
+  return isGranted
+})
+
+knownFault(KnownFault.BOTH_REFUSED, [1], async () => {
+  const { both } = await twoClients()
+  const winners = new Set<number>()
+  for (let round = 0; round < 100; round++) {
+    winners.add((await both('WRLCK')).filter(({ ok }) => ok).length)
+    await both('UNLCK')
+  }
+  return [...winners]
+})
+
+knownFault(KnownFault.UPGRADE, Errno.EDEADLK, async () => {
+  const { rig, lock, both } = await twoClients()
+  await both('RDLCK')
+  const upgrades = Promise.race([0, 1].map(who => lock(who, 'WRLCK', 'SETLKW')))
+  return rig.finish(upgrades).then(errnoOf, () => 'both wait')
+})
+
+knownFault(KnownFault.DELETED_FILE, 0, async () => {
+  const { rig, clients, fds } = await twoClients()
+  good(await rig.finish(clients[1].volume.unlink('/f')))
+  await rig.restartInTurn()
+  return errnoOf(await rig.finish(clients[0].volume.writeFd(fds[0], NEW)))
+})
+
+knownFault(KnownFault.LINK_COUNT, 2, async () => {
+  const options = { 'read-hash-mode': '0' }
+  const { rig, clients, fds } = await twoClients({ ...REPLICATED, options })
+  const { cluster } = rig
+  const { volume } = clients[0]
+  await rig.pass(3000)
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(0, false)
+  good(await rig.finish(volume.link('/f', '/g')))
+  await cluster.startBrick(0)
+  await rig.pass(10_000)
+  const { top, ctx } = clients[1].volume
+  return good(await rig.finish(top.fstat(ctx, { fd: fds[1] }))).stat.nlink
+})
+
+knownFault(KnownFault.UNLISTED, [], async () => {
+  const { rig } = await twoClients({ ...REPLICATED, fileSystem: 'btrfs' })
+  const { cluster } = rig
+  await rig.pass(10_000)
+  // The state that seeds reach: a sync of the inode has stored its mark, but not the index entry.
+  for (const { path, disk } of cluster.bricks) {
+    lsetxattr(`${path}/f`, 'trusted.afr.dirty', Buffer.from('000000010000000000000000', 'hex'))
+    disk.files.syncAll()
+  }
+  for (const index of BRICKS) cluster.stopBrick(index, true)
+  for (const index of BRICKS) await cluster.startBrick(index)
+  await rig.pass()
+  return differences(cluster)
+})
+
+knownFault(KnownFault.LATE_CLIENT, [], async () => {
+  const { rig, clients } = await twoClients()
+  const { cluster } = rig
+  const added = BRICKS.map(index => cluster.newBrick(`gv0-client-${3 + index}`))
+  cluster.publish(changed(cluster.definition, { bricks: [...cluster.definition.bricks, ...added] }))
+  for (const brick of cluster.bricks) await cluster.startBrick(brick)
+  await rig.finish(cluster.update(clients[0]))
+  const [early, late] = clients.map(({ volume }) => volume)
+  good(await rig.finish(early.mkdir('/d')))
+  const empty = []
+  for (const name of 'abcdefgh') {
+    await rig.finish(early.write(`/d/${name}.tmp`, OLD))
+    good(await rig.finish(early.rename(`/d/${name}.tmp`, `/d/${name}`)))
+    if ((await rig.finish(late.read(`/d/${name}`).catch(() => 'failed'))) === '') empty.push(name)
+  }
+  return empty
+})
+
 test('self-heal completes a deletion on disperse that a crash interrupts while a brick is outdated', async () => {
   const { cluster, client, write, startBricks, differences } = await start(DISPERSED)
   cluster.stopBrick(2, false)
   await write(NEW)
   await cluster.timeline.run(cluster.timeline.now + SETTLE_MS)
   // All processes die when the unlink has reached one brick.
-  const hasFile = (index: number) => cluster.brick(index).disk.store.root.entries.has('f')
+  const hasFile = (index: number) => rootOf(cluster.brick(index)).entries.has('f')
   void client.volume.unlink('/f')
   await cluster.timeline.run(cluster.timeline.now + SETTLE_MS, () => !BRICKS.every(hasFile))
   cluster.stopClient(client, true)

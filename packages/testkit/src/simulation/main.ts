@@ -1,22 +1,25 @@
 /** The runner of simulations, one seed after the other: `npm run simulate`. */
 
 import { parseArgs } from 'node:util'
-import { type GeoSimulation, simulateGeoReplication } from './geo/session.ts'
-import { ASKED_SHAPES, planText, SHAPES } from './plan.ts'
-import { simulate } from './simulate.ts'
+import { simulateGeoReplication } from './geo/session.ts'
+import { SHAPE_NAMES } from './shapes.ts'
+import { simulate, type Simulation } from './simulate.ts'
 
-/** Failing seeds that are printed in full. */
-const TOLD_MAX = 20
-const ALL_SHAPES = [...SHAPES, ...ASKED_SHAPES, 'geo-replication'] as const
+/** Failing seeds that are printed with their problems, and with an excerpt of their history. */
+const REPORTS_MAX = 100
+const EXCERPTS_MAX = 1
+const PROBLEMS_MAX = 2
+const ALL_SHAPES = [...SHAPE_NAMES, 'geo-replication'] as const
 type AnyShape = (typeof ALL_SHAPES)[number]
 
-const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--shape SHAPE]
+const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--seconds N] [--shape SHAPE]
        npm run simulate -- --seed N [--shape SHAPE]
 
 Runs seeds one after the other; prints those that fail, and how to run them again.
 
   --from N       the first seed [1]
-  --seeds N      how many [100]
+  --seeds N      how many [100, or no limit with --seconds]
+  --seconds N    starts no seed after this time
   --seed N       this one only, with its history
   --shape SHAPE  ${ALL_SHAPES.join(', ')} [by the seed]
 `
@@ -28,7 +31,8 @@ function wordsOf(words: readonly string[]) {
       help: { type: 'boolean' },
       seed: { type: 'string' },
       from: { type: 'string', default: '1' },
-      seeds: { type: 'string', default: '100' },
+      seeds: { type: 'string' },
+      seconds: { type: 'string' },
       shape: { type: 'string' },
     },
   }).values
@@ -51,7 +55,7 @@ async function main(): Promise<number> {
     say(`shapes: ${ALL_SHAPES.join(' ')}`)
     return 2
   }
-  const wrong = (['seed', 'from', 'seeds'] as const).find(key => {
+  const wrong = (['seed', 'from', 'seeds', 'seconds'] as const).find(key => {
     const text = values[key]
     return text !== undefined && !/^\d{1,15}$/.test(text)
   })
@@ -60,51 +64,56 @@ async function main(): Promise<number> {
     return 2
   }
   if (values.seed !== undefined) return one(Number(values.seed), shape)
-  return many(Number(values.from), Number(values.seeds), shape)
+  const seconds = Number(values.seconds ?? Number.POSITIVE_INFINITY)
+  const count = Number(
+    values.seeds ?? (values.seconds === undefined ? 100 : Number.POSITIVE_INFINITY),
+  )
+  return many({ from: Number(values.from), count, seconds }, shape)
 }
 
-async function run(seed: number, shape: AnyShape | undefined): Promise<GeoSimulation> {
-  if (shape === 'geo-replication') return simulateGeoReplication(seed)
-  const result = await simulate(seed, { shape })
-  return { ...result, description: planText(result.plan) }
+function run(seed: number, shape: AnyShape | undefined): Promise<Simulation> {
+  return shape === 'geo-replication' ? simulateGeoReplication(seed) : simulate(seed, { shape })
 }
 
 async function one(seed: number, shape: AnyShape | undefined): Promise<number> {
-  const { lines, problems, digest } = await run(seed, shape)
-  for (const line of lines) say(line)
-  say(
-    problems.length === 0
-      ? `seed ${seed}: all is well`
-      : `seed ${seed}: ${problems.length} problems`,
-  )
+  const { description, lines, problems, knownFaults, digest } = await run(seed, shape)
+  for (const line of [`seed ${seed}: ${description}`, ...lines, ...problems]) say(line)
+  for (const fault of knownFaults) say(`known issue: ${fault}`)
+  say(`seed ${seed}: ${problems.length === 0 ? 'all is well' : `${problems.length} problems`}`)
   say(`digest ${digest}`)
   return problems.length === 0 ? 0 : 1
 }
 
-async function many(from: number, count: number, shape: AnyShape | undefined): Promise<number> {
-  let failed = 0
-  let operations = 0
-  let events = 0
-  let migrated = 0
-  const began = process.hrtime.bigint()
-  for (let seed = from; seed < from + count; seed++) {
+interface Range {
+  readonly from: number
+  readonly count: number
+  readonly seconds: number
+}
+
+async function many({ from, count, seconds }: Range, shape: AnyShape | undefined): Promise<number> {
+  const total = { seeds: 0, failed: 0, operations: 0, migrated: 0, events: 0 }
+  const known = new Map<string, number[]>()
+  const began = process.uptime()
+  for (; total.seeds < count && process.uptime() - began < seconds; total.seeds++) {
+    const seed = from + total.seeds
     const result = await run(seed, shape)
-    operations += result.operations
-    events += result.events
-    migrated += result.migrated
-    if (result.problems.length === 0) continue
-    failed += 1
-    if (failed > TOLD_MAX) continue
+    for (const key of ['operations', 'migrated', 'events'] as const) total[key] += result[key]
+    for (const fault of result.knownFaults) known.set(fault, [...(known.get(fault) ?? []), seed])
+    if (result.problems.length === 0 || ++total.failed > REPORTS_MAX) continue
     say(`seed ${seed} (${result.description}):`)
-    for (const problem of result.problems.slice(0, 4)) say(`  ${problem}`)
-    const how = shape === undefined ? '' : ` --shape ${shape}`
-    say(`  again: npm run simulate -- --seed ${seed}${how}`)
+    if (total.failed <= EXCERPTS_MAX) for (const line of result.excerpt) say(line)
+    for (const problem of result.problems.slice(0, PROBLEMS_MAX)) say(`  ${problem}`)
+    say(
+      `  again: npm run simulate -- --seed ${seed}${shape === undefined ? '' : ` --shape ${shape}`}`,
+    )
   }
-  const seconds = Number(process.hrtime.bigint() - began) / 1e9
+  for (const [fault, seeds] of known)
+    say(`known issue in ${seeds.length} seeds, such as ${seeds[0]}: ${fault}`)
   say(
-    `${count} seeds from ${from}: ${failed} failed; ${operations} operations, ${migrated} migrations, ${events} events, ${seconds.toFixed(1)} s`,
+    `${total.seeds} seeds from ${from}: ${total.failed} failed; ${total.operations} operations, ` +
+      `${total.migrated} migrations, ${total.events} events, ${(process.uptime() - began).toFixed(1)} s`,
   )
-  return failed === 0 ? 0 : 1
+  return total.failed === 0 ? 0 : 1
 }
 
 function say(text: string): void {

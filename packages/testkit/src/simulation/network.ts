@@ -12,6 +12,7 @@
 import {
   type Address,
   addressText,
+  type KeepaliveOptions,
   type Listener,
   type Network,
   type Stream,
@@ -22,7 +23,7 @@ import type { Timeline } from './timeline.ts'
 
 export type LinkState = 'good' | 'cut' | 'silent'
 
-/** After so much silence with data under way an end gives up by itself. */
+/** After so much silence with data under way an end gives up by itself, unless its owner has set less. */
 const KEEPALIVE_MS = 20_000
 const PORT_FIRST = 49_152
 
@@ -46,6 +47,7 @@ class End implements Stream {
   /** No more is sent from here. */
   ended = false
   paused = false
+  timeoutMs = KEEPALIVE_MS
   #network: SimulatedNetwork
 
   constructor(network: SimulatedNetwork, host: string, local: Address, remote: Address) {
@@ -69,6 +71,13 @@ class End implements Stream {
     this.#network.deliver(this)
   }
 
+  setKeepalive({ unacknowledged }: KeepaliveOptions): void {
+    const timeoutMs = Math.min(KEEPALIVE_MS, unacknowledged * 1000 || KEEPALIVE_MS)
+    const isShorter = timeoutMs < this.timeoutMs
+    this.timeoutMs = timeoutMs
+    if (isShorter) this.#network.probe(this)
+  }
+
   close(): void {
     this.#network.finish(this, 'closed', 'the peer closed the connection')
   }
@@ -82,6 +91,7 @@ export class SimulatedNetwork {
   readonly #states = new Map<string, LinkState>()
   readonly #alive: (host: string) => boolean
   readonly #pausedUntil: (host: string) => number
+  readonly #enter: (host: string) => void
   /** By link: the one end that receives nothing, if the link is silent in one direction. */
   readonly #deaf = new Map<string, string | undefined>()
   readonly delays: Delays = { low: 0.05, high: 0.6 }
@@ -94,7 +104,10 @@ export class SimulatedNetwork {
     rng: SeededRandom
     alive: (host: string) => boolean
     pausedUntil?: (host: string) => number
+    /** Called before a host handles received bytes. */
+    enter?: (host: string) => void
   }) {
+    this.#enter = options.enter ?? (() => {})
     this.#pausedUntil = options.pausedUntil ?? (() => 0)
     this.#timeline = options.timeline
     this.#rng = options.rng
@@ -138,14 +151,15 @@ export class SimulatedNetwork {
       else {
         end.closed = true
         this.#ends.delete(end)
-        this.#keepalive(end.peer)
+        this.probe(end.peer)
       }
     }
   }
 
   send(from: End, bytes: Buffer): void {
     const { peer } = from
-    if (this.filter?.(from.host, peer.host, bytes) === false) return
+    // The filter may kill the sender.
+    if (this.filter?.(from.host, peer.host, bytes) === false || from.closed) return
     if (bytes.length > 0) {
       // A record may come in pieces.
       const cut = this.#rng.chance(0.03) ? this.#rng.integer(bytes.length) : 0
@@ -155,7 +169,7 @@ export class SimulatedNetwork {
     this.#timeline.after(0, () => {
       if (!from.closed && this.#alive(from.host)) from.handler.drained()
     })
-    if (this.state(from.host, peer.host) === 'silent') this.#keepalive(from)
+    if (this.state(from.host, peer.host) === 'silent') this.probe(from)
     // A rebooted machine does not know the connection, and resets it.
     else if (peer.closed && this.#alive(peer.host)) this.#reset(from, 'reset by peer')
   }
@@ -187,6 +201,7 @@ export class SimulatedNetwork {
         return
       }
       end.arriving.shift()
+      this.#enter(end.host)
       if (next.bytes === undefined) {
         end.closed = true
         end.ended = true
@@ -218,8 +233,11 @@ export class SimulatedNetwork {
     })
   }
 
-  #keepalive(end: End): void {
-    this.#timeline.after(KEEPALIVE_MS, () => {
+  /** Resets the connection if its peer is unreachable after the end's timeout. */
+  probe(end: End): void {
+    const { timeoutMs } = end
+    this.#timeline.after(timeoutMs, () => {
+      if (end.timeoutMs > timeoutMs) return
       const peerGone = !this.#alive(end.peer.host) || end.peer.closed
       if (peerGone || this.state(end.host, end.peer.host) === 'silent')
         this.#reset(end, 'no answer to keepalives')

@@ -22,6 +22,8 @@ export class Timeline {
   now = 0
   /** Events so far. */
   count = 0
+  /** Gets the exceptions of events, which otherwise end `run`. */
+  onError: ((error: unknown) => void) | undefined
   readonly #heap: Happening[] = []
   #serials = 0
 
@@ -51,9 +53,19 @@ export class Timeline {
       if (next.cancelled) continue
       this.now = next.at
       this.count += 1
-      next.action()
+      try {
+        next.action()
+      } catch (error) {
+        if (this.onError === undefined) throw error
+        this.onError(error)
+      }
       await settled()
     }
+  }
+
+  /** Resolves after `ms`, while `run` is running. */
+  sleep(ms: number): Promise<void> {
+    return new Promise(resolve => this.after(ms, resolve))
   }
 
   /** The clock of a host. Its timers do not fire while `alive` returns false, nor before `pausedUntil`. */

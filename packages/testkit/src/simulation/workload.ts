@@ -1,457 +1,309 @@
-/** Workload: the sequential operations of a simulated client, recorded in the history. */
+/**
+ * Program: random operations of one application, through the client library. It ignores their results,
+ * because the recorder on top of the client's graph passes every fop to the oracle.
+ */
 
-import {
-  delay,
-  type Fd,
-  type FopArgs,
-  gfidText,
-  Iatt,
-  inodeLoc,
-  type Loc,
-  OpenFlag,
-  type Reply,
-  ROOT_GFID,
-  SetAttr,
-  stepsOf,
-  valueText,
-} from '@ashlar/core'
-import { errnoOf, type TestVolume } from '../test-volume.ts'
-import type { SimulatedClient } from './cluster.ts'
+import { constants, type FileHandle, FsError, type Session, Volume } from '@ashlar/client'
+import { delay, LockCommand, LockType } from '@ashlar/core'
 import type { SeededRandom } from '../seeded-random.ts'
-import {
-  attributeRegister,
-  BLOCK_BYTES,
-  blockOf,
-  blockRegister,
-  BLOCKS,
-  condensed,
-  EMPTY,
-  type History,
-  nameRegister,
-  type Operation,
-  UNKNOWN,
-  valuesOf,
-} from './history.ts'
+import { type Cells, CELLS_MAX } from './oracle/cells.ts'
+import type { Pace } from './pace.ts'
+import type { Scenario } from './scenario.ts'
+import { OPERATION_NAMES, type OperationName } from './vocabulary.ts'
 
-const DIRECTORIES = ['', '/p', '/q']
-const NAMES = ['a', 'b', 'c']
-/** Longest pause between two operations. */
-const PAUSE_MS = 400
-const OPEN_MAX = 3
+const { O_APPEND, O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = constants
+/** A file with one of these names is a log: it is only appended to. */
+const LOGS = ['log', 'log.1']
 const XATTR = 'user.mark'
-const MODES = [0o600, 0o640, 0o604, 0o660]
-const WRITES_PER_CHMOD = 4
+const MODES = [0o600, 0o640, 0o604, 0o664]
+const OPEN_MAX = 3
+/** More than any file has. */
+const READ_CELLS = 60
+const LONG_HOLD_MS = 8000
 
-const WEIGHTS = {
-  create: 8,
-  write: 22,
-  read: 14,
-  truncate: 3,
-  rename: 6,
-  link: 3,
-  unlink: 5,
-  mkdir: 4,
-  rmdir: 2,
-  chmod: 3,
-  setxattr: 3,
-  getxattr: 2,
-  look: 5,
-  list: 4,
-  fsync: 3,
-  close: 3,
-} as const
-type Kind = keyof typeof WEIGHTS
+/** The weight of the operations that a seed does not favour; the default is 1. */
+const USUAL: Partial<Record<OperationName, number>> = {
+  create: 5,
+  write: 6,
+  read: 6,
+  stat: 3,
+  fsync: 2,
+  mkdir: 2,
+}
+const FAVOURED = 12
 
-/** How clients behave. */
-interface Manner {
-  readonly weights: Readonly<Record<Kind, number>>
-  /** Where they work. */
-  readonly directories: readonly string[]
-  readonly pauseMs: number
-  /** Of all renames those of a whole directory. */
-  readonly wholes: number
+export interface ProgramOptions {
+  /** Unique in the simulation. It begins the labels of the program's data. */
+  readonly name: string
+  readonly session: Session
+  readonly scenario: Scenario
+  readonly cells: Cells
+  readonly rng: SeededRandom
 }
 
-const CALM: Manner = {
-  weights: WEIGHTS,
-  directories: DIRECTORIES,
-  pauseMs: PAUSE_MS,
-  wholes: 0.2,
+interface OpenFile {
+  readonly handle: FileHandle
+  readonly isLog: boolean
 }
-const MANNERS = {
-  calm: CALM,
-  hasty: { ...CALM, pauseMs: 5 },
-  writing: {
-    weights: { ...WEIGHTS, create: 25, write: 70, read: 30, truncate: 8, fsync: 12 },
-    directories: [''],
-    pauseMs: 5,
-    wholes: 0.2,
-  },
-  crowded: {
-    weights: { ...WEIGHTS, create: 60, rename: 120, mkdir: 8, rmdir: 6 },
-    directories: [''],
-    pauseMs: 5,
-    wholes: 0,
-  },
-} as const satisfies Readonly<Record<string, Manner>>
 
-export class Workload {
-  readonly #client: SimulatedClient
-  readonly #volume: TestVolume
-  readonly #history: History
+export class Program implements Record<OperationName, () => Promise<unknown>> {
+  /** An operation is running. */
+  isBusy = false
+  readonly #options: ProgramOptions
+  readonly #volume: Volume
   readonly #rng: SeededRandom
-  readonly #fds: Fd[] = []
-  readonly #complete: boolean
-  readonly #manner: Manner
-  readonly #repeat: number
-  readonly #reachesAll: () => boolean
-  #serial = 0
-  /** Resolves never when the client dies. */
-  readonly done: Promise<void>
-  finished = false
+  readonly #files: OpenFile[] = []
+  #labels = 0
 
-  constructor(options: {
-    client: SimulatedClient
-    history: History
-    rng: SeededRandom
-    operations: number
-    /** Listings are complete: an entry that they omit does not exist. */
-    complete: boolean
-    manner: keyof typeof MANNERS
-    /** See `Plan.repeat`. */
-    repeat?: number
-    /** The client is connected to every brick. */
-    reachesAll?: () => boolean
-  }) {
-    const { client, history, rng, operations, complete, manner } = options
-    this.#repeat = options.repeat ?? 1
-    this.#reachesAll = options.reachesAll ?? (() => true)
-    this.#complete = complete
-    this.#manner = MANNERS[manner]
-    this.#client = client
-    this.#volume = client.volume
-    this.#history = history
-    this.#rng = rng
-    this.done = this.#run(operations)
+  constructor(options: ProgramOptions) {
+    this.#options = options
+    this.#volume = libraryOf(options.session)
+    this.#rng = options.rng
   }
 
-  async #run(operations: number): Promise<void> {
-    const { clock } = this.#volume.env
-    // Some wait for all bricks, some begin with those that have come.
-    await delay(clock, this.#rng.between(5, 300))
-    for (let i = 0; i < operations; i++) {
-      const { pauseMs, weights } = this.#manner
-      if (this.#rng.chance(0.6)) await delay(clock, this.#rng.between(0, pauseMs))
-      const kind = this.#rng.weighted(weights)
-      await this.#one(kind)
+  /** Runs until its client dies. */
+  async run(pace: Pace, isAlive: () => boolean): Promise<void> {
+    const { operations } = this.#options.scenario
+    const weights = Object.fromEntries(
+      OPERATION_NAMES.map(name => [
+        name,
+        operations.includes(name) ? FAVOURED : (USUAL[name] ?? 1),
+      ]),
+    ) as Record<OperationName, number>
+    for (await pace.turn(); isAlive(); await pace.turn()) {
+      this.isBusy = true
+      await this[this.#rng.weighted(weights)]().catch(unlessFsError)
+      this.isBusy = false
     }
-    while (this.#fds.length > 0) this.#close(0)
-    this.finished = true
   }
 
-  #path(): string {
-    return `${this.#rng.pick(this.#manner.directories)}/${this.#rng.pick(NAMES)}`
+  async closeAll(): Promise<void> {
+    while (this.#files.length > 0) await this.close().catch(unlessFsError)
   }
 
-  async #one(kind: Kind): Promise<void> {
-    const operation = this.#history.begin(this.#client.name, '')
-    operation.degraded = !this.#reachesAll()
+  async create(): Promise<void> {
+    const handle = await this.#open(this.#path(), O_CREAT | O_EXCL)
+    if (this.#rng.chance(0.7)) await this.#writeTo(handle)
+    if (this.#rng.chance(0.2)) await handle.chmod(this.#rng.pick(MODES))
+    if (this.#rng.chance(0.4)) await handle.sync()
+  }
+
+  async write(): Promise<void> {
+    await this.#writeTo(await this.#file())
+  }
+
+  async read(): Promise<void> {
+    if (this.#files.length > 0 && this.#rng.chance(0.5))
+      return this.#readFrom(this.#rng.pick(this.#files).handle)
+    const handle = await this.#volume.open(this.#anyPath(), O_RDONLY)
+    await this.#readFrom(handle).catch(unlessFsError)
+    await handle.close()
+  }
+
+  async append(): Promise<void> {
+    const open = this.#rng.chance(0.8) ? this.#files.find(({ isLog }) => isLog) : undefined
+    const handle = open?.handle ?? (await this.#open(`/${LOGS[0]}`, O_CREAT | O_APPEND))
+    await handle.write(this.#options.cells.encode(this.#label(), 0, 1))
+    if (this.#rng.chance(0.5)) await handle.datasync()
+  }
+
+  async truncate(): Promise<void> {
+    const handle = await this.#file()
+    await handle.truncate(this.#rng.integer(CELLS_MAX) * this.#options.cells.bytes)
+  }
+
+  async fsync(): Promise<void> {
+    const handle = await this.#file()
+    await (this.#rng.chance(0.5) ? handle.sync() : handle.datasync())
+  }
+
+  async close(): Promise<void> {
+    await this.#files.splice(this.#rng.integer(this.#files.length), 1)[0]?.handle.close()
+  }
+
+  /** As an editor saves a file. */
+  async replace(): Promise<void> {
+    const directory = this.#directory()
+    const temporary = `${directory}/tmp`
+    const handle = await this.#volume.open(temporary, O_RDWR | O_CREAT)
     try {
-      await this[kind](operation)
-    } catch (error) {
-      const errno = /^errno (\d+)$/.exec(error instanceof Error ? error.message : '')?.[1]
-      if (errno === undefined) throw error
-      this.#end(operation, Number(errno))
+      await this.#writeTo(handle)
+      await handle.sync()
+    } finally {
+      await handle.close()
     }
-    operation.degraded ||= !this.#reachesAll()
+    await this.#volume.rename(temporary, this.#path(directory))
   }
 
-  #say(operation: Operation, text: string): void {
-    operation.text = text
+  rename(): Promise<void> {
+    const kind = this.#rng.weighted({ file: 8, directory: 2, log: 0.5 })
+    const pair = { file: [this.#path(), this.#path()], directory: ['/p', '/q'], log: LOGS }[kind]
+    const [from = '', to = ''] = this.#rng.shuffled(pair)
+    return this.#volume.rename(from, to)
   }
 
-  #end(operation: Operation, errno: number, result = ''): void {
-    if (errno === 0 || operation.errno === UNKNOWN) this.#history.end(operation, errno, result)
+  link(): Promise<void> {
+    return this.#volume.link(this.#path(), this.#path())
+  }
+
+  unlink(): Promise<void> {
+    return this.#volume.unlink(this.#rng.chance(0.95) ? this.#path() : this.#anyPath())
+  }
+
+  mkdir(): Promise<unknown> {
+    return this.#volume.mkdir(this.#rng.pick(['/p', '/q']))
+  }
+
+  rmdir(): Promise<void> {
+    return this.#volume.rmdir(this.#rng.pick(['/p', '/q']))
+  }
+
+  chmod(): Promise<void> {
+    return this.#volume.chmod(this.#path(), this.#rng.pick(MODES))
+  }
+
+  setxattr(): Promise<void> {
+    return this.#volume.xattrs.set(this.#path(), XATTR, this.#label())
+  }
+
+  getxattr(): Promise<unknown> {
+    return this.#volume.xattrs.get(this.#path(), XATTR)
+  }
+
+  stat(): Promise<unknown> {
+    const useOpen = this.#files.length > 0 && this.#rng.chance(0.3)
+    return useOpen ? this.#rng.pick(this.#files).handle.stat() : this.#volume.stat(this.#anyPath())
+  }
+
+  /** Sometimes as `ls -l`, which makes md-cache prefetch. */
+  async list(): Promise<void> {
+    const directory = this.#directory()
+    const names = await this.#volume.readdir(`${directory}/`)
+    if (this.#rng.chance(0.5))
+      for (const name of names) await this.#volume.stat(`${directory}/${name}`)
   }
 
   /**
-   * Looks up the parent of a path, as programs do before they work in it. This is not recorded as a
-   * read: the next walk may reach a directory that another client has put there.
+   * Locks a range, reads it, perhaps upgrades the lock, and writes under an exclusive one. The library has
+   * no locks, so this sends fops. They all go to one graph, even if the client switches to the next.
    */
-  async #visit(path: string): Promise<void> {
-    const cut = path.lastIndexOf('/')
-    if (cut > 0) await this.#volume.inode(path.slice(0, cut))
+  async lock(): Promise<void> {
+    const { session, cells } = this.#options
+    const [rng, handle, lkOwner] = [this.#rng, await this.#file(), this.#label()]
+    const ctx = { ...session.ctx, lkOwner }
+    const [first, count] = rng.pick([
+      [0, CELLS_MAX],
+      [0, 4],
+      [2, 4],
+    ] as const)
+    const [offset, size] = [first * cells.bytes, count * cells.bytes]
+    await [...session.files]
+      .find(({ serial }) => serial === handle.fd)
+      ?.use(async ({ top }, fd) => {
+        const request = async (type: number, waits: boolean): Promise<boolean> => {
+          const flock = {
+            type,
+            whence: 0,
+            start: BigInt(offset),
+            len: BigInt(size),
+            pid: 1,
+            lkOwner,
+          }
+          const command = waits ? LockCommand.SETLKW : LockCommand.SETLK
+          return (await top.lk(ctx, { fd, command, flock })).ok
+        }
+        const isShared = rng.chance(0.3)
+        if (await request(isShared ? LockType.RDLCK : LockType.WRLCK, rng.chance(0.5))) {
+          await top.readv(ctx, { fd, offset, size, flags: 0 })
+          await delay(session.env.clock, rng.between(0, rng.chance(0.1) ? LONG_HOLD_MS : 10))
+          if (!isShared || (rng.chance(0.5) && (await request(LockType.WRLCK, rng.chance(0.3)))))
+            await top.writev(ctx, {
+              fd,
+              offset,
+              data: cells.encode(lkOwner, first, count),
+              flags: 0,
+            })
+        }
+        await request(LockType.UNLCK, false)
+      })
   }
 
-  /** An open file: one that is open already, or one opened now. */
-  async #file(operation: Operation, doing: string): Promise<Fd> {
-    if (this.#fds.length > 0 && this.#rng.chance(0.7)) {
-      const fd = this.#rng.pick(this.#fds)
-      this.#say(operation, `${doing} ${short(fd)}`)
-      operation.file = gfidText(fd.inode.gfid)
-      return fd
-    }
-    const path = this.#path()
-    this.#say(operation, `${doing} ${path}`)
-    const fd = await this.#volume.open(path)
-    this.#keep(fd)
-    this.#say(operation, `${doing} ${path} ${short(fd)}`)
-    operation.file = gfidText(fd.inode.gfid)
-    return fd
+  /** A file that is no log: one that is open already, or one opened now. */
+  async #file(): Promise<FileHandle> {
+    const open = this.#files.filter(({ isLog }) => !isLog)
+    if (open.length > 0 && this.#rng.chance(0.7)) return this.#rng.pick(open).handle
+    return this.#open(this.#path(), 0)
   }
 
-  #keep(fd: Fd): void {
-    this.#fds.push(fd)
-    if (this.#fds.length > OPEN_MAX) this.#close(0)
-  }
-
-  #close(index: number): void {
-    this.#fds.splice(index, 1)[0]?.unref()
-  }
-
-  #fresh(): string {
-    return `${this.#client.name.replace('client-', 'c')}.${++this.#serial}`
-  }
-
-  async create(operation: Operation): Promise<void> {
-    const path = this.#path()
-    this.#say(operation, `create ${path}`)
-    await this.#visit(path)
-    const xdata = this.#volume.fresh()
-    const gfid = gfidText(xdata.getGfid('gfid-req') as never)
-    const loc = await this.#volume.free(path)
-    operation.writes.set(registerOf(loc), gfid)
-    this.#history.initial.set(attributeRegister(gfid, 'mode'), '644')
-    const flags = OpenFlag.RDWR | OpenFlag.CREAT | OpenFlag.EXCL
-    const { reply, fd } = await this.#volume.create(loc, { flags, xdata })
-    this.#end(operation, errnoOf(reply), gfid.slice(0, 8))
-    if (reply.ok) this.#keep(fd)
-    else fd.unref()
-  }
-
-  async write(operation: Operation): Promise<void> {
-    const first = this.#rng.integer(BLOCKS)
-    const count = 1 + this.#rng.integer(BLOCKS - first)
-    const value = this.#fresh()
-    const fd = await this.#file(operation, `write ${value} to ${first}+${count} of`)
-    for (let block = first; block < first + count; block++)
-      operation.writes.set(blockRegister(gfidText(fd.inode.gfid), block), value)
-    const data = Buffer.concat(Array.from({ length: count * this.#repeat }, () => blockOf(value)))
-    const offset = first * BLOCK_BYTES * this.#repeat
-    const args = { fd, data, offset, flags: 0 }
-    const { top, ctx } = this.#volume
-    const reply =
-      this.#serial % WRITES_PER_CHMOD === 0
-        ? await this.#writeThenChmod(operation, args)
-        : await top.writev(ctx, args)
-    const short = reply.ok && reply.written < data.length
-    this.#end(operation, short ? 5 : errnoOf(reply))
-  }
-
-  /** The compound that write-behind sends for a new file. Fails if either step does. */
-  async #writeThenChmod(operation: Operation, args: FopArgs['writev']): Promise<Reply<'writev'>> {
-    const { top, ctx } = this.#volume
-    const { fd } = args
-    const mode = this.#rng.pick(MODES)
-    operation.writes.set(attributeRegister(gfidText(fd.inode.gfid), 'mode'), mode.toString(8))
-    const stat = Object.assign(new Iatt(), { mode })
-    const setattr = { ctx, args: { fd, stat, valid: SetAttr.MODE } }
-    const answer = await top.compound(ctx, { steps: stepsOf({ write: { ctx, args }, setattr }) })
-    if (!answer.ok) return answer
-    return (answer.replies.find(({ ok }) => !ok) ?? answer.replies[0]) as Reply<'writev'>
-  }
-
-  async read(operation: Operation): Promise<void> {
-    const fd = await this.#file(operation, 'read')
-    const args = { fd, size: BLOCKS * BLOCK_BYTES * this.#repeat, offset: 0, flags: 0 }
-    const reply = await this.#volume.top.readv(this.#volume.ctx, args)
-    if (!reply.ok) return this.#end(operation, reply.errno)
-    const values = valuesOf(condensed(reply.data, this.#repeat))
-    const gfid = gfidText(fd.inode.gfid)
-    for (const [block, value] of values.entries())
-      operation.reads.set(blockRegister(gfid, block), value)
-    this.#end(operation, 0, values.join(' '))
-  }
-
-  async truncate(operation: Operation): Promise<void> {
-    const blocks = this.#rng.integer(BLOCKS + 1)
-    const fd = await this.#file(operation, `truncate to ${blocks}`)
-    for (let block = blocks; block < BLOCKS; block++)
-      operation.writes.set(blockRegister(gfidText(fd.inode.gfid), block), EMPTY)
-    const offset = blocks * BLOCK_BYTES * this.#repeat
-    this.#end(
-      operation,
-      errnoOf(await this.#volume.top.ftruncate(this.#volume.ctx, { fd, offset })),
+  async #open(path: string, flags: number): Promise<FileHandle> {
+    if (this.#files.length >= OPEN_MAX) await this.close()
+    const handle = await this.#volume.open(
+      path,
+      O_RDWR | flags | (this.#rng.chance(0.1) ? O_DSYNC : 0),
     )
+    this.#files.push({ handle, isLog: (flags & O_APPEND) !== 0 })
+    return handle
   }
 
-  async fsync(operation: Operation): Promise<void> {
-    const fd = await this.#file(operation, 'fsync')
-    this.#end(
-      operation,
-      errnoOf(await this.#volume.top.fsync(this.#volume.ctx, { fd, datasync: true })),
-    )
+  async #writeTo(handle: FileHandle): Promise<void> {
+    const { cells } = this.#options
+    const first = this.#rng.chance(0.3) ? 0 : this.#rng.integer(CELLS_MAX)
+    const count = 1 + this.#rng.integer(Math.min(CELLS_MAX - first, this.#rng.pick([3, CELLS_MAX])))
+    const data = cells.encode(this.#label(), first, count)
+    await handle.write(data, 0, data.length, first * cells.bytes)
   }
 
-  async close(operation: Operation): Promise<void> {
-    this.#say(operation, 'close')
-    if (this.#fds.length > 0) this.#close(this.#rng.integer(this.#fds.length))
-    this.#end(operation, 0)
+  #readFrom(handle: FileHandle): Promise<void> {
+    const first = this.#rng.chance(0.8) ? 0 : this.#rng.integer(CELLS_MAX)
+    return readCells(handle, this.#options.cells, first)
   }
 
-  async rename(operation: Operation): Promise<void> {
-    const whole = this.#rng.chance(this.#manner.wholes)
-    const [from, to] = whole
-      ? this.#rng.pick([
-          ['/p', '/q'],
-          ['/q', '/p'],
-        ] as const)
-      : [this.#path(), this.#path()]
-    this.#say(operation, `rename ${from} ${to}`)
-    await this.#visit(from)
-    await this.#visit(to)
-    const inode = await this.#volume.inode(from)
-    const gfid = gfidText(inode.gfid)
-    const oldloc = await this.#volume.present(from)
-    const newloc = await this.#volume.present(to)
-    const [source, target] = [registerOf(oldloc), registerOf(newloc)]
-    if (source !== target) {
-      operation.writes.set(source, EMPTY)
-      operation.writes.set(target, gfid)
-    }
-    const reply = await this.#volume.rename(oldloc, newloc)
-    if (reply.ok && gfidText(reply.stat.gfid) !== gfid)
-      operation.writes.set(target, gfidText(reply.stat.gfid))
-    // If both are links of one file nothing is renamed, and the reply does not show that.
-    operation.unsure = reply.ok && !reply.stat.isDirectory && reply.stat.nlink !== 1
-    this.#end(operation, errnoOf(reply), gfid.slice(0, 8))
+  #directory(): string {
+    return this.#rng.pick(this.#options.scenario.directories)
   }
 
-  async link(operation: Operation): Promise<void> {
-    const [from, to] = [this.#path(), this.#path()]
-    this.#say(operation, `link ${from} ${to}`)
-    await this.#visit(to)
-    const inode = await this.#volume.inode(from)
-    const gfid = gfidText(inode.gfid)
-    const newloc = { ...(await this.#volume.entry(to)), inode, gfid: inode.gfid }
-    operation.writes.set(registerOf(newloc), gfid)
-    const oldloc = inodeLoc(inode)
-    const reply = await this.#volume.top.link(this.#volume.ctx, { oldloc, newloc })
-    this.#end(operation, errnoOf(reply), gfid.slice(0, 8))
+  #path(directory = this.#directory()): string {
+    return `${directory}/${this.#rng.pick(this.#options.scenario.names)}`
   }
 
-  async unlink(operation: Operation): Promise<void> {
-    const path = this.#path()
-    this.#say(operation, `unlink ${path}`)
-    await this.#visit(path)
-    const loc = await this.#volume.present(path)
-    operation.writes.set(registerOf(loc), EMPTY)
-    this.#end(operation, errnoOf(await this.#volume.unlink(loc)))
+  #anyPath(): string {
+    const logs = this.#options.scenario.operations.includes('append') ? 0.4 : 0.05
+    return this.#rng.chance(logs) ? `/${this.#rng.pick(LOGS)}` : this.#path()
   }
 
-  async mkdir(operation: Operation): Promise<void> {
-    const path = this.#rng.pick(DIRECTORIES.slice(1))
-    this.#say(operation, `mkdir ${path}`)
-    const xdata = this.#volume.fresh()
-    const gfid = gfidText(xdata.getGfid('gfid-req') as never)
-    operation.writes.set(nameRegister(gfidText(ROOT_GFID), path.slice(1)), gfid)
-    const reply = await this.#volume.mkdir(path, 0o755, xdata)
-    this.#end(operation, errnoOf(reply), gfid.slice(0, 8))
-  }
-
-  async rmdir(operation: Operation): Promise<void> {
-    const path = this.#rng.pick(DIRECTORIES.slice(1))
-    this.#say(operation, `rmdir ${path}`)
-    operation.writes.set(nameRegister(gfidText(ROOT_GFID), path.slice(1)), EMPTY)
-    this.#end(operation, errnoOf(await this.#volume.rmdir(path)))
-  }
-
-  async chmod(operation: Operation): Promise<void> {
-    const path = this.#path()
-    const mode = this.#rng.pick(MODES)
-    this.#say(operation, `chmod ${mode.toString(8)} ${path}`)
-    const loc = await this.#volume.loc(path)
-    operation.writes.set(attributeRegister(gfidText(loc.inode.gfid), 'mode'), mode.toString(8))
-    const stat = Object.assign(new Iatt(), { mode })
-    const reply = await this.#volume.top.setattr(this.#volume.ctx, {
-      loc,
-      stat,
-      valid: SetAttr.MODE,
-    })
-    this.#end(operation, errnoOf(reply))
-  }
-
-  async setxattr(operation: Operation): Promise<void> {
-    const path = this.#path()
-    const value = this.#fresh()
-    this.#say(operation, `setxattr ${value} ${path}`)
-    const loc = await this.#volume.loc(path)
-    operation.writes.set(attributeRegister(gfidText(loc.inode.gfid), XATTR), value)
-    const dict = this.#volume.fresh()
-    dict.delete('gfid-req')
-    dict.setBytes(XATTR, Buffer.from(value))
-    const reply = await this.#volume.top.setxattr(this.#volume.ctx, { loc, dict, flags: 0 })
-    this.#end(operation, errnoOf(reply))
-  }
-
-  async getxattr(operation: Operation): Promise<void> {
-    const path = this.#path()
-    this.#say(operation, `getxattr ${path}`)
-    const loc = await this.#volume.loc(path)
-    const reply = await this.#volume.top.getxattr(this.#volume.ctx, { loc, name: XATTR })
-    const absent = !reply.ok && reply.errno === 61
-    if (!reply.ok && !absent) return this.#end(operation, reply.errno)
-    const entry = reply.ok ? reply.dict.get(XATTR) : undefined
-    const value = entry === undefined ? EMPTY : (valueText(entry) ?? EMPTY)
-    operation.reads.set(attributeRegister(gfidText(loc.inode.gfid), XATTR), value)
-    this.#end(operation, 0, value)
-  }
-
-  async look(operation: Operation): Promise<void> {
-    const path = this.#path()
-    this.#say(operation, `lookup ${path}`)
-    await this.#visit(path)
-    const loc = await this.#volume.entry(path)
-    const reply = await this.#volume.lookup(loc)
-    const absent = !reply.ok && reply.errno === 2
-    if (!reply.ok && !absent) return this.#end(operation, reply.errno)
-    const gfid = reply.ok ? gfidText(reply.stat.gfid) : EMPTY
-    operation.reads.set(registerOf(loc), gfid)
-    if (reply.ok) {
-      const mode = (reply.stat.mode & 0o777).toString(8)
-      operation.reads.set(attributeRegister(gfid, 'mode'), mode)
-    }
-    this.#end(operation, 0, gfid.slice(0, 8))
-  }
-
-  async list(operation: Operation): Promise<void> {
-    const path = this.#rng.pick(DIRECTORIES)
-    this.#say(operation, `list ${path}/`)
-    await this.#volume.inode(path)
-    const loc = await this.#volume.loc(path)
-    const directory = gfidText(loc.inode.gfid)
-    const entries = await this.#volume.list(loc)
-    for (const name of NAMES) {
-      const entry = entries.find(each => each.name === name)
-      // As in GlusterFS, a listing shows the entries of the reachable sets, and those of a stale
-      // replica if it is the only reachable data brick.
-      const register = nameRegister(directory, name)
-      if (entry === undefined) {
-        if (this.#complete) operation.reads.set(register, EMPTY)
-      } else if (!entry.stat.isEmpty) {
-        operation.reads.set(register, gfidText(entry.stat.gfid))
-      }
-    }
-    const shown = entries.map(entry => entry.name).filter(name => !name.startsWith('.'))
-    this.#end(operation, 0, shown.join(' '))
+  #label(): string {
+    return `${this.#options.name}.${++this.#labels}`
   }
 }
 
-/** Where the name of an entry stands. */
-function registerOf({ pargfid, name }: Loc): string {
-  return nameRegister(gfidText(pargfid), name)
+/** Reads every file and attribute below a directory. */
+export async function readTree(session: Session, cells: Cells, directory = ''): Promise<void> {
+  const volume = libraryOf(session)
+  const entries = await volume
+    .readdir(`${directory}/`, { withFileTypes: true })
+    .catch(unlessFsError)
+  for (const entry of entries ?? []) {
+    const path = `${directory}/${entry.name}`
+    if (entry.isDirectory()) await readTree(session, cells, path)
+    else {
+      const handle = await volume.open(path, O_RDONLY).catch(unlessFsError)
+      if (handle !== undefined) await readCells(handle, cells, 0).catch(unlessFsError)
+      await handle?.close()
+      await volume.xattrs.get(path, XATTR).catch(unlessFsError)
+    }
+  }
 }
 
-function short(fd: Fd): string {
-  return gfidText(fd.inode.gfid).slice(0, 8)
+async function readCells(handle: FileHandle, cells: Cells, first: number): Promise<void> {
+  const buffer = Buffer.allocUnsafe(READ_CELLS * cells.bytes)
+  await handle.read(buffer, 0, buffer.length, first * cells.bytes)
+}
+
+function libraryOf(session: Session): Volume {
+  return new Volume({ session, disconnect: async () => {} })
+}
+
+function unlessFsError(error: unknown): undefined {
+  if (!(error instanceof FsError)) throw error
+  return undefined
 }

@@ -4,15 +4,17 @@
  */
 
 import { createHash } from 'node:crypto'
-import { delay } from '@ashlar/core'
-import { GeoReceiver, GeoWorker, type WorkerSettings } from '@ashlar/services'
+import { controlOf } from '@ashlar/host'
+import { GEO_CONSUMER, GeoReceiver, GeoWorker, type WorkerSettings } from '@ashlar/services'
 import { type Rebalancer, rebalancerOf } from '@ashlar/xlators'
 import { SeededRandom } from '../../seeded-random.ts'
 import { describeTree, TreeChurn } from '../../tree-churn.ts'
+import type { SimulatedClient } from '../cluster.ts'
 import { SimulatedHosts } from '../hosts.ts'
-import { Site, type SitePlan, type SiteProcess } from './site.ts'
+import type { Simulation } from '../simulate.ts'
+import { Site, type SitePlan } from './site.ts'
 
-const RECEIVER = { host: 'secondary-receiver', port: 24_008 }
+const RECEIVER_PORT = 24_008
 const EPOCHS = 2
 const STEPS = 11
 const STEP_MS_MAX = 120
@@ -32,19 +34,10 @@ const INCIDENTS = {
   primary: 3,
   secondary: 3,
   power: 1,
+  cursor: 1,
 }
 
-export interface GeoSimulation {
-  readonly description: string
-  readonly problems: readonly string[]
-  readonly lines: readonly string[]
-  readonly digest: string
-  readonly operations: number
-  readonly events: number
-  readonly migrated: number
-}
-
-export function simulateGeoReplication(seed: number): Promise<GeoSimulation> {
+export function simulateGeoReplication(seed: number): Promise<Simulation> {
   return new GeoRun(seed).run()
 }
 
@@ -56,9 +49,9 @@ class GeoRun {
   readonly #lines: string[] = []
   readonly #problems: string[] = []
   #settings: WorkerSettings
-  #worker!: SiteProcess & { worker: GeoWorker }
-  #receiver!: SiteProcess
-  #clients: { process: SiteProcess; churn: TreeChurn }[] = []
+  #worker!: { readonly host: SimulatedClient; readonly worker: GeoWorker }
+  #receiver!: SimulatedClient
+  #clients: { client: SimulatedClient; churn: TreeChurn }[] = []
   #operations = 0
   #migrated = 0
 
@@ -68,7 +61,6 @@ class GeoRun {
       kind: rng.weighted({ distribute: 3, replicate: 3, disperse: 2, stripe: 1 }),
       subvolumes: rng.chance(0.4) ? 2 : 1,
       sharded: rng.chance(0.25),
-      journalBytes: rng.chance(0.15) ? 2000 : 2 ** 30,
     })
     this.#rng = rng
     this.#hosts = new SimulatedHosts(seed, text => this.#note(text))
@@ -78,28 +70,27 @@ class GeoRun {
       ...{ session: 'session', worker: 'server', primary: 'primary', secondary: 'secondary' },
       ...{ bytesPerSecond: rng.pick([0, 0, 200_000]), compress: rng.chance(0.5), jobs: 1 },
       ...{ ignoreDeletes: false, xattrs: true, acls: true, distrust: false, checkpoint: null },
-      addresses: [RECEIVER],
+      addresses: [],
       snapshot: null,
       intervalMs: IDLE_INTERVAL_MS,
     }
   }
 
-  async run(): Promise<GeoSimulation> {
+  async run(): Promise<Simulation> {
     const { timeline } = this.#hosts
     const description = [this.#primary, this.#secondary]
       .map(({ plan }) => `${plan.sharded ? 'sharded ' : ''}${plan.subvolumes} x ${plan.kind}`)
       .join(' to ')
     this.#note(description)
-    let ended = false
-    this.#scenario()
-      .catch((bug: Error) => this.#problems.push(`the scenario threw: ${bug.stack}`))
-      .finally(() => (ended = true))
-    if (!(await timeline.run(EPOCHS * 1_000_000, () => ended)))
-      this.#problems.push('something hangs')
+    if (!(await this.#hosts.run(() => this.#scenario(), EPOCHS * 1_000_000)))
+      this.#problems.push('the simulation hangs')
+    this.#problems.push(...this.#hosts.bugs)
     return {
       description,
       problems: this.#problems,
-      lines: [...this.#lines, ...this.#problems],
+      knownFaults: [],
+      lines: this.#lines,
+      excerpt: this.#lines.filter(line => line.includes(' --- ')),
       digest: createHash('sha256').update(this.#lines.join('\n')).digest('hex'),
       operations: this.#operations,
       events: timeline.count,
@@ -109,8 +100,7 @@ class GeoRun {
 
   async #scenario(): Promise<void> {
     const rng = this.#rng
-    for (const site of [this.#primary, this.#secondary])
-      await site.addSubvolumes(site.plan.subvolumes)
+    for (const site of [this.#primary, this.#secondary]) await site.cluster.start()
     await this.#mount()
     await this.#churn()
     await this.#startReceiver()
@@ -125,22 +115,21 @@ class GeoRun {
 
   async #mount(): Promise<void> {
     const { seed } = this.#hosts
-    for (const { process } of this.#clients) this.#hosts.kill(process.host, true)
-    this.#clients = []
-    for (const name of ['client-0', 'client-1']) {
-      const process = await this.#primary.join(name, 'client')
+    for (const { client } of this.#clients.splice(0)) this.#hosts.kill(client, true)
+    while (this.#clients.length < 2) {
+      const client = await this.#primary.cluster.addClient()
       await this.#pause(100)
-      await process.volume.lookup('/')
-      const rng = new SeededRandom(seed, `${name} ${process.host.life}`)
-      this.#clients.push({ process, churn: new TreeChurn(process.volume, rng, FILE_BYTES) })
+      await client.volume.lookup('/')
+      const rng = new SeededRandom(seed, client.name)
+      this.#clients.push({ client, churn: new TreeChurn(client.volume, rng, FILE_BYTES) })
     }
   }
 
   async #churn(): Promise<void> {
-    const work = async ({ churn, process }: { churn: TreeChurn; process: SiteProcess }) => {
+    const work = async ({ churn, client }: { churn: TreeChurn; client: SimulatedClient }) => {
       for (let step = 0; step < STEPS; step++) {
         await this.#pause(this.#rng.between(0, STEP_MS_MAX))
-        this.#note(`${process.host.name} ${await churn.step()}`)
+        this.#note(`${client.name} ${await churn.step()}`)
         this.#operations += 1
       }
     }
@@ -162,14 +151,21 @@ class GeoRun {
         this.#pause(rng.between(0, rng.chance(0.1) ? 40_000 : 500))
       this.#note(`--- ${kind} fails`)
       if (kind === 'worker' || kind === 'receiver') {
-        hosts.kill((kind === 'worker' ? this.#worker : this.#receiver).host, true)
+        hosts.kill(kind === 'worker' ? this.#worker.host : this.#receiver, true)
         await outage()
         await (kind === 'worker' ? this.#startWorker() : this.#startReceiver())
       } else if (kind === 'link' || kind === 'silence') {
-        const ends = [this.#worker.host.name, RECEIVER.host] as const
+        const ends = [this.#worker.host.name, this.#receiver.name] as const
         hosts.network.set(...ends, kind === 'link' ? 'cut' : 'silent')
         await outage()
         hosts.network.set(...ends, 'good')
+      } else if (kind === 'cursor') {
+        // As after an overflow of the journal.
+        const graph = rng.pick(this.#primary.cluster.bricks).process?.graph
+        controlOf(graph, 'features/changelog')?.['retain-consumers']({
+          consumers: GEO_CONSUMER,
+          ids: [],
+        })
       } else await this.#failBrick(kind, outage)
     }
   }
@@ -182,11 +178,11 @@ class GeoRun {
     const onPrimary = kind === 'primary' || (kind === 'power' && this.#rng.chance(0.5))
     const site = onPrimary && this.#primary.isRedundant ? this.#primary : this.#secondary
     if (site.isRedundant && !site.isHealed && !(await this.#healed(site))) return
-    const brick = this.#rng.pick(site.bricks)
-    this.#note(`--- ${brick.host.name} stops`)
-    site.stopBrick(brick, kind === 'power')
+    const brick = this.#rng.pick(site.cluster.bricks)
+    this.#note(`--- ${brick.name} stops`)
+    site.cluster.stopBrick(brick, kind === 'power')
     await outage()
-    await site.startBrick(brick)
+    await site.cluster.startBrick(brick)
   }
 
   #isBusy(): boolean {
@@ -197,14 +193,15 @@ class GeoRun {
   /** glusterd replaces the worker when the bricks change. */
   async #addBricks(): Promise<void> {
     this.#note('--- add-brick')
-    await this.#primary.addSubvolumes(1)
+    await this.#primary.addSubvolume()
     this.#hosts.kill(this.#worker.host, true)
     await this.#mount()
     await this.#startWorker()
   }
 
   async #rebalance(): Promise<void> {
-    const { host, volume } = await this.#primary.join('rebalance', 'rebalance')
+    const host = await this.#primary.startRebalance()
+    const { volume } = host
     const shares = Array.from({ length: this.#primary.subvolumes }, (_, subvolume) => ({
       subvolume,
       part: 0,
@@ -219,17 +216,19 @@ class GeoRun {
   }
 
   async #startWorker(): Promise<void> {
-    const process = await this.#primary.join('worker', 'geo')
-    const worker = new GeoWorker(process.env, process.volume.graph, () => this.#settings)
-    this.#worker = { ...process, worker }
+    const host = await this.#primary.startUncached('worker')
+    const worker = new GeoWorker(host.process.env, host.process.graph, () => this.#settings)
+    this.#worker = { host, worker }
     worker.run().catch((bug: Error) => this.#problems.push(`the worker threw: ${bug.stack}`))
   }
 
   async #startReceiver(): Promise<void> {
-    const process = await this.#secondary.join('receiver', 'geo')
-    this.#receiver = process
+    this.#receiver = await this.#secondary.startUncached('receiver')
+    const { name, process } = this.#receiver
+    const address = { host: name, port: RECEIVER_PORT }
+    this.#settings = { ...this.#settings, addresses: [address] }
     await this.#pause(100)
-    await new GeoReceiver(process.env, process.volume.graph).listen(RECEIVER)
+    await new GeoReceiver(process.env, process.graph).listen(address)
   }
 
   async #checkpoint(epoch: number): Promise<void> {
@@ -251,7 +250,8 @@ class GeoRun {
   }
 
   async #tree(site: Site): Promise<string[]> {
-    const { host, volume } = await site.join('reader', 'geo')
+    const host = await site.startUncached('reader')
+    const { volume } = host
     await this.#pause(100)
     const lines = await describeTree(volume)
     await volume.stop()
@@ -270,14 +270,10 @@ class GeoRun {
   }
 
   #pause(ms: number): Promise<void> {
-    return delay(
-      this.#hosts.timeline.clock(() => true),
-      ms,
-    )
+    return this.#hosts.timeline.sleep(ms)
   }
 
   #note(text: string): void {
     this.#lines.push(`${this.#hosts.timeline.now.toFixed(1)} ${text}`)
-    if (text.includes(' C ')) this.#problems.push(`critical: ${text}`)
   }
 }

@@ -1,0 +1,64 @@
+/** A simulated volume for a directed test, which chooses every fault and call itself. */
+
+import { type Fd, LockCommand, LockType, type Reply } from '@ashlar/core'
+import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
+import type { Plan } from './plan.ts'
+
+/** Longer than a ping timeout, a reconnect and a sweep of the self-heal daemon. */
+const SETTLE_MS = 90_000
+
+export class DirectedVolume {
+  readonly cluster: SimulatedCluster
+
+  private constructor(plan: Plan) {
+    this.cluster = new SimulatedCluster(plan, () => {})
+  }
+
+  /** Resolves when all clients are connected. */
+  static async start(plan: Plan): Promise<DirectedVolume> {
+    const volume = new DirectedVolume(plan)
+    await volume.cluster.start()
+    await volume.pass(200)
+    return volume
+  }
+
+  client(index: number): SimulatedClient {
+    return this.cluster.clients[index] as SimulatedClient
+  }
+
+  async pass(ms = SETTLE_MS): Promise<void> {
+    const { timeline } = this.cluster
+    await timeline.run(timeline.now + ms)
+  }
+
+  /** Runs the timeline until the call has ended. Throws if it hangs. */
+  async finish<T>(call: Promise<T>): Promise<T> {
+    const { timeline } = this.cluster
+    let ended = false
+    void Promise.allSettled([call]).then(() => (ended = true))
+    if (!(await timeline.run(timeline.now + SETTLE_MS, () => ended)))
+      throw new Error('a call hangs')
+    return call
+  }
+
+  /** Kills and restarts every brick in turn, with a heal after each. */
+  async restartInTurn(): Promise<void> {
+    for (const index of this.cluster.bricks.keys()) {
+      this.cluster.stopBrick(index, false)
+      await this.pass(6000)
+      await this.cluster.startBrick(index)
+      await this.pass(10_000)
+    }
+  }
+}
+
+/** Requests an application's lock on the whole file. */
+export function lockFile(
+  { name, volume }: SimulatedClient,
+  fd: Fd,
+  type: keyof typeof LockType,
+  command: keyof typeof LockCommand = 'SETLK',
+): Promise<Reply<'lk'>> {
+  const flock = { type: LockType[type], whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: name }
+  return volume.top.lk(volume.ctx, { fd, command: LockCommand[command], flock })
+}

@@ -1,0 +1,189 @@
+/** The faults. Each strikes synchronously, so that it can fall into the middle of another event. */
+
+import { Errno } from '@ashlar/core'
+import { type Access, FAST_MS } from '@ashlar/sys/model'
+import type { SimulatedBrick, SimulatedClient } from './cluster.ts'
+import type { Host } from './hosts.ts'
+import type { LinkState } from './network.ts'
+import type { Stage } from './stage.ts'
+import type { FaultName } from './vocabulary.ts'
+
+/** The errnos by which Linux reports a medium, checksum or transport error. */
+const DISK_ERRNOS = [Errno.EIO, Errno.ENODATA, Errno.EUCLEAN, Errno.EBADMSG, Errno.ETIMEDOUT]
+/** A paused client needs this long to notice its closed connections, and to reconnect. */
+const RECOVERY_MS = 10_000
+
+export interface Strike {
+  readonly stage: Stage
+  readonly brick: SimulatedBrick
+  /** How long the fault will last. */
+  readonly ms: number
+  /** The process whose message has set it off, if any. */
+  readonly sender: string | undefined
+}
+
+/** Ends a fault. */
+export type Repair = () => unknown
+
+export interface Fault {
+  /**
+   * - `process`: the brick stops for all clients alike.
+   * - `power`: the same, and it loses what it has not stored.
+   * - `partial`: the brick fails for some clients or some calls only.
+   * - `other`: it strikes a client or daemon.
+   */
+  readonly effect: 'process' | 'power' | 'partial' | 'other'
+  strike(strike: Strike): Repair
+}
+
+const nothing: Repair = () => {}
+
+export const FAULTS: Readonly<Record<FaultName, Fault>> = {
+  kill: { effect: 'process', strike: ({ stage, brick }) => stopBrick(stage, brick, false) },
+  power: { effect: 'power', strike: ({ stage, brick }) => stopBrick(stage, brick, true) },
+
+  stop: {
+    effect: 'process',
+    strike({ stage, brick }) {
+      const { cluster } = stage
+      const stopped = stage.sleep(0).then(async () => {
+        await Promise.race([brick.process?.stop(), stage.sleep(5000)])
+        cluster.stopBrick(brick, false)
+      })
+      return () => stopped.then(() => cluster.startBrick(brick))
+    },
+  },
+
+  /** The machine of a brick and all clients loses power. */
+  server: {
+    effect: 'power',
+    strike({ stage, brick }) {
+      for (const client of stage.liveClients) stage.killClient(client, false)
+      void stage.sleep(0).then(() => stage.fillClients())
+      return stopBrick(stage, brick, true)
+    },
+  },
+
+  cut: { effect: 'partial', strike: strike => breakLinks(strike, 'cut', false) },
+  silence: { effect: 'partial', strike: strike => breakLinks(strike, 'silent', false) },
+  'one-way': { effect: 'partial', strike: strike => breakLinks(strike, 'silent', true) },
+  pause: { effect: 'partial', strike: strike => pause(strike, strike.brick) },
+
+  slow: {
+    effect: 'partial',
+    strike({ stage, brick: { disk } }) {
+      disk.troubles.slowMs = stage.rng.between(5, stage.rng.pick([50, 800]))
+      return () => (disk.troubles.slowMs = FAST_MS)
+    },
+  },
+
+  'hung-disk': {
+    effect: 'partial',
+    strike({ stage, brick, ms }) {
+      brick.disk.hangsUntil = stage.cluster.timeline.now + ms
+      return nothing
+    },
+  },
+
+  full: {
+    effect: 'partial',
+    strike({ brick: { disk } }) {
+      disk.troubles.full = true
+      return () => (disk.troubles.full = false)
+    },
+  },
+
+  'bad-sectors': { effect: 'partial', strike: strike => failDisk(strike, ['read', 'write']) },
+  'failed-sync': { effect: 'partial', strike: strike => failDisk(strike, ['sync']) },
+
+  'client-crash': {
+    effect: 'other',
+    strike({ stage, sender }) {
+      const client = chosen(stage, stage.liveClients, sender)
+      if (client === undefined) return nothing
+      stage.moments.tear(client.name, () => {
+        stage.killClient(client, stage.rng.chance(0.7))
+        void stage.fillClients()
+      })
+      return nothing
+    },
+  },
+
+  'client-pause': {
+    effect: 'other',
+    strike(strike) {
+      const { stage, sender, ms } = strike
+      const client = chosen(stage, stage.liveClients, sender)
+      if (client === undefined) return nothing
+      stage.history.disturb('outage', client.name)(ms + RECOVERY_MS)
+      return pause(strike, client)
+    },
+  },
+
+  'daemon-crash': {
+    effect: 'other',
+    strike({ stage, sender }) {
+      const daemon = chosen(stage, liveDaemons(stage), sender)
+      if (daemon !== undefined)
+        stage.moments.tear(daemon.name, () => stage.cluster.stopClient(daemon, true))
+      return () => stage.cluster.startHealer()
+    },
+  },
+
+  'daemon-pause': {
+    effect: 'other',
+    strike(strike) {
+      const daemon = chosen(strike.stage, liveDaemons(strike.stage), strike.sender)
+      return daemon === undefined ? nothing : pause(strike, daemon)
+    },
+  },
+}
+
+function stopBrick(stage: Stage, brick: SimulatedBrick, power: boolean): Repair {
+  const loss = stage.cluster.stopBrick(brick, power)
+  if (power) stage.note(`on ${brick.name}, ${loss}`)
+  return () => stage.cluster.startBrick(brick)
+}
+
+/** Separates the brick from one process, or from all. */
+function breakLinks({ stage, brick, sender }: Strike, state: LinkState, oneWay: boolean): Repair {
+  const { rng, cluster } = stage
+  const all = [...stage.liveClients, ...liveDaemons(stage)]
+  const one = chosen(stage, all, sender)
+  const names = (one === undefined || rng.chance(0.4) ? all : [one]).map(({ name }) => name)
+  for (const name of names)
+    cluster.network.set(name, brick.name, state, oneWay ? rng.pick([name, brick.name]) : undefined)
+  stage.note(`this affects ${names.join(', ')}`)
+  return () => names.forEach(name => cluster.network.set(name, brick.name, 'good'))
+}
+
+function pause({ stage, ms }: Strike, host: Host): Repair {
+  stage.note(`${host.name} pauses`)
+  host.pausedUntil = stage.cluster.timeline.now + ms
+  return nothing
+}
+
+/** A brick exits when its disk fails two health checks, so the repair also restarts it. */
+function failDisk({ stage, brick }: Strike, accesses: readonly Access[]): Repair {
+  const { rng } = stage
+  const errno = rng.pick(DISK_ERRNOS)
+  brick.disk.troubles.errors = { accesses, errno, chance: rng.pick([0.1, 0.5, 1]) }
+  stage.note(`the errno is ${errno}`)
+  return () => {
+    brick.disk.troubles.errors = undefined
+    return stage.cluster.startBrick(brick)
+  }
+}
+
+function liveDaemons({ cluster }: Stage): SimulatedClient[] {
+  return cluster.daemons.filter(({ up }) => up)
+}
+
+/** The sender of the message that has set the fault off, or else any. */
+function chosen(
+  stage: Stage,
+  among: readonly SimulatedClient[],
+  sender: string | undefined,
+): SimulatedClient | undefined {
+  return among.find(({ name }) => name === sender) ?? stage.rng.pick(among)
+}

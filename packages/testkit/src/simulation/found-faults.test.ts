@@ -1,0 +1,50 @@
+/** Directed tests of the faults that random seeds have found. */
+
+import { Volume } from '@ashlar/client'
+import { expect, it } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
+import { withOptions } from './definition.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan } from './plan.ts'
+
+it('keeps an open file usable after a lookup has found that another client deleted it', async () => {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'distribute' }), clients: 2 })
+  const [one, other] = [rig.client(0).volume, rig.client(1).volume]
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  await rig.finish(other.inode('/f'))
+  good(await rig.finish(other.unlink('/f')))
+  expect(errnoOf(await rig.finish(one.lookup('/f')))).not.toBe(0)
+  expect(errnoOf(await rig.finish(one.writeFd(fd, 'new')))).toBe(0)
+})
+
+it('shows a write that was acknowledged during a rename of its file', async () => {
+  const plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 1, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const { volume } = rig.client(0)
+  await rig.finish(volume.write('/f', 'old'))
+  await rig.pass(2000)
+  const fd = await rig.finish(volume.open('/f'))
+  const places = await rig.finish(Promise.all([volume.present('/f'), volume.present('/g')]))
+  const renamed = volume.rename(...places)
+  await rig.pass(0.01)
+  good(await rig.finish(volume.writeFd(fd, 'longer')))
+  good(await rig.finish(renamed))
+  expect(good(await rig.finish(volume.top.fstat(volume.ctx, { fd }))).stat.size).toBe(6)
+})
+
+it('lets the library close a file while it moves to a new graph', async () => {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'distribute' }), clients: 1 })
+  const { cluster } = rig
+  const { process } = rig.client(0)
+  const library = new Volume({ session: process.session, disconnect: async () => {} })
+  const handle = await rig.finish(library.open('/f', 'w+'))
+  for (const { disk } of cluster.bricks) disk.hangsUntil = cluster.timeline.now + 1000
+  cluster.publish(withOptions(cluster.definition, { 'performance.write-behind': 'on' }))
+  const old = process.graph
+  const switched = cluster.update(rig.client(0))
+  await rig.pass(500)
+  await rig.finish(Promise.all([handle.close(), switched]))
+  expect(cluster.hosts.bugs).toEqual([])
+  expect(process.graph).not.toBe(old)
+})

@@ -1,0 +1,110 @@
+/**
+ * Moments: aims faults. A fault at a random time would almost never fall between two steps of a heal, two
+ * system calls of a fop, or the messages that carry one write to the bricks of a set.
+ */
+
+import type { SeededRandom } from '../seeded-random.ts'
+import type { SimulatedBrick, SimulatedCluster } from './cluster.ts'
+import type { Pace } from './pace.ts'
+
+/** In an RPC call, after the record mark, xid, type and RPC version. */
+const PROGRAM_AT = 16
+const PROCEDURE_AT = 24
+const FOP_PROGRAM = 1_298_437
+/** GFS3_OP_IPC, which carries heartbeats. */
+const IPC = 47
+/** If the step that a fault waits for does not come, the fault strikes after this time. */
+const WAIT_MS_MAX = 5000
+/** A daemon that sends a fop after such a pause has begun new work. */
+const DAEMON_IDLE_MS = 500
+const HURRIED_OPERATIONS = 12
+
+interface Countdown {
+  readonly senders: 'clients' | 'daemons'
+  left: number
+  spring(sender: string): void
+}
+
+export class Moments {
+  readonly #cluster: SimulatedCluster
+  readonly #rng: SeededRandom
+  readonly #pace: Pace
+  readonly #countdowns = new Set<Countdown>()
+  /** A process that is about to die. Its last messages reach only some bricks. */
+  #dying: { readonly name: string; readonly reaches: Map<string, boolean> } | undefined
+  #daemonSentAt = 0
+
+  constructor(cluster: SimulatedCluster, rng: SeededRandom, pace: Pace) {
+    this.#cluster = cluster
+    this.#rng = rng
+    this.#pace = pace
+    cluster.network.filter = (from, to, bytes) => this.#sent(from, to, bytes)
+  }
+
+  /**
+   * Runs `strike` at a moment of the seed's choice, in the midst of the event that is running then.
+   * It gets the name of the process whose message has set it off, if any. `busy`: a daemon has work.
+   */
+  at<T>(brick: SimulatedBrick, busy: boolean, strike: (sender?: string) => T): Promise<T> {
+    const [rng, { timeline }] = [this.#rng, this.#cluster]
+    const kind = rng.weighted({ time: 2, disk: 2, clients: 3, daemons: busy ? 8 : 0 })
+    if (kind !== 'daemons') this.#pace.hurry(HURRIED_OPERATIONS)
+    return new Promise(resolve => {
+      const spring = (sender?: string): void => {
+        timer.cancel()
+        brick.disk.clearTrap()
+        this.#countdowns.delete(countdown)
+        resolve(strike(sender))
+      }
+      // Early steps are as likely as late ones in any order of magnitude.
+      const step = Math.floor(Math.exp(rng.between(0, Math.log(kind === 'daemons' ? 400 : 60))))
+      const countdown: Countdown = {
+        senders: kind === 'daemons' ? kind : 'clients',
+        left: step,
+        spring,
+      }
+      const timer = timeline.after(
+        kind === 'time' ? rng.between(0, rng.pick([30, 3000])) : WAIT_MS_MAX,
+        spring,
+      )
+      if (kind === 'disk') brick.disk.trap(step, spring)
+      else if (kind !== 'time') this.#countdowns.add(countdown)
+    })
+  }
+
+  /** Lets a process finish its current event, whose messages reach a random part of the bricks, and calls `kill`. */
+  tear(name: string, kill: () => void): void {
+    this.#dying = { name, reaches: new Map() }
+    this.#cluster.timeline.after(0, () => {
+      this.#dying = undefined
+      kill()
+    })
+  }
+
+  #sent(from: string, to: string, bytes: Buffer): boolean {
+    if (isFop(bytes)) this.#count(from)
+    const dying = this.#dying
+    if (dying?.name !== from) return true
+    if (!dying.reaches.has(to)) dying.reaches.set(to, this.#rng.chance(0.5))
+    return dying.reaches.get(to) === true
+  }
+
+  #count(sender: string): void {
+    const { now } = this.#cluster.timeline
+    const senders = sender.startsWith('client-') ? 'clients' : 'daemons'
+    if (senders === 'daemons') {
+      if (now - this.#daemonSentAt > DAEMON_IDLE_MS) this.#pace.hurry(2 * HURRIED_OPERATIONS)
+      this.#daemonSentAt = now
+    }
+    for (const countdown of this.#countdowns)
+      if (countdown.senders === senders && --countdown.left === 0) countdown.spring(sender)
+  }
+}
+
+function isFop(bytes: Buffer): boolean {
+  return (
+    bytes.length >= PROCEDURE_AT + 4 &&
+    bytes.readUInt32BE(PROGRAM_AT) === FOP_PROGRAM &&
+    bytes.readUInt32BE(PROCEDURE_AT) !== IPC
+  )
+}

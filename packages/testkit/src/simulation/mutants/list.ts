@@ -1,0 +1,107 @@
+/**
+ * The mutants: small changes of the product, each of which removes one safeguard. Random seeds must find
+ * every one. When a change of the product makes a row stale, point it at the safeguard's new place.
+ */
+
+export interface Mutant {
+  readonly name: string
+  /** Below `packages/`. */
+  readonly file: string
+  /** Occurs exactly once in the file. */
+  readonly original: string
+  readonly replacement: string
+}
+
+type Row = readonly [name: string, original: string, replacement: string]
+
+const REPLICATE = 'xlators/src/cluster/replicate'
+const DISPERSE = 'xlators/src/cluster/disperse'
+const DISTRIBUTE = 'xlators/src/cluster/distribute'
+const CACHES = 'xlators/src/performance'
+
+/** A method of write-behind that no longer waits for the file's pending writes. */
+function unordered(fop: string, inode: string): Row {
+  const head = `Promise<Reply<'${fop}'>> {\n`
+  return [`${fop}-overtakes-writes`, `${head}    await this.#settled(args.${inode}.inode)`, head]
+}
+
+// biome-ignore format: a table
+const ROWS: Readonly<Record<string, readonly Row[]>> = {
+  [`${REPLICATE}/transaction/eager-lock.ts`]: [
+    ['no-blame-for-a-failed-write', 'let recorded = await this.#blame(failed, done)', 'let recorded = done'],
+    ['no-blame-for-unsynced-writes', 'if (doubtful !== NO_CHILDREN) members = await this.#blameDisconnected(doubtful, members)', ''],
+  ],
+  [`${REPLICATE}/transaction/entry.ts`]: [
+    ['no-blame-for-an-entry', 'await this.#changelog.blame(ctx, operation, { done, failed, hasPreOp })', 'done'],
+  ],
+  [`${REPLICATE}/transaction/metadata.ts`]: [
+    ['no-blame-for-metadata', 'this.#changelogStep(inode, owner, failed, ONCE, dirty)', 'this.#changelogStep(inode, owner, NO_CHILDREN, ONCE, dirty)'],
+  ],
+  [`${REPLICATE}/heal/mark-empty.ts`]: [
+    ['new-replica-is-not-blamed', 'brick: string): Promise<Failure | undefined> {', 'brick: string): Promise<Failure | undefined> {\n  return undefined'],
+  ],
+  [`${DISPERSE}/heal/index.ts`]: [
+    ['new-fragment-is-not-marked', 'async markEmpty(brick: string): Promise<Failure | undefined> {', 'async markEmpty(brick: string) {\n    return undefined'],
+  ],
+  [`${DISTRIBUTE}/locate.ts`]: [
+    ['deleted-file-is-not-located', 'volume.files.subvolumeOf(inode)', 'undefined'],
+  ],
+  [`${CACHES}/write-behind/index.ts`]: [
+    unordered('lookup', 'loc'),
+    unordered('fstat', 'fd'),
+    unordered('ftruncate', 'fd'),
+    ['unlock-overtakes-writes', 'await this.#settled(args.fd.inode)\n    return this.#child.lk(', 'return this.#child.lk('],
+  ],
+  [`${CACHES}/md-cache/index.ts`]: [
+    ['lock-keeps-attributes', 'this.#cache.locked(inode)', ''],
+  ],
+  [`${CACHES}/md-cache/attribute-cache.ts`]: [
+    ['change-keeps-attributes', 'metadata.changed(poststat, now, this.#since(now))', ''],
+    ['removal-keeps-the-name', 'metadata.invalidate()\n    metadata.unname()', ''],
+  ],
+  [`${CACHES}/quick-read/index.ts`]: [
+    ['write-keeps-content', 'if (file !== undefined) this.#files.drop(file)', ''],
+  ],
+  'formats/src/lock-domains.ts': [
+    ['renamed-set-has-another-lock-domain', "isSetDomain(domain) ? domain.replace(", 'false ? domain.replace('],
+  ],
+  'brick/src/features/locks/range-locks.ts': [
+    ['inodelks-never-conflict', 'one.owner !== other.owner &&', 'false &&'],
+  ],
+  'brick/src/features/locks/entry-locks.ts': [
+    ['entrylks-never-conflict', 'one.owner !== other.owner &&', 'false &&'],
+  ],
+  'brick/src/features/locks/posix-locks.ts': [
+    ['shared-lock-admits-a-writer', '(one.write || other.write) && one.owner', 'one.write && other.write && one.owner'],
+    ['shared-locks-conflict', '(one.write || other.write) && one.owner', 'one.owner'],
+    ['waiter-ignores-holders', 'if (this.conflict(waiting.lock) !== undefined) continue', ''],
+  ],
+  'brick/src/features/index/changing-files.ts': [
+    ['lost-writer-leaves-no-dirty-mark', 'if (counters[ChangeKind.DATA] === 0) await this.#raiseDirtyOrDefer(inode)', ''],
+  ],
+  'brick/src/storage/posix/io.ts': [
+    ['fsync-does-not-sync', 'await (datasync ? sys.fdatasyncAsync(fd) : sys.fsyncAsync(fd))', '0'],
+    ['failed-fsync-succeeds', 'this.#brick.disk.completed += 1\n    return result', 'return 0'],
+    ['failed-write-succeeds', 'if (written < 0) return failure(-written)', 'if (written < 0) return { ok: true, written: args.data.length, prestat, poststat: prestat }'],
+    ['append-uses-the-offset', 'const appends = this.#appends(args)', 'const appends = false'],
+  ],
+  'brick/src/storage/posix/custody.ts': [
+    ['power-failure-is-not-noticed', 'return lastBoot !== boot || ', 'return '],
+  ],
+  'brick/src/storage/posix/remove.ts': [
+    ['open-file-is-deleted', 'if (state.openFds > 0) {\n    sys.renameat2(', 'if (false) {\n    sys.renameat2('],
+  ],
+}
+
+export const MUTANTS: readonly Mutant[] = Object.entries(ROWS).flatMap(([file, rows]) =>
+  rows.map(([name, original, replacement]) => ({ name, file, original, replacement })),
+)
+
+/** Undefined if the mutant no longer applies. */
+export function mutatedSource(
+  { original, replacement }: Mutant,
+  source: string,
+): string | undefined {
+  const parts = source.split(original)
+  return parts.length === 2 ? parts.join(replacement) : undefined
+}

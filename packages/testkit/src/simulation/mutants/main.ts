@@ -1,0 +1,131 @@
+/** Shows that the simulator can fail: `npm run mutants`. The product's files are never changed. */
+
+import { spawn } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { parseArgs } from 'node:util'
+import { build } from 'esbuild'
+import { simulate } from '../simulate.ts'
+import { PACKAGES, sourceHash } from '../sources.ts'
+import { type Mutant, MUTANTS, mutatedSource } from './list.ts'
+import type { Failed } from './search.ts'
+
+const USAGE = `Usage: npm run mutants -- [--from N] [--seconds N] [--share N] [NAME …]
+
+Removes one safeguard of the product at a time, and runs random seeds until one fails.
+Fails if a mutant survives, or no longer applies.
+
+  NAME         these mutants only
+  --share N    N mutants, chosen by the hash of the simulated source
+  --from N     the first seed [1]
+  --seconds N  the time for each mutant [120]
+`
+
+async function main(): Promise<number> {
+  const { values, positionals: names } = parseArgs({
+    allowPositionals: true,
+    options: {
+      help: { type: 'boolean' },
+      from: { type: 'string', default: '1' },
+      seconds: { type: 'string', default: '120' },
+      share: { type: 'string', default: String(MUTANTS.length) },
+    },
+  })
+  if (values.help === true) {
+    say(`${USAGE}\n${MUTANTS.map(({ name }) => name).join('\n')}`)
+    return 0
+  }
+  for (const key of ['from', 'seconds', 'share'] as const)
+    if (!/^\d{1,15}$/.test(values[key])) throw new Error(`--${key} takes a number`)
+  const unknown = names.find(name => !MUTANTS.some(each => each.name === name))
+  if (unknown !== undefined) throw new Error(`there is no mutant ${unknown}; --help lists them`)
+  const chosen =
+    names.length > 0
+      ? MUTANTS.filter(({ name }) => names.includes(name))
+      : shareOf(Number(values.share))
+  let found = 0
+  for (const mutant of chosen) {
+    const began = process.uptime()
+    const failed = await search(mutant, values.from, Number(values.seconds))
+    const took = `${(process.uptime() - began).toFixed(0)} s`
+    if (typeof failed === 'string') say(`${mutant.name}: FAILED: ${failed}`)
+    else {
+      found += 1
+      say(
+        `${mutant.name}: found after ${failed.count} seeds and ${took}, by seed ${failed.seed} (${failed.problem.split(':')[0]})`,
+      )
+    }
+  }
+  say(`${found} of ${chosen.length} mutants found`)
+  return found === chosen.length ? 0 : 1
+}
+
+function shareOf(count: number): Mutant[] {
+  const first = count < MUTANTS.length ? sourceHash() % MUTANTS.length : 0
+  return [...MUTANTS.slice(first), ...MUTANTS.slice(0, first)].slice(0, count)
+}
+
+/** Returns the first seed that fails only with the mutant, or the reason why there is none. */
+async function search(mutant: Mutant, from: string, seconds: number): Promise<Failed | string> {
+  const path = join(PACKAGES, mutant.file)
+  const contents = mutatedSource(mutant, readFileSync(path, 'utf8'))
+  if (contents === undefined) return `it no longer applies to ${mutant.file}`
+  // Below node_modules, so that the bundle finds the native modules.
+  const cache = join(PACKAGES, '../node_modules/.cache')
+  mkdirSync(cache, { recursive: true })
+  const directory = mkdtempSync(join(cache, 'mutant-'))
+  try {
+    const program = join(directory, 'search.mjs')
+    await bundle(program, path, contents)
+    const child = spawn(process.execPath, [program, mutant.file, from], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+      timeout: seconds * 1000,
+    })
+    for await (const line of createInterface({ input: child.stdout })) {
+      const failed = JSON.parse(line) as Failed
+      if ((await simulate(failed.seed)).problems.length > 0) continue
+      child.kill()
+      return failed
+    }
+    return child.killed ? `it has survived for ${seconds} s` : 'its search has crashed'
+  } finally {
+    rmSync(directory, { recursive: true })
+  }
+}
+
+async function bundle(outfile: string, path: string, contents: string): Promise<void> {
+  await build({
+    entryPoints: [join(PACKAGES, 'testkit/src/simulation/mutants/search.ts')],
+    outfile,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    target: `node${process.versions.node}`,
+    conditions: ['ashlar-simulation', 'ashlar-source'],
+    external: ['koffi', 'pino'],
+    logLevel: 'error',
+    // For the dependencies that are CommonJS.
+    banner: {
+      js: "const require = process.getBuiltinModule('module').createRequire(import.meta.url)",
+    },
+    plugins: [
+      {
+        name: 'mutant',
+        setup: plugin =>
+          plugin.onLoad({ filter: new RegExp(`${path.split('/').at(-1)}$`) }, file =>
+            file.path === path ? { contents, loader: 'ts' } : undefined,
+          ),
+      },
+    ],
+  })
+}
+
+function say(text: string): void {
+  process.stdout.write(`${text}\n`)
+}
+
+process.exitCode = await main().catch((error: Error) => {
+  say(error.message)
+  return 2
+})

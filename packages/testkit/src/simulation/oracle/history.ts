@@ -1,0 +1,163 @@
+/** History: the calls of all clients with their replies, and the disturbances under which they ran. */
+
+import { errnoName, type Flock, type FopName } from '@ashlar/core'
+import type { View } from './registers.ts'
+
+/** The errno of a call whose reply has not arrived. */
+export const UNANSWERED = -1
+const NEVER = Number.POSITIVE_INFINITY
+/** Separates events of the same simulated time. */
+const TICK_MS = 1e-7
+
+/** The guarantees of docs/consistency.md, as findings name them. */
+// biome-ignore format: a list of names
+export type Guarantee =
+  | 'data' | 'size' | 'attributes' | 'links' | 'entries' | 'errno' | 'open-file' | 'availability'
+  | 'one-holder' | 'free-lock' | 'convergence' | 'no-bug'
+
+export interface Finding {
+  readonly guarantee: Guarantee
+  readonly text: string
+  /** When it became apparent. */
+  readonly at: number
+  /** The gfids and names whose history explains it. */
+  readonly subjects: readonly string[]
+  /** The open fault that explains it; see known-faults.ts. */
+  readonly known?: string | undefined
+}
+
+/** Something that a reply implies about the volume. */
+export interface Claim {
+  readonly guarantee: Guarantee
+  /** It must not come from a cache. */
+  readonly fresh?: boolean
+  /** It describes the state before the call's own changes. */
+  readonly before?: boolean
+  /** It says that something is missing, which an unreachable subvolume can explain. */
+  readonly absence?: 'listing' | 'lookup'
+  /** Returns why it cannot be true, or undefined. */
+  refute(view: View): string | undefined
+}
+
+export interface Call {
+  readonly client: string
+  /** The client's graph, which has its own caches. */
+  readonly observer: string
+  readonly fop: FopName
+  text: string
+  readonly started: number
+  ended: number
+  errno: number
+  /** The gfid of the object that it acts on, if the client knows it. */
+  gfid: string | undefined
+  /** The open file that it uses. */
+  readonly open: Open | undefined
+  /** The earliest time that its reply may reflect, before any allowance for caches. */
+  since: number
+  /** write-behind may have acknowledged it before the bricks have. */
+  buffered: boolean
+  /** The new value of each register. */
+  readonly writes: Map<string, string>
+  /** The registers that it may have left unchanged, although it has succeeded. */
+  readonly doubtful: Set<string>
+  readonly claims: Claim[]
+  lock?: { readonly flock: Flock; readonly waits: boolean }
+}
+
+export interface Open {
+  readonly at: number
+  readonly flags: number
+  /** The names that a listing has returned so far. */
+  readonly listed: Set<string>
+}
+
+/** A time of faults or commands. */
+export interface Disturbance {
+  /**
+   * - `fault`: the volume must go on working.
+   * - `outage`: calls may fail or wait, and listings may lack the entries of a subvolume.
+   * - `old-graph`: as an outage, and the client cannot find the entries of new subvolumes either.
+   * - `dead-holder`: a client has vanished, and may hold a lock that only its connection's end releases.
+   * - `migration`: a listing may omit or repeat a file.
+   */
+  readonly kind: 'fault' | 'outage' | 'old-graph' | 'dead-holder' | 'migration'
+  /** Undefined if it affects all clients. */
+  readonly client: string | undefined
+  readonly from: number
+  to: number
+}
+
+export class History {
+  readonly calls: Call[] = []
+  readonly lines: { readonly at: number; readonly text: string }[] = []
+  readonly disturbances: Disturbance[] = []
+  /** When the volume may have lost all changes that were not durable. */
+  readonly powerFailures: number[] = []
+  /** When each dead client was killed. */
+  readonly deaths = new Map<string, number>()
+  /** The gfids of the files that are only appended to. */
+  readonly logs = new Set<string>()
+  readonly #clock: () => number
+  #last = 0
+
+  constructor(clock: () => number) {
+    this.#clock = clock
+  }
+
+  /** Later at each use. */
+  now(): number {
+    this.#last = Math.max(this.#clock(), this.#last + TICK_MS)
+    return this.#last
+  }
+
+  note(text: string): void {
+    this.lines.push({ at: this.now(), text })
+  }
+
+  begin(call: Pick<Call, 'client' | 'observer' | 'fop' | 'open'>): Call {
+    const started = this.now()
+    const added: Call = {
+      ...{ text: '', started, since: started, ended: NEVER, errno: UNANSWERED, gfid: undefined },
+      ...{ buffered: false, writes: new Map(), doubtful: new Set<string>(), claims: [] },
+      ...call,
+    }
+    this.calls.push(added)
+    return added
+  }
+
+  end(call: Call, errno: number): void {
+    call.errno = errno
+    call.ended = this.now()
+    this.lines.push({ at: call.ended, text: callText(call) })
+  }
+
+  /** Returns the function that ends it, `afterMs` later. */
+  disturb(kind: Disturbance['kind'], client?: string): (afterMs?: number) => void {
+    const disturbance = { kind, client, from: this.now(), to: NEVER }
+    this.disturbances.push(disturbance)
+    return (afterMs = 0) => (disturbance.to = this.now() + afterMs)
+  }
+
+  /** The disturbances of these kinds that a client has met in a period. */
+  during(client: string, from: number, to: number, ...kinds: Disturbance['kind'][]): Disturbance[] {
+    return this.disturbances.filter(
+      each =>
+        kinds.includes(each.kind) &&
+        (each.client ?? client) === client &&
+        each.from <= to &&
+        each.to >= from,
+    )
+  }
+}
+
+export function callText({ client, fop, text, started, ended, errno }: Call): string {
+  const outcome = errno === 0 ? 'ok' : errno === UNANSWERED ? 'no reply' : errnoName(errno)
+  const period = `${started.toFixed(1)} to ${ended === NEVER ? 'the end' : ended.toFixed(1)}`
+  return `${client} ${fop} ${text}: ${outcome} (${period})`
+}
+
+export function findingOf(call: Call, guarantee: Guarantee, reason: string): Finding {
+  const text = `${callText(call)}: ${reason}`
+  const subjects = [...new Set(text.match(/\b[0-9a-f]{8}\b(\/[\w.]+)?/g))]
+  return { guarantee, text, at: call.ended, subjects }
+}

@@ -1,0 +1,17 @@
+/**
+ * The open faults that seeds find. The oracle still reports each case, with the fault's name, and the
+ * runner counts it apart. Each has a strict expected failure in ../known-issues.long.test.ts, and a
+ * row in docs/known-issues.md. With the fix, delete its name here and the condition that assigns it.
+ */
+
+export const KnownFault = {
+  LOST_LOCK: 'a lock gets a second holder after outages of its first',
+  BOTH_REFUSED: 'simultaneous requests for a free lock are all refused',
+  UPGRADE: 'an upgrade gives up its shared lock',
+  DELETED_FILE: 'outages destroy an open file that was deleted',
+  LINK_COUNT: 'a replica that has missed a link or rename reports a wrong link count',
+  BLACKOUT: 'a blackout leaves replicas that differ in unsynced bytes',
+  UNLISTED: 'a power failure on btrfs leaves a changelog that no heal index lists',
+  LATE_CLIENT:
+    'a client that has not learnt of the second subvolume takes a linkto file for the file',
+} as const

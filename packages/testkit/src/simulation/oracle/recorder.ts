@@ -1,0 +1,63 @@
+/** The translator on top of each client's graph. It records every call and reply in the history. */
+
+import {
+  type AnyXlatorDefinition,
+  type Ctx,
+  defineXlator,
+  type Fd,
+  type Loc,
+  OpenFlag,
+  type PlainFop,
+  type Reply,
+} from '@ashlar/core'
+import type { Cells } from './cells.ts'
+import { entryOf, idOf } from './claims.ts'
+import type { History, Open } from './history.ts'
+import { defaultFailure, SEMANTICS } from './semantics.ts'
+
+type AnyFop = (ctx: Ctx, args: object) => Promise<Reply<PlainFop>>
+
+export function recorder(history: History, cells: Cells, client: string): AnyXlatorDefinition {
+  return defineXlator({
+    type: 'testing/recorder',
+    options: {},
+    create(self) {
+      const observer = `${client} ${self.graph.id}`
+      const opens = new WeakMap<Fd, Open>()
+      const openOf = (fd: Fd): Open => {
+        const open = opens.get(fd) ?? { at: history.now(), flags: fd.flags, listed: new Set() }
+        opens.set(fd, open)
+        return open
+      }
+      const recorded =
+        (fop: PlainFop): AnyFop =>
+        async (ctx, args) => {
+          const { loc, fd } = args as { loc?: Loc; fd?: Fd }
+          const meaning = SEMANTICS[fop]
+          const call = history.begin({ client, observer, fop, open: fd && openOf(fd) })
+          const context = { call, cells, history }
+          const inode = loc?.inode ?? fd?.inode
+          call.gfid = inode?.linked === true ? idOf(inode.gfid) : undefined
+          call.text = [loc?.name && entryOf(loc), call.gfid].filter(Boolean).join(' ')
+          call.buffered = (fop === 'writev' && !isSynchronous(fd)) || fop === 'fsetattr'
+          meaning?.request?.(context, args as never)
+          const reply = await (self.child[fop] as AnyFop)(ctx, args)
+          if (history.deaths.has(client)) return reply
+          const claims = reply.ok
+            ? meaning?.success?.(context, args as never, reply as never)
+            : meaning?.failure === undefined
+              ? defaultFailure(args, reply.errno)
+              : meaning.failure(context, args as never, reply.errno)
+          call.claims.push(...[claims ?? []].flat())
+          history.end(call, reply.ok ? 0 : reply.errno)
+          return reply
+        }
+      const fops = Object.keys(SEMANTICS) as PlainFop[]
+      return Object.fromEntries(fops.map(fop => [fop, recorded(fop)]))
+    },
+  })
+}
+
+function isSynchronous(fd: Fd | undefined): boolean {
+  return ((fd?.flags ?? 0) & OpenFlag.DSYNC) !== 0
+}

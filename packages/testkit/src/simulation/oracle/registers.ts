@@ -1,0 +1,204 @@
+/**
+ * Registers: the state of the volume, as the values that each of its parts can have for a call. A part is
+ * an entry, an attribute, a cell of data, or the fact that a file reaches a cell.
+ *
+ * Each is a multi-writer regular register (Lamport): a call sees a value that some call has written, and
+ * none that a visible write has replaced. A failed write may or may not take effect. Of two reads during
+ * a write the first may see it and the second not, because replicas are read without locks.
+ */
+
+import { Errno, OpenFlag } from '@ashlar/core'
+import { EMPTY } from './cells.ts'
+import { type Call, callText, type History, UNANSWERED } from './history.ts'
+
+/** The value of an entry after a failed rename, whose source the client does not know for sure. */
+export const ANY = '*'
+/** Every file system has stored a change after 35 s, and a brick stores its times within 5 s. */
+const DURABLE_AFTER_MS = 40_000
+const NEVER = Number.POSITIVE_INFINITY
+
+/** When a call's changes have reached the bricks, and whether they stay there. */
+interface Fate {
+  readonly call: Call
+  /** They take effect before this time, or never. */
+  settled: number
+  /** They have taken effect. */
+  sure: boolean
+  /** A sync has covered them by this time. */
+  synced: number
+  /** A power failure may have undone them at this time. */
+  lost: number
+}
+
+interface Write {
+  readonly value: string
+  readonly fate: Fate
+}
+
+/** What one call may see. */
+export interface Sight {
+  readonly call: Call
+  /** It must see the changes that had settled by this time. */
+  readonly horizon: number
+  /** It must also see the earlier changes of its own client, settled or not. */
+  readonly seesOwn: boolean
+  /** It must not see its own. */
+  readonly before: boolean
+}
+
+export class Registers {
+  readonly history: History
+  readonly #writes = new Map<string, Write[]>()
+  readonly #byValue = new Map<string, Set<string>>()
+  readonly #fates: Fate[] = []
+
+  /** `isLate`: a request can reach a brick after it has failed, because no lock fences it. */
+  constructor(history: History, isLate: boolean) {
+    this.history = history
+    for (const call of history.calls) {
+      if (call.writes.size === 0) continue
+      const settled = isLate && call.errno === Errno.ENOTCONN ? NEVER : call.ended
+      const fate = { call, settled, sure: call.errno === 0, synced: NEVER, lost: NEVER }
+      this.#fates.push(fate)
+      for (const [register, value] of call.writes) {
+        this.#of(register).push({ value, fate })
+        this.#byValue.set(value, (this.#byValue.get(value) ?? new Set<string>()).add(register))
+      }
+    }
+    const byFile = groupBy(history.calls, ({ observer, gfid }) => `${observer} ${gfid}`)
+    for (const fate of this.#fates)
+      this.#follow(fate, byFile.get(`${fate.call.observer} ${fate.call.gfid}`) ?? [], isLate)
+  }
+
+  /** The registers that were ever written, and whose names begin so. */
+  named(prefix: string): string[] {
+    return [...this.#writes.keys()].filter(register => register.startsWith(prefix))
+  }
+
+  /** The registers that have ever been given one of these values. */
+  given(...values: string[]): string[] {
+    return [...new Set(values.flatMap(value => [...(this.#byValue.get(value) ?? [])]))]
+  }
+
+  /** The calls whose changes have taken effect and survive any power failure. */
+  durableCalls(): Call[] {
+    return this.#fates.filter(({ sure, lost }) => sure && lost === NEVER).map(({ call }) => call)
+  }
+
+  values(register: string, sight: Sight): Set<string> {
+    const { writes, visible } = this.#seen(register, sight)
+    const values = new Set(visible.length === 0 ? [EMPTY] : [])
+    for (const { value, fate } of writes)
+      if (!visible.some(later => precedes(fate, later.fate))) values.add(value)
+    return values
+  }
+
+  /** The last write that the call must see, for a message. */
+  lastVisible(register: string, sight: Sight): string {
+    const last = this.#seen(register, sight).visible.at(-1)
+    return last === undefined ? 'no visible write' : callText(last.fate.call)
+  }
+
+  #seen(register: string, sight: Sight): { writes: Write[]; visible: Write[] } {
+    const { call, horizon, seesOwn, before } = sight
+    const writes = (this.#writes.get(register) ?? []).filter(
+      ({ fate }) => fate.call.started < call.ended && !(before && fate.call === call),
+    )
+    const isOwn = ({ observer, ended, buffered }: Call): boolean =>
+      observer === call.observer && ended < call.since && (seesOwn || !buffered)
+    const visible = writes.filter(
+      ({ fate }) =>
+        fate.sure &&
+        fate.lost > call.ended &&
+        !fate.call.doubtful.has(register) &&
+        (fate.settled < horizon || (horizon > -NEVER && isOwn(fate.call))),
+    )
+    return { writes, visible }
+  }
+
+  /** Derives a call's fate from its client's later calls on the same file. */
+  #follow(fate: Fate, onFile: readonly Call[], isLate: boolean): void {
+    const { call } = fate
+    const later = onFile.filter(({ started }) => started > call.ended)
+    if (call.buffered) {
+      // The next write, fsync or close reports a failure, and a success of the last two confirms.
+      const own = onFile.filter(({ open, ended }) => open === call.open && ended > call.started)
+      const following = own.filter(({ started }) => started > call.ended)
+      const flush = following.find(({ fop }) => fop === 'flush' || fop === 'fsync')
+      // A lock request waits for the writes too, but does not report their failure.
+      const sent = following.find(each => each === flush || each.lock !== undefined)
+      const failed = own.some(each => each.errno !== 0 && each.started <= (flush?.ended ?? NEVER))
+      fate.sure &&= flush !== undefined && !failed
+      fate.settled = sent === undefined || (isLate && !fate.sure) ? NEVER : sent.ended
+    }
+    const isData = ['writev', 'ftruncate', 'create'].includes(call.fop)
+    if (call.fop === 'writev' && ((call.open?.flags ?? 0) & OpenFlag.DSYNC) !== 0)
+      fate.synced = call.ended
+    else if (isData)
+      fate.synced = later.find(each => each.fop === 'fsync' && each.errno === 0)?.ended ?? NEVER
+    const durable = Math.min(fate.synced, fate.settled + DURABLE_AFTER_MS)
+    fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
+    if (call.errno === UNANSWERED) fate.settled = NEVER
+  }
+
+  #of(register: string): Write[] {
+    const writes = this.#writes.get(register) ?? []
+    this.#writes.set(register, writes)
+    return writes
+  }
+}
+
+/** The registers as one call may see them. */
+export class View {
+  readonly registers: Registers
+  readonly #sight: Sight
+
+  constructor(registers: Registers, sight: Sight) {
+    this.registers = registers
+    this.#sight = sight
+  }
+
+  mayBe(register: string, value: string): boolean {
+    const values = this.registers.values(register, this.#sight)
+    return values.has(value) || (value !== EMPTY && values.has(ANY))
+  }
+
+  mustBe(register: string, value: string): boolean {
+    return [...this.registers.values(register, this.#sight)].every(each => each === value)
+  }
+
+  /** Returns why the register cannot have the value, or undefined. */
+  refute(register: string, value: string): string | undefined {
+    return this.mayBe(register, value) ? undefined : `${this.describe(register)}, not ${value}`
+  }
+
+  describe(register: string): string {
+    const values = [...this.registers.values(register, this.#sight)].join(' or ')
+    return `${register} is ${values} after [${this.registers.lastVisible(register, this.#sight)}]`
+  }
+
+  /** The fewest and the most entries that can lead to an object. */
+  links(gfid: string): { readonly least: number; readonly most: number } {
+    const entries = this.registers.given(gfid, ANY)
+    return {
+      least: entries.filter(entry => this.mustBe(entry, gfid)).length,
+      most: entries.filter(entry => this.mayBe(entry, gfid)).length,
+    }
+  }
+}
+
+/** A client's calls take effect in their order, even if write-behind holds them. */
+function precedes(one: Fate, other: Fate): boolean {
+  const inOrder = one.call.buffered && one.call.observer === other.call.observer
+  return (inOrder ? one.call.ended : one.settled) < other.call.started
+}
+
+function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>()
+  for (const item of items) {
+    const group = groups.get(keyOf(item)) ?? []
+    groups.set(keyOf(item), group)
+    group.push(item)
+  }
+  return groups
+}

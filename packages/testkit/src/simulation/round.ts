@@ -1,0 +1,174 @@
+/** Round: some faults and perhaps a command while the programs work, and then the repair and the heal. */
+
+import type { SimulatedBrick } from './cluster.ts'
+import { COMMANDS } from './commands.ts'
+import { FAULTS } from './faults.ts'
+import type { Stage } from './stage.ts'
+import { differences } from './stored.ts'
+import type { Course, FaultName } from './vocabulary.ts'
+
+const OPERATIONS_MAX = 110
+/** The longest duration of a fault: none that a client notices, one within its timeouts, or beyond them. */
+const DURATIONS_MS = [30, 1000, 4000, 9000]
+/** For calls that wait for a dead client's lock. */
+const IDLE_MS_MAX = 120_000
+/** Several sweeps of the self-heal daemon. */
+const HEAL_MS_MAX = 200_000
+const HEAL_POLL_MS = 1500
+/** Clients have reconnected to a brick by then, even to one that has dropped out several times. */
+const RECONNECT_MS_MAX = 70_000
+
+export class Round {
+  /** Replica 2 without quorum has let two clients use different bricks. */
+  mayBeSplit = false
+  readonly #stage: Stage
+  readonly #course: Course
+  /** The position, in each set, of the brick that faults strike. */
+  #position: number
+  /** Ends the disturbances that last until the volume is healed. */
+  readonly #ends: (() => void)[] = []
+
+  constructor(stage: Stage, course: Course) {
+    this.#stage = stage
+    this.#course = course
+    const { setSize, options } = stage.scenario.plan
+    // Half of a set has quorum only with the first brick.
+    this.#position = setSize === 2 && 'quorum-type' in options ? 1 : stage.rng.integer(setSize)
+  }
+
+  /** Returns the differences that the heal has left. */
+  async run(): Promise<string[]> {
+    const stage = this.#stage
+    const { pace, rng, scenario } = stage
+    stage.note(`a round begins: ${this.#course}`)
+    pace.allow(OPERATIONS_MAX)
+    pace.hurry(20)
+    await stage.sleep(rng.between(50, 1500))
+    const command = scenario.commands.length === 0 ? undefined : rng.pick(scenario.commands)
+    await Promise.all([command && this.#command(command), this.#faults()])
+    await stage.sleep(rng.between(0, 4000))
+    pace.allow(0)
+    await stage.until(() => stage.programs.every(({ isBusy }) => !isBusy), IDLE_MS_MAX)
+    return this.#settle()
+  }
+
+  async #command(name: keyof typeof COMMANDS): Promise<void> {
+    const stage = this.#stage
+    const isExchange = name === 'replace-brick' || name === 'reset-brick'
+    // An operator replaces a brick only while the others are current.
+    if (isExchange && this.#course !== 'one-brick' && this.#course !== 'calm') return
+    if (isExchange) this.#ends.push(stage.history.disturb('fault'))
+    await stage.sleep(stage.rng.between(0, 2000))
+    await COMMANDS[name](stage, this.#victim())
+  }
+
+  async #faults(): Promise<void> {
+    const { rng, scenario } = this.#stage
+    if (this.#course === 'calm') return
+    if (this.#course === 'blackout') return this.#blackout()
+    const count = this.#course === 'rolling' ? 2 + rng.integer(3) : 1 + rng.integer(3)
+    for (let number = 0; number < count; number++) {
+      await this.#strike(rng.pick(scenario.faults), number > 0)
+      if (this.#course === 'rolling')
+        this.#position += 1 + rng.integer(Math.max(1, scenario.plan.setSize - 1))
+    }
+  }
+
+  async #strike(wanted: FaultName, isHealing: boolean): Promise<void> {
+    const stage = this.#stage
+    const { rng } = stage
+    const name = this.#permitted(wanted)
+    const brick = this.#victim()
+    const ms = rng.between(1, rng.pick(DURATIONS_MS))
+    const isBusy = isHealing || stage.scenario.commands.length > 0
+    const repair = await stage.moments.at(brick, isBusy, sender => {
+      stage.note(
+        `${name} strikes${FAULTS[name].effect === 'other' ? '' : ` ${brick.name}`} for ${Math.round(ms)} ms`,
+      )
+      this.#declare(name)
+      return FAULTS[name].strike({ stage, brick, ms, sender })
+    })
+    await stage.sleep(0)
+    stage.pace.hurry(10)
+    await stage.sleep(ms)
+    stage.note(`${name} ends`)
+    await repair()
+  }
+
+  /** Tells the oracle which guarantees a fault suspends. */
+  #declare(name: FaultName): void {
+    const { history, scenario } = this.#stage
+    const { setSize, options } = scenario.plan
+    const { effect } = FAULTS[name]
+    this.#ends.push(history.disturb('fault'))
+    if (effect === 'other') return
+    const isRolling = this.#course === 'rolling'
+    const splits =
+      setSize === 2 && !('quorum-type' in options) && (isRolling || effect === 'partial')
+    this.mayBeSplit ||= splits
+    if (isRolling || setSize === 1 || splits) this.#ends.push(history.disturb('outage'))
+    if (effect === 'power' && (isRolling || setSize === 1))
+      history.powerFailures.push(history.now())
+  }
+
+  /** By default disperse has a write hole, which a power failure opens if it takes the writer too. */
+  #permitted(name: FaultName): FaultName {
+    const hasWriteHole = this.#stage.scenario.plan.disperse?.undoLog === 'on'
+    const isAlone =
+      name === 'power' &&
+      this.#course === 'one-brick' &&
+      !this.#stage.scenario.faults.includes('client-crash')
+    return FAULTS[name].effect === 'power' && hasWriteHole && !isAlone ? 'kill' : name
+  }
+
+  async #blackout(): Promise<void> {
+    const stage = this.#stage
+    const { rng, history, cluster, scenario } = stage
+    const power = FAULTS[this.#permitted(rng.pick(scenario.faults))].effect === 'power'
+    const bricks = await stage.moments.at(this.#victim(), scenario.commands.length > 0, () => {
+      stage.note(power ? 'all machines lose power' : 'all processes are killed')
+      this.#ends.push(history.disturb('outage'))
+      if (power) history.powerFailures.push(history.now())
+      for (const client of stage.liveClients) stage.killClient(client, !power)
+      for (const daemon of cluster.daemons) cluster.stopClient(daemon, !power)
+      for (const brick of cluster.bricks)
+        stage.note(`${brick.name} stops: ${cluster.stopBrick(brick, power)}`)
+      return cluster.bricks
+    })
+    const spanMs = rng.pick([100, 3000])
+    const start = async (brick: SimulatedBrick): Promise<void> => {
+      await stage.sleep(rng.between(1, spanMs))
+      stage.note(`${brick.name} starts`)
+      await cluster.startBrick(brick)
+    }
+    const startOthers = async (): Promise<void> => {
+      await stage.sleep(rng.between(1, spanMs))
+      await cluster.startHealer()
+      await stage.fillClients()
+    }
+    await Promise.all([...bricks.map(start), startOthers()])
+  }
+
+  #victim(): SimulatedBrick {
+    const set = this.#stage.rng.pick(this.#stage.cluster.sets)
+    return set[this.#position % set.length] as SimulatedBrick
+  }
+
+  async #settle(): Promise<string[]> {
+    const stage = this.#stage
+    const { cluster } = stage
+    for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    await cluster.startHealer()
+    const isConnected = (): boolean =>
+      stage.liveClients.every(client =>
+        cluster.bricks.every((_, index) => cluster.reaches(client, index)),
+      )
+    await stage.until(isConnected, RECONNECT_MS_MAX)
+    await stage.sleep(HEAL_POLL_MS)
+    await stage.until(() => differences(cluster).length === 0, HEAL_MS_MAX, HEAL_POLL_MS)
+    const left = differences(cluster)
+    if (left.length === 0) for (const end of this.#ends) end()
+    await stage.sleep(HEAL_POLL_MS)
+    return left
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * Scenario: everything that a seed decides in advance. Each seed takes only a few kinds of operation,
+ * fault and command, and uses them heavily: a mix of all would rarely repeat any one often enough.
+ */
+
+import { SeededRandom } from '../seeded-random.ts'
+import { makePlan, type Plan, planText, someOf } from './plan.ts'
+import { type Shape, type ShapeRow, SHAPES } from './shapes.ts'
+import {
+  COMMAND_NAMES,
+  type CommandName,
+  type Course,
+  FAULT_NAMES,
+  type FaultName,
+  OPERATION_NAMES,
+  type OperationName,
+} from './vocabulary.ts'
+
+export interface Scenario {
+  readonly plan: Plan
+  /** One for each round. The volume heals between two rounds. */
+  readonly courses: readonly Course[]
+  readonly faults: readonly FaultName[]
+  readonly commands: readonly CommandName[]
+  /** The favoured operations. */
+  readonly operations: readonly OperationName[]
+  /** The unit of the workload's writes. */
+  readonly cellBytes: number
+  /** Where the workload works; '' is the root. */
+  readonly directories: readonly string[]
+  /** The file names that it uses in each. */
+  readonly names: readonly string[]
+}
+
+const SMALL_CELL_BYTES = 256
+/** Files then exceed the limits of quick-read, and take a heal several steps. */
+const LARGE_CELL_BYTES = 16 * 1024
+const CELLS_PER_BLOCK = 8
+
+const FEATURES = [
+  { 'features.shard': 'on' },
+  { 'features.bitrot': 'on' },
+  { 'features.cache-invalidation': 'on', 'performance.cache-invalidation': 'on' },
+  { 'performance.read-ahead': 'on' },
+]
+
+export function scenarioOf(seed: number, shape?: Shape): Scenario {
+  const bare = makePlan(seed, { shape })
+  const row: ShapeRow = SHAPES[bare.shape]
+  const rng = new SeededRandom(seed, 'scenario')
+  const few = <T>(all: readonly T[], most: number): T[] =>
+    rng.shuffled(all).slice(0, 1 + rng.integer(most))
+  const course = (): Course =>
+    row.courses === undefined
+      ? rng.weighted({ calm: 1, 'one-brick': 6, rolling: 3, blackout: 1 })
+      : rng.pick(row.courses)
+  const courses = Array.from({ length: rng.pick([1, 1, 2]) }, course)
+  const faults = row.faults ?? few([...FAULT_NAMES, 'kill', 'power'] as const, 3)
+  // A power failure can tear a cell that is larger than a sector.
+  const tears = faults.includes('power') || faults.includes('server')
+  const cellBytes = !tears && rng.chance(0.08) ? LARGE_CELL_BYTES : SMALL_CELL_BYTES
+  return {
+    plan: {
+      ...bare,
+      clients: row.clients ?? bare.clients,
+      blockBytes: CELLS_PER_BLOCK * cellBytes,
+      volumeOptions: { ...(rng.chance(0.25) && bare.volumeOptions), ...someOf(rng, FEATURES) },
+      notifications: rng.chance(0.6),
+      quota: rng.chance(0.15),
+    },
+    courses,
+    faults,
+    commands: row.commands ?? (rng.chance(0.3) ? few(COMMAND_NAMES, 2) : []),
+    operations: row.operations ?? few(OPERATION_NAMES, 5),
+    cellBytes,
+    directories: rng.pick([[''], ['', '/p'], ['', '/p', '/q']]),
+    names: ['a', 'b', 'c', 'd'].slice(0, 1 + rng.integer(4)),
+  }
+}
+
+export function scenarioText({ plan, courses, faults, commands, operations }: Scenario): string {
+  const lists = Object.entries({ rounds: courses, faults, commands, operations })
+  const texts = lists.map(([title, names]) => `${title}: ${names.join(' ') || 'none'}`)
+  return [planText(plan), ...texts].join('; ')
+}

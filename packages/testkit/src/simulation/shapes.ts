@@ -1,0 +1,81 @@
+/** The shapes of `--shape`: the volumes that a seed chooses among, and the faults that it favours. */
+
+import { SeededRandom } from '../seeded-random.ts'
+import type { CommandName, Course, FaultName, OperationName } from './vocabulary.ts'
+
+export interface Layout {
+  readonly setSize: number
+  /** Of distribute. */
+  readonly subvolumes?: number
+  readonly arbiter?: boolean
+  /** Client quorum on replica 2, where it is not the default. */
+  readonly quorum?: boolean
+  readonly stripeCount?: number
+  readonly redundancy?: number
+  readonly undoLog?: 'sync'
+}
+
+/** The seed chooses whatever a shape leaves open. */
+export interface ShapeRow {
+  /** How often a seed has this shape without `--shape`. */
+  readonly weight: number
+  readonly layouts: readonly Layout[]
+  readonly courses?: readonly Course[]
+  readonly faults?: readonly FaultName[]
+  readonly commands?: readonly CommandName[]
+  readonly operations?: readonly OperationName[]
+  readonly clients?: number
+}
+
+const REPLICA_3 = { setSize: 3 }
+const ARBITER = { setSize: 3, arbiter: true }
+const THREE = [REPLICA_3, REPLICA_3, ARBITER]
+const DISPERSE_3 = { setSize: 3, redundancy: 1 }
+const DISPERSE = [
+  DISPERSE_3,
+  DISPERSE_3,
+  { setSize: 5, redundancy: 2 },
+  { setSize: 6, redundancy: 2 },
+]
+const STRIPED = [REPLICA_3, ARBITER].map(set => ({ ...set, stripeCount: 2 }))
+const STRIPES = [2, 3].map(stripeCount => ({ setSize: 1, stripeCount }))
+const DISTRIBUTE = [2, 3].map(subvolumes => ({ setSize: 1, subvolumes }))
+const twice = (layouts: readonly Layout[]): Layout[] =>
+  layouts.map(layout => ({ ...layout, subvolumes: 2 }))
+const WRITING = ['write', 'truncate', 'fsync', 'read'] as const
+
+// biome-ignore format: a table
+export const SHAPES = {
+  distribute: { weight: 4, layouts: DISTRIBUTE },
+  stripe: { weight: 2, layouts: STRIPES },
+  'distributed-stripe': { weight: 1, layouts: twice(STRIPES) },
+  'replica-2': { weight: 1, layouts: [{ setSize: 2 }] },
+  'replica-2-quorum': { weight: 1, layouts: [{ setSize: 2, quorum: true }] },
+  'replica-3': { weight: 10, layouts: [REPLICA_3] },
+  arbiter: { weight: 4, layouts: [ARBITER] },
+  'replica-4': { weight: 0.5, layouts: [{ setSize: 4 }] },
+  'replica-5': { weight: 0.5, layouts: [{ setSize: 5 }] },
+  'two-sets': { weight: 3, layouts: twice(THREE) },
+  striped: { weight: 1, layouts: STRIPED },
+  'striped-distributed': { weight: 0.5, layouts: twice(STRIPED) },
+  dispersed: { weight: 8, layouts: DISPERSE },
+  'distributed-dispersed': { weight: 2, layouts: twice([DISPERSE_3]) },
+  crowd: { weight: 1, layouts: [REPLICA_3], clients: 5, faults: ['kill'], operations: ['create', 'rename', 'mkdir'] },
+  replaced: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['replace-brick'] },
+  returned: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['reset-brick'] },
+  degraded: { weight: 3, layouts: THREE, courses: ['rolling'], faults: ['kill'], commands: [] },
+  blackout: { weight: 1, layouts: THREE, courses: ['blackout'], faults: ['kill'] },
+  'power-cut': { weight: 2, layouts: [...THREE, ...DISTRIBUTE], courses: ['blackout'], faults: ['power'] },
+  server: { weight: 1, layouts: THREE, courses: ['one-brick'], faults: ['server'] },
+  'dispersed-crash': { weight: 2, layouts: DISPERSE, faults: ['client-crash', 'kill'], operations: WRITING },
+  'dispersed-power': { weight: 1, layouts: DISPERSE.map(set => ({ ...set, undoLog: 'sync' as const })), courses: ['blackout', 'one-brick'], faults: ['power', 'server'], operations: WRITING },
+  migration: { weight: 3, layouts: [...twice([REPLICA_3, DISPERSE_3]), ...DISTRIBUTE], commands: ['add-brick', 'remove-brick'] },
+} as const satisfies Readonly<Record<string, ShapeRow>>
+
+export type Shape = keyof typeof SHAPES
+export const SHAPE_NAMES = Object.keys(SHAPES) as Shape[]
+
+export function shapeOf(seed: number): Shape {
+  const weights = Object.fromEntries(SHAPE_NAMES.map(name => [name, SHAPES[name].weight]))
+  return new SeededRandom(seed, 'shape').weighted(weights as Record<Shape, number>)
+}

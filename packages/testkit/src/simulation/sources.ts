@@ -1,0 +1,28 @@
+/** The hash of the source that a simulation runs, from which CI derives its seeds. */
+
+import { createHash } from 'node:crypto'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+export const PACKAGES = fileURLToPath(new URL('../../..', import.meta.url))
+
+/** A change elsewhere, as in the console or the manual, leaves the seeds as they are. */
+const SIMULATED = [
+  ...['brick', 'client', 'core', 'formats', 'sys', 'transport', 'wire', 'xlators'].map(
+    name => `${name}/src`,
+  ),
+  'glusterd/src/model/volgen',
+  'testkit/src/simulation',
+]
+
+/** A number of 40 bits that changes with the simulated source, and with nothing else. */
+export function sourceHash(): number {
+  const hash = createHash('sha256')
+  for (const folder of SIMULATED) {
+    const names = readdirSync(join(PACKAGES, folder), { recursive: true, encoding: 'utf8' })
+    for (const name of names.filter(each => /(?<!\.test)\.ts$/.test(each)).sort())
+      hash.update(name).update(readFileSync(join(PACKAGES, folder, name)))
+  }
+  return hash.digest().readUIntBE(0, 5)
+}

@@ -1,0 +1,113 @@
+/** Stage: the cluster of a random simulation with its programs at work, as faults and commands see it. */
+
+import { SeededRandom } from '../seeded-random.ts'
+import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
+import { Moments } from './moments.ts'
+import { Cells } from './oracle/cells.ts'
+import { History } from './oracle/history.ts'
+import { DEAD_HOLDER_MS } from './oracle/locks.ts'
+import { recorder } from './oracle/recorder.ts'
+import { Pace } from './pace.ts'
+import type { Scenario } from './scenario.ts'
+import { Program } from './workload.ts'
+
+const POLL_MS = 250
+
+export class Stage {
+  readonly scenario: Scenario
+  readonly cluster: SimulatedCluster
+  readonly history: History
+  readonly cells: Cells
+  readonly pace: Pace
+  readonly moments: Moments
+  /** For the choices of faults and commands. */
+  readonly rng: SeededRandom
+  /** Files that rebalance has moved. */
+  migrated = 0
+  readonly #programs = new Map<SimulatedClient, Program[]>()
+
+  constructor(scenario: Scenario) {
+    const { seed } = scenario.plan
+    this.scenario = scenario
+    this.rng = new SeededRandom(seed, 'faults')
+    this.cells = new Cells(scenario.cellBytes)
+    this.history = new History(() => this.cluster.timeline.now)
+    this.cluster = new SimulatedCluster(
+      { ...scenario.plan, clients: 0 },
+      text => this.history.note(text),
+      {
+        topOf: client => recorder(this.history, this.cells, client),
+      },
+    )
+    this.pace = new Pace(this.cluster.timeline, new SeededRandom(seed, 'pace'))
+    this.moments = new Moments(this.cluster, this.rng, this.pace)
+  }
+
+  get liveClients(): SimulatedClient[] {
+    return this.cluster.clients.filter(({ up }) => up)
+  }
+
+  get programs(): Program[] {
+    return this.liveClients.flatMap(client => this.#programs.get(client) ?? [])
+  }
+
+  note(text: string): void {
+    this.history.note(`--- ${text}`)
+  }
+
+  sleep(ms: number): Promise<void> {
+    return this.cluster.timeline.sleep(ms)
+  }
+
+  /** Returns false if the condition does not hold within `limitMs`. */
+  async until(condition: () => boolean, limitMs: number, pollMs = POLL_MS): Promise<boolean> {
+    for (let waited = 0; !condition(); waited += pollMs) {
+      if (waited >= limitMs) return false
+      await this.sleep(pollMs)
+    }
+    return true
+  }
+
+  /** Resolves when the client has its connections, or has waited long enough for them. */
+  async mount(): Promise<SimulatedClient> {
+    const { cluster } = this
+    const client = await cluster.addClient()
+    const reachesAll = (): boolean =>
+      cluster.bricks.every(({ up }, index) => !up || cluster.reaches(client, index))
+    await this.until(reachesAll, 4000, 10)
+    return client
+  }
+
+  /** Adds clients with programs until the plan's number is reached. */
+  async fillClients(): Promise<void> {
+    const { scenario, cells, pace } = this
+    while (this.liveClients.length < scenario.plan.clients) {
+      const client = await this.mount()
+      const { session } = client.process
+      const programs = ['a', 'b'].slice(0, this.rng.chance(0.3) ? 2 : 1).map(letter => {
+        const name = `${client.name.replace('client-', 'c')}${letter}`
+        return new Program({
+          name,
+          session,
+          scenario,
+          cells,
+          rng: new SeededRandom(scenario.plan.seed, name),
+        })
+      })
+      this.#programs.set(client, programs)
+      for (const program of programs) void program.run(pace, () => client.up)
+    }
+  }
+
+  /** Unless `told`, the client's machine vanishes without closing its connections. */
+  killClient(client: SimulatedClient, told: boolean): void {
+    if (!client.up) return
+    this.note(`${client.name} ${told ? 'is killed' : 'loses power'}`)
+    this.history.deaths.set(client.name, this.history.now())
+    this.cluster.stopClient(client, told)
+    // Bricks revoke only the locks of replicate and disperse early (docs/failover.md).
+    const { sets, definition } = this.cluster
+    const hasOtherLocks = sets.length > 1 || definition.options.has('features.shard')
+    if (!told && hasOtherLocks) this.history.disturb('dead-holder')(DEAD_HOLDER_MS)
+  }
+}

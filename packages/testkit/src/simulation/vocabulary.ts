@@ -1,0 +1,33 @@
+/** The names of everything that a seed chooses from. */
+
+/** workload.ts */
+// biome-ignore format: a list of names
+export const OPERATION_NAMES = [
+  'create', 'write', 'read', 'append', 'truncate', 'fsync', 'close', 'replace', 'rename', 'link',
+  'unlink', 'mkdir', 'rmdir', 'chmod', 'setxattr', 'getxattr', 'stat', 'list', 'lock',
+] as const
+export type OperationName = (typeof OPERATION_NAMES)[number]
+
+/** faults.ts */
+// biome-ignore format: a list of names
+export const FAULT_NAMES = [
+  'kill', 'stop', 'power', 'server', 'cut', 'silence', 'one-way', 'pause', 'slow', 'hung-disk', 'full',
+  'bad-sectors', 'failed-sync', 'client-crash', 'client-pause', 'daemon-crash', 'daemon-pause',
+] as const
+export type FaultName = (typeof FAULT_NAMES)[number]
+
+/** commands.ts */
+// biome-ignore format: a list of names
+export const COMMAND_NAMES = [
+  'set-option', 'add-brick', 'remove-brick', 'replace-brick', 'reset-brick',
+] as const
+export type CommandName = (typeof COMMAND_NAMES)[number]
+
+/**
+ * How the faults of a round follow each other.
+ *
+ * - `one-brick`: they strike the same brick of a set, which the volume must survive without a failed call.
+ * - `rolling`: they strike different bricks in turn, before the heals have finished.
+ * - `blackout`: one strikes all bricks and clients at the same moment.
+ */
+export type Course = 'calm' | 'one-brick' | 'rolling' | 'blackout'
