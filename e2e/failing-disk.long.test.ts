@@ -135,7 +135,11 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('a disk', TIMEOUT, () => {
       await until('health names the disk', WAIT_MS, async () => (await reported()) !== undefined)
       expect(await reported()).toMatchObject({
         code: 'BRICK_DOWN',
-        remedy: expect.stringContaining('replace-brick'),
+        remedy: expect.stringContaining('reset-brick'),
+        alternatives: [
+          { remedy: expect.stringContaining('replace-brick') },
+          { remedy: 'gluster volume start gv0 force' },
+        ],
       })
       expect(await run('volume status gv0 --xml')).toMatch(
         /disk1\/brick<\/path>[^]{0,100}<status>0/,

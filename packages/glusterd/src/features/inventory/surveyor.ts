@@ -5,6 +5,7 @@
 
 import { HealOperation, installedBuild, readDiskFailure, RUNNING_BUILD } from '@ashlar/host'
 import { VERSION } from '@ashlar/core'
+import type { Definition } from '../../model/definition/definition.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { hasServerQuorum } from '../../pool/server-quorum.ts'
@@ -25,6 +26,12 @@ const HEAL_DAEMON_MS_MAX = 500
 type Disks = Pick<ServerReport, 'filesystems' | 'directories'>
 type Heals = Pick<BrickReport, 'pendingHeals' | 'splitBrains'>
 
+interface Measurement extends Disks {
+  /** As it was when the measurement began. */
+  readonly definition: Definition
+  readonly heals: Map<string, Heals>
+}
+
 const NO_DISKS: Disks = { filesystems: [], directories: {} }
 const NO_HEALS: Heals = { pendingHeals: null, splitBrains: 0 }
 
@@ -32,7 +39,7 @@ export class Surveyor {
   readonly #context: CommandContext
   readonly #healer: HealService
   readonly #snapshotHolds: () => ServerReport['snapshotHolds']
-  readonly #measured: Latest<Disks & { heals: Map<string, Heals> }>
+  readonly #measured: Latest<Measurement>
   readonly #marks = new MarkCheck()
   /** glusterd reads the file only at its start. */
   readonly #secureAccess: boolean
@@ -48,14 +55,15 @@ export class Surveyor {
     this.#snapshotHolds = snapshotHolds
     this.#secureAccess = context.pool.env.network.secureAccess?.() !== undefined
     this.#measured = new Latest(context.pool.env.clock, async () => {
+      const { definition } = context.pool.state
       this.#lastDisks = await this.#measureDisks(this.#lastDisks)
-      return { ...this.#lastDisks, heals: await this.#countHeals() }
+      return { ...this.#lastDisks, definition, heals: await this.#countHeals() }
     })
   }
 
   async report(): Promise<ServerReport> {
     const { pool, bricks, supervisor } = this.#context
-    const measured = await this.#measured.get(0, DISKS_WAIT_MS_MAX)
+    const measured = await this.#measure()
     const started = this.#startedVolumes()
     const reportOf = async (volume: Volume, brick: Brick): Promise<[string, BrickReport]> => {
       const { online, pid, port = null } = await bricks.state(volume, brick)
@@ -95,6 +103,13 @@ export class Surveyor {
       ...this.#lastDisks,
       bricks: Object.fromEntries(await Promise.all(reports)),
     }
+  }
+
+  /** A measurement that was running already may have begun before a brick or storage was added. */
+  async #measure(): Promise<Measurement | undefined> {
+    const { definition } = this.#context.pool.state
+    const first = await this.#measured.get(0, DISKS_WAIT_MS_MAX)
+    return first?.definition === definition ? first : this.#measured.get(0, DISKS_WAIT_MS_MAX)
   }
 
   #faults(): Fault[] {
