@@ -93,7 +93,6 @@ export const LONG_COSTS = {
   'e2e/snapshot-heal.long.test.ts': { 'outlive all': 200, rest: 170 },
   'e2e/snapshot-jobs.long.test.ts': { 'has grown|need force': 120, rest: 90 },
   'e2e/snapshots.long.test.ts': { 'of the type (distribute|replicate|disperse|stripe|sharded) ': 80, 'of the type \\w+-': 120, 'running database|lacks are healed': 130, rest: 80 },
-  'e2e/syncfs.long.test.ts': 75,
   'e2e/stalls.long.test.ts': { 'on replica': 100, 'on arbiter': 100, 'on disperse': 100, rest: 100 },
   'e2e/stored-features.long.test.ts': 70,
   'e2e/striped.long.test.ts': 100,

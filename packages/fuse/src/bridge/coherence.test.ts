@@ -6,6 +6,7 @@ import {
   Dict,
   type Env,
   Errno,
+  failure,
   Graph,
   Iatt,
   OpenFlag,
@@ -13,6 +14,7 @@ import {
   ROOT_CTX,
   SetAttr,
   silentLog,
+  SYNC_WHOLE_BRICK,
   UpcallFlag,
 } from '@ashlar/core'
 import {
@@ -35,10 +37,13 @@ import { QUIET_MS } from './kernel-cache.ts'
 import { MountPoints, mountPointNames } from './mount-points.ts'
 import type { BridgeOptions } from './options.ts'
 
+/** Flag 44 of include/uapi/linux/fuse.h, as a bit of `flags2`. */
+const FUSE_HAS_SYNCFS = 2 ** (44 - 32)
 const KERNELS = {
   '6.1': { minor: 37, flags2: 0 },
   '6.8': { minor: 39, flags2: Init2.HAS_EXPIRE_ONLY },
   '6.18': { minor: 45, flags2: Init2.HAS_EXPIRE_ONLY },
+  'with FUSE 7.47': { minor: 47, flags2: Init2.HAS_EXPIRE_ONLY | FUSE_HAS_SYNCFS },
 }
 type Version = keyof typeof KERNELS
 const VERSIONS = Object.keys(KERNELS) as Version[]
@@ -84,6 +89,7 @@ class KernelModel extends FuseDevice {
   readonly #replies = new Map<number, (reply: Buffer | Error) => void>()
   #handler: RequestHandler = () => {}
   #unique = 0
+  #flags2 = 0
 
   constructor(timeline: Timeline) {
     super(-1, '/model', silentLog)
@@ -94,7 +100,14 @@ class KernelModel extends FuseDevice {
     const { minor, flags2 } = KERNELS[version]
     const flags = Init.INIT_EXT | Init.AUTO_INVAL_DATA | Init.POSIX_ACL
     const offer = encode(T.INIT_IN, { major: 7, minor, flags })
-    await this.#call(Opcode.INIT, 0, offer, encode(T.INIT_EXT_IN, { flags2 }))
+    const reply = await this.#call(Opcode.INIT, 0, offer, encode(T.INIT_EXT_IN, { flags2 }))
+    this.#flags2 = T.INIT_OUT.decode(reply, 0).flags2
+  }
+
+  /** Linux reports success without a request, unless the server has asked for it. */
+  async syncfs(): Promise<void> {
+    if ((this.#flags2 & FUSE_HAS_SYNCFS) !== 0)
+      await this.#call(Opcode.SYNCFS, 1, encode(T.SYNCFS_IN, {}))
   }
 
   async stat(path: string): Promise<KernelInode> {
@@ -105,9 +118,9 @@ class KernelModel extends FuseDevice {
     ;(await this.#walk(path)).pinned = true
   }
 
-  async open(path: string): Promise<{ inode: KernelInode; fh: number }> {
+  async open(path: string, flags = 0): Promise<{ inode: KernelInode; fh: number }> {
     const inode = await this.stat(path)
-    const reply = await this.#call(Opcode.OPEN, inode.id, encode(T.OPEN_IN, {}))
+    const reply = await this.#call(Opcode.OPEN, inode.id, encode(T.OPEN_IN, { flags }))
     const { fh, openFlags } = T.OPEN_OUT.decode(reply, 0)
     if ((openFlags & Fopen.KEEP_CACHE) === 0) inode.pages = undefined
     return { inode, fh }
@@ -616,6 +629,18 @@ describe.each(VERSIONS)('on Linux %s, working directories and mount points survi
     await upcall('/d/moved')
     expect(await sends(Opcode.LOOKUP, () => outcome(kernel.stat('/d/cwd')))).toBe(true)
   })
+})
+
+test('syncfs syncs the open files and then the bricks, also after a failure', async () => {
+  const { graph, kernel, run } = await start({}, 'with FUSE 7.47')
+  await run(kernel.open('/d/f', OpenFlag.RDWR))
+  const [fsync, fsyncdir] = [vi.spyOn(graph.top, 'fsync'), vi.spyOn(graph.top, 'fsyncdir')]
+  await run(kernel.syncfs())
+  expect(fsync).toHaveBeenCalledBefore(fsyncdir)
+  expect(fsyncdir.mock.calls[0][1].xdata.has(SYNC_WHOLE_BRICK)).toBe(true)
+  fsync.mockResolvedValueOnce(failure(Errno.ENOSPC))
+  expect(await run(outcome(kernel.syncfs()))).toBe(`errno ${Errno.ENOSPC}`)
+  expect(fsyncdir).toHaveBeenCalledTimes(2)
 })
 
 test('mountinfo yields the names of the mount points on volumes', () => {

@@ -96,8 +96,8 @@ export const Init2 = {
   HAS_EXPIRE_ONLY: 1 << 3,
   DIRECT_IO_ALLOW_MMAP: 1 << 4,
   HAS_RESEND: 1 << 7,
-  /** Offered only to a process that has opened the device with CAP_SYS_ADMIN. */
-  HAS_SYNCFS: 1 << 11,
+  /** FUSE 7.47. Offered only to a process that has opened the device with CAP_SYS_ADMIN. */
+  HAS_SYNCFS: 1 << 12,
 } as const
 
 /** Flags of an open reply (`FOPEN_*`). */
