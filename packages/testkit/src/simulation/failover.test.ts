@@ -140,6 +140,27 @@ describe.each(TYPES)('%s', (_, plan) => {
     expect([drops(), fences()]).toEqual([0, 0])
   })
 
+  it.each([1, 2])(
+    "lets no returning server's own mount block the others (%i first)",
+    async early => {
+      const { one, other, pass, finish, heals } = await start(plan)
+      await finish(one.write('one'))
+      one.link('silent', [1, 2])
+      other.link('silent', [0])
+      const interrupted = one.write('bad')
+      await finish(other.write('two'))
+      await pass(10_000)
+      // TCP has backed off, and retransmits on one connection much later than on the others.
+      one.link('good', [early])
+      other.link('good')
+      await pass(1500)
+      expect((await finish(other.write('new'))).ms).toBeLessThan(4000)
+      one.link('good')
+      await finish(interrupted)
+      await heals()
+    },
+  )
+
   it("revokes a silent client's internal locks, but not its application's", async () => {
     const { one, other, pass, finish, heals } = await start(plan)
     good(await one.lock())

@@ -55,7 +55,11 @@ export class Failover {
       link?.attach({
         woken: () => this.#watch.wake(),
         fenced: () => {
-          if (!this.#stopped) this.absences.expect(index)
+          if (this.#stopped) return
+          // The changes in flight have lost their locks, so no silent brick is kept for them. After an
+          // outage TCP can take long to retransmit, while their other locks would block every client.
+          this.changes.clear()
+          this.absences.expect(index)
         },
       })
     }
