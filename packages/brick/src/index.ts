@@ -37,20 +37,6 @@ export const brickXlators: readonly AnyXlatorDefinition[] = [
 
 export { accessControl } from './features/access-control/index.ts'
 export { arbiter } from './features/arbiter/index.ts'
-export { ChangingFiles } from './features/index/changing-files.ts'
-export { changesAttributes, ChangingNames } from './features/index/changing-names.ts'
-export type { DirtyList } from './features/index/dirty-list.ts'
-export { withEntryWatches } from './features/index/entry-watches.ts'
-export type { HistoryMedium } from './features/index/history.ts'
-export { withPowerSafety } from './features/index/power-safety.ts'
-export {
-  CHANGED_KEPT_MS,
-  type GfidList,
-  RecentChanges,
-  UNSYNCED_KEPT_MS,
-} from './features/index/recent-changes.ts'
-export { TornFiles } from './features/index/torn-files.ts'
-export { WatchList } from './features/index/watch-list.ts'
 export { locks } from './features/locks/index.ts'
 export { upcall } from './features/upcall/index.ts'
 export { server, Server } from './server/index.ts'
@@ -79,10 +65,7 @@ export {
   type MoveReport,
   type MoveRequest,
 } from './storage/brick-move/protocol.ts'
-export { type ChangelogControl, serveJournal } from './storage/journal/changelog.ts'
-export { type BrickView, itemsIn } from './storage/journal/items.ts'
-export { Journal } from './storage/journal/journal.ts'
-export type { JournalStore } from './storage/journal/store.ts'
+export type { ChangelogControl } from './storage/journal/changelog.ts'
 export type { Omitted } from './storage/mirror/omissions.ts'
 export { BEHIND_FILE } from './storage/posix/custody.ts'
 export { posix } from './storage/posix/index.ts'
@@ -148,7 +131,4 @@ export { rebuildSnapshot } from './storage/snapshot-heal/rebuild.ts'
 export { repairSnapshot } from './storage/snapshot-heal/repair.ts'
 export type { SnapshotHeal } from './storage/snapshot-heal/sources.ts'
 export { entryFates, xattrFates } from './storage/state-table.ts'
-export { withUndoLog } from './storage/undo-log/index.ts'
-export type { Medium as UndoMedium } from './storage/undo-log/medium.ts'
-export { DiskProgress } from './storage/posix/disk/progress.ts'
-export { BrickServices, type DiskControl } from './services.ts'
+export { BrickServices } from './services.ts'

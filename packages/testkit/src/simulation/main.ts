@@ -1,9 +1,10 @@
 /** The runner of simulations, one seed after the other: `npm run simulate`. */
 
 import { parseArgs } from 'node:util'
-import { simulateGeoReplication } from './geo/session.ts'
+import { startCoverage } from './coverage.ts'
 import { SHAPE_NAMES } from './shapes.ts'
-import { simulate, type Simulation } from './simulate.ts'
+import type { Simulation } from './simulate.ts'
+import { sourceHash } from './sources.ts'
 
 /** Failing seeds that are printed with their problems, and with an excerpt of their history. */
 const REPORTS_MAX = 100
@@ -12,14 +13,15 @@ const PROBLEMS_MAX = 2
 const ALL_SHAPES = [...SHAPE_NAMES, 'geo-replication'] as const
 type AnyShape = (typeof ALL_SHAPES)[number]
 
-const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--seconds N] [--shape SHAPE]
+const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--seconds N] [--shape SHAPE] [--coverage]
        npm run simulate -- --seed N [--shape SHAPE]
 
 Runs seeds one after the other; prints those that fail, and how to run them again.
 
-  --from N       the first seed [1]
+  --from N       the first seed; 'source' is a hash of the simulated source [1]
   --seeds N      how many [100, or no limit with --seconds]
   --seconds N    starts no seed after this time
+  --coverage     prints the share of lines that ran, and the functions that no seed has called
   --seed N       this one only, with its history
   --shape SHAPE  ${ALL_SHAPES.join(', ')} [by the seed]
 `
@@ -29,6 +31,7 @@ function wordsOf(words: readonly string[]) {
     args: [...words],
     options: {
       help: { type: 'boolean' },
+      coverage: { type: 'boolean' },
       seed: { type: 'string' },
       from: { type: 'string', default: '1' },
       seeds: { type: 'string' },
@@ -55,6 +58,7 @@ async function main(): Promise<number> {
     say(`shapes: ${ALL_SHAPES.join(' ')}`)
     return 2
   }
+  if (values.from === 'source') values.from = String(sourceHash())
   const wrong = (['seed', 'from', 'seeds', 'seconds'] as const).find(key => {
     const text = values[key]
     return text !== undefined && !/^\d{1,15}$/.test(text)
@@ -68,11 +72,16 @@ async function main(): Promise<number> {
   const count = Number(
     values.seeds ?? (values.seconds === undefined ? 100 : Number.POSITIVE_INFINITY),
   )
-  return many({ from: Number(values.from), count, seconds }, shape)
+  const report = values.coverage === true ? await startCoverage() : undefined
+  const status = await many({ from: Number(values.from), count, seconds }, shape)
+  for (const line of (await report?.()) ?? []) say(line)
+  return status
 }
 
-function run(seed: number, shape: AnyShape | undefined): Promise<Simulation> {
-  return shape === 'geo-replication' ? simulateGeoReplication(seed) : simulate(seed, { shape })
+/** Imports the product only now, so that a measurement of coverage can begin first. */
+async function run(seed: number, shape: AnyShape | undefined): Promise<Simulation> {
+  if (shape !== 'geo-replication') return (await import('./simulate.ts')).simulate(seed, { shape })
+  return (await import('./geo/session.ts')).simulateGeoReplication(seed)
 }
 
 async function one(seed: number, shape: AnyShape | undefined): Promise<number> {

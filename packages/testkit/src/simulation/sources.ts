@@ -1,4 +1,4 @@
-/** The hash of the source that a simulation runs, from which CI derives its seeds. */
+/** The hash of the source that a simulation runs, from which each change gets seeds of its own. */
 
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'

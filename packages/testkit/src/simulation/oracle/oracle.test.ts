@@ -1,0 +1,80 @@
+/** The oracle on histories whose verdict is known. The mutants test it on real ones. */
+
+import { Errno, LockType } from '@ashlar/core'
+import { beforeEach, expect, it } from 'vitest'
+import { is } from './claims.ts'
+import { History } from './history.ts'
+import { judge } from './index.ts'
+
+let now: number
+let history: History
+beforeEach(() => {
+  now = 0
+  history = new History(() => now)
+})
+
+function call(client, fop, fields = {}, errno = 0) {
+  const added = history.begin({ client, observer: client, fop, open: undefined })
+  Object.assign(added, { gfid: 'file', ...fields })
+  now += 1
+  history.end(added, errno)
+}
+const write = (client, value, errno = 0) =>
+  call(client, 'writev', { writes: new Map([['cell', value]]) }, errno)
+const read = (client, value) => call(client, 'readv', { claims: [is('data', 'cell', value)] })
+const lock = (client, type, errno = 0) => {
+  const flock = { type: LockType[type], start: 0n, len: 1n, lkOwner: client }
+  const claims = [{ guarantee: 'free-lock', refute: () => undefined }]
+  call(client, 'lk', { lock: { flock, waits: false }, claims }, errno)
+}
+const broken = () =>
+  judge(history, { redundancy: 'replicas', hasQuorum: true }).map(({ guarantee }) => guarantee)
+
+it("allows another client's read to be a second old, but no older", () => {
+  write('one', 'old')
+  write('one', 'new')
+  read('other', 'old')
+  expect(broken()).toEqual([])
+  now += 1000
+  read('other', 'old')
+  expect(broken()).toEqual(['data'])
+})
+
+it('allows no old read to the writer, or under a lock', () => {
+  write('one', 'old')
+  write('one', 'new')
+  read('one', 'old')
+  lock('other', 'RDLCK')
+  read('other', 'old')
+  expect(broken()).toEqual(['data', 'data'])
+})
+
+it('lets a power failure undo a write only if it was not synced', () => {
+  write('one', 'synced')
+  call('one', 'fsync')
+  write('one', 'unsynced')
+  history.powerFailures.push(history.now())
+  now += 5000
+  for (const value of ['synced', 'unsynced']) read('other', value)
+  expect(broken()).toEqual([])
+  read('other', '-')
+  expect(broken()).toEqual(['data'])
+})
+
+it('lets a call fail only during an outage', () => {
+  const end = history.disturb('outage')
+  write('one', 'a', Errno.EIO)
+  end()
+  expect(broken()).toEqual([])
+  now += 5000
+  history.disturb('fault')
+  write('one', 'b', Errno.EIO)
+  expect(broken()).toEqual(['availability'])
+})
+
+it('finds a second holder, and a refusal of a free lock', () => {
+  lock('early', 'WRLCK', Errno.EAGAIN)
+  lock('one', 'RDLCK')
+  lock('other', 'WRLCK')
+  expect(broken()).toEqual(['free-lock', 'one-holder'])
+})
