@@ -48,3 +48,23 @@ it('lets the library close a file while it moves to a new graph', async () => {
   expect(cluster.hosts.bugs).toEqual([])
   expect(process.graph).not.toBe(old)
 })
+
+it("takes no size from an arbiter's notification", async () => {
+  const volumeOptions = {
+    'features.cache-invalidation': 'on',
+    'performance.cache-invalidation': 'on',
+  }
+  const plan = { ...makePlan(1, { shape: 'arbiter' }), clients: 2, volumeOptions }
+  const rig = await DirectedVolume.start(plan)
+  const [one, other] = [rig.client(0).volume, rig.client(1).volume]
+  await rig.finish(one.write('/f', 'old'))
+  const fds = await rig.finish(Promise.all([one.open('/f'), other.open('/f')]))
+  await rig.pass(3000)
+  // The arbiter's notification arrives last.
+  rig.cluster.network.set('client-0', 'brick-2', 'silent')
+  good(await rig.finish(other.top.ftruncate(other.ctx, { fd: fds[1], offset: 5 })))
+  await rig.pass(50)
+  rig.cluster.network.set('client-0', 'brick-2', 'good')
+  await rig.pass(50)
+  expect(good(await rig.finish(one.top.fstat(one.ctx, { fd: fds[0] }))).stat.size).toBe(5)
+})

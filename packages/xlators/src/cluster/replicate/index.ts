@@ -13,6 +13,7 @@ import {
   defineXlator,
   delay,
   Dict,
+  EMPTY_IATT,
   type EntryReply,
   Errno,
   type Failure,
@@ -582,6 +583,10 @@ class Replicate implements HealingXlator {
         if (inode !== undefined) this.#locking.contended(inode)
         return
       }
+      case 'cache-invalidation':
+        // An arbiter or a stale replica reports a size that caches must not take for the file's.
+        if (!event.change.stat.isRegular) return set.self.notify(event)
+        return set.self.notify({ ...event, change: { ...event.change, stat: EMPTY_IATT } })
       default:
         set.self.notify(event)
     }
