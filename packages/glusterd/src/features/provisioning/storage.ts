@@ -50,6 +50,8 @@ export class StorageCommands {
       await context.apply()
       return added
     })
+    // A survey between the commit and the server's `apply` lacks the directory.
+    this.#inventory.invalidate()
     const snapshot = await this.#inventory.snapshot()
     return viewOf(storage, snapshot, new Space(snapshot))
   }
