@@ -149,9 +149,9 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('a disk', TIMEOUT, () => {
       await until('the disk is released', WAIT_MS, () => spawnSync('umount', [path]).status === 0)
       await image.close()
 
-      // The mount namespace of a parallel test can keep the failed file system alive.
+      // The mount namespace of a parallel test can keep the failed file system, and its UUID, alive.
       sh(`cp --sparse=always ${path}.img ${path}.repaired`)
-      mount(`-o loop ${path}.repaired`, 'disk1')
+      mount(`-o loop${mkfs === 'xfs' ? ',nouuid' : ''} ${path}.repaired`, 'disk1')
       await run('volume start gv0 force')
       await until(
         'the brick is healed',
