@@ -21,7 +21,6 @@ import {
   type Gfid,
   GFID_BYTES,
   hasDataXattr,
-  Iatt,
   type Inode,
   inodeLoc,
   isBrickFault,
@@ -55,7 +54,7 @@ import {
 } from './inode-state.ts'
 import { superFastHash } from './read-hash.ts'
 import type { ReplicaSet } from './replica-set.ts'
-import { joinAttributes } from './reply-attributes.ts'
+import { type Changed, isCrossed, joinedStat, replyOfChange } from './reply-attributes.ts'
 import type { SplitBrainChoices } from './split-brain-choice.ts'
 import { gfidLoc } from './transaction/lock-calls.ts'
 
@@ -75,16 +74,6 @@ interface Identified {
   readonly gfid: Gfid
   readonly isDirectory: boolean
 }
-
-/** The replies to a change, by child. */
-interface Changed<R> {
-  readonly replies: readonly (R | Failure | undefined)[]
-  /** The bricks on which it has succeeded. */
-  readonly done: ChildMask
-  /** The fields of a reply that have the inode's attributes. */
-  readonly fields?: readonly string[]
-}
-const CHANGE_FIELDS = ['prestat', 'poststat']
 
 /** The part of an inode that a fop reads. */
 export type ReadKind = 'data' | 'metadata'
@@ -408,30 +397,11 @@ export class ReadSelector {
    * attributes come from its good replicas. Returns a promise only if no state is cached.
    */
   reply<R extends object>(ctx: Ctx, inode: Inode, changed: Changed<R>): R | Promise<R> {
+    const by = (state: InodeState | undefined): R =>
+      replyOfChange(this.#set, state, changed, members => this.choose(members, inode, ctx))
     const known = this.known(inode)
-    if (known !== undefined) return this.#replyBy(known, ctx, inode, changed)
-    return this.state(ctx, inode).then(state =>
-      this.#replyBy('ok' in state ? undefined : state, ctx, inode, changed),
-    )
-  }
-
-  #replyBy<R extends object>(
-    state: InodeState | undefined,
-    ctx: Ctx,
-    inode: Inode,
-    { replies, done, fields = CHANGE_FIELDS }: Changed<R>,
-  ): R {
-    const data = done & (state?.data ?? NO_CHILDREN)
-    const both = data & (state?.metadata ?? NO_CHILDREN)
-    const best = both || data || done & this.#set.dataBricks || done
-    const reply = replies[this.choose(best, inode, ctx)] as R
-    if (both !== NO_CHILDREN || state === undefined) return reply
-    const joined = { ...reply } as Record<string, unknown>
-    for (const field of fields.filter(each => each in reply)) {
-      const statOf = (index: number): Iatt => (replies[index] as R)[field as keyof R] as Iatt
-      joined[field] = joinAttributes(this.#set, state, done, statOf)
-    }
-    return joined as R
+    if (known !== undefined) return by(known)
+    return this.state(ctx, inode).then(state => by('ok' in state ? undefined : state))
   }
 
   /**
@@ -527,7 +497,9 @@ export class ReadSelector {
       this.forget(inode)
       return false
     })
-    return result
+    if (!isCrossed(state, set.up) || !('stat' in result)) return result
+    const stat = await joinedStat(set, ctx, state, { inode, fd: openFdOf(inode) })
+    return 'ok' in stat ? stat : { ...(result as R), stat }
   }
 }
 

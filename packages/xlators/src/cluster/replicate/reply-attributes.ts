@@ -1,12 +1,25 @@
 /**
- * An inode's attributes when no replica that replied is good for both data and metadata. Every reply
- * takes them from here: the kernel sends no read beyond the size that any of them has reported.
+ * The attributes in a reply, also when no replica is good for both data and metadata. A wrong size in
+ * any reply is as bad as wrong data: the kernel sends no read beyond it.
  */
 
-import type { Iatt } from '@ashlar/core'
+import { type Ctx, type Failure, Fd, type Iatt, Inode, type StatReply } from '@ashlar/core'
 import { type ChildMask, first, has, indices, NO_CHILDREN } from '@ashlar/formats'
+import { internalCtx } from '../shared/child-set.ts'
+import { failuresIn, succeeded, worstOf } from '../shared/replies.ts'
 import type { InodeState } from './inode-state.ts'
 import type { ReplicaSet } from './replica-set.ts'
+import { gfidLoc } from './transaction/lock-calls.ts'
+
+/** The replies to a change, by child. */
+export interface Changed<R> {
+  readonly replies: readonly (R | Failure | undefined)[]
+  /** The bricks on which it has succeeded. */
+  readonly done: ChildMask
+  /** The fields of a reply that have the inode's attributes. */
+  readonly fields?: readonly string[]
+}
+const CHANGE_FIELDS = ['prestat', 'poststat']
 
 /** Joins the owner and mode of one replica with the size of another. `done` have replied. */
 export function joinAttributes(
@@ -31,4 +44,47 @@ export function joinAttributes(
   // The good replica may be down. With size 0 a program would see an empty file instead of EIO.
   if (sized === NO_CHILDREN && holders !== dataBricks) stat.size ||= 1
   return stat
+}
+
+/** `state` is undefined if it cannot be read. `choose` picks one of equally good bricks. */
+export function replyOfChange<R extends object>(
+  set: ReplicaSet,
+  state: InodeState | undefined,
+  { replies, done, fields = CHANGE_FIELDS }: Changed<R>,
+  choose: (members: ChildMask) => number,
+): R {
+  const data = done & (state?.data ?? NO_CHILDREN)
+  const metadata = done & (state?.metadata ?? NO_CHILDREN)
+  const both = data & metadata
+  // The xdata of a reply can have the mode and xattrs, so metadata comes before data.
+  const reply = replies[choose(both || metadata || data || done & set.dataBricks || done)] as R
+  if (both !== NO_CHILDREN || state === undefined) return reply
+  const joined = { ...reply } as Record<string, unknown>
+  for (const field of fields.filter(each => each in reply)) {
+    const statOf = (index: number): Iatt => (replies[index] as R)[field as keyof R] as Iatt
+    joined[field] = joinAttributes(set, state, done, statOf)
+  }
+  return joined as R
+}
+
+/** True if, among `members`, the good data and the good metadata are on different bricks. */
+export function isCrossed({ data, metadata }: InodeState, members: ChildMask): boolean {
+  const hasEach = (data & members) !== NO_CHILDREN && (metadata & members) !== NO_CHILDREN
+  return hasEach && (data & metadata & members) === NO_CHILDREN
+}
+
+/** Queries the attributes of a crossed inode. An unlinked file is reachable only through `fd`. */
+export async function joinedStat(
+  set: ReplicaSet,
+  ctx: Ctx,
+  state: InodeState,
+  { inode, fd }: { readonly inode: Inode; readonly fd: Fd | undefined },
+): Promise<Iatt | Failure> {
+  const caller = internalCtx(ctx, ctx.lkOwner)
+  const replies = await set.onAll(set.up & (state.data | state.metadata), child =>
+    fd === undefined ? child.stat(caller, { loc: gfidLoc(inode) }) : child.fstat(caller, { fd }),
+  )
+  const done = succeeded(replies)
+  if (!isCrossed(state, done)) return worstOf(failuresIn(replies))
+  return joinAttributes(set, state, done, index => (replies[index] as StatReply).stat)
 }

@@ -76,13 +76,23 @@ describe('replicate', () => {
     },
   )
 
-  test('setattr joins the size of one replica with the owner of another', async () => {
+  test('replies join the size of one replica with the owner of another', async () => {
     await writeWithoutFirst()
     good(await bricks.brick(0).setattr('/f', SetAttr.GID, { gid: process.getgid() || 7 }))
     for (const accused of [1, 2]) await bricks.blame(0, '/f', accused, [0, 1, 0])
     const { volume } = await bricks.join(replicate, NO_HEALS)
     const { poststat } = good(await volume.setattr('/f', SetAttr.MODE, { mode: 0o600 }))
-    expect(poststat).toMatchObject({ size: TEXT.length, gid: process.getgid() || 7 })
+    const { top, ctx } = volume
+    const fd = await volume.open('/f')
+    const stats = [
+      poststat,
+      good(await top.stat(ctx, { loc: await volume.loc('/f') })).stat,
+      good(await top.fstat(ctx, { fd })).stat,
+      good(await top.readv(ctx, { fd, offset: 0, size: 1, flags: 0 })).stat,
+    ]
+    fd.unref()
+    for (const stat of stats)
+      expect(stat).toMatchObject({ size: TEXT.length, gid: process.getgid() || 7 })
   })
 
   test('no reply calls a file empty while its only good replica is down', async () => {
