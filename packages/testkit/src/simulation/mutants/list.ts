@@ -43,6 +43,15 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   [`${DISPERSE}/heal/index.ts`]: [
     ['new-fragment-is-not-marked', 'async markEmpty(brick: string): Promise<Failure | undefined> {', 'async markEmpty(brick: string) {\n    return undefined'],
   ],
+  [`${DISPERSE}/inspect.ts`]: [
+    ['any-fragment-gives-attributes', 'const common = own[first(equal)] as Iatt', 'const common = own[0] as Iatt\n    if (common.size === 0) return common'],
+  ],
+  [`${REPLICATE}/index.ts`]: [
+    ['arbiter-size-is-cached', 'if (!event.change.stat.isRegular) return', 'return'],
+  ],
+  'formats/src/current-replicas.ts': [
+    ['self-blame-is-a-vote', 'all.map((accusers, index) => without(accusers, only(index)))', 'all'],
+  ],
   [`${DISTRIBUTE}/locate.ts`]: [
     ['deleted-file-is-not-located', 'volume.files.subvolumeOf(inode)', 'undefined'],
   ],
@@ -53,6 +62,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['unlock-overtakes-writes', 'await this.#settled(args.fd.inode)\n    return this.#child.lk(', 'return this.#child.lk('],
   ],
   [`${CACHES}/md-cache/index.ts`]: [
+    ['rename-reply-hides-a-write', 'inode.fdCount > 0', 'false'],
     ['lock-keeps-attributes', 'this.#cache.locked(inode)', ''],
   ],
   [`${CACHES}/md-cache/attribute-cache.ts`]: [
