@@ -496,6 +496,21 @@ describe('a change by another client', () => {
     expect(pages()).toEqual([undefined, undefined])
   })
 
+  test('makes the mount poll only the open files that fail, and ever less often', async () => {
+    const { graph, bridge, kernel, pass, run, writer } = await start()
+    const { gfid } = await run(writer.write('/d/damaged', 'old'))
+    for (const path of ['/d/f', '/d/damaged']) await run(kernel.open(path))
+    const { lookup } = graph.top
+    const counts = { good: 0, damaged: 0 }
+    graph.top.lookup = async (ctx, args) => {
+      counts[args.loc.gfid === gfid ? 'damaged' : 'good'] += 1
+      return args.loc.gfid === gfid ? failure(Errno.EIO) : lookup(ctx, args)
+    }
+    bridge.graphEvent({ kind: 'watches-lost' })
+    await pass(300_000)
+    expect(counts).toEqual({ good: 1, damaged: 7 })
+  })
+
   test('drops the pages of a mapping that has caused no request for an hour', async () => {
     const { kernel, overwrite, pass, run } = await start()
     const file = await run(kernel.open('/d/f'))

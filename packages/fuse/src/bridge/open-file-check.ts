@@ -21,14 +21,18 @@ import type { BridgeState } from './state.ts'
 
 /** The bricks of a volume come and go together, and one check serves them all. */
 const GATHER_MS = 500
-/** The pause before the files are checked again if some were unreachable. */
-const RETRY_MS = 3000
+/** The pause before unreachable files are checked again. It doubles up to the regular interval. */
+const RETRY_FIRST_MS = 3000
 const PARALLEL_LOOKUPS = 16
 
 export class OpenFileCheck {
   readonly #state: BridgeState
   #timer: Timer | undefined
   #dueAt = Number.POSITIVE_INFINITY
+  /** When all files must be checked again. Until then, only those that were unreachable are. */
+  #allDueAt = 0
+  #unreachable = new Set<Node>()
+  #retryMs = RETRY_FIRST_MS
   #running = false
   #stopped = false
 
@@ -38,6 +42,8 @@ export class OpenFileCheck {
 
   /** Call when the mount begins to serve, and whenever it may have missed a notification. */
   request(): void {
+    this.#allDueAt = 0
+    this.#retryMs = RETRY_FIRST_MS
     this.#schedule(GATHER_MS)
   }
 
@@ -54,26 +60,33 @@ export class OpenFileCheck {
     this.#dueAt = dueAt
     this.#timer = env.clock.after(ms, () => {
       this.#dueAt = Number.POSITIVE_INFINITY
-      if (this.#running) this.request()
+      if (this.#running) this.#schedule(GATHER_MS)
       else this.#run().catch(onBug(env, 'checking the open files'))
     })
   }
 
   async #run(): Promise<void> {
-    const nodes = new Set([...this.#state.files].map(({ node }) => node))
-    const files = [...nodes].filter(({ cache }) => cache.stat?.isRegular === true)
-    let next = WATCHED_CACHE_MS
+    const { env, files } = this.#state
+    let nodes = this.#unreachable
+    if (env.clock.monotonic() >= this.#allDueAt) {
+      this.#allDueAt = env.clock.monotonic() + WATCHED_CACHE_MS
+      nodes = new Set([...files].map(({ node }) => node))
+    }
+    this.#unreachable = new Set()
     this.#running = true
-    await forEachConcurrently(files, PARALLEL_LOOKUPS, async node => {
-      if (!(await this.#check(node))) next = RETRY_MS
+    await forEachConcurrently([...nodes], PARALLEL_LOOKUPS, async node => {
+      if (!(await this.#check(node))) this.#unreachable.add(node)
     }).finally(() => (this.#running = false))
-    this.#schedule(next)
+    this.#schedule(Math.max(GATHER_MS, this.#allDueAt - env.clock.monotonic()))
+    if (this.#unreachable.size === 0) return
+    this.#schedule(this.#retryMs)
+    this.#retryMs = Math.min(2 * this.#retryMs, WATCHED_CACHE_MS)
   }
 
   /** Returns false if the file's bricks cannot be reached. */
   async #check({ gfid, cache, inode, opened }: Node): Promise<boolean> {
     const { graph, handover, invalidations } = this.#state
-    if (this.#stopped || opened === 0) return true
+    if (this.#stopped || opened === 0 || cache.stat?.isRegular !== true) return true
     if (handover !== undefined) return false
     const loc = { ...inodeLoc(graph.inodes.find(gfid) ?? graph.inodes.create()), gfid }
     const reply = await graph.top.lookup(ROOT_CTX, { loc })
