@@ -117,7 +117,7 @@ export const LONG_COSTS = {
   'interop/quota.long.test.ts': { 'goes from GlusterFS': 60, 'has limits on type': 150, rest: 130 },
   'interop/rebalance.long.test.ts': 110,
   'interop/shard.long.test.ts': { 'goes from GlusterFS': 50, rest: 90 },
-  'packages/testkit/src/simulation/known-issues.long.test.ts': 5,
+  'packages/testkit/src/simulation/known-issues.long.test.ts': 20,
 }
 
 /** A quick file with `longOnly` or `longCases` tests is a part too. This is its cost unless it has a row. */
