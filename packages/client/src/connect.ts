@@ -125,6 +125,7 @@ class Link {
         ...(options.subdirectory !== undefined && { subdirectory: options.subdirectory }),
         volfileId: options.volume,
         volfileServer: () => this.#source.host,
+        newestVolfile: () => this.#source.newest(),
         volfileOutdated: () => {
           if (!this.#host.isSwitching) this.#source.tryNextServer?.()
         },

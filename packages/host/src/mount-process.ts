@@ -83,6 +83,7 @@ export class MountProcess {
         name: options.processName ?? 'fuse',
         volfileId: options.volfileId,
         volfileServer: () => this.#source.host,
+        newestVolfile: () => this.#source.newest(),
         volfileOutdated: () => {
           if (!this.#host.isSwitching) this.#source.tryNextServer?.()
         },

@@ -54,11 +54,14 @@ export interface VolfileSource {
   stop(): void
   /** The volfile is outdated, so the server in use may be cut off from its pool. */
   tryNextServer?(): void
+  /** See `ProcessInfo.newestVolfile`. */
+  newest(): Promise<string | undefined>
 }
 
 /** A file, read once. */
 export class FileVolfileSource implements VolfileSource {
   readonly #path: string
+  #text: string | undefined
 
   constructor(path: string) {
     this.#path = path
@@ -66,7 +69,8 @@ export class FileVolfileSource implements VolfileSource {
 
   start(listener: VolfileListener): void {
     try {
-      listener.volfile(readFileSync(this.#path, 'utf8'))
+      this.#text = readFileSync(this.#path, 'utf8')
+      listener.volfile(this.#text)
     } catch (error) {
       const { code = '', message } = error as NodeJS.ErrnoException
       listener.failed(`${this.#path} cannot be read: ${message}`, true, errnoFromName(code))
@@ -74,6 +78,10 @@ export class FileVolfileSource implements VolfileSource {
   }
 
   stop(): void {}
+
+  async newest(): Promise<string | undefined> {
+    return this.#text
+  }
 }
 
 export type ServiceGraph = 'uncached' | 'check'

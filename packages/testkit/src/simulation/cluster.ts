@@ -200,7 +200,8 @@ export class SimulatedCluster {
   async addClient(): Promise<SimulatedClient> {
     const name = `client-${this.clients.length}`
     const top = this.#options.topOf?.(name)
-    const info = { name: 'gfapi', watchesChanges: this.plan.notifications }
+    const newestVolfile = async (): Promise<string> => clientVolfile(this.definition, 'trusted')
+    const info = { name: 'gfapi', watchesChanges: this.plan.notifications, newestVolfile }
     const client = this.#client(name, info, top)
     this.clients.push(client)
     await this.update(client)

@@ -1,6 +1,9 @@
 /** Directed tests of the faults that random seeds have found. */
 
 import { Volume } from '@ashlar/client'
+import { Errno, LINKTO_KEY, SetAttr } from '@ashlar/core'
+import { changed } from '@ashlar/glusterd/volumes'
+import { lsetxattr } from '@ashlar/sys/model'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { withOptions } from './definition.ts'
@@ -67,4 +70,44 @@ it("takes no size from an arbiter's notification", async () => {
   rig.cluster.network.set('client-0', 'brick-2', 'good')
   await rig.pass(50)
   expect(good(await rig.finish(one.top.fstat(one.ctx, { fd: fds[0] }))).stat.size).toBe(5)
+})
+
+/** Adds a replica set, of which only the first client learns. */
+async function withLateClient(shape: string) {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape }), clients: 2 })
+  const { cluster } = rig
+  const { bricks } = cluster.definition
+  const added = Array.from({ length: rig.cluster.plan.setSize }, (_, index) =>
+    cluster.newBrick(`gv0-client-${bricks.length + index}`),
+  )
+  await rig.finish(rig.client(1).volume.write('/f', 'old'))
+  cluster.publish(changed(cluster.definition, { bricks: [...bricks, ...added] }))
+  for (const brick of cluster.bricks.slice(bricks.length)) await cluster.startBrick(brick)
+  await rig.finish(cluster.update(rig.client(0)))
+  return { rig, early: rig.client(0).volume, late: rig.client(1).volume }
+}
+
+it.each(['replica-3', 'distribute'])(
+  'lets a late client of %s neither read nor remove a new linkto file',
+  async shape => {
+    const { rig, early, late } = await withLateClient(shape)
+    good(await rig.finish(early.mkdir('/d')))
+    const outcomes = new Set()
+    for (const name of 'abcdefghijklmnopqrstuvwx') {
+      await rig.finish(early.write(`/d/${name}.tmp`, 'old'))
+      good(await rig.finish(early.rename(`/d/${name}.tmp`, `/d/${name}`)))
+      outcomes.add(await rig.finish(late.read(`/d/${name}`).catch(({ message }) => message)))
+    }
+    expect(outcomes).toContain(`errno ${Errno.ENOTCONN}`)
+    expect(outcomes).not.toContain('')
+  },
+)
+
+it("fails a late client's write to a file that migrates to the second subvolume", async () => {
+  const { rig, early, late } = await withLateClient('replica-3')
+  const fd = await rig.finish(late.open('/f'))
+  good(await rig.finish(early.setattr('/f', SetAttr.MODE, { mode: 0o3644 })))
+  for (const { path } of rig.cluster.bricks.slice(0, 3))
+    lsetxattr(`${path}/f`, LINKTO_KEY, Buffer.from('gv0-replicate-1\0'))
+  expect(errnoOf(await rig.finish(late.writeFd(fd, 'new')))).toBe(Errno.ENOTCONN)
 })

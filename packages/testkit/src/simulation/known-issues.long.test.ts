@@ -5,7 +5,6 @@
 
 import { lsetxattr, SECTOR_BYTES } from '@ashlar/sys/model'
 import { Errno } from '@ashlar/core'
-import { changed } from '@ashlar/glusterd/volumes'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { SimulatedCluster } from './cluster.ts'
@@ -203,24 +202,6 @@ knownFault(KnownFault.UNLISTED, [], async () => {
   for (const index of BRICKS) await cluster.startBrick(index)
   await rig.pass()
   return differences(cluster)
-})
-
-knownFault(KnownFault.LATE_CLIENT, [], async () => {
-  const { rig, clients } = await twoClients()
-  const { cluster } = rig
-  const added = BRICKS.map(index => cluster.newBrick(`gv0-client-${3 + index}`))
-  cluster.publish(changed(cluster.definition, { bricks: [...cluster.definition.bricks, ...added] }))
-  for (const brick of cluster.bricks) await cluster.startBrick(brick)
-  await rig.finish(cluster.update(clients[0]))
-  const [early, late] = clients.map(({ volume }) => volume)
-  good(await rig.finish(early.mkdir('/d')))
-  const empty = []
-  for (const name of 'abcdefgh') {
-    await rig.finish(early.write(`/d/${name}.tmp`, OLD))
-    good(await rig.finish(early.rename(`/d/${name}.tmp`, `/d/${name}`)))
-    if ((await rig.finish(late.read(`/d/${name}`).catch(() => 'failed'))) === '') empty.push(name)
-  }
-  return empty
 })
 
 test('self-heal completes a deletion on disperse that a crash interrupts while a brick is outdated', async () => {

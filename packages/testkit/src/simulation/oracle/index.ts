@@ -27,8 +27,6 @@ const BLAME_MS = 1100
 const WAIT_MS_MAX = 15_000
 /** These wait for the writes that write-behind holds. */
 const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync'])
-/** The id in a call's text whose attributes are those of a linkto file. */
-const LINKTO_SEEN = /\w{8}(?= mode 1000 )/g
 const LOST_FILE = new Set<number>([Errno.ENOENT, Errno.ESTALE, Errno.EBADF, Errno.EBADFD])
 
 /** What the volume's type adds to the guarantees, or takes from them. */
@@ -42,17 +40,7 @@ export function judge(history: History, terms: Terms): Finding[] {
   const oracle = new Oracle(history, terms)
   const findings = history.calls.flatMap(call => oracle.judge(call))
   findings.push(...(terms.hasQuorum ? judgeLocks(history) : []))
-  // A late client goes on to read and write the linkto file, and others miss those writes.
-  const misled = history.calls.flatMap(({ client, text, started, ended }) =>
-    history.during(client, started, ended, 'old-graph').length > 0
-      ? (text.match(LINKTO_SEEN) ?? [])
-      : [],
-  )
-  return findings.map(finding =>
-    finding.subjects.some(id => misled.includes(id))
-      ? { ...finding, known: KnownFault.LATE_CLIENT }
-      : finding,
-  )
+  return findings
 }
 
 /** After all is healed: the durable files that are not among `found`, and that no call can have deleted. */

@@ -12,6 +12,4 @@ export const KnownFault = {
   LINK_COUNT: 'a replica that has missed a link or rename reports a wrong link count',
   BLACKOUT: 'a blackout leaves replicas that differ in unsynced bytes',
   UNLISTED: 'a power failure on btrfs leaves a changelog that no heal index lists',
-  LATE_CLIENT:
-    'a client that has not learnt of the second subvolume takes a linkto file for the file',
 } as const

@@ -3,7 +3,16 @@
  * one.
  */
 
-import { type Ctx, Errno, inodeLoc, type Loc, type LookupReply, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  delay,
+  Errno,
+  inodeLoc,
+  type Loc,
+  type LookupReply,
+  parseVolfile,
+  type Subvolume,
+} from '@ashlar/core'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
@@ -15,6 +24,26 @@ import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts
 export interface Found {
   readonly child: Subvolume
   readonly reply: LookupReply
+}
+
+/** How long a lookup waits for the newest volfile. */
+const VOLFILE_MS = 2000
+
+/**
+ * True if one of `links` may lead to a subvolume that add-brick has added, and that this client has not
+ * learnt of yet. Removing that linkto file would hide the file from the other clients.
+ */
+export async function mayLeadToNewSubvolume(
+  volume: Distribution,
+  links: readonly Found[],
+): Promise<boolean> {
+  const { env, graph } = volume.self
+  const unknown = links
+    .filter(({ reply }) => linktoTarget(volume, reply.xdata) === undefined)
+    .map(({ reply }) => reply.xdata?.getString(volume.linktoKey))
+  if (unknown.length === 0 || graph.process.newestVolfile === undefined) return false
+  const text = await Promise.race([graph.process.newestVolfile(), delay(env.clock, VOLFILE_MS)])
+  return text === undefined || parseVolfile(text).nodes.some(({ name }) => unknown.includes(name))
 }
 
 /**
@@ -58,6 +87,7 @@ async function layoutIsStale(
   hashed: Subvolume,
 ): Promise<boolean> {
   if (parent === undefined) return true
+  if (volume.single) return false
   const range = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
   return hashesElsewhere(volume, name, hashed, range)
 }

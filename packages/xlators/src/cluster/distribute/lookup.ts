@@ -42,7 +42,7 @@ import { finishReplacing, healDirectory } from './heal.ts'
 import { printRange } from './layout.ts'
 import { rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
-import { dropStaleLinks, type Found, repairLinkto } from './linkto-repair.ts'
+import { dropStaleLinks, type Found, mayLeadToNewSubvolume, repairLinkto } from './linkto-repair.ts'
 import { healNewSubdirectories } from './subdirectories.ts'
 import {
   COMMIT_HASH_MS_MAX,
@@ -83,6 +83,9 @@ async function lookupSingle(
   const child = volume.children[0] as Subvolume
   const reply = await child.lookup(ctx, args)
   if (!reply.ok) return reply
+  // It is left over from a removed subvolume, or leads to one that has just been added.
+  if (isLinkto(volume, reply.stat, reply.xdata))
+    return lookupEverywhere(volume, ctx, args, [{ child, reply }])
   if (!reply.postparent.isEmpty) asDirectory(reply.postparent)
   if (reply.stat.isDirectory) {
     asDirectory(reply.stat)
@@ -305,6 +308,7 @@ async function lookupEverywhere(
     const missed = attempts === 1 && volume.volumeCommitHash !== 0 && failures.every(isGone)
     if (missed || (moving && attempts < ATTEMPTS_MAX))
       return lookupEverywhere(volume, ctx, args, [], attempts + 1)
+    if (await mayLeadToNewSubvolume(volume, links)) return failure(Errno.ENOTCONN)
     await dropStaleLinks(volume, ctx, args.loc, links)
     if (failures.every(isGone)) volume.absent.add(args.loc, layout)
     return worstFailure(failures.length > 0 ? failures : [failure(Errno.ENOENT)])

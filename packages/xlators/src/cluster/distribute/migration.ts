@@ -68,7 +68,17 @@ export function onFile<F extends FopName>(
   ctx: Ctx,
   fop: FileFop<F>,
 ): Promise<Reply<F>> {
-  return volume.single ? fop.call(volume.children[0] as Subvolume) : follow(volume, ctx, fop)
+  if (!volume.single) return follow(volume, ctx, fop)
+  const child = volume.children[0] as Subvolume
+  return fop.call(child).then(reply => {
+    const stat = reply.ok ? telltale(reply, false) : undefined
+    const phase = stat && markedPhase(stat)
+    if (phase === undefined) return reply
+    // The file may be migrating to a subvolume that this client has not learnt of yet.
+    return destinationOf(volume, ctx, fop, child, phase).then(found =>
+      found !== undefined && 'ok' in found ? found : reply,
+    )
+  })
 }
 
 async function follow<F extends FopName>(

@@ -201,3 +201,14 @@ it('a file is found after remove-brick has renamed the subvolume that its linkto
     )
   }
 })
+
+it('the last subvolume drops a linkto file that leads to a removed one', async () => {
+  const bricks = await BrickSet.start({ count: 1 })
+  onTestFinished(() => bricks.stop())
+  const xdata = bricks.brick(0).fresh().setString(LINKTO_KEY, bricks.childName(1))
+  good(await bricks.brick(0).mknod('/f', 0o101000, xdata))
+  const { volume } = await bricks.join(distribute)
+  expect(errnoOf(await volume.lookup('/f'))).toBe(Errno.ENOENT)
+  await volume.write('/f', 'restored')
+  expect(await volume.names('/')).toContain('f')
+})
