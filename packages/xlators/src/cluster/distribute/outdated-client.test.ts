@@ -5,6 +5,7 @@ import {
   defineXlator,
   Dict,
   Errno,
+  failure,
   LINKTO_KEY,
   MdataFlag,
   type OpTime,
@@ -211,4 +212,20 @@ it('the last subvolume drops a linkto file that leads to a removed one', async (
   expect(errnoOf(await volume.lookup('/f'))).toBe(Errno.ENOENT)
   await volume.write('/f', 'restored')
   expect(await volume.names('/')).toContain('f')
+})
+
+it('a rename fails before it changes anything if a full brick cannot store the linkto file', async () => {
+  const { bricks, client, join, hashedOf } = await setUp()
+  const names = Array.from({ length: 20 }, (_, n) => `f${n}`)
+  const [one, two] = names.filter(name => hashedOf(name) === 0)
+  const target = names.find(name => hashedOf(name) === 1)
+  const { volume } = client
+  await volume.write(`/${one}`, 'old')
+  good(await volume.rename(`/${one}`, `/${target}`))
+  await volume.write(`/${two}`, 'new')
+  client.faultInjector(1).interfere(fop => (fop === 'mknod' ? failure(Errno.ENOSPC) : undefined))
+  expect(errnoOf(await volume.rename(`/${two}`, `/${target}`))).toBe(Errno.ENOSPC)
+  await bricks.leave(client)
+  const other = (await join()).volume
+  expect([await other.read(`/${two}`), await other.read(`/${target}`)]).toEqual(['new', 'old'])
 })

@@ -190,16 +190,8 @@ async function renameLocked(
   }
   const root = internalCtx(ctx)
   // The order keeps the data reachable under a name at every step.
-  const gfid = args.oldloc.gfid
   if (targetHashed !== sourceHashed) {
-    const failed = await makeLinkto(volume, ctx, {
-      loc: args.oldloc,
-      gfid,
-      on: targetHashed,
-      to: sourceCached,
-      force: true,
-      ...(places.owner === undefined ? {} : { owner: places.owner }),
-    })
+    const failed = await forceLinkto(volume, ctx, args.oldloc, places)
     if (failed !== undefined) return failed
   }
   const link = (): Promise<Reply<'link'>> =>
@@ -338,7 +330,7 @@ async function moveLinkto(
   args: RenameArgs,
   places: Places,
 ): Promise<RenameReply | Failure | undefined> {
-  const { sourceCached, targetCached, targetHashed } = places
+  const { targetCached, targetHashed } = places
   const moved = await targetHashed.rename(ctx, args)
   // If the old target is on the hashed subvolume, only this rename can replace it.
   if (moved.ok || targetCached === targetHashed) return moved
@@ -347,15 +339,24 @@ async function moveLinkto(
     path: args.newloc.path,
     errno: moved.errno,
   })
-  const failed = await makeLinkto(volume, ctx, {
-    loc: { ...args.newloc, inode: args.oldloc.inode },
-    gfid: args.oldloc.gfid,
-    on: targetHashed,
-    to: sourceCached,
-    force: true,
-    ...(places.owner === undefined ? {} : { owner: places.owner }),
-  })
+  const failed = await forceLinkto(volume, ctx, renamedLoc(args), places)
   return failed === undefined ? undefined : moved
+}
+
+/** Creates the source's linkto file under the name of `loc`, on the target's hashed subvolume. */
+function forceLinkto(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  { sourceCached, targetHashed, owner }: Places,
+): Promise<Failure | undefined> {
+  const request = { loc, gfid: loc.gfid, on: targetHashed, to: sourceCached, force: true }
+  return makeLinkto(volume, ctx, owner === undefined ? request : { ...request, owner })
+}
+
+/** The source under the target's name. */
+function renamedLoc({ oldloc: { gfid, inode }, newloc }: RenameArgs): Loc {
+  return { ...newloc, gfid, inode }
 }
 
 async function renameInPlace(
@@ -372,24 +373,32 @@ async function renameInPlace(
     (targetCached === undefined || targetCached === sourceCached)
   )
     return tidy(await locks.finish<'rename'>(ctx, sourceCached, { fop: 'rename', args }))
-  // The target's linkto file is replaced afterwards, so that a failed rename leaves it intact.
+  // The target's linkto file is replaced afterwards, so that a failed rename leaves it intact. Its
+  // successor is created first: a full brick could not do that later, and no lookup would find the file.
+  const root = internalCtx(ctx)
+  const prepares = targetHashed !== sourceCached && targetHashed !== sourceHashed
+  const unprepared = prepares ? await forceLinkto(volume, root, args.oldloc, places) : undefined
+  if (unprepared !== undefined) return unprepared
+  const abandon = async (failed: Failure): Promise<Failure> => {
+    if (prepares) await removeLinkto(ctx, args.oldloc, targetHashed)
+    return failed
+  }
   const reply = await sourceCached.rename(ctx, args)
   if (!reply.ok) {
     if (isOutcomeUnknown('rename', reply)) recoverLater(volume, ctx, args, places)
-    return reply
+    return abandon(reply)
   }
   const uncommitted = await syncOrRecover(volume, ctx, args, places, [sourceCached, args.newloc])
-  if (uncommitted !== undefined) return uncommitted
-  const root = internalCtx(ctx)
+  if (uncommitted !== undefined) return abandon(uncommitted)
   const refused = await dropTarget(root, args, places)
   if (refused !== undefined) {
     const undone = !refused.open && (await rollBackRename(volume, root, args, places))
     if (!undone) recoverLater(volume, ctx, args, places)
-    return refused.failure
+    return abandon(refused.failure)
   }
   const [unfinished] = await Promise.all([
     syncOrRecover(volume, ctx, args, places, [separateTarget(places), args.newloc]),
-    targetHashed === sourceCached ? undefined : replaceLinkto(volume, root, args, places, reply),
+    targetHashed === sourceCached ? undefined : replaceLinkto(volume, root, args, places),
     sourceHashed === targetHashed ? undefined : dropSourceLinkto(ctx, args, places),
   ])
   return unfinished ?? tidy(reply)
@@ -428,16 +437,10 @@ async function replaceLinkto(
   volume: Distribution,
   root: Ctx,
   args: RenameArgs,
-  { sourceCached, sourceHashed, targetHashed }: Places,
-  { stat: { uid, gid } }: RenameReply,
+  places: Places,
 ): Promise<void> {
-  const { oldloc, newloc } = args
-  const linkto = { gfid: oldloc.gfid, on: targetHashed, to: sourceCached, owner: { uid, gid } }
-  if (targetHashed !== sourceHashed)
-    await makeLinkto(volume, root, { ...linkto, loc: oldloc, force: true })
-  const moved = await targetHashed.rename(root, args)
-  const loc = { ...newloc, inode: oldloc.inode }
-  if (!moved.ok) await makeLinkto(volume, root, { ...linkto, loc, force: true })
+  const moved = await places.targetHashed.rename(root, args)
+  if (!moved.ok) await forceLinkto(volume, root, renamedLoc(args), places)
 }
 
 /** Removes the old name's linkto file, unless the rename has moved it. */
