@@ -17,8 +17,8 @@ function symbolTable() {
 const symbols = symbolTable()
 
 test.skipIf(symbols === undefined)('no required function is newer than glibc 2.28', () => {
-  const names = readdirSync(import.meta.dirname)
-    .filter(file => !file.endsWith('.test.ts'))
+  const names = readdirSync(import.meta.dirname, { recursive: true })
+    .filter(file => file.endsWith('.ts') && !file.endsWith('.test.ts'))
     .map(file => readFileSync(`${import.meta.dirname}/${file}`, 'utf8'))
     .flatMap(source => [...source.matchAll(/\bnative\(\s*'[^(']*?(\w+)\(/g)].map(match => match[1]))
   expect(names).toContain('statx')
