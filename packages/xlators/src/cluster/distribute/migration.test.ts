@@ -4,9 +4,11 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { locks, posix } from '@ashlar/brick'
 import {
+  defineXlator,
   Dict,
   entryLoc,
   Errno,
+  failure,
   type Fd,
   Iatt,
   inodeLoc,
@@ -32,13 +34,15 @@ import { NameHash } from './hash.ts'
 
 const WHOLE = { whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'owner', type: LockType.WRLCK }
 
-async function setUp(flags: number = OpenFlag.RDWR) {
+async function setUp(flags: number = OpenFlag.RDWR, above = []) {
   const home = mkdtempSync(`${tmpdir()}/ashlar-migration-`)
   const bricks: SocketBrick[] = []
   for (const i of [0, 1]) {
     mkdirSync(`${home}/${i}`)
     bricks.push(
-      await SocketBrick.start({ layers: [[posix, { directory: `${home}/${i}` }], locks] }),
+      await SocketBrick.start({
+        layers: [[posix, { directory: `${home}/${i}` }], locks, ...above],
+      }),
     )
   }
   const clients = bricks.map(
@@ -168,6 +172,26 @@ it.each(['stub', 'unlinked', 'migrated back'])('an open file follows its data: %
   good(await client.writeFd(fd, 'ab'))
   expect((await read(fd)).data.toString()).toBe('ab23456789')
   expect(onDisk(stage === 'migrated back' ? first : second)).toBe('ab23456789')
+})
+
+it('does not take a stub for the file when its linkto xattr cannot be read', async () => {
+  let unreadable = false
+  const disk = defineXlator({
+    type: 'test/disk',
+    options: {},
+    create: self => ({
+      fgetxattr: async (ctx, args) =>
+        unreadable ? failure(Errno.EIO) : self.child.fgetxattr(ctx, args),
+    }),
+  })
+  const { client, fd, migrator, direct, second } = await setUp(OpenFlag.RDWR, [disk])
+  const read = () => client.top.readv(client.ctx, { fd, size: 99, offset: 0, flags: 0 })
+  await migrator.run()
+  good(await direct[second]!.unlink('/f'))
+  unreadable = true
+  expect(errnoOf(await read())).toBe(Errno.EIO)
+  unreadable = false
+  expect(errnoOf(await read())).toBe(Errno.ESTALE)
 })
 
 it.each(['stub', 'unlinked'])(

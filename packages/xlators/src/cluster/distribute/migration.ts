@@ -22,6 +22,7 @@ import {
   type Iatt,
   type Inode,
   inodeLoc,
+  isBrickFault,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
@@ -335,6 +336,7 @@ export async function destinationOf(
   if (found.ok && markedPhase(found.stat) === undefined) {
     const args = { loc: inodeLoc(inode), name: volume.linktoKey }
     const read = await source.getxattr(internalCtx(ctx), args)
+    if (!read.ok && isBrickFault('getxattr', read) && !isGone(read)) return read
     xattrs = read.ok ? read.dict : undefined
   }
   if (xattrs?.has(volume.linktoKey) === true) {
@@ -350,7 +352,8 @@ export async function destinationOf(
   if (elsewhere !== undefined || phase === 'copying' || fd === undefined) return elsewhere
   // The fd may lead to an unlinked stub of a file that has since migrated back, or been deleted.
   const stub = await source.fgetxattr(internalCtx(ctx), { fd, name: volume.linktoKey })
-  if (!stub.ok) return undefined
+  // After any other failure it may be a stub, which would read as empty.
+  if (!stub.ok) return stub.errno === Errno.ENODATA ? undefined : stub
   return found.ok ? source : failure(Errno.ESTALE)
 }
 
