@@ -17,7 +17,7 @@ function symbolTable() {
 const symbols = symbolTable()
 
 test.skipIf(symbols === undefined)('no required function is newer than glibc 2.28', () => {
-  const names = readdirSync(import.meta.dirname, { recursive: true })
+  const names = readdirSync(import.meta.dirname, { recursive: true, encoding: 'utf8' })
     .filter(file => file.endsWith('.ts') && !file.endsWith('.test.ts'))
     .map(file => readFileSync(`${import.meta.dirname}/${file}`, 'utf8'))
     .flatMap(source => [...source.matchAll(/\bnative\(\s*'[^(']*?(\w+)\(/g)].map(match => match[1]))
