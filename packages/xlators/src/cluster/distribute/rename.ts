@@ -302,7 +302,7 @@ async function renameBehindLinkto(
     const uncommitted = await syncName(volume, ctx, sourceCached, args.newloc)
     if (uncommitted !== undefined) return uncommitted
     await removeLinkto(ctx, args.oldloc, sourceHashed)
-  } else if (!isOutcomeUnknown('unlink', reply)) {
+  } else if (!isOutcomeUnknown('rename', reply)) {
     // After an unknown outcome the file may have the target name, and needs its linkto file.
     await removeLinkto(ctx, args.newloc, targetHashed)
   }
