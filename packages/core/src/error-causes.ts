@@ -9,7 +9,7 @@ import { Errno } from './errno.ts'
 import type { Failure, PlainFop } from './fops.ts'
 
 /**
- * - `request`: the arguments, the caller or the object. Every good brick would fail alike.
+ * - `request`: the arguments, the caller or the object. Every good brick would return that errno.
  * - `absence`: the brick does not have the inode or the entry.
  * - `connection`: the brick is unreachable, or has lost the descriptor.
  * - `shortage`: the brick lacks space, memory or descriptors.

@@ -13,7 +13,7 @@ const timeout = 180_000
 
 /**
  * The first seeds that run no command, unless commands are the shape's subject. Some seeds with commands
- * still find open faults, and any change of the product decides anew which.
+ * still find open faults, and any change to the product can change which seeds fail.
  */
 function seedsOf(shape, count: number): number[] {
   const seeds = []

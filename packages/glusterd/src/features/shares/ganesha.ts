@@ -14,7 +14,7 @@ const GLOBAL_BLOCKS = [
   { names: /\bNFS_CORE_PARAM\b/i, text: 'NFS_CORE_PARAM { Mount_Path_Pseudo = true; }' },
   // The bricks notify the mount of changes, but nothing notifies Ganesha's cache of listings.
   { names: /\b(MDCACHE|CACHEINODE)\b/i, text: 'MDCACHE { Dir_Chunk = 0; }' },
-  // A client shows an owner's name as `nobody` unless it has the server's idmap domain and users.
+  // A client maps owner names to the anonymous user unless it has the server's idmap domain and users.
   { names: /\bNFSV4\s*\{/i, text: 'NFSV4 { Only_Numeric_Owners = true; }' },
 ]
 
