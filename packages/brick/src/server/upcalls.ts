@@ -81,6 +81,8 @@ export function sendUpcall(session: Session, event: GraphEvent): void {
       break
     case 'child-down':
       connection.callback(C.CHILD_DOWN, undefined)
+      // The client sends no unlock to a brick that is down, so its locks would block others for ever.
+      connection.close('the brick has failed its health check')
       break
     default:
   }
