@@ -96,7 +96,9 @@ export class Liveness {
 
   /** Call before a fop, or a step of a compound, runs. */
   running(session: Session, row: AnyProcedure, args: unknown, credential: Credential): void {
-    if (LOCKS.has(row)) session.locksForApplication = !session.isHealing(credential)
+    // An application's lookup waits for the heal of its name.
+    const isNameLock = row === P.ENTRYLK && session.processName !== 'glustershd'
+    if (LOCKS.has(row)) session.locksForApplication = isNameLock || !session.isHealing(credential)
     if (HEAL_STEPS.has(row) && session.isHealing(credential))
       this.heals.note(session.inward((args as { gfid: Gfid }).gfid), session.client)
   }
