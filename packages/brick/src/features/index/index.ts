@@ -178,6 +178,7 @@ class Index implements Xlator {
   async start(): Promise<void> {
     // Volumes without redundancy have nothing to heal.
     if (this.#watch.isEmpty) return
+    await this.#listReplayed()
     const unsynced = this.#unsynced.takeOver()
     const boot = parseGfid(sys.bootId()) ?? NULL_GFID
     const rebooted = !unsynced.includes(boot) || this.#brick?.custody.lastStop === 'power-failure'
@@ -309,6 +310,13 @@ class Index implements Xlator {
     )
   }
 
+  /** A heal or a migration can give an open unlinked file a name again, with its old counters. */
+  async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
+    const reply = await this.#child.mknod(ctx, args)
+    if (reply.ok && this.#unlinkedOpen.delete(reply.stat.gfid)) await this.#relist(reply.stat.gfid)
+    return reply
+  }
+
   rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
     return this.#removing(args, 'either', request => this.#child.rename(ctx, request))
   }
@@ -369,6 +377,25 @@ class Index implements Xlator {
         blamed.setBytes(key, encodeCounters(countersOf(ChangeKind.ENTRY, 1)))
     }
     return blamed.size === 0 ? undefined : blamed
+  }
+
+  /** btrfs stores an inode's counters with a sync of the inode, but not its index entries. */
+  async #listReplayed(): Promise<void> {
+    const replayed = this.#brick?.replayed.splice(0) ?? []
+    for (const gfid of replayed) await this.#relist(gfid)
+    const result = replayed.length === 0 ? 0 : await this.#store.sync()
+    if (result < 0)
+      this.#self.env.log.warning('the heal index cannot be synced', { errno: -result })
+  }
+
+  /** Adds an inode to the indices that its stored counters require. */
+  #relist(gfid: Gfid): Promise<void> {
+    const inode = this.#self.inodes.obtain(gfid)
+    return this.#serialized(inode, async () => {
+      const stored = await this.#stored(inode, this.#watch.requestAll())
+      if (stored !== undefined)
+        this.#store.add(inode, this.#watch.inspect(Xattrop.ADD_ARRAY64, stored).nonZero)
+    })
   }
 
   /** Reads the inode's counters that `xdata` requests. */

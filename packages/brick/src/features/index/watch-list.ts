@@ -50,6 +50,14 @@ export class WatchList {
     return asked
   }
 
+  /** xdata that requests every watched counter of an inode. */
+  requestAll(): Dict {
+    const asked = new Dict()
+    for (const prefix of [...this.#pending, ...this.#dirty, ...this.#pending64])
+      asked.setInt(`${prefix}*`, 0)
+    return asked
+  }
+
   inspect(op: number, dict: Dict): Seen {
     if (this.isEmpty) return NOTHING
     let present = 0

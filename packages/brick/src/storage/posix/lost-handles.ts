@@ -24,7 +24,7 @@ const MARKERS = ['.glusterfs/changing-name', '.glusterfs/health_check']
 /** An object without a gfid needs no handle, and other programs may delete theirs meanwhile. */
 const HARMLESS: ReadonlySet<number> = new Set([0, -Errno.ENODATA, -Errno.ENOENT])
 
-/** Call before the brick writes a marker. 0, or the first −errno. */
+/** Also fills `tree.replayed`. Call before the brick writes a marker. 0, or the first −errno. */
 export function restoreLostHandles(tree: Tree): number {
   if (!sys.isOnBtrfs(tree.root)) return 0
   const { rootFd } = tree.handles
@@ -38,6 +38,7 @@ export function restoreLostHandles(tree: Tree): number {
   if (typeof root === 'number') return root
   const results = new Set<number>()
   const paths: string[] = []
+  tree.replayed.push(ROOT_GFID)
   for (const inode of inodes) {
     const path = sys.pathInSubvolume(rootFd, inode)
     if (typeof path === 'number') results.add(path)
@@ -61,9 +62,10 @@ function syncAll(rootFd: number): number {
 
 function restoreHandle(tree: Tree, path: string): number {
   const { handles } = tree
-  if (isBrickEntry(ROOT_GFID, path.split('/')[0] as string)) return 0
   const stat = new sys.Stat()
   const gfid = sys.statat(handles.rootFd, path, stat) || gfidAt(tree, path)
+  if (typeof gfid !== 'number') tree.replayed.push(gfid)
+  if (isBrickEntry(ROOT_GFID, path.split('/')[0] as string)) return 0
   if (typeof gfid === 'number') return gfid
   if ((stat.mode & S_IFMT) !== S_IFDIR) return handles.linkFile(gfid, handles.rootFd, path)
   const parent = gfidAt(tree, dirname(path))

@@ -11,6 +11,8 @@ export class Tree {
   readonly xattrs: XattrSpace
   readonly root: string
   readonly isRoot: boolean
+  /** After a power failure on btrfs: the objects that its log may have replayed (lost-handles.ts). */
+  readonly replayed: Gfid[] = []
   readonly #gfidBytes = Buffer.alloc(GFID_BYTES)
 
   constructor(opened: OpenedBrick) {

@@ -18,7 +18,11 @@ export class Accounts {
   readonly #brick: Brick
   readonly #usageOf: UsageOf
   readonly #accounts = new Map<Gfid, Account>()
-  readonly #above = new LRUCache<Gfid, readonly Account[]>({ max: CACHED_DIRECTORIES_MAX })
+  readonly #above = new LRUCache<Gfid, readonly Account[]>({
+    // With `max` the cache would allocate its whole capacity, also on a brick without quota.
+    maxSize: CACHED_DIRECTORIES_MAX,
+    sizeCalculation: () => 1,
+  })
   readonly #due = new Set<Account>()
   #scans = 0
   /** Called after each scan. */

@@ -15,7 +15,10 @@ export class HandBack {
   /** The quota version; 0 until the brick knows it. */
   version = 0
   readonly #brick: Brick
-  readonly #flagged = new LRUCache<Gfid, true>({ max: REMEMBERED_MAX })
+  readonly #flagged = new LRUCache<Gfid, true>({
+    maxSize: REMEMBERED_MAX,
+    sizeCalculation: () => 1,
+  })
 
   constructor(brick: Brick) {
     this.#brick = brick
