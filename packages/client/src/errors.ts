@@ -35,9 +35,13 @@ export class FsError extends Error implements NodeJS.ErrnoException {
   }
 }
 
+/** Node builds this map again for each call, which costs more than a failed lookup. */
+let systemErrors: ReturnType<typeof getSystemErrorMap> | undefined
+
 /** Node's description of the errno, if it has one. */
 function reason(errno: Errno): string {
-  return getSystemErrorMap().get(-errno)?.[1] ?? errnoText(errno).toLowerCase()
+  systemErrors ??= getSystemErrorMap()
+  return systemErrors.get(-errno)?.[1] ?? errnoText(errno).toLowerCase()
 }
 
 /** True when `error` is a failure with that code (`ENOENT`). */

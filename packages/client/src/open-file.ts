@@ -32,8 +32,8 @@ export class OpenFile {
   /** The offset at which the last append ended; undefined unless the file is open for appending. */
   appendedTo: number | undefined
   #fd: Fd
-  /** The brick was down at a graph switch, so the fd still belongs to the old graph. */
-  #disconnected = false
+  /** That of the fd. It is an old one if the brick was down at a switch, or the open overlapped it. */
+  #graph: Graph
   /** The reopen in flight, shared by concurrent callers. */
   #reopening: Promise<Failure | undefined> | undefined
   #lost = false
@@ -42,11 +42,12 @@ export class OpenFile {
   #closed = false
   #written = false
 
-  constructor(session: Session, fd: Fd, path: string) {
+  constructor(session: Session, graph: Graph, fd: Fd, path: string) {
     this.session = session
     this.path = path
     this.flags = fd.flags
     this.#fd = fd
+    this.#graph = graph
     session.files.add(this)
   }
 
@@ -63,7 +64,7 @@ export class OpenFile {
     return this.session.run(async graph => {
       if (this.#closed) return failure(Errno.EBADF)
       if (this.#lost) return failure(Errno.EBADFD)
-      if (this.#disconnected) {
+      if (this.#graph !== graph) {
         const problem = await this.#reopenOnce(graph)
         if (problem !== undefined) return problem
       }
@@ -160,7 +161,7 @@ export class OpenFile {
   /** Reopens the file on `next`. If it no longer exists, everything but close fails afterwards. */
   async moveTo(next: Graph): Promise<void> {
     if (this.#lost) return
-    if (!this.#disconnected && isWritable(this.flags)) {
+    if (this.#graph === this.session.graph && isWritable(this.flags)) {
       const xdata = new Dict().setInt('last-fsync', 1)
       // A close does not wait for the switch unless the file was written.
       const args = { fd: this.#fd.ref(), datasync: false, xdata }
@@ -184,7 +185,7 @@ export class OpenFile {
     return this.#reopening
   }
 
-  /** Reopens the file on `graph`. On failure it becomes disconnected (ENOTCONN) or lost. */
+  /** Reopens the file on `graph`. Any failure but ENOTCONN loses it. */
   async #openOn(graph: Graph): Promise<Failure | undefined> {
     const old = this.#fd
     const fd = await this.#reopened(graph)
@@ -193,13 +194,12 @@ export class OpenFile {
       return failure(Errno.EBADF)
     }
     if (!('ok' in fd)) {
-      this.#disconnected = false
+      this.#graph = graph
       this.#fd = fd
       old.unref()
       return undefined
     }
-    this.#disconnected = fd.errno === Errno.ENOTCONN
-    this.#lost = !this.#disconnected
+    this.#lost = fd.errno !== Errno.ENOTCONN
     return this.#lost ? failure(Errno.EBADFD) : fd
   }
 

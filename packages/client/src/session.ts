@@ -87,11 +87,12 @@ export class Session {
     } finally {
       this.#switching = undefined
     }
-    if (old.running > 0) {
-      await new Promise<void>(resolve => {
-        old.whenIdle = resolve
-      })
-    }
+    if (old.running === 0) return
+    await new Promise<void>(resolve => {
+      old.whenIdle = resolve
+    })
+    // A use reopens a file that those calls have opened on the old graph.
+    await Promise.allSettled([...this.files].map(file => file.use(async () => undefined)))
   }
 
   /** Closes what is open; calls fail from now on. */

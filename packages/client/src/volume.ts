@@ -667,7 +667,7 @@ export class Volume implements AsyncDisposable {
     if (fd.inode !== inode) fd.moveTo(inode)
     fd.bind()
     graph.inodes.unref(inode)
-    return new OpenFile(this.#session, fd, path)
+    return new OpenFile(this.#session, graph, fd, path)
   }
 
   async #open(
@@ -685,7 +685,7 @@ export class Volume implements AsyncDisposable {
     const reply: Reply<'open'> = inode.isDirectory
       ? await graph.top.opendir(ctx, { loc, fd })
       : await graph.top.open(ctx, { loc, fd, flags: flags & ~(OpenFlag.CREAT | OpenFlag.EXCL) })
-    if (reply.ok) return new OpenFile(this.#session, fd.bind(), path)
+    if (reply.ok) return new OpenFile(this.#session, graph, fd.bind(), path)
     fd.unref()
     return reply
   }
