@@ -67,7 +67,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   ],
   [`${CACHES}/md-cache/attribute-cache.ts`]: [
     ['change-keeps-attributes', 'metadata.changed(poststat, now, this.#since(now))', ''],
-    ['removal-keeps-the-name', 'metadata.invalidate()\n    metadata.unname()', ''],
+    ['removal-keeps-the-name', 'metadata.invalidate()\n    metadata.unname(++this.#unnamings)', ''],
   ],
   [`${CACHES}/quick-read/index.ts`]: [
     ['write-keeps-content', 'if (file !== undefined) this.#files.drop(file)', ''],

@@ -52,6 +52,7 @@ const XATTRS = UpcallFlag.XATTR | UpcallFlag.XATTR_RM
 interface Tickets {
   readonly stat: number
   readonly xattrs: number
+  readonly names: number
 }
 
 type Changed = { ok: true; prestat: Iatt; poststat: Iatt } | { ok: false }
@@ -65,6 +66,8 @@ export class AttributeCache {
   readonly #wanted = new Set<string>()
   /** Time of the last brick disconnect. Older entries are invalid. */
   #downAt = -Infinity
+  /** Counts the invalidations of dentries. */
+  #unnamings = 0
 
   constructor(self: Self) {
     this.#self = self
@@ -145,7 +148,7 @@ export class AttributeCache {
 
   tickets(inode: Inode): Tickets {
     const metadata = this.of(inode)
-    return { stat: metadata.ticket, xattrs: metadata.xattrTicket }
+    return { stat: metadata.ticket, xattrs: metadata.xattrTicket, names: this.#unnamings }
   }
 
   /** Stores the attributes from a read-only fop. A difference means that another client wrote. */
@@ -170,7 +173,8 @@ export class AttributeCache {
     const now = this.#now()
     const metadata = this.seen(inode, reply.stat, before, now)
     // The parent's attributes are not cached: the brick that replied may be stale for the parent.
-    if (loc.name !== '') metadata.named(parentGfid(loc), loc.name, now)
+    if (loc.name !== '' && metadata.unnamedBy <= before.names)
+      metadata.named(parentGfid(loc), loc.name, now)
     if (inode === loc.inode || metadata.xattrTicket === before.xattrs)
       for (const name of this.#wanted)
         metadata.storeXattr(name, reply.xdata?.get(name), now, this.#since(now), before.xattrs)
@@ -240,7 +244,7 @@ export class AttributeCache {
     const metadata = this.of(loc.inode)
     metadata.removals -= 1
     metadata.invalidate()
-    metadata.unname()
+    metadata.unname(++this.#unnamings)
   }
 
   renamed(oldloc: Loc, newloc: Loc, reply: Reply<'rename'>): void {
@@ -282,7 +286,7 @@ export class AttributeCache {
     metadata?.invalidateXattrs()
     const path = new Set([inode])
     for (const each of path) {
-      this.#key.get(each)?.unname()
+      this.#key.get(each)?.unname(++this.#unnamings)
       for (const { parent } of each.dentries) path.add(parent)
     }
     return path
@@ -355,7 +359,7 @@ export class AttributeCache {
       for (const stat of [change.parentStat, change.oldParentStat]) this.#storeUpcall(stat)
     const metadata = inode === undefined ? undefined : this.#key.get(inode)
     if (metadata === undefined) return
-    if ((flags & (LOST | UpcallFlag.EXPLICIT_LOOKUP)) !== 0) metadata.unname()
+    if ((flags & (LOST | UpcallFlag.EXPLICIT_LOOKUP)) !== 0) metadata.unname(++this.#unnamings)
     if ((flags & LOST) !== 0) {
       metadata.invalidate()
       metadata.invalidateXattrs()
@@ -374,7 +378,8 @@ export class AttributeCache {
     if (inode === undefined) return
     this.of(inode).invalidate()
     // A directory exists on every subvolume, so one brick's attributes are incomplete.
-    if (!stat.isDirectory) this.#store(inode, stat, this.#now())
+    // Those of an open file can lack a write that write-behind has acknowledged.
+    if (!stat.isDirectory && inode.fdCount === 0) this.#store(inode, stat, this.#now())
   }
 
   // Internals.

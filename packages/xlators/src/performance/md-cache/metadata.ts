@@ -15,6 +15,8 @@ export class Metadata {
   changing = 0
   /** Fops in flight that remove a dentry of the inode. Meanwhile lookups go to the bricks. */
   removals = 0
+  /** The argument of the last `unname`. */
+  unnamedBy = 0
   /** For a directory: when a file in it was last locked. Older dentries are invalid. */
   lockedAt = -Infinity
   /** The name under which the inode was last found, and when. */
@@ -81,8 +83,10 @@ export class Metadata {
     this.#namedAt = now
   }
 
-  unname(): void {
+  /** `serial` counts these calls for all inodes, because a lookup may not know its inode in advance. */
+  unname(serial: number): void {
     this.#namedAt = -Infinity
+    this.unnamedBy = serial
   }
 
   isNamed(parent: Gfid, name: string, since: number): boolean {

@@ -54,7 +54,7 @@ class WriteBehind implements Xlator {
   readonly #holding = new Map<Inode, Timer>()
   readonly #policy: { -readonly [K in keyof Policy]: Policy[K] }
   readonly #busy = new Set<WriteQueue>()
-  /** Counts the queues' transitions between busy and idle, to detect writes during a readdirp. */
+  /** Counts the queues' transitions between busy and idle, to detect writes during a lookup or readdirp. */
   #changes = 0
   #whenIdle: (() => void) | undefined
 
@@ -173,8 +173,15 @@ class WriteBehind implements Xlator {
     return writes?.then(() => this.#child.readv(ctx, args)) ?? this.#child.readv(ctx, args)
   }
 
+  /** A name that is not in the inode table can lead to a file with pending writes, as a hard link does. */
   async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     await this.#settled(args.loc.inode)
+    const started = this.#changes
+    const reply = await this.#child.lookup(ctx, args)
+    const inode = reply.ok ? this.#self.inodes.find(reply.stat.gfid) : undefined
+    if (inode === undefined || inode === args.loc.inode || !this.#wasBusy(inode, started))
+      return reply
+    await this.#settled(inode)
     return this.#child.lookup(ctx, args)
   }
 
@@ -308,11 +315,16 @@ class WriteBehind implements Xlator {
     const { inodes } = this.#self
     const entries = reply.entries.map(entry => {
       const inode = entry.stat.gfid === NULL_GFID ? undefined : inodes.find(entry.stat.gfid)
-      const queue = inode === undefined ? undefined : this.#queues.get(inode)
-      if (queue === undefined || (queue.idle && queue.idleSince <= started)) return entry
+      if (inode === undefined || !this.#wasBusy(inode, started)) return entry
       return { ...entry, stat: EMPTY_IATT }
     })
     return { ...reply, entries }
+  }
+
+  /** True if the file has had pending writes since `#changes` had the value `since`. */
+  #wasBusy(inode: Inode, since: number): boolean {
+    const queue = this.#queues.get(inode)
+    return queue !== undefined && (!queue.idle || queue.idleSince > since)
   }
 
   #queueOf(inode: Inode): WriteQueue {
