@@ -353,11 +353,12 @@ async function healLayout(
     if (whole && !audit) return fresh
     let layout = whole
       ? fresh.layout
-      : newLayout(volume, loc, {
+      : (restoredLayout(volume, loc, fresh.layout) ??
+        newLayout(volume, loc, {
           gfid: view.gfid,
           present: fresh.stats.map(stat => stat !== undefined),
           commitHash: COMMIT_HASH_INVALID,
-        })
+        }))
     if (layout === undefined) return fresh
     if (audit) {
       volume.rootAudited = true
@@ -370,6 +371,22 @@ async function healLayout(
   } finally {
     locks.release()
   }
+}
+
+/**
+ * The layout from before a failed rmdir, if the ranges that are left belong to it. Other clients have it
+ * cached, and would miss the files that are created under a new one.
+ */
+function restoredLayout(volume: Distribution, { inode }: Loc, left: Layout): Layout | undefined {
+  const former = volume.formerLayouts.get(inode)
+  if (former === undefined || left.anomalies().missing > 0) return undefined
+  const ranges = left.ranges.map((range, index) => {
+    const lost = former.ranges[index] as Range
+    return range.state === NO_LAYOUT && lost.state === 0 ? lost : range
+  })
+  const restored = new Layout(ranges)
+  const { holes, overlaps } = restored.anomalies()
+  return holes + overlaps === 0 ? restored : undefined
 }
 
 /** Plans a layout over the subvolumes that may take files. Returns undefined if there is none. */

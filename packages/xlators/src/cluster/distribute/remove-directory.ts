@@ -62,6 +62,8 @@ async function rmdirEverywhere(
   const locked = await lockName(volume, ctx, args.loc)
   if ('ok' in locked) return locked
   const { hashed, locks } = locked
+  const { inode } = args.loc
+  const layout = volume.states.get(inode)?.layout
   let reply: Reply<'rmdir'>
   try {
     reply = await rmdirLocked(volume, ctx, args, { hashed, locks })
@@ -70,8 +72,11 @@ async function rmdirEverywhere(
   }
   // The rmdir succeeded on some subvolumes only. A lookup recreates the directory there before
   // another client needs it.
-  if (!reply.ok && reply.errno !== Errno.ENOENT && volume.states.get(args.loc.inode) === undefined)
-    await lookup(volume, internalCtx(ctx), { loc: args.loc })
+  if (reply.ok || reply.errno === Errno.ENOENT || volume.states.get(inode) !== undefined)
+    return reply
+  if (layout !== undefined) volume.formerLayouts.set(inode, layout)
+  await lookup(volume, internalCtx(ctx), { loc: args.loc })
+  volume.formerLayouts.delete(inode)
   return reply
 }
 

@@ -71,6 +71,8 @@ export class Distribution {
   readonly directories: ListedDirectories
   readonly listed: Placements
   readonly absent: AbsentNames
+  /** The layouts that directories had before this client's rmdir removed them from some subvolumes. */
+  readonly formerLayouts = new WeakMap<Inode, Layout>()
   /** By parent and name: the latest rename to that name whose outcome is unknown. */
   readonly #unanswered = new Map<string, symbol>()
   /** By fd. */
