@@ -196,7 +196,9 @@ test('too few current fragments give EIO, not old data', async () => {
   await rejoin()
   await volume.inode('/f')
   await cut(1)
-  expect(await read('/f')).toBe(Errno.EIO)
+  expect(errnoOf(await volume.lookup('/f'))).toBe(Errno.EIO)
+  const reply = await volume.top.readv(volume.ctx, { fd, size: 5000, offset: 0, flags: 0 })
+  expect(errnoOf(reply)).toBe(Errno.EIO)
 })
 
 test('a brick that fails a write is outdated before the write is acknowledged', async () => {

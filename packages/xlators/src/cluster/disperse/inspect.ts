@@ -117,7 +117,8 @@ export class Inspector {
         return this.#merge(again, { good: found.agreeing, size: lock.size })
       }),
     )
-    if (locked.ok || locked.errno !== Errno.EIO) return locked
+    // A brick that is down may have the fragment that is missing, and the size would be a guess.
+    if (locked.ok || locked.errno !== Errno.EIO || set.up !== set.all) return locked
     // The fragments cannot be decoded, and reads fail. The lookup succeeds so that unlink is
     // possible.
     const size = Math.max(...replies.map(each => decodeState(each?.xdata).size))

@@ -97,7 +97,7 @@ it('shows no file as empty whose data is on a brick that is down', async () => {
   const other = await bricks.join(replicate, options)
   expect(good(await other.volume.lookup('/file')).stat.size).toBe(7)
   await other.cut(0)
-  expect(good(await other.volume.lookup('/file')).stat.size).toBeGreaterThan(0)
+  expect(await other.volume.lookup('/file')).toMatchObject({ errno: Errno.ENOTCONN })
 })
 
 // Found by simulation: two bricks said that the name is another file's by now, and the third was believed.

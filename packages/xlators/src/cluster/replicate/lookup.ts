@@ -293,6 +293,11 @@ function isAnswer(reply: Reply<'lookup'>): boolean {
   return reply.ok || reply.errno === Errno.ENOENT || reply.errno === Errno.ENODATA
 }
 
+/** True if every brick has replied. */
+function isComplete({ all }: ReplicaSet, { replies }: Round): boolean {
+  return whose(replies, all, reply => reply.ok || reply.errno !== Errno.ENOTCONN) === all
+}
+
 function isBusy({ replies }: Round): boolean {
   return replies.some(reply => (reply?.xdata?.getNumber(PARENT_ENTRYLK) ?? 0) > 0)
 }
@@ -341,9 +346,15 @@ function conclude(
   if (data === NO_CHILDREN) return failure(Errno.ENOTCONN)
   // Every reachable replica has stale attributes, and the good one may be down.
   if (found.disputed && round.asked !== set.all && !any.stat.isDirectory) return failure(Errno.EIO)
+  // Only the arbiter and a brick that is down are current, so the size is unknown.
+  const isSizeUnknown =
+    without(there, found.accused) === (there & ~data) && there !== data && !isComplete(set, round)
+  if (isSizeUnknown && any.stat.isRegular) return NO_QUORUM
   const both = there & found.data & found.metadata
   const attributes = there & found.metadata
-  const good = both !== NO_CHILDREN ? both : attributes !== NO_CHILDREN ? attributes : data
+  // The arbiter can be alone in having the current xattrs, which include a sharded file's size.
+  const arbiter = without(there, data | found.accusedMetadata)
+  const good = both || attributes || (data & found.accusedMetadata && arbiter) || data
   const wanted = both === NO_CHILDREN ? selector.chosenBy(inode, data) : undefined
   const chosen = wanted ?? selector.choose(good, any.stat, ctx)
   const reply = {

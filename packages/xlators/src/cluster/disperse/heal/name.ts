@@ -18,6 +18,7 @@ import {
   internalFop,
   type Loc,
   type LookupReply,
+  NULL_GFID,
   type Reply,
   S_IFDIR,
   SetAttr,
@@ -35,6 +36,7 @@ import {
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX, untouched } from '../../shared/heal/context.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
+import { GFIDLESS_LOOKUP, removeEmpty } from '../../shared/heal/gfidless.ts'
 import { isWithin, namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { isGone, succeeded, whose } from '../../shared/replies.ts'
 import { groupReplies, type Replies } from '../combine.ts'
@@ -66,9 +68,7 @@ export class NameHealer {
     const set = this.#set
     const { inode: parent, present } = lock
     const xdata = new Dict().setInt(LIST_XATTRS, 1)
-    const replies = await set.onAll(present, child =>
-      child.lookup(HEAL_CTX, { loc: this.#entry(parent, name), xdata }),
-    )
+    const replies = await set.onAll(present, child => this.#lookUp(child, parent, name, xdata))
     const errors = replies.map(reply => (reply?.ok === false && !isGone(reply) ? reply : undefined))
     const unread = firstFailure(set, errors, `look up ${name}`)
     if (unread !== undefined) return unread
@@ -97,6 +97,22 @@ export class NameHealer {
     if (results.includes(DEFERRED))
       return unhealed(Errno.EAGAIN, `${name} waits for the heal of another directory`)
     return firstFailure(set, results, `repair ${name}`)
+  }
+
+  /** First removes an empty object without a gfid, which a power failure during its create leaves. */
+  async #lookUp(
+    child: Subvolume,
+    parent: Inode,
+    name: string,
+    xdata?: Dict,
+  ): Promise<Reply<'lookup'>> {
+    const loc = this.#entry(parent, name)
+    const reply = await child.lookup(HEAL_CTX, { loc, xdata })
+    if (reply.ok || reply.errno !== Errno.ENODATA) return reply
+    const bare = await child.lookup(HEAL_CTX, { loc, xdata: new Dict().setInt(GFIDLESS_LOOKUP, 1) })
+    if (!bare.ok || bare.stat.gfid !== NULL_GFID) return reply
+    const failed = this.#changed(await removeEmpty(child, HEAL_CTX, loc, bare.stat))
+    return failed ?? failure(Errno.ENOENT)
   }
 
   /** The bricks whose entry, or lack of one, is right. NO_CHILDREN: the entry must be removed. */
@@ -189,7 +205,7 @@ export class NameHealer {
         },
       )
       for (const inner of names) {
-        const found = await child.lookup(HEAL_CTX, { loc: this.#entry(inode, inner) })
+        const found = await this.#lookUp(child, inode, inner)
         if (found.ok) failed = (await this.#remove(child, inode, inner, found.stat)) ?? failed
         else if (!isGone(found)) failed = found
       }

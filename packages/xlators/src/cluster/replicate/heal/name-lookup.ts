@@ -9,22 +9,19 @@ import {
   entryLoc,
   Errno,
   failure,
-  type Iatt,
   type Inode,
   inodeLoc,
-  type Loc,
   NULL_GFID,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
+import { GFIDLESS_LOOKUP, removeEmpty } from '../../shared/heal/gfidless.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import type { HealJob, Unhealed } from './job.ts'
 import { mergedName } from './merged-name.ts'
 import { type EntrySource, type NameAction, planName } from './name-plan.ts'
-
-const GFIDLESS = 'gfidless-lookup'
 
 /** Looks up a name of the job's directory on each of its bricks. */
 export async function lookupName(job: HealJob, name: string): Promise<Replicas> {
@@ -47,7 +44,7 @@ function lookupEntry(
   directory: Inode,
   name: string,
 ): Promise<Found> {
-  const xdata = set.requestChangelog(new Dict().setInt(GFIDLESS, 1))
+  const xdata = set.requestChangelog(new Dict().setInt(GFIDLESS_LOOKUP, 1))
   return child.lookup(ctx, { loc: entryLoc(directory, name, set.self.inodes.create()), xdata })
 }
 
@@ -135,15 +132,4 @@ async function repairGfidless(job: HealJob, name: string, replicas: Replicas): P
       set.env.log.warning('cannot assign a gfid to an entry', { name, brick: child.name })
   })
   return lookupName(job, name)
-}
-
-/** Removes a file or directory only if it is empty. */
-async function removeEmpty(
-  child: Subvolume,
-  ctx: Ctx,
-  loc: Loc,
-  stat: Iatt,
-): Promise<Reply<'unlink' | 'rmdir'>> {
-  if (stat.isDirectory) return child.rmdir(ctx, { loc, xflags: 0 })
-  return stat.size === 0 ? child.unlink(ctx, { loc, xflags: 0 }) : failure(Errno.ENOTEMPTY)
 }
