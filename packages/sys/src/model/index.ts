@@ -7,6 +7,7 @@
 export * from '../index.ts'
 
 export { SECTOR_BYTES } from './content.ts'
+export { inodeGeneration, inodesChangedSince, isOnBtrfs, pathInSubvolume } from './btrfs.ts'
 export { checked } from './files.ts'
 export type { ModelInode } from './inode.ts'
 export { FILE_SYSTEMS, type FileSystemType } from './journal.ts'
@@ -37,7 +38,7 @@ export {
 // biome-ignore format: a list of names
 export {
   alignedBuffer, blocksRead, bootId, createSubvolume, deleteSubvolume, dropCachedPages, flock,
-  geteuid, hasReflinks, isCached, isOnBtrfs, isSubvolume, kernelRelease, maySetAnyAttributes,
+  geteuid, hasReflinks, isCached, isSubvolume, kernelRelease, maySetAnyAttributes,
   diskExtents, mountId, nextTurn, openFilesMax, readahead, sharedExtentsDigest, umask, unsharedShare,
   unwrittenRanges, warmAttributes, warmEntries, warmObject, whenThawed,
 } from './system.ts'

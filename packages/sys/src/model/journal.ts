@@ -74,6 +74,11 @@ export class Journal {
       change.durable = true
       for (const name of [...writes, ...needs]) needed.add(name)
     }
+    // The log gets the current attributes and xattrs of each inode that it mentions.
+    for (const change of this.#changes)
+      change.durable ||=
+        change.serial <= serial &&
+        change.effect.writes.some(name => name.startsWith('attributes') && needed.has(name))
     this.#trim()
   }
 

@@ -77,16 +77,22 @@ function startOf(dirfd: number, path: string): (Found & { readonly rest: string 
     const open = Machine.descriptor(Number(own[1]))
     return open ? { machine: open.machine, inode: open.inode, rest: own[2] ?? '' } : -Errno.ENOENT
   }
-  const end = `${path}/`.indexOf('/', 1)
+  const slash = path.indexOf('/', 1)
+  const end = slash < 0 ? path.length : slash
   const machine = Machine.named(path.slice(1, end))
   return machine ? { machine, inode: machine.files.root, rest: path.slice(end) } : -Errno.ENOENT
 }
 
 function walk({ machine, inode: start }: Found, path: string, follow: boolean): Place | number {
-  const pending = path.split('/').reverse()
-  let [parent, name, inode]: [ModelInode, string, ModelInode | undefined] = [start, '.', start]
+  let parent = start
+  let name = '.'
+  let inode: ModelInode | undefined = start
   let symlinks = 0
-  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
+  // Undefined after the last name.
+  for (let rest: string | undefined = path; rest !== undefined; ) {
+    const slash: number = rest.indexOf('/')
+    const next = slash < 0 ? rest : rest.slice(0, slash)
+    rest = slash < 0 ? undefined : rest.slice(slash + 1)
     if (next === '') continue
     if (inode === undefined) return -Errno.ENOENT
     if (!inode.isDirectory) return -Errno.ENOTDIR
@@ -95,11 +101,11 @@ function walk({ machine, inode: start }: Found, path: string, follow: boolean): 
     parent = inode
     name = next
     inode = name === '.' ? parent : name === '..' ? parent.parent : parent.child(name)
-    if (inode?.isSymlink !== true || (pending.length === 0 && !follow)) continue
+    if (inode?.isSymlink !== true || (rest === undefined && !follow)) continue
     if (++symlinks > SYMLINKS_MAX) return -Errno.ELOOP
     const target = inode.target.startsWith('/') ? startOf(-1, inode.target) : undefined
     if (typeof target === 'number') return target
-    pending.push(...(target?.rest ?? inode.target).split('/').reverse())
+    rest = `${target?.rest ?? inode.target}${rest === undefined ? '' : `/${rest}`}`
     inode = target?.inode ?? parent
   }
   return { machine, parent, name, inode }

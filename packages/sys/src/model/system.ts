@@ -61,7 +61,6 @@ export const readahead = (): number => 0
 export const dropCachedPages = (): number => 0
 
 export const hasReflinks = (): boolean => false
-export const isOnBtrfs = (): boolean => false
 export const isSubvolume = (): boolean => false
 export const createSubvolume = (): number => -Errno.ENOTTY
 export const deleteSubvolume = (): Promise<number> => Promise.resolve(-Errno.EINVAL)
