@@ -178,17 +178,29 @@ export class GraphHost {
   #parse(text: string): Volfile {
     const volfile = parseVolfile(text)
     const { xlatorOptions = [] } = this.#options
-    return { nodes: volfile.nodes.map(node => withOptions(node, xlatorOptions)) }
+    const overrides = xlatorOptions.flatMap(setting => overrideOf(setting) ?? [])
+    return { nodes: volfile.nodes.map(node => withOptions(node, overrides)) }
   }
 }
 
-function withOptions(node: VolfileNode, settings: readonly string[]): VolfileNode {
+interface Override {
+  /** Of the translators' names. */
+  readonly pattern: RegExp
+  readonly key: string
+  readonly value: string
+}
+
+/** Parses `PATTERN.KEY=VALUE`. */
+function overrideOf(setting: string): Override | undefined {
+  const match = /^(.+?)\.([^=]+)=(.*)$/s.exec(setting)
+  if (match === null) return undefined
+  const [, glob, key, value] = match as unknown as [string, string, string, string]
+  return { pattern: globRegExp(glob), key, value }
+}
+
+function withOptions(node: VolfileNode, overrides: readonly Override[]): VolfileNode {
   const options = new Map(node.options)
-  for (const setting of settings) {
-    const match = /^(.+?)\.([^=]+)=(.*)$/s.exec(setting)
-    if (match === null) continue
-    const [, pattern, key, value] = match as unknown as [string, string, string, string]
-    if (globRegExp(pattern).test(node.name)) options.set(key, value)
-  }
+  for (const { pattern, key, value } of overrides)
+    if (pattern.test(node.name)) options.set(key, value)
   return { ...node, options }
 }

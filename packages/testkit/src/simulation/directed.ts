@@ -1,6 +1,7 @@
 /** A simulated volume for a directed test, which chooses every fault and call itself. */
 
 import { type Fd, LockCommand, LockType, type Reply } from '@ashlar/core'
+import { changed, leafCount } from '@ashlar/glusterd/volumes'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
 import type { Plan } from './plan.ts'
 
@@ -39,6 +40,18 @@ export class DirectedVolume {
     if (!(await timeline.run(timeline.now + SETTLE_MS, () => ended)))
       throw new Error('a call hangs')
     return call
+  }
+
+  /** Adds a subvolume of distribute, of which only these clients learn. */
+  async addSubvolume(informed: readonly SimulatedClient[]): Promise<void> {
+    const { cluster } = this
+    const { bricks } = cluster.definition
+    const added = Array.from({ length: leafCount(cluster.definition) }, (_, index) =>
+      cluster.newBrick(`gv0-client-${bricks.length + index}`),
+    )
+    cluster.publish(changed(cluster.definition, { bricks: [...bricks, ...added] }))
+    for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    for (const client of informed) await this.finish(cluster.update(client))
   }
 
   /** Kills and restarts every brick in turn, with a heal after each. */

@@ -2,7 +2,6 @@
 
 import { Volume } from '@ashlar/client'
 import { Errno, LINKTO_KEY, SetAttr } from '@ashlar/core'
-import { changed } from '@ashlar/glusterd/volumes'
 import { lsetxattr } from '@ashlar/sys/model'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -75,15 +74,8 @@ it("takes no size from an arbiter's notification", async () => {
 /** Adds a replica set, of which only the first client learns. */
 async function withLateClient(shape: string) {
   const rig = await DirectedVolume.start({ ...makePlan(1, { shape }), clients: 2 })
-  const { cluster } = rig
-  const { bricks } = cluster.definition
-  const added = Array.from({ length: rig.cluster.plan.setSize }, (_, index) =>
-    cluster.newBrick(`gv0-client-${bricks.length + index}`),
-  )
   await rig.finish(rig.client(1).volume.write('/f', 'old'))
-  cluster.publish(changed(cluster.definition, { bricks: [...bricks, ...added] }))
-  for (const brick of cluster.bricks.slice(bricks.length)) await cluster.startBrick(brick)
-  await rig.finish(cluster.update(rig.client(0)))
+  await rig.addSubvolume([rig.client(0)])
   return { rig, early: rig.client(0).volume, late: rig.client(1).volume }
 }
 

@@ -79,7 +79,7 @@ export class SimulatedHosts {
       },
       random: new SeededRandom(this.seed, `${host.name} ${life}`),
       log,
-      network: this.network.of(host.name),
+      network: this.network.of(host.name, isAlive),
       halt: bug => log.critical('an assertion is violated', { error: String(bug.stack) }),
     }
   }

@@ -3,7 +3,7 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
-import { lsetxattr, SECTOR_BYTES } from '@ashlar/sys/model'
+import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { Errno } from '@ashlar/core'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -16,6 +16,8 @@ import { differences, rootOf } from './stored.ts'
 /** Longer than a ping timeout, a reconnect and a sweep of the self-heal daemon. */
 const SETTLE_MS = 90_000
 const [OLD, NEW] = ['o'.repeat(8 * SECTOR_BYTES), 'n'.repeat(8 * SECTOR_BYTES)]
+/** GFS3_OP_RENAME. */
+const RENAME = 8
 const BRICKS = [0, 1, 2]
 const REPLICATED: Plan = {
   ...makePlan(1, { shape: 'replica-3' }),
@@ -189,19 +191,33 @@ knownFault(KnownFault.LINK_COUNT, 2, async () => {
   return good(await rig.finish(top.fstat(ctx, { fd: fds[1] }))).stat.nlink
 })
 
-knownFault(KnownFault.UNLISTED, [], async () => {
-  const { rig } = await twoClients({ ...REPLICATED, fileSystem: 'btrfs' })
+knownFault(KnownFault.LATE_CLIENT, false, async () => {
+  const { rig, clients } = await twoClients()
+  const [early, late] = clients
+  good(await rig.finish(late.volume.mkdir('/d')))
+  await rig.addSubvolume([early])
+  good(await rig.finish(early.volume.lookup('/d')))
+  good(await rig.finish(late.volume.rmdir('/d')))
+  return (await rig.finish(early.volume.lookup('/d'))).ok
+})
+
+knownFault(KnownFault.TORN_RENAME, 0, async () => {
+  const { rig, clients } = await twoClients()
   const { cluster } = rig
-  await rig.pass(10_000)
-  // The state that seeds reach: a sync of the inode has stored its mark, but not the index entry.
-  for (const { path, disk } of cluster.bricks) {
-    lsetxattr(`${path}/f`, 'trusted.afr.dirty', Buffer.from('000000010000000000000000', 'hex'))
-    disk.files.syncAll()
-  }
-  for (const index of BRICKS) cluster.stopBrick(index, true)
-  for (const index of BRICKS) await cluster.startBrick(index)
+  const [dying, other] = clients
+  await rig.finish(dying.volume.write('/g', NEW))
+  cluster.stopBrick(2, false)
+  await rig.pass(5000)
+  const isRenamed = brick => !rootOf(brick).entries.has('g')
+  void dying.volume.rename('/g', '/f')
+  // The rename reaches one brick only.
+  cluster.network.filter = (from, to, bytes) =>
+    to !== 'brick-1' || from !== dying.name || bytes.readUInt32BE(24) !== RENAME
+  await cluster.timeline.run(cluster.timeline.now + SETTLE_MS, () => cluster.bricks.some(isRenamed))
+  cluster.stopClient(dying, true)
+  expect(cluster.bricks.filter(isRenamed)).toHaveLength(1)
   await rig.pass()
-  return differences(cluster)
+  return errnoOf(await rig.finish(other.volume.lookup('/f')))
 })
 
 test('self-heal completes a deletion on disperse that a crash interrupts while a brick is outdated', async () => {

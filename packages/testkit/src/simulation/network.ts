@@ -114,22 +114,24 @@ export class SimulatedNetwork {
     this.#alive = options.alive
   }
 
-  /** The network as one host sees it. */
-  of(host: string): Network {
+  /** The network as one process sees it. A killed one can still run the rest of its current event. */
+  of(host: string, isAlive = (): boolean => this.#alive(host)): Network {
     return {
-      connect: (address, handler) => this.#connect(host, address, handler),
-      listen: (address, accept) => this.#listen(host, address, accept),
+      connect: (address, handler) => this.#connect(host, address, handler, isAlive),
+      listen: (address, accept) =>
+        isAlive() ? this.#listen(host, address, accept) : new Promise(() => {}),
     }
   }
 
   state(one: string, other: string): LinkState {
-    return this.#states.get(linkName(one, other)) ?? 'good'
+    return this.#states.size === 0 ? 'good' : (this.#states.get(linkName(one, other)) ?? 'good')
   }
 
   /** How two hosts reach each other from now on. With `deaf`, a silence affects only the data for that host. */
   set(one: string, other: string, state: LinkState, deaf?: string): void {
     this.#deaf.set(linkName(one, other), deaf)
-    this.#states.set(linkName(one, other), state)
+    if (state === 'good') this.#states.delete(linkName(one, other))
+    else this.#states.set(linkName(one, other), state)
     for (const end of [...this.#ends]) {
       if (linkName(end.host, end.peer.host) !== linkName(one, other)) continue
       if (state === 'cut') this.#reset(end, 'the link was cut')
@@ -166,7 +168,8 @@ export class SimulatedNetwork {
       if (cut > 0) this.#queue(peer, bytes.subarray(0, cut), '')
       this.#queue(peer, bytes.subarray(cut), '')
     }
-    this.#timeline.after(0, () => {
+    // As Node does after a write that the kernel has taken whole.
+    process.nextTick(() => {
       if (!from.closed && this.#alive(from.host)) from.handler.drained()
     })
     if (this.state(from.host, peer.host) === 'silent') this.probe(from)
@@ -191,8 +194,7 @@ export class SimulatedNetwork {
   deliver(end: End): void {
     while (!end.closed && !end.paused && end.arriving.length > 0) {
       const next = end.arriving[0] as End['arriving'][number]
-      const deaf = this.#deaf.get(linkName(end.host, end.peer.host)) ?? end.host
-      if (this.state(end.host, end.peer.host) === 'silent' && deaf === end.host) return
+      if (this.#isDeaf(end)) return
       const pausedUntil = this.#pausedUntil(end.host)
       if (pausedUntil > Math.max(next.at, this.#timeline.now))
         next.at = pausedUntil + this.#rng.between(0, 0.002)
@@ -209,6 +211,11 @@ export class SimulatedNetwork {
         if (this.#alive(end.host)) end.handler.closed(next.reason)
       } else if (this.#alive(end.host)) receive(end.handler, next.bytes)
     }
+  }
+
+  #isDeaf({ host, peer }: End): boolean {
+    if (this.state(host, peer.host) !== 'silent') return false
+    return (this.#deaf.get(linkName(host, peer.host)) ?? host) === host
   }
 
   #queue(to: End, bytes: Buffer | undefined, reason: string): void {
@@ -244,7 +251,7 @@ export class SimulatedNetwork {
     })
   }
 
-  #connect(host: string, address: Address, handler: StreamHandler): Stream {
+  #connect(host: string, address: Address, handler: StreamHandler, isAlive: () => boolean): Stream {
     const local: Address = { host, port: this.#ports++ }
     const target = 'path' in address ? '' : address.host
     const end = new End(this, host, local, address)
@@ -252,7 +259,7 @@ export class SimulatedNetwork {
     end.peer = end
     const delay = this.#rng.between(this.delays.low, this.delays.high) * 2
     this.#timeline.after(delay, () => {
-      if (end.closed || !this.#alive(host)) return
+      if (end.closed || !isAlive()) return
       const accept = this.#listeners.get(addressText(address))
       const state = this.state(host, target)
       if (state === 'silent') return // no reply: the caller times out

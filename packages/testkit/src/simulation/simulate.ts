@@ -1,6 +1,7 @@
 /** One simulation: the rounds of a scenario, a reading of the whole volume, and the oracle's verdict. */
 
 import { createHash } from 'node:crypto'
+import { aftermathOf } from './oracle/aftermath.ts'
 import type { Finding, History } from './oracle/history.ts'
 import { judge, lostFiles } from './oracle/index.ts'
 import { KnownFault } from './oracle/known-faults.ts'
@@ -58,7 +59,7 @@ class Run {
     const findings = [
       ...this.#findings,
       ...judge(history, { redundancy, hasQuorum: this.#hasQuorum }),
-    ]
+    ].map(finding => ({ ...finding, known: finding.known ?? aftermathOf(history, finding) }))
     const unknown = findings.filter(({ known }) => known === undefined).sort((a, b) => a.at - b.at)
     const lines = history.lines.map(lineText)
     return {
@@ -111,16 +112,9 @@ class Run {
       const infos = await Promise.all(cluster.healers.map(healer => healer.info()))
       if (infos.flat().some(({ entries }) => !('ok' in entries) && entries.length > 0)) return
     }
-    const hasLostPower = cluster.bricks.some(({ disk }) => disk.boots > 1)
     for (const text of differences) {
       const isTorn = history.powerFailures.length > 0 && /differs in (data|mtime)/.test(text)
-      const isUnlisted =
-        hasLostPower && cluster.plan.fileSystem === 'btrfs' && text.includes('has trusted.afr.')
-      this.#report(
-        'convergence',
-        text,
-        isTorn ? KnownFault.BLACKOUT : isUnlisted ? KnownFault.UNLISTED : undefined,
-      )
+      this.#report('convergence', text, isTorn ? KnownFault.BLACKOUT : undefined)
     }
   }
 

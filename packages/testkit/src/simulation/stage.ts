@@ -68,12 +68,13 @@ export class Stage {
     return true
   }
 
-  /** Resolves when the client has its connections, or has waited long enough for them. */
+  /** Resolves when the client is up and has its connections, or has waited long enough for them. */
   async mount(): Promise<SimulatedClient> {
     const { cluster } = this
     const client = await cluster.addClient()
     const reachesAll = (): boolean =>
       cluster.bricks.every(({ up }, index) => !up || cluster.reaches(client, index))
+    await client.process.whenUp()
     await this.until(reachesAll, 4000, 10)
     return client
   }

@@ -12,7 +12,7 @@ const ASIDE = '/.glusterfs-anonymous-inode'
 const OWN_XATTRS = /^trusted\.(afr\.|gfid|pgfid|bit-rot\.|glusterfs\.(mdata|quota)|ashlar\.)/
 const COUNTERS = /^trusted\.(afr\.|ec\.dirty)/
 /** The mtime in the xattr `mdata`. */
-const MTIME_BYTES = [25, 41] as const
+const MTIME_AT = 25
 
 /** The brick's directory. */
 export function rootOf({ disk }: SimulatedBrick): ModelInode {
@@ -105,7 +105,7 @@ function describe(inode: ModelInode | undefined, role: Role): Record<string, str
     mode: `${inode.mode.toString(8)} ${inode.uid}:${inode.gid}`,
     ...Object.fromEntries(shared.map(([name, value]) => [name, value.toString('hex')])),
     ...(isRegular && { links: String(inode.links) }),
-    ...(hasData && { mtime: String(xattrs.get(MDATA_KEY)?.toString('hex', ...MTIME_BYTES)) }),
+    ...(hasData && { mtime: mtimeOf(inode) }),
     ...(hasData && !role.isFragment && { data: digestOf(inode.content.cached.bytes()) }),
   }
 }
@@ -142,6 +142,13 @@ function tornFiles(set: readonly SimulatedBrick[], redundancy: number): string[]
   return [...(trees[0] ?? [])]
     .filter(([path, inode]) => holdsData(inode) && !isIntact(path, inode))
     .map(([path]) => `${path} differs in data: its fragments do not match`)
+}
+
+/** As clients see it: from the xattr `mdata`, or else from the file system. */
+function mtimeOf({ xattrs, mtime }: ModelInode): string {
+  const mdata = xattrs.get(MDATA_KEY)
+  if (mdata === undefined) return `${mtime.sec} s ${mtime.nsec} ns`
+  return `${mdata.readBigUInt64BE(MTIME_AT)} s ${mdata.readBigUInt64BE(MTIME_AT + 8)} ns`
 }
 
 function digestOf(data: Buffer): string {

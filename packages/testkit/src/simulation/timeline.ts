@@ -16,6 +16,8 @@ interface Happening {
 
 /** Wall-clock time at which every simulation begins, in seconds since 1970. */
 const EPOCH_SEC = 1_700_000_000
+/** A turn of Node's event loop costs more than most events. */
+const EVENTS_PER_TURN = 64
 
 export class Timeline {
   /** Milliseconds since the beginning. */
@@ -40,27 +42,28 @@ export class Timeline {
   }
 
   /** Runs events until `done` returns true. Returns false if the time `until` comes first. */
-  async run(until: number, done: () => boolean = () => false): Promise<boolean> {
-    await settled()
-    for (;;) {
-      if (done()) return true
-      const next = this.#heap[0]
-      if (next === undefined || next.at > until) {
-        this.now = Math.max(this.now, until)
-        return false
+  run(until: number, done: () => boolean = () => false): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      let isOver = false
+      let queued = 0
+      // Node runs all promises and ticks between two immediates, also within one turn of its loop.
+      const step = (): void => {
+        if (isOver) return
+        if (--queued === 0) queue()
+        try {
+          const isDone = done()
+          isOver = isDone || !this.#runNext(until)
+          if (isOver) resolve(isDone)
+        } catch (error) {
+          isOver = true
+          reject(error as Error)
+        }
       }
-      this.#pop()
-      if (next.cancelled) continue
-      this.now = next.at
-      this.count += 1
-      try {
-        next.action()
-      } catch (error) {
-        if (this.onError === undefined) throw error
-        this.onError(error)
+      const queue = (): void => {
+        for (; queued < EVENTS_PER_TURN; queued++) setImmediate(step)
       }
-      await settled()
-    }
+      queue()
+    })
   }
 
   /** Resolves after `ms`, while `run` is running. */
@@ -85,6 +88,26 @@ export class Timeline {
         return { cancel: () => timer.cancel() }
       },
     }
+  }
+
+  /** Returns false if no event is due by `until`. */
+  #runNext(until: number): boolean {
+    while (this.#heap[0]?.cancelled === true) this.#pop()
+    const next = this.#heap[0]
+    if (next === undefined || next.at > until) {
+      this.now = Math.max(this.now, until)
+      return false
+    }
+    this.#pop()
+    this.now = next.at
+    this.count += 1
+    try {
+      next.action()
+    } catch (error) {
+      if (this.onError === undefined) throw error
+      this.onError(error)
+    }
+    return true
   }
 
   #push(happening: Happening): void {
@@ -122,11 +145,4 @@ export class Timeline {
 
 function earlier(one: Happening, other: Happening): boolean {
   return one.at < other.at || (one.at === other.at && one.serial < other.serial)
-}
-
-/** Resolves when no promise and no process.nextTick has anything left to run. */
-function settled(): Promise<void> {
-  return new Promise(resolve => {
-    setImmediate(resolve)
-  })
 }

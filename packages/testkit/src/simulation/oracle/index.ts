@@ -27,6 +27,7 @@ const BLAME_MS = 1100
 const WAIT_MS_MAX = 15_000
 /** These wait for the writes that write-behind holds. */
 const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync'])
+const REPORTERS = new Set(['writev', 'fsync', 'flush'])
 const LOST_FILE = new Set<number>([Errno.ENOENT, Errno.ESTALE, Errno.EBADF, Errno.EBADFD])
 
 /** What the volume's type adds to the guarantees, or takes from them. */
@@ -113,25 +114,32 @@ class Oracle {
     const { open, client, gfid = EMPTY } = call
     const history = this.#history
     const isWritable = open !== undefined && (open.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
-    // write-behind reports the failure of an earlier write, until an fsync has reported it.
-    const earlier = history.calls.filter(each => each.open === open && each.ended < call.started)
-    const synced = earlier.findLast(({ fop }) => fop === 'fsync')?.started ?? 0
-    const since = earlier.find(({ buffered, started }) => buffered && started > synced)?.started
-    if (
-      isWritable &&
-      since !== undefined &&
-      history.during(client, since, call.ended, 'outage', 'old-graph').length > 0
-    )
-      return []
-    if (open === undefined || !LOST_FILE.has(call.errno))
+    if (this.#mayReportEarlierWrite(call)) return []
+    const isUnlinked = open !== undefined && isDeleted(this.#view(call, {}), gfid)
+    if (open === undefined || !(isUnlinked || LOST_FILE.has(call.errno)))
       return [findingOf(call, 'availability', 'it has failed although the volume has quorum')]
-    const isUnlinked = isDeleted(this.#view(call, {}), gfid)
     // open-behind sends a read-only open 100 ms later.
     if (isUnlinked && !isWritable && call.errno === Errno.ESTALE) return []
     const isCutOff =
       history.during(client, open.at, call.ended, 'fault', 'outage', 'old-graph').length > 0
     const known = isUnlinked && isCutOff ? KnownFault.DELETED_FILE : undefined
     return [{ ...findingOf(call, 'open-file', 'an open file must stay usable'), known }]
+  }
+
+  /** write-behind reports a write that an outage has failed to each descriptor that was open then. */
+  #mayReportEarlierWrite({ fop, open, client, gfid, started, ended }: Call): boolean {
+    if (open === undefined || !REPORTERS.has(fop)) return false
+    const history = this.#history
+    const onFile = history.calls.filter(each => each.client === client && each.gfid === gfid)
+    const synced = onFile.findLast(
+      each => each.open === open && each.fop === 'fsync' && each.ended < started,
+    )
+    const write = onFile.find(
+      each => each.buffered && each.started > (synced?.started ?? 0) && each.started < ended,
+    )
+    if (write === undefined) return false
+    const from = Math.max(write.started, open.at)
+    return history.during(client, from, ended, 'outage', 'old-graph').length > 0
   }
 
   #view(call: Call, { fresh = false, before = false }: Partial<Claim>): View {

@@ -11,5 +11,7 @@ export const KnownFault = {
   DELETED_FILE: 'outages destroy an open file that was deleted',
   LINK_COUNT: 'a replica that has missed a link or rename reports a wrong link count',
   BLACKOUT: 'a blackout leaves replicas that differ in unsynced bytes',
-  UNLISTED: 'a power failure on btrfs leaves a changelog that no heal index lists',
+  LATE_CLIENT:
+    'a client that has not learnt of add-brick removes or renames a directory only in part',
+  TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
 } as const

@@ -1,0 +1,190 @@
+/** Further directed tests of the faults that random seeds have found. */
+
+import { Volume } from '@ashlar/client'
+import { Dict, EntrylkCommand, EntrylkType, Errno } from '@ashlar/core'
+import { lsetxattr, writeFileSync } from '@ashlar/sys/model'
+import { expect, it } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
+import { withOptions } from './definition.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan } from './plan.ts'
+import { differences, rootOf } from './stored.ts'
+
+async function twoClients(shape: string, wishes = {}) {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape }), clients: 2, ...wishes })
+  return { rig, cluster: rig.cluster, one: rig.client(0).volume, other: rig.client(1).volume }
+}
+
+it('releases the locks on a brick that has failed one health check', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  await rig.pass(29_500)
+  await rig.finish(one.write('/f', 'old'))
+  const { troubles } = cluster.brick(2).disk
+  troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+  await rig.pass(1000)
+  expect(cluster.reaches(rig.client(0), 2)).toBe(false)
+  troubles.errors = undefined
+  await rig.pass(10_000)
+  good(await rig.finish(other.writeFd(await rig.finish(other.open('/f')), 'new')))
+})
+
+it('heals a dispersed entry that one brick has without a gfid', async () => {
+  const { rig, cluster, one } = await twoClients('dispersed')
+  writeFileSync(`${cluster.brick(0).path}/f`, '')
+  cluster.stopBrick(0, false)
+  await rig.finish(one.write('/f', 'new'))
+  await cluster.startBrick(0)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('heals a file whose dirty mark has survived a power failure on btrfs without its index entry', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3', { fileSystem: 'btrfs' })
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(10_000)
+  for (const { path, disk } of cluster.bricks) {
+    lsetxattr(`${path}/f`, 'trusted.afr.dirty', Buffer.from('000000010000000000000000', 'hex'))
+    disk.files.syncAll()
+  }
+  for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+  for (const brick of cluster.bricks) await cluster.startBrick(brick)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('heals an open unlinked file that gets a name again', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  const { gfid } = await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  cluster.stopBrick(0, false)
+  good(await rig.finish(one.writeFd(fd, 'new')))
+  good(await rig.finish(one.unlink('/f')))
+  await cluster.startBrick(0)
+  await rig.pass()
+  const xdata = new Dict().setGfid('gfid-req', gfid).setInt('glusterfs-internal-fop', 1)
+  good(await rig.finish(one.mknod('/f', 0o100644, xdata)))
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('shows an acknowledged write in the first lookup of another link', async () => {
+  const { rig, one, other } = await twoClients('replica-3', { volumeOptions: {} })
+  await rig.finish(one.write('/f', 'old'))
+  const fds = await rig.finish(Promise.all([one.open('/f'), other.open('/f')]))
+  good(await rig.finish(other.link('/f', '/g')))
+  await rig.pass(3000)
+  // Its lock delays the next write.
+  good(await rig.finish(other.writeFd(fds[1], 'new')))
+  await rig.pass(20)
+  good(await rig.finish(one.writeFd(fds[0], 'longer')))
+  expect(good(await rig.finish(one.lookup('/g'))).stat.size).toBe(6)
+})
+
+it('lets no notification hide an acknowledged write', async () => {
+  const volumeOptions = {
+    'features.cache-invalidation': 'on',
+    'performance.cache-invalidation': 'on',
+  }
+  const { rig, cluster, one, other } = await twoClients('distribute', { volumeOptions })
+  await rig.finish(one.write('/f', 'old'))
+  const fds = await rig.finish(Promise.all([one.open('/f'), other.open('/f')]))
+  await rig.pass(3000)
+  const setLinks = state =>
+    cluster.bricks.forEach(({ name }) => cluster.network.set('client-0', name, state))
+  setLinks('silent')
+  good(await rig.finish(one.writeFd(fds[0], 'longer')))
+  good(await rig.finish(other.top.ftruncate(other.ctx, { fd: fds[1], offset: 4 })))
+  setLinks('good')
+  await rig.pass(50)
+  expect(good(await rig.finish(one.top.fstat(one.ctx, { fd: fds[0] }))).stat.size).toBe(6)
+})
+
+it('caches no name from a lookup that has overlapped its rename', async () => {
+  for (let ms = 0; ms < 6; ms += 0.5) {
+    const { rig, one } = await twoClients('distribute', { volumeOptions: {} })
+    good(await rig.finish(one.mkdir('/p')))
+    await rig.pass(2000)
+    const places = await rig.finish(Promise.all([one.present('/p'), one.present('/q')]))
+    const renamed = one.rename(...places)
+    await rig.pass(ms)
+    await rig.finish(Promise.all([renamed, one.top.lookup(one.ctx, { loc: places[0] })]))
+    expect((await rig.finish(one.top.lookup(one.ctx, { loc: places[0] }))).ok).toBe(false)
+  }
+})
+
+/** Brick 1 has missed a change of `/f`, and brick 0 is down. */
+async function withStaleBrick(shape: string, change, volumeOptions = makePlan(1).volumeOptions) {
+  const { rig, cluster, one, other } = await twoClients(shape, {
+    setSize: 3,
+    volumeOptions,
+    ...(shape === 'dispersed' && { disperse: { redundancy: 1, undoLog: 'on' } }),
+  })
+  await rig.finish(one.write('/f', 'older'))
+  const fd = await rig.finish(one.open('/f'))
+  await rig.pass(3000)
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(1, false)
+  good(await rig.finish(change(one, fd)))
+  await cluster.startBrick(1)
+  await rig.pass(10_000)
+  cluster.stopBrick(0, false)
+  await rig.pass(100)
+  return rig.finish(other.lookup('/f'))
+}
+
+it("takes a sharded file's size from the arbiter if the only other replica is stale", async () => {
+  const volumeOptions = { ...makePlan(1).volumeOptions, 'features.shard': 'on' }
+  const extend = (volume, fd) => volume.writeFd(fd, 'new', 3000)
+  expect(good(await withStaleBrick('arbiter', extend, volumeOptions)).stat.size).toBe(3003)
+})
+
+it.each(['arbiter', 'dispersed'])(
+  'guesses no size on %s while the brick that knows it is down',
+  async shape => {
+    const cut = (volume, fd) => volume.top.ftruncate(volume.ctx, { fd, offset: 2 })
+    expect((await withStaleBrick(shape, cut)).ok).toBe(false)
+  },
+)
+
+it('moves a file that the library opens during a graph switch', async () => {
+  const { rig, cluster } = await twoClients('distribute')
+  const library = new Volume({ session: rig.client(0).process.session, disconnect: async () => {} })
+  const { top } = rig.client(0).process.graph
+  const { create } = top
+  top.create = (ctx, args) => cluster.timeline.sleep(500).then(() => create(ctx, args))
+  const opened = library.open('/f', 'w+')
+  cluster.publish(withOptions(cluster.definition, { 'performance.quick-read': 'on' }))
+  await rig.finish(cluster.update(rig.client(0)))
+  await rig.finish((await opened).writeFile('new'))
+  expect(await rig.finish(library.readFile('/f', 'utf8'))).toBe('new')
+})
+
+it('keeps the layout of a directory whose rmdir fails', async () => {
+  const { rig, cluster, one } = await twoClients('distribute')
+  const layouts = name =>
+    cluster.bricks.map(each => rootOf(each).child(name).xattrs.get('trusted.glusterfs.dht'))
+  for (const name of 'abcdef') {
+    good(await rig.finish(one.mkdir(`/${name}.tmp`)))
+    await rig.finish(one.write(`/${name}.tmp/f`, 'old'))
+    good(await rig.finish(one.rename(`/${name}.tmp`, `/${name}`)))
+    const before = layouts(name)
+    expect(errnoOf(await rig.finish(one.rmdir(`/${name}`)))).toBe(Errno.ENOTEMPTY)
+    expect(layouts(name)).toEqual(before)
+  }
+})
+
+it('revokes the lock of a vanished client that blocks a heal, behind which a lookup waits', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  cluster.stopBrick(0, false)
+  good(await rig.finish(other.mkdir('/p')))
+  await rig.pass(3000)
+  const lock = { loc: await one.loc('/'), domain: 'gv0-replicate-0', name: 'a' }
+  const request = { ...lock, command: EntrylkCommand.LOCK, type: EntrylkType.WRLCK }
+  good(await rig.finish(one.graph.xlator('gv0-client-1').entrylk(one.ctx, request)))
+  cluster.stopClient(rig.client(0), false)
+  await cluster.startBrick(0)
+  await rig.pass(4000)
+  const began = cluster.timeline.now
+  good(await rig.finish(other.lookup('/p')))
+  expect(cluster.timeline.now - began).toBeLessThan(5000)
+})
