@@ -185,6 +185,8 @@ export function link(brick: Brick, ctx: Ctx, args: FopArgs['link']): Reply<'link
   const object = brick.object(inode)
   if (typeof object === 'number') return failure(-object)
   if (object.directory) return failure(Errno.EPERM)
+  // As in Linux. Only the link in `.glusterfs/unlink` would let the call succeed, without a handle.
+  if (brick.state(inode).unlinked) return failure(Errno.ENOENT)
   const links = brick.stat.nlink - 1
   const limit = brick.self.options['max-hardlinks']
   if (limit > 0 && links >= limit) return failure(Errno.EMLINK)
