@@ -140,6 +140,7 @@ export class IndexStore {
     if (directory.isBase(name)) return -Errno.EPERM
     const result = directory.remove(name)
     if (result === 0) this.#count(kind, -1)
+    else if (result !== -Errno.ENOENT) return result
     const state = inode === undefined ? undefined : this.#indexed.get(inode)
     if (state !== undefined) state.held &= ~kind
     return result
