@@ -11,6 +11,7 @@ import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
+import { isDuplicate, removeDuplicate } from './duplicate-directory.ts'
 import { isAbsent, parseReplica } from './replicas.ts'
 import { healMissingReplica } from './missing-replica.ts'
 import { removeTree } from './tree-removal.ts'
@@ -49,22 +50,22 @@ async function cleanEntry(
   const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
   try {
     const loc = inodeLoc(inode)
+    const child = set.child(index)
+    const removal = { set, ctx: HEAL_CTX, anonymous, members: set.all, on: index }
+    const own = await child.lookup(HEAL_CTX, { loc })
+    const parked = { parent: anonymous.directory.gfid, name }
+    // A full disk has had no room for its new handle, and a heal has created the directory again.
+    if (own.ok && own.stat.isDirectory && (await isDuplicate(removal, inode, parked)) === true)
+      return (await removeDuplicate(removal, anonymous.directory, name, gfid)) === undefined
     const lives = await set.onAll(set.all & ~only(index), other =>
       isWanted(set, anonymous, other, loc),
     )
-    const child = set.child(index)
     // A brick that is down cannot confirm the deletion, so the last link stays until it returns.
     if (lives.includes(true) && !(await hasOtherName(child, loc)))
       return (await healMissingReplica(set, gfid)).kind === 'healed'
     const entry = entryLoc(anonymous.directory, name, inodes.create())
     const removed = await child.unlink(HEAL_CTX, { loc: entry, xflags: 0 })
-    if (!removed.ok)
-      await removeTree(
-        { set, ctx: HEAL_CTX, anonymous, members: set.all, on: index },
-        anonymous.directory,
-        name,
-        gfid,
-      )
+    if (!removed.ok) await removeTree(removal, anonymous.directory, name, gfid)
     return true
   } finally {
     inodes.unref(inode)
