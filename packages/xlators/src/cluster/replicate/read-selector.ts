@@ -43,6 +43,7 @@ import {
   without,
 } from '@ashlar/formats'
 import type { Use } from '../shared/failover/index.ts'
+import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
 import { InSyncCheck } from './in-sync-check.ts'
 import { favoriteOf } from './heal/split-brain.ts'
@@ -80,13 +81,19 @@ export type ReadKind = 'data' | 'metadata'
 /** The same, or a file's size: from the replica's length, or from an xattr. */
 export type Sought = ReadKind | 'size' | 'size-xattr'
 
+/** A stat behind the read fence, such as that of a size under a lock of shard or stripe. */
+interface Fenced {
+  readonly fenced: Sought
+}
+
 /**
  * Which replica serves a stat when none is good for both data and metadata. A file's size must
  * match the data that reads return. Where the size is an xattr, a stale one would cut the file.
  */
-export function statKind({ isDirectory }: Inode, xdata?: Dict): Sought {
-  if (!isDirectory && hasDataXattr(xdata)) return 'size-xattr'
-  return isDirectory ? 'metadata' : 'size'
+export function statKind({ isDirectory }: Inode, xdata?: Dict): Sought | Fenced {
+  if (isDirectory) return 'metadata'
+  const kind = hasDataXattr(xdata) ? 'size-xattr' : 'size'
+  return xdata?.has(READ_FENCE_KEY) === true ? { fenced: kind } : kind
 }
 
 export class ReadSelector {
@@ -468,9 +475,10 @@ export class ReadSelector {
     fop: PlainFop,
     ctx: Ctx,
     inode: Inode,
-    kind: Sought,
+    kind: Sought | Fenced,
     call: (index: number) => Promise<R | Failure>,
   ): Promise<R | Failure> {
+    if (typeof kind !== 'string') return this.#readFenced(fop, ctx, inode, kind.fenced, call)
     const set = this.#set
     if (!set.hasQuorum(set.up)) return NO_QUORUM
     const known = this.current(inode)
@@ -500,6 +508,27 @@ export class ReadSelector {
     if (!isCrossed(state, set.up) || !('stat' in result)) return result
     const stat = await joinedStat(set, ctx, state, { inode, fd: openFdOf(inode) })
     return 'ok' in stat ? stat : { ...(result as R), stat }
+  }
+
+  /** Refreshes the inode during the read, and repeats the read if another client has blamed its brick. */
+  async #readFenced<R extends { readonly ok: true }>(
+    fop: PlainFop,
+    ctx: Ctx,
+    inode: Inode,
+    kind: Sought,
+    call: (index: number) => Promise<R | Failure>,
+  ): Promise<R | Failure> {
+    let asked = NO_CHILDREN
+    const [reply, state] = await Promise.all([
+      this.read(fop, ctx, inode, kind, index => {
+        asked |= only(index)
+        return call(index)
+      }),
+      this.refresh(ctx, inode, 'read'),
+    ])
+    if ('ok' in state) return state
+    const isCurrent = without(asked, state.data & state.metadata) === NO_CHILDREN
+    return isCurrent ? reply : this.read(fop, ctx, inode, kind, call)
   }
 }
 

@@ -2,6 +2,7 @@
 
 import {
   type Ctx,
+  type Dict,
   Errno,
   failure,
   type Failure,
@@ -66,15 +67,18 @@ export async function statPieces(
   file: StripedFile,
   fd: Fd,
   known: readonly (Iatt | undefined)[] = [],
+  xdata?: Dict,
 ): Promise<Iatt[] | Failure> {
   const replies = await onPieces<{ readonly ok: true; readonly stat: Iatt }>(file, (child, i) => {
     const stat = known[i]
-    return stat === undefined || stat.isEmpty ? child.fstat(file.ctx, { fd }) : { ok: true, stat }
+    return stat === undefined || stat.isEmpty
+      ? child.fstat(file.ctx, { fd, xdata })
+      : { ok: true, stat }
   })
   return 'ok' in replies ? replies : replies.map(reply => reply.stat)
 }
 
-export async function statFile(file: StripedFile, fd: Fd): Promise<Iatt | Failure> {
-  const stats = await statPieces(file, fd)
+export async function statFile(file: StripedFile, fd: Fd, xdata?: Dict): Promise<Iatt | Failure> {
+  const stats = await statPieces(file, fd, [], xdata)
   return 'ok' in stats ? stats : mergeStats(file.pieces, stats)
 }

@@ -17,6 +17,7 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
+import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { hasMigrationMark, mergeStats } from './attributes.ts'
 import { onPieces, openFile, statFile, statPieces, type StripedFile } from './fan-out.ts'
 import { blocksOf, type Extent, extents, spans, toFile } from './geometry.ts'
@@ -143,7 +144,8 @@ function gather(
  * is still in flight, and a failure leaves a prefix. The caller holds the append lock.
  */
 async function append(file: StripedFile, args: FopArgs['writev']): Promise<Reply<'writev'>> {
-  const prestat = await statFile(file, args.fd)
+  // A stale replica's size would make it overwrite the append of the last lock holder.
+  const prestat = await statFile(file, args.fd, fenceXdata(ReadFence.OWN_READS))
   if ('ok' in prestat) return prestat
   let written = 0
   let poststat = EMPTY_IATT

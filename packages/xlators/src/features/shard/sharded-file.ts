@@ -28,6 +28,7 @@ import {
   SHARD_FILE_SIZE_KEY,
   type ShardXattrs,
 } from '@ashlar/formats'
+import { fenceXdata, ReadFence } from '../../cluster/shared/read-fence.ts'
 import { asRoot } from './calls.ts'
 import { Gate } from './gate.ts'
 import type { Self } from './options.ts'
@@ -60,8 +61,13 @@ export function wholeFile(base: Iatt, { blockSize, size, sectors }: ShardXattrs)
   return stat
 }
 
-export function statBase(self: Self, { ctx, fd }: Caller, inode: Inode): Promise<Reply<'stat'>> {
-  const xdata = requestingXattrs(undefined)
+export function statBase(
+  self: Self,
+  { ctx, fd }: Caller,
+  inode: Inode,
+  given?: Dict,
+): Promise<Reply<'stat'>> {
+  const xdata = requestingXattrs(given)
   return fd === undefined
     ? self.child.stat(asRoot(ctx), { loc: inodeLoc(inode), xdata })
     : self.child.fstat(asRoot(ctx), { fd, xdata })
@@ -158,7 +164,9 @@ export class ShardedFile {
   /** `locked`: the lock has just been granted, so no other reply is newer than this one. */
   async refresh(caller: Caller, locked = false): Promise<Failure | undefined> {
     const ticket = this.#deps.tickets.next()
-    const reply = await statBase(this.#deps.self, caller, this.inode)
+    // A stale replica's size would make an append overwrite that of the last lock holder.
+    const fence = locked ? fenceXdata(ReadFence.OWN_READS) : undefined
+    const reply = await statBase(this.#deps.self, caller, this.inode, fence)
     if (!reply.ok) return reply
     const xattrs = decodeShardXattrs(reply.xdata)
     if (xattrs === undefined) return failure(Errno.EIO)
