@@ -1,5 +1,6 @@
 /** A volume's definition and its volfiles, without the daemon. The simulator builds its graphs from these. */
 
+export { blameOf } from './features/snapshots/blame.ts'
 export { newVolume } from './features/volumes/shape.ts'
 export { withRootLimit } from './model/changes/quota.ts'
 export { brickVolfile } from './model/volgen/brick.ts'

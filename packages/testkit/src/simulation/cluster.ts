@@ -40,6 +40,8 @@ export interface SimulatedBrick extends Host {
   process: GraphProcess | undefined
   /** A command has taken it down, so that it does not start. */
   isOffline?: boolean
+  /** It has been moved, and keeps running for the clients that do not know that yet. */
+  isForwarding?: boolean
 }
 
 export interface SimulatedClient extends Host {
@@ -156,10 +158,7 @@ export class SimulatedCluster {
       },
     })
     brick.process = process
-    process
-      .apply(volfile)
-      .then(() => this.#configureFeatures(process.graph))
-      .catch((error: Error) => process.env.log.critical('cannot start', { error: error.message }))
+    this.#configure(brick, volfile)
   }
 
   /** Kills a brick. With `power`, its machine loses power. Returns a description of the loss. */
@@ -230,8 +229,8 @@ export class SimulatedCluster {
     this.definition = definition
     for (const brick of this.#bricks.values()) {
       const volfile = volfileOf(brick, definition)
-      if (volfile === undefined) this.stopBrick(brick, false)
-      else void brick.process?.apply(volfile)
+      if (volfile !== undefined) this.#configure(brick, volfile)
+      else if (brick.isForwarding !== true) this.stopBrick(brick, false)
     }
     if (this.#healer?.up === true)
       void this.#healer.process.apply(healVolfile(definition) as string)
@@ -260,6 +259,20 @@ export class SimulatedCluster {
     sys.lsetxattr(path, 'trusted.glusterfs.volume-id', id)
     disk.files.syncAll()
     return disk
+  }
+
+  /** A brick exits if it cannot start, which only a failing disk may cause. */
+  #configure(brick: SimulatedBrick, volfile: string): void {
+    const { process, disk } = brick
+    const isFailing = disk.troubles.errors !== undefined
+    process
+      ?.apply(volfile)
+      .then(() => this.#configureFeatures(process.graph))
+      .catch((error: Error) => {
+        if (brick.process !== process) return
+        if (isFailing || disk.troubles.errors !== undefined) this.stopBrick(brick, false)
+        else process.env.log.critical('cannot start', { error: error.message })
+      })
   }
 
   /** The control calls that glusterd sends to a brick that has started. */

@@ -3,7 +3,6 @@
  * own programs. Each client gets the new volfile at its own time.
  */
 
-import { SpecialPid } from '@ashlar/core'
 import {
   type Brick,
   changed,
@@ -12,7 +11,7 @@ import {
   inSets,
   leafCount,
   rebalanceVolfile,
-  type Volume,
+  withRootLimit,
 } from '@ashlar/glusterd/volumes'
 import {
   type Checkpoint,
@@ -21,21 +20,21 @@ import {
   type Rebalancer,
   rebalancerOf,
 } from '@ashlar/xlators'
-import { healersOf, type SimulatedBrick, type SimulatedClient } from './cluster.ts'
-import { withOptions } from './definition.ts'
+import { healersOf, type SimulatedBrick } from './cluster.ts'
+import { type Epilogue, publish, runDaemon } from './command-steps.ts'
+import { QUOTA_BYTES, withOptions } from './definition.ts'
+import { moveBrick } from './move-brick.ts'
 import { CACHES } from './plan.ts'
+import { snapshot } from './snapshot.ts'
 import type { Stage } from './stage.ts'
 import { holdsData, treeOf } from './stored.ts'
 import type { CommandName } from './vocabulary.ts'
 
 const BRICKS_MAX = 12
-/** The latest that a client gets a volfile. */
-const LATE_MS_MAX = 6000
-const STEP_MS_MAX = 120_000
 const DIRECTORIES_MS_MAX = 60_000
 
 /** `victim` is the brick that the round's faults strike in the first set. */
-type Command = (stage: Stage, victim: SimulatedBrick) => Promise<void>
+type Command = (stage: Stage, victim: SimulatedBrick) => Promise<Epilogue | void>
 
 export const COMMANDS: Readonly<Record<CommandName, Command>> = {
   /** Turning a cache on or off makes the clients switch to a new graph. */
@@ -61,6 +60,31 @@ export const COMMANDS: Readonly<Record<CommandName, Command>> = {
   /** The brick returns with its old files. */
   async 'reset-brick'(stage, victim) {
     await exchange(stage, victim, old => old)
+  },
+
+  'move-brick': moveBrick,
+  snapshot,
+
+  async 'heal-full'(stage) {
+    stage.note('heal full, and heal info')
+    for (const healer of stage.cluster.healers) {
+      healer.healFull()
+      void healer.info()
+    }
+  },
+
+  /** A limit that the workload soon reaches, and its removal. */
+  async 'limit-usage'(stage) {
+    const { cluster, rng, scenario } = stage
+    const limit = (bytes: number): Promise<void> => {
+      stage.note(`quota limit-usage / ${bytes}`)
+      return publish(stage, withRootLimit(cluster.definition, bytes), undefined)
+    }
+    const end = stage.history.disturb('limit')
+    await limit(rng.integer(8) * scenario.plan.blockBytes + 4096)
+    await stage.sleep(rng.between(0, 6000))
+    await limit(QUOTA_BYTES)
+    return async () => end()
   },
 }
 
@@ -182,54 +206,6 @@ async function migrate(
   stage.note(`the ${kind} is ${state}: ${files} files moved, ${failures} failures`)
   stage.migrated += files
   return state === 'completed' && failures === 0
-}
-
-/** Runs `work` in a process of its own. Returns undefined if a fault kills that. */
-async function runDaemon<T>(
-  stage: Stage,
-  name: 'rebalance' | 'glfsheal',
-  volfile: string,
-  work: (daemon: SimulatedClient) => Promise<T>,
-): Promise<T | undefined> {
-  const { cluster } = stage
-  const daemon = await cluster.addDaemon(
-    name,
-    volfile,
-    name === 'rebalance' ? SpecialPid.DEFRAG : undefined,
-  )
-  let outcome: { readonly result: T } | undefined
-  void stage.sleep(50).then(async () => {
-    const result = await work(daemon)
-    await daemon.process.stop()
-    outcome = { result }
-  })
-  if (!(await stage.until(() => outcome !== undefined || !daemon.up, STEP_MS_MAX, 50)))
-    throw new Error(`${daemon.name} hangs`)
-  cluster.stopClient(daemon, true)
-  return outcome?.result
-}
-
-/** `meanwhile`: what a client suffers until it has the new volfile. */
-async function publish(
-  stage: Stage,
-  next: Volume,
-  meanwhile: 'old-graph' | 'outage' | undefined,
-): Promise<void> {
-  const { cluster, history, rng } = stage
-  cluster.publish(next)
-  stage.pace.hurry(20)
-  const update = async (client: SimulatedClient): Promise<void> => {
-    const end = meanwhile && history.disturb(meanwhile, client.name)
-    let isUpdated = false
-    await stage.sleep(rng.between(0, rng.chance(0.3) ? LATE_MS_MAX : 20))
-    if (client.up) stage.note(`${client.name} gets the volfile`)
-    if (client.up) void cluster.update(client).then(() => (isUpdated = true))
-    if (!(await stage.until(() => isUpdated || !client.up, STEP_MS_MAX, 50)))
-      throw new Error(`${client.name} does not switch to its new graph`)
-    end?.()
-    stage.pace.hurry(20)
-  }
-  await Promise.all(stage.liveClients.map(update))
 }
 
 function namesOf(bricks: readonly Brick[]): string {

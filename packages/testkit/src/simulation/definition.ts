@@ -6,11 +6,11 @@ import { xlators } from '@ashlar/host'
 import type { Plan } from './plan.ts'
 
 /** Every brick has a host of its own, so no portmap is needed. */
-const PORT = 49_152
+export const PORT = 49_152
 /** The one self-heal daemon takes all bricks for those of its server. */
 const SERVER = '5e77e700-0000-4000-8000-000000000001'
 /** Never reached: quota counts, but refuses nothing. */
-const QUOTA_BYTES = 2 ** 40
+export const QUOTA_BYTES = 2 ** 40
 
 export function brickOn(host: string, id: string): Brick {
   const path = `/${host}/data`

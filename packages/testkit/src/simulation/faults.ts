@@ -94,6 +94,7 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
   },
 
   'bad-sectors': { effect: 'partial', strike: strike => failDisk(strike, ['read', 'write']) },
+  'bad-inodes': { effect: 'partial', strike: strike => failDisk(strike, ['inspect', 'change']) },
   'failed-sync': { effect: 'partial', strike: strike => failDisk(strike, ['sync']) },
 
   'client-crash': {
@@ -166,8 +167,11 @@ function pause({ stage, ms }: Strike, host: Host): Repair {
 /** A brick exits when its disk fails two health checks, so the repair also restarts it. */
 function failDisk({ stage, brick }: Strike, accesses: readonly Access[]): Repair {
   const { rng } = stage
-  const errno = rng.pick(DISK_ERRNOS)
-  brick.disk.troubles.errors = { accesses, errno, chance: rng.pick([0.1, 0.5, 1]) }
+  // No program can tell an unreadable xattr from a missing one if both give ENODATA.
+  const isAmbiguous = (errno: Errno): boolean =>
+    errno === Errno.ENODATA && accesses.includes('inspect')
+  const errno = rng.pick(DISK_ERRNOS.filter(each => !isAmbiguous(each)))
+  brick.disk.troubles.errors = { accesses, errno, chance: rng.pick([0.02, 0.1, 0.5, 1]) }
   stage.note(`the errno is ${errno}`)
   return () => {
     brick.disk.troubles.errors = undefined

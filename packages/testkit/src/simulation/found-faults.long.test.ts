@@ -1,14 +1,25 @@
 /** Further directed tests of the faults that random seeds have found. */
 
 import { Volume } from '@ashlar/client'
-import { Dict, EntrylkCommand, EntrylkType, Errno } from '@ashlar/core'
+import {
+  Dict,
+  EntrylkCommand,
+  EntrylkType,
+  entryLoc,
+  Errno,
+  gfidFromBytes,
+  gfidText,
+  inodeLoc,
+  OpenFlag,
+  S_IFDIR,
+} from '@ashlar/core'
 import { lsetxattr, writeFileSync } from '@ashlar/sys/model'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
-import { differences, rootOf } from './stored.ts'
+import { differences, rootOf, treeOf } from './stored.ts'
 
 async function twoClients(shape: string, wishes = {}) {
   const rig = await DirectedVolume.start({ ...makePlan(1, { shape }), clients: 2, ...wishes })
@@ -187,4 +198,83 @@ it('revokes the lock of a vanished client that blocks a heal, behind which a loo
   const began = cluster.timeline.now
   good(await rig.finish(other.lookup('/p')))
   expect(cluster.timeline.now - began).toBeLessThan(5000)
+})
+
+it('removes a directory that a heal has put aside on a full disk, and created again', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3', { options: { 'heal-timeout': '60' } })
+  for (const path of ['/p', '/q', '/p/d', '/q/e']) good(await rig.finish(one.mkdir(path)))
+  for (const path of ['/p/d/f', '/q/e/f']) await rig.finish(one.write(path, 'old'))
+  const brick = cluster.brick(1)
+  cluster.stopBrick(brick, false)
+  good(await rig.finish(one.rename('/p/d', '/q/d')))
+  good(await rig.finish(one.rename('/q/e', '/p/e')))
+  const isAside = () => [...treeOf(brick).keys()].some(path => /anonymous-inode[^/]*\//.test(path))
+  const fillWhenAside = () =>
+    isAside() ? (brick.disk.troubles.full = true) : brick.disk.trap(0, fillWhenAside)
+  await cluster.startBrick(brick)
+  brick.disk.trap(0, fillWhenAside)
+  await rig.pass(10_000)
+  expect(brick.disk.troubles.full).toBe(true)
+  brick.disk.troubles.full = false
+  await rig.pass(200_000)
+  expect(differences(cluster)).toEqual([])
+})
+
+it('links no name to an open file that was deleted', async () => {
+  const { rig, one, other } = await twoClients('replica-3')
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  const locs = { oldloc: inodeLoc(fd.inode), newloc: await rig.finish(one.free('/g')) }
+  good(await rig.finish(other.unlink('/f')))
+  expect(errnoOf(await rig.finish(one.top.link(one.ctx, locs)))).toBe(Errno.ENOENT)
+})
+
+it.each([
+  ['replica-3', { 'features.shard': 'on' }],
+  ['striped', {}],
+])(
+  "appends to %s %o after another client's append that a replica has missed",
+  async (shape, features) => {
+    const volumeOptions = { ...makePlan(1).volumeOptions, ...features }
+    const wishes = { volumeOptions, arbiter: false, options: { 'read-hash-mode': '0' } }
+    const { rig, cluster, one, other } = await twoClients(shape, wishes)
+    await rig.finish(one.write('/f', 'a'))
+    const open = volume => volume.open('/f', OpenFlag.RDWR | OpenFlag.APPEND)
+    const fds = await rig.finish(Promise.all([one, other].map(open)))
+    cluster.stopClient(cluster.healer, true)
+    cluster.network.set('client-0', 'brick-0', 'cut')
+    await rig.pass(3000)
+    for (let poll = 0; poll < 2; poll++)
+      await rig.finish(other.top.fstat(other.ctx, { fd: fds[1] }))
+    good(await rig.finish(one.writeFd(fds[0], 'b')))
+    good(await rig.finish(other.writeFd(fds[1], 'c')))
+    await rig.pass(3000)
+    expect(await rig.finish(one.read('/f'))).toBe('abc')
+  },
+)
+
+it('removes an index entry whose first removal a failing disk has refused', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  const [brick] = cluster.bricks
+  cluster.stopBrick(2, false)
+  good(await rig.finish(one.writeFd(fd, 'new')))
+  const child = one.graph.xlator('gv0-client-0')
+  const key = 'glusterfs.xattrop_index_gfid'
+  const { dict } = good(
+    await rig.finish(child.getxattr(one.ctx, { loc: await one.loc('/'), name: key })),
+  )
+  const { inodes } = one.graph
+  const view = inodes.link(inodes.create(), {
+    gfid: gfidFromBytes(dict.getBytes(key)),
+    type: S_IFDIR,
+  })
+  const loc = entryLoc(view, gfidText(fd.inode.gfid), inodes.create())
+  brick.disk.troubles.errors = { accesses: ['change'], errno: Errno.EIO, chance: 1 }
+  expect(errnoOf(await rig.finish(child.unlink(one.ctx, { loc, xflags: 0 })))).toBe(Errno.EIO)
+  brick.disk.troubles.errors = undefined
+  await cluster.startBrick(2)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
 })

@@ -28,6 +28,8 @@ export interface GraphProcessOptions {
 
 export class GraphProcess {
   readonly env: Env
+  /** Its first volfile is in effect. */
+  isServing = false
   readonly #options: GraphProcessOptions
   readonly #host: GraphHost
   readonly #up = new WeakMap<Graph, { readonly reached: Promise<void>; resolve(): void }>()
@@ -81,8 +83,9 @@ export class GraphProcess {
   }
 
   /** Resolves when the volfile is in effect. */
-  apply(volfile: string): Promise<void> {
-    return this.#host.apply(volfile)
+  async apply(volfile: string): Promise<void> {
+    await this.#host.apply(volfile)
+    this.isServing = true
   }
 
   /** Also resolves after a timeout. */

@@ -201,6 +201,50 @@ knownFault(KnownFault.LATE_CLIENT, false, async () => {
   return (await rig.finish(early.volume.lookup('/d'))).ok
 })
 
+const DISTRIBUTED: Plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, fileSystem: 'xfs' }
+
+knownFault(KnownFault.HALF_CREATED, [], async () => {
+  const { rig, clients } = await twoClients({ ...DISTRIBUTED, sets: 1 })
+  const { cluster } = rig
+  const { disk } = cluster.brick(0)
+  const failAfterEntry = () => {
+    if (!rootOf(cluster.brick(0)).entries.has('d')) return disk.trap(0, failAfterEntry)
+    disk.files.syncAll()
+    cluster.stopBrick(0, true)
+  }
+  // The marker of the unfinished mkdir is not synced.
+  const marker = rootOf(cluster.brick(0)).child('.glusterfs').child('changing-name')
+  marker.content.writeBack = () => false
+  marker.content.losePower = () => marker.content.cached.apply({ kind: 'resize', size: 0 })
+  disk.trap(0, failAfterEntry)
+  await rig.finish(clients[0].volume.mkdir('/d'))
+  await cluster.startBrick(0)
+  await rig.pass()
+  const d = rootOf(cluster.brick(0)).child('d')
+  return d === undefined || d.xattrs.has('trusted.gfid') ? [] : ['/d has no gfid']
+})
+
+knownFault(KnownFault.RETURNED_FILE, [], async () => {
+  const { rig, clients } = await twoClients(DISTRIBUTED)
+  const { cluster } = rig
+  const { volume } = clients[0]
+  const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
+  for (const name of names) {
+    await rig.finish(volume.write('/new', OLD))
+    good(await rig.finish(volume.rename('/new', `/${name}`)))
+  }
+  const holder = cluster.bricks.find(each => names.every(name => rootOf(each).entries.has(name)))
+  holder.disk.files.syncAll()
+  for (const name of names) good(await rig.finish(volume.unlink(`/${name}`)))
+  cluster.stopBrick(holder, true)
+  await cluster.startBrick(holder)
+  await rig.pass()
+  const lost = []
+  for (const name of names.filter(each => rootOf(holder).entries.has(each)))
+    if (!(await rig.finish(clients[1].volume.lookup(`/${name}`))).ok) lost.push(name)
+  return lost
+})
+
 knownFault(KnownFault.TORN_RENAME, 0, async () => {
   const { rig, clients } = await twoClients()
   const { cluster } = rig

@@ -73,9 +73,9 @@ class End implements Stream {
 
   setKeepalive({ unacknowledged }: KeepaliveOptions): void {
     const timeoutMs = Math.min(KEEPALIVE_MS, unacknowledged * 1000 || KEEPALIVE_MS)
-    const isShorter = timeoutMs < this.timeoutMs
+    const isChanged = timeoutMs !== this.timeoutMs
     this.timeoutMs = timeoutMs
-    if (isShorter) this.#network.probe(this)
+    if (isChanged) this.#network.probe(this)
   }
 
   close(): void {
@@ -125,6 +125,11 @@ export class SimulatedNetwork {
 
   state(one: string, other: string): LinkState {
     return this.#states.size === 0 ? 'good' : (this.#states.get(linkName(one, other)) ?? 'good')
+  }
+
+  /** True if the host has a connection whose peer has vanished, and has not noticed that yet. */
+  isHalfOpen(host: string): boolean {
+    return [...this.#ends].some(end => end.host === host && end.peer.closed)
   }
 
   /** How two hosts reach each other from now on. With `deaf`, a silence affects only the data for that host. */

@@ -82,6 +82,7 @@ const REPLICATE_OPTIONS: readonly Options[] = [
   { 'read-hash-mode': '0' },
   { 'read-hash-mode': '2' },
   { 'read-hash-mode': '3' },
+  { 'read-hash-mode': '5' },
   { 'data-self-heal': 'on', 'metadata-self-heal': 'on', 'entry-self-heal': 'on' },
 ]
 const DISPERSE_OPTIONS: readonly Options[] = [

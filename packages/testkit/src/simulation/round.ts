@@ -1,11 +1,12 @@
 /** Round: some faults and perhaps a command while the programs work, and then the repair and the heal. */
 
 import type { SimulatedBrick } from './cluster.ts'
+import type { Epilogue } from './command-steps.ts'
 import { COMMANDS } from './commands.ts'
 import { FAULTS } from './faults.ts'
 import type { Stage } from './stage.ts'
 import { differences } from './stored.ts'
-import type { Course, FaultName } from './vocabulary.ts'
+import type { CommandName, Course, FaultName } from './vocabulary.ts'
 
 const OPERATIONS_MAX = 110
 /** The longest duration of a fault: none that a client notices, one within its timeouts, or beyond them. */
@@ -17,6 +18,8 @@ const HEAL_MS_MAX = 200_000
 const HEAL_POLL_MS = 1500
 /** Clients have reconnected to a brick by then, even to one that has dropped out several times. */
 const RECONNECT_MS_MAX = 70_000
+
+const REPLACEMENTS = new Set<CommandName>(['replace-brick', 'reset-brick', 'move-brick'])
 
 export class Round {
   /** Replica 2 without quorum has let two clients use different bricks. */
@@ -45,33 +48,50 @@ export class Round {
     pace.hurry(20)
     await stage.sleep(rng.between(50, 1500))
     const command = scenario.commands.length === 0 ? undefined : rng.pick(scenario.commands)
-    await Promise.all([command && this.#command(command), this.#faults()])
+    const [epilogue] = await Promise.all([command && this.#command(command), this.#faults()])
     await stage.sleep(rng.between(0, 4000))
     pace.allow(0)
     await stage.until(() => stage.programs.every(({ isBusy }) => !isBusy), IDLE_MS_MAX)
+    const left = await this.#settle()
+    if (!epilogue || left.length > 0) return left
+    await epilogue()
+    this.#ends.push(stage.history.disturb('fault'))
     return this.#settle()
   }
 
-  async #command(name: keyof typeof COMMANDS): Promise<void> {
+  async #command(name: CommandName): Promise<Epilogue | void> {
     const stage = this.#stage
-    const isExchange = name === 'replace-brick' || name === 'reset-brick'
-    // An operator replaces a brick only while the others are current.
-    if (isExchange && this.#course !== 'one-brick' && this.#course !== 'calm') return
+    const isExchange = REPLACEMENTS.has(name)
+    // glusterd or the operator does without a brick only while the others are current.
+    if (
+      (isExchange || name === 'snapshot') &&
+      this.#course !== 'one-brick' &&
+      this.#course !== 'calm'
+    )
+      return
     if (isExchange) this.#ends.push(stage.history.disturb('fault'))
     await stage.sleep(stage.rng.between(0, 2000))
-    await COMMANDS[name](stage, this.#victim())
+    return COMMANDS[name](stage, this.#victim())
   }
 
   async #faults(): Promise<void> {
     const { rng, scenario } = this.#stage
     if (this.#course === 'calm') return
     if (this.#course === 'blackout') return this.#blackout()
+    if (this.#course === 'overlapping') return this.#overlap()
     const count = this.#course === 'rolling' ? 2 + rng.integer(3) : 1 + rng.integer(3)
     for (let number = 0; number < count; number++) {
       await this.#strike(rng.pick(scenario.faults), number > 0)
       if (this.#course === 'rolling')
         this.#position += 1 + rng.integer(Math.max(1, scenario.plan.setSize - 1))
     }
+  }
+
+  async #overlap(): Promise<void> {
+    const { rng, scenario } = this.#stage
+    const first = this.#strike(rng.pick(scenario.faults), false)
+    this.#position += 1 + rng.integer(Math.max(1, scenario.plan.setSize - 1))
+    await Promise.all([first, this.#strike(rng.pick(scenario.faults), true)])
   }
 
   async #strike(wanted: FaultName, isHealing: boolean): Promise<void> {
@@ -102,7 +122,7 @@ export class Round {
     const { effect } = FAULTS[name]
     this.#ends.push(history.disturb('fault'))
     if (effect === 'other') return
-    const isRolling = this.#course === 'rolling'
+    const isRolling = this.#course === 'rolling' || this.#course === 'overlapping'
     const splits =
       setSize === 2 && !('quorum-type' in options) && (isRolling || effect === 'partial')
     this.mayBeSplit ||= splits
@@ -160,14 +180,16 @@ export class Round {
     for (const brick of cluster.bricks) await cluster.startBrick(brick)
     await cluster.startHealer()
     const isConnected = (): boolean =>
-      stage.liveClients.every(client =>
-        cluster.bricks.every((_, index) => cluster.reaches(client, index)),
+      stage.liveClients.every(
+        client =>
+          !cluster.network.isHalfOpen(client.name) &&
+          cluster.bricks.every((_, index) => cluster.reaches(client, index)),
       )
     await stage.until(isConnected, RECONNECT_MS_MAX)
     await stage.sleep(HEAL_POLL_MS)
     await stage.until(() => differences(cluster).length === 0, HEAL_MS_MAX, HEAL_POLL_MS)
     const left = differences(cluster)
-    if (left.length === 0) for (const end of this.#ends) end()
+    if (left.length === 0) for (const end of this.#ends.splice(0)) end()
     await stage.sleep(HEAL_POLL_MS)
     return left
   }

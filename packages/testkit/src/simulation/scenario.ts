@@ -4,6 +4,7 @@
  */
 
 import { SeededRandom } from '../seeded-random.ts'
+import { XATTR } from './oracle/claims.ts'
 import { makePlan, type Plan, planText, someOf } from './plan.ts'
 import { type Shape, type ShapeRow, SHAPES } from './shapes.ts'
 import {
@@ -42,6 +43,10 @@ const FEATURES = [
   { 'features.bitrot': 'on' },
   { 'features.cache-invalidation': 'on', 'performance.cache-invalidation': 'on' },
   { 'performance.read-ahead': 'on' },
+  { 'performance.io-cache': 'on' },
+  { 'performance.xattr-cache-list': XATTR },
+  { 'cluster.readdir-optimize': 'on' },
+  { 'cluster.lookup-optimize': 'off' },
 ]
 
 export function scenarioOf(seed: number, shape?: Shape): Scenario {
@@ -52,7 +57,7 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
     rng.shuffled(all).slice(0, 1 + rng.integer(most))
   const course = (): Course =>
     row.courses === undefined
-      ? rng.weighted({ calm: 1, 'one-brick': 6, rolling: 3, blackout: 1 })
+      ? rng.weighted({ calm: 1, 'one-brick': 6, rolling: 3, overlapping: 1, blackout: 1 })
       : rng.pick(row.courses)
   const courses = Array.from({ length: rng.pick([1, 1, 2]) }, course)
   const faults = row.faults ?? few([...FAULT_NAMES, 'kill', 'power'] as const, 3)
@@ -70,10 +75,10 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
     },
     courses,
     faults,
-    commands: row.commands ?? (rng.chance(0.3) ? few(COMMAND_NAMES, 2) : []),
+    commands: row.commands ?? (rng.chance(0.35) ? few(COMMAND_NAMES, 2) : []),
     operations: row.operations ?? few(OPERATION_NAMES, 5),
     cellBytes,
-    directories: rng.pick([[''], ['', '/p'], ['', '/p', '/q']]),
+    directories: rng.pick([[''], ['', '/p'], ['', '/p', '/q'], ['/p', '/p/r', '/q/r']]),
     names: ['a', 'b', 'c', 'd'].slice(0, 1 + rng.integer(4)),
   }
 }

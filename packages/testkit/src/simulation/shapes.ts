@@ -69,6 +69,10 @@ export const SHAPES = {
   server: { weight: 1, layouts: THREE, courses: ['one-brick'], faults: ['server'] },
   'dispersed-crash': { weight: 2, layouts: DISPERSE, faults: ['client-crash', 'kill'], operations: WRITING },
   'dispersed-power': { weight: 1, layouts: DISPERSE.map(set => ({ ...set, undoLog: 'sync' as const })), courses: ['blackout', 'one-brick'], faults: ['power', 'server'], operations: WRITING },
+  snapshots: { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick'], commands: ['snapshot'] },
+  moved: { weight: 1, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick'], commands: ['move-brick'] },
+  renames: { weight: 3, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['kill', 'cut', 'full', 'client-crash'], operations: ['rename', 'link', 'mkdir', 'migrate'] },
+  'busy-migration': { weight: 3, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['daemon-crash', 'slow', 'kill'], commands: ['remove-brick'], operations: [...WRITING, 'lock', 'link', 'setxattr'] },
   migration: { weight: 3, layouts: [...twice([REPLICA_3, DISPERSE_3]), ...DISTRIBUTE], commands: ['add-brick', 'remove-brick'] },
 } as const satisfies Readonly<Record<string, ShapeRow>>
 

@@ -3,24 +3,12 @@ import { describe, expect, it } from 'vitest'
 import { longOnly, sized } from '../long-run.ts'
 import { simulateGeoReplication } from './geo/session.ts'
 import { MUTANTS, mutatedSource } from './mutants/list.ts'
-import { scenarioOf } from './scenario.ts'
-import { SHAPE_NAMES, SHAPES } from './shapes.ts'
+import { SHAPE_NAMES } from './shapes.ts'
 import { simulate } from './simulate.ts'
 import { PACKAGES } from './sources.ts'
 
 /** On a loaded machine. */
 const timeout = 180_000
-
-/**
- * The first seeds that run no command, unless commands are the shape's subject. Some seeds with commands
- * still find open faults, and any change to the product can change which seeds fail.
- */
-function seedsOf(shape, count: number): number[] {
-  const seeds = []
-  for (let seed = 1; seeds.length < count; seed++)
-    if (scenarioOf(seed, shape).commands.length === 0 || SHAPES[shape]?.commands) seeds.push(seed)
-  return seeds
-}
 
 describe('a simulated cluster', () => {
   it('replays a seed, byte for byte', { timeout }, async () => {
@@ -31,13 +19,12 @@ describe('a simulated cluster', () => {
 
   // `npm run simulate` runs any number of seeds.
   it('keeps every guarantee', { timeout }, async () => {
-    for (const seed of seedsOf(undefined, sized(6, 20)))
+    for (let seed = 1; seed <= sized(6, 20); seed++)
       expect((await simulate(seed)).problems, `seed ${seed}`).toEqual([])
   })
 
   longOnly(it).each(SHAPE_NAMES)('keeps every guarantee of %s', { timeout }, async shape => {
-    const [seed] = seedsOf(shape, 1)
-    expect((await simulate(seed, { shape })).problems, `seed ${seed}`).toEqual([])
+    expect((await simulate(1, { shape })).problems).toEqual([])
   })
 
   it('keeps a secondary equal to its primary', { timeout }, async () => {

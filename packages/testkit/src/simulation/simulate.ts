@@ -59,7 +59,10 @@ class Run {
     const findings = [
       ...this.#findings,
       ...judge(history, { redundancy, hasQuorum: this.#hasQuorum }),
-    ].map(finding => ({ ...finding, known: finding.known ?? aftermathOf(history, finding) }))
+    ].map(finding => ({
+      ...finding,
+      known: finding.known ?? aftermathOf(history, finding, cluster.sets.length),
+    }))
     const unknown = findings.filter(({ known }) => known === undefined).sort((a, b) => a.at - b.at)
     const lines = history.lines.map(lineText)
     return {

@@ -5,6 +5,7 @@
 export const OPERATION_NAMES = [
   'create', 'write', 'read', 'append', 'truncate', 'fsync', 'close', 'replace', 'rename', 'link',
   'unlink', 'mkdir', 'rmdir', 'chmod', 'setxattr', 'getxattr', 'stat', 'list', 'lock',
+  'chown', 'removexattr', 'symlink', 'readlink', 'allocate', 'seek', 'statfs', 'migrate',
 ] as const
 export type OperationName = (typeof OPERATION_NAMES)[number]
 
@@ -13,13 +14,15 @@ export type OperationName = (typeof OPERATION_NAMES)[number]
 export const FAULT_NAMES = [
   'kill', 'stop', 'power', 'server', 'cut', 'silence', 'one-way', 'pause', 'slow', 'hung-disk', 'full',
   'bad-sectors', 'failed-sync', 'client-crash', 'client-pause', 'daemon-crash', 'daemon-pause',
+  'bad-inodes',
 ] as const
 export type FaultName = (typeof FAULT_NAMES)[number]
 
 /** commands.ts */
 // biome-ignore format: a list of names
 export const COMMAND_NAMES = [
-  'set-option', 'add-brick', 'remove-brick', 'replace-brick', 'reset-brick',
+  'set-option', 'add-brick', 'remove-brick', 'replace-brick', 'reset-brick', 'move-brick', 'snapshot',
+  'limit-usage', 'heal-full',
 ] as const
 export type CommandName = (typeof COMMAND_NAMES)[number]
 
@@ -28,6 +31,7 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  *
  * - `one-brick`: they strike the same brick of a set, which the volume must survive without a failed call.
  * - `rolling`: they strike different bricks in turn, before the heals have finished.
+ * - `overlapping`: they strike different bricks at the same time.
  * - `blackout`: one strikes all bricks and clients at the same moment.
  */
-export type Course = 'calm' | 'one-brick' | 'rolling' | 'blackout'
+export type Course = 'calm' | 'one-brick' | 'rolling' | 'overlapping' | 'blackout'

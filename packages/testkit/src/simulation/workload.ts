@@ -4,18 +4,40 @@
  */
 
 import { constants, type FileHandle, FsError, type Session, Volume } from '@ashlar/client'
-import { delay, LockCommand, LockType } from '@ashlar/core'
+import {
+  delay,
+  Dict,
+  type Fd,
+  type Fops,
+  Iatt,
+  inodeLoc,
+  KEEP_SIZE,
+  LockCommand,
+  LockType,
+  Seek,
+  SetAttr,
+} from '@ashlar/core'
 import type { SeededRandom } from '../seeded-random.ts'
 import { type Cells, CELLS_MAX } from './oracle/cells.ts'
+import { MIGRATE_DATA, XATTR } from './oracle/claims.ts'
 import type { Pace } from './pace.ts'
 import type { Scenario } from './scenario.ts'
 import { OPERATION_NAMES, type OperationName } from './vocabulary.ts'
 
-const { O_APPEND, O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = constants
+const { O_APPEND, O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR, O_TRUNC } = constants
 /** A file with one of these names is a log: it is only appended to. */
 const LOGS = ['log', 'log.1']
-const XATTR = 'user.mark'
 const MODES = [0o600, 0o640, 0o604, 0o664]
+const DIRECTORY_MODES = [0o700, 0o750, 0o775]
+const PATHINFO = 'trusted.glusterfs.pathinfo'
+const IDS = [0, 1000, 1001]
+/** The one name of symbolic links. No operation follows them. */
+const SYMLINK = 'sym'
+/** A directory of the second group contains no others, so no rename moves one into itself. */
+const DIRECTORIES = [
+  ['/p', '/q'],
+  ['/p/r', '/q/r'],
+]
 const OPEN_MAX = 3
 /** More than any file has. */
 const READ_CELLS = 60
@@ -28,7 +50,15 @@ const USUAL: Partial<Record<OperationName, number>> = {
   read: 6,
   stat: 3,
   fsync: 2,
-  mkdir: 2,
+  mkdir: 3,
+  chown: 0.5,
+  removexattr: 0.5,
+  symlink: 0.5,
+  readlink: 0.5,
+  allocate: 0.5,
+  seek: 0.3,
+  statfs: 0.3,
+  migrate: 0.3,
 }
 const FAVOURED = 12
 
@@ -84,7 +114,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   async create(): Promise<void> {
     const handle = await this.#open(this.#path(), O_CREAT | O_EXCL)
     if (this.#rng.chance(0.7)) await this.#writeTo(handle)
-    if (this.#rng.chance(0.2)) await handle.chmod(this.#rng.pick(MODES))
+    if (this.#rng.chance(0.15)) await handle.chmod(this.#rng.pick(MODES))
+    else if (this.#rng.chance(0.2)) await this.#chmodAsCreator(handle)
     if (this.#rng.chance(0.4)) await handle.sync()
   }
 
@@ -108,11 +139,38 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   async truncate(): Promise<void> {
-    const handle = await this.#file()
-    await handle.truncate(this.#rng.integer(CELLS_MAX) * this.#options.cells.bytes)
+    const size = this.#rng.integer(CELLS_MAX) * this.#options.cells.bytes
+    const by = this.#rng.weighted({ descriptor: 4, path: 1, open: 1 })
+    if (by === 'path') await this.#volume.truncate(this.#path(), size)
+    else if (by === 'open') await this.#open(this.#path(), O_TRUNC)
+    else await (await this.#file()).truncate(size)
+  }
+
+  async allocate(): Promise<void> {
+    const { session, cells } = this.#options
+    const first = this.#rng.integer(CELLS_MAX)
+    const count = 1 + this.#rng.integer(CELLS_MAX - first)
+    const range = { offset: first * cells.bytes, length: count * cells.bytes }
+    const fop = this.#rng.pick(['fallocate', 'discard', 'zerofill'] as const)
+    const flags = this.#rng.pick([0, KEEP_SIZE])
+    await this.#send(await this.#file(), (top, fd) =>
+      top[fop](session.ctx, { fd, flags, ...range }),
+    )
+  }
+
+  async seek(): Promise<void> {
+    const { session, cells } = this.#options
+    const offset = this.#rng.integer(CELLS_MAX) * cells.bytes
+    const what = this.#rng.pick([Seek.DATA, Seek.HOLE])
+    await this.#send(await this.#file(), (top, fd) => top.seek(session.ctx, { fd, offset, what }))
   }
 
   async fsync(): Promise<void> {
+    if (this.#rng.chance(0.1)) {
+      const { ctx } = this.#options.session
+      await using directory = await this.#volume.open(`${this.#directory()}/`, O_RDONLY)
+      return await this.#send(directory, (top, fd) => top.fsyncdir(ctx, { fd, datasync: false }))
+    }
     const handle = await this.#file()
     await (this.#rng.chance(0.5) ? handle.sync() : handle.datasync())
   }
@@ -136,8 +194,13 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   rename(): Promise<void> {
-    const kind = this.#rng.weighted({ file: 8, directory: 2, log: 0.5 })
-    const pair = { file: [this.#path(), this.#path()], directory: ['/p', '/q'], log: LOGS }[kind]
+    const kind = this.#rng.weighted({ file: 8, directory: 2, log: 0.5, symlink: 0.5 })
+    const pair = {
+      file: [this.#path(), this.#path()],
+      directory: this.#someDirectories(),
+      log: LOGS,
+      symlink: [this.#symlink(), this.#symlink()],
+    }[kind]
     const [from = '', to = ''] = this.#rng.shuffled(pair)
     return this.#volume.rename(from, to)
   }
@@ -151,28 +214,72 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   mkdir(): Promise<unknown> {
-    return this.#volume.mkdir(this.#rng.pick(['/p', '/q']))
+    return this.#volume.mkdir(this.#rng.pick(this.#someDirectories()))
   }
 
   rmdir(): Promise<void> {
-    return this.#volume.rmdir(this.#rng.pick(['/p', '/q']))
+    return this.#volume.rmdir(this.#rng.pick(this.#someDirectories()))
   }
 
   chmod(): Promise<void> {
-    return this.#volume.chmod(this.#path(), this.#rng.pick(MODES))
+    return this.#rng.chance(0.15)
+      ? this.#volume.chmod(`${this.#directory()}/`, this.#rng.pick(DIRECTORY_MODES))
+      : this.#volume.chmod(this.#path(), this.#rng.pick(MODES))
   }
 
-  setxattr(): Promise<void> {
-    return this.#volume.xattrs.set(this.#path(), XATTR, this.#label())
+  chown(): Promise<void> {
+    return this.#volume.chown(this.#object(), this.#rng.pick(IDS), this.#rng.pick(IDS))
   }
 
-  getxattr(): Promise<unknown> {
-    return this.#volume.xattrs.get(this.#path(), XATTR)
+  async symlink(): Promise<void> {
+    const path = this.#symlink()
+    await this.#volume.unlink(path).catch(unlessFsError)
+    await this.#volume.symlink(this.#label(), path)
+  }
+
+  readlink(): Promise<unknown> {
+    return this.#volume.readlink(this.#symlink())
+  }
+
+  async statfs(): Promise<void> {
+    await this.#volume.statfs(`${this.#directory()}/`)
+    await this.#volume.access(this.#path(), constants.R_OK)
+    await this.#volume.xattrs.get(this.#object(), PATHINFO)
+  }
+
+  /** Moves a file to its hashed subvolume, if a rename has left it on another. */
+  migrate(): Promise<void> {
+    return this.#volume.xattrs.set(this.#path(), MIGRATE_DATA, 'force')
+  }
+
+  async removexattr(): Promise<void> {
+    if (this.#rng.chance(0.7)) return this.#volume.xattrs.remove(this.#object(), XATTR)
+    const { ctx } = this.#options.session
+    await this.#send(await this.#file(), (top, fd) => top.fremovexattr(ctx, { fd, name: XATTR }))
+  }
+
+  async setxattr(): Promise<void> {
+    if (this.#rng.chance(0.7)) return this.#volume.xattrs.set(this.#object(), XATTR, this.#label())
+    const { ctx } = this.#options.session
+    const dict = new Dict().setBytes(XATTR, Buffer.from(this.#label()))
+    await this.#send(await this.#file(), (top, fd) => top.fsetxattr(ctx, { fd, dict, flags: 0 }))
+  }
+
+  async getxattr(): Promise<unknown> {
+    const { xattrs } = this.#volume
+    const { ctx } = this.#options.session
+    if (this.#rng.chance(0.2))
+      return this.#send(await this.#file(), (top, fd) => top.fgetxattr(ctx, { fd, name: XATTR }))
+    return this.#rng.chance(0.2) ? xattrs.list(this.#object()) : xattrs.get(this.#object(), XATTR)
   }
 
   stat(): Promise<unknown> {
     const useOpen = this.#files.length > 0 && this.#rng.chance(0.3)
-    return useOpen ? this.#rng.pick(this.#files).handle.stat() : this.#volume.stat(this.#anyPath())
+    if (!useOpen) return this.#volume.stat(this.#anyPath())
+    const { ctx } = this.#options.session
+    return this.#send(this.#rng.pick(this.#files).handle, (top, fd) =>
+      this.#rng.chance(0.7) ? top.fstat(ctx, { fd }) : top.stat(ctx, { loc: inodeLoc(fd.inode) }),
+    )
   }
 
   /** Sometimes as `ls -l`, which makes md-cache prefetch. */
@@ -180,7 +287,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     const directory = this.#directory()
     const names = await this.#volume.readdir(`${directory}/`)
     if (this.#rng.chance(0.5))
-      for (const name of names) await this.#volume.stat(`${directory}/${name}`)
+      for (const name of names) await this.#volume.lstat(`${directory}/${name}`)
   }
 
   /**
@@ -228,6 +335,25 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
       })
   }
 
+  /** As a mount does it, so that write-behind may hold the change back with the file's data. */
+  #chmodAsCreator(handle: FileHandle): Promise<void> {
+    const stat = Object.assign(new Iatt(), { mode: this.#rng.pick([0o644, 0o664]) })
+    return this.#send(handle, (top, creator) =>
+      top.setattr(this.#options.session.ctx, {
+        loc: inodeLoc(creator.inode),
+        stat,
+        valid: SetAttr.MODE,
+        creator,
+      }),
+    )
+  }
+
+  /** Sends a fop for which the library has no call. */
+  async #send(handle: FileHandle, call: (top: Fops, fd: Fd) => Promise<unknown>): Promise<void> {
+    const file = [...this.#options.session.files].find(({ serial }) => serial === handle.fd)
+    await file?.use(({ top }, fd) => call(top, fd))
+  }
+
   /** A file that is no log: one that is open already, or one opened now. */
   async #file(): Promise<FileHandle> {
     const open = this.#files.filter(({ isLog }) => !isLog)
@@ -266,6 +392,21 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     return `${directory}/${this.#rng.pick(this.#options.scenario.names)}`
   }
 
+  /** The names among which directories are created, renamed and removed. */
+  #someDirectories(): string[] {
+    const isNested = this.#options.scenario.directories.includes('/p/r') && this.#rng.chance(0.5)
+    return DIRECTORIES[Number(isNested)] as string[]
+  }
+
+  /** A file, or sometimes a directory. */
+  #object(): string {
+    return this.#rng.chance(0.15) ? `${this.#directory()}/` : this.#path()
+  }
+
+  #symlink(): string {
+    return `${this.#directory()}/${SYMLINK}`
+  }
+
   #anyPath(): string {
     const logs = this.#options.scenario.operations.includes('append') ? 0.4 : 0.05
     return this.#rng.chance(logs) ? `/${this.#rng.pick(LOGS)}` : this.#path()
@@ -282,9 +423,11 @@ export async function readTree(session: Session, cells: Cells, directory = ''): 
   const entries = await volume
     .readdir(`${directory}/`, { withFileTypes: true })
     .catch(unlessFsError)
+  await volume.xattrs.get(`${directory}/`, XATTR).catch(unlessFsError)
   for (const entry of entries ?? []) {
     const path = `${directory}/${entry.name}`
     if (entry.isDirectory()) await readTree(session, cells, path)
+    else if (entry.isSymbolicLink()) await volume.readlink(path).catch(unlessFsError)
     else {
       const handle = await volume.open(path, O_RDONLY).catch(unlessFsError)
       if (handle !== undefined) await readCells(handle, cells, 0).catch(unlessFsError)

@@ -37,6 +37,33 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   [`${REPLICATE}/transaction/metadata.ts`]: [
     ['no-blame-for-metadata', 'this.#changelogStep(inode, owner, failed, ONCE, dirty)', 'this.#changelogStep(inode, owner, NO_CHILDREN, ONCE, dirty)'],
   ],
+  [`${REPLICATE}/heal/data.ts`]: [
+    ['data-heal-does-not-sync', "        setTimes,\n        { fop: 'fsync', args: { fd, datasync: false } },", 'setTimes,'],
+  ],
+  [`${REPLICATE}/heal/entry.ts`]: [
+    ['entry-heal-does-not-sync', 'await syncBricks(this.#set, this.#job.members, this.#job.inode)', '[]'],
+  ],
+  [`${REPLICATE}/read-selector.ts`]: [
+    ['size-under-a-lock-is-stale', 'return isCurrent ? reply :', 'return true ? reply :'],
+  ],
+  [`${REPLICATE}/read-fence.ts`]: [
+    ['migration-has-no-read-fence', '  const state = await selector.refresh(ctx, inode)', '  return undefined\n  const state = await selector.refresh(ctx, inode)'],
+  ],
+  [`${DISPERSE}/data.ts`]: [
+    ['dispersed-fsync-does-not-sync', 'child => child.fsync(ctx, args))', 'child => child.fstat(ctx, args).then(({ stat }) => ({ ok: true, prestat: stat, poststat: stat })))'],
+  ],
+  [`${DISTRIBUTE}/rebalance/regular-file.ts`]: [
+    ['migration-does-not-sync', "return must('fsync', on.fsync(ctx, { fd, datasync: false, xdata }))", "return must('stat', on.fstat(ctx, { fd })).then(({ stat }) => ({ poststat: stat }))"],
+  ],
+  'xlators/src/cluster/stripe/entries.ts': [
+    ['new-pieces-are-not-synced', 'syncParent(set, ctx, name.loc, set.rest)', 'undefined'],
+  ],
+  'xlators/src/features/shard/write.ts': [
+    ['shards-are-not-synced', 'const indices = [...file.unsynced]', 'const indices = []'],
+  ],
+  'core/src/error-causes.ts': [
+    ['medium-error-is-a-refusal', 'const DATA = [...CHANGE, EFBIG, EOVERFLOW]', 'const DATA = [...CHANGE, EFBIG, EOVERFLOW, ENODATA]'],
+  ],
   [`${REPLICATE}/heal/mark-empty.ts`]: [
     ['new-replica-is-not-blamed', 'brick: string): Promise<Failure | undefined> {', 'brick: string): Promise<Failure | undefined> {\n  return undefined'],
   ],

@@ -1,12 +1,25 @@
 /** Assigns findings to the open faults of known-faults.ts that an earlier call has set off. */
 
+import { ROOT } from './claims.ts'
 import { type Call, type Finding, type History, UNANSWERED } from './history.ts'
 import { KnownFault } from './known-faults.ts'
+import { DURABLE_AFTER_MS } from './registers.ts'
+
+const CREATIONS = new Set(['create', 'mkdir', 'symlink'])
+const ENTRY_CHANGES = new Set([...CREATIONS, 'link', 'rename', 'rmdir'])
 
 /** Returns the open fault that explains a finding, if there is one. */
-export function aftermathOf(history: History, finding: Finding): string | undefined {
+export function aftermathOf(history: History, finding: Finding, sets: number): string | undefined {
   const earlier = history.calls.filter(call => call.started < finding.at && concerns(call, finding))
-  if (earlier.some(call => hasMissedSubvolume(history, call))) return KnownFault.LATE_CLIENT
+  const isLate = ({ fop, client, started, ended }: Call): boolean =>
+    ENTRY_CHANGES.has(fop) && history.during(client, started, ended, 'old-graph').length > 0
+  if (earlier.some(isLate)) return KnownFault.LATE_CLIENT
+  if (isAdopted(history, finding)) return KnownFault.HALF_CREATED
+  const mayBeUndone = ({ fop, started }: Call): boolean =>
+    fop === 'unlink' &&
+    history.powerFailures.some(at => at > started && at < started + DURABLE_AFTER_MS)
+  if (sets > 1 && finding.guarantee === 'entries' && earlier.some(mayBeUndone))
+    return KnownFault.RETURNED_FILE
   const isDegraded = history.disturbances.some(
     ({ kind, from, to }) => kind === 'fault' && from < finding.at && to > finding.at,
   )
@@ -21,10 +34,12 @@ function concerns({ gfid, writes }: Call, { subjects }: Finding): boolean {
   return subjects.some(subject => writes.has(subject) || subject.split('/')[0] === gfid)
 }
 
-/** A client has removed or renamed a directory before it has learnt of an add-brick. */
-function hasMissedSubvolume(history: History, call: Call): boolean {
-  const { fop, client, started, ended, gfid } = call
-  if (fop !== 'rmdir' && fop !== 'rename') return false
-  const isDirectory = history.calls.some(each => each.fop === 'mkdir' && each.gfid === gfid)
-  return isDirectory && history.during(client, started, ended, 'old-graph').length > 0
+/** After a power failure, the finding names an object that no call has created under that gfid. */
+function isAdopted({ calls, powerFailures }: History, { subjects, at }: Finding): boolean {
+  const created = new Set(calls.filter(({ fop }) => CREATIONS.has(fop)).map(({ gfid }) => gfid))
+  const isUnknown = (subject: string): boolean => {
+    const [id = ''] = subject.split('/')
+    return id !== ROOT && !created.has(id) && calls.some(({ text }) => text.includes(`= ${id}`))
+  }
+  return powerFailures.some(each => each < at) && subjects.some(isUnknown)
 }

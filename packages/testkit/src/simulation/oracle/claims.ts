@@ -6,18 +6,25 @@ import type { Claim, Guarantee } from './history.ts'
 import type { View } from './registers.ts'
 
 export const YES = 'yes'
+/** The one xattr of the workload. */
+export const XATTR = 'user.mark'
+/** Setting it is a command: it migrates the file, and stores nothing. */
+export const MIGRATE_DATA = 'trusted.distribute.migrate-data'
 
 /** The end of a gfid. A client's gfids can share their beginning. */
 export function idOf(gfid: Gfid): string {
   return gfidText(gfid).slice(-8)
 }
 
-const ROOT = idOf(ROOT_GFID)
+export const ROOT = idOf(ROOT_GFID)
 
 export const Register = {
   /** Holds the id of an object. */
   entry: (directory: string, name: string) => `${directory}/${name}`,
   mode: (id: string) => `${id} mode`,
+  owner: (id: string) => `${id} owner`,
+  /** Of a symbolic link. */
+  target: (id: string) => `${id} target`,
   xattr: (id: string, name: string) => `${id} ${name}`,
   /** Holds a label. A cell beyond the end of the file is empty. */
   cell: (id: string, index: number) => `${id} cell ${index}`,
@@ -62,9 +69,30 @@ export function hasEntries(directory: string): Claim {
   return { guarantee: 'errno', refute }
 }
 
+/** A listing may repeat a name only if a call has changed that entry meanwhile, or has failed to. */
+export function isRepeated(entry: string): Claim {
+  const refute = (view: View) => (view.isSettled(entry) ? `${entry} is listed twice` : undefined)
+  return { guarantee: 'entries', absence: 'listing', refute }
+}
+
+export function ownerOf({ uid, gid }: Pick<Iatt, 'uid' | 'gid'>): string {
+  return `${uid}:${gid}`
+}
+
 export function attributeClaims(stat: Iatt, cells: Cells): Claim[] {
-  if (stat.isEmpty || !stat.isRegular) return []
+  if (stat.isEmpty) return []
   const id = idOf(stat.gfid)
+  // No call has created the root, so its first attributes are those of an empty register.
+  const has = (register: string, value: string, initial: string): Claim => ({
+    guarantee: 'attributes',
+    refute: view =>
+      id === ROOT && value === initial && view.mayBe(register, EMPTY)
+        ? undefined
+        : view.refute(register, value),
+  })
+  const owner = has(Register.owner(id), ownerOf(stat), '0:0')
+  const mode = has(Register.mode(id), (stat.mode & 0o7777).toString(8), '755')
+  if (!stat.isRegular) return stat.isDirectory ? [owner, mode] : [owner]
   const { nlink } = stat
   const refuteLinks = (view: View): string | undefined => {
     const { least, most } = view.links(id)
@@ -73,7 +101,8 @@ export function attributeClaims(stat: Iatt, cells: Cells): Claim[] {
       : `${id} has ${least} to ${most} links, not ${nlink}`
   }
   return [
-    is('attributes', Register.mode(id), (stat.mode & 0o7777).toString(8)),
+    owner,
+    mode,
     hasSize(id, stat.size / cells.bytes),
     { guarantee: 'links', refute: refuteLinks },
   ]

@@ -61,6 +61,8 @@ export interface Call {
   /** The registers that it may have left unchanged, although it has succeeded. */
   readonly doubtful: Set<string>
   readonly claims: Claim[]
+  /** Ends a disturbance that the call has begun. */
+  finish?: () => void
   lock?: { readonly flock: Flock; readonly waits: boolean }
 }
 
@@ -79,8 +81,9 @@ export interface Disturbance {
    * - `old-graph`: as an outage, and the client cannot find the entries of new subvolumes either.
    * - `dead-holder`: a client has vanished, and may hold a lock that only its connection's end releases.
    * - `migration`: a listing may omit or repeat a file.
+   * - `limit`: a call may fail with EDQUOT.
    */
-  readonly kind: 'fault' | 'outage' | 'old-graph' | 'dead-holder' | 'migration'
+  readonly kind: 'fault' | 'outage' | 'old-graph' | 'dead-holder' | 'migration' | 'limit'
   /** Undefined if it affects all clients. */
   readonly client: string | undefined
   readonly from: number
@@ -93,6 +96,9 @@ export class History {
   readonly disturbances: Disturbance[] = []
   /** When the volume may have lost all changes that were not durable. */
   readonly powerFailures: number[] = []
+  /** When a snapshot was restored, and the period in which it was cut. */
+  readonly restores: { readonly at: number; readonly cutFrom: number; readonly cutTo: number }[] =
+    []
   /** When each dead client was killed. */
   readonly deaths = new Map<string, number>()
   /** The gfids of the files that are only appended to. */

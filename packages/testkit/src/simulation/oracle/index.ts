@@ -26,7 +26,7 @@ const BLAME_MS = 1100
 /** No call waits longer while the volume has quorum: a ping timeout of the plan, twice, and a margin. */
 const WAIT_MS_MAX = 15_000
 /** These wait for the writes that write-behind holds. */
-const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync'])
+const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync', 'seek'])
 const REPORTERS = new Set(['writev', 'fsync', 'flush'])
 const LOST_FILE = new Set<number>([Errno.ENOENT, Errno.ESTALE, Errno.EBADF, Errno.EBADFD])
 
@@ -115,6 +115,7 @@ class Oracle {
     const history = this.#history
     const isWritable = open !== undefined && (open.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
     if (this.#mayReportEarlierWrite(call)) return []
+    if (call.errno === Errno.EDQUOT && this.#met(call, 'limit')) return []
     const isUnlinked = open !== undefined && isDeleted(this.#view(call, {}), gfid)
     if (open === undefined || !(isUnlinked || LOST_FILE.has(call.errno)))
       return [findingOf(call, 'availability', 'it has failed although the volume has quorum')]
@@ -127,7 +128,7 @@ class Oracle {
   }
 
   /** write-behind reports a write that an outage has failed to each descriptor that was open then. */
-  #mayReportEarlierWrite({ fop, open, client, gfid, started, ended }: Call): boolean {
+  #mayReportEarlierWrite({ fop, open, client, gfid, started, ended, errno }: Call): boolean {
     if (open === undefined || !REPORTERS.has(fop)) return false
     const history = this.#history
     const onFile = history.calls.filter(each => each.client === client && each.gfid === gfid)
@@ -139,7 +140,8 @@ class Oracle {
     )
     if (write === undefined) return false
     const from = Math.max(write.started, open.at)
-    return history.during(client, from, ended, 'outage', 'old-graph').length > 0
+    const causes = errno === Errno.EDQUOT ? (['limit'] as const) : []
+    return history.during(client, from, ended, 'outage', 'old-graph', ...causes).length > 0
   }
 
   #view(call: Call, { fresh = false, before = false }: Partial<Claim>): View {

@@ -32,16 +32,18 @@ export function recorder(history: History, cells: Cells, client: string): AnyXla
       const recorded =
         (fop: PlainFop): AnyFop =>
         async (ctx, args) => {
-          const { loc, fd } = args as { loc?: Loc; fd?: Fd }
+          const { loc, creator, fd = creator } = args as { loc?: Loc; fd?: Fd; creator?: Fd }
           const meaning = SEMANTICS[fop]
           const call = history.begin({ client, observer, fop, open: fd && openOf(fd) })
           const context = { call, cells, history }
           const inode = loc?.inode ?? fd?.inode
           call.gfid = inode?.linked === true ? idOf(inode.gfid) : undefined
           call.text = [loc?.name && entryOf(loc), call.gfid].filter(Boolean).join(' ')
-          call.buffered = (fop === 'writev' && !isSynchronous(fd)) || fop === 'fsetattr'
+          call.buffered =
+            (fop === 'writev' && !isSynchronous(fd)) || fop === 'fsetattr' || creator !== undefined
           meaning?.request?.(context, args as never)
           const reply = await (self.child[fop] as AnyFop)(ctx, args)
+          call.finish?.()
           if (history.deaths.has(client)) return reply
           const claims = reply.ok
             ? meaning?.success?.(context, args as never, reply as never)

@@ -14,7 +14,12 @@ import { type Call, callText, type History, UNANSWERED } from './history.ts'
 /** The value of an entry after a failed rename, whose source the client does not know for sure. */
 export const ANY = '*'
 /** Every file system has stored a change after 35 s, and a brick stores its times within 5 s. */
-const DURABLE_AFTER_MS = 40_000
+export const DURABLE_AFTER_MS = 40_000
+/** An fsync of the file makes these durable. */
+// biome-ignore format: a list of names
+const DATA_FOPS = new Set([
+  'create', 'open', 'writev', 'truncate', 'ftruncate', 'fallocate', 'discard', 'zerofill',
+])
 const NEVER = Number.POSITIVE_INFINITY
 
 /** When a call's changes have reached the bricks, and whether they stay there. */
@@ -28,6 +33,8 @@ interface Fate {
   synced: number
   /** A power failure may have undone them at this time. */
   lost: number
+  /** The restore of an earlier snapshot has undone them at this time. */
+  undone: number
 }
 
 interface Write {
@@ -58,7 +65,14 @@ export class Registers {
     for (const call of history.calls) {
       if (call.writes.size === 0) continue
       const settled = isLate && call.errno === Errno.ENOTCONN ? NEVER : call.ended
-      const fate = { call, settled, sure: call.errno === 0, synced: NEVER, lost: NEVER }
+      const fate = {
+        call,
+        settled,
+        sure: call.errno === 0,
+        synced: NEVER,
+        lost: NEVER,
+        undone: NEVER,
+      }
       this.#fates.push(fate)
       for (const [register, value] of call.writes) {
         this.#of(register).push({ value, fate })
@@ -102,7 +116,10 @@ export class Registers {
   #seen(register: string, sight: Sight): { writes: Write[]; visible: Write[] } {
     const { call, horizon, seesOwn, before } = sight
     const writes = (this.#writes.get(register) ?? []).filter(
-      ({ fate }) => fate.call.started < call.ended && !(before && fate.call === call),
+      ({ fate }) =>
+        fate.call.started < call.ended &&
+        fate.undone > call.ended &&
+        !(before && fate.call === call),
     )
     const isOwn = ({ observer, ended, buffered }: Call): boolean =>
       observer === call.observer && ended < call.since && (seesOwn || !buffered)
@@ -131,7 +148,7 @@ export class Registers {
       fate.sure &&= flush !== undefined && !failed
       fate.settled = sent === undefined || (isLate && !fate.sure) ? NEVER : sent.ended
     }
-    const isData = ['writev', 'ftruncate', 'create'].includes(call.fop)
+    const isData = DATA_FOPS.has(call.fop)
     if (call.fop === 'writev' && ((call.open?.flags ?? 0) & OpenFlag.DSYNC) !== 0)
       fate.synced = call.ended
     else if (isData)
@@ -139,6 +156,11 @@ export class Registers {
     const durable = Math.min(fate.synced, fate.settled + DURABLE_AFTER_MS)
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
     if (call.errno === UNANSWERED) fate.settled = NEVER
+    for (const { cutFrom, cutTo, at } of this.history.restores) {
+      if (call.started > at || fate.settled < cutFrom) continue
+      fate.lost = Math.min(fate.lost, at)
+      if (call.started > cutTo) fate.undone = Math.min(fate.undone, at)
+    }
   }
 
   #of(register: string): Write[] {
@@ -165,6 +187,11 @@ export class View {
 
   mustBe(register: string, value: string): boolean {
     return [...this.registers.values(register, this.#sight)].every(each => each === value)
+  }
+
+  /** True if the register has only one possible value. */
+  isSettled(register: string): boolean {
+    return this.registers.values(register, this.#sight).size === 1
   }
 
   /** Returns why the register cannot have the value, or undefined. */

@@ -5,12 +5,14 @@ import {
   type Failure,
   type FopArgs,
   type Iatt,
+  KEEP_SIZE,
   type Loc,
   LockCommand,
   LockType,
   NULL_GFID,
   OpenFlag,
   type Reply,
+  Seek,
   SetAttr,
   valueText,
 } from '@ashlar/core'
@@ -25,8 +27,12 @@ import {
   idOf,
   is,
   isDeleted,
+  isRepeated,
   isTaken,
+  MIGRATE_DATA,
+  ownerOf,
   Register,
+  XATTR,
   YES,
 } from './claims.ts'
 import type { Call, Claim, History } from './history.ts'
@@ -49,13 +55,17 @@ interface Meaning<F extends keyof FopArgs> {
 /** A condition that the bricks check before a change. */
 const precondition = (claim: Claim): Claim => ({ ...claim, fresh: true, before: true })
 
-const creation: Meaning<'create' | 'mkdir'> = {
+const ANYTHING: Claim = { guarantee: 'errno', refute: () => undefined }
+
+const creation: Meaning<'create' | 'mkdir' | 'symlink'> = {
   request({ call, history }, args) {
     const id = idOf(args.xdata?.getGfid('gfid-req') ?? NULL_GFID)
     call.gfid = id
     call.text += ` ${id}`
     call.writes.set(entryOf(args.loc), id)
-    call.writes.set(Register.mode(id), (args.mode & 0o7777).toString(8))
+    call.writes.set(Register.owner(id), '0:0')
+    if ('target' in args) call.writes.set(Register.target(id), args.target)
+    else call.writes.set(Register.mode(id), (args.mode & 0o7777).toString(8))
     if ('flags' in args && (args.flags & OpenFlag.APPEND) !== 0) history.logs.add(id)
   },
   success(context, args, { stat }) {
@@ -79,6 +89,10 @@ const inspection: Meaning<'stat' | 'fstat'> = {
 
 const modeChange: Meaning<'setattr' | 'fsetattr'> = {
   request({ call }, { stat, valid }) {
+    if ((valid & SetAttr.UID) !== 0) {
+      call.text += ` owner ${ownerOf(stat)}`
+      call.writes.set(Register.owner(call.gfid as string), ownerOf(stat))
+    }
     if ((valid & SetAttr.MODE) === 0) return
     const mode = (stat.mode & 0o7777).toString(8)
     call.text += ` mode ${mode}`
@@ -87,14 +101,112 @@ const modeChange: Meaning<'setattr' | 'fsetattr'> = {
   success: (context, _, { poststat }) => attributes(context, poststat),
 }
 
+const truncation: Meaning<'truncate' | 'ftruncate'> = {
+  request: ({ call, cells }, { offset }) => truncate(call, offset / cells.bytes),
+  success: (context, _, { poststat }) => attributes(context, poststat),
+}
+
+function truncate(call: Call, size: number): void {
+  const id = call.gfid as string
+  call.text += ` to ${size} cells`
+  for (let n = 0; n < CELLS_MAX; n++) {
+    call.writes.set(Register.reach(id, n), n < size ? YES : EMPTY)
+    if (n >= size) call.writes.set(Register.cell(id, n), EMPTY)
+  }
+}
+
+/** A volume type may lack a fop, which has then no effect. */
+function unsupported({ call }: Context, errno: number): Claim | undefined {
+  if (errno !== Errno.EOPNOTSUPP) return undefined
+  call.writes.clear()
+  return ANYTHING
+}
+
+const allocation: Meaning<'fallocate' | 'discard' | 'zerofill'> = {
+  request({ call, cells }, args) {
+    const id = call.gfid as string
+    const [first, end] = [args.offset / cells.bytes, (args.offset + args.length) / cells.bytes]
+    const keepsSize = call.fop === 'fallocate' && 'flags' in args && (args.flags & KEEP_SIZE) !== 0
+    call.text += ` cells ${first} to ${end}${keepsSize ? ', keeping the size' : ''}`
+    for (let n = 0; n < end; n++) {
+      if (call.fop !== 'discard' && !keepsSize) call.writes.set(Register.reach(id, n), YES)
+      if (call.fop !== 'fallocate' && n >= first) call.writes.set(Register.cell(id, n), EMPTY)
+    }
+  },
+  success: (context, _, { poststat }) => attributes(context, poststat),
+  failure: (context, _, errno) => unsupported(context, errno),
+}
+
+const xattrOf = ({ call }: Context, name: string): string =>
+  Register.xattr(call.gfid as string, name)
+
+const xattrChange: Meaning<'setxattr' | 'fsetxattr'> = {
+  request(context, { dict }) {
+    const { call, history } = context
+    for (const name of dict.keys()) {
+      const value = dict.getBytes(name)?.toString() ?? EMPTY
+      call.text += ` ${name}=${value}`
+      if (name === MIGRATE_DATA) call.finish = history.disturb('migration')
+      else call.writes.set(xattrOf(context, name), value)
+    }
+  },
+  // A migration can be refused for many reasons.
+  failure: (_, args, errno) =>
+    args.dict.has(MIGRATE_DATA) ? ANYTHING : defaultFailure(args, errno),
+}
+
+const xattrRemoval: Meaning<'removexattr' | 'fremovexattr'> = {
+  request: (context, { name }) => void context.call.writes.set(xattrOf(context, name), EMPTY),
+  failure: (context, args, errno) =>
+    errno === Errno.ENODATA
+      ? precondition(is('attributes', xattrOf(context, args.name), EMPTY))
+      : defaultFailure(args, errno),
+}
+
+const xattrQuery: Meaning<'getxattr' | 'fgetxattr'> = {
+  success(context, { name }, { dict }) {
+    // A listing has the values too.
+    if (name !== '' && name !== XATTR) return []
+    const entry = dict.get(XATTR)
+    const value = (entry && valueText(entry)) ?? EMPTY
+    context.call.text += ` = ${value}`
+    return [is('attributes', xattrOf(context, XATTR), value)]
+  },
+  failure: (context, args, errno) =>
+    errno === Errno.ENODATA && args.name === XATTR
+      ? is('attributes', xattrOf(context, XATTR), EMPTY)
+      : defaultFailure(args, errno),
+}
+
 export const SEMANTICS: { readonly [F in keyof FopArgs]?: Meaning<F> } = {
   create: creation,
   mkdir: creation,
+  symlink: creation,
+  truncate: truncation,
+  ftruncate: truncation,
+  fallocate: allocation,
+  discard: allocation,
+  zerofill: allocation,
+  setxattr: xattrChange,
+  fsetxattr: xattrChange,
+  removexattr: xattrRemoval,
+  fremovexattr: xattrRemoval,
+  getxattr: xattrQuery,
+  fgetxattr: xattrQuery,
+  statfs: {},
+  access: {},
+  fsyncdir: {
+    failure: ({ call }, _, errno) => stale(errno, view => isDeleted(view, call.gfid as string)),
+  },
   stat: inspection,
   fstat: inspection,
   setattr: modeChange,
   fsetattr: modeChange,
-  open: {},
+  open: {
+    request({ call }, { flags }) {
+      if ((flags & OpenFlag.TRUNC) !== 0) truncate(call, 0)
+    },
+  },
   opendir: {},
   flush: {},
   fsync: { success: (context, _, { poststat }) => attributes(context, poststat) },
@@ -185,19 +297,6 @@ export const SEMANTICS: { readonly [F in keyof FopArgs]?: Meaning<F> } = {
     },
   },
 
-  ftruncate: {
-    request({ call, cells }, { offset }) {
-      const id = call.gfid as string
-      const size = offset / cells.bytes
-      call.text += ` to ${size} cells`
-      for (let n = 0; n < CELLS_MAX; n++) {
-        call.writes.set(Register.reach(id, n), n < size ? YES : EMPTY)
-        if (n >= size) call.writes.set(Register.cell(id, n), EMPTY)
-      }
-    },
-    success: (context, _, { poststat }) => attributes(context, poststat),
-  },
-
   readv: {
     success({ call, cells }, { offset, size }, { data, eof }) {
       const id = call.gfid as string
@@ -212,39 +311,38 @@ export const SEMANTICS: { readonly [F in keyof FopArgs]?: Meaning<F> } = {
     },
   },
 
-  setxattr: {
-    request({ call }, { dict }) {
-      for (const name of dict.keys()) {
-        const value = dict.getBytes(name)?.toString() ?? EMPTY
-        call.text += ` ${name}=${value}`
-        call.writes.set(Register.xattr(call.gfid as string, name), value)
-      }
+  /** Only the holes are certain: a file system may report zeros as data. */
+  seek: {
+    success({ call, cells }, { offset, what }, reply) {
+      const first = offset / cells.bytes
+      const skipped = what === Seek.DATA ? Math.floor(reply.offset / cells.bytes) - first : 0
+      call.text += ` from ${first} = ${reply.offset / cells.bytes}`
+      return [hasData(call.gfid as string, first, Array(Math.max(0, skipped)).fill(EMPTY), false)]
     },
+    failure: (context, { offset }, errno) =>
+      errno === Errno.ENXIO
+        ? hasData(context.call.gfid as string, offset / context.cells.bytes, [], true)
+        : unsupported(context, errno),
   },
 
-  getxattr: {
-    success({ call }, { name }, { dict }) {
-      const entry = dict.get(name)
-      const value = (entry && valueText(entry)) ?? EMPTY
-      call.text += ` = ${value}`
-      return [is('attributes', Register.xattr(call.gfid as string, name), value)]
-    },
-    failure: ({ call }, { loc, name }, errno) =>
-      errno === Errno.ENODATA
-        ? is('attributes', Register.xattr(call.gfid as string, name), EMPTY)
-        : stale(errno, outdated(loc)),
+  readlink: {
+    success: ({ call }, _, { target }) => [
+      is('data', Register.target(call.gfid as string), target),
+    ],
   },
 
   readdirp: {
-    success({ call, cells }, _, { entries, eof }) {
+    success({ call, cells }, { offset }, { entries, eof }) {
       const directory = call.gfid as string
       const { listed, at } = call.open as NonNullable<Call['open']>
       const claims: Claim[] = []
       call.since = at
+      if (offset === 0n) listed.clear()
       for (const { name, stat } of entries) {
         if (name === '.' || name === '..') continue
         const entry = Register.entry(directory, name)
         call.text += stat.isEmpty ? ` ${name}` : ` ${name}=${idOf(stat.gfid)}`
+        if (listed.has(entry)) claims.push(isRepeated(entry))
         listed.add(entry)
         claims.push(stat.isEmpty ? isTaken(entry) : is('entries', entry, idOf(stat.gfid)))
         claims.push(...attributeClaims(stat, cells))
@@ -279,7 +377,7 @@ export function defaultFailure(args: object, errno: number): Claim | undefined {
 function attributes({ call, cells }: Context, stat: Iatt): Claim[] {
   if (!stat.isEmpty) {
     const size = stat.isRegular ? ` size ${stat.size / cells.bytes} links ${stat.nlink}` : ''
-    call.text += ` = ${idOf(stat.gfid)} mode ${(stat.mode & 0o7777).toString(8)}${size}`
+    call.text += ` = ${idOf(stat.gfid)} mode ${(stat.mode & 0o7777).toString(8)} owner ${ownerOf(stat)}${size}`
   }
   return attributeClaims(stat, cells)
 }
