@@ -133,6 +133,9 @@ describe.skipIf(skipped !== undefined)('protection', { timeout: 240_000 }, () =>
     await gluster(`volume create coded disperse 3 ${bricks} force`)
     await gluster('volume set coded features.uss off')
     await gluster('volume start coded')
+    expect(await item('coded', 'power')).toMatchObject({ state: 'ok' })
+    // As on a volume of an earlier release.
+    await gluster('volume reset coded disperse.undo-log')
     await gluster('snapshot schedule coded weekly 2')
     expect(await item('coded', 'power')).toMatchObject({
       state: 'gap',

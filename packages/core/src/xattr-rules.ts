@@ -66,6 +66,7 @@ const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
   ['trusted.glusterfs.quota.limit-objects', { ...PER_BRICK, healedFromMds: true }],
   // A request to distribute. Release 0.1.0 stored it, and a copy of the file must not repeat it.
   ['trusted.distribute.migrate-data', { ...PER_BRICK, hidden: true }],
+  ['trusted.ec.synced', IDENTITY],
   ['trusted.bit-rot.version', IDENTITY],
   ['trusted.bit-rot.signature', IDENTITY],
   ['trusted.bit-rot.bad-file', IDENTITY],

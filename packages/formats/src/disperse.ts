@@ -6,6 +6,8 @@
  *   trusted.ec.size     the file's size in bytes
  *   trusted.ec.config   the geometry that the fragment was encoded for
  *
+ * The brick's undo log maintains one more, trusted.ec.synced.
+ *
  * Facts: xlators/cluster/ec/src/ec-common.c, ec-helpers.c.
  */
 
@@ -20,6 +22,7 @@ export const EC_VERSION_KEY = `${PREFIX}version`
 export const EC_DIRTY_KEY = `${PREFIX}dirty`
 export const EC_SIZE_KEY = `${PREFIX}size`
 export const EC_CONFIG_KEY = `${PREFIX}config`
+export const EC_SYNCED_KEY = `${PREFIX}synced`
 /** xdata key that requests the length of the brick's file. */
 export const FRAGMENT_BYTES_KEY = 'get-size'
 

@@ -1,18 +1,22 @@
 /**
- * The messages between cluster/disperse and a brick's undo log (the README of storage/undo-log). All
- * are carried by one xdata key, which GlusterFS and earlier releases ignore.
+ * The messages between cluster/disperse and a brick's undo log (the README of storage/undo-log). They
+ * are carried by xdata keys that GlusterFS and earlier releases ignore.
  */
 
 import { confined, Dict, extensionKey } from '@ashlar/core'
 
-export const UNDO_KEY = extensionKey('undo', confined("it concerns one fragment's undo log"))
+const OF_FRAGMENT = confined("it concerns one fragment's undo log")
+/** In an fsync, it marks a flush of disperse's own, which promises nothing to an application. */
+export const UNDO_KEY = extensionKey('undo', OF_FRAGMENT)
+/** In a reply with `UndoFlag.UNSYNCED`: the file's size when that session began. */
+export const SYNCED_SIZE_KEY = extensionKey('synced-size', OF_FRAGMENT)
 
 /** The session of changes that carry no numbers, such as those of GlusterFS's clients. */
 export const NO_SESSION = 0
 /** The most that a reply to a read of the log holds. */
 export const PAGE_BYTES = 1024 * 1024
 
-/** What an xattrop requests. A session lasts as long as a client's lock on the file. */
+/** What an xattrop requests. A session lasts at most as long as a client's lock on the file. */
 export const SessionAction = {
   QUERY: 0,
   /** Starts the session, unless the brick has the log of another. */
@@ -43,6 +47,14 @@ export const UndoFlag = {
   RECALL: 64,
   /** The brick is a snapshot, so a reader applies the repairs in its memory. */
   FROZEN: 128,
+  /** The requesting session is an appending one: its records are not synced. */
+  APPENDING: 256,
+  /** Another appending session has left stripes that no sync has covered. */
+  UNSYNCED: 512,
+  /** The brick has lost power since that session began. */
+  LOST: 1024,
+  /** The abandoned log may lack a chunk's records after the first one since a sync. */
+  GAPS: 2048,
 } as const
 
 /** Identifies a change. Numbers start at 1, and rise in the order in which changes are sent. */
@@ -107,13 +119,23 @@ function withNumbers(xdata: Dict | undefined, numbers: readonly number[]): Dict 
   return (xdata?.clone() ?? new Dict()).setBytes(UNDO_KEY, encodeNumbers(numbers))
 }
 
-export function withAction(xdata: Dict | undefined, session: number, action: SessionAction): Dict {
-  return withNumbers(xdata, [session, action])
+export interface SessionRequest {
+  readonly session: number
+  readonly action: number
+  /** The session should be an appending one, if the log is synced and the file has this size. */
+  readonly appendsFrom?: number | undefined
 }
 
-export function actionOf(xdata: Dict | undefined): { session: number; action: number } | undefined {
-  const [session, action = 0] = decodeNumbers(xdata?.getBytes(UNDO_KEY), 2) ?? []
-  return session === undefined ? undefined : { session, action }
+export function withAction(xdata: Dict | undefined, request: SessionRequest): Dict {
+  const { session, action, appendsFrom } = request
+  return withNumbers(xdata, [session, action, ...(appendsFrom === undefined ? [] : [appendsFrom])])
+}
+
+export function actionOf(xdata: Dict | undefined): SessionRequest | undefined {
+  const bytes = xdata?.getBytes(UNDO_KEY)
+  const [session, action = 0, appendsFrom] =
+    decodeNumbers(bytes, 3) ?? decodeNumbers(bytes, 2) ?? []
+  return session === undefined ? undefined : { session, action, appendsFrom }
 }
 
 export function withTag(xdata: Dict | undefined, tag: ChangeTag): Dict {

@@ -10,7 +10,7 @@ const counters = (value: number) =>
 const undo = (action: SessionAction) => ({
   op: Xattrop.ADD_ARRAY64,
   dict: counters(0),
-  xdata: withAction(undefined, 1, action),
+  xdata: withAction(undefined, { session: 1, action }),
 })
 const zeroOn = (key: string) => ({
   op: Xattrop.ADD_ARRAY64,

@@ -18,7 +18,7 @@ const withEndings = (start: string, endings: string): string[] =>
 const KNOWN_NAMES = [
   ...Object.keys(STATE_XATTRS).filter(name => !name.includes('*')),
   'trusted.afr.dirty',
-  ...withEndings('trusted.ec.', 'version dirty size config'),
+  ...withEndings('trusted.ec.', 'version dirty size config synced'),
   ...withEndings('trusted.bit-rot.', 'version signature bad-file'),
   ...withEndings('trusted.ashlar.migration.', 'mode verified'),
   ...withEndings('trusted.glusterfs.dht.', 'linkto mds commithash'),

@@ -1,4 +1,4 @@
-/** SlowDisk: a file system at /data/slow whose reads can be given a latency. They overlap, as on a RAID of hard disks. */
+/** SlowDisk: a file system at /data/slow whose reads or writes can be given a latency. They overlap, as on a RAID of hard disks. */
 
 import { programObstacle, skipReason } from './requirements.ts'
 import type { TestServer } from './test-pool.ts'
@@ -25,11 +25,20 @@ export class SlowDisk {
   }
 
   /** Mounts it again, with empty caches. Its brick must be stopped. */
-  async delayReads(ms: number): Promise<void> {
+  delayReads(ms: number): Promise<void> {
+    return this.#delay(`rdelay=${ms}ms`)
+  }
+
+  /** As `delayReads`. */
+  delayWrites(ms: number): Promise<void> {
+    return this.#delay(`wdelay=${ms}ms`)
+  }
+
+  async #delay(setting: string): Promise<void> {
     const server = this.#server
     await this.unmount()
     await server.sh(`exec > /dev/null 2>&1
-      nbdkit -U /run/nbd.sock --threads 32 --filter=delay file /data/image rdelay=${ms}ms
+      nbdkit -U /run/nbd.sock --threads 32 --filter=delay file /data/image ${setting}
       nbdfuse -C 16 /data/nbd/disk 'nbd+unix:///?socket=/run/nbd.sock' &`)
     await until('the slow device', WAIT_MS, () => server.sh('test -e /data/nbd/disk'))
     await server.sh(`loop=$(losetup -f --show --direct-io=on /data/nbd/disk); trap 'losetup -d $loop' EXIT

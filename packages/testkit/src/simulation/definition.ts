@@ -31,7 +31,7 @@ export function defineVolume(name: string, plan: Plan, bricks: Brick[], env: Env
     ...(stripe && { stripe: stripe.count }),
   }
   const volume = withOptions(newVolume(request, bricks, env), {
-    ...(disperse && { 'disperse.undo-log': disperse.undoLog }),
+    ...(disperse?.undoLog === 'on' && { 'disperse.undo-log': 'on' }),
     ...(stripe && {
       'cluster.stripe-block-size': String(blockBytes / 2),
       'cluster.stripe-coalesce': stripe.coalesce ? 'on' : 'off',

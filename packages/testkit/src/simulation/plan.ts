@@ -49,7 +49,7 @@ export function makePlan(seed: number, wishes: { readonly shape?: Shape | undefi
   const rng = new SeededRandom(seed, 'plan')
   const layout: Layout = rng.pick<Layout>(SHAPES[shape].layouts)
   const { setSize, redundancy, stripeCount, subvolumes = 1 } = layout
-  const undoLog = layout.undoLog ?? (rng.chance(0.4) ? 'sync' : 'on')
+  const undoLog = layout.undoLog ?? (rng.chance(0.8) ? 'sync' : 'on')
   return {
     seed,
     shape,

@@ -131,7 +131,7 @@ export class Round {
       history.powerFailures.push(history.now())
   }
 
-  /** By default disperse has a write hole, which a power failure opens if it takes the writer too. */
+  /** Without a synced undo log disperse has a write hole, which a power failure opens if it takes the writer too. */
   #permitted(name: FaultName): FaultName {
     const hasWriteHole = this.#stage.scenario.plan.disperse?.undoLog === 'on'
     const isAlone =

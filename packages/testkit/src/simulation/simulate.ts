@@ -116,7 +116,8 @@ class Run {
       if (infos.flat().some(({ entries }) => !('ok' in entries) && entries.length > 0)) return
     }
     for (const text of differences) {
-      const isTorn = history.powerFailures.length > 0 && /differs in (data|mtime)/.test(text)
+      const mayTear = history.powerFailures.length > 0 && cluster.plan.disperse === undefined
+      const isTorn = mayTear && /differs in (data|mtime)/.test(text)
       this.#report('convergence', text, isTorn ? KnownFault.BLACKOUT : undefined)
     }
   }

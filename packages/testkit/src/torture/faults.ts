@@ -32,11 +32,6 @@ const NOTICE_MS_MAX = 40_000
 const isRedundant = ({ site }: Rig): boolean => site.type.isRedundant
 const boot = ({ rig }: Scene): Promise<void> => rig.bootAll()
 
-/** Without a synced undo log, a dispersed volume has a write hole at a power failure. */
-export function survivesBlackout({ site }: Rig): boolean {
-  return site.type.dataCount === undefined || site.features.has('synced-undo-log')
-}
-
 /** pkill runs in the server's own pid namespace. */
 function signalAll(server: TestServer, signal: string, program: string): Promise<string> {
   return server.sh(`pkill -${signal} -x ${program}`)
@@ -92,7 +87,6 @@ export const FAULTS = {
   },
   'power-all': {
     weight: 2,
-    applies: survivesBlackout,
     async begin({ rig, site }) {
       rig.expectLoss()
       await rig.pool.pullPlug(...[...site.servers, ...rig.hosts].filter(each => each.isOn))
@@ -123,8 +117,7 @@ export const FAULTS = {
   },
   'power-secondary': {
     weight: 2,
-    applies: ({ session }) =>
-      session !== undefined && session.secondary.type.dataCount === undefined,
+    applies: ({ session }) => session !== undefined,
     begin: ({ rig }) => rig.pool.pullPlug(rig.pool.server(SECONDARY_SERVER)),
     async end({ rig }) {
       await rig.pool.server(SECONDARY_SERVER).boot()

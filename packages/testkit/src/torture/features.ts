@@ -55,11 +55,6 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     command: site => site.gluster('volume bitrot VOL enable'),
     finish: site => site.gluster('volume bitrot VOL signing-time 1'),
   },
-  'synced-undo-log': {
-    chance: 0.7,
-    applies: site => site.type.dataCount !== undefined,
-    command: site => site.gluster('--json volume set VOL disperse.undo-log sync'),
-  },
   secure: {
     chance: 0.25,
     command: site => site.gluster('volume secure VOL on'),

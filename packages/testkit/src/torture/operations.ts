@@ -108,8 +108,7 @@ export const OPERATIONS = {
   /** The schedule ends after its first snapshot, because a later one would make other operations fail as busy. */
   protect: {
     weight: 1,
-    applies: ({ options }) =>
-      ['bitrot', 'features.uss', 'synced-undo-log'].every(name => options.allows(name)),
+    applies: ({ options }) => ['bitrot', 'features.uss'].every(name => options.allows(name)),
     async run({ site }) {
       const planned = await site.gluster('volume protect VOL')
       const repeated = await site.gluster('volume protect VOL')

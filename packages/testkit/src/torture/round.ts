@@ -3,7 +3,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { SeededRandom } from '../seeded-random.ts'
 import { runChecks } from './checks.ts'
-import { type Fault, FAULTS, survivesBlackout } from './faults.ts'
+import { type Fault, FAULTS } from './faults.ts'
 import { exactly } from './history.ts'
 import { Load } from './load.ts'
 import { type Operation, OPERATIONS } from './operations.ts'
@@ -82,12 +82,7 @@ async function endure(
   if (!isQuiet || worksDuring) await workDuring(scene, fault)
   if (fault.isSilent) await operate(scene, stream)
   if (isQuiet) rig.load.halt()
-  if (
-    endsInBlackout &&
-    fault.endsAtBoot &&
-    survivesBlackout(rig) &&
-    rig.options.allows('power-all')
-  ) {
+  if (endsInBlackout && fault.endsAtBoot && rig.options.allows('power-all')) {
     await begin(scene, { ...FAULTS['power-all'], name: 'power-all' })
     await rig.bootAll()
   } else {

@@ -76,7 +76,12 @@ export function openPosixBrick(self: Self, throttle: Throttle): Brick {
 
 export function writableStorage(self: Self, brick: Brick): LoggedStorage {
   const medium = new FileMedium(brick.root)
-  return withUndoLog(storageOf(self, brick), { self, medium, mode: () => self.options['undo-log'] })
+  return withUndoLog(storageOf(self, brick), {
+    self,
+    brick,
+    medium,
+    mode: () => self.options['undo-log'],
+  })
 }
 
 const READ_ONLY = Promise.resolve(failure(Errno.EROFS))
@@ -84,7 +89,8 @@ const READ_ONLY = Promise.resolve(failure(Errno.EROFS))
 /** A snapshot: no housekeeping and no change. Disperse reads by an xattrop that adds zero. */
 function readOnlyStorage(self: Self, brick: Brick): Xlator {
   const medium = new FileMedium(brick.root)
-  const storage = withFrozenUndoLog(storageOf(self, brick), { self, medium }) as Xlator & Fops
+  const storage = withFrozenUndoLog(storageOf(self, brick), { self, brick, medium }) as Xlator &
+    Fops
   const refused = [...MODIFYING_FOPS].filter(fop => fop !== 'xattrop' && fop !== 'fxattrop')
   return {
     ...storage,

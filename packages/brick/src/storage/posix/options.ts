@@ -97,7 +97,7 @@ export const posixOptions = defineOptions({
     values: ['on', 'sync', 'off'],
     doc: 'Save the previous content of a fragment before it is overwritten, to undo interrupted writes.',
     details:
-      '`on` covers crashes of clients and brick processes; `sync` also covers power failures.',
+      '`on` covers crashes of clients and brick processes; `sync` also covers power failures, and is set on new volumes.',
   },
   'brick-uid': {
     kind: 'int',

@@ -20,6 +20,10 @@ import {
   OpenFlag,
   type Reply,
   ROOT_CTX,
+  S_IFREG,
+  SpecialPid,
+  SYNC_BATCHED,
+  SYNC_WHOLE_BRICK,
   type Timer,
   type Xlator,
   type XlatorSelf,
@@ -34,6 +38,8 @@ import {
   NO_SESSION,
   RecordKind,
   SessionAction,
+  type SessionRequest,
+  SYNCED_SIZE_KEY,
   tagOf,
   UNDO_KEY,
   UndoFlag,
@@ -41,6 +47,7 @@ import {
 import { type Change, type FileLog, type LoggedChange, Logs } from './logs.ts'
 import type { Medium } from './medium.ts'
 import { checkWrites, NO_CHECKSUM, pageOf } from './pages.ts'
+import { type FragmentXattrs, SyncedSizes } from './synced-sizes.ts'
 
 /** A longer write gets several records. */
 const RECORD_BYTES_MAX = 256 * 1024
@@ -51,6 +58,7 @@ const SWEEP_MS = 60_000
 
 export interface UndoLogDeps {
   readonly self: Pick<XlatorSelf, 'env' | 'inodes' | 'anonymousFd'>
+  readonly brick: FragmentXattrs
   readonly medium: Medium
   /** `on`, `sync` or `off`. */
   readonly mode: () => string
@@ -69,8 +77,13 @@ export function withUndoLog(storage: Xlator, deps: UndoLogDeps): LoggedStorage {
   return {
     ...storage,
     hasUndoRecords: () => log.records > 0,
-    xattrop: (ctx, args) => log.xattrop(args.loc.inode, args, own => below.xattrop(ctx, own)),
-    fxattrop: (ctx, args) => log.xattrop(args.fd.inode, args, own => below.fxattrop(ctx, own)),
+    xattrop: (ctx, args) => log.xattrop(ctx, args.loc.inode, args, own => below.xattrop(ctx, own)),
+    fxattrop: (ctx, args) => log.xattrop(ctx, args.fd.inode, args, own => below.fxattrop(ctx, own)),
+    fsync: (ctx, args) => log.fsync(ctx, args),
+    fsyncdir(ctx, args) {
+      if (args.xdata?.has(SYNC_WHOLE_BRICK) === true) log.syncingBrick()
+      return below.fsyncdir(ctx, args)
+    },
     readv: (ctx, args) =>
       args.xdata?.has(UNDO_KEY) === true ? log.page(args) : below.readv(ctx, args),
     writev: (ctx, args) => log.writev(ctx, args),
@@ -120,6 +133,7 @@ class UndoLog {
   readonly #below: Fops
   readonly #deps: UndoLogDeps
   readonly #logs: Logs
+  readonly #sizes: SyncedSizes
   #sweep: Timer | undefined
   #stopped = false
   #queried = false
@@ -128,6 +142,7 @@ class UndoLog {
     this.#below = below
     this.#deps = deps
     this.#logs = new Logs(deps.medium, deps.self.env)
+    this.#sizes = new SyncedSizes(deps.brick, this.#logs.slots, () => deps.mode() === 'sync')
   }
 
   async start(): Promise<void> {
@@ -152,11 +167,12 @@ class UndoLog {
   }
 
   xattrop<A extends Xattrop>(
+    ctx: Ctx,
     inode: Inode,
     args: A,
     run: (args: A) => Promise<Reply<'xattrop'>>,
   ): Promise<Reply<'xattrop'>> {
-    return args.dict.has(EC_DIRTY_KEY) ? this.#followMark(inode, args, run) : run(args)
+    return args.dict.has(EC_DIRTY_KEY) ? this.#followMark(ctx, inode, args, run) : run(args)
   }
 
   /** An xattrop on a snapshot. Most snapshots have no dirty file, so the first one loads the log. */
@@ -181,6 +197,27 @@ class UndoLog {
     const writing = this.#below.writev(ctx, args)
     // The file's log was evicted. The writer's next lock begins a new one.
     return args.xdata?.has(UNDO_KEY) === true ? writing.then(recalling) : writing
+  }
+
+  /** After an application's sync, recovery must be able to return to the file's present content. */
+  fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+    const { fd, xdata } = args
+    if (xdata?.has(SYNC_WHOLE_BRICK) === true) this.syncingBrick()
+    if (xdata?.has(SYNC_BATCHED) || xdata?.has(UNDO_KEY) || xdata?.has(SYNC_WHOLE_BRICK))
+      return this.#below.fsync(ctx, args)
+    const file = this.#logs.files.get(fd.inode.gfid)
+    const synced =
+      this.#sizes.read(fd.inode) === undefined
+        ? this.#below.fsync(ctx, args)
+        : this.#syncAppends(ctx, args)
+    if (file?.synced !== true) return synced
+    file.saved = undefined
+    return Promise.all([this.#logs.flush(file), synced]).then(([failed, reply]) => failed ?? reply)
+  }
+
+  /** A sync of the whole brick flushes the log too. The client has ended its appending sessions. */
+  syncingBrick(): void {
+    for (const file of this.#logs.files.values()) file.saved = undefined
   }
 
   /** Logs a change that has no previous content: recovery repeats it, or ignores it. */
@@ -208,6 +245,7 @@ class UndoLog {
 
   /** Begins and ends a file's log with its dirty mark, and as the client's session requests. */
   async #followMark<A extends Xattrop>(
+    ctx: Ctx,
     inode: Inode,
     args: A,
     run: (args: A) => Promise<Reply<'xattrop'>>,
@@ -215,9 +253,12 @@ class UndoLog {
     const logs = this.#logs
     const request = actionOf(args.xdata)
     const { session = NO_SESSION, action = SessionAction.QUERY } = request ?? {}
+    const [added] = decodeState(args.dict).dirty
+    const settles = this.#settlesAppends(ctx, inode, request, added)
+    const unsettled = settles ? this.#sizes.remove(inode) : undefined
+    if (unsettled !== undefined) return unsettled
     const reply = await run(request === undefined ? args : { ...args, xdata: without(args.xdata) })
     const mode = this.#deps.mode()
-    const [added] = decodeState(args.dict).dirty
     const state = reply.ok ? decodeState(reply.dict) : undefined
     // A fragment that is being rebuilt is never a source.
     const wanted = state !== undefined && state.dirty[0] !== 0 && !state.healing && mode !== 'off'
@@ -233,10 +274,30 @@ class UndoLog {
         (begins && file.anchor === undefined)
       if (obsolete || ends) await logs.end(file)
     }
-    if (!reply.ok) return reply
-    if (wanted && (begins || added > 0) && !inode.isDirectory && !logs.files.has(inode.gfid)) {
+    if (!reply.ok || state === undefined) return reply
+    // A synced size is valid only as long as the dirty mark that preceded it.
+    const continued = state.dirty[0] !== 0 && state.dirty[0] !== added && !state.healing
+    const stored = continued && request !== undefined ? this.#sizes.read(inode) : undefined
+    if (stored?.ok === false) return stored
+    const left = stored?.session === session ? undefined : stored
+    const opens =
+      wanted && (begins || added > 0) && !inode.isDirectory && !logs.files.has(inode.gfid)
+    const mayAppend =
+      opens && begins && left === undefined && mode === 'sync' && inode.type === S_IFREG
+    if (mayAppend && logs.slots.run === 0) this.#report('write', await logs.beginRun())
+    const appends =
+      mayAppend &&
+      logs.slots.run !== 0 &&
+      request?.appendsFrom === state.size &&
+      this.#sizes.store(inode, session, state.size)
+    if (!continued && !settles && !appends && (added !== 0 || state.healing)) {
+      const failed = this.#sizes.remove(inode)
+      if (failed !== undefined) return failed
+    }
+    if (opens && !logs.files.has(inode.gfid)) {
       const size = reply.xdata?.getNumber(FRAGMENT_BYTES_KEY)
-      this.#report('write', await this.#begin(inode, begins ? session : NO_SESSION, size))
+      const logged = begins && left === undefined ? session : NO_SESSION
+      this.#report('write', await this.#begin(inode, logged, size, appends))
     }
     if (request === undefined || mode === 'off') return reply
 
@@ -244,20 +305,64 @@ class UndoLog {
     let flags: number = UndoFlag.ENABLED
     if (file?.session === session) flags |= UndoFlag.OPEN | (file.synced ? UndoFlag.SYNCED : 0)
     else flags |= abandonedFlags(file)
-    return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(UNDO_KEY, flags) }
+    if (appends) flags |= UndoFlag.APPENDING
+    const xdata = reply.xdata ?? new Dict()
+    if (left !== undefined) {
+      flags |= UndoFlag.ABANDONED | UndoFlag.INTERRUPTED | UndoFlag.UNSYNCED
+      if (left.lost) flags |= UndoFlag.LOST
+      xdata.setInt(SYNCED_SIZE_KEY, left.size)
+    }
+    return { ...reply, xdata: xdata.setInt(UNDO_KEY, flags) }
   }
 
-  async #begin(inode: Inode, session: number, size?: number): Promise<Failure | undefined> {
-    const { self, medium, mode } = this.#deps
-    const file = this.#logs.begin(inode.gfid, session, mode() === 'sync')
+  /**
+   * True if the xattrop ends an appending session. Its client has flushed the file, or the file is
+   * about to be changed by a client that does not know of such sessions.
+   */
+  #settlesAppends(
+    { pid }: Ctx,
+    inode: Inode,
+    request: SessionRequest | undefined,
+    added: number,
+  ): boolean {
+    // The heal of a name marks the file without its lock.
+    if (request === undefined) return added > 0 && pid !== SpecialPid.SELF_HEALD
+    const { action, session } = request
+    if (action !== SessionAction.END)
+      return action === SessionAction.DISCARD || action === SessionAction.REPLACE
+    const file = this.#logs.files.get(inode.gfid)
+    if (file?.session === session) return file.appending
+    const stored = this.#sizes.read(inode)
+    return stored?.ok === true && stored.session === session
+  }
+
+  /** The data first: without its synced size, a fragment counts as complete. */
+  async #syncAppends(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+    const data = await this.#below.fsync(ctx, { ...args, datasync: true })
+    if (!data.ok) return data
+    return this.#sizes.remove(args.fd.inode) ?? this.#below.fsync(ctx, { ...args, datasync: false })
+  }
+
+  async #begin(
+    inode: Inode,
+    session: number,
+    size: number | undefined,
+    appending: boolean,
+  ): Promise<Failure | undefined> {
+    const { self, mode } = this.#deps
+    const file = this.#logs.begin(inode.gfid, session, mode() === 'sync' && !appending)
     if ('ok' in file) return file
     file.knownSize = size
+    file.appending = appending
     this.#armSweep()
     if (!file.synced || session === NO_SESSION) return undefined
     // Recovery falls back to the present content, and runs only if the dirty mark has survived.
     const fd = self.anonymousFd(inode, OpenFlag.RDWR)
-    const synced = await this.#below.fsync(ROOT_CTX, { fd, datasync: false })
-    const failed = synced.ok ? await medium.sync() : synced
+    const [synced, unflushed] = await Promise.all([
+      this.#below.fsync(ROOT_CTX, { fd, datasync: false }),
+      this.#logs.flush(file),
+    ])
+    const failed = synced.ok ? unflushed : synced
     if (failed !== undefined) await this.#logs.end(file)
     return failed
   }
@@ -288,11 +393,12 @@ class UndoLog {
       const checksum = appends && !file.synced ? NO_CHECKSUM : crc32(part)
       changes.push([{ kind: RecordKind.WRITE, offset: offset + at, length, checksum }, previous])
     }
+    const synchronous = ((args.flags | fd.flags) & OpenFlag.DSYNC) !== 0
     const write = (): Promise<Reply<'writev'>> => {
       for (const release of releases) release()
       return this.#below.writev(ctx, args)
     }
-    return this.#logged(file, tagOf(args.xdata), changes, write, data.length)
+    return this.#logged(file, tagOf(args.xdata), changes, write, data.length, synchronous)
   }
 
   /** Runs a change once its records are stored. If they cannot be stored, the change fails. */
@@ -302,6 +408,7 @@ class UndoLog {
     changes: readonly (readonly [Change, previous: Buffer])[],
     run: () => Promise<R | Failure>,
     bytes?: number,
+    synchronous = false,
   ): Promise<R | Failure> {
     const logs = this.#logs
     const records: LoggedChange[] = []
@@ -314,7 +421,7 @@ class UndoLog {
       records.length === changes.length || !logs.isLive(file),
       'a log has all of a change before it runs',
     )
-    const committing = records[0] && logs.commit(file, records[0])
+    const committing = records[0] && logs.commit(file, records, synchronous)
     const failed = committing && (await committing)
     if (failed !== undefined) return failed
     const reply = await run()
@@ -359,7 +466,10 @@ class UndoLog {
 function abandonedFlags(file: FileLog | undefined): number {
   if (file?.anchor === undefined) return 0
   const records = file.changes.length > 0 ? UndoFlag.RECORDS : 0
-  return UndoFlag.ABANDONED | records | (file.session === NO_SESSION ? 0 : UndoFlag.INTERRUPTED)
+  const gaps = file.gaps ? UndoFlag.GAPS : 0
+  return (
+    UndoFlag.ABANDONED | records | gaps | (file.session === NO_SESSION ? 0 : UndoFlag.INTERRUPTED)
+  )
 }
 
 /** storage/posix would take the key for the name of an xattr to return. */

@@ -6,7 +6,7 @@
  */
 
 import { assert, type Env, errnoText, type Failure, type Gfid, gfidText } from '@ashlar/core'
-import { type ChangeTag, NO_SESSION, RecordKind } from '@ashlar/formats'
+import { type ChangeTag, CHUNK_BYTES, NO_SESSION, RecordKind } from '@ashlar/formats'
 import type { Medium } from './medium.ts'
 import { type Entry, LOG_BYTES_MAX, type Slot, Slots } from './slots.ts'
 
@@ -22,6 +22,8 @@ const FILE_BYTES_MAX = LOG_BYTES_MAX / 4
 const FILE_RECORDS_MAX = 8192
 /** While more than half of the log is used, a file with this much is recalled too. */
 const CROWDED_FILE_BYTES = 256 * 1024
+/** A chunk's flushed record serves for this long, so that a power failure undoes only recent writes. */
+const SAVED_MS_MAX = 5000
 
 export interface LoggedChange {
   readonly slot: Slot
@@ -47,6 +49,20 @@ export class FileLog {
   knownSize: number | undefined
   /** The end of the furthest write since the log began. */
   writtenEnd = 0
+  /** The file has this session's xattr of `SyncedSizes`. */
+  appending = false
+  /** The log is synced, and was read from the disk. See `UndoFlag.GAPS`. */
+  gaps = false
+  /** The chunks that have got a flushed record since the file's last sync, and since `savedAt`. */
+  saved: Set<number> | undefined
+  savedAt = 0
+  /** A flush has failed, and may have dropped some of the records. */
+  failure: Failure | undefined
+
+  /** The serial of the newest slot. */
+  get serial(): number {
+    return (this.changes.at(-1)?.slot ?? this.anchor)?.serial ?? 0
+  }
 
   constructor(gfid: Gfid, session: number, synced: boolean) {
     this.gfid = gfid
@@ -64,6 +80,11 @@ export class Logs {
   readonly slots: Slots
   readonly #medium: Medium
   readonly #env: Env
+  /** The slots up to this serial are on the disk, or their logs have a `failure`. */
+  #flushed = 0
+  #lastFlush: Promise<Failure | undefined> = Promise.resolve(undefined)
+  #nextFlush: Promise<Failure | undefined> | undefined
+  #beginningRun: Promise<Failure | undefined> | undefined
 
   constructor(medium: Medium, env: Env) {
     this.#medium = medium
@@ -75,6 +96,7 @@ export class Logs {
   async load(): Promise<Failure | undefined> {
     const unwanted = this.read()
     if ('ok' in unwanted) return unwanted
+    this.#flushed = this.slots.serial
     const failures = unwanted.map(slot => this.slots.erase(slot))
     return failures.find(Boolean) ?? this.slots.markRunning()
   }
@@ -91,6 +113,7 @@ export class Logs {
         if (file?.anchor !== undefined) unwanted.push(file.anchor)
         const next = new FileLog(gfid, slot.session, slot.kind === SYNCED_ANCHOR)
         next.anchor = slot
+        next.gaps = next.synced
         this.files.set(gfid, next)
       } else if (file?.anchor?.serial === slot.anchor) {
         file.changes.push({ slot, intact: undefined })
@@ -152,16 +175,54 @@ export class Logs {
     return logged
   }
 
-  /** Syncs the new records if the log requires it, and only then frees those that they supersede. */
-  commit(file: FileLog, { slot }: LoggedChange): Promise<Failure | undefined> | undefined {
+  /**
+   * Flushes the records of a change if the log requires it, and only then frees those that they
+   * supersede. A synced log needs only the first record of each chunk after a sync on the disk: it has
+   * the synced content. A `synchronous` change is itself such a sync.
+   */
+  commit(
+    file: FileLog,
+    records: readonly LoggedChange[],
+    synchronous: boolean,
+  ): Promise<Failure | undefined> | undefined {
+    const { kind, session, expired, offset } = (records[0] as LoggedChange).slot
     if (!file.synced) {
-      this.#expire(file, slot.expired)
+      this.#expire(file, expired)
       return undefined
     }
-    return this.#medium.sync().then(failed => {
-      if (failed === undefined) this.#expire(file, slot.expired)
-      return failed
+    const now = this.#env.clock.monotonic()
+    // Without numbers, recovery depends on the newest record of each chunk.
+    const repeatable = kind === RecordKind.WRITE && session !== NO_SESSION && !synchronous
+    if (!repeatable || expired > file.expired || now - file.savedAt > SAVED_MS_MAX)
+      file.saved = undefined
+    if (repeatable && file.saved === undefined) {
+      file.saved = new Set()
+      file.savedAt = now
+    }
+    const { saved } = file
+    const bytes = records.reduce((sum, { slot }) => sum + coveredBytes(slot), 0)
+    const chunks = Array.from({ length: bytes / CHUNK_BYTES }, (_, i) => offset / CHUNK_BYTES + i)
+    if (file.failure === undefined && saved !== undefined && chunks.every(each => saved.has(each)))
+      return undefined
+    return this.flush(file).then(failed => {
+      if (failed !== undefined) return failed
+      this.#expire(file, expired)
+      for (const chunk of chunks) saved?.add(chunk)
+      return undefined
     })
+  }
+
+  /** Makes the file's records durable. */
+  async flush(file: FileLog): Promise<Failure | undefined> {
+    const failed = file.serial > this.#flushed ? await this.#sync() : undefined
+    return failed ?? file.failure
+  }
+
+  /** Concurrent callers share one run. */
+  beginRun(): Promise<Failure | undefined> {
+    return (this.#beginningRun ??= this.slots
+      .beginRun(() => this.#sync())
+      .finally(() => (this.#beginningRun = undefined)))
   }
 
   /** True if the writer should flush the file and release its lock, which ends the log. */
@@ -173,8 +234,23 @@ export class Logs {
   /** Deletes a file's log. Resolves when a synced log cannot return after a power failure. */
   async end(file: FileLog): Promise<void> {
     if (!this.#remove(file)) return
-    if (file.synced) this.#report(await this.#medium.sync())
+    if (file.synced) this.#report(await this.#sync())
     this.#free(file)
+  }
+
+  /** A running flush may miss the caller's slots. The callers that arrive meanwhile share the next. */
+  #sync(): Promise<Failure | undefined> {
+    this.#nextFlush ??= this.#lastFlush.then(async () => {
+      this.#nextFlush = undefined
+      const { serial } = this.slots
+      const failed = await this.#medium.sync()
+      // Linux drops the pages of a failed writeback, and reports that only once.
+      for (const file of failed === undefined ? [] : this.files.values())
+        if (file.synced && file.serial > this.#flushed) file.failure = failed
+      this.#flushed = serial
+      return failed
+    })
+    return (this.#lastFlush = this.#nextFlush)
   }
 
   #anchor(file: FileLog): Failure | undefined {

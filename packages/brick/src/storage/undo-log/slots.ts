@@ -1,8 +1,8 @@
 /**
  * Slots: the format of the undo log, and the allocation of its space.
  *
- * The file consists of units of 512 bytes. The first has a random secret and the boot id. A slot is a
- * run of units with the secret, a CRC-32, a gfid, the numbers of `Entry`, and content. The secret keeps
+ * The file consists of units of 512 bytes. The first has a random secret, the boot id and the ids of
+ * the runs. A slot is a sequence of units with the secret, a CRC-32, a gfid, the numbers of `Entry`, and content. The secret keeps
  * a user's data in the content from passing for a slot. The lowest free run is used, so a busy brick
  * rewrites the same few pages and little of the log ever reaches the disk.
  */
@@ -30,6 +30,10 @@ const BOOT_AT = MAGIC.length + SECRET_BYTES
 const BOOT_BYTES = 36
 /** In place of a boot id: the log and the fragments were flushed, so a reboot has lost nothing. */
 const FLUSHED = 'flushed'
+/** The current run, and then those that a power failure has ended, newest first. 0 is no run. */
+const RUNS_AT = BOOT_AT + BOOT_BYTES
+const LOST_RUNS_MAX = 32
+const RUN_ID_MAX = 2 ** 47
 
 const CRC_AT = SECRET_BYTES
 const GFID_AT = CRC_AT + 4
@@ -83,6 +87,12 @@ export function markFlushed(start: Buffer): void {
 export class Slots {
   /** The space that is in use. */
   bytes = 0
+  /**
+   * Identifies the time until the machine loses its page cache, or the brick is stopped and flushed.
+   * It is on the disk, or 0.
+   */
+  run = 0
+  lostRuns: readonly number[] = []
   readonly #medium: Medium
   readonly #random: Random
   /** Undefined until the log exists. */
@@ -119,10 +129,26 @@ export class Slots {
     }
     this.#secret = secret
     const boot = head.latin1Slice(BOOT_AT, BOOT_AT + BOOT_BYTES).trim()
-    return {
-      slots: slots.sort(([, a], [, b]) => a.serial - b.serial),
-      rebooted: boot !== this.#medium.boot && boot !== FLUSHED,
-    }
+    const rebooted = boot !== this.#medium.boot && boot !== FLUSHED
+    const [run = 0, ...lost] = decodeNumbers(head.subarray(RUNS_AT), 1 + LOST_RUNS_MAX) ?? []
+    this.run = boot === this.#medium.boot ? run : 0
+    this.lostRuns = (rebooted ? [run, ...lost] : lost).filter(Boolean).slice(0, LOST_RUNS_MAX)
+    return { slots: slots.sort(([, a], [, b]) => a.serial - b.serial), rebooted }
+  }
+
+  /** The serial of the newest slot. */
+  get serial(): number {
+    return this.#serial
+  }
+
+  /** Gives `run` a value. `sync` flushes the log. */
+  async beginRun(sync: () => Promise<Failure | undefined>): Promise<Failure | undefined> {
+    const secret = this.#secret ?? this.#format()
+    if ('ok' in secret) return secret
+    const run = 1 + this.#random.integer(RUN_ID_MAX)
+    const failed = this.#medium.write(RUNS_AT, [this.#runs(run)]) ?? (await sync())
+    if (failed === undefined) this.run = run
+    return failed
   }
 
   /** Stores the current boot id in a log that exists. */
@@ -164,9 +190,12 @@ export class Slots {
     return slot
   }
 
-  content({ unit, stored }: Slot): Buffer | Failure {
-    const bytes = this.#medium.read(unit * UNIT_BYTES + CONTENT_AT, stored)
-    return 'ok' in bytes || bytes.length === stored ? bytes : failure(Errno.EIO)
+  /** Fails with EIO if the slot is damaged, as after a failed writeback. */
+  content({ unit, stored, serial }: Slot): Buffer | Failure {
+    const bytes = this.#medium.read(unit * UNIT_BYTES, CONTENT_AT + stored)
+    if ('ok' in bytes) return bytes
+    const intact = parseSlot(bytes, unit)?.serial === serial
+    return intact ? bytes.subarray(CONTENT_AT) : failure(Errno.EIO)
   }
 
   /** Keeps `load` from finding the slot. */
@@ -205,7 +234,14 @@ export class Slots {
   }
 
   async #mark(boot: string): Promise<Failure | undefined> {
-    return this.#medium.write(BOOT_AT, [bootBytes(boot)]) ?? this.#medium.sync()
+    // One write, because the boot id decides whether the run is lost.
+    const bytes = Buffer.concat([bootBytes(boot), this.#runs(this.run)])
+    return this.#medium.write(BOOT_AT, [bytes]) ?? this.#medium.sync()
+  }
+
+  #runs(current: number): Buffer {
+    const lost = Array.from({ length: LOST_RUNS_MAX }, (_, index) => this.lostRuns[index] ?? 0)
+    return encodeNumbers([current, ...lost])
   }
 }
 

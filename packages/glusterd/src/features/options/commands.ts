@@ -54,7 +54,7 @@ export class OptionCommands {
       const hook: HookCall = { operation: 'set', volume: name, words: ['-o', ...words] }
       await context.checkOptions(name, options)
       await context.prepare({ tls, hook })
-      if (needsFeaturesFormat(options, tls !== undefined))
+      if (needsFeaturesFormat(context.find(name).options, options, tls !== undefined))
         await context.pool.store.update(definition => withFormat(definition, Format.FEATURES))
       const volume = await context.updateVolume(name, current => {
         const next = plan(current)

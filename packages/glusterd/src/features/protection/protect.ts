@@ -63,7 +63,7 @@ export async function planProtection(
       'undo-log',
       setting('disperse.undo-log'),
       'Sync the undo log, so that a power failure tears no stripe.',
-      'A flush before every write: a large slowdown on rotating disks.',
+      'A flush before a synced stripe is overwritten: slow random writes on rotating disks.',
     )
   const scheduled = scheduleOf(state.definition, volume.id) !== undefined
   const obstacle = scheduled ? undefined : await snapshotObstacle(context, volume)

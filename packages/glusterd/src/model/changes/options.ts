@@ -188,6 +188,8 @@ function translatorsOf(volume: Volume): Set<string> {
   return types
 }
 
+const UNDO_LOG = 'disperse.undo-log'
+
 /** The options after `reset`, and the message to print. */
 export interface ResetOutcome {
   readonly options: Map<string, string>
@@ -211,6 +213,8 @@ export function resetOptions(
     options.delete(key)
   } else {
     for (const key of volume.options.keys()) {
+      // New volumes have it, and a reset must not open their write hole.
+      if (key === UNDO_LOG && options.get(key) === 'sync') continue
       if (!isProtected(key, force)) options.delete(key)
       else if (!force) {
         message = "All unprotected fields were reset. To reset the protected fields, use 'force'."
@@ -246,6 +250,7 @@ export function creationOptions(kind: Volume['kind']): Map<string, string> {
     ...(replicated ? ([['performance.client-io-threads', 'off']] as const) : []),
     ...CREATION_DEFAULTS,
     ...(replicated ? ([['cluster.granular-entry-heal', 'on']] as const) : []),
+    ...(kind === 'disperse' ? ([[UNDO_LOG, 'sync']] as const) : []),
   ])
 }
 
@@ -307,10 +312,14 @@ function poolValueProblem(key: string, value: string): string | undefined {
 
 /**
  * An earlier release would serve cleartext, and migrate a sharded file without its size. It would
- * also ignore a synced undo log, and cannot enforce WORM.
+ * also ignore a request for a synced undo log, and cannot enforce WORM.
  */
-export function needsFeaturesFormat(options: Volume['options'], tlsChanges: boolean): boolean {
+export function needsFeaturesFormat(
+  before: Volume['options'],
+  options: Volume['options'],
+  tlsChanges: boolean,
+): boolean {
   if (tlsChanges && usesTls(options)) return true
-  const syncsUndoLog = options.get('disperse.undo-log') === 'sync'
+  const syncsUndoLog = options.get(UNDO_LOG) === 'sync' && before.get(UNDO_LOG) !== 'sync'
   return isOn(options, 'features.shard') || syncsUndoLog || usesWorm(options)
 }

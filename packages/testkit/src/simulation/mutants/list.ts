@@ -122,6 +122,13 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['failed-write-succeeds', 'if (written < 0) return failure(-written)', 'if (written < 0) return { ok: true, written: args.data.length, prestat, poststat: prestat }'],
     ['append-uses-the-offset', 'const appends = this.#appends(args)', 'const appends = false'],
   ],
+  'brick/src/storage/undo-log/logs.ts': [
+    ['undo-record-is-not-flushed', 'if (file.failure === undefined && saved !== undefined && chunks.every(each => saved.has(each)))', 'if (true)'],
+  ],
+  'brick/src/storage/undo-log/index.ts': [
+    ['sync-keeps-the-synced-size', 'this.#sizes.read(fd.inode) === undefined', 'true'],
+    ['lost-appends-are-trusted', 'if (left.lost) flags |= UndoFlag.LOST', ''],
+  ],
   'brick/src/storage/posix/custody.ts': [
     ['power-failure-is-not-noticed', 'return lastBoot !== boot || ', 'return '],
   ],

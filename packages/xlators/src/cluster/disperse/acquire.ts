@@ -128,7 +128,10 @@ export class StateRequest {
     this.dict = encodeDelta({ version: ZERO_PAIR, dirty: mark })
     if (type === S_IFDIR) return
     this.dict.merge(encodeDelta({ size: 0 })).setBytes(EC_CONFIG_KEY, NO_CONFIG)
-    this.xdata = this.#undo.request(this.#action, type === S_IFREG ? REQUEST_LENGTH : undefined)
+    // The size is not known yet, so only an empty file begins with an appending session.
+    const appendsFrom = this.#action === SessionAction.BEGIN ? 0 : undefined
+    const xdata = type === S_IFREG ? REQUEST_LENGTH : undefined
+    this.xdata = this.#undo.request(this.#action, xdata, appendsFrom)
   }
 
   /** The xdata that ends the undo log, if this request has begun one. */

@@ -26,6 +26,7 @@ import {
   RESERVED_RANGES,
   Seek,
   type Subvolume,
+  SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
 import { first, fragmentBytes, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
@@ -36,6 +37,7 @@ import type { Extent } from './eager-lock.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
 import { readStripes, type StripeRequest, writeStripes } from './stripes.ts'
 import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactions.ts'
+import { SYNCHRONOUS } from './undo/appending.ts'
 
 /** Offsets stay exact integers when rounded up to a stripe. */
 const FILE_BYTES_MAX = Number.MAX_SAFE_INTEGER - 16_384
@@ -50,6 +52,17 @@ interface Write {
   readonly flags: number
   readonly xdata?: Dict | undefined
 }
+
+/** What a data change needs before it runs. */
+interface Needs {
+  /** The lowest offset that it can change, or SYNCHRONOUS. */
+  readonly from: (lock: InodeLock) => number
+  /** EVERYTHING by default. */
+  readonly extent?: (lock: InodeLock) => Extent
+}
+
+/** The result of a change that must claim the whole file, and start again. */
+const AGAIN = { ok: true } as const
 
 export class DataFops {
   readonly #set: DisperseSet
@@ -100,19 +113,31 @@ export class DataFops {
     const own = alone ? EVERYTHING : this.#extent(args.offset, data.length, true)
     // A partial stripe is read first. A write that overtook this one at the end of the file would
     // leave a hole if this one then failed with EDQUOT.
-    const extent = ({ size }: InodeLock): Extent =>
-      own.end - own.start > data.length && args.offset + data.length > size
+    const extent = (lock: InodeLock): Extent => {
+      if (beginsAppending(lock)) return EVERYTHING
+      return own.end - own.start > data.length && args.offset + data.length > lock.size
         ? { ...own, end: EVERYTHING.end }
         : own
-    return this.#change(ctx, fd.inode, extent, async lock => {
-      const offset = appends ? lock.size : args.offset
+    }
+    const synchronous = ((flags | fd.flags) & OpenFlag.DSYNC) !== 0
+    const offsetIn = (lock: InodeLock): number => (appends ? lock.size : args.offset)
+    const from = (lock: InodeLock): number => (synchronous ? SYNCHRONOUS : offsetIn(lock))
+    const beginsAppending = (lock: InodeLock): boolean =>
+      lock.undo.synced && lock.appending.pays(from(lock), offsetIn(lock) + data.length, lock.size)
+    return this.#change(ctx, fd.inode, { from, extent }, async (lock, isAlone) => {
+      const offset = offsetIn(lock)
       const { members } = lock
-      const reply = await this.#write(ctx, lock, { fd, data, offset, flags, xdata })
+      const write = { fd, data, offset, flags, xdata }
+      const begins = isAlone && beginsAppending(lock)
+      lock.appending.wrote(!synchronous && offset + data.length > lock.size)
+      const reply = await (begins
+        ? this.#beginAppending(ctx, lock, write)
+        : this.#write(ctx, lock, write))
       if (!reply.ok) return reply
       const grows = data.length > 0 && offset + data.length > lock.size
       if (grows) lock.size = offset + data.length
       // The brick has synced the data, but not the size or the version that follows it.
-      if ((grows || lock.members !== members) && ((flags | fd.flags) & OpenFlag.DSYNC) !== 0) {
+      if ((grows || lock.members !== members) && synchronous) {
         const synced =
           (await lock.record()) ?? (await this.#sync(ctx, lock, { fd, datasync: false }))
         if (!synced.ok) return synced
@@ -145,7 +170,7 @@ export class DataFops {
     if ((flags & ~KEEP_SIZE) !== 0) return Promise.resolve(failure(Errno.EOPNOTSUPP))
     if (offset + length > FILE_BYTES_MAX) return tooLarge()
     const { start, end } = this.#extent(offset, length, true)
-    return this.#change(ctx, fd.inode, EVERYTHING, async lock => {
+    return this.#change(ctx, fd.inode, { from: () => Number.MAX_SAFE_INTEGER }, async lock => {
       const request = { ...args, ...this.#onBricks(start, end) }
       const reply = await this.#apply(lock, undefined, child => child.fallocate(ctx, request))
       if (reply.ok && flags === 0) lock.size = Math.max(lock.size, offset + length)
@@ -163,7 +188,7 @@ export class DataFops {
     const { fd, offset } = args
     const end = offset + args.length
     if (fop === 'zerofill' && end > FILE_BYTES_MAX) return tooLarge()
-    return this.#change(ctx, fd.inode, EVERYTHING, async lock => {
+    return this.#change(ctx, fd.inode, { from: () => offset }, async lock => {
       // Bytes past the end of the file are zero already, so a stripe counts as covered without
       // them.
       const start =
@@ -216,20 +241,27 @@ export class DataFops {
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
     return this.#transactions.run(ctx, args.fd.inode, Change.NONE, READ_ALL, async lock => {
+      if (lock.lostFrom !== undefined) return this.#set.noQuorum
       // The size is an xattr, which fdatasync need not flush.
       const reply = await this.#sync(ctx, lock, { ...args, datasync: false })
       return reply.ok ? this.#withSizes(reply, lock.size, lock.size) : reply
     })
   }
 
-  fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
+  async fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
+    const isWhole = args.xdata?.has(SYNC_WHOLE_BRICK) === true
+    const failed = isWhole ? await this.#transactions.endAppending(ctx) : undefined
+    if (failed !== undefined) return failed
     return this.#transactions.run(ctx, args.fd.inode, Change.NONE, READ_ALL, lock =>
       this.#flush(lock, child => child.fsyncdir(ctx, args)),
     )
   }
 
   #sync(ctx: Ctx, lock: InodeLock, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
-    return this.#flush(lock, child => child.fsync(ctx, args))
+    return this.#flush(lock, child => {
+      lock.appending.syncing()
+      return child.fsync(ctx, args)
+    })
   }
 
   /** A brick that fails to flush has lost data, and is outdated like one that missed a write. */
@@ -271,25 +303,54 @@ export class DataFops {
     }
   }
 
-  /** A data transaction. `body` updates `lock.size`. */
-  #change<R extends ChangeReply>(
+  /** A data transaction. `body` updates `lock.size`. `isAlone`: it has claimed the whole file. */
+  async #change<R extends ChangeReply>(
     ctx: Ctx,
     inode: Inode,
-    extent: Extent | ((lock: InodeLock) => Extent),
-    body: (lock: InodeLock) => Promise<R | Failure>,
+    { from, extent }: Needs,
+    body: (lock: InodeLock, isAlone: boolean) => Promise<R | Failure>,
   ): Promise<R | Failure> {
-    let claimed = extent
-    const claim = (lock: InodeLock): Extent =>
-      (claimed = lock.untrimmed ? EVERYTHING : typeof extent === 'function' ? extent(lock) : extent)
-    return this.#transactions.run(ctx, inode, Change.DATA, claim, async lock => {
-      if (lock.untrimmed && claimed === EVERYTHING) {
+    const isForbidden = (lock: InodeLock): boolean =>
+      lock.appending.forbids(lock.untrimmed ? Math.min(lock.size, from(lock)) : from(lock))
+    let isAlone = false
+    const claim = (lock: InodeLock): Extent => {
+      const whole = lock.untrimmed || isForbidden(lock) || lock.appending.expired
+      const claimed = whole || extent === undefined ? EVERYTHING : extent(lock)
+      isAlone = claimed === EVERYTHING
+      return claimed
+    }
+    const run = async (lock: InodeLock): Promise<R | Failure | typeof AGAIN> => {
+      if (isForbidden(lock) || (isAlone && lock.appending.expired)) {
+        // The session has changed while this change waited for its claim.
+        if (!isAlone) return AGAIN
+        const failed = await lock.renewSession(false)
+        if (failed !== undefined) return failed
+      }
+      if (lock.untrimmed && isAlone) {
         const failed = await this.#trim(ctx, lock)
         if (failed !== undefined) return failed
       }
       const before = lock.size
-      const reply = await body(lock)
+      const reply = await body(lock, isAlone)
       return reply.ok ? this.#withSizes(reply, before, lock.size) : reply
-    })
+    }
+    const reply = await this.#transactions.run(ctx, inode, Change.DATA, claim, run)
+    return reply === AGAIN ? this.#change(ctx, inode, { from }, body) : (reply as R | Failure)
+  }
+
+  /** Fills the file's last stripe in the synced session, and writes the rest in an appending one. */
+  async #beginAppending(ctx: Ctx, lock: InodeLock, write: Write): Promise<Reply<'writev'>> {
+    const { data, offset } = write
+    const filling = Math.max(0, this.#set.stripeCeiling(lock.size) - offset)
+    if (filling > 0) {
+      const filled = await this.#write(ctx, lock, { ...write, data: data.subarray(0, filling) })
+      if (!filled.ok) return filled
+    }
+    const rest = { ...write, data: data.subarray(filling), offset: offset + filling }
+    const reply = (await lock.renewSession(true)) ?? (await this.#write(ctx, lock, rest))
+    // The padding of the last stripe holds data now.
+    if (!reply.ok && filling > 0) lock.interrupted()
+    return reply
   }
 
   /** Removes what an interrupted change has left past the end of the file. */
@@ -324,7 +385,7 @@ export class DataFops {
   ): Promise<Reply<'truncate'>> {
     const set = this.#set
     if (size > FILE_BYTES_MAX) return tooLarge()
-    return this.#change(ctx, inode, EVERYTHING, async lock => {
+    return this.#change(ctx, inode, { from: () => size }, async lock => {
       // When shrinking, this only lets the bricks check the caller's permission.
       const grown = await this.#apply(
         lock,

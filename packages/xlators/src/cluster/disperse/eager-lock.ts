@@ -125,6 +125,13 @@ export class EagerLock implements Idle {
     return this.closed
   }
 
+  /** Like `released`, but shares the flush and the unlock with other files. */
+  async flushed(): Promise<void> {
+    await this.lock?.sync(true)
+    this.retire(true)
+    return this.closed
+  }
+
   async #close(batched: boolean): Promise<void> {
     const { lock } = this
     const released = lock?.release(batched)

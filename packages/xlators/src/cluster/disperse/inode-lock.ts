@@ -8,6 +8,7 @@
  *   - A mark that will stay is raised above 1, or healers would take it for a change in progress.
  *   - A changed file or directory that is clean has a new version, so an old copy of a brick is stale.
  *   - The undo logs end only when every good brick has every change on its disk.
+ *   - An appending session changes no stripe that the file had when it began, and none after a sync.
  */
 
 import {
@@ -37,6 +38,7 @@ import {
   type Resolved,
   SessionAction,
   type FragmentStates,
+  UNDO_KEY,
   versionStep,
   where,
   ZERO_PAIR,
@@ -46,6 +48,7 @@ import { isGone, succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
+import { Appending } from './undo/appending.ts'
 import type { Overlay } from './undo/overlay.ts'
 import type { UndoSession } from './undo/session.ts'
 
@@ -58,6 +61,7 @@ export type Change = Pair
 
 const NO_STRIPES: ReadonlySet<number> = new Set()
 export const BATCHED = new Dict().setInt(SYNC_BATCHED, 1)
+const OWN_FLUSH = new Dict().setInt(UNDO_KEY, 1)
 
 export class InodeLock {
   readonly ok = true
@@ -82,8 +86,14 @@ export class InodeLock {
   /** Decoded stripes by offset, oldest first. */
   readonly stripes = new Map<number, Buffer>()
   readonly undo: UndoSession
+  readonly appending: Appending
   /** The offsets of stripes that recovery has found torn and could not repair. */
   torn = NO_STRIPES
+  /**
+   * A power failure has made the fragments unreliable from this offset on, and recovery could not
+   * decide them. Changes and syncs fail, because the bricks would forget that.
+   */
+  lostFrom: number | undefined
   overlay: Overlay | undefined
 
   readonly #set: DisperseSet
@@ -159,6 +169,8 @@ export class InodeLock {
     this.#version = resolved.version
     this.#storedSize = resolved.size
     this.#mark = mark
+    this.appending = new Appending(set)
+    this.#began(0)
     this.#level = indices(this.good).every(index => {
       const { version, size } = this.#skew(index)
       return isZeroPair(version) && size === 0
@@ -218,18 +230,38 @@ export class InodeLock {
   /** The pre-op: marks the inode dirty, and outdates the bricks that will miss the change. */
   async prepare(change: Change): Promise<Failure | undefined> {
     if (!this.#set.hasWriteQuorum(this.good)) return this.#set.noQuorum
+    if (change[0] === 1 && this.lostFrom !== undefined) return this.#set.noQuorum
     const marked = change[0] <= this.#mark[0] && change[1] <= this.#mark[1]
     const begins = (): boolean => change[0] === 1 && this.undo.mustBegin(this.good)
     if (marked && this.#level && !this.#mustOutdate && !begins()) return undefined
     return this.#updates.run(async () => {
       await this.level()
       const dirty: Pair = [change[0] & ~this.#mark[0], change[1] & ~this.#mark[1]]
-      const xdata = begins() ? this.undo.request(SessionAction.REPLACE) : undefined
-      if (!isZeroPair(dirty) || xdata !== undefined) {
-        const replies = await this.#add(this.members, () => ({ dirty }), xdata)
-        if (xdata !== undefined) this.undo.observe(SessionAction.REPLACE, replies)
-        this.#mark = [this.#mark[0] | dirty[0], this.#mark[1] | dirty[1]]
+      if (begins()) await this.#replaceSession(dirty, this.size === 0)
+      else if (!isZeroPair(dirty)) {
+        // Without a request, the undo log takes the mark for that of a GlusterFS client.
+        const isFile = !this.inode.isDirectory && dirty[0] === 1
+        const xdata = isFile ? this.undo.request(SessionAction.QUERY) : undefined
+        await this.#add(this.members, () => ({ dirty }), xdata)
       }
+      this.#mark = [this.#mark[0] | dirty[0], this.#mark[1] | dirty[1]]
+      return this.#store(false)
+    })
+  }
+
+  /**
+   * Flushes the file and begins a new session of the undo logs, an appending or a synced one. The
+   * caller has claimed the whole file.
+   */
+  async renewSession(appends: boolean): Promise<Failure | undefined> {
+    await this.sync(false)
+    const failed = await this.record()
+    if (failed !== undefined || this.#keepDirty) return failed ?? this.#set.noQuorum
+    return this.#updates.run(async () => {
+      const ending = this.undo.inherited === 'preserve' ? this.undo.ending() : undefined
+      if (ending !== undefined) await this.#add(this.members, () => ({ dirty: ZERO_PAIR }), ending)
+      this.undo.renew()
+      await this.#replaceSession(ZERO_PAIR, appends)
       return this.#store(false)
     })
   }
@@ -285,7 +317,7 @@ export class InodeLock {
       if (set.hasQuorum(this.good) && (this.members & ~flushed) === NO_CHILDREN) return synced()
     }
     const fd = set.self.anonymousFd(inode, inode.type === S_IFREG ? OpenFlag.RDWR : 0)
-    const args = { fd, datasync: false, xdata: batched ? BATCHED : undefined }
+    const args = { fd, datasync: false, xdata: batched ? BATCHED : OWN_FLUSH }
     const replies = await set.onAll<Failure | { readonly ok: true }>(this.members, child =>
       inode.isDirectory ? child.fsyncdir(ctx, args) : child.fsync(ctx, args),
     )
@@ -343,6 +375,19 @@ export class InodeLock {
 
   get #mustOutdate(): boolean {
     return this.good !== this.#set.all && this.#versioned !== this.#versionKey
+  }
+
+  async #replaceSession(dirty: Pair, appends: boolean): Promise<void> {
+    const from = appends ? this.#storedSize : undefined
+    const action = this.undo.inherited === 'preserve' ? SessionAction.BEGIN : SessionAction.REPLACE
+    const xdata = this.undo.request(action, undefined, from)
+    const delta = { dirty, size: appends ? 0 : undefined }
+    this.undo.observe(action, await this.#add(this.members, () => delta, xdata))
+    this.#began(from)
+  }
+
+  #began(appendsFrom: number | undefined): void {
+    this.appending.began(appendsFrom, (this.undo.appending & this.good) !== NO_CHILDREN)
   }
 
   #skew(index: number): { version: Pair; size: number } {

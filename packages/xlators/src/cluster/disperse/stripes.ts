@@ -70,10 +70,10 @@ export async function readStripes(
     const { reply, agreeing } = vote(set, replies, set.all)
     return reply.ok || agreeing === NO_CHILDREN ? set.noQuorum : reply
   }
+  const end = offset + data.length
+  const isTorn = lock.torn.size > 0 && [...lock.torn].some(at => at >= offset && at < end)
   const unverifiable =
-    lock.torn.size > 0 &&
-    fragments.filter(Boolean).length === dataCount &&
-    [...lock.torn].some(stripe => stripe >= offset && stripe < offset + data.length)
+    (isTorn || end > (lock.lostFrom ?? end)) && fragments.filter(Boolean).length === dataCount
   const outliers = unverifiable
     ? undefined
     : (decodeVerified(codec, fragments, data) ?? decodeMarked(set, lock, fragments, data))

@@ -14,9 +14,10 @@ import {
   S_IFREG,
   type Subvolume,
 } from '@ashlar/core'
-import { type ChildMask, isZeroPair } from '@ashlar/formats'
+import { type ChildMask, isZeroPair, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
+import { isGone } from '../shared/replies.ts'
 import { groupReplies, type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { EagerLock, type Extent } from './eager-lock.ts'
@@ -27,12 +28,17 @@ import { takeLock } from './undo/recovery.ts'
 export const EVERYTHING: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: true }
 export const READ_ALL: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: false }
 
+/** Self-heal has long recovered the oldest of so many files. */
+const ABANDONED_MAX = 65_536
+
 export type Call<R> = (child: Subvolume, index: number) => Promise<R | Failure>
 
 export class Transactions {
   readonly #set: DisperseSet
   readonly #locks = new Map<Gfid, EagerLock>()
   readonly #creating = new Map<Gfid, NewFileLock>()
+  /** The files whose appending session this client could not end, oldest first. */
+  readonly #abandoned = new Set<Gfid>()
   readonly #idleFiles: IdleSweep
   readonly #idleOthers: IdleSweep
 
@@ -216,6 +222,26 @@ export class Transactions {
     for (const eager of this.#locks.values()) eager.disconnected(index)
   }
 
+  /**
+   * Precedes a sync of whole bricks. After a power failure, recovery would still take the stripes of
+   * an appending session for unsynced, and could cut them off.
+   */
+  async endAppending(ctx: Ctx): Promise<Failure | undefined> {
+    const appending = [...this.#locks.values()].filter(({ lock }) => lock?.appending.active)
+    await Promise.all(appending.map(eager => eager.flushed()))
+    for (const gfid of [...this.#abandoned]) {
+      // Taking the lock recovers the file.
+      const reply = await this.#set.withInode(gfid, S_IFREG, inode =>
+        this.run(ctx, inode, Change.NONE, READ_ALL, async lock =>
+          (lock.undo.unsynced & lock.good) === NO_CHILDREN ? { ok: true } : this.#set.noQuorum,
+        ),
+      )
+      if (!reply.ok && !isGone(reply)) return reply
+      this.#abandoned.delete(gfid)
+    }
+    return undefined
+  }
+
   async drain(): Promise<void> {
     await Promise.all([...this.#locks.values()].map(eager => eager.released()))
     await Promise.all([this.#idleFiles.drain(), this.#idleOthers.drain()])
@@ -226,8 +252,19 @@ export class Transactions {
     const isFile = inode.type === S_IFREG
     const enabled = set.options[isFile ? 'eager-lock' : 'other-eager-lock']
     const idle = isFile ? this.#idleFiles : this.#idleOthers
-    const onClosed = (): void => void this.#locks.delete(inode.gfid)
-    const eager = new EagerLock({ set, idle: enabled ? idle : undefined, onClosed }, inode, taken)
+    const onClosed = (): void => {
+      const { lock } = eager
+      this.#locks.delete(inode.gfid)
+      if (lock?.appending.active !== true || (lock.intact && !lock.recoverable)) return
+      this.#abandoned.add(inode.gfid)
+      if (this.#abandoned.size > ABANDONED_MAX)
+        this.#abandoned.delete(this.#abandoned.values().next().value as Gfid)
+    }
+    const eager: EagerLock = new EagerLock(
+      { set, idle: enabled ? idle : undefined, onClosed },
+      inode,
+      taken,
+    )
     this.#locks.set(inode.gfid, eager)
     return eager
   }

@@ -22,6 +22,8 @@ export interface Witness {
   readonly writes: readonly ChunkWrite[]
   /** The brick has logged the whole interrupted session, so a write that it lacks never arrived. */
   readonly complete: boolean
+  /** Except that a power failure may have taken the records after the first one since a sync. */
+  readonly gaps: boolean
 }
 
 /** By brick; undefined for a brick that is not good. */
@@ -57,7 +59,7 @@ export class StripeChooser {
       const has = ({ writes }: Witness, intact: boolean): boolean =>
         number === 0 || writes.some(each => each.number === number && (each.intact || !intact))
       // A write is acknowledged only after every brick that lacks it has been outdated.
-      if (!complete.every(each => has(each, false))) continue
+      if (!complete.every(each => each.gaps || has(each, false))) continue
       const chunks = witnesses.map(each => {
         const next = each?.complete ? each.writes.find(write => write.number > number) : undefined
         return next?.previous ?? each?.current

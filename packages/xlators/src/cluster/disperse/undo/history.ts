@@ -3,8 +3,10 @@
 import { Dict, Errno, type Failure, failure, type Fd } from '@ashlar/core'
 import {
   type ChangeTag,
+  type ChildMask,
   CHUNK_BYTES,
   decodePage,
+  has,
   NO_SESSION,
   PAGE_BYTES,
   RecordKind,
@@ -48,11 +50,13 @@ export class History {
   /** Continues the interrupted session, so that an interrupted repair can be recovered in turn. */
   readonly repairTag: ChangeTag
   readonly #complete: readonly boolean[]
+  readonly #withGaps: ChildMask
   /** By the chunk's offset in a fragment, then by brick. */
   readonly #writes = new Map<number, ChunkWrite[][]>()
 
   /** Records beyond `fragmentBytes` are ignored. */
-  constructor(logs: readonly (UndoPage | undefined)[], fragmentBytes: number) {
+  constructor(logs: readonly (UndoPage | undefined)[], fragmentBytes: number, withGaps: ChildMask) {
+    this.#withGaps = withGaps
     const numbered = logs.find(log => log && log.session !== NO_SESSION && log.records.length > 0)
     const session = numbered?.session ?? NO_SESSION
     this.#complete = logs.map(log => session !== NO_SESSION && log?.session === session)
@@ -85,7 +89,8 @@ export class History {
 
   witness(index: number, offset: number, current: Buffer | undefined): Witness {
     const writes = this.#writes.get(offset)?.[index] ?? []
-    return { current, writes, complete: this.#complete[index] === true }
+    const gaps = has(this.#withGaps, index)
+    return { current, writes, complete: this.#complete[index] === true, gaps }
   }
 
   #addIntent(record: UndoRecord): void {

@@ -30,6 +30,7 @@ import type { DisperseSet } from '../disperse-set.ts'
 import { Change, InodeLock } from '../inode-lock.ts'
 import { StripeChooser } from './choose.ts'
 import { History, readLog } from './history.ts'
+import { validSize } from './lost-appends.ts'
 import { overlayOf, type Repair } from './overlay.ts'
 
 /** The most that is read from one brick, or written to it, with one request. */
@@ -55,6 +56,8 @@ export async function takeLock(
     if (failed !== undefined || recoveries === RECOVERIES_MAX) {
       lock.undo.inherited = 'preserve'
       lock.torn = failed?.torn ?? lock.torn
+      const lost = lock.undo.lost & lock.good
+      if (lost !== NO_CHILDREN) lock.lostFrom = set.stripeCeiling(lock.undo.syncedSize(lost))
       return lock
     }
     const recovery = new Recovery(set, lock)
@@ -94,14 +97,19 @@ class Recovery {
     const interrupted = (undo.interrupted & lock.good) !== NO_CHILDREN
     const hasRecords = (undo.withRecords & lock.good) !== NO_CHILDREN
     const recovers = interrupted
-      ? hasRecords || lock.healing !== NO_CHILDREN
+      ? hasRecords || lock.healing !== NO_CHILDREN || (undo.unsynced & lock.good) !== NO_CHILDREN
       : hasRecords && size(lock.good) > set.dataCount
     if (!recovers) {
       // An absent brick may have the only record, and undoing it requires the other logs.
       if (allPresent && !undo.frozen) undo.inherited = 'discard'
       return 'unchanged'
     }
-    const history = await this.#readHistory()
+    const fileSize = await validSize(set, lock, this.#fd)
+    if (fileSize === undefined) return 'failed'
+    // Where a good brick has lost its records, the stripes have just been compared.
+    const lost = undo.lost & lock.good
+    const logged = Math.min(fileSize, undo.syncedSize(lost))
+    const history = await this.#readHistory(fragmentBytes(set, logged))
     await inBatches(history.runs(RUN_BYTES_MAX), run => this.#inspect(history, run))
     if (undo.frozen) {
       lock.overlay = overlayOf(this.#repairs, history.intents)
@@ -125,6 +133,7 @@ class Recovery {
     let failed = await lock.prepare(Change.DATA)
     if (failed === undefined) {
       lock.changed()
+      lock.size = fileSize
       failed = (await this.#repair(history)) ?? (await lock.record())
     }
     const gfid = gfidText(lock.inode.gfid)
@@ -137,11 +146,13 @@ class Recovery {
     }
     if (this.torn.size > 0)
       set.env.log.info('recovered an interrupted write', { gfid, stripes: this.torn.size })
+    if (fileSize < lock.initial.size)
+      set.env.log.info('cut off the unsynced end of a file', { gfid, size: fileSize })
     undo.inherited = 'discard'
     return 'recovered'
   }
 
-  async #readHistory(): Promise<History> {
+  async #readHistory(bytes: number): Promise<History> {
     const set = this.#set
     const lock = this.#lock
     const logs = await Promise.all(
@@ -153,7 +164,7 @@ class Recovery {
         return undefined
       }),
     )
-    return new History(logs, fragmentBytes(set, lock.size))
+    return new History(logs, bytes, lock.undo.withGaps)
   }
 
   /** Decides the stripes of one run, and lists the chunks that differ from the decision. */

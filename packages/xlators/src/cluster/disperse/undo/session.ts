@@ -4,8 +4,10 @@ import type { Dict, Random } from '@ashlar/core'
 import {
   type ChildMask,
   flagsOf,
+  indices,
   NO_CHILDREN,
   SessionAction,
+  SYNCED_SIZE_KEY,
   UndoFlag,
   where,
   withAction,
@@ -23,10 +25,15 @@ function flagged(replies: Replies, flag: number): ChildMask {
 export class UndoSession {
   /** The bricks that log this session. */
   logging: ChildMask = NO_CHILDREN
-  /** The bricks with a log that another session has left; see `UndoFlag` for all three. */
+  /** The bricks that have begun it as an appending session. */
+  appending: ChildMask = NO_CHILDREN
+  /** The bricks with a log that another session has left; see `UndoFlag` for all six. */
   abandoned: ChildMask = NO_CHILDREN
   withRecords: ChildMask = NO_CHILDREN
   interrupted: ChildMask = NO_CHILDREN
+  withGaps: ChildMask = NO_CHILDREN
+  unsynced: ChildMask = NO_CHILDREN
+  lost: ChildMask = NO_CHILDREN
   /** What becomes of an abandoned log. Undecided: it stays unless this session changes data. */
   inherited: 'preserve' | 'discard' | undefined
   /** A brick keeps its records until the file is flushed. */
@@ -38,7 +45,9 @@ export class UndoSession {
   /** See `ChangeTag`. */
   acknowledged = 0
   flushed = 0
-  readonly #id: number
+  readonly #random: Random
+  #id: number
+  #syncedSizes: readonly (number | undefined)[] = []
   /** The bricks that have a log at all. */
   #enabled: ChildMask = NO_CHILDREN
   /** The bricks that have been told to begin, and had no abandoned log that prevented it. */
@@ -48,7 +57,21 @@ export class UndoSession {
   readonly #inFlight = new Set<number>()
 
   constructor(random: Random) {
+    this.#random = random
     this.#id = 1 + random.integer(SESSION_ID_MAX)
+  }
+
+  /**
+   * Continues as a new session. With the old id, a brick that has begun again would seem never to
+   * have received the changes that are still in the log of another.
+   */
+  renew(): void {
+    this.#id = 1 + this.#random.integer(SESSION_ID_MAX)
+  }
+
+  /** The smallest of the sizes that the bricks `unsynced` have reported. */
+  syncedSize(bricks: ChildMask): number {
+    return Math.min(...indices(bricks).map(index => this.#syncedSizes[index] ?? 0))
   }
 
   /** All changes up to this one have been answered by every brick. */
@@ -57,8 +80,8 @@ export class UndoSession {
   }
 
   /** The xdata of an xattrop on the dirty mark. */
-  request(action: SessionAction, xdata?: Dict): Dict {
-    return withAction(xdata, this.#id, action)
+  request(action: SessionAction, xdata?: Dict, appendsFrom?: number): Dict {
+    return withAction(xdata, { session: this.#id, action, appendsFrom })
   }
 
   /** Takes the replies to a `request`. */
@@ -68,6 +91,12 @@ export class UndoSession {
     this.abandoned = flagged(replies, UndoFlag.ABANDONED)
     this.withRecords = flagged(replies, UndoFlag.RECORDS)
     this.interrupted = flagged(replies, UndoFlag.INTERRUPTED)
+    this.appending = flagged(replies, UndoFlag.APPENDING)
+    this.withGaps = flagged(replies, UndoFlag.GAPS)
+    this.unsynced = flagged(replies, UndoFlag.UNSYNCED)
+    this.lost = flagged(replies, UndoFlag.LOST)
+    if (this.unsynced !== NO_CHILDREN)
+      this.#syncedSizes = replies.map(reply => reply?.xdata?.getNumber(SYNCED_SIZE_KEY))
     this.synced = flagged(replies, UndoFlag.SYNCED) !== NO_CHILDREN
     this.frozen = flagged(replies, UndoFlag.FROZEN) !== NO_CHILDREN
     if (action !== SessionAction.QUERY) this.#asked = this.#enabled & ~this.abandoned
