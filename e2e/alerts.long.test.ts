@@ -82,8 +82,10 @@ describe.skipIf((poolSkipReason() ?? mailSkipReason()) !== undefined)('alerts', 
       return out + err
     }
     expect(await refusal('mail ops server mail')).toContain("'ops'")
-    expect(await refusal('mail a@b server mail user u')).toContain('both a user and a password')
+    expect(await refusal('mail a@b server mail:465 user u')).toContain('both a user and a password')
+    expect(await third.gluster('api audit --json')).toMatch(/security\W+tls/)
     expect(await refusal('mail a@b server mail user u password p4ss')).not.toContain('p4ss')
+    expect(await refusal('mail a@b server mail user u password=p4ss')).not.toContain('p4ss')
     expect(
       await refusal('mail a@b server mail security none user u password-file /etc/hosts'),
     ).toContain('cleartext')

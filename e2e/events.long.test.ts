@@ -92,6 +92,9 @@ describe.skipIf(poolSkipReason() !== undefined)('events', () => {
     await one.settled(3, 3)
     expect((await one.attempt('webhook add file:///etc/hosts')).err).toContain('must begin with')
     expect((await one.attempt(`webhook add ${HOOK} NO_SUCH`)).err).toContain('no event NO_SUCH')
+    const severe = await one.gluster(`--json webhook add ${HOOK} severity critical`)
+    expect(await two.gluster('webhook list')).toContain('Events: all\nLeast severity: critical')
+    await one.gluster(`webhook delete ${JSON.parse(severe).webhook.id}`)
     const added = await one.gluster(`--json webhook add ${HOOK} VOLUME_STOP`)
     const { id, secret } = JSON.parse(added).webhook
     expect(await one.attempt(`webhook test ${id}`)).toMatchObject({ status: 1 })

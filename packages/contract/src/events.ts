@@ -72,6 +72,8 @@ export const webhookRequest = z.object({
   secret: z.string().min(16).max(256).optional(),
   /** Only events with these names. Empty: all. */
   events: z.array(z.string().max(64)).max(64).default([]),
+  /** Only events of at least this severity. `PROBLEM_CLEARED` counts with that of its problem. Default: `info`. */
+  severity: eventSeverity.optional(),
 })
 
 export type WebhookRequest = z.input<typeof webhookRequest>
@@ -97,6 +99,8 @@ export const webhookView = z.object({
   /** May contain a credential, so only administrators can list webhooks. */
   url: z.string(),
   events: z.array(z.string()),
+  /** The least severity. Absent if it is `info`. */
+  severity: eventSeverity.optional(),
   created: z.string(),
   /** Of each server that replies. */
   deliveries: z.array(webhookDelivery),

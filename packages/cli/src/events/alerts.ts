@@ -10,6 +10,9 @@ import { idOf, reportDeliveryTest } from './deliveries.ts'
 type Settings = OperationRequest<'addAlertDestination'>['body']
 
 const MAIL_KEYWORDS = ['server', 'security', 'from', 'user', 'password-file', 'ca-file', 'severity']
+const PASSWORD = /^-*pass(word)?([=:]|$)/i
+/** It begins with TLS, so a client that waits for a greeting gets none. */
+const TLS_PORT = '465'
 /** An IPv6 address needs brackets. */
 const SERVER = /^(?:\[(.+)\]|([^:]+))(?::(\d+))?$/
 
@@ -54,7 +57,7 @@ function slackSettings(url: string, words: readonly string[]): Settings {
 
 function mailSettings(input: CommandInput, recipients: string, words: readonly string[]): Settings {
   // Before `keywords`, which would quote the password as an unknown argument.
-  if (words.some((word, n) => word === 'password' && n % 2 === 0))
+  if (words.some((word, n) => PASSWORD.test(word) && n % 2 === 0))
     throw new UsageError('Other users can read a command line. Use password-file <FILE>.')
   const given = keywords(words, { valued: MAIL_KEYWORDS })
   const [, bracketed, host = bracketed, port] = SERVER.exec(given.get('server') ?? '') ?? []
@@ -67,7 +70,9 @@ function mailSettings(input: CommandInput, recipients: string, words: readonly s
     from: given.get('from'),
     host,
     port: port === undefined ? undefined : Number(port),
-    security: given.get('security') as MailSecurity | undefined,
+    security: (given.get('security') ?? (port === TLS_PORT ? 'tls' : undefined)) as
+      | MailSecurity
+      | undefined,
     severity: given.get('severity') as Settings['severity'],
     user: given.get('user'),
     password: passwordFile === undefined ? undefined : readPassword(input, passwordFile),

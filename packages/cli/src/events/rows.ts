@@ -46,7 +46,7 @@ export const EVENT_ROWS: readonly GrammarRow[] = [
   },
   {
     words: 'webhook add',
-    pattern: 'webhook add <URL> [<EVENT>...]',
+    pattern: 'webhook add <URL> [<EVENT>...] [severity {info|warning|critical}]',
     help: 'send events to a URL, and print the secret of their signatures',
     helpClass: 'global',
     run: webhookAdd,

@@ -1,16 +1,21 @@
 /** `webhook add`, `list`, `test` and `delete`. */
 
-import type { WebhookView } from '@ashlar/contract'
+import type { EventSeverity, WebhookView } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
+import { keywords } from '../management/words.ts'
 import { cliOutput, element, type XmlElement } from '../xml.ts'
 import { idOf, reportDeliveryTest } from './deliveries.ts'
 
 export const webhookAdd: Command = input => {
   const [url, ...events] = input.words
   if (url === undefined) throw new UsageError('')
+  const at = events.indexOf('severity')
+  const given = keywords(at < 0 ? [] : events.splice(at, 2), { valued: ['severity'] })
+  // glusterd checks the value.
+  const severity = given.get('severity') as EventSeverity | undefined
   return reporting(input, failed('add'), async () => {
-    const webhook = await input.api.call('addWebhook', { body: { url, events } })
+    const webhook = await input.api.call('addWebhook', { body: { url, events, severity } })
     const { id, secret } = webhook
     const lines = [`webhook add: success: ${id}`, 'Its secret is not shown again:', secret]
     return show(input, {
@@ -50,11 +55,12 @@ function failed(verb: string): { text: (message: string) => string } {
   return { text: message => `webhook ${verb}: failed: ${message}` }
 }
 
-function webhookText({ id, url, events, deliveries }: WebhookView): string {
+function webhookText({ id, url, events, severity, deliveries }: WebhookView): string {
   return [
     `ID: ${id}`,
     `URL: ${url}`,
     `Events: ${events.join(' ') || 'all'}`,
+    ...(severity === undefined ? [] : [`Least severity: ${severity}`]),
     ...deliveries.map(
       ({ server, delivered, pending, dropped, failure }) =>
         `From ${server}: ${delivered} delivered, ${pending} pending, ${dropped} dropped` +
@@ -63,11 +69,12 @@ function webhookText({ id, url, events, deliveries }: WebhookView): string {
   ].join('\n')
 }
 
-function webhookElement({ id, url, events, deliveries }: WebhookView): XmlElement {
+function webhookElement({ id, url, events, severity, deliveries }: WebhookView): XmlElement {
   return element('webhook', [
     element('id', id),
     element('url', url),
     ...events.map(event => element('event', event)),
+    severity && element('severity', severity),
     ...deliveries.map(delivery =>
       element(
         'delivery',

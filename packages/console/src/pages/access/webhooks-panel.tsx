@@ -1,7 +1,7 @@
 /** Lists, adds, tests and deletes webhooks. */
 
-import type { WebhookView } from '@ashlar/contract'
-import { Group, Text, TextInput } from '@mantine/core'
+import type { EventSeverity, WebhookView } from '@ashlar/contract'
+import { Group, NativeSelect, Text, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useWebhooks } from '../../api/queries.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
@@ -14,10 +14,16 @@ import { Status } from '../../ui/status.tsx'
 import { SecretDialog } from './secret-dialog.tsx'
 import { TestButton } from './test-button.tsx'
 
+const SEVERITIES = [
+  { value: 'info', label: 'Any severity' },
+  { value: 'warning', label: 'Warning or critical' },
+  { value: 'critical', label: 'Critical only' },
+]
+
 const COLUMNS: readonly Column<WebhookView>[] = [
   {
     title: 'URL',
-    cell: hook => <Stacked below={hook.events.join(', ') || 'All events'}>{hook.url}</Stacked>,
+    cell: hook => <Stacked below={selectionText(hook)}>{hook.url}</Stacked>,
   },
   { title: 'Deliveries', cell: hook => <Deliveries hook={hook} /> },
   {
@@ -52,6 +58,11 @@ export function WebhooksPanel() {
   )
 }
 
+function selectionText({ events, severity }: WebhookView): string {
+  const least = SEVERITIES.find(({ value }) => value === severity)?.label.toLowerCase()
+  return `${events.join(', ') || 'All events'}${least === undefined ? '' : `, ${least}`}`
+}
+
 function Deliveries({ hook: { deliveries } }: { hook: WebhookView }) {
   const failure = deliveries.find(each => each.failure !== null)?.failure
   const [delivered, pending, dropped] = (['delivered', 'pending', 'dropped'] as const).map(key =>
@@ -69,6 +80,7 @@ function AddDialog() {
   const show = useShowDialog()
   const target = useText()
   const events = useText()
+  const severity = useText('info')
   return (
     <ChangeDialog
       title="Add a webhook"
@@ -78,6 +90,7 @@ function AddDialog() {
           body: {
             url: target.value,
             events: events.value.match(/[^\s,]+/g) ?? [],
+            severity: severity.value as EventSeverity,
           },
         })
       }
@@ -89,6 +102,7 @@ function AddDialog() {
         description="Names such as PROBLEM_RAISED, separated by commas. Empty: all events."
         {...events}
       />
+      <NativeSelect label="Severity" data={SEVERITIES} {...severity} />
     </ChangeDialog>
   )
 }

@@ -93,6 +93,8 @@ test('masks secrets in properties, options and URLs', () => {
   )
   expect(text).not.toContain('hidden')
   expect(text).toMatch(/10\.\*.*https:\/\/host\//)
+  for (const url of ['host/hidden', 'htps://host/hidden', ' https://host/hidden'])
+    expect(JSON.stringify(maskSecrets({ url }))).not.toContain('hidden')
 })
 
 test('brackets in strings are not nesting, and commas no values', () => {

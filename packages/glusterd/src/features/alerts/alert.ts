@@ -63,9 +63,14 @@ export function severityOf({ message }: PoolEvent): Severity {
   return message['severity'] === 'critical' ? 'critical' : 'warning'
 }
 
+/** The ids of the events that a PROBLEM_CLEARED ends. */
+export function closedBy({ message }: PoolEvent): string[] {
+  return message['raised']?.split(' ') ?? []
+}
+
 /** An end names the events that it closes, so the result does not depend on the servers' clocks. */
 export function openAlerts(events: readonly PoolEvent[]): Map<string, OpenAlert> {
-  const closed = new Set(events.flatMap(({ message }) => message['raised']?.split(' ') ?? []))
+  const closed = new Set(events.flatMap(closedBy))
   const alerts = new Map<string, OpenAlert>()
   for (const event of events) {
     if (event.event !== 'PROBLEM_RAISED' || closed.has(event.id)) continue
@@ -80,7 +85,7 @@ export function openAlerts(events: readonly PoolEvent[]): Map<string, OpenAlert>
   return alerts
 }
 
-export function raisedEvent(group: ProblemGroup): Occurrence {
+export function raisedEvent(group: ProblemGroup, hasMajority: boolean): Occurrence {
   const { cause, severity, consequences, unavailable } = group
   const { code, reason, remedy, volume, serverId } = cause
   const omitted = consequences.length - CONSEQUENCES_MAX
@@ -101,6 +106,7 @@ export function raisedEvent(group: ProblemGroup): Occurrence {
     details: details.flat().map(printable).join('\n'),
     ...(serverId !== undefined && { uuid: serverId }),
     ...(cause.brickId !== undefined && { brick_id: cause.brickId }),
+    ...(!hasMajority && { minority: 'true' }),
   }
   return { ...occurrence('PROBLEM_RAISED', volume, values), severity }
 }

@@ -10,6 +10,7 @@ import type { Journal } from '../events/journal.ts'
 import type { Inventory } from '../inventory/inventory.ts'
 import type { Snapshot } from '../inventory/snapshot.ts'
 import { isAlertEvent } from './alert.ts'
+import { hasMajority } from './partition.ts'
 import { Tracker } from './tracker.ts'
 
 const INTERVAL_MS = 5_000
@@ -42,6 +43,7 @@ export class Alerter {
     const reading = {
       listed: snapshot.pool.health.problems,
       all: snapshot.problems,
+      hasMajority: hasMajority(this.#pool),
       isUnknown: (raised: PoolEvent) => isUnknown(snapshot, raised),
     }
     const events = this.#journal.filter(isAlertEvent)
@@ -49,11 +51,20 @@ export class Alerter {
   }
 }
 
-/** A server's problems leave health when it stops replying. They end only if it, or their brick, is removed. */
-function isUnknown({ survey, bricks }: Snapshot, { message }: PoolEvent): boolean {
-  const { uuid = '', brick_id: brick, code } = message
+/** A problem leaves health when its source stops replying. It ends only if the source returns, or is removed. */
+export function isUnknown(snapshot: Snapshot, { volume, message }: PoolEvent): boolean {
+  const { uuid, brick_id: brick, code } = message
   if (code === 'SERVER_DOWN' || code === 'SERVER_MAINTENANCE') return false
-  if (brick !== undefined && !bricks.some(({ id }) => id === brick)) return false
-  const server = survey.get(uuid)
+  if (uuid === undefined) return isVolumeUnknown(snapshot, volume, code)
+  if (brick !== undefined && !snapshot.bricks.some(({ id }) => id === brick)) return false
+  const server = snapshot.survey.get(uuid)
   return server !== undefined && (!server.current || server.maintenance)
+}
+
+function isVolumeUnknown({ volumes }: Snapshot, name?: string, code?: string): boolean {
+  const { status, sets = [] } = volumes.find(each => each.name === name) ?? {}
+  // Any brick may be the only one whose heal index lists the entry.
+  if (code === 'SPLIT_BRAIN' || code === 'HEAL_PENDING')
+    return sets.some(({ bricks }) => bricks.some(({ state }) => state !== 'online'))
+  return status === 'started' && sets.some(({ available }) => !available)
 }

@@ -8,10 +8,11 @@ import type { Env } from '@ashlar/core'
 import { Backoff } from '../../system/backoff.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { Journal } from '../events/journal.ts'
-import { isAlertEvent, openAlerts, severityOf } from './alert.ts'
+import { closedBy, isAlertEvent, openAlerts, severityOf } from './alert.ts'
 import type { Destination } from './destination.ts'
 import type { Ledger } from './ledger.ts'
 import { messageOf } from './message.ts'
+import { refutedIds } from './partition.ts'
 import { send } from './send.ts'
 
 const INTERVAL_MS = 2_000
@@ -25,7 +26,8 @@ export interface CourierDeps {
   readonly journal: Journal
   readonly ledger: Ledger
   leads(): boolean
-  /** Exchanges the ledger with the servers that reply. */
+  hasMajority(): boolean
+  /** Exchanges the ledger and the events with the servers that reply. */
   exchange(): Promise<void>
 }
 
@@ -56,12 +58,17 @@ export class Courier {
     const { id, settings } = this.#destination
     const { signal } = this.#stopped
     // A test that has passed ends the pause.
-    if (deps.ledger.lastAttempt(id)?.failure === null) this.#backoff.reset()
+    if (typeof deps.ledger.lastAttempt(id)?.failure !== 'string') this.#backoff.reset()
     if (!deps.leads() || !this.#backoff.due || this.#next() === undefined) return
     // Another server may have sent the event while this one was down or cut off.
     await deps.exchange()
     const event = this.#next()
     if (event === undefined || signal.aborted) return
+    if (this.#isFalse(event)) {
+      deps.ledger.withhold(id, event)
+      await deps.exchange()
+      return this.#task.wake()
+    }
     const failure = await send(deps.env.clock, settings, messageOf(event), signal)
     if (failure !== undefined && signal.aborted) return
     const reason = failure?.reason ?? null
@@ -72,6 +79,14 @@ export class Courier {
     await deps.exchange()
     if (isServed) this.#task.wake()
     else this.#backoff.recordStart()
+  }
+
+  /** True for a refuted alert, and for the end of alerts that this destination has not received. */
+  #isFalse(event: PoolEvent): boolean {
+    const deps = this.#deps
+    if (event.event === 'PROBLEM_CLEARED')
+      return closedBy(event).every(id => deps.ledger.isWithheld(this.#destination.id, id))
+    return deps.hasMajority() && refutedIds(deps.journal.filter(isAlertEvent)).has(event.id)
   }
 
   #next(): PoolEvent | undefined {

@@ -5,14 +5,16 @@ import type { AlertDestination, AlertSettings, HealthProblem } from '@ashlar/con
 import type { Env } from '@ashlar/core'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
 import type { Journal } from '../events/journal.ts'
+import { pullEvents } from '../events/replicator.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { Courier, type CourierDeps, pendingEvents } from './courier.ts'
 import { type Destination, DESTINATIONS } from './destination.ts'
-import { Ledger } from './ledger.ts'
+import { Ledger, type LedgerDeps } from './ledger.ts'
 import { portOf } from './mail.ts'
+import { hasMajority } from './partition.ts'
 import { EXCHANGE_LEDGER } from './procedures.ts'
 
-export class Dispatcher implements CourierDeps {
+export class Dispatcher implements CourierDeps, LedgerDeps {
   readonly env: Env
   readonly journal: Journal
   readonly ledger: Ledger
@@ -35,7 +37,7 @@ export class Dispatcher implements CourierDeps {
     this.env = env
     this.journal = journal
     const file = join(settings.workDirectory, 'events', 'alerts.json')
-    this.ledger = new Ledger(env, file, () => this.destinations.map(({ id }) => id))
+    this.ledger = new Ledger(this, file)
   }
 
   get destinations(): readonly Destination[] {
@@ -56,11 +58,17 @@ export class Dispatcher implements CourierDeps {
     return this.#context.pool.leads('pool')
   }
 
+  hasMajority(): boolean {
+    return hasMajority(this.#context.pool)
+  }
+
   async exchange(): Promise<void> {
     const context = this.#context
     // Until the first heartbeats are back, a server that has just started takes itself for alone.
     await context.pool.links.settled()
     const peers = context.servers().slice(1)
+    // Their events may refute those that this server has recorded while it was cut off.
+    await Promise.allSettled(peers.map(peer => pullEvents(context.pool, this.journal, peer)))
     const { records } = this.ledger
     for (const { reply } of await context.callAll(
       peers,

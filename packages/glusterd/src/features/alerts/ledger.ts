@@ -13,17 +13,29 @@ import { isoTime } from '../access/iso-time.ts'
 import { parseId } from '../events/cursor.ts'
 import { type LedgerRecords, ledgerRecords } from './procedures.ts'
 
+const WITHHELD_MAX = 256
+const EMPTY: LedgerRecords[string] = {
+  cursor: {},
+  withheld: [],
+  lastAttempt: null,
+  minorityFailure: null,
+}
+
+export interface LedgerDeps {
+  readonly env: Env
+  readonly destinations: readonly { readonly id: string }[]
+  hasMajority(): boolean
+}
+
 export class Ledger {
-  readonly #env: Env
+  readonly #deps: LedgerDeps
   readonly #file: string
-  readonly #ids: () => readonly string[]
   #records: LedgerRecords = {}
 
-  /** `ids` returns those of the existing destinations. Without its file, alerts may be repeated. */
-  constructor(env: Env, file: string, ids: () => readonly string[]) {
-    this.#env = env
+  /** Without its file, alerts may be repeated. */
+  constructor(deps: LedgerDeps, file: string) {
+    this.#deps = deps
     this.#file = file
-    this.#ids = ids
     try {
       this.#records = ledgerRecords.parse(JSON.parse(readIfPresent(file) ?? '{}'))
     } catch (error) {
@@ -36,7 +48,8 @@ export class Ledger {
   }
 
   lastAttempt(destination: string): AlertAttempt | null {
-    return this.#records[destination]?.lastAttempt ?? null
+    const { lastAttempt, minorityFailure } = this.#records[destination] ?? EMPTY
+    return this.#deps.hasMajority() ? lastAttempt : later(lastAttempt, minorityFailure)
   }
 
   isServed(destination: string, event: PoolEvent): boolean {
@@ -44,25 +57,41 @@ export class Ledger {
     return sequence <= (this.#records[destination]?.cursor[origin] ?? 0)
   }
 
+  isWithheld(destination: string, id: string): boolean {
+    return this.#records[destination]?.withheld.includes(id) === true
+  }
+
   /** `served`: an event that must not be sent again. */
   recordAttempt(destination: string, failure: string | null, served?: PoolEvent): void {
+    const { lastAttempt, minorityFailure } = this.#records[destination] ?? EMPTY
     // The previous attempt may be that of a server whose clock is ahead.
-    const previous = Date.parse(this.lastAttempt(destination)?.time ?? '') || 0
-    const time = new Date(Math.max(Date.parse(isoTime(this.#env.clock)), previous + 1))
-    const id = served && parseId(served.id)
-    const cursor = id === undefined ? {} : { [id.origin]: id.sequence }
-    this.merge({ [destination]: { cursor, lastAttempt: { time: time.toISOString(), failure } } })
+    const previous = Date.parse(later(lastAttempt, minorityFailure)?.time ?? '') || 0
+    const time = new Date(Math.max(Date.parse(isoTime(this.#deps.env.clock)), previous + 1))
+    const field = failure === null || this.#deps.hasMajority() ? 'lastAttempt' : 'minorityFailure'
+    const attempt = { time: time.toISOString(), failure }
+    this.merge({ [destination]: { ...EMPTY, cursor: cursorAt(served), [field]: attempt } })
+  }
+
+  /** The event counts as served, although it was not sent. */
+  withhold(destination: string, event: PoolEvent): void {
+    this.merge({ [destination]: { ...EMPTY, cursor: cursorAt(event), withheld: [event.id] } })
   }
 
   merge(other: LedgerRecords): void {
     const merged: LedgerRecords = {}
-    for (const id of this.#ids()) {
-      const [own, theirs] = [this.#records[id], other[id]]
-      const cursor = { ...own?.cursor }
-      for (const [origin, sequence] of Object.entries(theirs?.cursor ?? {}))
+    for (const { id } of this.#deps.destinations) {
+      const [own, peer] = [this.#records[id] ?? EMPTY, other[id] ?? EMPTY]
+      const cursor = { ...own.cursor }
+      for (const [origin, sequence] of Object.entries(peer.cursor))
         cursor[origin] = Math.max(sequence, cursor[origin] ?? 0)
-      const isLater = (theirs?.lastAttempt?.time ?? '') > (own?.lastAttempt?.time ?? '')
-      merged[id] = { cursor, lastAttempt: (isLater ? theirs : own)?.lastAttempt ?? null }
+      merged[id] = {
+        cursor,
+        withheld: [...new Set([...own.withheld, ...peer.withheld])]
+          .sort((a, b) => parseId(a).sequence - parseId(b).sequence)
+          .slice(-WITHHELD_MAX),
+        lastAttempt: later(own.lastAttempt, peer.lastAttempt),
+        minorityFailure: later(own.minorityFailure, peer.minorityFailure),
+      }
     }
     const text = JSON.stringify(merged)
     if (text === JSON.stringify(this.#records)) return
@@ -77,6 +106,15 @@ export class Ledger {
 
   #warn(error: unknown): void {
     const reason = (error as Error).message
-    this.#env.log.warning('cannot keep the record of sent alerts', { reason })
+    this.#deps.env.log.warning('cannot keep the record of sent alerts', { reason })
   }
+}
+
+function later(a: AlertAttempt | null, b: AlertAttempt | null): AlertAttempt | null {
+  return (b?.time ?? '') > (a?.time ?? '') ? b : a
+}
+
+function cursorAt(event: PoolEvent | undefined): Record<string, number> {
+  const id = event && parseId(event.id)
+  return id === undefined ? {} : { [id.origin]: id.sequence }
 }

@@ -1,7 +1,7 @@
 /** The text of an alert, for mail and chat. */
 
 import { type PoolEvent, printable } from '@ashlar/contract'
-import { severityOf } from './alert.ts'
+import { closedBy, severityOf } from './alert.ts'
 
 const SUBJECT_LENGTH_MAX = 160
 
@@ -18,7 +18,7 @@ export interface Message {
 
 export function messageOf(event: PoolEvent): Message {
   const { id, time, server = event.nodeid, message } = event
-  const { reason = '', details = '', since, raised } = message
+  const { reason = '', details = '', since } = message
   const seen = `Seen by ${printable(server)} at ${timeText(time)}.`
   if (since === undefined) {
     const title = severityOf(event) === 'critical' ? 'Critical' : 'Warning'
@@ -29,7 +29,7 @@ export function messageOf(event: PoolEvent): Message {
     ])
   }
   const lines = [`This problem has ended. It was reported at ${timeText(since)}.`, '', seen]
-  return { ...compose(id, `Resolved: ${reason}`, lines), follows: raised?.split(' ').at(-1) }
+  return { ...compose(id, `Resolved: ${reason}`, lines), follows: closedBy(event).at(-1) }
 }
 
 export function testMessage(id: string, server: string): Message {

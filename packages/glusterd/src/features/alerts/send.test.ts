@@ -88,3 +88,17 @@ test('a chat gets a text in which names are no markup', async () => {
   ).toBeUndefined()
   expect(body).toEqual({ text: '```\n\\x60\\x60\\x60 &lt;!channel&gt; &amp; more\n```' })
 })
+
+test.each([
+  [400, true],
+  [403, false],
+  [404, false],
+  [302, false],
+])("a chat's status %i drops the alert: %s", async (status, permanent) => {
+  const receiver = createServer((_, response) => response.writeHead(status).end())
+  await once(receiver.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void receiver.close())
+  const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/hook`
+  const failure = await send(systemClock, { kind: 'slack', severity: 'warning', url }, MESSAGE)
+  expect(failure).toEqual({ reason: `HTTP status ${status}`, permanent })
+})

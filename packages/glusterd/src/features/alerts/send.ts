@@ -6,6 +6,9 @@ import { type PostFailure, postJson } from '../events/webhooks/post.ts'
 import { sendMail } from './mail.ts'
 import type { Message } from './message.ts'
 
+/** They reject the message. Any other status concerns the URL or a proxy, which can be repaired. */
+const REJECTING_STATUSES = [400, 413, 422]
+
 /** Resolves with undefined after a delivery. Never rejects. */
 export function send(
   clock: Clock,
@@ -14,8 +17,9 @@ export function send(
   signal?: AbortSignal,
 ): Promise<PostFailure | undefined> {
   if (settings.kind === 'mail') return sendMail(clock, settings, message, signal)
+  const isPermanent = (status: number): boolean => REJECTING_STATUSES.includes(status)
   const body = JSON.stringify({ text: slackText(message) })
-  return postJson(clock, { url: settings.url, body }, signal)
+  return postJson(clock, { url: settings.url, body, isPermanent }, signal)
 }
 
 /**

@@ -2,6 +2,7 @@ import type { HealthProblem, PoolEvent } from '@ashlar/contract'
 import { beforeEach, expect, test } from 'vitest'
 import { causedBy, serverDown, serversDown } from '../inventory/problems.ts'
 import { messageOf } from './message.ts'
+import { refutedIds } from './partition.ts'
 import { Tracker } from './tracker.ts'
 
 const [TWO, THREE] = [2, 3].map(n => ({ id: `${n}`, hostname: `server${n}`, bricks: [] }))
@@ -21,17 +22,20 @@ let tracker: Tracker
 let events: PoolEvent[]
 let now: number
 let unknown: boolean
+let hasMajority: boolean
+let nodeid: string
 
 beforeEach(() => {
   ;[tracker, events, now, unknown] = [new Tracker(), [], 0, false]
+  ;[hasMajority, nodeid] = [true, '1']
 })
 
 /** Reads these problems every 5 s. Returns the headings of the new alerts. */
 function during(seconds: number, ...all: HealthProblem[]): string[] {
   const before = events.length
   for (const end = now + seconds; now < end; now += 5) {
-    const reading = { listed: all, all, isUnknown: () => unknown }
-    const stamp = { nodeid: '', ts: now, time: new Date(now * 1000).toISOString() }
+    const reading = { listed: all, all, hasMajority, isUnknown: () => unknown }
+    const stamp = { nodeid, ts: now, time: new Date(now * 1000).toISOString() }
     for (const each of tracker.update(reading, events, now * 1000))
       events.push({ id: `e-${events.length}`, ...stamp, ...each })
   }
@@ -100,6 +104,22 @@ test('the next leader continues from the events, in whatever order the clocks ha
   expect(during(60)).toHaveLength(1)
   events.reverse()
   expect(during(600)).toEqual([])
+})
+
+test('what a server has raised while it was cut off is raised again if it is real', () => {
+  const full = space('BRICK_FULL', 'critical')
+  during(20, DOWN)
+  ;[hasMajority, nodeid] = [false, '2']
+  expect(during(60, DOWN, full)).toHaveLength(1)
+  expect([...refutedIds(events)]).toEqual(['e-1'])
+  ;[hasMajority, nodeid] = [true, '1']
+  expect(during(600, full)).toEqual([
+    'Critical: It is BRICK_FULL.',
+    'Resolved: Server server2 does',
+  ])
+  ;[hasMajority, nodeid] = [false, '2']
+  during(60, full, serverDown(THREE!))
+  expect([events.at(-1)?.message['minority'], ...refutedIds(events)]).toEqual(['true', 'e-1'])
 })
 
 test('a name adds no line to an alert', () => {

@@ -2,7 +2,16 @@
 
 import type { HealthProblem, PoolEvent, ProblemCode } from '@ashlar/contract'
 import type { Occurrence } from '../events/catalog.ts'
-import { causesOf, clearedEvent, keyOf, type OpenAlert, openAlerts, raisedEvent } from './alert.ts'
+import {
+  causesOf,
+  clearedEvent,
+  closedBy,
+  keyOf,
+  type OpenAlert,
+  openAlerts,
+  raisedEvent,
+} from './alert.ts'
+import { refutedIds } from './partition.ts'
 
 /** A problem must last this long, so that a restart of a process raises no alert. */
 const RAISE_MS = 15_000
@@ -21,7 +30,8 @@ export interface Reading {
   /** Health's list, which is cut at its limit. */
   readonly listed: readonly HealthProblem[]
   readonly all: readonly HealthProblem[]
-  /** True if only a server that does not reply could tell whether the event's problem has ended. */
+  readonly hasMajority: boolean
+  /** True if only a server or a brick that is down could tell whether the event's problem has ended. */
   isUnknown(raised: PoolEvent): boolean
 }
 
@@ -32,6 +42,9 @@ export class Tracker {
   /** `events`: those of all alerts in the journal. `now` is monotonic. Returns the events to record. */
   update(reading: Reading, events: readonly PoolEvent[], now: number): Occurrence[] {
     const open = openAlerts(events)
+    // A refuted alert may not have been sent, so its problem is raised again if it is real.
+    const refuted = refutedIds(reading.hasMajority ? events : [])
+    const reported = openAlerts(events.filter(({ id }) => !refuted.has(id)))
     const previous = this.#since
     this.#since = new Map()
     const hasLasted = (change: string, ms: number): boolean => {
@@ -41,7 +54,8 @@ export class Tracker {
     }
     const raised = [...causesOf(reading.listed)]
       .filter(
-        ([key, { severity }]) => ![severity, 'critical'].includes(open.get(key)?.severity ?? ''),
+        ([key, { severity }]) =>
+          ![severity, 'critical'].includes(reported.get(key)?.severity ?? ''),
       )
       .filter(([key, { cause }]) => hasLasted(`raise ${key}`, RAISE_MS_OF[cause.code] ?? RAISE_MS))
     // A problem that has become the consequence of another has not ended.
@@ -53,7 +67,10 @@ export class Tracker {
       .filter(alert =>
         hasLasted(`clear ${alert.key}`, isFlapping(alert, events) ? FLAPPING_CLEAR_MS : CLEAR_MS),
       )
-    return [...raised.map(([, group]) => raisedEvent(group)), ...cleared.map(clearedEvent)]
+    return [
+      ...raised.map(([, group]) => raisedEvent(group, reading.hasMajority)),
+      ...cleared.map(clearedEvent),
+    ]
   }
 
   /** For a gap in the readings. */
@@ -63,8 +80,11 @@ export class Tracker {
 }
 
 function isFlapping({ key, raised: [first] }: OpenAlert, events: readonly PoolEvent[]): boolean {
+  const refuted = refutedIds(events)
   return events.some(
-    ({ event, message, ts }) =>
-      event === 'PROBLEM_CLEARED' && message['key'] === key && first.ts - ts < FLAPPING_SECONDS,
+    end =>
+      end.message['key'] === key &&
+      first.ts - end.ts < FLAPPING_SECONDS &&
+      closedBy(end).some(id => !refuted.has(id)),
   )
 }

@@ -109,6 +109,11 @@ export class Journal extends EventEmitter<Signals> {
     return this.#heads.get(originOf(serverId)) ?? 0
   }
 
+  /** Reads the events that have not arrived here yet. */
+  get cursor(): string {
+    return cursorText(this.#heads)
+  }
+
   includes(matches: (event: PoolEvent) => boolean): boolean {
     return this.#entries.some(({ event }) => matches(event))
   }

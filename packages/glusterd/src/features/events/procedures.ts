@@ -17,6 +17,12 @@ export const PUSH_EVENTS = procedure('pushEvents', {
   reply: z.object({ head: z.number() }),
 })
 
+/** The callee's events of all servers that follow the caller's cursor. */
+export const PULL_EVENTS = procedure('pullEvents', {
+  request: z.object({ cursor: z.string() }),
+  reply: z.object({ events: z.array(storedEvent), cursor: z.string(), more: z.boolean() }),
+})
+
 /** By webhook id. */
 export const WEBHOOK_DELIVERIES = procedure('webhookDeliveries', {
   request: z.object({}),

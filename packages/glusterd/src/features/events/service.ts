@@ -13,8 +13,8 @@ import { commitEvents } from './commit-events.ts'
 import { Completions } from './completions.ts'
 import { Journal } from './journal.ts'
 import { Observer } from './observer.ts'
-import { PUSH_EVENTS, TEST_WEBHOOK, WEBHOOK_DELIVERIES } from './procedures.ts'
-import { Replicator } from './replicator.ts'
+import { PULL_EVENTS, PUSH_EVENTS, TEST_WEBHOOK, WEBHOOK_DELIVERIES } from './procedures.ts'
+import { BATCH_EVENTS_MAX, Replicator } from './replicator.ts'
 import { findWebhook } from './webhooks/commands.ts'
 import { Sender } from './webhooks/sender.ts'
 import { WEBHOOKS } from './webhooks/webhook.ts'
@@ -66,6 +66,7 @@ export class EventService {
         }
         return { head: this.journal.headOf(uuid) }
       }),
+      handle(PULL_EVENTS, ({ cursor }) => this.journal.read({ cursor, limit: BATCH_EVENTS_MAX })),
       handle(WEBHOOK_DELIVERIES, () =>
         Object.fromEntries([...this.#senders].map(([id, sender]) => [id, sender.status])),
       ),

@@ -18,7 +18,12 @@ export function maskSecrets(value: unknown): unknown {
   const masked = (name: string, member: unknown): unknown => {
     if (typeof member !== 'string') return maskSecrets(member)
     if (isSecretName(name) || (name === 'value' && isSecretOption)) return MASK
-    return name === 'url' ? member.replace(URL_WITH_SECRETS, `$1$2/${MASK}`) : member
+    return name === 'url' ? maskedUrl(member) : member
   }
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, masked(name, each)]))
+}
+
+/** A mistyped URL is refused, but its request is logged, and has the same credentials. */
+function maskedUrl(url: string): string {
+  return URL_WITH_SECRETS.test(url) ? url.replace(URL_WITH_SECRETS, `$1$2/${MASK}`) : MASK
 }

@@ -31,13 +31,14 @@ import {
   stripeWidth,
   type Volume,
 } from '../../model/volume/volume.ts'
+import { isOfEarlierRelease } from '../../pool/transport/procedure.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import { newJobId } from '../shared/job-id.ts'
 import { assessDamage } from './damage.ts'
 import type { SnapshotJobs } from './jobs.ts'
 import { findReady, type Found } from './lookup.ts'
 import { SNAPSHOT_CHECK, SNAPSHOT_RETAINED } from './procedures.ts'
-import { about, isOfEarlierRelease, lackingBricks, pollServers } from './servers.ts'
+import { about, lackingBricks, pollServers } from './servers.ts'
 import { flawsOf } from './unhealed.ts'
 
 const WATCH_MS = 100

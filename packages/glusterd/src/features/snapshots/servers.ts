@@ -71,11 +71,6 @@ export async function pollServers<P extends Procedure>(
   return replies
 }
 
-/** True for the error of a server that lacks a procedure. */
-export function isOfEarlierRelease(error: unknown): boolean {
-  return error instanceof ManagementError && error.message.endsWith('There is no such procedure')
-}
-
 export function about(
   { pool }: CommandContext,
   { id }: Pick<Snapshot, 'id'>,

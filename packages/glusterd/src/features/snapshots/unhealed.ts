@@ -11,11 +11,12 @@ import {
 import { ManagementError } from '@ashlar/contract'
 import { setOf } from '../../model/definition/snapshot-loss.ts'
 import { setWidth } from '../../model/volume/volume.ts'
+import { isOfEarlierRelease } from '../../pool/transport/procedure.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { type Found, omissionsText } from './lookup.ts'
 import { SNAPSHOT_UNHEALED } from './procedures.ts'
-import { about, inspectDirectories, isOfEarlierRelease } from './servers.ts'
+import { about, inspectDirectories } from './servers.ts'
 
 const HOLDER_MS_MAX = 120_000
 /** The disk of a brick that is down may hang. */

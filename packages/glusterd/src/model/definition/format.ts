@@ -16,7 +16,7 @@ export const Format = {
   RENEWALS: 5,
   /** Adds the switches of a share, such as privileged ports and encryption. */
   SHARE_SWITCHES: 6,
-  /** Adds the destinations of alerts. */
+  /** Adds the destinations of alerts, and the least severity of a webhook. */
   ALERTS: 6,
 } as const
 

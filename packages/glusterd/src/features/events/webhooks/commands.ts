@@ -21,7 +21,7 @@ const WEBHOOKS_MAX = 16
 
 export function addWebhook(
   context: CommandContext,
-  { url, secret, events = [] }: WebhookRequest,
+  { url, secret, events = [], severity = 'info' }: WebhookRequest,
 ): Promise<CreatedWebhook> {
   const { clock, random } = context.pool.env
   const unknown = events.find(name => !EVENT_NAMES.includes(name))
@@ -33,6 +33,7 @@ export function addWebhook(
     url: normalizedUrl(url),
     secret: secret ?? random.bytes(32).toString('base64url'),
     events,
+    ...(severity !== 'info' && { severity }),
     created: new Date(clock.wall().sec * 1000).toISOString(),
   }
   return context.change(async () => {
@@ -96,8 +97,8 @@ export function findWebhook(definition: Definition, id: string): Webhook {
 }
 
 function view(webhook: Webhook, deliveries: WebhookView['deliveries']): WebhookView {
-  const { id, url, events, created } = webhook
-  return { id, url, events, created, deliveries }
+  const { id, url, events, severity, created } = webhook
+  return { id, url, events, severity, created, deliveries }
 }
 
 /** Throws REQUEST_INVALID. */

@@ -17,6 +17,13 @@ export interface PostFailure {
   readonly permanent: boolean
 }
 
+interface Post {
+  readonly url: string
+  readonly body: string
+  readonly headers?: OutgoingHttpHeaders
+  isPermanent(status: number): boolean
+}
+
 export function postEvent(
   clock: Clock,
   { url, secret }: Webhook,
@@ -29,13 +36,14 @@ export function postEvent(
     authorization: `Bearer ${glusterToken(secret, event, now)}`,
     'x-ashlar-signature': `t=${now},v1=${hmac(secret, `${now}.${body}`).toString('hex')}`,
   }
-  return postJson(clock, { url, body, headers }, signal)
+  const isPermanent = (status: number): boolean => status < 500 && status !== 408 && status !== 429
+  return postJson(clock, { url, body, headers, isPermanent }, signal)
 }
 
 /** Resolves with undefined after a 2xx status. Never rejects. */
 export function postJson(
   clock: Clock,
-  post: { readonly url: string; readonly body: string; readonly headers?: OutgoingHttpHeaders },
+  post: Post,
   signal?: AbortSignal,
 ): Promise<PostFailure | undefined> {
   const { url, body } = post
@@ -56,15 +64,14 @@ export function postJson(
     outgoing.on('error', ({ message, code }: NodeJS.ErrnoException) =>
       finish({ reason: message || (code ?? 'connection failed'), permanent: false }),
     )
-    outgoing.on('response', ({ statusCode = 0 }) => finish(failureOf(statusCode)))
+    outgoing.on('response', ({ statusCode = 0 }) => finish(failureOf(post, statusCode)))
     outgoing.end(body)
   })
 }
 
-function failureOf(status: number): PostFailure | undefined {
+function failureOf(post: Post, status: number): PostFailure | undefined {
   if (status >= 200 && status < 300) return undefined
-  const permanent = status < 500 && status !== 408 && status !== 429
-  return { reason: `HTTP status ${status}`, permanent }
+  return { reason: `HTTP status ${status}`, permanent: post.isPermanent(status) }
 }
 
 /** The JWT that receivers written for glustereventsd verify. It does not cover the body. */

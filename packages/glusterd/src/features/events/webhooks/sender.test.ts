@@ -36,9 +36,9 @@ const clock = {
 }
 const env = { clock, log: silentLog } as Env
 
-function startSender(events: string[] = []): void {
+function startSender(events: string[] = [], severity?: 'warning' | 'critical'): void {
   const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/hook`
-  const webhook = { id: 'w', url, secret: SECRET, events, created: '' }
+  const webhook = { id: 'w', url, secret: SECRET, events, severity, created: '' }
   sender = new Sender(env, journal, webhook, join(directory, 'position'))
 }
 function record(...names: string[]): void {
@@ -84,6 +84,24 @@ describe('a webhook', () => {
     const decoded = JSON.parse(Buffer.from(claims!, 'base64url').toString())
     expect(decoded).toMatchObject({ iss: 'gluster', sub: 'VOLUME_START' })
   })
+
+  it.each([
+    ['warning', ['warning', 'warning', 'critical', 'critical']],
+    ['critical', ['critical', 'critical']],
+  ] as const)(
+    'with the least severity %s gets such problems, and their ends',
+    async (least, all) => {
+      startSender([], least)
+      for (const severity of ['warning', 'critical'] as const)
+        journal.record([
+          { ...occurrence('PROBLEM_RAISED', severity, { severity }), severity },
+          occurrence('PROBLEM_CLEARED', severity, { severity }),
+        ])
+      record('info')
+      await drained()
+      expect(volumes()).toEqual(all)
+    },
+  )
 
   it('is retried in order after 5xx and 429, but not after another 4xx or a redirect', async () => {
     startSender()

@@ -11,7 +11,7 @@ import { Periodic } from '../../../system/periodic.ts'
 import { readIfPresent, replaceFile } from '../../../system/files.ts'
 import type { Entry, Journal } from '../journal.ts'
 import { postEvent, type PostFailure } from './post.ts'
-import type { Webhook } from './webhook.ts'
+import { receives, type Webhook } from './webhook.ts'
 
 const RETRY_MS_MIN = 1_000
 const RETRY_MS_MAX = 60_000
@@ -104,9 +104,8 @@ export class Sender {
   }
 
   #pending(): Entry[] {
-    const { events } = this.#webhook
     const entries = this.#journal.ownAfter(this.#position)
-    return events.length === 0 ? entries : entries.filter(each => events.includes(each.event.event))
+    return entries.filter(({ event }) => receives(this.#webhook, event))
   }
 
   #load(): number | undefined {
