@@ -23,18 +23,21 @@ export class Operator {
     })
   }
 
-  /** Runs the command after `label`. `values` fill in its words in capitals. */
-  async follow(
-    reason: RegExp,
+  async follow(reason: RegExp, values?: Readonly<Record<string, string>>): Promise<void> {
+    await this.run(await this.problem(reason), values)
+  }
+
+  /** Runs the command after `label` in a problem's paragraph. `values` fill in its words in capitals. */
+  async run(
+    problem: string,
     { label = 'Remedy', ...values }: Readonly<Record<string, string>> = {},
   ): Promise<void> {
-    const problem = await this.problem(reason)
     const line = problem.split('\n').find(each => each.startsWith(`${label}: `))
     if (line === undefined) throw new Error(`no line "${label}" in: ${problem}`)
     const script = line
       .slice(label.length + 2)
       .replace(/\b[A-Z][A-Z-]+\b/g, word => values[word] ?? word)
-    for (const command of script.split(/ && |; /)) await this.#run(command)
+    for (const command of script.split(/ && |; /)) await this.#execute(command)
   }
 
   async healthy(): Promise<void> {
@@ -46,11 +49,14 @@ export class Operator {
   }
 
   /** The machines have neither sshd nor systemd. Questions are answered with yes. */
-  async #run(command: string): Promise<void> {
+  async #execute(command: string): Promise<void> {
     const [, number, remote = ''] = /^ssh server(\d+) (.*)/.exec(command) ?? []
-    if (number === undefined) return void (await this.#server.sh(`echo y | ${command}`))
+    // A check exits with 2 if it has repaired all its findings.
+    const repaired = / check \S+ repair$/.test(command) ? ' || test $? = 2' : ''
+    if (number === undefined) return void (await this.#server.sh(`echo y | ${command}${repaired}`))
     const server = this.#pool.server(Number(number))
-    if (remote === 'systemctl start glusterd') await server.startGlusterd()
+    if (remote === 'systemctl restart glusterd') await server.stopGlusterd()
+    if (/^systemctl (re)?start glusterd$/.test(remote)) await server.startGlusterd()
     else await server.sh(remote)
   }
 }

@@ -1,4 +1,4 @@
-/** Each problem ends when the command that health prints for it is run. bad-week.long.test.ts has three more. */
+/** Each problem ends when the command that health prints for it is run. The other problems are in rare-remedies and bad-week. */
 
 import { randomUUID } from 'node:crypto'
 import { diskPoolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
@@ -38,6 +38,9 @@ describe.skipIf(diskPoolSkipReason() !== undefined)(
 
     test('restarts a brick that hangs', async () => {
       await signalBrick('STOP')
+      expect(await one.sh('timeout 18 gluster volume activity gv0 2>&1')).toMatch(
+        /server2:.* does not reply[^]*server3:/,
+      )
       await operator.follow(/Brick server2.* does not reply/)
     })
 

@@ -134,6 +134,9 @@ describe.skipIf(poolSkipReason() !== undefined)(
       expect(
         [...files.keys()].filter(name => /(glusterd\.log|doctor\.txt)$/.test(name)),
       ).toHaveLength(2)
+      expect(await one.sh('ashlar report --output /run/small --max-size 1.500MB 2>&1')).toContain(
+        'is read as 1.5 MB',
+      )
       await expect(one.sh('ashlar report --output /etc/hosts')).rejects.toThrow('EEXIST')
     })
   },

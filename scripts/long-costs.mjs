@@ -12,6 +12,7 @@ const IN_EVERY_RUN = 'every CI run has it'
 export const LONG_COSTS = {
   'e2e/alert-rules.long.test.ts': '.ci/run does not install Prometheus',
   'e2e/alerts.long.test.ts': 170,
+  'e2e/alerts-partition.long.test.ts': 200,
   'e2e/api.long.test.ts': 60,
   'e2e/bad-week.long.test.ts': { 'Friday': 150, rest: 170 },
   'e2e/brick-place.long.test.ts': { 'wrong place': 40, rest: 80 },
@@ -33,6 +34,7 @@ export const LONG_COSTS = {
   'e2e/kubernetes.long.test.ts': '.ci/run does not install Kubernetes',
   'e2e/moving-locks.long.test.ts': 100,
   'e2e/quota-edges.long.test.ts': 40,
+  'e2e/rare-remedies.long.test.ts': { 'on one server': 60, rest: 200 },
   'e2e/remedies.long.test.ts': 230,
   'e2e/report.long.test.ts': 50,
   'e2e/manageiq.long.test.ts': 55,

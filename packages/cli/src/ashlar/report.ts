@@ -7,6 +7,7 @@ import { parseArgs } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import {
   printable,
+  readingWarning,
   readSize,
   REPORT_PART_BYTES_MAX,
   type ReportPart,
@@ -48,6 +49,8 @@ export async function runReport(args: readonly string[], terminal: Terminal): Pr
     const { values } = parseArgs({ args: [...args], options })
     file = resolve(values.output ?? `${name}.tar.gz`)
     bytesMax = readSize(values['max-size'] ?? '64MB')
+    const warning = readingWarning(values['max-size'] ?? '')
+    if (warning !== undefined) terminal.err(`Warning: ${warning}`)
     if (bytesMax < BYTES_MIN || bytesMax > BYTES_MAX)
       throw new Error(`--max-size must be from 1MB to 512MB, not ${values['max-size']}`)
   } catch (error) {

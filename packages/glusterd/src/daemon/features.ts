@@ -80,7 +80,7 @@ export function createFeatures(
     sharesFeature(context, occurrences => events.journal.record(occurrences)),
     diagnosticsFeature(context),
     eventsFeature(context, events, onAlarm),
-    inventoryFeature(inventory, new Surveyor(context, healer, () => snapshots.meter.holds())),
+    inventoryFeature(inventory, new Surveyor(context, healer, snapshots.holds)),
     alertsFeature(context, inventory, events.journal),
     protectionFeature(context, inventory, occurrences => events.journal.record(occurrences)),
     reportFeature(context, inventory, events.journal),

@@ -16,6 +16,8 @@ import { measureThroughput } from './throughput.ts'
 
 /** A statedump of a busy brick takes the longest. */
 const BRICK_REPLY_MS_MAX = 20_000
+/** After a sample of its activity. A hung brick must not delay the figures of the others for long. */
+const SAMPLE_REPLY_MS_MAX = 5_000
 /** Timeout for a brick to fetch the volfile that names its new log file. */
 const LOG_SWITCH_MS_MAX = 5_000
 const POLL_MS = 20
@@ -110,7 +112,9 @@ class LocalBrick {
   async #send<R extends ControlRequest>(request: R): Promise<ControlResult<R['kind']>> {
     const { pool, bricks } = this.#context
     const spec = bricks.spec(this.#volume, this.#brick)
-    const reply = await callBrick(pool.env, spec, request, BRICK_REPLY_MS_MAX)
+    const timeoutMs =
+      request.kind === 'activity' ? request.ms + SAMPLE_REPLY_MS_MAX : BRICK_REPLY_MS_MAX
+    const reply = await callBrick(pool.env, spec, request, timeoutMs)
     if (reply.ok) return reply.result
     if (reply.message === undefined) throw new Error('the brick does not reply')
     const outdated = reply.message === '' || reply.message.startsWith('XLATOR_INFO')

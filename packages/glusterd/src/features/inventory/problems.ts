@@ -69,13 +69,28 @@ export function serverDown({ id, hostname: host, bricks }: DownServer): HealthPr
   }
   // The next bricks are named when these have been replaced.
   const alternatives = bricks
-    .filter(({ volume }) => canHeal(volume) && volume.status === 'started')
+    .toSorted((a, b) => Number(canHeal(b.volume)) - Number(canHeal(a.volume)))
+    .flatMap(({ volume, brick }) => abandonment(volume, brick) ?? [])
     .slice(0, NAMED_BRICKS_MAX)
-    .map(({ volume, brick }) => ({
-      condition: 'If it is lost for good',
-      remedy: replaceCommand(volume, brick),
-    }))
   return { ...common, reason, remedy: start, ...(alternatives.length > 0 && { alternatives }) }
+}
+
+/** How a volume does without a brick of a lost server. Undefined if the whole volume is lost with it. */
+function abandonment(
+  volume: Volume,
+  brick: Brick,
+): { condition: string; remedy: string } | undefined {
+  if (canHeal(volume)) {
+    // replace-brick needs a started volume.
+    const start = volume.status === 'started' ? '' : `${startCommand(volume)} && `
+    return { condition: 'If it is lost for good', remedy: start + replaceCommand(volume, brick) }
+  }
+  if (volume.kind === 'stripe' || volume.bricks.every(({ peer }) => peer === brick.peer))
+    return undefined
+  return {
+    condition: `To give up the files of ${volume.name} that were on it`,
+    remedy: `gluster volume remove-brick ${quoted(volume.name)} ${quoted(brickName(brick))} force`,
+  }
 }
 
 /** The common cause of the problems of several servers. */
@@ -335,18 +350,20 @@ export function unsupported(volume: Volume): HealthProblem[] {
   ]
 }
 
-/** `outage` is the problem of a brick that the heal waits for. A sweep cannot help until then. */
+/** `obstacle` is a brick's outage or a split-brain that the heal waits for. A sweep cannot help until then. */
 export function healPending(
   volume: Volume,
   entries: number,
-  outage?: HealthProblem,
+  obstacle?: HealthProblem,
 ): HealthProblem {
   const enabled = healIsEnabled(volume)
   const waiting = `Volume ${volume.name} has ${counted(entries)} to heal`
   const common = { code: 'HEAL_PENDING', severity: 'warning', volume: volume.name } as const
-  if (enabled && outage !== undefined) {
-    const reason = `${waiting}. A brick that is down is healed when it returns.`
-    return causedBy(outage, { ...common, reason, remedy: outage.remedy })
+  if (enabled && obstacle !== undefined) {
+    const outlook =
+      obstacle.code === 'SPLIT_BRAIN' ? '' : ' A brick that is down is healed when it returns.'
+    const reason = `${waiting}.${outlook}`
+    return causedBy(obstacle, { ...common, reason, remedy: obstacle.remedy })
   }
   return {
     ...common,

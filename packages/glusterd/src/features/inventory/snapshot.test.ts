@@ -1,8 +1,14 @@
 import { execFileSync } from 'node:child_process'
-import { groupByCause, type HealthProblem, POOL_PROBLEMS_MAX } from '@ashlar/contract'
+import {
+  groupByCause,
+  type HealthProblem,
+  type PoolEvent,
+  POOL_PROBLEMS_MAX,
+} from '@ashlar/contract'
 import { type Env, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { QUORUM_TYPE } from '../../pool/server-quorum.ts'
+import { isUnknown } from '../alerts/alerter.ts'
 import { capacitiesOf } from '../metrics/service.ts'
 import { toleranceOf } from '../provisioning/tolerance.ts'
 import { emptyDefinition, withVolume } from '../../model/definition/definition.ts'
@@ -282,4 +288,37 @@ test('the remedy of a lost server replaces its bricks, and then detaches it', ()
   expect(serverDown({ id: 'c', hostname: 'c', bricks: [] }).remedy).toBe(
     'gluster peer detach c force',
   )
+})
+
+test('entries in split-brain are one problem, although they also wait for a heal', () => {
+  const causes = (pendingHeals: number) =>
+    snapshotOf(volumeOn('ab', { replica: 2 }), { splitBrains: 1, pendingHeals }).pool.counts.causes
+  expect([causes(0), causes(1)]).toEqual([1, 2])
+})
+
+test('a file system that two volumes fill is one problem', () => {
+  const volume = volumeOn('abc', { replica: 3 })
+  const { definition, survey } = snapshotOf(volume, { usedBytes: 99 })
+  const other = { ...volume, id: 'other', name: 'w', bricks: volume.bricks.toReversed() }
+  const status = { quorum: true, problems: [] }
+  const { problems } = buildSnapshot(withVolume(definition, other), survey, status)
+  expect(groupByCause(problems)).toMatchObject([
+    {
+      cause: {
+        volume: 'v',
+        alternatives: [{ remedy: expect.stringContaining('add-brick w') }],
+      },
+      consequences: [{ volume: 'w' }],
+    },
+  ])
+})
+
+test("a volume's alert does not end while the bricks that could report it are down", () => {
+  const unknown = (code: string, unreachable: string) =>
+    isUnknown(snapshotOf(volumeOn('abc', { replica: 3 }), { unreachable }), {
+      volume: 'v',
+      message: { code },
+    } as unknown as PoolEvent)
+  expect(['', 'a'].map(down => unknown('SPLIT_BRAIN', down))).toEqual([false, true])
+  expect(['a', 'ab'].map(down => unknown('QUOTA_FULL', down))).toEqual([false, true])
 })

@@ -19,11 +19,13 @@ import {
   causedBy,
   faultProblems,
   healthOf,
+  onServer,
   outdatedProblems,
   poolProblem,
   serverDown,
   serverInMaintenance,
 } from './problems.ts'
+import { withSharedSpaceCauses } from './space-problems.ts'
 import { PROVISIONED } from './storage-records.ts'
 import type { Survey, SurveyedServer } from './survey.ts'
 import { volumeEntry } from './volume-entry.ts'
@@ -47,8 +49,9 @@ export function buildSnapshot(
   status: Pick<PoolView, 'quorum' | 'problems'>,
 ): Snapshot {
   const { sizes } = PROVISIONED.read(definition)
-  const volumes = volumesOf(definition).map(each =>
-    volumeEntry(each, survey, sizes[each.id] ?? null),
+  const volumes = withSharedSpaceCauses(
+    volumesOf(definition).map(each => volumeEntry(each, survey, sizes[each.id] ?? null)),
+    survey,
   )
   const bricks = volumes.flatMap(({ sets }) => sets.flatMap(set => set.bricks))
   const started = new Set(volumes.filter(each => each.status === 'started').map(({ id }) => id))
@@ -127,16 +130,16 @@ function ownProblems(server: SurveyedServer, common: HealthProblem | undefined):
 
 /** A client reaches only the servers whose `secure-access` equals its own. */
 function secureAccessProblems(survey: Survey): HealthProblem[] {
-  const [on, off] = [true, false].map(value =>
+  const [on = [], off = []] = [true, false].map(value =>
     [...survey.values()]
       .filter(({ current, report }) => current && report?.secureAccess === value)
-      .map(({ hostname }) => hostname)
-      .join(', '),
+      .map(({ hostname }) => hostname),
   )
-  if (on === '' || off === '') return []
-  const reason = `secure-access is in effect on ${on}, but not on ${off}. A client reaches the bricks of only one of these groups.`
+  if (on.length === 0 || off.length === 0) return []
+  const reason = `secure-access is in effect on ${on.join(', ')}, but not on ${off.join(', ')}. A client reaches the bricks of only one of these groups.`
   const subject = 'secure-access'
-  const remedy = 'touch /var/lib/glusterd/secure-access && systemctl restart glusterd'
+  const steps = ['touch /var/lib/glusterd/secure-access', 'systemctl restart glusterd']
+  const remedy = off.map(host => steps.map(step => onServer(host, step)).join(' && ')).join('; ')
   return [{ code: 'POOL_NEEDS_ATTENTION', severity: 'warning', reason, remedy, subject }]
 }
 

@@ -4,13 +4,14 @@ import {
   type Capacity,
   type HealthProblem,
   type InventoryBrick,
+  type InventoryVolume,
   type ProblemCode,
   sizeText,
 } from '@ashlar/contract'
 import type { Volume } from '../../model/volume/volume.ts'
 import { causedBy, quoted } from './problems.ts'
 import type { SnapshotHold } from './procedures.ts'
-import type { Survey } from './survey.ts'
+import { filesystemAt, type Survey } from './survey.ts'
 
 /** Earlier than the brick's own warning: with snapshots, deleting files frees no space. */
 export const SNAPSHOT_FILLING_PERCENT = 80
@@ -18,6 +19,8 @@ export const SNAPSHOT_FILLING_PERCENT = 80
 const FILLING_PERCENT = 90
 /** By default, a brick fails writes with ENOSPC from here on (`storage.reserve`). */
 const FULL_PERCENT = 99
+
+const NAMED_VOLUMES_MAX = 3
 
 const CODES: ReadonlySet<ProblemCode> = new Set(['SNAPSHOT_SPACE', 'BRICK_FILLING', 'BRICK_FULL'])
 const LACK_OF_SPACE = /not enough space|no space left|ENOSPC/i
@@ -41,25 +44,83 @@ export function spaceProblems(
   if (fullest === undefined) return []
   const { brick, percent, hold } = fullest
   const others = filling.length - 1
-  const [isFull, name] = [percent >= FULL_PERCENT, quoted(volume.name)]
+  const isFull = percent >= FULL_PERCENT
   const sentences = [
     `The file system of brick ${brick.name} of volume ${volume.name} is ${percent}% full.`,
     others > 0 &&
       `${others} more ${others > 1 ? 'bricks of its set are' : 'brick of its set is'} filling too.`,
     hold && holdText(hold),
   ]
-  const grow = `gluster volume add-brick ${name} NEW-BRICKS && gluster volume rebalance ${name} start`
   return [
     {
       code: isFull ? 'BRICK_FULL' : percent >= FILLING_PERCENT ? 'BRICK_FILLING' : 'SNAPSHOT_SPACE',
       severity: isFull ? 'critical' : 'warning',
       reason: sentences.filter(Boolean).join(' '),
-      ...remediesOf(name, hold, grow),
+      ...remediesOf(volume.name, hold),
       volume: volume.name,
       serverId: brick.serverId,
       brickId: brick.id,
     },
   ]
+}
+
+/**
+ * A file system that several volumes share has one problem: that of the volume whose snapshots can free
+ * the most. Those of the other volumes become its consequences.
+ */
+export function withSharedSpaceCauses(
+  volumes: readonly InventoryVolume[],
+  survey: Survey,
+): InventoryVolume[] {
+  const shortages = volumes.flatMap(({ sets, health }) =>
+    health.problems.filter(isSpaceProblem).flatMap(problem => {
+      const bricks = sets.find(({ name }) => name === problem.subject)?.bricks ?? []
+      const fullest = bricks.find(({ id }) => id === problem.brickId)
+      if (fullest === undefined) return []
+      const keyOf = ({ serverId, path }: Measured): string | undefined =>
+        filesystemAt(survey, serverId, path)?.key
+      const hold = holdOf(survey, fullest)
+      // Snapshots that are not measured yet may turn out to be the cause.
+      const relief =
+        hold?.deletion?.bytes ?? Number(hold !== undefined && hold.heldBytes === undefined)
+      const filling = bricks.filter(
+        ({ capacity }) => percentOf(capacity) >= SNAPSHOT_FILLING_PERCENT,
+      )
+      return { problem, relief, key: keyOf(fullest), keys: filling.map(keyOf) }
+    }),
+  )
+  const groups = new Map<(typeof shortages)[number], HealthProblem[]>()
+  for (const each of shortages.toSorted((a, b) => b.relief - a.relief)) {
+    const root = [...groups.keys()].find(({ keys }) => keys.includes(each.key))
+    if (root === undefined) groups.set(each, [])
+    else groups.get(root)?.push(each.problem)
+  }
+  /** By the reason of each problem that has changed. */
+  const roots = new Map<string, HealthProblem>()
+  for (const [{ problem, relief }, others] of groups) {
+    if (others.length === 0) continue
+    const root = relief > 0 ? problem : withGrowthOf(others, problem)
+    for (const { reason } of [problem, ...others]) roots.set(reason, root)
+  }
+  const linked = (problem: HealthProblem): HealthProblem => {
+    const root = roots.get((problem.cause ?? problem).reason)
+    return root?.reason === problem.reason ? root : causedBy(root, problem)
+  }
+  return volumes.map(volume => ({
+    ...volume,
+    health: { ...volume.health, problems: volume.health.problems.map(linked) },
+  }))
+}
+
+/** The survey does not show which volume's files take the space. */
+function withGrowthOf(others: readonly HealthProblem[], problem: HealthProblem): HealthProblem {
+  const names = new Set(others.flatMap(({ volume }) => volume ?? []))
+  names.delete(problem.volume ?? '')
+  const alternatives = [...names].slice(0, NAMED_VOLUMES_MAX).map(name => ({
+    condition: `If volume ${name} takes the space`,
+    remedy: growCommand(name),
+  }))
+  return alternatives.length === 0 ? problem : { ...problem, alternatives }
 }
 
 /** Makes a scheduled snapshot that has failed for lack of space a consequence of that lack. */
@@ -74,10 +135,10 @@ export function withSpaceCause(
 function remediesOf(
   volume: string,
   hold: SnapshotHold | undefined,
-  grow: string,
 ): Pick<HealthProblem, 'remedy' | 'alternatives'> {
+  const grow = growCommand(volume)
   if (hold !== undefined && hold.heldBytes === undefined)
-    return { remedy: `gluster snapshot status volume ${volume}` }
+    return { remedy: `gluster snapshot status volume ${quoted(volume)}` }
   if (hold?.deletion === undefined) return { remedy: grow }
   const { first, last } = hold.deletion
   const range = first === last ? quoted(first) : `${quoted(first)} through ${quoted(last)}`
@@ -85,6 +146,11 @@ function remediesOf(
     remedy: `gluster snapshot delete ${range}`,
     alternatives: [{ condition: 'To keep the snapshots', remedy: grow }],
   }
+}
+
+function growCommand(volume: string): string {
+  const name = quoted(volume)
+  return `gluster volume add-brick ${name} NEW-BRICKS && gluster volume rebalance ${name} start`
 }
 
 function holdText({ count, heldBytes, estimated, deletion }: SnapshotHold): string {

@@ -23,7 +23,7 @@ import { storageOf } from './storage-records.ts'
 const DISKS_WAIT_MS_MAX = 1_000
 const HEAL_DAEMON_MS_MAX = 500
 
-type Disks = Pick<ServerReport, 'filesystems' | 'directories'>
+export type Disks = Pick<ServerReport, 'filesystems' | 'directories'>
 type Heals = Pick<BrickReport, 'pendingHeals' | 'splitBrains'>
 
 interface Measurement extends Disks {
@@ -38,7 +38,7 @@ const NO_HEALS: Heals = { pendingHeals: null, splitBrains: 0 }
 export class Surveyor {
   readonly #context: CommandContext
   readonly #healer: HealService
-  readonly #snapshotHolds: () => ServerReport['snapshotHolds']
+  readonly #snapshotHolds: (disks: Disks) => ServerReport['snapshotHolds']
   readonly #measured: Latest<Measurement>
   readonly #marks = new MarkCheck()
   /** glusterd reads the file only at its start. */
@@ -48,7 +48,7 @@ export class Surveyor {
   constructor(
     context: CommandContext,
     healer: HealService,
-    snapshotHolds: () => ServerReport['snapshotHolds'],
+    snapshotHolds: (disks: Disks) => ServerReport['snapshotHolds'],
   ) {
     this.#context = context
     this.#healer = healer
@@ -99,7 +99,7 @@ export class Surveyor {
       selfHealDown: faults.some(({ daemon }) => daemon === 'selfHeal'),
       serverQuorumLost: !pool.state.frozen && !hasServerQuorum(pool),
       secureAccess: this.#secureAccess,
-      snapshotHolds: this.#snapshotHolds(),
+      snapshotHolds: this.#snapshotHolds(this.#lastDisks),
       ...this.#lastDisks,
       bricks: Object.fromEntries(await Promise.all(reports)),
     }

@@ -60,6 +60,9 @@ export function volumeEntry(
     sets.map(set => Math.max(...set.bricks.map(brick => brick.pendingHeals ?? 0))),
   )
   const splitBrains = sum(sets.map(set => Math.max(...set.bricks.map(splitBrainsOf(survey)))))
+  const split = splitBrains > 0 ? problem.splitBrain(volume, splitBrains) : undefined
+  // A heal cannot help if every entry is in split-brain.
+  const obstacle = healObstacle(sets) ?? (pendingHeals === splitBrains ? split : undefined)
   const retention = retentionOf(volume)
   const ofSpace = sets.flatMap(set =>
     spaceProblems(volume, set.bricks, survey).map(each => ({ ...each, subject: set.name })),
@@ -87,11 +90,11 @@ export function volumeEntry(
       ...ofSpace,
       ...volfileProblems(volume, survey),
       ...featureProblems(volume, survey).map(each => withSpaceCause(each, ofSpace)),
-      ...(splitBrains > 0 ? [problem.splitBrain(volume, splitBrains)] : []),
+      ...(split === undefined ? [] : [split]),
       // A brick in maintenance is expected to fall behind.
       ...(pendingHeals > 0 &&
       !bricks.some(({ state }) => state === 'stopped' && volume.status === 'started')
-        ? [problem.healPending(volume, pendingHeals, healObstacle(sets))]
+        ? [problem.healPending(volume, pendingHeals, obstacle)]
         : []),
     ]),
   }

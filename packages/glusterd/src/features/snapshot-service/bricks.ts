@@ -1,6 +1,6 @@
 /** SnapshotBricks: serves this server's bricks of all settling and active snapshots, in one process. */
 
-import { readDiskFailure } from '@ashlar/host'
+import { type DiskFailure, readDiskFailure } from '@ashlar/host'
 import type { Definition } from '../../model/definition/definition.ts'
 import {
   originOf,
@@ -12,6 +12,7 @@ import {
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 import { requirePlace } from '../../services/bricks/place.ts'
 import { snapshotBrickVolfileId } from '../../store/snapshot-volfiles.ts'
+import { mountOf } from '../../system/filesystem.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { type AttachedInstance, AttachedService } from './attached-service.ts'
 
@@ -51,12 +52,24 @@ export class SnapshotBricks extends AttachedService<SnapshotBrickInstance> {
     return super.wanted().filter(({ origin, brick }) => {
       const live = origin.bricks.find(({ id }) => id === brick.id)
       if (live === undefined) return true
-      if (!failed.has(live)) {
-        const { socket } = this.context.bricks.spec(origin, live)
-        failed.set(live, readDiskFailure(socket) !== undefined)
-      }
+      if (!failed.has(live)) failed.set(live, this.#hasFailedDisk(origin, live))
       return failed.get(live) === false
     })
+  }
+
+  /** The brick of a stopped volume checks no disk, so the other bricks on its disk decide. */
+  #hasFailedDisk(origin: Volume, live: Brick): boolean {
+    const { pool, bricks } = this.context
+    const failureOf = (volume: Volume, brick: Brick): DiskFailure | undefined =>
+      readDiskFailure(bricks.spec(volume, brick).socket)
+    if (failureOf(origin, live) !== undefined) return true
+    if (origin.status === 'started') return false
+    return pool.state
+      .volumes()
+      .flatMap(volume =>
+        pool.state.localBricks(volume).flatMap(brick => failureOf(volume, brick) ?? []),
+      )
+      .some(({ disk }) => disk.endsWith(` at ${mountOf(live.realPath || live.path)?.path}`))
   }
 
   /** Another brick's disk has a snapshot with the same id, but with that brick's files. */

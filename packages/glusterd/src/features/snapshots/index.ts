@@ -6,6 +6,8 @@ import { restoreOf } from '../../model/definition/restore.ts'
 import { checkSnapshotLoss, withoutSnapshotsOf } from '../../model/definition/snapshot-loss.ts'
 import { type Caller, handle } from '../../pool/transport/procedure.ts'
 import { occurrence } from '../events/catalog.ts'
+import type { SnapshotHold } from '../inventory/procedures.ts'
+import type { Disks } from '../inventory/surveyor.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { activateSnapshot, deactivateSnapshot } from './activation.ts'
@@ -40,7 +42,7 @@ export interface SnapshotsFeature extends Feature {
   /** For other features. `create` resolves when the snapshot is ready. */
   readonly commands: Pick<Creator, 'create'> & Pick<Remover, 'delete'>
   /** For health. */
-  readonly meter: Pick<SpaceMeter, 'holds'>
+  readonly holds: (disks: Disks) => Record<string, SnapshotHold>
 }
 
 export function snapshotsFeature(context: CommandContext, record: RecordEvents): SnapshotsFeature {
@@ -74,7 +76,7 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
       create: (volume, order) => creator.create(volume, order),
       delete: name => remover.delete(name),
     },
-    meter,
+    holds: disks => meter.holds(disks, () => watcher.wake()),
     routes: {
       listSnapshots: ({ query }) => listSnapshots(context, query.volume),
       getSnapshotStatus: ({ snapshot }) => snapshotStatus(context, jobs, snapshot),

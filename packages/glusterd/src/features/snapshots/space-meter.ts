@@ -14,6 +14,7 @@ import {
 import type { ReplyOf } from '../../pool/transport/procedure.ts'
 import type { SnapshotHold } from '../inventory/procedures.ts'
 import { SNAPSHOT_FILLING_PERCENT } from '../inventory/space-problems.ts'
+import type { Disks } from '../inventory/surveyor.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { bestDeletion, freedUpTo } from './held-space.ts'
 import { findVolume } from './lookup.ts'
@@ -104,9 +105,7 @@ export class SpaceMeter {
   /** For each pass of the watcher. It measures in the background, and only a brick that is filling. */
   follow(volume: Volume, { path }: Brick, capacity: Filling['capacity']): void {
     const snapshots = this.#snapshotsOf(volume)
-    const { usedBytes, freeBytes } = capacity
-    const isFilling = 100 * usedBytes >= SNAPSHOT_FILLING_PERCENT * (usedBytes + freeBytes)
-    if (snapshots.length === 0 || !isFilling) return void this.#filling.delete(path)
+    if (snapshots.length === 0 || !isFilling(capacity)) return void this.#filling.delete(path)
     const ids = snapshots.map(({ id }) => id)
     let measurement = this.#filling.get(path)?.measurement
     const isRunning = measurement?.dueAt === Infinity
@@ -121,16 +120,31 @@ export class SpaceMeter {
     this.#filling.delete(path)
   }
 
-  /** By the paths of the bricks that are filling. */
-  holds(): Record<string, SnapshotHold> {
+  /**
+   * By the paths of the bricks that are filling. A brick can fill between two passes of the watcher,
+   * and an alert would then advise without regard to snapshots. `requestPass` prevents that.
+   */
+  holds(
+    { filesystems, directories }: Disks,
+    requestPass: () => void,
+  ): Record<string, SnapshotHold> {
     const { state } = this.#context.pool
-    const paths = state
+    const bricks = state
       .volumes()
-      .flatMap(volume => state.localBricks(volume).map(({ path }) => path))
+      .flatMap(volume => state.localBricks(volume).map(({ path }) => ({ volume, path })))
+    for (const path of this.#filling.keys())
+      if (!bricks.some(each => each.path === path)) this.#filling.delete(path)
     const holds: Record<string, SnapshotHold> = {}
-    for (const [path, filling] of this.#filling) {
-      if (!paths.includes(path)) this.#filling.delete(path)
-      else holds[path] = filling.hold ??= holdOf(filling)
+    for (const { volume, path } of bricks) {
+      const filling = this.#filling.get(path)
+      const capacity = filesystems.find(({ id }) => id === directories[path]?.filesystem)
+      if (filling !== undefined) holds[path] = filling.hold ??= holdOf(filling)
+      else if (capacity !== undefined && isFilling(capacity) && !directories[path]?.missing) {
+        const count = this.#snapshotsOf(volume).length
+        if (count === 0) continue
+        holds[path] = { count }
+        requestPass()
+      }
     }
     return holds
   }
@@ -157,6 +171,10 @@ export class SpaceMeter {
       ({ state }) => state === 'ready',
     )
   }
+}
+
+function isFilling({ usedBytes, freeBytes }: Filling['capacity']): boolean {
+  return 100 * usedBytes >= SNAPSHOT_FILLING_PERCENT * (usedBytes + freeBytes)
 }
 
 function holdOf({ snapshots, capacity, measurement: { ids, space } }: Filling): SnapshotHold {
