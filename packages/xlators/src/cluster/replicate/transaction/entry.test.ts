@@ -79,7 +79,7 @@ it('leaves a file alone that a create has found', async () => {
   breakSecond()
   const { reply, fd } = await client.volume.create('/file')
   fd.unref()
-  expect(reply.ok).toBe(false)
+  expect(good(reply).stat.size).toBe(7)
   expect(await bricks.brick(2).read('/file')).toBe('content')
 })
 

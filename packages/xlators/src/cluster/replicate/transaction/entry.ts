@@ -17,6 +17,7 @@ import {
   type Gfid,
   type Inode,
   type Loc,
+  OpenFlag,
   type ParentReply,
   type RenameReply,
   type Reply,
@@ -115,7 +116,7 @@ export class EntryTransactions {
         (await this.#checkLoneArbiter(ctx, operation, members)) ??
         (await this.#checkSourceEntry(ctx, operation, members))
       if (refused !== undefined) return refused
-      const run = await this.#perform(ctx, operation, members)
+      const run = await this.#perform(ctx, exclusive(operation), members)
       if ('ok' in run) return run
       return await this.#settle(ctx, operation, run)
     } finally {
@@ -547,6 +548,17 @@ export class EntryTransactions {
     const undone = await this.#set.onAll(mine, child => callStep(child, internal, undo))
     return without(done, succeeded(undone))
   }
+}
+
+/**
+ * Without O_EXCL a stale brick would open an older file of that name, and the descriptor's writes
+ * would go to that file. The caller opens an existing file after EEXIST.
+ */
+function exclusive<R extends EntryFopReply>(operation: EntryOperation<R>): EntryOperation<R> {
+  const { step } = operation
+  if (step.fop !== 'create') return operation
+  const args = { ...step.args, flags: step.args.flags | OpenFlag.CREAT | OpenFlag.EXCL }
+  return { ...operation, step: { ...step, args } }
 }
 
 /** The error of an operation that missed quorum and could not be rolled back. */
