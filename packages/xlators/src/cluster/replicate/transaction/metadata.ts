@@ -28,6 +28,7 @@ import {
   NO_CHILDREN,
   reporters,
   size,
+  where,
   without,
   ZERO_COUNTERS,
 } from '@ashlar/formats'
@@ -290,9 +291,15 @@ export class MetadataTransactions {
     if (!kept || !set.hasQuorum(done)) {
       // The replicas now differ: leave them to self-heal.
       if (!hasPreOp) await this.#markDirty(inode, owner, done)
-      // If the fop succeeded somewhere, an error about content comes from a stale brick.
       const { failure: said = NO_QUORUM } = judged
-      return done !== NO_CHILDREN && CONTENT_ERRORS.has(said.errno) ? NO_QUORUM : said
+      if (done === NO_CHILDREN || !CONTENT_ERRORS.has(said.errno)) return said
+      // An error about content may come from stale bricks. Or another client's first attempt has
+      // changed just the bricks that succeeded.
+      const refusing = refusedWith(replies, said.errno)
+      const isValid =
+        set.hasQuorum(refusing) &&
+        (await this.#selector.hadGoodReplica(ctx, inode, 'metadata', refusing))
+      return isValid ? said : NO_QUORUM
     }
     if (failed !== NO_CHILDREN) {
       const dirty = hasPreOp ? negated(ONCE) : ZERO_COUNTERS
@@ -302,7 +309,10 @@ export class MetadataTransactions {
         done,
         child => callStep(child, owner, blame),
       )
-      if (!set.hasQuorum(succeeded(blamed))) return NO_QUORUM
+      if (!set.hasQuorum(succeeded(blamed))) {
+        const isDeleted = set.hasQuorum(refusedWith(blamed, Errno.ESTALE))
+        return isDeleted ? failure(Errno.ESTALE) : NO_QUORUM
+      }
     } else if (hasPreOp) {
       const clear = this.#changelogStep(inode, lazy, NO_CHILDREN, ZERO_COUNTERS, negated(ONCE))
       set
@@ -339,4 +349,11 @@ export class MetadataTransactions {
     const update = { loc: gfidLoc(inode), blamed, blame, dirty, readsAll: blamed !== NO_CHILDREN }
     return changelogStep(this.#set, ctx, update) as Step
   }
+}
+
+function refusedWith(replies: Replies<{ readonly ok: true }>, errno: Errno): ChildMask {
+  return where(replies.length, index => {
+    const reply = replies[index]
+    return reply?.ok === false && reply.errno === errno
+  })
 }
