@@ -94,7 +94,13 @@ async function lookupReplicas(
   let asking = args
   for (let attempt = 0; ; attempt++) {
     let round = await lookupAll(deps, ctx, asking)
-    if (isReplaced(args, round) || isOrphan(set, args, round)) return failure(Errno.ESTALE)
+    if (isReplaced(args, round)) {
+      // The caller's fresh lookup must not go just to a brick that has missed the replacement.
+      if (round.replies.some(reply => reply !== undefined && isAnswer(reply)))
+        deps.selector.inSync.renew()
+      return failure(Errno.ESTALE)
+    }
+    if (isOrphan(set, args, round)) return failure(Errno.ESTALE)
     if (asking === args && needsFreshLookup(args, round)) {
       asking = { ...args, loc: { ...loc, gfid: NULL_GFID, inode: set.self.inodes.create() } }
       round = await lookupAll(deps, ctx, asking)
