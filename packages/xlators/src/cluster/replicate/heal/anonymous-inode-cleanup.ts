@@ -74,7 +74,7 @@ async function cleanEntry(
 
 /**
  * True if `child` has the inode or does not reply. An inode that is only in its own anonymous
- * directory does not count, or two bricks would each keep it for the other.
+ * directory does not count, or two bricks would each keep it for the other. Nor does one without a name.
  */
 async function isWanted(
   set: ReplicaSet,
@@ -84,7 +84,7 @@ async function isWanted(
 ): Promise<boolean> {
   const found = await child.lookup(HEAL_CTX, { loc })
   if (!found.ok) return !isAbsent(parseReplica(set, found))
-  if (!found.stat.isDirectory && found.stat.nlink > 1) return true
+  if (!found.stat.isDirectory && found.stat.nlink !== 1) return found.stat.nlink > 1
   const parked = entryLoc(anonymous.directory, gfidText(loc.inode.gfid), set.self.inodes.create())
   return !(await child.lookup(HEAL_CTX, { loc: parked })).ok
 }
