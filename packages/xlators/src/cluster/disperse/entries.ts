@@ -251,10 +251,18 @@ export class EntryFops {
           )
         }
         let entered = false
-        const reply = await this.#transactions.run(ctx, inode, Change.NONE, EVERYTHING, () => {
-          entered = true
-          return next(position + 1, locks)
-        })
+        const reply = await this.#transactions.run(
+          ctx,
+          inode,
+          Change.NONE,
+          EVERYTHING,
+          async lock => {
+            entered = true
+            const removal = await next(position + 1, locks)
+            if (removal.ok) lock.removed()
+            return removal
+          },
+        )
         // The victim is deleted or damaged: the bricks decide about the entry.
         return entered ? reply : next(position + 1, locks)
       })

@@ -95,6 +95,8 @@ export class InodeLock {
    */
   lostFrom: number | undefined
   overlay: Overlay | undefined
+  /** The directory has been removed, so no further operation may use this lock. */
+  isRemoved = false
 
   readonly #set: DisperseSet
   readonly #locked: ChildMask
@@ -217,6 +219,14 @@ export class InodeLock {
   /** A change was sent to the bricks. */
   changed(): void {
     this.#changes += 1
+  }
+
+  /** Distribute can create the directory again with its gfid, and that one must get no post-op. */
+  removed(): void {
+    this.isRemoved = true
+    this.#mark = ZERO_PAIR
+    this.#changes = 0
+    this.#synced = 0
   }
 
   /** A change may have been applied in part. The inode stays dirty, for self-heal. */

@@ -130,7 +130,8 @@ export class Transactions {
       }
       const claim = await eager.claims.claim(typeof extent === 'function' ? extent(lock) : extent)
       try {
-        if (lock.recoverable) return undefined
+        if (lock.isRemoved) eager.retire()
+        if (lock.recoverable || lock.isRemoved) return undefined
         if (isZeroPair(change)) return await body(lock)
         const refused = await lock.prepare(change)
         if (refused !== undefined) return refused
