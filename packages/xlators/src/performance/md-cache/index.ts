@@ -294,7 +294,10 @@ class MdCache implements Xlator {
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
     const before = this.#cache.tickets(args.fd.inode)
     const reply = await this.#child.readv(ctx, args)
-    if (reply.ok && !reply.stat.isEmpty) this.#cache.seen(args.fd.inode, reply.stat, before)
+    // The attributes are unknown while write-behind holds a write, which a read of another range overtakes.
+    const isKnown = this.#cache.of(args.fd.inode).lastStat !== undefined
+    if (reply.ok && !reply.stat.isEmpty && isKnown)
+      this.#cache.seen(args.fd.inode, reply.stat, before)
     if (reply.ok && reply.relist !== undefined) this.#ahead.relist(ctx, reply.relist)
     return reply
   }
