@@ -13,7 +13,7 @@ import {
   OpenFlag,
   S_IFDIR,
 } from '@ashlar/core'
-import { lsetxattr, writeFileSync } from '@ashlar/sys/model'
+import { lsetxattr, unlinkSync, writeFileSync } from '@ashlar/sys/model'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { withOptions } from './definition.ts'
@@ -276,5 +276,63 @@ it('removes an index entry whose first removal a failing disk has refused', asyn
   brick.disk.troubles.errors = undefined
   await cluster.startBrick(2)
   await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it("does not write to a stale replica's older file of the same name", async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  const loc = await rig.finish(one.free('/f'))
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(3000)
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(0, false)
+  good(await rig.finish(one.rename('/f', '/g')))
+  await cluster.startBrick(0)
+  await rig.pass(5000)
+  const { fd } = await rig.finish(one.create(loc))
+  good(await rig.finish(one.writeFd(fd, 'longer')))
+  expect(treeOf(cluster.brick(0)).get('/f').content.cached.size).toBe(3)
+})
+
+it('reports a missing xattr although a change in progress has set it on one replica', async () => {
+  const { rig, one, other } = await twoClients('replica-3')
+  await rig.finish(one.write('/f', 'old'))
+  const dict = new Dict().setString('user.a', 'b')
+  const change = { loc: await rig.finish(other.loc('/f')), dict, flags: 0 }
+  good(await rig.finish(other.graph.xlator('gv0-client-2').setxattr(other.ctx, change)))
+  const removal = { loc: await rig.finish(one.loc('/f')), name: 'user.a' }
+  expect(errnoOf(await rig.finish(one.top.removexattr(one.ctx, removal)))).toBe(Errno.ENODATA)
+})
+
+it('leaves a dispersed directory clean that is created again with its gfid', async () => {
+  const { rig, cluster, one } = await twoClients('dispersed', { options: {} })
+  const { stat } = good(await rig.finish(one.mkdir('/d')))
+  good(await rig.finish(one.mkdir('/d/e')))
+  for (const path of ['/d/e', '/d']) good(await rig.finish(one.rmdir(path)))
+  const loc = await rig.finish(one.free('/d'))
+  const xdata = new Dict().setGfid('gfid-req', stat.gfid)
+  good(await rig.finish(one.top.mkdir(one.ctx, { loc, mode: 0o755, umask: 0, xdata })))
+  await rig.pass(5000)
+  expect(differences(cluster)).toEqual([])
+})
+
+it('caches no size from a read that has overtaken a write to another range', async () => {
+  const { rig, one } = await twoClients('replica-3', { volumeOptions: {} })
+  const { fd } = await rig.finish(one.create('/f'))
+  good(await rig.finish(one.writeFd(fd, 'new')))
+  good(await rig.finish(one.top.readv(one.ctx, { fd, offset: 100, size: 1, flags: 0 })))
+  expect(good(await rig.finish(one.top.fstat(one.ctx, { fd }))).stat.size).toBe(3)
+})
+
+it('removes a file that a heal has put aside if another replica has only its handle', async () => {
+  const { rig, cluster, one } = await twoClients('replica-5')
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(3000)
+  const loc = await rig.finish(one.loc('/f'))
+  cluster.stopBrick(0, false)
+  unlinkSync(`${cluster.brick(1).path}/f`)
+  good(await rig.finish(one.top.unlink(one.ctx, { loc, xflags: 0 })))
+  await cluster.startBrick(0)
+  await rig.pass(200_000)
   expect(differences(cluster)).toEqual([])
 })

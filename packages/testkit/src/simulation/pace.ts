@@ -18,6 +18,7 @@ export class Pace {
   #hurried = 0
   /** Operations that may still start at all. */
   #budget = 0
+  #restsUntil = 0
 
   constructor(timeline: Timeline, rng: SeededRandom) {
     this.#timeline = timeline
@@ -35,6 +36,11 @@ export class Pace {
       this.#timeline.after(this.#rng.between(0, HURRIED_MS_MAX), wake)
   }
 
+  /** Starts no operation for this time. */
+  rest(ms: number): void {
+    this.#restsUntil = this.#timeline.now + ms
+  }
+
   /** Resolves when a program may start its next operation. */
   async turn(): Promise<void> {
     do {
@@ -43,12 +49,12 @@ export class Pace {
           this.#waiting.delete(wake)
           resolve()
         }
-        const isHurried = this.#hurried > 0 && this.#budget > 0
+        const isHurried = this.#hurried > 0 && this.#timeline.now >= this.#restsUntil
         this.#waiting.add(wake)
         if (this.#budget > 0)
           this.#timeline.after(this.#rng.between(0, isHurried ? HURRIED_MS_MAX : SLOW_MS_MAX), wake)
       })
-    } while (this.#budget <= 0)
+    } while (this.#budget <= 0 || this.#timeline.now < this.#restsUntil)
     this.#budget -= 1
     this.#hurried -= 1
   }

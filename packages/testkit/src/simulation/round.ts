@@ -50,6 +50,7 @@ export class Round {
     const command = scenario.commands.length === 0 ? undefined : rng.pick(scenario.commands)
     const [epilogue] = await Promise.all([command && this.#command(command), this.#faults()])
     await stage.sleep(rng.between(0, 4000))
+    if (this.#course === 'aftershock') await this.#blackout()
     pace.allow(0)
     await stage.until(() => stage.programs.every(({ isBusy }) => !isBusy), IDLE_MS_MAX)
     const left = await this.#settle()
@@ -79,6 +80,7 @@ export class Round {
     if (this.#course === 'calm') return
     if (this.#course === 'blackout') return this.#blackout()
     if (this.#course === 'overlapping') return this.#overlap()
+    if (this.#course === 'aftershock') return this.#strike('kill', false)
     const count = this.#course === 'rolling' ? 2 + rng.integer(3) : 1 + rng.integer(3)
     for (let number = 0; number < count; number++) {
       await this.#strike(rng.pick(scenario.faults), number > 0)
@@ -109,7 +111,9 @@ export class Round {
       return FAULTS[name].strike({ stage, brick, ms, sender })
     })
     await stage.sleep(0)
-    stage.pace.hurry(10)
+    // Without further calls, nothing covers up what the fault has done to the last ones.
+    if (rng.chance(0.25)) stage.pace.rest(ms)
+    else stage.pace.hurry(10)
     await stage.sleep(ms)
     stage.note(`${name} ends`)
     await repair()

@@ -33,5 +33,6 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  * - `rolling`: they strike different bricks in turn, before the heals have finished.
  * - `overlapping`: they strike different bricks at the same time.
  * - `blackout`: one strikes all bricks and clients at the same moment.
+ * - `aftershock`: a blackout follows a kill and the command, when their heals and migrations are fresh.
  */
-export type Course = 'calm' | 'one-brick' | 'rolling' | 'overlapping' | 'blackout'
+export type Course = 'calm' | 'one-brick' | 'rolling' | 'overlapping' | 'blackout' | 'aftershock'

@@ -112,7 +112,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   async create(): Promise<void> {
-    const handle = await this.#open(this.#path(), O_CREAT | O_EXCL)
+    const handle = await this.#open(this.#path(), O_CREAT | (this.#rng.chance(0.8) ? O_EXCL : 0))
     if (this.#rng.chance(0.7)) await this.#writeTo(handle)
     if (this.#rng.chance(0.15)) await handle.chmod(this.#rng.pick(MODES))
     else if (this.#rng.chance(0.2)) await this.#chmodAsCreator(handle)
@@ -274,6 +274,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   stat(): Promise<unknown> {
+    if (this.#rng.chance(0.1)) return this.#statDirectory()
     const useOpen = this.#files.length > 0 && this.#rng.chance(0.3)
     if (!useOpen) return this.#volume.stat(this.#anyPath())
     const { ctx } = this.#options.session
@@ -333,6 +334,11 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
         }
         await request(LockType.UNLCK, false)
       })
+  }
+
+  async #statDirectory(): Promise<void> {
+    await using directory = await this.#volume.open(`${this.#directory()}/`, O_RDONLY)
+    await this.#send(directory, (top, fd) => top.fstat(this.#options.session.ctx, { fd }))
   }
 
   /** As a mount does it, so that write-behind may hold the change back with the file's data. */

@@ -50,7 +50,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['migration-has-no-read-fence', '  const state = await selector.refresh(ctx, inode)', '  return undefined\n  const state = await selector.refresh(ctx, inode)'],
   ],
   [`${DISPERSE}/data.ts`]: [
-    ['dispersed-fsync-does-not-sync', 'child => child.fsync(ctx, args))', 'child => child.fstat(ctx, args).then(({ stat }) => ({ ok: true, prestat: stat, poststat: stat })))'],
+    ['dispersed-fsync-does-not-sync', 'return child.fsync(ctx, args)', 'return child.fstat(ctx, args).then(reply => ({ ...reply, prestat: reply.stat, poststat: reply.stat }))'],
   ],
   [`${DISTRIBUTE}/rebalance/regular-file.ts`]: [
     ['migration-does-not-sync', "return must('fsync', on.fsync(ctx, { fd, datasync: false, xdata }))", "return must('stat', on.fstat(ctx, { fd })).then(({ stat }) => ({ poststat: stat }))"],

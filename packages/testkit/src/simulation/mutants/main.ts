@@ -22,6 +22,9 @@ Fails if a mutant survives, or no longer applies.
   --seconds N  the time for each mutant [120]
 `
 
+/** Most objects of a seed die young. */
+const YOUNG_HEAP = '--max-semi-space-size=64'
+
 async function main(): Promise<number> {
   const { values, positionals: names } = parseArgs({
     allowPositionals: true,
@@ -78,10 +81,14 @@ async function search(mutant: Mutant, from: string, seconds: number): Promise<Fa
   try {
     const program = join(directory, 'search.mjs')
     await bundle(program, path, contents)
-    const child = spawn(process.execPath, [program, mutant.file, from], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-      timeout: seconds * 1000,
-    })
+    const child = spawn(
+      process.execPath,
+      [YOUNG_HEAP, program, `${mutant.file} ${mutant.name}`, from],
+      {
+        stdio: ['ignore', 'pipe', 'inherit'],
+        timeout: seconds * 1000,
+      },
+    )
     for await (const line of createInterface({ input: child.stdout })) {
       const failed = JSON.parse(line) as Failed
       if ((await simulate(failed.seed)).problems.length > 0) continue

@@ -7,16 +7,18 @@ import { DURABLE_AFTER_MS } from './registers.ts'
 
 const CREATIONS = new Set(['create', 'mkdir', 'symlink'])
 const ENTRY_CHANGES = new Set([...CREATIONS, 'link', 'rename', 'rmdir'])
+const ATTRIBUTE_CHANGES = new Set(['setattr', 'setxattr', 'removexattr'])
 
 /** Returns the open fault that explains a finding, if there is one. */
 export function aftermathOf(history: History, finding: Finding, sets: number): string | undefined {
   const earlier = history.calls.filter(call => call.started < finding.at && concerns(call, finding))
-  const isLate = ({ fop, client, started, ended }: Call): boolean =>
-    ENTRY_CHANGES.has(fop) && history.during(client, started, ended, 'old-graph').length > 0
+  const isLate = ({ fop, gfid, client, started, ended }: Call): boolean =>
+    (ENTRY_CHANGES.has(fop) || (ATTRIBUTE_CHANGES.has(fop) && gfid === ROOT)) &&
+    history.during(client, started, ended, 'old-graph').length > 0
   if (earlier.some(isLate)) return KnownFault.LATE_CLIENT
   if (isAdopted(history, finding)) return KnownFault.HALF_CREATED
   const mayBeUndone = ({ fop, started }: Call): boolean =>
-    fop === 'unlink' &&
+    (fop === 'unlink' || fop === 'mkdir') &&
     history.powerFailures.some(at => at > started && at < started + DURABLE_AFTER_MS)
   if (sets > 1 && finding.guarantee === 'entries' && earlier.some(mayBeUndone))
     return KnownFault.RETURNED_FILE

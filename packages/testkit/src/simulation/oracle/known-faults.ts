@@ -12,8 +12,8 @@ export const KnownFault = {
   LINK_COUNT: 'a replica that has missed a link or rename reports a wrong link count',
   BLACKOUT: 'a blackout leaves replicas that differ in unsynced bytes',
   LATE_CLIENT:
-    'a client that has not learnt of add-brick changes entries only on the old subvolumes',
+    'a client that has not learnt of add-brick changes directories only on the old subvolumes',
   HALF_CREATED: 'a power failure during a create leaves an empty object with another gfid',
-  RETURNED_FILE: 'a power failure after an unlink brings a file back without its linkto file',
+  RETURNED_FILE: 'a power failure leaves an entry that its hashed subvolume lacks',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
 } as const

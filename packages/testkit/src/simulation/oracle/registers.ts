@@ -118,7 +118,7 @@ export class Registers {
     const writes = (this.#writes.get(register) ?? []).filter(
       ({ fate }) =>
         fate.call.started < call.ended &&
-        fate.undone > call.ended &&
+        fate.undone >= call.ended &&
         !(before && fate.call === call),
     )
     const isOwn = ({ observer, ended, buffered }: Call): boolean =>
