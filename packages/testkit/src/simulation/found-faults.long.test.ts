@@ -13,7 +13,7 @@ import {
   OpenFlag,
   S_IFDIR,
 } from '@ashlar/core'
-import { lsetxattr, unlinkSync, writeFileSync } from '@ashlar/sys/model'
+import { AT_FDCWD, lsetxattr, unlinkat, writeFileSync } from '@ashlar/sys/model'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { withOptions } from './definition.ts'
@@ -328,9 +328,9 @@ it('removes a file that a heal has put aside if another replica has only its han
   const { rig, cluster, one } = await twoClients('replica-5')
   await rig.finish(one.write('/f', 'old'))
   await rig.pass(3000)
-  const loc = await rig.finish(one.loc('/f'))
+  const loc = await rig.finish(one.free('/f'))
   cluster.stopBrick(0, false)
-  unlinkSync(`${cluster.brick(1).path}/f`)
+  unlinkat(AT_FDCWD, `${cluster.brick(1).path}/f`)
   good(await rig.finish(one.top.unlink(one.ctx, { loc, xflags: 0 })))
   await cluster.startBrick(0)
   await rig.pass(200_000)

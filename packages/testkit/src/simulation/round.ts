@@ -44,8 +44,9 @@ export class Round {
     const stage = this.#stage
     const { pace, rng, scenario } = stage
     stage.note(`a round begins: ${this.#course}`)
-    pace.allow(OPERATIONS_MAX)
-    pace.hurry(20)
+    const isCalm = this.#course === 'calm'
+    pace.allow(isCalm ? 2 * OPERATIONS_MAX : OPERATIONS_MAX)
+    pace.hurry(isCalm ? 1.5 * OPERATIONS_MAX : 20)
     await stage.sleep(rng.between(50, 1500))
     const command = scenario.commands.length === 0 ? undefined : rng.pick(scenario.commands)
     const [epilogue] = await Promise.all([command && this.#command(command), this.#faults()])

@@ -60,6 +60,7 @@ export const SHAPES = {
   'striped-distributed': { weight: 0.5, layouts: twice(STRIPED) },
   dispersed: { weight: 8, layouts: DISPERSE },
   'distributed-dispersed': { weight: 2, layouts: twice([DISPERSE_3]) },
+  busy: { weight: 8, layouts: [...DISTRIBUTE, ...THREE], courses: ['calm'], commands: [], clients: 2, operations: ['write', 'truncate', 'read', 'stat', 'lock', 'rename', 'unlink', 'create'] },
   crowd: { weight: 1, layouts: [REPLICA_3], clients: 5, faults: ['kill'], operations: ['create', 'rename', 'mkdir'] },
   replaced: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['replace-brick'] },
   returned: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['reset-brick'] },

@@ -24,6 +24,7 @@ export class Stage {
   readonly rng: SeededRandom
   /** Files that rebalance has moved. */
   migrated = 0
+  readonly #focus = {}
   readonly #programs = new Map<SimulatedClient, Program[]>()
 
   constructor(scenario: Scenario) {
@@ -93,6 +94,7 @@ export class Stage {
           scenario,
           cells,
           rng: new SeededRandom(scenario.plan.seed, name),
+          focus: this.#focus,
         })
       })
       this.#programs.set(client, programs)

@@ -69,6 +69,8 @@ export interface ProgramOptions {
   readonly scenario: Scenario
   readonly cells: Cells
   readonly rng: SeededRandom
+  /** The path that any program has used last. Most faults need several calls on one file in a row. */
+  readonly focus: { path?: string }
 }
 
 interface OpenFile {
@@ -190,13 +192,13 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     } finally {
       await handle.close()
     }
-    await this.#volume.rename(temporary, this.#path(directory))
+    await this.#volume.rename(temporary, this.#pathIn(directory))
   }
 
   rename(): Promise<void> {
     const kind = this.#rng.weighted({ file: 8, directory: 2, log: 0.5, symlink: 0.5 })
     const pair = {
-      file: [this.#path(), this.#path()],
+      file: [this.#path(), this.#pathIn(this.#directory())],
       directory: this.#someDirectories(),
       log: LOGS,
       symlink: [this.#symlink(), this.#symlink()],
@@ -206,7 +208,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   link(): Promise<void> {
-    return this.#volume.link(this.#path(), this.#path())
+    return this.#volume.link(this.#path(), this.#pathIn(this.#directory()))
   }
 
   unlink(): Promise<void> {
@@ -363,7 +365,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   /** A file that is no log: one that is open already, or one opened now. */
   async #file(): Promise<FileHandle> {
     const open = this.#files.filter(({ isLog }) => !isLog)
-    if (open.length > 0 && this.#rng.chance(0.7)) return this.#rng.pick(open).handle
+    if (open.length > 0 && this.#rng.chance(0.7))
+      return (this.#rng.chance(0.6) ? (open.at(-1) as OpenFile) : this.#rng.pick(open)).handle
     return this.#open(this.#path(), 0)
   }
 
@@ -394,7 +397,14 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     return this.#rng.pick(this.#options.scenario.directories)
   }
 
-  #path(directory = this.#directory()): string {
+  #path(): string {
+    const { focus } = this.#options
+    if (focus.path === undefined || this.#rng.chance(0.5))
+      focus.path = this.#pathIn(this.#directory())
+    return focus.path
+  }
+
+  #pathIn(directory: string): string {
     return `${directory}/${this.#rng.pick(this.#options.scenario.names)}`
   }
 

@@ -6,6 +6,7 @@
 import { writeSync } from 'node:fs'
 import { type Scenario, scenarioOf } from '../scenario.ts'
 import { simulate } from '../simulate.ts'
+import type { CommandName, FaultName } from '../vocabulary.ts'
 
 export interface Failed {
   readonly seed: number
@@ -14,21 +15,35 @@ export interface Failed {
   readonly problem: string
 }
 
+type Need = (scenario: Scenario) => boolean
+
+const strikes =
+  (...names: FaultName[]): Need =>
+  ({ faults, courses }) =>
+    courses.some(course => course !== 'calm') && names.some(name => faults.includes(name))
+const runs =
+  (...names: CommandName[]): Need =>
+  ({ commands }) =>
+    names.some(name => commands.includes(name))
+
 /**
- * A seed is skipped if its graphs cannot contain the mutated code, if no file can migrate, or if no power
- * failure can show that a sync is missing. The patterns match the mutant's file and name.
+ * A seed is skipped if it lacks the translator, fault or command without which the safeguard has no work.
+ * The patterns match the mutant's file and name.
  */
-const NEEDS: readonly (readonly [RegExp, (scenario: Scenario) => boolean])[] = [
-  [
-    /not-sync|unsynced|power/,
-    ({ faults }) => faults.includes('power') || faults.includes('server'),
-  ],
-  [
-    /migration/,
-    ({ commands }) => commands.includes('add-brick') || commands.includes('remove-brick'),
-  ],
+const NEEDS: readonly (readonly [RegExp, Need])[] = [
+  [/not-sync|unsynced|power/, strikes('power', 'server')],
+  [/medium-error/, strikes('bad-sectors')],
+  [/failed-fsync/, strikes('failed-sync')],
+  [/failed-write-succeeds/, strikes('bad-sectors', 'full')],
+  [/migration/, runs('add-brick', 'remove-brick')],
+  [/renamed-set/, runs('remove-brick')],
+  [/new-(replica|fragment)/, runs('replace-brick', 'reset-brick')],
+  [/arbiter/, ({ plan }) => plan.arbiter],
   [/size-under/, ({ plan }) => plan.stripe !== undefined || 'features.shard' in plan.volumeOptions],
-  [/replica|index\/changing/, ({ plan }) => plan.setSize > 1 && plan.disperse === undefined],
+  [
+    /replica|index\/changing|renamed-set/,
+    ({ plan }) => plan.setSize > 1 && plan.disperse === undefined,
+  ],
   [/disperse|fragments|undo-log/, ({ plan }) => plan.disperse !== undefined],
   [/stripe\//, ({ plan }) => plan.stripe !== undefined],
   [/shard\//, ({ plan }) => 'features.shard' in plan.volumeOptions],
