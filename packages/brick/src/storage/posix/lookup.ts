@@ -18,6 +18,7 @@ import {
   ROOT_GFID,
   S_IFDIR,
   S_IFMT,
+  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
@@ -106,7 +107,7 @@ function lookupGfid(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   if (typeof object === 'number')
     return object === -Errno.ENOENT ? failure(Errno.ESTALE) : unreadable(object)
   const state = brick.state(inode)
-  if (state.unlinked && args.xdata?.getNumber('unlinked-lookup') === undefined)
+  if (state.unlinked && args.xdata?.getNumber(UNLINKED_LOOKUP) === undefined)
     return failure(Errno.ESTALE)
   const stat = brick.iatt(inode, object.path)
   if (state.unlinked) stat.nlink = 0

@@ -11,6 +11,7 @@ import {
   type PlainFop,
   SetAttr,
   type Step,
+  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import { type ChildMask, first, groupBy, withoutEcXattrs } from '@ashlar/formats'
 import { LIST_XATTRS, sameTimes, sharedXattrs, xattrChange } from '../../shared/heal/attributes.ts'
@@ -34,7 +35,7 @@ export async function healMetadata(
   bricks: ChildMask,
 ): Promise<Unhealed | undefined> {
   const loc = inodeLoc(lock.inode)
-  const xdata = new Dict().setInt(LIST_XATTRS, 1)
+  const xdata = new Dict().setInt(LIST_XATTRS, 1).setUint(UNLINKED_LOOKUP, 1)
   const replies = await set.onAll(bricks, child => child.lookup(lock.ctx, { loc, xdata }))
   const unread = firstFailure(set, replies, 'read the attributes')
   if (unread !== undefined) return unread

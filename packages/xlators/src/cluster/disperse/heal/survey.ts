@@ -14,6 +14,7 @@ import {
 } from '@ashlar/formats'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { lookupEvenIfDeleted } from '../../shared/heal/open-deleted.ts'
 import { isGone, succeeded, whose } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
@@ -37,10 +38,9 @@ export function attributesKey({ stat, xdata }: LookupReply): string {
 }
 
 export async function survey(set: DisperseSet, inode: Inode): Promise<Survey> {
-  const xdata = requestState().setInt(LIST_XATTRS, 1).setString(COUNT_REQUEST, set.name)
-  xdata.setInt(MARK_HELD, 1)
-  const replies = await set.onAll(set.up, child =>
-    child.lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata }),
+  const wanted = requestState().setInt(LIST_XATTRS, 1).setString(COUNT_REQUEST, set.name)
+  const replies = await lookupEvenIfDeleted(wanted.setInt(MARK_HELD, 1), xdata =>
+    set.onAll(set.up, child => child.lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata })),
   )
   const present = succeeded(replies)
   const missing = whose(replies, set.all, reply => !reply.ok && isGone(reply))

@@ -34,6 +34,8 @@ export function unhealed(errno: Errno, reason: string, splitBrain = false): Unhe
 }
 
 export class HealJob {
+  /** At the last lookup, the file was deleted on all bricks, but still open. */
+  isDeleted = false
   readonly set: ReplicaSet
   readonly ctx: Ctx
   /** The lock domain that transactions use too. */
