@@ -4,9 +4,11 @@
  */
 
 import { assert, type Env, type Gfid } from '@ashlar/core'
+import { ClientRecords } from './clients/client-records.ts'
 import { Gate } from './storage/gate.ts'
 import { Journal } from './storage/journal/journal.ts'
 import type { Brick } from './storage/posix/brick.ts'
+import { ClientFiles } from './storage/posix/client-files.ts'
 import { Throttle } from './throttle.ts'
 
 export interface LocalStorage {
@@ -15,6 +17,7 @@ export interface LocalStorage {
   readonly journal: Journal
   readonly gate: Gate
   readonly hooks: Hooks
+  readonly clients: ClientRecords
 }
 
 /** The most urgent request that a client's locks block. `background`: of a heal or a rebalance. */
@@ -78,10 +81,12 @@ export interface LockDrain {
 export class BrickServices {
   readonly throttle: Throttle
   readonly hooks: Hooks = {}
+  readonly clients: ClientRecords
   #storage: LocalStorage | undefined
 
   constructor(env: Env) {
     this.throttle = new Throttle(env.clock)
+    this.clients = new ClientRecords(env.clock)
   }
 
   /** Undefined for a snapshot, which never changes, and in a graph without storage/posix. */
@@ -94,7 +99,14 @@ export class BrickServices {
     assert(!brick.readOnly, 'a snapshot has no journal')
     const journal = new Journal(brick.self.env, brick.root, brick.custody)
     this.hooks.disk = brick.disk
-    this.#storage = { brick, journal, gate: new Gate(brick, journal), hooks: this.hooks }
+    this.clients.open(new ClientFiles(brick))
+    this.#storage = {
+      brick,
+      journal,
+      gate: new Gate(brick, journal),
+      hooks: this.hooks,
+      clients: this.clients,
+    }
     return this.#storage
   }
 }

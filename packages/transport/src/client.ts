@@ -99,6 +99,8 @@ export interface RpcClientOptions {
   readonly connectTimeoutMs?: number
   /** Longest wait before a new attempt. */
   readonly retryMaxMs?: number
+  /** The ping timeout is about to close the connection. A last `cast` is still sent. */
+  readonly timingOut?: () => void
   /** Keepalive settings, which detect a dead server while no call is outstanding. */
   readonly keepalive?: () => KeepaliveOptions
   /** True: connect from a port below 1024. A process without that privilege uses any port. */
@@ -423,6 +425,7 @@ export class RpcClient {
           name: this.#options.name,
           seconds: this.#pingTimeoutMs / 1000,
         })
+        this.#options.timingOut?.()
         connection.close('ping-timeout')
         this.#lost('ping-timeout')
         return

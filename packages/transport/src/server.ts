@@ -42,6 +42,7 @@ import {
   WireError,
 } from '@ashlar/wire'
 import { type Recyclable, RpcConnection } from './connection.ts'
+import { type Ending, endingOf } from './ending.ts'
 import { PendingCalls } from './pending-calls.ts'
 
 const CONNECTIONS_MAX = 16_384
@@ -124,6 +125,10 @@ const CONTENDED_TIMEOUT_SECONDS = 10
 
 /** A client's connection as programs see it. `session` is theirs to use. */
 export class ServerConnection {
+  /** Undefined while it is open. */
+  ending: Ending | undefined
+  /** For how long an unreachable client keeps the connection. */
+  timeoutMs = Number.POSITIVE_INFINITY
   readonly id: number
   readonly remote: Address
   readonly local: Address
@@ -238,13 +243,11 @@ export class ServerConnection {
   keepaliveChanged(): void {
     const keepalive = this.#keepalive?.()
     if (keepalive === undefined) return
-    const { unacknowledged } = keepalive
-    const shorter = unacknowledged === 0 || unacknowledged > CONTENDED_TIMEOUT_SECONDS
-    this.#rpc.stream?.setKeepalive?.(
-      this.#contended && shorter
-        ? { ...keepalive, unacknowledged: CONTENDED_TIMEOUT_SECONDS }
-        : keepalive,
-    )
+    const configured = keepalive.unacknowledged
+    const shorter = configured === 0 || configured > CONTENDED_TIMEOUT_SECONDS
+    const unacknowledged = this.#contended && shorter ? CONTENDED_TIMEOUT_SECONDS : configured
+    this.timeoutMs = unacknowledged === 0 ? Number.POSITIVE_INFINITY : unacknowledged * 1000
+    this.#rpc.stream?.setKeepalive?.({ ...keepalive, unacknowledged })
   }
 
   /** Logs a reply that a bug made unencodable. Only that call fails. */
@@ -612,6 +615,7 @@ export class RpcServer {
   }
 
   #closed(connection: ServerConnection, reason: string): void {
+    connection.ending ??= endingOf(reason)
     connection.gone()
     this.#account(connection)
     this.#unidentified.delete(connection)

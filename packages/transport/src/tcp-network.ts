@@ -28,6 +28,7 @@ import {
   type TlsPaths,
   type TlsSettings,
 } from '@ashlar/core'
+import { CLOSED_BY_PEER } from './ending.ts'
 import { plainHost } from './hosts.ts'
 import { lookupLocalhost } from './localhost.ts'
 import { credentialsTls, followCredentials } from './tls/credentials.ts'
@@ -85,7 +86,7 @@ class SocketStream implements Stream {
       this.#reason = reasonOf(error)
     })
     socket.on('end', () => {
-      this.#reason = 'the peer closed the connection'
+      this.#reason = CLOSED_BY_PEER
       socket.destroy()
     })
     socket.on('close', () => handler.closed(this.#reason))

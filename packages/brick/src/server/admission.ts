@@ -18,7 +18,9 @@ import {
 } from '@ashlar/core'
 import {
   ANNOUNCED_GENERATION,
+  CLIENT_TOKEN,
   healGenerationOf,
+  isClientToken,
   isOutdatedHealer,
   OUTDATED_HEALER,
 } from '@ashlar/formats'
@@ -73,6 +75,9 @@ export async function admit(
   if (!settings.childUp(brick.child)) return refuse(Errno.EAGAIN, 'xlator graph is not ready')
   const client = asked.getString('process-uuid')
   if (client === undefined || client === '') return refuse(Errno.EINVAL, 'UUID not specified')
+  const token = asked.getString(CLIENT_TOKEN)
+  if (token !== undefined && !isClientToken(token))
+    return refuse(Errno.EINVAL, `${CLIENT_TOKEN} must be 32 hexadecimal digits`)
   const volumeId = asked.getString('volume-id')
   if (
     volumeId !== undefined &&
@@ -126,6 +131,7 @@ export async function admit(
     files: settings.files,
   })
   session.readOnly = isReadOnly(certificate, settings.options)
+  session.token = token
   session.brickGeneration = asked.getNumber(ANNOUNCED_GENERATION)
   const fenced = settings.fence.refusal(session)
   return fenced === undefined ? { session, brick } : refuse(Errno.EAGAIN, fenced)

@@ -21,8 +21,8 @@ export class FilesShare {
     return this.#left
   }
 
-  take(): void {
-    this.#left -= 1
+  take(count = 1): void {
+    this.#left -= count
   }
 
   give(count: number): void {

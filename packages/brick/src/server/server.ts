@@ -9,7 +9,6 @@ import {
   type GraphEvent,
   type Network,
   onBug,
-  ROOT_CTX,
   type Subvolume,
   type Xlator,
   type XlatorSelf,
@@ -18,9 +17,12 @@ import {
   ANNOUNCED_GENERATION,
   BEHIND,
   BRICK_GENERATION,
+  CLIENT_NOTICE,
+  ClientNotice,
   HEAL_GENERATION,
   isOutdatedHealer,
   keepaliveOf,
+  KEEPS_STATE,
   OUTDATED_HEALER,
   tlsOf,
 } from '@ashlar/formats'
@@ -34,6 +36,7 @@ import {
   tlsFiles,
 } from '@ashlar/transport'
 import { handshakeProgram, type RequestOf } from '@ashlar/wire'
+import type { ClientRecords } from '../clients/client-records.ts'
 import type { BrickServices } from '../services.ts'
 import type { ActivitySample } from './activity.ts'
 import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
@@ -47,6 +50,7 @@ import { Fence } from './fence.ts'
 import { HostMatcher } from './host-matcher.ts'
 import { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
+import { hasLeftForGood, Retention } from './retention.ts'
 import { certificateRefusal, isReadOnly, watchCertificate } from './secure-volume.ts'
 import {
   type PendingCall,
@@ -55,6 +59,7 @@ import {
   servedClient,
   type ServerControl,
 } from './serving.ts'
+import type { Session } from './session.ts'
 import { sendUpcall } from './upcalls.ts'
 
 const H = handshakeProgram.procedures
@@ -68,10 +73,11 @@ const RECONNECTS = '-RECON_NO:-'
 const CONNECTIONS_MAX = 16_384
 /** Shares of the open file limit. The rest is for the brick's temporary descriptors. */
 const FILES_PART = 5 / 8
+const RETAINED_PART = 1 / 16
 const CONNECTIONS_PART = 1 / 4
 
 /** The bricks of one process have the same Network, and share its limit on open files. */
-const filesShares = new WeakMap<Network, FilesShare>()
+const filesShares = new WeakMap<Network, { open: FilesShare; retained: FilesShare }>()
 
 export class Server implements Xlator {
   readonly control: ServerControl = this
@@ -83,6 +89,8 @@ export class Server implements Xlator {
   readonly #clients = new Map<string, Client>()
   readonly #rpc: RpcServer
   readonly #files: FilesShare
+  readonly #records: ClientRecords
+  readonly #retention: Retention
   readonly #hosts: HostMatcher
   /** Incremented by each reconfiguration: the rules can change while a name is being resolved. */
   #rulesVersion = 0
@@ -94,8 +102,9 @@ export class Server implements Xlator {
   readonly #defaultLruLimit: number
   #address: Address | undefined
 
-  constructor(self: XlatorSelf<ServerOptions>, { throttle, hooks }: BrickServices) {
+  constructor(self: XlatorSelf<ServerOptions>, { throttle, hooks, clients }: BrickServices) {
     this.#self = self
+    this.#records = clients
     this.#liveness = new Liveness(self, hooks)
     const patienceMs = (): number => self.options['transport.tcp-user-timeout'] * 1000
     this.#diskQueue = hooks.disk && new DiskQueue(hooks.disk, self.env.clock, patienceMs)
@@ -119,8 +128,13 @@ export class Server implements Xlator {
     const limit = self.options['rpc.outstanding-rpc-limit']
     const descriptors = openFilesMax()
     const { network } = self.env
-    this.#files = filesShares.get(network) ?? new FilesShare(Math.floor(descriptors * FILES_PART))
-    filesShares.set(network, this.#files)
+    const shares = filesShares.get(network) ?? {
+      open: new FilesShare(Math.floor(descriptors * FILES_PART)),
+      retained: new FilesShare(Math.floor(descriptors * RETAINED_PART)),
+    }
+    filesShares.set(network, shares)
+    this.#files = shares.open
+    this.#retention = new Retention(self, clients, shares.retained)
     this.#rpc = new RpcServer({
       env: self.env,
       programs: [
@@ -145,10 +159,13 @@ export class Server implements Xlator {
   async start(): Promise<void> {
     this.#checkTls()
     this.#address = await this.#rpc.listen(this.#listenAddress())
+    this.#records.start()
   }
 
   async stop(): Promise<void> {
     this.#fence.stop()
+    this.#records.stop()
+    this.#retention.stop()
     const closed = this.#rpc.close()
     for (const client of this.#clients.values()) this.#cleanUp(client)
     await closed
@@ -347,6 +364,12 @@ export class Server implements Xlator {
       this.#fence.enforce()
       return
     }
+    const notice = dict?.size === 1 ? dict.getNumber(CLIENT_NOTICE) : undefined
+    if (admitted !== undefined && notice !== undefined && connection.open) {
+      this.#noticed(admitted.session, notice as ClientNotice)
+      call.reply({ ret: 0, errno: 0, dict: undefined })
+      return
+    }
     if (dict === undefined || connection.session !== undefined) {
       call.reply({ ret: -1, errno: Errno.EINVAL, dict: undefined })
       return
@@ -362,10 +385,13 @@ export class Server implements Xlator {
       call.reply({ ret: -1, errno: result.errno, dict: reply.setInt('child_up', 0) })
       return
     }
-    const taken = (): boolean => !connection.open || connection.session !== undefined
-    const { client } = result.session
+    const { client, token } = result.session
+    // A client's id is no secret, and would make this connection the owner of that client's locks.
+    const isImpostor = (): boolean => (this.#records.tokenOf(client) ?? token) !== token
+    const taken = (): boolean =>
+      !connection.open || connection.session !== undefined || isImpostor()
     // The same client has reconnected, so its old connection is dead: clean that up first.
-    for (let before; !taken() && (before = this.#predecessorOf(client)) !== undefined; ) {
+    for (let before; !taken() && (before = this.#predecessorOf(result.session)) !== undefined; ) {
       const { session } = before
       this.#cleanUp(before)
       if (session.client !== client) session.connection.close('the client has reconnected')
@@ -382,9 +408,11 @@ export class Server implements Xlator {
       tlsOf(this.#self.options, env.network),
     )
     this.#clients.set(client, result)
+    if (token !== undefined) this.#records.admitted(client, token)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
     const reply = setvolumeReply(graph.process.uuid, graph.volumeId)
     if (this.#behind.has(result.brick.child.name)) reply.setInt(BEHIND, 1)
+    if (token !== undefined) reply.setInt(KEEPS_STATE, Math.ceil(this.#retention.timeoutMs / 1000))
     call.reply({ ret: 0, errno: 0, dict: reply })
     if (version === this.#rulesVersion) return
     this.#fence.enforce()
@@ -393,11 +421,20 @@ export class Server implements Xlator {
     this.#authenticateAgain(result)
   }
 
+  #noticed(session: Session, notice: ClientNotice): void {
+    const { token } = session
+    session.notice = notice
+    if (notice !== ClientNotice.RECOVERED || token === undefined) return
+    this.#retention.release(token)
+    this.#records.recovered(token)
+  }
+
   /** The late requests of a connection that the client has dropped must not run after those of its next. */
-  #predecessorOf(client: string): Client | undefined {
+  #predecessorOf({ client, token }: Session): Client | undefined {
     const [prefix, number] = client.split(RECONNECTS)
     const isEarlier = ({ session }: Client): boolean =>
-      session.failoverMs > 0 &&
+      session.token === token &&
+      (session.failoverMs > 0 || token !== undefined) &&
       session.client.startsWith(`${prefix}${RECONNECTS}`) &&
       Number(session.client.split(RECONNECTS)[1]) < Number(number)
     return this.#clients.get(client) ?? [...this.#clients.values()].find(isEarlier)
@@ -423,29 +460,30 @@ export class Server implements Xlator {
   #disconnected(connection: ServerConnection): void {
     const client = connection.session as Client | undefined
     if (client === undefined) return
+    this.#recordAbsence(client.session)
     // A client that unmounts does not wait for its last post-ops. Dropping them would cause heals.
     const queued = this.#diskQueue?.drained(client.session)
     if (queued === undefined) this.#cleanUp(client)
     else void queued.then(() => this.#self.env.clock.after(0, () => this.#cleanUp(client)))
   }
 
-  /** Cleans up after a client: flushes and releases its fds, and drops its locks. */
+  #recordAbsence(session: Session): void {
+    if (session.token !== undefined)
+      this.#records.left(session.token, { forGood: hasLeftForGood(session) })
+  }
+
+  /** Drops a client's internal locks. Its fds and its applications' locks go to the retention. */
   #cleanUp(client: Client): void {
-    const { session, brick } = client
+    const { session } = client
     if (session.closed) return
     session.close()
+    this.#recordAbsence(session)
     this.#liveness.forget(session)
     session.connection.session = undefined
     this.#self.env.log.info('a client has disconnected', { client: session.client })
     session.whenIdle(() => {
       if (this.#clients.get(session.client) === client) this.#clients.delete(session.client)
-      const ctx = { ...ROOT_CTX, client: session.client }
-      for (const fd of session.fds.clear()) {
-        brick.child
-          .flush(ctx, { fd })
-          .catch(onBug(this.#self.env, 'a flush'))
-          .finally(() => fd.unref())
-      }
+      this.#retention.take(client)
     })
     this.#calls.dropLocks(session)
   }

@@ -13,7 +13,7 @@ import {
   ROOT_GFID,
   type Timer,
 } from '@ashlar/core'
-import { type Identity, passesFence } from '@ashlar/formats'
+import { type ClientNotice, type Identity, passesFence } from '@ashlar/formats'
 import type { ServerConnection } from '@ashlar/transport'
 import type { AnyProcedure, Credential } from '@ashlar/wire'
 import { priorityOf } from '../throttle.ts'
@@ -52,6 +52,9 @@ export class Session {
   readOnly = false
   /** Of the client's volfile. Undefined for GlusterFS's clients, and for Ashlar's up to 0.2.0. */
   brickGeneration: number | undefined
+  /** The secret by which a later connection proves to be the same client's. Never shown or logged. */
+  token: string | undefined
+  notice: ClientNotice | undefined
   /** Disconnects the client when its credentials expire. */
   expiry: Timer | undefined
   /** The name that the client claims for its credentials. It is not verified, and grants nothing. */

@@ -35,9 +35,12 @@ export const keepaliveOptions = defineOptions({
 })
 
 export function keepaliveOf(options: OptionValues<typeof keepaliveOptions>): KeepaliveOptions {
+  const unacknowledged = options['transport.tcp-user-timeout']
+  const idle = options['transport.socket.keepalive-time']
   return {
-    unacknowledged: options['transport.tcp-user-timeout'],
-    idle: options['transport.socket.keepalive-time'],
+    unacknowledged,
+    // Linux applies the timeout to an idle connection only after the first probe.
+    idle: unacknowledged === 0 ? idle : Math.min(idle, Math.ceil(unacknowledged / 2)),
     interval: options['transport.socket.keepalive-interval'],
     probes: options['transport.socket.keepalive-count'],
   }

@@ -139,7 +139,7 @@ export class SimulatedNetwork {
     else this.#states.set(linkName(one, other), state)
     for (const end of [...this.#ends]) {
       if (linkName(end.host, end.peer.host) !== linkName(one, other)) continue
-      if (state === 'cut') this.#reset(end, 'the link was cut')
+      if (state === 'cut') this.#reset(end, 'read ECONNRESET')
       else this.deliver(end)
     }
   }
@@ -154,7 +154,7 @@ export class SimulatedNetwork {
     for (const end of [...this.#ends]) {
       if (end.host !== host) continue
       end.arriving.length = 0
-      if (told) this.finish(end, 'died', 'reset by peer')
+      if (told) this.finish(end, 'died', 'read ECONNRESET')
       else {
         end.closed = true
         this.#ends.delete(end)
@@ -179,7 +179,7 @@ export class SimulatedNetwork {
     })
     if (this.state(from.host, peer.host) === 'silent') this.probe(from)
     // A rebooted machine does not know the connection, and resets it.
-    else if (peer.closed && this.#alive(peer.host)) this.#reset(from, 'reset by peer')
+    else if (peer.closed && this.#alive(peer.host)) this.#reset(from, 'read ECONNRESET')
   }
 
   /** Ends a connection from one side: the other hears of it after all that was sent. */
@@ -252,7 +252,7 @@ export class SimulatedNetwork {
       if (end.timeoutMs > timeoutMs) return
       const peerGone = !this.#alive(end.peer.host) || end.peer.closed
       if (peerGone || this.state(end.host, end.peer.host) === 'silent')
-        this.#reset(end, 'no answer to keepalives')
+        this.#reset(end, 'read ETIMEDOUT')
     })
   }
 

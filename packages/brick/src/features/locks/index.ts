@@ -4,7 +4,8 @@
  *   inodelk, entrylk   internal locks of client translators, in domains
  *   lk                 POSIX locks of applications: fcntl and flock
  *
- * A client's locks are released when it disconnects. Facts: xlators/features/locks/src.
+ * A client's internal locks are released when it disconnects, and its applications' with its fds. Facts:
+ * xlators/features/locks/src.
  */
 
 import {
@@ -40,16 +41,8 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import {
-  canonicalDomain,
-  LOCK_COPIED,
-  LOCK_FREEZE,
-  LOCK_MOVABLE,
-  LOCK_MOVED,
-  LOCK_TRANSFER_DOMAIN,
-  METADATA_START,
-} from '@ashlar/formats'
-import { BrickServices, type Hooks } from '../../services.ts'
+import { canonicalDomain, LOCK_TRANSFER_DOMAIN, METADATA_START } from '@ashlar/formats'
+import { BrickServices } from '../../services.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
 import { ClientLocks } from './client-locks.ts'
 import { addCounts, requestsCounts, withoutCounts } from './counts.ts'
@@ -58,7 +51,7 @@ import { dumpLocks } from './dump.ts'
 import { lockHolders } from './holders.ts'
 import { InodeLocks } from './inode-locks.ts'
 import { parseLockInfo, printLockInfo } from './lock-info.ts'
-import type { PosixLock } from './posix-locks.ts'
+import { describe, normalise, PosixRequests } from './posix-requests.ts'
 import { METADATA_SUFFIX, RANGE_END, type RangeLock } from './range-locks.ts'
 import { type DomainHolder, type Holder, holderOf, type Outcome, ownerOf } from './waiting.ts'
 
@@ -136,10 +129,9 @@ class Locks implements Xlator {
   /** When each lock's holder was last notified of contention. A reacquired lock starts afresh. */
   readonly #notified = new WeakMap<Holder, number>()
   readonly #drain: Drain
-  /** The fds of files that have migrated with their locks. A lock here would exclude no holder. */
-  readonly #leftBehind = new WeakSet<Fd>()
+  readonly #posix: PosixRequests
 
-  constructor(self: Self, hooks: Hooks) {
+  constructor(self: Self, { hooks, clients }: BrickServices) {
     this.#self = self
     this.#child = self.child
     this.#key = self.contextKey<InodeLocks>()
@@ -154,6 +146,14 @@ class Locks implements Xlator {
         return inode && this.#key.get(inode)
       },
       recall: (inode, lock) => self.notify(contentionEvent(inode, lock, undefined)),
+    })
+    this.#posix = new PosixRequests({
+      records: clients,
+      clients: this.#clients,
+      obtain: inode => this.#obtain(inode),
+      settle: locks => this.#settle(locks),
+      requestTransfer: (inode, client) =>
+        self.notify(contentionEvent(inode, { client, domain: LOCK_TRANSFER_DOMAIN }, undefined)),
     })
     hooks.locks = this.#drain
     hooks.lockHolders = () => lockHolders(this.#locked)
@@ -259,68 +259,8 @@ class Locks implements Xlator {
     return outcome === 0 ? { ok: true } : failure(outcome)
   }
 
-  async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
-    const { flock, fd, xdata } = args
-    const range = normalise(flock)
-    if (range === undefined || ctx.lkOwner === '') return failure(Errno.EINVAL)
-    const locks = this.#obtain(fd.inode)
-    const lock: PosixLock = {
-      ...holderOf(ctx),
-      ...range,
-      pid: flock.pid,
-      caller: ctx.pid,
-      write: flock.type === LockType.WRLCK,
-      fd: fd.serial,
-      movable: xdata?.has(LOCK_MOVABLE) === true,
-    }
-    const echo: Flock = { ...flock, lkOwner: ctx.lkOwner }
-    if (args.command === LockCommand.GETLK) {
-      const copiedTo = xdata?.getString(LOCK_COPIED)
-      if (copiedTo !== undefined) locks.posix.copied(lock, copiedTo)
-      const held = lock.movable === true ? locks.posix.immovable : locks.posix.conflict(lock)
-      return {
-        ok: true,
-        flock: held === undefined ? { ...echo, type: LockType.UNLCK } : describe(held),
-        // A GlusterFS client reopens a file on a reconnected brick only if the reply echoes the
-        // xdata of its lock query (`pl_lk`, posix.c; `afr_is_reopen_allowed`, afr-open.c).
-        xdata: args.xdata,
-      }
-    }
-    if (args.command !== LockCommand.SETLK && args.command !== LockCommand.SETLKW)
-      return failure(Errno.EOPNOTSUPP)
-    const destination = ctx.pid < 0 ? xdata?.getString(LOCK_FREEZE) : undefined
-    if (destination !== undefined) {
-      // A replica set unlocks after one brick's EAGAIN. That must not end the freeze on the others.
-      const done = flock.type === LockType.UNLCK || this.#freeze(locks, lock, destination)
-      return done ? { ok: true, flock: echo } : failure(Errno.EAGAIN)
-    }
-    if (flock.type === LockType.UNLCK) {
-      if (ctx.pid < 0 && xdata?.has(LOCK_MOVED) === true) {
-        for (const open of fd.inode.fds) this.#leftBehind.add(open)
-        locks.posix.refuse(({ movable }) => movable !== true, Errno.EREMOTE)
-      }
-      locks.posix.unlock(lock)
-      this.#settle(locks)
-      return { ok: true, flock: echo }
-    }
-    // After EREMOTE, distribute repeats the request on the file's new subvolume.
-    if (lock.movable !== true && this.#leftBehind.has(fd)) return failure(Errno.EREMOTE)
-    const refusal = this.#clients.refusal(ctx.client)
-    if (refusal !== undefined) return failure(refusal)
-    const outcome = locks.posix.acquire(lock, args.command === LockCommand.SETLKW)
-    const result = await this.#finish(locks, outcome)
-    return result.ok ? { ok: true, flock: echo } : result
-  }
-
-  /** Returns true if the destination has all locks. Otherwise notifies the holders of the others. */
-  #freeze(locks: InodeLocks, migrator: PosixLock, destination: string): boolean {
-    const uncopied = locks.posix.freeze(migrator, destination)
-    this.#settle(locks)
-    for (const client of new Set(uncopied?.map(lock => lock.client)))
-      this.#self.notify(
-        contentionEvent(locks.inode, { client, domain: LOCK_TRANSFER_DOMAIN }, undefined),
-      )
-    return uncopied?.length === 0
+  lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
+    return this.#posix.lk(ctx, args)
   }
 
   /** POSIX: closing any descriptor of a file drops the owner's locks on it. */
@@ -611,31 +551,9 @@ function contentionEvent(
     : { kind: 'entrylk-contention', gfid, domain, name, client }
 }
 
-/** The range of a flock; undefined when it begins before the file. */
-function normalise(flock: Flock): { start: bigint; end: bigint } | undefined {
-  let { start, len } = flock
-  if (len < 0n) {
-    start += len
-    len = -len
-  }
-  if (start < 0n) return undefined
-  return { start, end: len === 0n ? RANGE_END : start + len - 1n }
-}
-
-function describe(lock: PosixLock): Flock {
-  return {
-    type: lock.write ? LockType.WRLCK : LockType.RDLCK,
-    whence: 0,
-    start: lock.start,
-    len: lock.end === RANGE_END ? 0n : lock.end - lock.start + 1n,
-    pid: lock.pid,
-    lkOwner: lock.lkOwner,
-  }
-}
-
 export const locks = defineXlator({
   type: 'features/locks',
   options,
   services: BrickServices,
-  create: (self, { hooks }) => new Locks(self, hooks),
+  create: (self, services) => new Locks(self, services),
 })

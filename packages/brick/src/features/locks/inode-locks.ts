@@ -1,6 +1,6 @@
 /** InodeLocks: all locks on one inode, by kind and domain. */
 
-import { assert, type Ctx, type Inode } from '@ashlar/core'
+import { assert, type Ctx, Errno, type Inode } from '@ashlar/core'
 import { isDistributeDomain, isSetDomain } from '@ashlar/formats'
 import type { ClientLocks } from './client-locks.ts'
 import { ENTRY_RULES, type EntryLock } from './entry-locks.ts'
@@ -133,7 +133,8 @@ export class InodeLocks {
   dropClient(client: string): void {
     for (const locks of this.ranges.values()) locks.dropClient(client)
     for (const locks of this.entries.values()) locks.dropClient(client)
-    this.posix.drop(lock => lock.client === client)
+    this.posix.refuse(lock => lock.client === client, Errno.EAGAIN)
+    this.posix.drop(lock => lock.client === client && lock.claimant === undefined)
     this.#removals = this.#removals.filter(removal => {
       if (removal.client === client) removal.go(false)
       return removal.client !== client

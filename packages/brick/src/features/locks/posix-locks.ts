@@ -18,6 +18,8 @@ export interface PosixLock extends Holder {
   readonly caller: number
   /** Its client takes it along when the file migrates. */
   readonly movable?: boolean
+  /** See `LOCK_CLAIMANT`. Such a lock stays after a disconnect, for as long as its fd. */
+  readonly claimant?: string | undefined
 }
 
 /** The connection and fd to which locks are migrated. */
@@ -131,8 +133,10 @@ export class PosixLocks {
     }
     if (this.conflict(lock) === undefined) return this.#grantAtOnce(lock)
     if (!wait) return Errno.EAGAIN
-    // Release the owner's own locks in the range first, or two upgrading owners would deadlock.
-    if (this.#granted.some(held => held.owner === lock.owner && overlaps(held, lock))) {
+    if (lock.claimant !== undefined) {
+      if (this.#deadlocks(lock)) return Errno.EDEADLK
+    } else if (this.#granted.some(held => held.owner === lock.owner && overlaps(held, lock))) {
+      // Other clients also send flock's upgrades this way, which must give up the shared lock first.
       this.#cut(lock)
       this.#grantWaiting()
       if (this.conflict(lock) === undefined) return this.#grantAtOnce(lock)
@@ -140,6 +144,28 @@ export class PosixLocks {
     return new Promise(settle => {
       this.#waiting = [...this.#waiting, { lock, settle }]
     })
+  }
+
+  /**
+   * Grants a lock that the client's earlier connections may still have, and removes their conflicting
+   * ranges. It passes a freeze, which then waits for its copy. Returns whether they held all of it.
+   */
+  reclaim(lock: PosixLock, isEarlier: (client: string) => boolean): { wasKept: boolean } | Errno {
+    if (this.#granted.some(held => conflicts(held, lock) && !isEarlier(held.client)))
+      return Errno.EAGAIN
+    let uncovered = [lock]
+    const rest = this.#granted.flatMap(held => {
+      if (!isEarlier(held.client)) return [held]
+      const isOwn = held.lkOwner === lock.lkOwner
+      if (isOwn && (held.write || !lock.write))
+        uncovered = uncovered.flatMap(part => subtract(part, held))
+      return isOwn || conflicts(held, lock) ? subtract(held, lock) : [held]
+    })
+    if (rest.length + this.#waiting.length >= LOCKS_MAX) return Errno.ENOLCK
+    this.#granted = rest
+    this.#grantAtOnce(lock)
+    if (this.#freeze !== undefined) this.#freeze.uncopied = [...this.#freeze.uncopied, lock]
+    return { wasKept: uncovered.length === 0 }
   }
 
   /** Call after any change: updates the clients' lock counts. */
@@ -211,6 +237,20 @@ export class PosixLocks {
     this.#waiting = this.#waiting.filter(waiting => !matches(waiting.lock))
     for (const waiting of refused) waiting.settle(errno)
     return refused.length
+  }
+
+  /** True if `lock` would wait, directly or not, for an owner that waits for this one. */
+  #deadlocks(lock: PosixLock): boolean {
+    const awaited = new Set<string>()
+    const requests = [lock]
+    for (const request of requests) {
+      for (const held of this.#granted) {
+        if (awaited.has(held.owner) || !conflicts(held, request)) continue
+        awaited.add(held.owner)
+        requests.push(...this.blocked.filter(({ owner }) => owner === held.owner))
+      }
+    }
+    return awaited.has(lock.owner)
   }
 
   #thaw(): void {

@@ -22,6 +22,7 @@ import {
   UNSEALED_KEY,
 } from '@ashlar/core'
 import {
+  CREATOR_KEY,
   hasFlag,
   parseStartTime,
   parseState,
@@ -52,6 +53,8 @@ export interface WormFile {
   readonly state: RetentionState | undefined
   /** Geo-replication has created the file, and has neither sealed nor committed it. */
   readonly unsealed: boolean
+  /** The value of `CREATOR_KEY`. */
+  readonly createdBy?: Buffer | undefined
 }
 
 /** The state of an inode in memory. */
@@ -95,7 +98,17 @@ export class Files {
     const state = managed ? xdata.getBytes(STATE_KEY) : undefined
     const startTime = managed ? parseStartTime(xdata.getBytes(START_TIME_KEY)) : undefined
     const unsealed = state === undefined && xdata.has(UNSEALED_KEY)
-    return { ok: true, inode, stat, linkto, unsealed, startTime, state: state && parseState(state) }
+    const createdBy = xdata.getBytes(CREATOR_KEY)
+    return {
+      ok: true,
+      inode,
+      stat,
+      linkto,
+      unsealed,
+      createdBy,
+      startTime,
+      state: state && parseState(state),
+    }
   }
 
   /** Reads the file, and commits it or ends its retention if that is due. Needs the inode's mutex. */

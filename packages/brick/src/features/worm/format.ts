@@ -1,9 +1,10 @@
 /**
- * The xattrs of a file under retention. All are decimal text with a trailing NUL. The end of
+ * The xattrs of a file under retention. GlusterFS's are decimal text with a trailing NUL. The end of
  * retention is the file's atime. Facts: xlators/features/read-only/src/worm-helper.c.
  */
 
 export {
+  CREATOR_KEY,
   RETENTION_KEY as STATE_KEY,
   START_TIME_KEY,
   WORM_FILE_KEY,

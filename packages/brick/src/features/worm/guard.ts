@@ -1,5 +1,6 @@
 /** Runs or refuses the changes of ordinary clients: finds the inodes that a fop affects. */
 
+import { createHash } from 'node:crypto'
 import {
   type Change,
   type Ctx,
@@ -24,8 +25,9 @@ import {
   SetAttr,
   UNSEALED_KEY,
 } from '@ashlar/core'
+import type { ClientRecords } from '../../clients/client-records.ts'
 import { type Files, isMissing, isReceiver, type WormFile } from './files.ts'
-import { START_TIME_KEY, STATE_KEY, WORM_FILE_KEY } from './format.ts'
+import { CREATOR_KEY, START_TIME_KEY, WORM_FILE_KEY, WORM_KEYS } from './format.ts'
 import type { Run } from './healing.ts'
 import type { Self } from './options.ts'
 import { type Action, allows, allowsReceiver, isRetained, onlyChangelogs } from './rules.ts'
@@ -44,8 +46,10 @@ type Args = FopArgs[PlainFop]
 export class Guard {
   readonly #self: Self
   readonly #files: Files
+  readonly #clients: ClientRecords
 
-  constructor(self: Self, files: Files) {
+  constructor(self: Self, files: Files, clients: ClientRecords) {
+    this.#clients = clients
     this.#self = self
     this.#files = files
   }
@@ -100,6 +104,31 @@ export class Guard {
     creating = false,
   ): Promise<WormFile | Failure | undefined> {
     return this.#files.activity(inode).mutex.run(() => this.#decide(ctx, inode, action, creating))
+  }
+
+  /** The creator's fd keeps its right to write after a reconnect, a restart or a migration, until the commit. */
+  async reopenCreated(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
+    const { inode } = args.loc
+    const activity = this.#files.activity(inode)
+    const opened = await activity.mutex.run(async () => {
+      const file = await this.#files.read(inode)
+      if (!file?.ok || file.state !== undefined || (args.flags & OpenFlag.TRUNC) !== 0)
+        return undefined
+      if (file.createdBy === undefined || this.#markOf(ctx)?.equals(file.createdBy) !== true)
+        return undefined
+      const reply = await this.#self.child.open(ctx, args)
+      if (reply.ok) activity.creator = { fd: args.fd, client: ctx.client }
+      return reply
+    })
+    return opened ?? (await this.refuse(ctx, inode, DATA)) ?? this.#self.child.open(ctx, args)
+  }
+
+  /** A hash, because every client can read the xattr. */
+  #markOf({ client }: Ctx): Buffer | undefined {
+    const token = this.#clients.tokenOf(client)
+    return token === undefined
+      ? undefined
+      : createHash('sha256').update(token).digest().subarray(0, 16)
   }
 
   async refuse(ctx: Ctx, inode: Inode, action: Action): Promise<Failure | undefined> {
@@ -196,6 +225,8 @@ export class Guard {
   async #create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const { child, inodes } = this.#self
     const xdata = this.#stamped(ctx, args.xdata)
+    const mark = this.#markOf(ctx)
+    if (mark !== undefined) xdata.setBytes(CREATOR_KEY, mark)
     // storage/posix takes flags of 0 for O_RDWR | O_EXCL.
     const flags = args.flags === 0 ? 0 : args.flags | OpenFlag.EXCL
     const reply = await child.create(ctx, { ...args, flags, xdata })
@@ -223,7 +254,7 @@ export class Guard {
   /** The brick stores these keys together with the new file, so no crash leaves it unprotected. */
   #stamped(ctx: Ctx, given: Dict | undefined, manages = true): Dict {
     const xdata = given?.clone() ?? new Dict()
-    for (const key of [START_TIME_KEY, WORM_FILE_KEY, STATE_KEY, UNSEALED_KEY]) xdata.delete(key)
+    for (const key of [...WORM_KEYS, UNSEALED_KEY]) xdata.delete(key)
     if (manages && isReceiver(ctx)) xdata.setString(UNSEALED_KEY, '1')
     if (!manages || !this.#self.options['worm-file-level']) return xdata
     return xdata

@@ -21,6 +21,8 @@ import {
   SpecialPid,
   type Xlator,
 } from '@ashlar/core'
+import { REOPENS_CREATED } from '@ashlar/formats'
+import { BrickServices } from '../../services.ts'
 import { Files, isReceiver } from './files.ts'
 import { DATA, FILE_TIMES, Guard, keepingTimes, RELINK } from './guard.ts'
 import { healChange, type Run } from './healing.ts'
@@ -38,10 +40,10 @@ const EXEMPT_PIDS: ReadonlySet<number> = new Set([
   SpecialPid.ADD_REPLICA_MOUNT,
 ])
 
-function create(self: Self): Xlator {
+function create(self: Self, { clients }: BrickServices): Xlator {
   const { child, inodes } = self
   const files = new Files(self)
-  const guard = new Guard(self, files)
+  const guard = new Guard(self, files, clients)
   const receiving = new Receiving(self, files)
   const closing = new Set<Promise<unknown>>()
   let stopped = false
@@ -66,8 +68,10 @@ function create(self: Self): Xlator {
     // Refusing the open reports the error before write-behind can acknowledge a write.
     open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
       const { inode } = args.loc
-      if ((args.flags & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) !== 0 && guards(ctx))
+      if ((args.flags & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) !== 0 && guards(ctx)) {
+        if (args.xdata?.has(REOPENS_CREATED) === true) return guard.reopenCreated(ctx, args)
         return guard.refuse(ctx, inode, DATA).then(refused => refused ?? child.open(ctx, args))
+      }
       if (!setsTimes(ctx)) return child.open(ctx, args)
       return reading<'open'>(ctx, inode, own => child.open(own, args))
     },
@@ -127,4 +131,9 @@ function create(self: Self): Xlator {
   return { ...changing, ...xlator, start: reportRule, reconfigure: reportRule }
 }
 
-export const worm = defineXlator({ type: 'features/worm', options, create })
+export const worm = defineXlator({
+  type: 'features/worm',
+  options,
+  services: BrickServices,
+  create,
+})

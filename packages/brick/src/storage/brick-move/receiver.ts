@@ -15,6 +15,7 @@ import { type Begun, checkpointSchema, type Handlers, SessionError } from '../mi
 import { Destination } from '../mirror/destination.ts'
 import type { Brick } from '../posix/brick.ts'
 import { CARRIED_MARKER, unlinkedGfids } from '../posix/carried-files.ts'
+import { replaceClientFiles } from '../posix/client-files.ts'
 import { writeDurably } from '../posix/custody.ts'
 import { StateFile } from '../state-file.ts'
 import { DATA_KEY, INCOMING_MARKER, moveCall } from './protocol.ts'
@@ -80,11 +81,12 @@ export class Receiver {
       this.#saveMarker({ ...this.#marker, checkpoint })
       return true
     },
-    seal: () => {
+    seal: ({ clients = [] }) => {
       this.#session = undefined
       this.#destination.namespace.close()
       sys.rmSync(`${this.#brick.root}/${INCOMING_MARKER}`, { force: true })
       const { root } = this.#brick
+      replaceClientFiles(root, clients)
       if (unlinkedGfids(root).length > 0)
         sys.writeFileSync(`${root}/${CARRIED_MARKER}`, '', { mode: 0o600 })
       return this.#sync()
@@ -116,7 +118,7 @@ export class Receiver {
     this.#destination.namespace.open()
     this.#brick.handles.dropAllDirectories()
     const { root, handles, xattrs } = this.#brick
-    sys.rmSync(`${root}/${CARRIED_MARKER}`, { force: true })
+    this.#brick.carried.forget()
     for (const path of unlinkedGfids(root).map(gfid => handles.unlinkedPath(gfid))) {
       xattrs.forget(path)
       sys.rmSync(path)

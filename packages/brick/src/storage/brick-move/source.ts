@@ -117,7 +117,7 @@ export class Source {
         while (this.#gate.changing > 0) await delay(this.#clock, 1)
         await session.drain()
         if (!force) requireAllFiles(session)
-        await session.seal()
+        await session.seal(this.#storage.clients)
         if (this.#session !== session) return
         assert(this.#gate.changing === 0, 'a fop changes the source of a sealed move')
         assert(session.drained, 'a move is sealed with changes that are not copied')

@@ -103,7 +103,8 @@ export interface Commands {
   ]
   sync: [Nothing, true]
   /** Makes the copy durable and ends the session. */
-  seal: [Nothing, true]
+  /** `clients`: the connected ones, by token. They may reclaim their locks on the destination. */
+  seal: [{ readonly clients?: readonly (readonly [string, 'idle' | 'holder'])[] }, true]
 }
 
 export type CommandName = keyof Commands

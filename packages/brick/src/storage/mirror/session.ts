@@ -20,6 +20,7 @@ import {
   type Visit,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import type { ClientRecords } from '../../clients/client-records.ts'
 import type { Throttle } from '../../throttle.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import { isRegular } from '../posix/brick.ts'
@@ -191,10 +192,10 @@ export class Session {
   }
 
   /** The caller holds all fops. */
-  async seal(): Promise<void> {
+  async seal(clients: ClientRecords): Promise<void> {
     await this.drain()
     if (await this.copyIndices()) await sendUndoLog(this.#tree.root, this.#send)
-    await this.#send('seal', {})
+    await this.#send('seal', { clients: [...clients.present] })
   }
 
   /** Replaces the destination's heal indices. Returns true if it can take an undo log. */

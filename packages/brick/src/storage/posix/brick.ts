@@ -30,6 +30,7 @@ import { EC_CONFIG_KEY } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../throttle.ts'
 import { BatchSync } from './batch-sync.ts'
+import { CarriedFiles } from './carried-files.ts'
 import { ChangingName } from './changing-name.ts'
 import { Custody } from './custody.ts'
 import { Disk } from './disk/index.ts'
@@ -120,6 +121,7 @@ export class Brick extends Tree {
   readonly #dirty = new Map<Gfid, Inode>()
   readonly changing: ChangingName
   readonly custody: Custody
+  readonly carried: CarriedFiles = new CarriedFiles(this)
   readonly syncs: BatchSync
   readonly disk: Disk
   readonly throttle: Throttle

@@ -1,13 +1,14 @@
 /**
- * Files that are unlinked but open, and that a move has carried to this brick. A brick deletes such files
- * when it starts, but these wait for their clients to open them again.
+ * Files that were unlinked but open when the brick stopped, or that a move has carried to it. They wait for
+ * their clients to open them again.
  */
 
-import { type Gfid, parseGfid } from '@ashlar/core'
+import { type Gfid, type Inode, parseGfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
 import { releaseUnlinked } from './remove.ts'
 
+/** Left by a move. */
 export const CARRIED_MARKER = '.glusterfs/unlink/.carried'
 /** From the start of the brick. */
 export const CARRIED_MS = 300_000
@@ -20,13 +21,48 @@ export function unlinkedGfids(root: string): Gfid[] {
   return sys.readdirSync(`${root}/.glusterfs/unlink`).flatMap(name => parseGfid(name) ?? [])
 }
 
-/** Deletes those that no client has opened. */
-export function dropCarriedFiles(brick: Brick): void {
-  // A new move has removed the marker, and owns the files.
-  if (!hasCarriedFiles(brick.root)) return
-  for (const gfid of unlinkedGfids(brick.root)) {
-    const inode = brick.self.inodes.obtain(gfid)
-    if (brick.state(inode).openFds === 0) releaseUnlinked(brick, inode)
+export class CarriedFiles {
+  readonly #brick: Brick
+  readonly #waiting = new Set<Gfid>()
+  #keepsAll = false
+
+  constructor(brick: Brick) {
+    this.#brick = brick
   }
-  sys.rmSync(`${brick.root}/${CARRIED_MARKER}`)
+
+  /** Call at the start. Returns true if any file waits. */
+  adopt(): boolean {
+    const { root, custody } = this.#brick
+    for (const gfid of unlinkedGfids(root)) this.#waiting.add(gfid)
+    // Such a file may have lost writes, and the comparison with the other bricks finds only files with a name.
+    if (custody.lastStop === 'power-failure' && !hasCarriedFiles(root)) this.drop()
+    return this.#waiting.size > 0
+  }
+
+  /** The brick stops. The next process decides. */
+  keepAll(): void {
+    this.#keepsAll = true
+  }
+
+  /** True if the last close must not delete the file, because another client may open it again. */
+  keeps({ gfid }: Inode): boolean {
+    return this.#keepsAll || this.#waiting.has(gfid)
+  }
+
+  /** Ends the wait, and deletes the files that no client has opened. */
+  drop(): void {
+    const brick = this.#brick
+    if (this.#waiting.size === 0) return
+    for (const gfid of this.#waiting) {
+      const inode = brick.self.inodes.obtain(gfid)
+      if (brick.state(inode).openFds === 0) releaseUnlinked(brick, inode)
+    }
+    this.forget()
+  }
+
+  /** Also called when a new move begins, which owns the files. */
+  forget(): void {
+    this.#waiting.clear()
+    sys.rmSync(`${this.#brick.root}/${CARRIED_MARKER}`, { force: true })
+  }
 }

@@ -25,7 +25,6 @@ import {
 import * as sys from '@ashlar/sys'
 import type { BatchSync } from './batch-sync.ts'
 import { type Borrowed, type Brick, isRegular, notOpened } from './brick.ts'
-import { hasCarriedFiles } from './carried-files.ts'
 import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
@@ -88,8 +87,7 @@ export class DataPath {
     state.openFds = Math.max(0, state.openFds - 1)
     if (state.openFds > 0) return
     if (!state.unlinked) return this.#storeWrittenTimes(fd)
-    // After a move, another client may not have opened the file again yet.
-    if (!hasCarriedFiles(brick.root)) releaseUnlinked(brick, fd.inode)
+    if (!brick.carried.keeps(fd.inode)) releaseUnlinked(brick, fd.inode)
   }
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {

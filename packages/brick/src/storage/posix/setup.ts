@@ -7,6 +7,7 @@ import { Errno, errnoText, gfidText, gfidToBytes, parseGfid, ROOT_GFID } from '@
 import * as sys from '@ashlar/sys'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { hasCarriedFiles } from './carried-files.ts'
+import { clientFileNames } from './client-files.ts'
 import { CUSTODY_FILE } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
 import { Tree } from './tree.ts'
@@ -74,7 +75,7 @@ function setUp({ root, rootFd, xattrs, isRoot }: OpenedBrick): void {
   sys.umask(0)
   makeDirectories(root, isRoot)
   makeRootHandle(root, rootFd)
-  if (!hasCarriedFiles(root)) emptyUnlinked(root)
+  if (!hasCarriedFiles(root) && clientFileNames(root).length === 0) emptyUnlinked(root)
 }
 
 function checkVolumeId(xattrs: XattrSpace, root: string, volumeId: string | undefined): void {
@@ -148,7 +149,7 @@ function makeRootHandle(root: string, rootFd: number): void {
   }
 }
 
-/** Deletes the files that were unlinked but open when the brick last stopped. */
+/** Deletes the files that were unlinked but open when the brick last stopped. No client will return for them. */
 function emptyUnlinked(root: string): void {
   removeEntries(`${root}/.glusterfs/unlink`, [CUSTODY_FILE, UNDO_LOG_NAME])
 }

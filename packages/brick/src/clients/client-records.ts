@@ -1,0 +1,180 @@
+/**
+ * ClientRecords: what a brick knows of its clients across their connections and its own restarts. It
+ * tells a returning client whether another can have held its locks. The README of
+ * xlators/src/cluster/shared/posix-locks has the design.
+ */
+
+import type { Clock, Errno, Gfid, Timer } from '@ashlar/core'
+import { GrantHistory, type LockedRange } from './grant-history.ts'
+
+/** After its start, a brick waits at most this long for the clients that had locks. */
+const GRACE_MS = 10_000
+/** A power failure closes no connection, and a client can need 20 s to find that out. */
+const GRACE_AFTER_POWER_FAILURE_MS = 30_000
+/** Beyond this, the client that left first is forgotten. */
+const AWAY_MAX = 1024
+
+/** `holder`: the client has had a lock since it last recovered. */
+export type StoredClient = 'idle' | 'holder'
+
+/** A stored client has been connected whenever the brick has granted a lock since it last recovered. */
+export interface ClientStore {
+  /** By token, as of the brick's start. */
+  readonly found: ReadonlyMap<string, StoredClient>
+  readonly hasLostPower: boolean
+  set(token: string, state: StoredClient | undefined): void
+  /** Makes new holders and removals durable; undefined if they are. Only a removal can cause an errno. */
+  sync(): Promise<Errno> | undefined
+  /** The brick stops, and its clients will return to the next process. */
+  close(): void
+}
+
+export class ClientRecords {
+  readonly #clock: Clock
+  readonly #history = new GrantHistory()
+  #store: ClientStore | undefined
+  /** By `Ctx.client`, while the brick has any state of that connection. */
+  readonly #tokens = new Map<string, string>()
+  /** The clients that are connected and have recovered. */
+  readonly #present = new Map<string, StoredClient>()
+  /** The others, each with the serial number of the last grant before it left. */
+  readonly #away = new Map<string, number>()
+  readonly #storedAway = new Set<string>()
+  readonly #reclaiming = new Set<string>()
+  /** The holders for which the grace period lasts. */
+  readonly #awaited = new Set<string>()
+  #grace: { readonly over: Promise<void>; readonly end: () => void } | undefined
+  #graceTimer: Timer | undefined
+  #stopped = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Without a store, the brick knows no client after a restart. */
+  open(store: ClientStore): void {
+    this.#store = store
+    for (const [token, state] of store.found) {
+      this.#markAway(token)
+      if (state === 'holder') this.#awaited.add(token)
+    }
+    if (this.#awaited.size === 0) return
+    let end = (): void => {}
+    const over = new Promise<void>(resolve => (end = resolve))
+    this.#grace = { over, end }
+  }
+
+  /** Call when clients can connect. */
+  start(): void {
+    const ms = this.#store?.hasLostPower === true ? GRACE_AFTER_POWER_FAILURE_MS : GRACE_MS
+    if (this.#grace !== undefined) this.#graceTimer = this.#clock.after(ms, () => this.#endGrace())
+  }
+
+  /** From now on no lock may be granted: the release of one client's locks would pass them to the next. */
+  stop(): void {
+    this.#stopped = true
+    this.#store?.close()
+    this.#endGrace()
+  }
+
+  get stopped(): boolean {
+    return this.#stopped
+  }
+
+  /** Resolves when the grace period ends; undefined outside it. */
+  get grace(): Promise<void> | undefined {
+    return this.#grace?.over
+  }
+
+  /** The clients that are connected, by token. */
+  get present(): ReadonlyMap<string, StoredClient> {
+    return this.#present
+  }
+
+  tokenOf(client: string): string | undefined {
+    return this.#tokens.get(client)
+  }
+
+  /** True for two connections of one client. */
+  isPredecessor(earlier: string, client: string): boolean {
+    const token = this.#tokens.get(client)
+    return earlier !== client && token !== undefined && this.#tokens.get(earlier) === token
+  }
+
+  admitted(client: string, token: string): void {
+    this.#tokens.set(client, token)
+  }
+
+  /** The connection has no files or locks left. */
+  forget(client: string): void {
+    this.#tokens.delete(client)
+  }
+
+  /** The client has reclaimed all that it could. */
+  recovered(token: string): void {
+    if (this.#present.has(token)) return
+    this.#endAbsence(token)
+    this.#setPresent(token, this.#reclaiming.delete(token) ? 'holder' : 'idle')
+    if (this.#awaited.delete(token) && this.#awaited.size === 0) this.#endGrace()
+  }
+
+  left(token: string, { forGood }: { forGood: boolean }): void {
+    this.#reclaiming.delete(token)
+    if (this.#stopped || !this.#present.delete(token)) return
+    if (forGood) this.#store?.set(token, undefined)
+    else this.#markAway(token)
+  }
+
+  /** True if no lock that conflicts with `lock` has been granted while the client was away. */
+  isUnbroken(client: string, gfid: Gfid, lock: LockedRange): boolean {
+    const since = this.#away.get(this.#tokens.get(client) ?? '')
+    return since !== undefined && !this.#history.mayConflict(since, gfid, lock)
+  }
+
+  /** A reclaim can be part of no new holder's quorum, so the history omits it. */
+  reclaimed(client: string): void {
+    const token = this.#tokens.get(client)
+    if (token === undefined) return
+    if (this.#present.has(token)) this.#markHolder(token)
+    else this.#reclaiming.add(token)
+  }
+
+  /** Records a new lock. The client must not learn of it before the result has resolved to 0. */
+  granted(client: string, gfid: Gfid, lock: LockedRange): Promise<Errno> | undefined {
+    if (this.#away.size > 0) this.#history.add(gfid, lock)
+    for (const token of this.#storedAway) this.#store?.set(token, undefined)
+    this.#storedAway.clear()
+    this.#markHolder(this.#tokens.get(client) ?? '')
+    return this.#store?.sync()
+  }
+
+  #markHolder(token: string): void {
+    if (this.#present.get(token) === 'idle') this.#setPresent(token, 'holder')
+  }
+
+  #setPresent(token: string, state: StoredClient): void {
+    this.#present.set(token, state)
+    this.#store?.set(token, state)
+  }
+
+  #markAway(token: string): void {
+    this.#away.set(token, this.#history.serial)
+    this.#storedAway.add(token)
+    if (this.#away.size <= AWAY_MAX) return
+    const oldest = this.#away.keys().next().value as string
+    this.#endAbsence(oldest)
+    this.#store?.set(oldest, undefined)
+  }
+
+  #endAbsence(token: string): void {
+    this.#away.delete(token)
+    this.#storedAway.delete(token)
+    if (this.#away.size === 0) this.#history.clear()
+  }
+
+  #endGrace(): void {
+    this.#graceTimer?.cancel()
+    this.#grace?.end()
+    this.#grace = undefined
+  }
+}

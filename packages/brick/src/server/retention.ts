@@ -1,0 +1,122 @@
+/**
+ * Retention: keeps the open files of a disconnected client, and with them its applications' locks, until it has
+ * recovered on its next connection. That connection opens and locks the files again, so no fd changes hands.
+ */
+
+import {
+  DEFAULT_KEEPALIVE,
+  type Fd,
+  onBug,
+  ROOT_CTX,
+  type Timer,
+  type XlatorSelf,
+} from '@ashlar/core'
+import { ClientNotice } from '@ashlar/formats'
+import type { ClientRecords } from '../clients/client-records.ts'
+import type { Client } from './calls.ts'
+import type { FilesShare } from './fd-table.ts'
+import type { ServerOptions } from './options.ts'
+import type { Session } from './session.ts'
+
+/** A reset without notice usually means that the process has died. Otherwise it reconnects within this time. */
+const AFTER_RESET_MS = 2000
+
+interface Kept extends Client {
+  readonly fds: readonly Fd[]
+  readonly timers: Timer[]
+}
+
+/** True if the client's process has ended, or has no use for its state. */
+export function hasLeftForGood({ token, notice, connection }: Session): boolean {
+  if (token === undefined || notice === ClientNotice.LEAVING) return true
+  return notice !== ClientNotice.RETURNING && connection.ending === 'closed-by-peer'
+}
+
+export class Retention {
+  readonly #self: XlatorSelf<ServerOptions>
+  readonly #records: ClientRecords
+  readonly #share: FilesShare
+  readonly #kept = new Set<Kept>()
+
+  /** `share` limits the files of all disconnected clients. A client whose files do not fit loses them. */
+  constructor(self: XlatorSelf<ServerOptions>, records: ClientRecords, share: FilesShare) {
+    this.#self = self
+    this.#records = records
+    this.#share = share
+  }
+
+  get timeoutMs(): number {
+    return (
+      (this.#self.options['transport.tcp-user-timeout'] || DEFAULT_KEEPALIVE.unacknowledged) * 1000
+    )
+  }
+
+  /** Takes the fds of a closed session, none of whose fops is running. */
+  take(client: Client): void {
+    const { session } = client
+    const all = session.fds.clear()
+    const files = all.filter(({ inode }) => !inode.isDirectory)
+    const keeps =
+      !hasLeftForGood(session) && !this.#records.stopped && files.length <= this.#share.left
+    if (!keeps || files.length === 0) {
+      this.#close(client, all)
+      this.#records.forget(session.client)
+      return
+    }
+    const { clock } = this.#self.env
+    const { timeoutMs } = this
+    const kept: Kept = { ...client, fds: files, timers: [] }
+    kept.timers.push(
+      clock.after(locksMs(session, timeoutMs), () => this.#unlock(kept)),
+      clock.after(timeoutMs, () => this.#release(kept)),
+    )
+    this.#kept.add(kept)
+    this.#share.take(files.length)
+    this.#close(
+      client,
+      all.filter(({ inode }) => inode.isDirectory),
+    )
+  }
+
+  /** Releases what the client's earlier connections have left. */
+  release(token: string): void {
+    for (const kept of this.#kept) if (kept.session.token === token) this.#release(kept)
+  }
+
+  stop(): void {
+    for (const kept of this.#kept) this.#release(kept)
+  }
+
+  #release(kept: Kept): void {
+    for (const timer of kept.timers) timer.cancel()
+    this.#kept.delete(kept)
+    this.#share.give(kept.fds.length)
+    this.#close(kept, kept.fds)
+    this.#records.forget(kept.session.client)
+  }
+
+  #unlock(kept: Kept): void {
+    this.#close(
+      kept,
+      kept.fds.map(fd => fd.ref()),
+    )
+  }
+
+  /** A flush without an owner releases all locks of its fd. */
+  #close({ session, brick }: Client, fds: readonly Fd[]): void {
+    const ctx = { ...ROOT_CTX, client: session.client }
+    for (const fd of fds) {
+      brick.child
+        .flush(ctx, { fd })
+        .catch(onBug(this.#self.env, 'a flush'))
+        .finally(() => fd.unref())
+    }
+  }
+}
+
+/** How long the locks stay, so that they end `timeoutMs` after the brick has last heard of the client. */
+function locksMs({ notice, connection }: Session, timeoutMs: number): number {
+  if (connection.ending === 'timed-out') return Math.max(0, timeoutMs - connection.timeoutMs)
+  const mayBeDead = connection.ending === 'reset' && notice !== ClientNotice.RETURNING
+  return mayBeDead ? Math.min(AFTER_RESET_MS, timeoutMs) : timeoutMs
+}
