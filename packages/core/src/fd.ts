@@ -5,6 +5,7 @@
 
 import { assert } from './assert.ts'
 import type { Inode } from './inode.ts'
+import type { LockGuard } from './lock-guard.ts'
 
 /** In the xdata of a nameless lookup: succeed for a file that is unlinked but still open. */
 export const UNLINKED_LOOKUP = 'unlinked-lookup'
@@ -23,6 +24,12 @@ export class Fd {
   readonly serial = ++serial
   /** By translator slot (`Graph` numbers them). Use a `ContextKey`. */
   readonly contexts: unknown[] = []
+  /** A brick has created the file through this fd. */
+  hasCreated = false
+  /** One for each set that holds POSIX locks through this fd. There are two while the file migrates. */
+  lockGuards: Set<LockGuard> | undefined = undefined
+  /** Another program may have held one of its locks. Its writes, syncs and locks fail from then on. */
+  lockLost = false
   #references = 1
   #onRelease: ((fd: Fd) => void) | undefined
 

@@ -491,12 +491,11 @@ export interface FopArgs {
    */
   readdirp: OnFd & { readonly size: number; readonly offset: bigint }
   /**
-   * POSIX record lock, owned by `flock.lkOwner` and released by its flush or a disconnect. SETLK
-   * fails with EAGAIN on a conflict; SETLKW waits; GETLK returns the conflicting lock or UNLCK.
-   * Cluster: lock the children in order, and roll back if too few grant it. `whenBack`: other
-   * bricks have granted the lock, so a brick that is down acquires it when it reconnects.
+   * POSIX record lock, owned by `flock.lkOwner` and released by its flush. SETLK fails with EAGAIN
+   * on a conflict; SETLKW waits, or fails with EDEADLK; GETLK returns the conflicting lock or UNLCK.
+   * A request that fails leaves the owner's locks as they were.
    */
-  lk: OnFd & { readonly command: number; readonly flock: Flock; readonly whenBack?: boolean }
+  lk: OnFd & { readonly command: number; readonly flock: Flock }
   /**
    * Internal byte-range lock in `domain`, owned by the connection and `ctx.lkOwner`, and released
    * by an unlock or a disconnect. SETLK fails with EAGAIN on a conflict. Cluster: block on children

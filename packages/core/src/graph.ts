@@ -359,6 +359,7 @@ function makeEdge(child: Node, index: number): Subvolume {
     leaves: leafNames(child),
     capabilities: bindCapabilities(child),
     brickLink: child.xlator.brickLink,
+    lockLink: child.xlator.lockLink,
   }
   for (const fop of FOP_NAMES) edge[fop] = bind(child, fop)
   const stepwise: Subvolume['compound'] = (ctx, { steps }) => runSteps(subvolume, ctx, steps)

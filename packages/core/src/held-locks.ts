@@ -1,7 +1,4 @@
-/**
- * HeldLocks: the POSIX locks granted through one fd, recorded so that they can be reacquired. A
- * brick drops a client's locks with its connection, and a graph switch creates new connections.
- */
+/** HeldLocks: a record of granted POSIX locks, from which they can be requested again. */
 
 import { extensionKey, OF_OWN_LOCKS } from './extension-keys.ts'
 import { type Flock, LockType } from './fops.ts'
@@ -21,15 +18,16 @@ export const ONLY_GRANTED = extensionKey('only-granted', OF_OWN_LOCKS)
 /** End of a range that goes to the end of the file. */
 const END = (1n << 63n) - 1n
 
-interface Range {
-  readonly flock: Flock
+interface Range<L> {
+  readonly flock: L
   readonly start: bigint
   /** Exclusive. */
   readonly end: bigint
 }
 
-export class HeldLocks {
-  #ranges: Range[] = []
+/** The parts of a split lock keep the further fields of `L`. */
+export class HeldLocks<L extends Flock = Flock> {
+  #ranges: Range<L>[] = []
 
   get size(): number {
     return this.#ranges.length
@@ -38,10 +36,10 @@ export class HeldLocks {
   /**
    * Records a granted request: a lock replaces the owner's overlapping ranges; UNLCK removes them.
    */
-  granted(flock: Flock): void {
+  granted(flock: L): void {
     const start = flock.start
     const end = flock.len === 0n ? END : start + flock.len
-    const kept: Range[] = []
+    const kept: Range<L>[] = []
     for (const range of this.#ranges) {
       const apart = range.end <= start || range.start >= end
       if (apart || range.flock.lkOwner !== flock.lkOwner) {
@@ -60,23 +58,44 @@ export class HeldLocks {
     this.#ranges = this.#ranges.filter(range => range.flock.lkOwner !== lkOwner)
   }
 
-  /** True if a lock returned by `locks` is still held unchanged. */
-  has(flock: Flock): boolean {
-    return this.locks().some(
-      each =>
-        each.lkOwner === flock.lkOwner &&
-        each.type === flock.type &&
-        each.start === flock.start &&
-        each.len === flock.len,
-    )
+  remove(matches: (flock: L) => boolean): void {
+    this.#ranges = this.#ranges.filter(range => !matches(range.flock))
   }
 
   /** The locks to reacquire. */
-  locks(): Flock[] {
+  locks(): L[] {
     return this.#ranges.map(({ flock, start, end }) => ({
       ...flock,
       start,
       len: end === END ? 0n : end - start,
     }))
+  }
+}
+
+/** The locks of the range's owner that overlap it. */
+export function overlappingLocks<L extends Flock>(held: readonly L[], range: Flock): L[] {
+  const precedes = (one: Flock, other: Flock): boolean =>
+    one.len !== 0n && one.start + one.len <= other.start
+  return held.filter(
+    lock => lock.lkOwner === range.lkOwner && !precedes(lock, range) && !precedes(range, lock),
+  )
+}
+
+/** The parts of `range` on which its owner has no lock. */
+export function unheldParts(held: readonly Flock[], range: Flock): Flock[] {
+  const parts = new HeldLocks()
+  parts.granted(range)
+  for (const lock of held) parts.granted({ ...lock, type: LockType.UNLCK })
+  return parts.locks()
+}
+
+/** What undoes the grant of `range` to an owner that had `held`: locks to request again, and unlocks. */
+export function undoOfGrant<L extends Flock>(
+  held: readonly L[],
+  range: Flock,
+): { replaced: L[]; unlocks: Flock[] } {
+  return {
+    replaced: overlappingLocks(held, range).filter(({ type }) => type !== range.type),
+    unlocks: unheldParts(held, range).map(part => ({ ...part, type: LockType.UNLCK })),
   }
 }

@@ -17,6 +17,7 @@ import type { Gfid } from './gfid.ts'
 import type { Graph } from './graph.ts'
 import type { Iatt } from './iatt.ts'
 import type { Inode, InodeTable } from './inode.ts'
+import type { LockLink } from './lock-guard.ts'
 import type { OptionSchema, OptionValues } from './options.ts'
 
 /** The upcall for a change by another client (rpc/xdr/src/glusterfs3-xdr.x). */
@@ -116,6 +117,7 @@ export interface Subvolume extends Fops {
   capabilities(): Capabilities
   /** Set if the child is a protocol/client. */
   readonly brickLink?: BrickLink | undefined
+  readonly lockLink?: LockLink | undefined
 }
 
 /** A translator instance. Every member is optional; an absent fop passes through. */
@@ -145,6 +147,7 @@ export interface Xlator extends Partial<Fops> {
   /** A brick's client loses the locks of replicate and disperse. It keeps its fds and other locks. */
   clientFenced?(client: string): void
   readonly brickLink?: BrickLink
+  readonly lockLink?: LockLink
   /** Handlers for the process and glusterd, by name. host/src/controls.ts has their types. */
   readonly control?: object
   /** State for a statedump. */

@@ -142,6 +142,10 @@ export class FileTable {
     this.#change(node, locks => locks.granted(locks === file.locks ? flock : unlock))
   }
 
+  locksOn(node: Node): Flock[] {
+    return [...(this.#locking.get(node) ?? [])].flatMap(({ locks }) => locks.locks())
+  }
+
   /** Closing any fd of a node releases all of the owner's locks on it. */
   closed(node: Node, lkOwner: string): void {
     this.#change(node, locks => locks.closed(lkOwner))

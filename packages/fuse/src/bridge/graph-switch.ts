@@ -146,13 +146,20 @@ async function reopenWithLocks(
   old?: Graph,
 ): Promise<Fd | Failure> {
   const fd = await reopen(state, file)
-  if ('ok' in fd || file.locks.size === 0) return fd
+  if (!dependsOnLocks(file)) return fd
+  // The locks end with the old graph, and a rival may hold them before the bricks are back.
+  if ('ok' in fd) return fd.errno === Errno.ENOTCONN ? failure(Errno.ENOLCK) : fd
   const info = old === undefined ? undefined : await readLockInfo(old, file)
   if (Buffer.isBuffer(info)) await moveLocks(state, fd, info)
   const problem = info !== undefined && 'ok' in info ? info : await requestLocks(state, file, fd)
   if (problem === undefined) return fd
   fd.unref()
-  return problem
+  return problem.errno === Errno.ENOTCONN ? failure(Errno.ENOLCK) : problem
+}
+
+/** True if the file has locks, or has lost one. */
+export function dependsOnLocks({ locks, fd }: OpenFile): boolean {
+  return locks.size > 0 || fd.lockLost
 }
 
 export async function reopen(state: BridgeState, file: OpenFile): Promise<Fd | Failure> {
@@ -180,17 +187,20 @@ export async function reopen(state: BridgeState, file: OpenFile): Promise<Fd | F
 }
 
 /**
- * The value with which another connection claims the file's locks; a failure if they were lost earlier.
+ * The value with which another connection claims the file's locks; a failure unless they are known to hold.
  * From now on `old` does not restore them after a reconnect.
  */
 export async function readLockInfo(
   old: Graph,
   { fd }: OpenFile,
 ): Promise<Buffer | Failure | undefined> {
+  if (fd.lockLost) return failure(Errno.EBADFD)
   if (fd.anonymous) return undefined
   const reply = await old.top.fgetxattr(ROOT_CTX, { fd, name: LOCK_INFO })
   if (reply.ok) return reply.dict.getBytes(LOCK_INFO)
-  return reply.errno === Errno.EBADFD ? reply : undefined
+  return reply.errno === Errno.EBADFD || reply.errno === Errno.ENOTCONN
+    ? failure(Errno.EBADFD)
+    : undefined
 }
 
 /** Migrates the locks of `readLockInfo` to the new connections. `requestLocks` detects a failure. */

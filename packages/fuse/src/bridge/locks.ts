@@ -1,6 +1,6 @@
 /** POSIX locks and flock, including blocking requests and their cancellation. */
 
-import { Errno, failure, type Flock, LockCommand, LockType } from '@ashlar/core'
+import { Errno, failure, type Flock, LockCommand, LockType, undoOfGrant } from '@ashlar/core'
 import { LK_FLOCK, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { INTERRUPT_IN, LK_IN, LK_OUT } from '../protocol/table.ts'
 import type { OpenFile } from './files.ts'
@@ -13,6 +13,7 @@ const OFFSET_MAX = 0x7fff_ffff_ffff_ffffn
 interface LockRequest {
   readonly file: OpenFile
   readonly flock: Flock
+  readonly isFlock: boolean
 }
 
 function takeLock(state: BridgeState, request: Request): LockRequest | undefined {
@@ -23,6 +24,7 @@ function takeLock(state: BridgeState, request: Request): LockRequest | undefined
   const whole = (lkFlags & LK_FLOCK) !== 0
   return {
     file,
+    isFlock: whole,
     flock: {
       type,
       whence: 0,
@@ -121,7 +123,9 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
   }
   state.waiting.set(request.unique, waiting)
   let outcome = await waitForLock(state, request, wanted, waiting)
-  while (outcome === 'switched') {
+  while (outcome === 'switched' || (outcome === Errno.EDEADLK && wanted.isFlock)) {
+    // flock(2) has no EDEADLK: a conversion gives up the old lock before it waits.
+    if (outcome !== 'switched') await unlockAll(state, request, file, flock.lkOwner)
     await state.moved
     if (file.reopenState !== 'open')
       outcome = file.reopenState === 'disconnected' ? Errno.ENOTCONN : Errno.EBADF
@@ -166,11 +170,13 @@ async function waitForLock(
     fd.unref()
     return reply.ok ? undefined : reply.errno
   }
-  // The request was cancelled: release the lock if it is granted later.
+  // The request was cancelled: undo a later grant.
   void granted.then(async late => {
     if (late.ok) {
-      const undo = { fd, command: LockCommand.SETLK, flock: { ...flock, type: LockType.UNLCK } }
-      await graph.top.lk({ ...ctx, signal: new AbortController().signal }, undo)
+      const { replaced, unlocks } = undoOfGrant(state.files.locksOn(file.node), flock)
+      const undoing = { ...ctx, signal: undefined }
+      for (const part of [...replaced, ...unlocks])
+        await graph.top.lk(undoing, { fd, command: LockCommand.SETLK, flock: part })
     }
     fd.unref()
   })

@@ -1,6 +1,5 @@
 /** A simulated volume for a directed test, which chooses every fault and call itself. */
 
-import { type Fd, LockCommand, LockType, type Reply } from '@ashlar/core'
 import { changed, leafCount } from '@ashlar/glusterd/volumes'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
 import type { Plan } from './plan.ts'
@@ -63,15 +62,4 @@ export class DirectedVolume {
       await this.pass(10_000)
     }
   }
-}
-
-/** Requests an application's lock on the whole file. */
-export function lockFile(
-  { name, volume }: SimulatedClient,
-  fd: Fd,
-  type: keyof typeof LockType,
-  command: keyof typeof LockCommand = 'SETLK',
-): Promise<Reply<'lk'>> {
-  const flock = { type: LockType[type], whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: name }
-  return volume.top.lk(volume.ctx, { fd, command: LockCommand[command], flock })
 }

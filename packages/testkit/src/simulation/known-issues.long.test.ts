@@ -4,11 +4,10 @@
  */
 
 import { SECTOR_BYTES } from '@ashlar/sys/model'
-import { Errno } from '@ashlar/core'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { SimulatedCluster } from './cluster.ts'
-import { DirectedVolume, lockFile } from './directed.ts'
+import { DirectedVolume } from './directed.ts'
 import { KnownFault } from './oracle/known-faults.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { differences, rootOf } from './stored.ts'
@@ -132,47 +131,16 @@ async function twoClients(plan = REPLICATED) {
   const clients = [rig.client(0), rig.client(1)]
   await rig.finish(clients[0].volume.write('/f', OLD))
   const fds = await rig.finish(Promise.all(clients.map(({ volume }) => volume.open('/f'))))
-  const lock = (who, type, command?) => lockFile(clients[who], fds[who], type, command)
-  const both = (type, command?) =>
-    rig.finish(Promise.all([0, 1].map(who => lock(who, type, command))))
-  return { rig, clients, fds, lock, both }
+  return { rig, clients, fds }
 }
-
-knownFault(KnownFault.LOST_LOCK, false, async () => {
-  const { rig, lock } = await twoClients()
-  good(await rig.finish(lock(0, 'WRLCK')))
-  let isGranted = false
-  void lock(1, 'WRLCK', 'SETLKW').then(({ ok }) => (isGranted = ok))
-  for (const index of BRICKS) {
-    rig.cluster.network.set('client-0', `brick-${index}`, 'cut')
-    await rig.pass(6000)
-    rig.cluster.network.set('client-0', `brick-${index}`, 'good')
-    await rig.pass(10_000)
-  }
-  return isGranted
-})
-
-knownFault(KnownFault.BOTH_REFUSED, [1], async () => {
-  const { both } = await twoClients()
-  const winners = new Set<number>()
-  for (let round = 0; round < 100; round++) {
-    winners.add((await both('WRLCK')).filter(({ ok }) => ok).length)
-    await both('UNLCK')
-  }
-  return [...winners]
-})
-
-knownFault(KnownFault.UPGRADE, Errno.EDEADLK, async () => {
-  const { rig, lock, both } = await twoClients()
-  await both('RDLCK')
-  const upgrades = Promise.race([0, 1].map(who => lock(who, 'WRLCK', 'SETLKW')))
-  return rig.finish(upgrades).then(errnoOf, () => 'both wait')
-})
 
 knownFault(KnownFault.DELETED_FILE, 0, async () => {
   const { rig, clients, fds } = await twoClients()
   good(await rig.finish(clients[1].volume.unlink('/f')))
-  await rig.restartInTurn()
+  for (const index of BRICKS) {
+    await rig.finish(rig.cluster.replaceBrick(index))
+    await rig.pass(20_000)
+  }
   return errnoOf(await rig.finish(clients[0].volume.writeFd(fds[0], NEW)))
 })
 

@@ -333,6 +333,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
               data: cells.encode(lkOwner, first, count),
               flags: 0,
             })
+          if (rng.chance(0.5)) await top.fsync(ctx, { fd, datasync: true })
         }
         await request(LockType.UNLCK, false)
       })

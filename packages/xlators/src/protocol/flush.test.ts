@@ -122,9 +122,11 @@ describe('closing a file', () => {
     const third = { ...other.ctx, lkOwner: 'third' }
     good(await other.top.lk(third, { fd: holder, command: LockCommand.SETLK, flock }))
     const [first, second] = [await volume.open('/f'), await volume.open('/f')]
+    network.take()
     const waiting = volume.top.lk(one, {
       ...{ fd: first, command: LockCommand.SETLKW, flock: { ...flock, lkOwner: 'owner-1' } },
     })
+    await until('the request', UP_MS, () => network.take().some(({ name }) => name === 'LK'))
     expect(await flushes(second, two)).toBe(true)
     good(
       await other.top.lk(third, {
@@ -155,7 +157,7 @@ describe('closing a file', () => {
     second.unref()
   })
 
-  test('that was opened and locked in one request sends a flush', async () => {
+  test('that was opened and locked in one compound sends a flush', async () => {
     const loc = await volume.loc('/f')
     const fd = volume.graph.openFd(loc.inode, { flags: OpenFlag.RDWR, pid: 1 })
     const flock = {
@@ -176,7 +178,7 @@ describe('closing a file', () => {
       }),
     )
     expect(reply.replies.map(each => each.ok)).toEqual([true, true])
-    expect(network.take().map(call => call.name)).toEqual(['COMPOUND(OPEN LK)'])
+    expect(network.take().map(call => call.name)).toEqual(['OPEN', 'LK'])
     fd.bind()
     expect(await isUnlocked()).toBe(false)
     expect(await flushes(fd, one)).toBe(true)

@@ -1,7 +1,7 @@
 /** When a brick hears that a file is closed. */
 
 import { locks } from '@ashlar/brick'
-import { Errno, failure, LockCommand, LockType, type Step } from '@ashlar/core'
+import { Errno, failure, LockCommand, LockType, type Reply, type Step } from '@ashlar/core'
 import {
   countedNetwork,
   good,
@@ -76,7 +76,7 @@ test.each([
   await until('the release', WAIT_MS, () => brick.clients()[0]?.fds === 0)
 })
 
-test('a flush that is replayed after a reconnect does not use the number of a released fd', async () => {
+test('a flush that arrives while its lock is reclaimed does not use the number of a released fd', async () => {
   const brick = await SocketBrick.start({ layers: [memoryStorage, locks, faultInjector] })
   onTestFinished(() => brick.stop())
   const volume = await brick.mount()
@@ -92,14 +92,12 @@ test('a flush that is replayed after a reconnect does not use the number of a re
     lkOwner: ctx.lkOwner,
   }
   good(await top.lk(ctx, { fd, command: LockCommand.SETLK, flock }))
-  const afterClose: string[] = []
+  let closed: Promise<Reply<'flush'>> | undefined
+  const flushes: number[] = []
   faultInjectorOf(brick.volume.graph.xlator('/b'))?.interfere(async fop => {
-    if (fd.references === 0) afterClose.push(fop)
-    else if (fop === 'lk') {
-      // The client has reopened the file, and is reacquiring its lock.
-      await top.flush(ctx, { fd })
-      fd.unref()
-    }
+    // The client has reopened the file, and is reclaiming its lock.
+    if (fop === 'lk') closed ??= top.flush(ctx, { fd }).finally(() => fd.unref())
+    if (fop === 'flush' && closed !== undefined) flushes.push(fd.references)
     return undefined
   })
   brick.disconnectAll()
@@ -108,5 +106,6 @@ test('a flush that is replayed after a reconnect does not use the number of a re
     WAIT_MS,
     async () => fd.references === 0 && (await volume.lookup('/')).ok,
   )
-  expect(afterClose).toContain('flush')
+  good((await closed) as Reply<'flush'>)
+  expect(flushes.some(references => references > 0)).toBe(true)
 })

@@ -2,7 +2,13 @@
 
 import { Errno, failure, forEachConcurrently, ROOT_CTX } from '@ashlar/core'
 import type { OpenFile } from '../files.ts'
-import { flushWrites, placeholderFd, readLockInfo, settle } from '../graph-switch.ts'
+import {
+  dependsOnLocks,
+  flushWrites,
+  placeholderFd,
+  readLockInfo,
+  settle,
+} from '../graph-switch.ts'
 import { leafOrder } from '../listing-offsets.ts'
 import type { Session } from '../session.ts'
 import { type BridgeState, bypassingCaches } from '../state.ts'
@@ -87,7 +93,7 @@ export class Departure {
   async releaseLocks(): Promise<LockClaims> {
     const claims: [number, string | Errno][] = []
     await this.#forEachOpen(async file => {
-      if (file.locks.size === 0) return
+      if (!dependsOnLocks(file)) return
       this.#released.push(file)
       const fd = file.fd.ref()
       const info = (await readLockInfo(this.#state.graph, file)) ?? Buffer.alloc(0)

@@ -111,7 +111,16 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   'brick/src/features/locks/posix-locks.ts': [
     ['shared-lock-admits-a-writer', '(one.write || other.write) && one.owner', 'one.write && other.write && one.owner'],
     ['shared-locks-conflict', '(one.write || other.write) && one.owner', 'one.owner'],
-    ['waiter-ignores-holders', 'if (this.conflict(waiting.lock) !== undefined) continue', ''],
+    ['upgrades-deadlock', 'if (this.#deadlocks(lock)) return Errno.EDEADLK', ''],
+  ],
+  'brick/src/clients/client-records.ts': [
+    ['brick-vouches-for-any-lock', 'return since !== undefined && !this.#history.mayConflict(since, gfid, lock)', 'return true'],
+  ],
+  'xlators/src/cluster/shared/posix-locks/attempt.ts': [
+    ['refused-request-keeps-bricks', 'await rollBack(file, members & steady, fd, each)', 'await undefined'],
+  ],
+  'xlators/src/cluster/shared/posix-locks/repair.ts': [
+    ['holder-is-not-told', 'for (const { fd } of lost) fd.lockLost = true', ''],
   ],
   'brick/src/features/index/changing-files.ts': [
     ['lost-writer-leaves-no-dirty-mark', 'if (counters[ChangeKind.DATA] === 0) await this.#raiseDirtyOrDefer(inode)', ''],

@@ -16,7 +16,7 @@ import {
   UNANSWERED,
 } from './history.ts'
 import { KnownFault } from './known-faults.ts'
-import { DEAD_HOLDER_MS, judgeLocks } from './locks.ts'
+import { DEAD_HOLDER_MS, judgeLocks, mayMeetGrace, reportsLostLock } from './locks.ts'
 import { Registers, View } from './registers.ts'
 
 /** A client sees another client's changes within a second. */
@@ -90,7 +90,11 @@ class Oracle {
     if (this.#met(call, 'outage', 'old-graph')) return found
     if (call.errno !== 0 && call.claims.length === 0) found.push(...this.#failed(call))
     const limitMs = this.#met(call, 'dead-holder') ? DEAD_HOLDER_MS : WAIT_MS_MAX
-    if (call.ended - call.started > limitMs && call.lock?.waits !== true)
+    if (
+      call.ended - call.started > limitMs &&
+      call.lock?.waits !== true &&
+      !mayMeetGrace(this.#history, call)
+    )
       found.push(findingOf(call, 'availability', 'it has waited too long'))
     return found
   }
@@ -114,7 +118,7 @@ class Oracle {
     const { open, client, gfid = EMPTY } = call
     const history = this.#history
     const isWritable = open !== undefined && (open.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
-    if (this.#mayReportEarlierWrite(call)) return []
+    if (this.#mayReportEarlierWrite(call) || reportsLostLock(history, call)) return []
     if (call.errno === Errno.EDQUOT && this.#met(call, 'limit')) return []
     const isUnlinked = open !== undefined && isDeleted(this.#view(call, {}), gfid)
     if (open === undefined || !(isUnlinked || LOST_FILE.has(call.errno)))

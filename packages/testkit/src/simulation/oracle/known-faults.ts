@@ -5,10 +5,7 @@
  */
 
 export const KnownFault = {
-  LOST_LOCK: 'a lock gets a second holder after outages of its first',
-  BOTH_REFUSED: 'simultaneous requests for a free lock are all refused',
-  UPGRADE: 'an upgrade gives up its shared lock',
-  DELETED_FILE: 'outages destroy an open file that was deleted',
+  DELETED_FILE: 'an open file that was deleted is not copied to a brick that lacks it',
   LINK_COUNT: 'a replica that has missed a link or rename reports a wrong link count',
   BLACKOUT: 'a blackout leaves replicas that differ in unsynced bytes',
   LATE_CLIENT:

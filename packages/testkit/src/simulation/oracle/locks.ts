@@ -1,11 +1,17 @@
-/** Judges the replies to lock requests: conflicting locks never overlap, and a free lock is granted. */
+/**
+ * Judges the replies to lock requests. Conflicting locks overlap only after an outage of the first holder, whose
+ * syncs fail from then on. A free lock is granted.
+ */
 
 import { Errno, type Flock, LockType } from '@ashlar/core'
 import { type Call, callText, type Finding, findingOf, type History } from './history.ts'
-import { KnownFault } from './known-faults.ts'
 
 /** A dead client's locks are free after `server.tcp-user-timeout`, and some keepalive probes. */
 export const DEAD_HOLDER_MS = 65_000
+/** The longest that restarted bricks wait for the earlier holders. */
+const GRACE_MS = 30_000
+/** A waiter gets a free lock within this time, also during a failover. */
+const GRANT_MS_MAX = 15_000
 const NEVER = Number.POSITIVE_INFINITY
 
 /** A request. The workload releases all locks of an owner with one unlock. */
@@ -16,8 +22,6 @@ interface Request {
   readonly heldUntil: number
   /** When the bricks must have released it. */
   readonly freeFrom: number
-  /** Its owner has a shared lock already. */
-  readonly isUpgrade: boolean
 }
 
 export function judgeLocks(history: History): Finding[] {
@@ -25,30 +29,71 @@ export function judgeLocks(history: History): Finding[] {
   return requests.flatMap(request => {
     const { call } = request
     const rivals = requests.filter(other => conflict(request, other))
-    if (call.errno === 0) return secondHolder(history, request, rivals) ?? []
+    if (call.errno === 0)
+      return secondHolder(history, request, rivals) ?? lateGrant(history, request, rivals) ?? []
     const isRefused = call.errno === Errno.EAGAIN || call.errno === Errno.EDEADLK
     return isRefused ? (needlessRefusal(history, request, rivals) ?? []) : []
   })
 }
 
+/** True if the call has failed as it must after its descriptor has lost a lock in an outage. */
+export function reportsLostLock(history: History, call: Call): boolean {
+  if (call.errno !== Errno.EIO || call.open === undefined) return false
+  return requestsOf(history).some(
+    ({ call: grant, heldUntil }) =>
+      grant.open === call.open &&
+      grant.errno === 0 &&
+      isCutOff(history, grant, Math.min(heldUntil, call.ended)),
+  )
+}
+
+/** True if the call requests a lock while the bricks may wait for the holders from before an outage. */
+export function mayMeetGrace(history: History, { lock, client, started, ended }: Call): boolean {
+  return (
+    lock !== undefined && history.during(client, started - GRACE_MS, ended, 'outage').length > 0
+  )
+}
+
+function isCutOff(history: History, { client, started }: Call, until: number): boolean {
+  return history.during(client, started, until, 'outage', 'old-graph').length > 0
+}
+
 function secondHolder(
   history: History,
-  request: Request,
+  { call }: Request,
   rivals: readonly Request[],
 ): Finding | undefined {
-  const { ended } = request.call
-  const holder = rivals.find(
-    ({ call, heldUntil }) => call.errno === 0 && call.ended < ended && heldUntil > ended,
-  )
-  if (holder === undefined) return undefined
-  const during = (...kinds: Parameters<History['during']>[3][]): number =>
-    history.during(holder.call.client, holder.call.started, ended, ...kinds).length
-  const upgrades = [request, ...rivals].some(each => each.isUpgrade && overlaps(each, request.call))
-  const isCutOff = during('outage', 'old-graph') > 0 || during('fault') > 1
-  return {
-    ...findingOf(request.call, 'one-holder', `it conflicts with [${callText(holder.call)}]`),
-    known: isCutOff ? KnownFault.LOST_LOCK : upgrades ? KnownFault.UPGRADE : undefined,
+  for (const { call: grant, heldUntil } of rivals) {
+    if (grant.errno !== 0 || grant.ended >= call.ended || heldUntil <= call.ended) continue
+    if (!isCutOff(history, grant, call.ended))
+      return findingOf(call, 'one-holder', `it conflicts with [${callText(grant)}]`)
+    // Either reply may have been on its way while the other owner got the lock.
+    if (grant.ended > call.started) continue
+    const sync = history.calls.find(
+      ({ fop, open, errno, started, ended }) =>
+        fop === 'fsync' &&
+        open === grant.open &&
+        errno === 0 &&
+        started > call.ended &&
+        ended < heldUntil,
+    )
+    if (sync !== undefined)
+      return findingOf(sync, 'one-holder', `its lock has gone to [${callText(call)}]`)
   }
+  return undefined
+}
+
+function lateGrant(
+  history: History,
+  { call }: Request,
+  rivals: readonly Request[],
+): Finding | undefined {
+  const holders = rivals.filter(rival => rival.call.started < call.ended && mayHold(rival))
+  const freeFrom = Math.max(call.started, ...holders.map(holder => holder.freeFrom))
+  if (call.ended - freeFrom <= GRANT_MS_MAX) return undefined
+  const excuses = history.during(call.client, freeFrom, call.ended, 'old-graph', 'dead-holder')
+  if (excuses.length > 0 || mayMeetGrace(history, call)) return undefined
+  return findingOf(call, 'free-lock', 'it has waited too long for a free lock')
 }
 
 function needlessRefusal(
@@ -56,19 +101,17 @@ function needlessRefusal(
   { call }: Request,
   rivals: readonly Request[],
 ): Finding | undefined {
-  const concurrent = rivals.filter(rival => overlaps(rival, call))
-  const mayHold = ({ call: { errno } }: Request): boolean =>
-    errno !== Errno.EAGAIN && errno !== Errno.EDEADLK
-  if (concurrent.some(mayHold)) return undefined
-  if (history.during(call.client, call.started, call.ended, 'outage', 'old-graph').length > 0)
-    return undefined
-  return {
-    ...findingOf(call, 'free-lock', 'no other owner has held a conflicting lock'),
-    known: concurrent.length > 0 ? KnownFault.BOTH_REFUSED : undefined,
-  }
+  if (rivals.some(rival => overlaps(rival, call) && mayHold(rival))) return undefined
+  if (isCutOff(history, call, call.ended)) return undefined
+  return findingOf(call, 'free-lock', 'no other owner has held a conflicting lock')
 }
 
-function requestsOf({ calls, deaths }: History): Request[] {
+function mayHold({ call: { errno } }: Request): boolean {
+  return errno !== Errno.EAGAIN && errno !== Errno.EDEADLK
+}
+
+function requestsOf(history: History): Request[] {
+  const { calls, deaths } = history
   const all = calls.flatMap(call =>
     call.lock === undefined ? [] : { call, flock: call.lock.flock },
   )
@@ -79,7 +122,7 @@ function requestsOf({ calls, deaths }: History): Request[] {
       const unlock = own.find(other => other.flock.type === LockType.UNLCK)?.call
       const death = deaths.get(call.client) ?? NEVER
       const released =
-        unlock?.errno === 0
+        unlock?.errno === 0 && !isCutOff(history, unlock, unlock.ended)
           ? unlock.ended
           : Math.min(unlock?.ended ?? NEVER, death) + DEAD_HOLDER_MS
       return {
@@ -87,7 +130,6 @@ function requestsOf({ calls, deaths }: History): Request[] {
         flock,
         heldUntil: Math.min(unlock?.started ?? NEVER, death),
         freeFrom: call.errno === Errno.EAGAIN ? call.ended : released,
-        isUpgrade: own[0]?.call !== call,
       }
     })
 }

@@ -72,6 +72,19 @@ it('lets a call fail only during an outage', () => {
   expect(broken()).toEqual(['availability'])
 })
 
+it('allows a second holder after an outage, unless the first can still sync', () => {
+  const open = { at: 0, flags: 2, listed: new Set() }
+  lock('one', 'WRLCK')
+  history.calls[0].open = open
+  history.disturb('outage', 'one')(1)
+  lock('other', 'WRLCK')
+  now += 5000
+  call('one', 'fsync', { open }, Errno.EIO)
+  expect(broken()).toEqual([])
+  call('one', 'fsync', { open })
+  expect(broken()).toEqual(['one-holder'])
+})
+
 it('finds a second holder, and a refusal of a free lock', () => {
   lock('early', 'WRLCK', Errno.EAGAIN)
   lock('one', 'RDLCK')

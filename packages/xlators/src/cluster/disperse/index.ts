@@ -5,12 +5,12 @@
 
 import {
   type Capabilities,
-  type ContextKey,
   type Ctx,
   defineXlator,
   delay,
   EMPTY_IATT,
   Errno,
+  type Fd,
   type FopArgs,
   fullestDeemed,
   type Fops,
@@ -33,13 +33,14 @@ import {
   UNLINK_GFID,
 } from '@ashlar/core'
 import { confineExtensions } from '../../confine-extensions.ts'
+import { guardWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
 import { Failover } from '../shared/failover/index.ts'
 import { waitForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import * as forward from '../shared/lock-forwarding.ts'
-import { claimLocks } from '../shared/lock-info.ts'
-import { failuresIn, succeeded, worstOf } from '../shared/replies.ts'
+import { failuresIn, worstOf } from '../shared/replies.ts'
+import { SetLocks } from '../shared/set-locks.ts'
 import { vote } from './combine.ts'
 import { DataFops } from './data.ts'
 import { DisperseSet, type Self } from './disperse-set.ts'
@@ -71,8 +72,7 @@ class Disperse implements HealingXlator {
   readonly #entries: EntryFops
   readonly #metadata: MetadataFops
   readonly #listings: Listings
-  /** A program has requested a POSIX lock on the inode through this client. */
-  readonly #hasPosixLocks: ContextKey<boolean>
+  readonly #locks: SetLocks
 
   constructor(self: Self) {
     const set = new DisperseSet(self)
@@ -84,13 +84,13 @@ class Disperse implements HealingXlator {
     this.#entries = new EntryFops(set, transactions, this.#inspector)
     this.#metadata = new MetadataFops(set, transactions)
     this.#listings = new Listings(set, transactions, this.#inspector)
-    this.#hasPosixLocks = self.contextKey()
+    this.#locks = new SetLocks(set)
     this.#admission = new Admission(set, catchUpRules(set), {
       up: child => this.#brickUp(child),
       down: child => this.#brickDown(child),
     })
     this.#failover = new Failover(set, failoverRules(set))
-    waitForAbsentBricks(this, set, this.#failover)
+    waitForAbsentBricks(guardWrites(this), set, this.#failover)
     this.healer = new DisperseHealer(set, this.#admission)
   }
 
@@ -101,6 +101,7 @@ class Disperse implements HealingXlator {
   async stop(): Promise<void> {
     this.#admission.stop()
     this.#failover.stop()
+    this.#locks.stop()
     this.healer.daemon?.stop()
     await Promise.race([this.#transactions.drain(), delay(this.#set.env.clock, STOP_MS)])
   }
@@ -149,7 +150,9 @@ class Disperse implements HealingXlator {
       this.#metadata.getxattr(ctx, inode, args.name, child => child.getxattr(ctx, args)),
     )
   fgetxattr: Fops['fgetxattr'] = (ctx, args) =>
-    this.#metadata.getxattr(ctx, args.fd.inode, args.name, child => child.fgetxattr(ctx, args))
+    args.name === LOCK_INFO
+      ? this.#locks.surrender(ctx, args)
+      : this.#metadata.getxattr(ctx, args.fd.inode, args.name, child => child.fgetxattr(ctx, args))
 
   setattr: Fops['setattr'] = (ctx, args) =>
     this.#transactions.at(args.loc, inode =>
@@ -183,9 +186,11 @@ class Disperse implements HealingXlator {
   entrylk: Fops['entrylk'] = (ctx, args) => forward.entrylk(this.#set, ctx, args)
   fentrylk: Fops['fentrylk'] = (ctx, args) => forward.fentrylk(this.#set, ctx, args)
 
-  lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
-    this.#hasPosixLocks.set(args.fd.inode, true)
-    return forward.lk(this.#set, ctx, args)
+  lk: Fops['lk'] = (ctx, args) => this.#locks.lk(ctx, args)
+  flush: Fops['flush'] = (ctx, args) => this.#locks.flush(ctx, args)
+
+  release(fd: Fd): void {
+    this.#locks.release(fd)
   }
 
   fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
@@ -194,8 +199,7 @@ class Disperse implements HealingXlator {
       return this.#metadata.changeXattrs(ctx, fd.inode, dict.keys(), each =>
         each.fsetxattr(ctx, args),
       )
-    this.#hasPosixLocks.set(fd.inode, true)
-    return claimLocks(this.#set, ctx, args)
+    return this.#locks.claim(ctx, args)
   }
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
@@ -226,15 +230,6 @@ class Disperse implements HealingXlator {
     if (!opened.ok) return opened
     const current = (flags & OpenFlag.TRUNC) === 0 ? stat : set.fileStat(stat, 0)
     return { ok: true, stat: current, preparent: postparent, postparent: postparent.clone() }
-  }
-
-  /** Nothing is deferred until close, so only POSIX locks need a flush. */
-  async flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
-    if (this.#hasPosixLocks.get(args.fd.inode) !== true) return { ok: true }
-    const set = this.#set
-    // Bricks that are down too: protocol/client would otherwise restore the locks when they return.
-    const replies = await set.onAll(set.all, child => child.flush(ctx, args))
-    return set.hasQuorum(succeeded(replies)) ? { ok: true } : worstOf(failuresIn(replies))
   }
 
   /** The fullest brick limits the set. */
@@ -281,9 +276,11 @@ class Disperse implements HealingXlator {
     const set = this.#set
     switch (event.kind) {
       case 'child-up':
-        return this.#admission.connected(from, event.behind === true)
+        this.#admission.connected(from, event.behind === true)
+        return this.#locks.bricksChanged()
       case 'child-down':
-        return this.#admission.disconnected(from)
+        this.#admission.disconnected(from)
+        return this.#locks.bricksChanged()
       case 'inodelk-contention':
         if (event.domain === set.name) return this.#transactions.contended(event.gfid)
         return set.self.notify(event)

@@ -10,12 +10,10 @@ import {
   type Failure,
   type Inode,
   isComparedXattr,
-  LOCK_INFO,
   type PlainFop,
   type Reply,
 } from '@ashlar/core'
 import { isEcXattr, NO_CHILDREN, withoutEcXattrs } from '@ashlar/formats'
-import { mergeLockInfo } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import { type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
@@ -71,9 +69,7 @@ export class MetadataFops {
     name: string,
     call: Call<DictReply>,
   ): Promise<Reply<'getxattr'>> {
-    const set = this.#set
     if (isEcXattr(name)) return failure(Errno.ENODATA)
-    if (name === LOCK_INFO) return mergeLockInfo(await set.onAll(set.up, call))
     if (PATHINFO.has(name) || name === NODE_UUIDS || name.startsWith(CLEAR_LOCKS_PREFIX))
       return this.#fromAll(name, call)
     const reply = await this.query('getxattr', ctx, inode, call, ({ dict }) => xattrsKey(dict))

@@ -151,12 +151,14 @@ export class OpenFiles {
     if (failed !== undefined) return failed
     for (const flock of this.locksOf(fd)) {
       const locked = await lockAsOwner(child, fd, flock)
+      if (locked.ok) continue
+      if (locked.errno === Errno.ENOTCONN) return locked
       // GlusterFS's lock-migration takes the lock along itself.
-      if (!locked.ok)
-        this.#log.warning('a lock could not be taken on the destination of a migrated file', {
-          path: fd.inode.path(),
-          errno: locked.errno,
-        })
+      if (child.capabilities().stableHandles) fd.lockLost = true
+      this.#log.warning('a lock could not be taken on the destination of a migrated file', {
+        path: fd.inode.path(),
+        errno: locked.errno,
+      })
     }
     file.on = child
     return undefined

@@ -1,6 +1,6 @@
 /**
  * Fops on open files and directories: open goes to all bricks that are up, a listing to one good
- * replica, flush to all.
+ * replica.
  */
 
 import {
@@ -44,19 +44,17 @@ export class Files {
   readonly #selector: ReadSelector
   readonly #data: DataTransactions
   readonly #open: ContextKey<OpenState>
-  readonly #locked: ContextKey<boolean>
 
   constructor(
     set: ReplicaSet,
     selector: ReadSelector,
     data: DataTransactions,
-    keys: { open: ContextKey<OpenState>; locked: ContextKey<boolean> },
+    open: ContextKey<OpenState>,
   ) {
     this.#set = set
     this.#selector = selector
     this.#data = data
-    this.#open = keys.open
-    this.#locked = keys.locked
+    this.#open = open
   }
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
@@ -181,22 +179,6 @@ export class Files {
       this.#open.set(fd, { opened: only(index), listing: index })
     } else state.opened |= only(index)
     return true
-  }
-
-  /** Records that an application has taken a POSIX lock on the file through this client. */
-  locked(inode: Inode): void {
-    this.#locked.set(inode, true)
-  }
-
-  /** Bricks need a flush only to release POSIX locks, so it is skipped for files without any. */
-  async flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
-    if (this.#locked.get(args.fd.inode) !== true) return { ok: true }
-    const set = this.#set
-    // Also to bricks that are down: otherwise protocol/client would restore the locks when it
-    // reconnects.
-    const replies = await set.onAll(set.all, child => child.flush(ctx, args))
-    const done = succeeded(replies)
-    return done !== NO_CHILDREN && set.hasQuorum(done) ? { ok: true } : worstOf(failuresIn(replies))
   }
 
   /** Returns the free space of the fullest brick, since every write goes to all. */

@@ -18,6 +18,7 @@ import {
   Errno,
   type Failure,
   failure,
+  type Fd,
   type FopArgs,
   type Gfid,
   gfidText,
@@ -45,6 +46,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
+import { guardWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Failover } from '../shared/failover/index.ts'
 import { waitForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
@@ -54,8 +56,8 @@ import { Admission } from '../shared/catch-up/admission.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import type { ListingProgress } from '../shared/listing-progress.ts'
 import * as above from '../shared/lock-forwarding.ts'
-import { claimLocks } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
+import { SetLocks } from '../shared/set-locks.ts'
 import { ReadSelector, statKind } from './read-selector.ts'
 import { Files } from './files.ts'
 import { announceReturn, catchUpRules } from './heal/catch-up.ts'
@@ -94,6 +96,7 @@ class Replicate implements HealingXlator {
   readonly #data: DataTransactions
   readonly #metadata: MetadataTransactions
   readonly #files: Files
+  readonly #locks: SetLocks
   readonly #syncs: Syncs
   readonly #admission: Admission
   readonly #failover: Failover
@@ -113,10 +116,8 @@ class Replicate implements HealingXlator {
     this.#entries = new EntryTransactions(set, this.#selector, this.#locking)
     this.#data = new DataTransactions(set, this.#selector, self.contextKey<EagerLock>())
     this.#metadata = new MetadataTransactions(set, this.#selector)
-    this.#files = new Files(set, this.#selector, this.#data, {
-      open: self.contextKey(),
-      locked: self.contextKey<boolean>(),
-    })
+    this.#files = new Files(set, this.#selector, this.#data, self.contextKey())
+    this.#locks = new SetLocks(set)
     this.#progress = self.contextKey<ListingProgress>()
     this.#xattrs = new Xattrs(set, this.#selector)
     this.#syncs = new Syncs(set, this.#selector, this.#data)
@@ -125,7 +126,7 @@ class Replicate implements HealingXlator {
       down: child => this.#brickDown(child),
     })
     this.#failover = new Failover(set, failoverRules(set, this.#selector))
-    waitForAbsentBricks(this, set, this.#failover)
+    waitForAbsentBricks(guardWrites(this), set, this.#failover)
     this.healer = createHealer(set, this.#admission)
     this.#lookups = {
       set,
@@ -143,6 +144,7 @@ class Replicate implements HealingXlator {
   async stop(): Promise<void> {
     this.#admission.stop()
     this.#failover.stop()
+    this.#locks.stop()
     this.healer.stop()
     this.#choices.stop()
     await Promise.race([this.#set.idle.drain(), delay(this.#set.env.clock, STOP_MS)])
@@ -217,6 +219,7 @@ class Replicate implements HealingXlator {
   }
 
   fgetxattr(ctx: Ctx, args: FopArgs['fgetxattr']): Promise<Reply<'fgetxattr'>> {
+    if (args.name === LOCK_INFO) return this.#locks.surrender(ctx, args)
     return this.#xattrs.get(ctx, args.fd.inode, args.name, index =>
       this.#set.child(index).fgetxattr(ctx, args),
     )
@@ -241,7 +244,11 @@ class Replicate implements HealingXlator {
   }
 
   flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
-    return this.#files.flush(ctx, args)
+    return this.#locks.flush(ctx, args)
+  }
+
+  release(fd: Fd): void {
+    this.#locks.release(fd)
   }
 
   /** Without an overlapping quorum, the bricks that are up may have missed writes unknowingly. */
@@ -345,10 +352,7 @@ class Replicate implements HealingXlator {
   }
 
   async fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
-    if (args.dict.has(LOCK_INFO)) {
-      this.#files.locked(args.fd.inode)
-      return claimLocks(this.#set, ctx, args)
-    }
+    if (args.dict.has(LOCK_INFO)) return this.#locks.claim(ctx, args)
     const special = await this.#setSpecial(ctx, args.fd.inode, args)
     if (special !== undefined) return special
     const once = args.flags !== 0
@@ -522,8 +526,7 @@ class Replicate implements HealingXlator {
   // Lock fops of upper layers.
 
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
-    this.#files.locked(args.fd.inode)
-    const reply = await above.lk(this.#set, ctx, args)
+    const reply = await this.#locks.lk(ctx, args)
     const takes = args.command !== LockCommand.GETLK && args.flock.type !== LockType.UNLCK
     if (reply.ok && takes) this.#selector.requireRefresh()
     return reply
@@ -569,9 +572,11 @@ class Replicate implements HealingXlator {
     const set = this.#set
     switch (event.kind) {
       case 'child-up':
-        return this.#admission.connected(from, event.behind === true)
+        this.#admission.connected(from, event.behind === true)
+        return this.#locks.bricksChanged()
       case 'child-down':
-        return this.#admission.disconnected(from)
+        this.#admission.disconnected(from)
+        return this.#locks.bricksChanged()
       case 'inodelk-contention': {
         if (event.domain !== set.name) return set.self.notify(event)
         const inode = set.self.inodes.find(event.gfid)

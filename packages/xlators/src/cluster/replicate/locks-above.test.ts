@@ -76,6 +76,10 @@ describe('a file lock', () => {
     const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 2, lkOwner: '02' }
     const ask = () =>
       top.lk({ ...ctx, lkOwner: '02' }, { fd: wanted, command: LockCommand.SETLK, flock })
+    await until('the brick has it', ASKED_MS, async () => {
+      const query = { fd: wanted, command: LockCommand.GETLK, flock }
+      return good(await top.lk({ ...ctx, lkOwner: '02' }, query)).flock.type === LockType.WRLCK
+    })
     expect(await ask()).toMatchObject({ errno: Errno.EAGAIN })
     good(await lock(holder, held, LockCommand.SETLK, LockType.UNLCK))
     good(await ask())

@@ -3,18 +3,8 @@
  * virtual xattrs that query all bricks.
  */
 
-import {
-  type Ctx,
-  Dict,
-  Errno,
-  failure,
-  type Inode,
-  LOCK_INFO,
-  type Reply,
-  valueText,
-} from '@ashlar/core'
+import { type Ctx, Dict, Errno, failure, type Inode, type Reply, valueText } from '@ashlar/core'
 import { type ChildMask, NO_CHILDREN } from '@ashlar/formats'
-import { mergeLockInfo } from '../shared/lock-info.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
@@ -47,7 +37,6 @@ export class Xattrs {
     if (PATHINFO.has(name)) return this.#joined(name, ask, `(<REPLICATE:${this.#set.name}> `, ')')
     if (NODE_UUIDS.has(name)) return this.#joined(name, ask, '', '')
     if (name === SPLIT_BRAIN_STATUS) return splitBrainStatus(this.#set, inode)
-    if (name === LOCK_INFO) return mergeLockInfo(await this.#askAll(ask))
     if (name.startsWith(CLEAR_LOCKS_PREFIX)) return this.#fromAll(ask)
     const reply = await this.#selector.read('getxattr', ctx, inode, 'metadata', ask)
     if (reply.ok && ctx.pid >= 0) {

@@ -27,8 +27,6 @@ export type LockHow = 'try' | 'wait' | 'unlock'
 export interface LockRequests<R> {
   readonly waits: boolean
   readonly ask: (child: Subvolume, how: LockHow) => Promise<R | Failure>
-  /** Registers the lock with a brick that did not grant it, to be taken when it reconnects. */
-  readonly whenBack?: (child: Subvolume) => Promise<unknown>
   /** See `LateReads.most`. After it has returned true, `ask` must release the locks that are granted. */
   readonly enough?: ((replies: readonly (R | Failure | undefined)[]) => boolean) | undefined
 }
@@ -65,10 +63,7 @@ async function lockOnce<R extends { readonly ok: true }>(
   const granted = succeeded(replies)
   const failures = failuresIn(replies)
   const taken = failures.some(each => each.errno === Errno.EAGAIN)
-  if (!taken && set.hasQuorum(granted)) {
-    await requestOnReconnect(set, requests, granted)
-    return replies[first(granted)] as R
-  }
+  if (!taken && set.hasQuorum(granted)) return replies[first(granted)] as R
   await release(set, requests, granted)
   if (!taken) return worstOf(failures)
   if (!requests.waits) return failure(Errno.EAGAIN)
@@ -93,21 +88,9 @@ async function waitInOrder<R extends { readonly ok: true }>(
       return result
     }
   }
-  if (set.hasQuorum(held)) {
-    await requestOnReconnect(set, requests, held)
-    return reply
-  }
+  if (set.hasQuorum(held)) return reply
   await release(set, requests, held)
   return reply.ok ? NO_QUORUM : reply
-}
-
-/** Otherwise the lock would vanish once the children that granted it disconnect. */
-async function requestOnReconnect<R>(
-  set: ChildSet,
-  { whenBack }: LockRequests<R>,
-  granted: ChildMask,
-): Promise<void> {
-  if (whenBack !== undefined) await set.onAll(set.all & ~granted, whenBack)
 }
 
 async function release<R>(
@@ -118,10 +101,7 @@ async function release<R>(
   await set.onAll(members, child => requests.ask(child, 'unlock'))
 }
 
-/**
- * Sent to children that are down too: protocol/client would otherwise restore the lock on
- * reconnect.
- */
+/** A child that has fenced this client counts as down, but still has the locks of upper layers. */
 async function unlockEverywhere<R extends { readonly ok: true }>(
   set: ChildSet,
   call: (child: Subvolume) => Promise<R | Failure>,
@@ -136,34 +116,14 @@ function unlocking(flock: Flock): Flock {
   return { ...flock, type: LockType.UNLCK }
 }
 
-/** F_GETLK. A brick that was down when the conflicting lock was taken does not report it. */
-async function holderOf(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
-  const replies = await set.onAll(set.up, child => child.lk(ctx, args))
-  const told = replies.filter(reply => reply?.ok === true)
-  const holder = told.find(({ flock }) => flock.type !== LockType.UNLCK)
-  return holder ?? told[0] ?? worstOf(failuresIn(replies))
-}
-
-/** POSIX locks of applications. */
-export async function lk(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
-  const { flock, command } = args
-  if (command === LockCommand.GETLK) return holderOf(set, ctx, args)
-  if (flock.type === LockType.UNLCK) {
-    return unlockEverywhere(set, child => child.lk(ctx, args))
-  }
+/** The request of a migrator that freezes a file's POSIX locks (formats/src/lock-transfer.ts). Any refusal is final. */
+export function freeze(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
+  const { flock } = args
+  if (flock.type === LockType.UNLCK) return unlockEverywhere(set, child => child.lk(ctx, args))
   return lockAll(set, {
-    waits: command === LockCommand.SETLKW,
+    waits: false,
     ask: (child, how) =>
-      how === 'unlock'
-        ? child.lk(
-            { ...ctx, signal: undefined },
-            { ...args, command: LockCommand.SETLK, flock: unlocking(flock) },
-          )
-        : child.lk(ctx, {
-            ...args,
-            command: how === 'wait' ? LockCommand.SETLKW : LockCommand.SETLK,
-          }),
-    whenBack: child => child.lk(ctx, { ...args, command: LockCommand.SETLK, whenBack: true }),
+      child.lk(ctx, how === 'unlock' ? { ...args, flock: unlocking(flock) } : args),
   })
 }
 

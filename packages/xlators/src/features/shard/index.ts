@@ -46,6 +46,7 @@ import {
   SHARD_XATTR_PREFIX,
 } from '@ashlar/formats'
 import { confineExtensions } from '../../confine-extensions.ts'
+import { guardWrites } from '../../cluster/shared/posix-locks/guarded-writes.ts'
 import { Allocation } from './allocation.ts'
 import { Blocks } from './blocks.ts'
 import { hold, isFailure, isGone } from './calls.ts'
@@ -429,5 +430,5 @@ export const shard = defineXlator({
   type: 'features/shard',
   options: shardOptions,
   declines: ['copy_file_range', 'rchecksum'],
-  create: self => confineExtensions(new Shard(self), ENTRY_EXTENSIONS),
+  create: self => confineExtensions(guardWrites(new Shard(self)), ENTRY_EXTENSIONS),
 })

@@ -17,6 +17,7 @@ import {
   type Inode,
   isAppend,
   LOCK_INFO,
+  LOCK_LOST,
   NULL_GFID,
   onBug,
   OpenFlag,
@@ -122,6 +123,7 @@ class WriteBehind implements Xlator {
 
   async writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
     const { fd, data, offset, flags, xdata, loan } = args
+    if (fd.lockLost) return LOCK_LOST
     if (data.length === 0) return this.#child.writev(ctx, args)
     const queue = this.#queueOf(fd.inode)
     const error = queue.takeError(fd)

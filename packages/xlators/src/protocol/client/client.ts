@@ -28,6 +28,7 @@ import { fdFops } from './fd-fops.ts'
 import { inodeFops } from './inode-fops.ts'
 import { Link } from './link.ts'
 import { lockFops } from './lock-fops.ts'
+import { loneLocks, withLoneLocks } from './lone-brick.ts'
 import type { ClientOptions } from './options.ts'
 import { Peer } from './peer.ts'
 import { recover } from './recovery.ts'
@@ -62,16 +63,17 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     admitted: () => recover(link),
     lost: () => {
       subscription.stop()
-      link.lost()
+      link.fds.lose()
     },
     up: behind => {
-      link.ready()
+      if (!peer.state.isAttached) locks.bricksChanged()
       if (registration !== undefined) sendIpc(registration)
       if (self.graph.process.watchesChanges === true && peer.compounds) subscription.start()
       self.notify(behind ? { kind: 'child-up', behind } : { kind: 'child-up' })
     },
     down: () => {
       subscription.stop()
+      if (!peer.state.isAttached) locks.bricksChanged()
       self.notify({ kind: 'child-down' })
     },
     refused: reason => self.notify({ kind: 'auth-failed', reason }),
@@ -106,10 +108,11 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
 
   const plain = { ...entryFops(link), ...inodeFops(link), ...fdFops(link), ...lockFops(link) }
   const fops = { ...plain, ...beforeRelease(link, plain) }
+  const locks = loneLocks(self, peer.state, fops)
   return {
-    ...fops,
-    ...compoundFop(link, fops),
+    ...withLoneLocks({ ...fops, ...compoundFop(link, fops) }, peer.state, locks),
     brickLink: peer.liveness,
+    lockLink: peer.state,
     isConnected: () => peer.ready,
 
     ipc(ctx, args) {
@@ -128,6 +131,8 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
 
     stop(): void {
       subscription.stop()
+      locks.stop()
+      peer.state.closing({ forGood: true })
       peer.rpc.stop()
     },
 
@@ -135,7 +140,10 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
       peer.reconfigure()
     },
 
-    release: fd => releaseRemote(link, fd),
+    release(fd): void {
+      locks.release(fd)
+      releaseRemote(link, fd)
+    },
 
     dump: () => ({
       connected: Number(peer.ready),

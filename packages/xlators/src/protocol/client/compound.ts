@@ -33,7 +33,7 @@ import {
   type Procedure,
 } from '@ashlar/wire'
 import type { Link } from './link.ts'
-import { appendsUnopened, locksUnopened, openLate } from './recovery.ts'
+import { appendsUnopened, openLate } from './recovery.ts'
 import { holdOpen } from './release.ts'
 
 const { WRITE } = fopProgram.procedures
@@ -92,7 +92,8 @@ export class Collected {
 export function compoundFop(link: Link, plain: Pick<Fops, PlainFop>): Pick<Fops, 'compound'> {
   return {
     async compound(ctx, { steps }) {
-      if (!link.peer.compounds || steps.length < 2) return runSteps(plain, ctx, steps)
+      if (!link.peer.compounds || steps.length < 2 || steps.some(({ fop }) => fop === 'lk'))
+        return runSteps(plain, ctx, steps)
       if (!link.peer.ready || link.peer.liveness.fenced) return NOT_CONNECTED
       const unopened = unopenedFd(link, steps)
       if (unopened !== undefined) {
@@ -122,14 +123,11 @@ function opens({ fop }: Step): boolean {
   return fop === 'open' || fop === 'create'
 }
 
-/** The fd of an append or lock that is neither open on the brick nor opened by a step before it. */
+/** The fd of an append that is neither open on the brick nor opened by a step before it. */
 function unopenedFd(link: Link, steps: readonly Step[]): Fd | undefined {
   for (let i = 0; i < steps.length; i++) {
     const { fop, args } = steps[i] as Step
-    const needed =
-      (fop === 'writev' && appendsUnopened(link, args)) ||
-      (fop === 'lk' && locksUnopened(link, args))
-    if (!needed) continue
+    if (fop !== 'writev' || !appendsUnopened(link, args)) continue
     const { fd } = args
     const opened = steps.some(
       (each, before) => before < i && 'fd' in each.args && each.args.fd === fd && opens(each),

@@ -84,6 +84,7 @@ export function entryFops(link: Link): EntryFops {
       })
       if ('ok' in reply) return reply
       const { stat, preparent, postparent } = reply
+      fd.hasCreated = true
       link.fds.add(fd, new RemoteFd(stat.gfid, reply.fd, flags, false), ctx)
       return { ok: true, xdata: reply.xdata, stat, preparent, postparent }
     },

@@ -73,7 +73,6 @@ export function fdFops(link: Link): FdFops {
   return {
     async fstat(ctx, { fd, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const reply = await link.call(P.FSTAT, ctx, { gfid: fd.inode.gfid, fd: number, xdata })
       if ('ok' in reply) return reply
       return { ok: true, xdata: reply.xdata, stat: reply.stat }
@@ -81,7 +80,6 @@ export function fdFops(link: Link): FdFops {
 
     async readv(ctx, { fd, size, offset, flags, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.READ, ctx, { gfid, fd: number, offset, size, flags, xdata })
       if ('ok' in reply) return reply
@@ -96,21 +94,14 @@ export function fdFops(link: Link): FdFops {
 
     async flush(ctx, { fd, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       // On an Ashlar brick, flush only releases the owner's locks.
       if (link.peer.compounds && !link.fds.mayHoldLocks(fd)) return { ok: true }
-      link.fds.closedBy(fd, ctx.lkOwner)
-      const ask = (through: number) =>
-        link.call(P.FLUSH, ctx, { gfid: fd.inode.gfid, fd: through, xdata })
-      // By the replay the fd may be released, and its number may belong to another file.
-      link.changesLocks(() => ask(link.fds.numberOf(fd)))
-      const reply = await ask(number)
+      const reply = await link.call(P.FLUSH, ctx, { gfid: fd.inode.gfid, fd: number, xdata })
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
     },
 
     async fsync(ctx, { fd, datasync, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const reply = await link.call(P.FSYNC, ctx, {
         gfid: fd.inode.gfid,
         fd: number,
@@ -124,7 +115,6 @@ export function fdFops(link: Link): FdFops {
 
     async fsyncdir(ctx, { fd, datasync, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const reply = await link.call(P.FSYNCDIR, ctx, {
         gfid: fd.inode.gfid,
         fd: number,
@@ -135,7 +125,7 @@ export function fdFops(link: Link): FdFops {
     },
 
     async ftruncate(ctx, { fd, offset, xdata }) {
-      const number = link.fdNumber(fd)
+      const number = link.writableNumber(fd)
       if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.FTRUNCATE, ctx, { gfid, fd: number, offset, xdata })
@@ -146,7 +136,6 @@ export function fdFops(link: Link): FdFops {
 
     async fsetattr(ctx, { fd, stat, valid, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.FSETATTR, ctx, { gfid, fd: number, stat, valid, xdata })
       if ('ok' in reply) return reply
@@ -156,7 +145,6 @@ export function fdFops(link: Link): FdFops {
 
     async fsetxattr(ctx, { fd, dict, flags, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       if (dict.has(LOCK_INFO)) link.fds.markLocking(fd)
       const { gfid } = fd.inode
       const reply = await link.call(P.FSETXATTR, ctx, { gfid, fd: number, flags, dict, xdata })
@@ -165,18 +153,15 @@ export function fdFops(link: Link): FdFops {
 
     async fgetxattr(ctx, { fd, name, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const named = name === '' ? 0 : 1
       const reply = await link.call(P.FGETXATTR, ctx, { gfid, fd: number, named, name, xdata })
       if ('ok' in reply) return reply
-      if (name === LOCK_INFO) link.fds.migrateLocks(fd)
       return { ok: true, xdata: reply.xdata, dict: reply.dict ?? new Dict() }
     },
 
     async fremovexattr(ctx, { fd, name, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.FREMOVEXATTR, ctx, { gfid, fd: number, name, xdata })
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
@@ -184,7 +169,6 @@ export function fdFops(link: Link): FdFops {
 
     async fxattrop(ctx, { fd, op, dict, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.FXATTROP, ctx, { gfid, fd: number, op, dict, xdata })
       if ('ok' in reply) return reply
@@ -193,7 +177,6 @@ export function fdFops(link: Link): FdFops {
 
     async readdir(ctx, { fd, size, offset, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const reply = await link.call(P.READDIR, ctx, {
         gfid: fd.inode.gfid,
         fd: number,
@@ -213,7 +196,6 @@ export function fdFops(link: Link): FdFops {
 
     async readdirp(ctx, { fd, size, offset, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const asksGfids = !link.peer.compounds
       const reply = await link.call(P.READDIRP, ctx, {
         gfid: fd.inode.gfid,
@@ -237,7 +219,6 @@ export function fdFops(link: Link): FdFops {
 
     async rchecksum(ctx, { fd, offset, length, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.RCHECKSUM, ctx, {
         gfid,
@@ -253,7 +234,7 @@ export function fdFops(link: Link): FdFops {
     },
 
     async fallocate(ctx, { fd, flags, offset, length, xdata }) {
-      const number = link.fdNumber(fd)
+      const number = link.writableNumber(fd)
       if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.FALLOCATE, ctx, {
@@ -270,7 +251,7 @@ export function fdFops(link: Link): FdFops {
     },
 
     async discard(ctx, { fd, offset, length, xdata }) {
-      const number = link.fdNumber(fd)
+      const number = link.writableNumber(fd)
       if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.DISCARD, ctx, {
@@ -286,7 +267,7 @@ export function fdFops(link: Link): FdFops {
     },
 
     async zerofill(ctx, { fd, offset, length, xdata }) {
-      const number = link.fdNumber(fd)
+      const number = link.writableNumber(fd)
       if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.ZEROFILL, ctx, {
@@ -303,7 +284,6 @@ export function fdFops(link: Link): FdFops {
 
     async seek(ctx, { fd, offset, what, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const reply = await link.call(P.SEEK, ctx, { gfid, fd: number, offset, what, xdata })
       if ('ok' in reply) return reply
@@ -313,8 +293,7 @@ export function fdFops(link: Link): FdFops {
     async copy_file_range(ctx, args) {
       const { source, sourceOffset, target, targetOffset, length, flags, xdata } = args
       const sourceFd = link.fdNumber(source)
-      if (typeof sourceFd !== 'number') return sourceFd
-      const targetFd = link.fdNumber(target)
+      const targetFd = link.writableNumber(target)
       if (typeof targetFd !== 'number') return targetFd
       const reply = await link.call(P.COPY_FILE_RANGE, ctx, {
         sourceGfid: source.inode.gfid,

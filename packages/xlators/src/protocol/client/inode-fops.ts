@@ -5,7 +5,7 @@
 import { Dict, Errno, failure, type Fops, NULL_GFID, OpenFlag, ROOT_GFID } from '@ashlar/core'
 import { fopProgram } from '@ashlar/wire'
 import { gfidOf, type Link, openFlagsToWire } from './link.ts'
-import { RemoteFd } from './remote-fd.ts'
+import { asCreator, RemoteFd } from './remote-fd.ts'
 import { releaseRemote } from './release.ts'
 
 const P = fopProgram.procedures
@@ -54,7 +54,11 @@ export function inodeFops(link: Link): InodeFops {
 
     async open(ctx, { loc, fd, flags, xdata }) {
       const gfid = gfidOf(loc)
-      const reply = await link.call(P.OPEN, ctx, { gfid, flags: openFlagsToWire(flags), xdata })
+      const reply = await link.call(P.OPEN, ctx, {
+        gfid,
+        flags: openFlagsToWire(flags),
+        xdata: fd.hasCreated ? asCreator(xdata) : xdata,
+      })
       if ('ok' in reply) return reply
       // A file that migrates back to this brick is opened a second time with the same fd.
       releaseRemote(link, fd)

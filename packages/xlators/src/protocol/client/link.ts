@@ -32,6 +32,8 @@ import { type RemoteFd, RemoteFds } from './remote-fd.ts'
 /** Internal fops that a squashing GlusterFS brick permits only with a negative pid. */
 const HOUSEKEEPING: ReadonlySet<string> = new Set(['MKNOD', 'MKDIR', 'SETATTR', 'SETXATTR'])
 
+const LOCK_IN_DOUBT: Failure = Object.freeze(failure(Errno.EBADFD))
+
 /** What every reply of program 400 begins with. */
 interface Head {
   readonly ret: number
@@ -54,8 +56,6 @@ export class Link {
   readonly self: XlatorSelf<ClientOptions>
   /** Set while a compound's steps are collected. Calls are then added here instead of sent. */
   collecting: Collected | undefined
-  /** Lock changes made during recovery, to be replayed after it; otherwise undefined. */
-  #changes: (() => unknown)[] | undefined
 
   constructor(self: XlatorSelf<ClientOptions>, peer: Peer, cookies: Cookies) {
     this.self = self
@@ -101,28 +101,6 @@ export class Link {
     return failure(errno, xdata)
   }
 
-  /** Begins recovery. A lock may change after it was reacquired, so changes are recorded. */
-  recovering(): void {
-    this.#changes = []
-  }
-
-  /** Replays the recorded lock changes, before any other fop is sent. */
-  ready(): void {
-    const changes = this.#changes ?? []
-    this.#changes = undefined
-    for (const make of changes) make()
-  }
-
-  lost(): void {
-    this.#changes = undefined
-    this.fds.lose()
-  }
-
-  /** Records `change` for replay if recovery is in progress. */
-  changesLocks(change: () => unknown): void {
-    if (!this.peer.ready) this.#changes?.push(change)
-  }
-
   credential(ctx: Ctx, fop = ''): Credential {
     const credential = credentialOf(ctx, this.self.options['send-gids'])
     const pid = pidOnWire(this.self.graph.process, ctx)
@@ -133,15 +111,17 @@ export class Link {
       : { ...credential, pid: SpecialPid.NO_ROOT_SQUASH }
   }
 
-  /** The fd's number on the brick, or why it cannot be used. */
-  fdNumber(fd: Fd): number | Failure {
-    const opening = this.collecting?.fdOf(fd)
-    if (opening !== undefined) return opening
-    const remote = this.fds.get(fd)
-    if (remote?.locksLost === true && this.self.options['strict-locks']) {
-      return failure(Errno.EBADFD)
-    }
-    return this.fds.numberOf(fd)
+  /** The fd's number on the brick. */
+  fdNumber(fd: Fd): number {
+    return this.collecting?.fdOf(fd) ?? this.fds.numberOf(fd)
+  }
+
+  /** Like `fdNumber`, for a change of data. A change that began before a reconnect may have lost its lock since. */
+  writableNumber(fd: Fd): number | Failure {
+    if (fd.lockLost) return LOCK_IN_DOUBT
+    if (fd.lockGuards !== undefined)
+      for (const guard of fd.lockGuards) if (guard.fences(this.peer.state)) return LOCK_IN_DOUBT
+    return this.fdNumber(fd)
   }
 }
 

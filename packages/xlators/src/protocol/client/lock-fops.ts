@@ -1,6 +1,6 @@
 /**
- * Lock fops. The caller's signal cancels a blocking request. If the brick grants it afterwards, the
- * lock is released immediately.
+ * Lock fops. The caller's signal cancels a blocking inodelk or entrylk. If the brick grants it
+ * afterwards, the lock is released immediately. ../../cluster/shared/posix-locks does that for lk.
  */
 
 import {
@@ -9,19 +9,15 @@ import {
   Errno,
   type Failure,
   failure,
-  type Fd,
   type Flock,
   type Fops,
-  type Gfid,
-  HeldLocks,
   LockCommand,
   LockType,
   onBug,
 } from '@ashlar/core'
-import { NOT_CONNECTED } from '@ashlar/transport'
 import { fopProgram } from '@ashlar/wire'
 import { gfidOf, type Link } from './link.ts'
-import { lockLate, locksUnopened, openLate } from './recovery.ts'
+import { locksUnopened, openLate } from './recovery.ts'
 
 const P = fopProgram.procedures
 
@@ -82,95 +78,25 @@ function nameLock<R extends object>(
   )
 }
 
-interface RequestedLock {
-  readonly gfid: Gfid
-  readonly flock: Flock
-}
-
-/**
- * The requests that undo the late grant of a cancelled POSIX lock. Its owner may have held a read lock on the
- * range, or have asked again, as programs do after a signal. A plain unlock would release those too.
- */
-function unwantedParts(
-  link: Link,
-  fd: Fd,
-  late: Flock,
-  requested: ReadonlySet<RequestedLock>,
-): Flock[] {
-  const held = [...fd.inode.fds].flatMap(each => link.fds.get(each)?.locks?.locks() ?? [])
-  const asked = [...requested]
-    .filter(({ gfid }) => gfid === fd.inode.gfid)
-    .map(({ flock }) => flock)
-  const outside = (kept: readonly Flock[], type: Flock['type']): Flock[] => {
-    const parts = new HeldLocks()
-    parts.granted(late)
-    for (const flock of kept) parts.granted({ ...flock, type: LockType.UNLCK })
-    return parts.locks().map(part => ({ ...part, type }))
-  }
-  const wanted = [...held, ...asked]
-  const exclusive = wanted.filter(({ type }) => type === LockType.WRLCK)
-  const shared = wanted.some(
-    ({ type, lkOwner }) => type === LockType.RDLCK && lkOwner === late.lkOwner,
-  )
-  return [...(shared ? outside(exclusive, LockType.RDLCK) : []), ...outside(wanted, LockType.UNLCK)]
-}
-
 /** The fops of the lock family over one link. */
 export function lockFops(link: Link): LockFops {
-  const requested = new Set<RequestedLock>()
   return {
     async lk(ctx, args) {
       const { fd, command, flock, xdata } = args
-      const changes = command === LockCommand.SETLK || command === LockCommand.SETLKW
-      if (args.whenBack === true && !link.peer.ready) {
-        link.fds.markLocking(fd)
-        link.fds.obtain(fd)
-        link.fds.locked(fd, { ...flock, lkOwner: ctx.lkOwner })
-        link.changesLocks(() => lockLate(link, fd))
-        return NOT_CONNECTED
-      }
-      // A compound opens its fds before it collects the steps.
-      if (link.collecting === undefined && locksUnopened(link, args)) {
+      if (locksUnopened(link, args)) {
         const refused = await openLate(link, fd)
         if (refused !== 0) return failure(refused)
       }
-      const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       link.fds.markLocking(fd)
-      const { gfid } = fd.inode
-      const ask = (lock: Flock, how: number, through = number) =>
-        link.call(P.LK, ctx, {
-          gfid,
-          fd: through,
-          command: how,
-          type: lock.type,
-          flock: lock,
-          xdata,
-        })
-      if (changes && flock.type === LockType.UNLCK) {
-        // Record the unlock first, so that a reconnect does not reacquire the lock.
-        link.fds.locked(fd, { ...flock, lkOwner: ctx.lkOwner })
-        link.changesLocks(() => ask(flock, command, link.fds.numberOf(fd)))
-        const reply = await ask(flock, command)
-        return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata, flock: reply.flock }
-      }
-      const own = { ...flock, lkOwner: ctx.lkOwner }
-      const request = { gfid, flock: own }
-      if (changes) requested.add(request)
-      const reply = await interruptible(
-        link,
-        ctx,
-        command === LockCommand.SETLKW,
-        ask(flock, command),
-        () =>
-          Promise.all(
-            unwantedParts(link, fd, own, requested).map(part => ask(part, LockCommand.SETLK)),
-          ),
-      )
-      requested.delete(request)
-      if ('ok' in reply) return reply
-      if (changes) link.fds.locked(fd, own)
-      return { ok: true, xdata: reply.xdata, flock: reply.flock }
+      const reply = await link.call(P.LK, ctx, {
+        gfid: fd.inode.gfid,
+        fd: link.fdNumber(fd),
+        command,
+        type: flock.type,
+        flock,
+        xdata,
+      })
+      return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata, flock: reply.flock }
     },
 
     async inodelk(ctx, { loc, domain, command, flock, xdata }) {
@@ -190,7 +116,6 @@ export function lockFops(link: Link): LockFops {
 
     async finodelk(ctx, { fd, domain, command, flock, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const ask = (lock: Flock, how: number) =>
         link.call(P.FINODELK, ctx, {
@@ -225,7 +150,6 @@ export function lockFops(link: Link): LockFops {
 
     async fentrylk(ctx, { fd, domain, name, command, type, xdata }) {
       const number = link.fdNumber(fd)
-      if (typeof number !== 'number') return number
       const { gfid } = fd.inode
       const named = name === undefined ? 0 : 1
       const ask = (how: number) =>

@@ -60,7 +60,8 @@ export const clientOptions = defineOptions({
   'strict-locks': {
     kind: 'bool',
     default: 'off',
-    doc: 'Fail operations on an fd whose locks were lost in a reconnect.',
+    doc: 'Count a lock as broken on a brick of GlusterFS, or of 0.3.0 and earlier, after any reconnect.',
+    details: 'Those cannot tell whether another program has held it. Later bricks always can.',
   },
 })
 

@@ -3,7 +3,7 @@
  * (xlators/protocol/client/src/client-handshake.c).
  *
  *     connect ─▶ DUMP ─▶ glusterd? PORTBYBRICK, connect to the brick's port ─┐
- *        ▲         └──▶ brick: SETVOLUME ─▶ reopen fds, locks ─▶ ready       │
+ *        ▲         └──▶ brick: SETVOLUME ─▶ reopen fds ─▶ ready              │
  *        └───────────── back-off ◀─ any failure ◀────────────────────────────┘
  *
  * If glusterd does not reply, the brick's last port is tried before the attempt counts as failed.
@@ -44,6 +44,7 @@ import {
   portmapProgram,
   type Reader,
 } from '@ashlar/wire'
+import { ClientState } from './client-state.ts'
 import { LastPort } from './last-port.ts'
 import { Liveness } from './liveness.ts'
 import type { ClientOptions } from './options.ts'
@@ -71,9 +72,9 @@ const CLEARTEXT_REFUSAL =
   "require-tls is set, but the volume is not encrypted. Run 'gluster volume secure VOLUME on'"
 
 export interface PeerEvents {
-  /** SETVOLUME succeeded: reopen fds and reacquire locks. Fops may be sent when this resolves. */
+  /** SETVOLUME succeeded: reopen fds. Fops may be sent when this resolves. */
   readonly admitted: () => Promise<void>
-  /** The connection closed, and the brick has dropped this client's fds and locks. */
+  /** The connection closed, and its fd numbers are void. */
   readonly lost: () => void
   readonly up: (behind: boolean) => void
   readonly down: () => void
@@ -85,6 +86,7 @@ export interface PeerEvents {
 export class Peer {
   readonly rpc: RpcClient
   readonly liveness: Liveness
+  readonly state: ClientState
   readonly #self: XlatorSelf<ClientOptions>
   readonly #events: PeerEvents
   /** The port from the portmap. Valid for one attempt. */
@@ -121,12 +123,14 @@ export class Peer {
     this.#events = events
     this.#target = this.#brick
     this.#lastPort = new LastPort(self.env, () => this.#brick)
+    this.state = new ClientState(self, dict => this.#amendSetvolume(dict))
     this.rpc = new RpcClient({
       env: self.env,
       name: self.name,
       address: () => this.#nextAddress(),
       connected: () => this.#connected(),
       disconnected: reason => this.#disconnected(reason),
+      timingOut: () => this.state.closing({ forGood: false }),
       tls: () => this.#nextTls(),
       callback: (program, procedure, reader) => events.callback(program, procedure, reader),
       pingTimeoutMs: self.options['ping-timeout'] * 1000,
@@ -140,6 +144,7 @@ export class Peer {
     this.liveness = new Liveness(self, this.rpc, {
       drop: () => {
         this.#connections += 1
+        this.state.closing({ forGood: false })
         this.rpc.stop()
         this.#closed()
       },
@@ -191,7 +196,10 @@ export class Peer {
     const generation = this.#self.options[BRICK_GENERATION]
     if (!this.#admitted || !this.#compounds || generation === this.#sentGeneration) return
     this.#sentGeneration = generation
-    const dict = new Dict().setUint(ANNOUNCED_GENERATION, generation)
+    this.#amendSetvolume(new Dict().setUint(ANNOUNCED_GENERATION, generation))
+  }
+
+  #amendSetvolume(dict: Dict): void {
     this.rpc.cast(
       handshakeProgram,
       handshakeProgram.procedures.SETVOLUME,
@@ -262,6 +270,7 @@ export class Peer {
   /** Also called for failed connection attempts. */
   #disconnected(reason: string): void {
     this.#connections += 1
+    this.state.closed(reason)
     // The brick is not known to be down. Reporting that would let a new graph come up without it.
     if (this.#tryLastPort()) return
     // `remote-port` may be the brick's own port, where a brick with TLS rejects cleartext.
@@ -292,6 +301,7 @@ export class Peer {
   #closed(): void {
     this.#lastPort.stopWaiting()
     this.#admitted = false
+    this.state.closed()
     this.liveness.end()
     this.#events.lost()
     this.#reportDown()
@@ -299,6 +309,7 @@ export class Peer {
 
   #reportDown(): void {
     this.#ready = false
+    this.state.down()
     if (this.#announced === 'down') return
     if (this.#announced === 'up') this.#self.env.log.info('disconnected from the brick')
     this.#announced = 'down'
@@ -309,6 +320,7 @@ export class Peer {
   #later(reason: string): void {
     this.#self.env.log.debug('the brick is not available yet', { reason })
     this.#connections += 1
+    this.state.closing({ forGood: false })
     this.rpc.reconnect('later')
     this.#closed()
   }
@@ -372,7 +384,7 @@ export class Peer {
 
   async #setvolume(current: () => boolean): Promise<void> {
     const { SETVOLUME } = handshakeProgram.procedures
-    const dict = setvolumeRequest(this.#self, this.#handshakes++)
+    const dict = setvolumeRequest(this.#self, this.#handshakes++, this.state.token)
     this.#sentGeneration = this.#self.options[BRICK_GENERATION]
     const answer = await this.rpc.call(handshakeProgram, SETVOLUME, { dict }, BRICK_CREDENTIAL)
     if (!current()) return
@@ -386,6 +398,7 @@ export class Peer {
       this.#connections += 1
       return this.rpc.reconnect('now')
     }
+    this.state.admitted(answer.dict)
     const childUp = answer.dict?.getNumber('child_up') ?? 1
     this.#behind = answer.dict?.has(BEHIND) === true
     if (this.#hasLiveness) {
@@ -432,6 +445,7 @@ export class Peer {
   childUp(): void {
     if (!this.#admitted || this.#announced === 'up') return
     this.#ready = true
+    this.state.up()
     this.#announced = 'up'
     this.#self.env.log.info('connected to the brick')
     if (!this.liveness.fenced) this.#events.up(this.#behind)

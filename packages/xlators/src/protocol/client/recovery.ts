@@ -1,12 +1,9 @@
 /**
- * Recovery after a reconnect: reopens files and reacquires POSIX locks before child-up is reported
- * (`client_post_handshake`, client-handshake.c). Files that were opened while the brick was down
- * are opened on demand.
+ * Recovery after a reconnect: reopens files before child-up is reported (`client_post_handshake`,
+ * client-handshake.c). Files that were opened while the brick was down are opened on demand.
  */
 
 import {
-  delay,
-  Dict,
   Errno,
   type Fd,
   type FopArgs,
@@ -16,24 +13,19 @@ import {
   NULL_GFID,
   OpenFlag,
 } from '@ashlar/core'
-import { LOCK_MOVABLE } from '@ashlar/formats'
 import { isFailure } from '@ashlar/transport'
 import { fopProgram } from '@ashlar/wire'
 import { type Link, openFlagsToWire } from './link.ts'
 import { BRICK_CREDENTIAL } from './peer.ts'
-import { FD_ANONYMOUS, type RemoteFd } from './remote-fd.ts'
+import { asCreator, FD_ANONYMOUS, type RemoteFd } from './remote-fd.ts'
 
 const P = fopProgram.procedures
 
 /** Files opened at a time. */
 const REOPEN_PARALLEL = 64
-/** Retry, because the brick may not have released the old connection's locks yet. */
-const LOCK_ATTEMPTS = 5
-const LOCK_RETRY_MS = 100
 
 /** Reopens all files of the link. One that cannot be reopened uses an anonymous fd from then on. */
 export async function recover(link: Link): Promise<void> {
-  link.recovering()
   // The reply to an open can be handled after the disconnect, with a number of the old connection.
   link.fds.lose()
   const waiting = [...link.fds]
@@ -56,12 +48,19 @@ async function reopen(link: Link, remote: RemoteFd): Promise<Errno> {
     : await rpc.call(
         fopProgram,
         P.OPEN,
-        { gfid, flags: openFlagsToWire(remote.flags), xdata: undefined },
+        {
+          gfid,
+          flags: openFlagsToWire(remote.flags),
+          xdata: remote.hasCreated ? asCreator() : undefined,
+        },
         credential,
       )
   if (isFailure(reply)) return reply.errno
   if (reply.ret < 0) {
-    link.self.env.log.warning('a file could not be opened again', { errno: reply.errno })
+    // A file that the brick lacks is tried until it is healed.
+    if (remote.refusal !== reply.errno)
+      link.self.env.log.warning('a file could not be opened again', { errno: reply.errno })
+    remote.refusal = reply.errno
     return reply.errno
   }
   if (!link.fds.has(remote)) {
@@ -71,7 +70,6 @@ async function reopen(link: Link, remote: RemoteFd): Promise<Errno> {
     return Errno.EBADF
   }
   remote.number = reply.fd
-  await relock(link, remote)
   return 0
 }
 
@@ -99,49 +97,4 @@ export function openLate(link: Link, fd: Fd): Promise<Errno> {
     late.opening = undefined
   })
   return late.opening
-}
-
-/** Acquires the locks that other bricks granted while this one was reconnecting. */
-export async function lockLate(link: Link, fd: Fd): Promise<void> {
-  const remote = link.fds.get(fd)
-  if (remote?.open === true) await relock(link, remote)
-  else if (remote !== undefined) await openLate(link, fd)
-}
-
-async function relock(link: Link, remote: RemoteFd): Promise<void> {
-  for (const flock of remote.locks?.locks() ?? []) {
-    if (remote.locks?.has(flock) !== true) continue
-    const errno = await lockAgain(link, remote, flock)
-    if (errno === 0) continue
-    remote.locksLost = true
-    link.self.env.log.warning('a lock was lost with the connection', { errno })
-  }
-}
-
-async function lockAgain(
-  link: Link,
-  remote: RemoteFd,
-  flock: ReturnType<NonNullable<RemoteFd['locks']>['locks']>[number],
-): Promise<Errno> {
-  const credential = { ...BRICK_CREDENTIAL, pid: flock.pid, lkOwner: flock.lkOwner }
-  for (let attempt = 1; ; attempt++) {
-    const reply = await link.peer.rpc.call(
-      fopProgram,
-      P.LK,
-      {
-        gfid: remote.gfid,
-        fd: remote.number,
-        command: LockCommand.SETLK,
-        type: flock.type,
-        flock,
-        xdata: new Dict().setInt(LOCK_MOVABLE, 1),
-      },
-      credential,
-    )
-    if (isFailure(reply)) return reply.errno
-    if (reply.ret >= 0) return 0
-    if (reply.errno !== Errno.EAGAIN || attempt === LOCK_ATTEMPTS) return reply.errno
-    await delay(link.self.env.clock, LOCK_RETRY_MS)
-    if (remote.locks?.has(flock) !== true) return 0
-  }
 }

@@ -6,19 +6,23 @@
 import {
   type ContextKey,
   type Ctx,
+  Dict,
   type Errno,
   type Fd,
   type Gfid,
-  HeldLocks,
-  LockType,
   OpenFlag,
 } from '@ashlar/core'
-import { onBehalfOf } from '@ashlar/formats'
+import { onBehalfOf, REOPENS_CREATED } from '@ashlar/formats'
 
 /** The number of an anonymous fd: the brick uses the gfid (`GF_ANON_FD_NO`). */
 export const FD_ANONYMOUS = -2
 /** Not open on the brick since the connection broke. */
 export const FD_LOST = -1
+
+/** The xdata of an open with an fd that has created the file. Under WORM, only that fd may write. */
+export function asCreator(xdata?: Dict): Dict {
+  return (xdata?.clone() ?? new Dict()).setInt(REOPENS_CREATED, 1)
+}
 
 export class RemoteFd {
   readonly gfid: Gfid
@@ -28,9 +32,9 @@ export class RemoteFd {
   number: number
   /** Group list that names the user who opened it, for the reopen on a squashing brick. */
   opener: readonly number[] = []
-  /** Its locks could not be reacquired. */
-  locksLost = false
-  locks: HeldLocks | undefined
+  hasCreated = false
+  /** Why the last reopen has failed. */
+  refusal: Errno | undefined
   /** The on-demand open in flight. */
   opening: Promise<Errno> | undefined
   /** Number of fops in flight on the fd, and the action to run when the last one completes. */
@@ -69,6 +73,7 @@ export class RemoteFds {
 
   add(fd: Fd, remote: RemoteFd, opener?: Ctx): void {
     if (opener !== undefined) remote.opener = onBehalfOf(opener)
+    remote.hasCreated = fd.hasCreated
     this.#key.set(fd, remote)
     this.#all.add(remote)
   }
@@ -122,12 +127,6 @@ export class RemoteFds {
     return this.#all.values()
   }
 
-  /** Closing any fd of a file releases all of the owner's locks on it. */
-  closedBy(fd: Fd, lkOwner: string): void {
-    for (const each of fd.inode.fds) this.#key.get(each)?.locks?.closed(lkOwner)
-    this.#key.get(fd)?.locks?.closed(lkOwner)
-  }
-
   /** Records that a lock is about to be requested through the fd. */
   markLocking(fd: Fd): void {
     this.#locking.add(fd)
@@ -138,24 +137,5 @@ export class RemoteFds {
     if (this.#key.get(fd) === undefined || this.#locking.has(fd)) return true
     for (const each of fd.inode.fds) if (this.#locking.has(each)) return true
     return false
-  }
-
-  /** The fd's locks are migrating to another connection, so this one must not reacquire them. */
-  migrateLocks(fd: Fd): void {
-    const remote = this.#key.get(fd)
-    if (remote !== undefined) remote.locks = undefined
-  }
-
-  /** A lock request through the fd was granted. */
-  locked(fd: Fd, flock: Parameters<HeldLocks['granted']>[0]): void {
-    const remote = this.#key.get(fd)
-    if (remote === undefined) return
-    if (flock.type === LockType.UNLCK) {
-      // POSIX locks belong to owner and file: an unlock through one fd ends what another one got.
-      for (const each of fd.inode.fds) this.#key.get(each)?.locks?.granted(flock)
-    }
-    if (flock.type === LockType.UNLCK && remote.locks === undefined) return
-    remote.locks ??= new HeldLocks()
-    remote.locks.granted(flock)
   }
 }

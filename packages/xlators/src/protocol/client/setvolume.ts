@@ -4,7 +4,12 @@
  */
 
 import { Dict, type XlatorSelf } from '@ashlar/core'
-import { ANNOUNCED_GENERATION, BRICK_GENERATION, HEAL_GENERATION } from '@ashlar/formats'
+import {
+  ANNOUNCED_GENERATION,
+  BRICK_GENERATION,
+  CLIENT_TOKEN,
+  HEAL_GENERATION,
+} from '@ashlar/formats'
 import { fopProgram } from '@ashlar/wire'
 import type { ClientOptions } from './options.ts'
 
@@ -13,7 +18,11 @@ export const CLIENT_VERSION = '10.3'
 export const OP_VERSION = 100_000
 
 /** `reconnects` counts earlier handshakes. It makes each connection a new client to the brick. */
-export function setvolumeRequest(self: XlatorSelf<ClientOptions>, reconnects: number): Dict {
+export function setvolumeRequest(
+  self: XlatorSelf<ClientOptions>,
+  reconnects: number,
+  token?: string,
+): Dict {
   const { process, id, volumeId } = self.graph
   const dict = new Dict()
     .setInt('opversion', OP_VERSION)
@@ -26,6 +35,7 @@ export function setvolumeRequest(self: XlatorSelf<ClientOptions>, reconnects: nu
     .setInt('fops-version', fopProgram.number)
     .setUint('ashlar-client', 1)
     .setUint(ANNOUNCED_GENERATION, self.options[BRICK_GENERATION])
+  if (token !== undefined) dict.setString(CLIENT_TOKEN, token)
   if (volumeId !== undefined) dict.setString('volume-id', volumeId)
   if (process.subdirectory !== undefined) dict.setString('subdir-mount', process.subdirectory)
   if (process.name === 'glustershd') dict.setString(HEAL_GENERATION, '0')

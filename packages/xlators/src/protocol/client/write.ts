@@ -29,7 +29,7 @@ export async function writev(link: Link, ctx: Ctx, args: Write): Promise<Reply<'
     const refused = await openLate(link, fd)
     if (refused !== 0) return failure(refused)
   }
-  const number = link.fdNumber(fd)
+  const number = link.writableNumber(fd)
   if (typeof number !== 'number') return number
   if (link.peer.compounds) return send(link, ctx, args, number, args.flags)
   const flags = args.flags & ~WRITE_IN_PLACE

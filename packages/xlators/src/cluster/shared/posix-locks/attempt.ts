@@ -1,0 +1,155 @@
+/** One attempt to get a lock from a set without blocking. It ends with the lock in the record, or on no brick. */
+
+import {
+  type Ctx,
+  delay,
+  Errno,
+  type Failure,
+  type Flock,
+  type FopArgs,
+  LockCommand,
+  LockType,
+  overlappingLocks,
+  type Reply,
+  unheldParts,
+} from '@ashlar/core'
+import {
+  type ChildMask,
+  first,
+  has,
+  indices,
+  LOCK_CLAIMANT,
+  LOCK_GRACE,
+  NO_CHILDREN,
+  without,
+} from '@ashlar/formats'
+import { failuresIn, succeeded, whose, worstOf } from '../replies.ts'
+import type { LockBricks } from './lock-bricks.ts'
+import type { LockedFile } from './locked-file.ts'
+import { rollBack } from './requests.ts'
+
+/** The pauses of the request that has the first brick, while its rivals give theirs up. */
+const CONTEST_MS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512]
+
+export type Outcome =
+  | { readonly kind: 'granted'; readonly reply: Reply<'lk'> }
+  /** `brick` is the first that has a conflicting lock on `flock`. */
+  | { readonly kind: 'taken'; readonly brick: number; readonly flock: Flock }
+  /** Bricks that are needed are not ready, or have reconnected meanwhile. */
+  | { readonly kind: 'later' }
+  | { readonly kind: 'failed'; readonly reply: Failure }
+
+type Replies = readonly (Reply<'lk'> | undefined)[]
+
+/** The caller holds the file's mutex. A lock that is granted after `cancelled` has aborted is released. */
+export async function attempt(
+  file: LockedFile,
+  ctx: Ctx,
+  args: FopArgs['lk'],
+  cancelled: AbortSignal | undefined,
+): Promise<Outcome> {
+  const { bricks } = file
+  const { fd, flock } = args
+  // A new grant would hide that the lock which it replaces was lost.
+  if (!file.holds || fd.lockLost) return { kind: 'later' }
+  const { connections, knowingAbsence } = bricks
+  const asked = without(bricks.connected, bricks.recovering)
+  // A downgrade cannot be undone, so the parts that can conflict go first.
+  const downgrades =
+    flock.type === LockType.RDLCK &&
+    overlappingLocks(file.locks, flock).some(({ type }) => type === LockType.WRLCK)
+  const parts = downgrades ? [...unheldParts(file.locks, flock), flock] : [flock]
+  const changed = new Map<Flock, ChildMask>()
+  for (const part of parts) {
+    const { replies, touched } = await contest(bricks, asked, ctx, { ...args, flock: part })
+    const steady = bricks.unchangedSince(connections)
+    const granted = succeeded(replies) & steady
+    changed.set(part, touched)
+    const isUnwanted = cancelled?.aborted === true && !(downgrades && part === flock)
+    if (isUnwanted || !wins(bricks, replies, granted)) {
+      for (const [each, members] of changed) await rollBack(file, members & steady, fd, each)
+      return isUnwanted ? { kind: 'later' } : refusal(bricks, replies, steady, part)
+    }
+    if (part !== flock) continue
+    if (file.locks.length === 0) file.verified = connections
+    file.record({
+      ...flock,
+      fd,
+      cover: { placed: granted, unbroken: granted | (knowingAbsence & steady) },
+    })
+    return { kind: 'granted', reply: replies[first(granted)] as Reply<'lk'> }
+  }
+  return { kind: 'later' }
+}
+
+/** Asks all bricks. If simultaneous requests split them, the one that has the first brick asks again. */
+async function contest(
+  bricks: LockBricks,
+  asked: ChildMask,
+  ctx: Ctx,
+  args: FopArgs['lk'],
+): Promise<{ replies: Replies; touched: ChildMask }> {
+  const { connections } = bricks
+  const request = { ...args, command: LockCommand.SETLK }
+  let touched = NO_CHILDREN
+  for (let round = 0; ; round++) {
+    const members = asked & bricks.unchangedSince(connections)
+    if (!bricks.set.hasQuorum(members)) return { replies: [], touched }
+    const replies = await bricks.onAll(members, index => bricks.child(index).lk(ctx, request))
+    const granted = succeeded(replies)
+    const conflicts = conflictsIn(replies)
+    touched |= granted
+    const pause = CONTEST_MS[round]
+    const isOpen =
+      conflicts !== NO_CHILDREN &&
+      has(granted, first(granted | conflicts)) &&
+      !wins(bricks, replies, granted) &&
+      !hasRivalWon(bricks, replies)
+    if (!isOpen || pause === undefined) return { replies, touched }
+    await delay(bricks.set.self.env.clock, pause)
+  }
+}
+
+/**
+ * A holder that names itself learns of a lost lock, so a quorum may overrule its leftovers on the other bricks.
+ * Any other conflict is final.
+ */
+function wins(bricks: LockBricks, replies: Replies, granted: ChildMask): boolean {
+  const conflicts = conflictsIn(replies)
+  if (conflicts === NO_CHILDREN) return bricks.set.hasQuorum(granted)
+  return (
+    bricks.decides(granted) &&
+    indices(conflicts).every(index => holderIn(replies[index]) !== undefined)
+  )
+}
+
+function hasRivalWon(bricks: LockBricks, replies: Replies): boolean {
+  const holders = new Set(replies.flatMap(reply => holderIn(reply) ?? []))
+  return [...holders].some(holder =>
+    bricks.decides(whose(replies, bricks.all, reply => holderIn(reply) === holder)),
+  )
+}
+
+function refusal(bricks: LockBricks, replies: Replies, steady: ChildMask, flock: Flock): Outcome {
+  const conflicts = conflictsIn(replies)
+  if (conflicts !== NO_CHILDREN) return { kind: 'taken', brick: first(conflicts), flock }
+  const failed = whose(replies, steady, reply => !reply.ok && !isInGrace(reply))
+  if (bricks.set.hasQuorum(without(bricks.connected, failed))) return { kind: 'later' }
+  return { kind: 'failed', reply: worstOf(failuresIn(replies).filter(reply => !isInGrace(reply))) }
+}
+
+function conflictsIn(replies: Replies): ChildMask {
+  return whose(
+    replies,
+    ~NO_CHILDREN,
+    reply => !reply.ok && reply.errno === Errno.EAGAIN && !isInGrace(reply),
+  )
+}
+
+function isInGrace({ xdata }: Failure): boolean {
+  return xdata?.has(LOCK_GRACE) === true
+}
+
+function holderIn(reply: Reply<'lk'> | undefined): string | undefined {
+  return reply?.ok === false ? reply.xdata?.getString(LOCK_CLAIMANT) : undefined
+}

@@ -1,0 +1,93 @@
+/** ClientState: tells a brick what to do with this client's files and locks when the connection ends. */
+
+import {
+  DEFAULT_KEEPALIVE,
+  Dict,
+  type GraphInfo,
+  type LockLink,
+  type XlatorSelf,
+} from '@ashlar/core'
+import { CLIENT_NOTICE, ClientNotice, KEEPS_STATE } from '@ashlar/formats'
+import { endingOf } from '@ashlar/transport'
+import type { ClientOptions } from './options.ts'
+
+const TOKEN_BYTES = 16
+const tokens = new WeakMap<GraphInfo, string>()
+
+export class ClientState implements LockLink {
+  connection: number | undefined
+  keepsState = false
+  /** A set keeps the locks of this brick. */
+  isAttached = false
+  readonly #self: XlatorSelf<ClientOptions>
+  readonly #send: (dict: Dict) => void
+  #connections = 0
+  #isAdmitted = false
+  /** The brick's `server.tcp-user-timeout`. */
+  #timeoutMs = 0
+  #noticedAt = Number.POSITIVE_INFINITY
+
+  /** `send` casts a further SETVOLUME. */
+  constructor(self: XlatorSelf<ClientOptions>, send: (dict: Dict) => void) {
+    this.#self = self
+    this.#send = send
+  }
+
+  /** Undefined for a daemon, which has no program's files or locks. */
+  get token(): string | undefined {
+    const { graph, env } = this.#self
+    if (graph.process.clientPid !== undefined && graph.process.name !== 'fuse') return undefined
+    const token = tokens.get(graph) ?? env.random.bytes(TOKEN_BYTES).toString('hex')
+    tokens.set(graph, token)
+    return token
+  }
+
+  get knowsAbsence(): boolean {
+    return !this.#isAdmitted && this.#self.env.clock.monotonic() >= this.#noticedAt
+  }
+
+  get isStrict(): boolean {
+    return this.#self.options['strict-locks']
+  }
+
+  attach(): void {
+    this.isAttached = true
+  }
+
+  recovered(): void {
+    this.#notify(ClientNotice.RECOVERED)
+  }
+
+  /** Call before this client closes the connection. */
+  closing({ forGood }: { forGood: boolean }): void {
+    this.#notify(forGood ? ClientNotice.LEAVING : ClientNotice.RETURNING)
+  }
+
+  /** `reply` is that of SETVOLUME. */
+  admitted(reply: Dict | undefined): void {
+    const seconds = reply?.getNumber(KEEPS_STATE)
+    this.#isAdmitted = true
+    this.keepsState = seconds !== undefined
+    this.#timeoutMs = (seconds ?? DEFAULT_KEEPALIVE.unacknowledged) * 1000
+  }
+
+  up(): void {
+    this.connection = ++this.#connections
+  }
+
+  down(): void {
+    this.connection = undefined
+  }
+
+  closed(reason = ''): void {
+    if (!this.#isAdmitted) return
+    this.#isAdmitted = false
+    // Otherwise the brick notices at its timeout, which a last retransmission can start again.
+    const isKnown = endingOf(reason) === 'closed-by-peer'
+    this.#noticedAt = this.#self.env.clock.monotonic() + (isKnown ? 0 : 2 * this.#timeoutMs)
+  }
+
+  #notify(notice: ClientNotice): void {
+    if (this.#isAdmitted && this.keepsState) this.#send(new Dict().setUint(CLIENT_NOTICE, notice))
+  }
+}
