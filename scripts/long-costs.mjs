@@ -32,6 +32,7 @@ export const LONG_COSTS = {
   'e2e/growing.long.test.ts': 110,
   'e2e/known-issues.long.test.ts': 15,
   'e2e/kubernetes.long.test.ts': '.ci/run does not install Kubernetes',
+  'e2e/lock-faults.long.test.ts': { 'and a deleted file': 200, 'that another machine': 120, rest: 90 },
   'e2e/moving-locks.long.test.ts': 100,
   'e2e/quota-edges.long.test.ts': 40,
   'e2e/rare-remedies.long.test.ts': { 'on one server': 60, rest: 200 },
@@ -122,6 +123,7 @@ export const LONG_COSTS = {
   'interop/shard.long.test.ts': { 'goes from GlusterFS': 50, rest: 90 },
   'packages/testkit/src/simulation/found-faults.long.test.ts': 20,
   'packages/testkit/src/simulation/known-issues.long.test.ts': 20,
+  'packages/testkit/src/simulation/posix-locks.long.test.ts': 25,
 }
 
 /** A quick file with `longOnly` or `longCases` tests is a part too. This is its cost unless it has a row. */

@@ -28,6 +28,8 @@ export class Client {
   readonly recovers: boolean
   /** Set by a fault under which this client's calls may fail. It ends with the next `start`. */
   mayFail = false
+  /** Counts the starts, each of which closes all files. */
+  starts = 0
   readonly #historyFile: string
   readonly #waiting = new Map<number | undefined, (reply: Reply) => void>()
   #agent: ChildProcessWithoutNullStreams | undefined
@@ -41,6 +43,7 @@ export class Client {
 
   /** Boots or reboots the machine, and mounts the site's volume. */
   async start(site: Site): Promise<void> {
+    this.starts += 1
     await this.host.powerOff()
     await this.host.powerOn()
     // Each workload can block a thread.

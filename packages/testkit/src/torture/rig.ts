@@ -8,6 +8,7 @@ import { Client } from './client.ts'
 import type { GeoSession } from './geo-session.ts'
 import { type Expectation, type Facts, History } from './history.ts'
 import { Load } from './load.ts'
+import { Residents } from './residents.ts'
 import type { Tree } from './scan.ts'
 import { Site, type VolumeType } from './site.ts'
 
@@ -46,6 +47,7 @@ export class Rig {
   readonly options: RigOptions
   readonly site: Site
   readonly clients: readonly Client[]
+  readonly residents: Residents
   readonly history = new History()
   load = new Load([])
   /** The volume as the last check has read it. */
@@ -67,6 +69,7 @@ export class Rig {
     this.clients = CLIENT_MACHINES.map(
       (n, index) => new Client(pool.server(n, { fileSystem: undefined }), historyFile, index > 0),
     )
+    this.residents = new Residents(this.clients)
   }
 
   /** The client on which checks create their mounts. */

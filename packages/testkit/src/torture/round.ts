@@ -36,6 +36,7 @@ function draw<Row extends Fault | Operation>(
 
 async function begin(scene: Scene, fault: Named<Fault>): Promise<void> {
   scene.rig.options.log(`fault ${fault.name}`)
+  scene.rig.residents.expect(fault.name)
   if (fault.isOutage && !scene.site.type.isRedundant) scene.rig.expectLoss()
   if (fault.isOutage) scene.site.outages.push({ victim: scene.victim, at: performance.now() })
   await fault.begin(scene)
@@ -61,6 +62,7 @@ async function operate(scene: Scene, stream: string): Promise<void> {
   const operation = draw<Operation>(scene.rig, stream, OPERATIONS)
   if (operation === undefined) return
   scene.rig.options.log(`operation ${operation.name}`)
+  scene.rig.residents.expect(operation.name)
   await operation.run(scene)
 }
 
@@ -115,7 +117,10 @@ async function loadOf(rig: Rig, stream: string, isQuiet: boolean): Promise<Load>
     .map(([name, workload]) =>
       workload.actors({ ...common, random: new SeededRandom(seed, `${stream} ${name}`) }),
     )
-  return new Load((await Promise.all(actors)).flat())
+  return new Load([
+    ...(await Promise.all(actors)).flat(),
+    ...(isQuiet ? [] : [rig.residents.actor]),
+  ])
 }
 
 /** Waits for the volume to recover, checks it, and makes the checked state durable. */
@@ -128,6 +133,9 @@ export async function verify(rig: Rig): Promise<void> {
     rig.clients.filter(client => client.mayFail),
   )
   await site.settled()
+  await rig.residents.step()
+  await rig.residents.renew()
+  await rig.residents.step()
   rig.options.log('checks')
   await runChecks(rig)
   await site.healed()
@@ -153,6 +161,7 @@ export async function playStep(rig: Rig, number: number, name: string): Promise<
   await rig.load.work()
   if ('run' in step) {
     rig.options.log(`operation ${name}`)
+    rig.residents.expect(name)
     await step.run(scene)
   } else {
     await begin(scene, { ...step, name })

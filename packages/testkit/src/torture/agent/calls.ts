@@ -6,6 +6,7 @@ import { encodeName } from '@ashlar/core'
 import { flockAsync, LOCK_EX, LOCK_UN, lsetxattr } from '@ashlar/sys'
 import { succeed } from '../../cluster/processes.ts'
 import { digest, scanTree, type Tree } from '../scan.ts'
+import { HELD_FILE_CALLS } from './held-files.ts'
 import { type Content, stamped, stampOf } from './stamps.ts'
 
 export type SyncMethod = 'fsync' | 'fdatasync' | 'O_DSYNC'
@@ -68,6 +69,7 @@ export const CALLS = {
   readText: (path: string) => fs.readFile(path, 'latin1'),
   readStamp: async (path: string) => stampOf(await fs.readFile(path)),
   sql,
+  ...HELD_FILE_CALLS,
 
   create: (path: string, content: Content) =>
     writeSynced(
