@@ -89,7 +89,10 @@ function manifestsIn(text: string): Manifest[] {
   })
   return documents.flatMap(document => {
     if (document.errors[0] !== undefined) throw document.errors[0]
-    const value: unknown = document.toJS()
+    // Kubernetes takes a key without a value for absent.
+    const value: unknown = document.toJS({
+      reviver: (key, member) => (member === null && key !== '' ? undefined : member),
+    })
     const items = listSchema.safeParse(value).data?.items ?? (value === null ? [] : [value])
     return items.map(item => manifestSchema.parse(item))
   })
@@ -169,7 +172,12 @@ function serversOf(
   )
   const title = `the Endpoints ${namespace ?? '*'}/${glusterfs.endpoints}`
   if (found === undefined) throw new Error(`${title} are not in the input`)
-  if (other !== undefined) throw new Error(`${title} are in several namespaces: pass only one`)
+  if (other !== undefined) {
+    const isTwice = other.metadata.namespace === found.metadata.namespace
+    throw new Error(
+      `${title} are in ${isTwice ? 'the input twice' : 'several namespaces'}: pass only one`,
+    )
+  }
   const all = found.subsets.flatMap(subset => [...subset.addresses, ...subset.notReadyAddresses])
   if (all.length === 0) throw new Error(`${title} have no address`)
   return all.map(({ ip }) => ip)

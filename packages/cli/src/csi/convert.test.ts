@@ -90,3 +90,29 @@ spec:
     items: [{ metadata: { labels: { since: '2021-03-04' } }, spec: { csi } }],
   })
 })
+
+test('takes a key without a value for absent, as in the output of a template', () => {
+  const manifests = `kind: Service
+spec:
+---
+kind: Endpoints
+metadata: {name: gluster, namespace: }
+subsets: [{addresses: [{ip: 192.0.2.1}], notReadyAddresses: }]
+---
+kind: PersistentVolume
+metadata:
+  name: web
+  annotations:
+  labels:
+spec:
+  accessModes: [ReadWriteMany]
+  mountOptions:
+  glusterfs: {endpoints: gluster, path: gv0}
+`
+  expect(convertVolumes(manifests, parseOptions, () => {})).toMatchObject({
+    items: [{ spec: { csi: { volumeAttributes: { servers: '192.0.2.1' } } } }],
+  })
+  expect(() => convertVolumes(`${manifests}---\n${manifests}`, parseOptions, () => {})).toThrow(
+    'twice',
+  )
+})
