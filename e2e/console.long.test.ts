@@ -417,9 +417,15 @@ describe.skipIf(skipped !== undefined)('the console', () => {
       users: [],
       rootSquash: false,
     }
-    const json = { volume: 'photos', shares: [{ ...settings, lastingHandles: true, online: true }] }
+    const state = {
+      lastingHandles: true,
+      online: true,
+      notices: ['It accepts unprivileged ports.'],
+    }
+    const json = { volume: 'photos', shares: [{ ...settings, ...state }] }
     await page.route('**/v1/volumes/photos/shares', route => route.fulfill({ json }))
     await visit('/volumes/photos/shares')
+    await page.getByText(/export: It accepts unprivileged ports/).waitFor()
     await button('Edit').click()
     await page.getByLabel('Read-only').check()
     await checkAccessibility()
@@ -428,6 +434,20 @@ describe.skipIf(skipped !== undefined)('the console', () => {
       button('Save').click(),
     ])
     expect(request.postDataJSON()).toMatchObject({ ...settings, readOnly: true })
+
+    await button('Add a share').click()
+    expect(await page.getByLabel('Use Samba’s module for macOS').isChecked()).toBe(true)
+    await page.getByLabel('Let clients cache files').check()
+    await page.getByLabel('Protocol').selectOption('nfs')
+    await page.getByLabel('Hosts').fill('192.0.2.1')
+    await page.getByLabel('Require a port below 1024').uncheck()
+    await checkAccessibility()
+    const [added] = await Promise.all([
+      page.waitForRequest(each => each.method() === 'POST'),
+      button('Share').click(),
+    ])
+    expect(added.postDataJSON()).toMatchObject({ privilegedPorts: false, rootSquash: true })
+    expect(added.postDataJSON()).not.toHaveProperty('leases')
   })
 
   test('adds a destination of alerts, shows that it fails, and deletes it', async () => {

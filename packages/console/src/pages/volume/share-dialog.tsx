@@ -1,29 +1,63 @@
 /** Adds a share, or changes one. */
 
-import type { ShareProtocol, ShareView } from '@ashlar/contract'
+import type { ShareProtocol, ShareSwitches, ShareView } from '@ashlar/contract'
 import { Checkbox, NativeSelect, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import { call } from '../../api/client.ts'
+import { useVolumeDefinition } from '../../api/queries.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { useCheck, useText } from '../../ui/fields.tsx'
+import { Notice } from '../../ui/notice.tsx'
 
 const PROTOCOLS = [
   { value: 'smb', label: 'SMB' },
   { value: 'nfs', label: 'NFS' },
 ]
 
-const SWITCHES = {
-  smb: {
-    encrypt: 'Require encryption',
-    leases: 'Let clients cache files, and miss changes from outside Samba',
-    fruit: 'Use Samba’s module for macOS',
-    nameSearch: 'Let the bricks search for other spellings of a name',
-  },
-  nfs: {
-    rootSquash: 'Treat a client’s root as an anonymous user',
-    privilegedPorts: 'Require a port below 1024',
-  },
-} as const
+type SwitchKey = keyof ShareSwitches | 'rootSquash'
+
+/** `initial` is the value for a new share. That of `encrypt` depends on the volume. */
+const SWITCHES: Record<
+  ShareProtocol,
+  readonly { key: SwitchKey; label: string; description: string; initial?: boolean }[]
+> = {
+  smb: [
+    { key: 'encrypt', label: 'Require encryption', description: 'Clients need SMB 3.' },
+    {
+      key: 'leases',
+      label: 'Let clients cache files',
+      description: 'They miss changes that are made through a mount, NFS or another server.',
+      initial: false,
+    },
+    {
+      key: 'fruit',
+      label: 'Use Samba’s module for macOS',
+      description: 'It stores resource forks of any size.',
+      initial: true,
+    },
+    {
+      key: 'nameSearch',
+      label: 'Let the bricks search for names',
+      description:
+        'Creates are faster in large directories. Names are limited to 227 bytes, and any hanging mount of the server blocks new connections.',
+      initial: false,
+    },
+  ],
+  nfs: [
+    {
+      key: 'rootSquash',
+      label: 'Treat a client’s root as an anonymous user',
+      description: 'Otherwise it is root on the volume.',
+      initial: true,
+    },
+    {
+      key: 'privilegedPorts',
+      label: 'Require a port below 1024',
+      description: 'Otherwise any user of an admitted host can impersonate the others.',
+      initial: true,
+    },
+  ],
+}
 
 function listOf(text: string): string[] {
   return text.split(',').flatMap(item => item.trim() || [])
@@ -38,8 +72,13 @@ export function ShareDialog({ name, share }: { name: string; share?: ShareView }
   const hosts = useText(share?.hosts.join(', '))
   const users = useText(share?.users.join(', '))
   const readOnly = useCheck(share?.readOnly)
-  const [switches, setSwitches] = useState(() => switchesOf(share))
+  const secure = useVolumeDefinition(name).data?.secure === true
+  const [chosen, setChosen] = useState<Partial<Record<SwitchKey, boolean>>>({})
   const isNew = share === undefined
+  const switches = SWITCHES[protocol].map(({ initial = secure, ...each }) => ({
+    ...each,
+    on: chosen[each.key] ?? (isNew ? initial : share[each.key] === true),
+  }))
   const body = {
     protocol,
     readOnly: readOnly.checked,
@@ -49,6 +88,8 @@ export function ShareDialog({ name, share }: { name: string; share?: ShareView }
     hosts: listOf(hosts.value),
     users: protocol === 'smb' ? listOf(users.value) : [],
     ...Object.fromEntries(switches.map(({ key, on }) => [key, on])),
+    // The volume may not be loaded yet, and glusterd knows whether it is secure.
+    ...(isNew && protocol === 'smb' && { encrypt: chosen.encrypt ?? (secure || undefined) }),
   }
   return (
     <ChangeDialog
@@ -77,7 +118,7 @@ export function ShareDialog({ name, share }: { name: string; share?: ShareView }
       <TextInput label="Directory" required spellCheck={false} {...directory} />
       <TextInput
         label="Hosts"
-        description="Addresses or networks, between commas."
+        description="Addresses, networks or names, between commas."
         required={protocol === 'nfs'}
         {...hosts}
       />
@@ -85,26 +126,21 @@ export function ShareDialog({ name, share }: { name: string; share?: ShareView }
         <TextInput label="Users" description="Users or @groups, between commas." {...users} />
       )}
       <Checkbox label="Read-only" {...readOnly} />
-      {switches.map(({ key, label, on }) => (
+      {switches.map(({ key, label, description, on }) => (
         <Checkbox
           key={key}
           label={label}
+          description={description}
           checked={on}
-          onChange={() =>
-            setSwitches(switches.map(each => (each.key === key ? { ...each, on: !on } : each)))
-          }
+          onChange={() => setChosen({ ...chosen, [key]: !on })}
         />
       ))}
+      {secure && (
+        <Notice tone="warning">
+          The clients of a share need no credentials of this secure volume.
+          {protocol === 'nfs' && ' NFS is never encrypted.'}
+        </Notice>
+      )}
     </ChangeDialog>
   )
-}
-
-/** A new share has none, and gets the defaults that suit its volume. */
-function switchesOf(share: ShareView | undefined): { key: string; label: string; on: boolean }[] {
-  if (share === undefined) return []
-  return Object.entries<string>(SWITCHES[share.protocol]).map(([key, label]) => ({
-    key,
-    label,
-    on: share[key as keyof ShareView] === true,
-  }))
 }
