@@ -54,9 +54,18 @@ describe.skipIf(gatewaySkipReason() !== undefined)('shares', { timeout: STEP_MS_
     await client.sh('chmod 777 /mnt; mkdir -m 777 /mnt/{projects,media}; echo text > /run/text')
     await share('smb on users daemon')
     await share('smb on users daemon name projects directory /projects')
-    await startSamba(server)
   }, STEP_MS_MAX)
   afterAll(() => pool[Symbol.asyncDispose](), STEP_MS_MAX)
+
+  test('a Samba that is not running is one problem, whose remedy names the server', async () => {
+    try {
+      await expect
+        .poll(() => server.gluster('pool health'), SOON)
+        .toMatch(/\nRemedy: ssh server1 systemctl enable --now smbd\nConsequences:\n.* projects /)
+    } finally {
+      await startSamba(server)
+    }
+  })
 
   test.each(['on', 'off'])(
     'with name-search %s, two SMB shares respect the share mode of an open',
@@ -76,6 +85,30 @@ describe.skipIf(gatewaySkipReason() !== undefined)('shares', { timeout: STEP_MS_
       'put /run/text font; put /run/fork font:AFP_Resource; get font:AFP_Resource /run/back',
     )
     await client.sh('cmp /run/fork /run/back')
+  })
+
+  test('SMB deletes a name of 253 bytes, and a longer one only with `fruit off`', async () => {
+    const cycle = (bytes: number) =>
+      run(`put /run/text ${'d'.repeat(bytes)}; del ${'d'.repeat(bytes)}`)
+    await cycle(253)
+    await expect(cycle(255)).rejects.toThrow('OBJECT_NAME_INVALID')
+    await share('smb on users daemon fruit off')
+    await cycle(255)
+    await share('smb on users daemon fruit on')
+  })
+
+  test("a share cannot require encryption that the operator's smb.conf forbids", async () => {
+    await share('smb on users daemon name sealed encrypt on')
+    await server.sh(`sed -i '1i [global]\\nserver smb encrypt = off' /etc/samba/smb.conf`)
+    expect(await view('sealed')).toMatchObject({
+      online: false,
+      reason: expect.stringContaining('server smb encrypt = off'),
+    })
+    expect((await server.attempt('volume share gv0 smb on users daemon encrypt on')).err).toContain(
+      'server smb encrypt = off',
+    )
+    await server.sh('sed -i 1,2d /etc/samba/smb.conf')
+    await share('smb off name sealed')
   })
 
   test('SMB lets a client cache a file only with `leases on`', async () => {

@@ -26,6 +26,8 @@ export interface Gateway {
   missingPackages(): string[]
   /** True if the operator's configuration has a share of this name. */
   defines(main: string, name: string): boolean
+  /** Why the operator's configuration would keep every client out of this share. */
+  conflict?(main: string, share: Share): string | undefined
   render(shares: readonly MountedShare[], main: string): string
   pid(): number | undefined
   /** Sentences for the status of each share. */

@@ -5,6 +5,7 @@ import { dirname } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { readIfPresent, replaceFile, syncDirectory } from '../../system/files.ts'
 import type { Gateway, MountedShare } from './gateway.ts'
+import type { Share } from './records.ts'
 
 /** Samba's client programs read the configuration as any user. */
 const MODE = 0o644
@@ -31,13 +32,14 @@ export class IncludeFile {
       .some(line => line.trim() === this.gateway.includeLine)
   }
 
-  /** Why the gateway cannot be configured. */
-  obstacle(): string | undefined {
+  /** Why the gateway cannot be configured, or cannot serve `share`. */
+  obstacle(share?: Share): string | undefined {
     const { title, mainFile } = this.gateway
     const missing = this.gateway.missingPackages()
     if (missing.length > 0)
       return `${title} is missing: install the package ${missing.join(' and ')}`
-    return existsSync(mainFile) ? undefined : `${mainFile} does not exist`
+    if (!existsSync(mainFile)) return `${mainFile} does not exist`
+    return share && this.gateway.conflict?.(this.#main(), share)
   }
 
   /** Conditions of the gateway that affect its clients while their shares are online. */
@@ -46,10 +48,10 @@ export class IncludeFile {
   }
 
   /** Throws ManagementError if a share of this name cannot be offered. */
-  check(name: string): void {
+  check(name: string, share: Share | undefined): void {
     const taken = `${this.gateway.mainFile} has a share named ${name}: remove it, or give another name`
     const obstacle =
-      this.obstacle() ?? (this.gateway.defines(this.#main(), name) ? taken : undefined)
+      this.obstacle(share) ?? (this.gateway.defines(this.#main(), name) ? taken : undefined)
     if (obstacle !== undefined) throw new ManagementError('SHARE_REFUSED', obstacle)
   }
 

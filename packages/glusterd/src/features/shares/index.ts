@@ -22,7 +22,7 @@ export function sharesFeature(
   record: (occurrences: readonly Occurrence[]) => void,
 ): Feature {
   const service = new ShareService(context)
-  const monitor = new ShareMonitor(service, record)
+  const monitor = new ShareMonitor(context.pool, service, record)
   const commands = new ShareCommands(context, record)
   const poll = new Periodic(context.pool.env, 'checking the shares', POLL_MS, () => monitor.poll())
   return {
@@ -33,7 +33,7 @@ export function sharesFeature(
     },
     procedures: [
       handle(SHARE_CHECK, async ({ protocol, name, share }) => {
-        service.check(protocol, name)
+        service.check(protocol, name, share)
         if (share !== undefined) await service.tryMount(share)
         const notices = await unknownUserNotices(share?.users ?? [])
         if (share?.nameSearch === true && !hasModule(SEARCH_MODULE))

@@ -1,8 +1,9 @@
 /** ShareMonitor: whether this server's shares are online, for status, health and events. */
 
-import type { HealthProblem } from '@ashlar/contract'
+import type { HealthProblem, ShareProtocol } from '@ashlar/contract'
+import type { Pool } from '../../pool/pool.ts'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
-import { quoted } from '../inventory/problems.ts'
+import { causedBy, onServer, quoted } from '../inventory/problems.ts'
 import { type MountFault, probeMount } from './probe.ts'
 import { eventValues, shareKey } from './records.ts'
 import type { ShareService, WantedShare } from './service.ts'
@@ -13,15 +14,23 @@ const OFFLINE_POLLS = 3
 interface Outage {
   readonly reason: string
   readonly remedy: string
+  /** All shares of the gateway are offline for this reason. */
+  readonly ofGateway?: true
 }
 
 export class ShareMonitor {
+  readonly #pool: Pool
   readonly #service: ShareService
   readonly #record: (occurrences: readonly Occurrence[]) => void
   /** By share key. */
   #offline = new Map<string, Outage & { instance: WantedShare; polls: number }>()
 
-  constructor(service: ShareService, record: (occurrences: readonly Occurrence[]) => void) {
+  constructor(
+    pool: Pool,
+    service: ShareService,
+    record: (occurrences: readonly Occurrence[]) => void,
+  ) {
+    this.#pool = pool
     this.#service = service
     this.#record = record
   }
@@ -31,14 +40,20 @@ export class ShareMonitor {
     const { id, share, volume, path, spec } = instance
     const file = this.#service.files[share.protocol]
     const { gateway } = file
+    const host =
+      volume.bricks.find(({ peer }) => peer === share.serverId)?.hostname ??
+      this.#pool.publicNameOf(share.serverId)
     if (!this.#service.isUp(instance)) {
       const cause = this.#service.mountFailures.get(id) ?? 'it is being started'
-      return { reason: `Its mount is down: ${cause}.`, remedy: `tail ${quoted(spec.logFile)}` }
+      return {
+        reason: `Its mount is down: ${cause}.`,
+        remedy: onServer(host, `tail ${quoted(spec.logFile)}`),
+      }
     }
     const mountFault = await probeMount(instance)
     if (mountFault?.kind === 'displaced') this.#service.remount(instance)
-    if (mountFault !== undefined) return outageOf(instance, mountFault)
-    const fault = file.obstacle() ?? file.failure
+    if (mountFault !== undefined) return outageOf(host, instance, mountFault)
+    const fault = file.obstacle(share) ?? file.failure
     if (fault !== undefined)
       return { reason: `${fault}.`, remedy: `gluster volume share ${quoted(volume.name)} status` }
     const pid = gateway.pid()
@@ -47,8 +62,12 @@ export class ShareMonitor {
       pid === undefined
         ? ['is not running', 'enable --now']
         : ['has not loaded the export', 'restart']
-    const remedy = `systemctl ${action} ${gateway.unit()}`
-    return { reason: `${gateway.title} ${state}. Run '${remedy}' on the share's server.`, remedy }
+    const command = `systemctl ${action} ${gateway.unit()}`
+    return {
+      reason: `${gateway.title} ${state}. Run '${command}' on the share's server.`,
+      remedy: onServer(host, command),
+      ...(pid === undefined && { ofGateway: true }),
+    }
   }
 
   async poll(): Promise<void> {
@@ -71,24 +90,35 @@ export class ShareMonitor {
     this.#offline = offline
   }
 
+  /** A gateway that is not running is one cause: the problem of its first share. */
   problems(): HealthProblem[] {
+    const causes = new Map<ShareProtocol, HealthProblem>()
     return [...this.#offline.values()]
       .filter(({ polls }) => polls >= OFFLINE_POLLS)
-      .map(({ instance: { share, volume }, reason, remedy }) => ({
-        code: 'SHARE_DOWN',
-        severity: 'critical',
-        reason: `The ${share.protocol.toUpperCase()} share ${share.name} of volume ${volume.name} is offline. ${reason}`,
-        remedy,
-        volume: volume.name,
-        serverId: share.serverId,
-        subject: `${share.protocol} ${share.name}`,
-      }))
+      .map(({ instance: { share, volume }, reason, remedy, ofGateway }) => {
+        const problem: HealthProblem = {
+          code: 'SHARE_DOWN',
+          severity: 'critical',
+          reason: `The ${share.protocol.toUpperCase()} share ${share.name} of volume ${volume.name} is offline. ${reason}`,
+          remedy,
+          volume: volume.name,
+          serverId: share.serverId,
+          subject: `${share.protocol} ${share.name}`,
+        }
+        const cause = ofGateway && causes.get(share.protocol)
+        if (ofGateway && cause === undefined) causes.set(share.protocol, problem)
+        return causedBy(cause, problem)
+      })
   }
 }
 
-function outageOf({ share, volume, spec }: WantedShare, { kind, cause }: MountFault): Outage {
+function outageOf(
+  host: string,
+  { share, volume, spec }: WantedShare,
+  { kind, cause }: MountFault,
+): Outage {
   if (kind === 'process') {
-    const remedy = `kill -9 $(cat ${quoted(spec.pidFile)})`
+    const remedy = onServer(host, `kill -9 $(cat ${quoted(spec.pidFile)})`)
     return { reason: `Its mount does not reply: ${cause}.`, remedy }
   }
   if (kind === 'bricks') {
@@ -96,5 +126,5 @@ function outageOf({ share, volume, spec }: WantedShare, { kind, cause }: MountFa
     return { reason: `Its directory cannot be read from the bricks: ${cause}.`, remedy }
   }
   const reason = `Its directory was ${cause}, so ${share.directory} is being mounted again.`
-  return { reason, remedy: `tail ${quoted(spec.logFile)}` }
+  return { reason, remedy: onServer(host, `tail ${quoted(spec.logFile)}`) }
 }

@@ -25,6 +25,7 @@ const FRUIT_DEFAULTS = {
 }
 /** Keeps the parameters that follow the include line out of the last share. */
 const LAST_SECTION = '\n[ashlar end]\n  available = no\n  browseable = no\n'
+const ENCRYPT_PARAMETERS = ['server smb encrypt', 'smb encrypt']
 const CONTROL_MS_MAX = 20_000
 
 export const SAMBA: Gateway = {
@@ -39,6 +40,12 @@ export const SAMBA: Gateway = {
     return MODULES.every(hasModule) ? [] : ['samba-vfs-modules']
   },
   defines: (main, name) => sectionsOf(withIncludes(main, INCLUDE_FILE)).has(name.toLowerCase()),
+  conflict(main, { encrypt }) {
+    if (encrypt !== true) return undefined
+    const value = globalsOf(withIncludes(main, INCLUDE_FILE))(...ENCRYPT_PARAMETERS) ?? ''
+    if (!/^(off|no|false|0|disabled)$/i.test(value)) return undefined
+    return `The share requires encryption, but [global] of smb.conf has 'server smb encrypt = ${value}'. Remove that line, or set 'encrypt off' for the share`
+  },
   render(shares, main) {
     const globals = globalsOf(withIncludes(main, INCLUDE_FILE))
     return shares.map(each => section(each, globals)).join('') + LAST_SECTION
@@ -75,7 +82,7 @@ function modulesOf({ fruit, nameSearch }: Share, globals: Globals): string[] {
 /** Empty lists are written too: at a reload Samba keeps the value of a parameter that is left out. */
 function section({ share, volume, path }: MountedShare, globals: Globals): string {
   const snapshots = volume.options.get('features.snapshot-directory') ?? ''
-  const encrypt = share.encrypt === true ? 'required' : globals('server smb encrypt', 'smb encrypt')
+  const encrypt = share.encrypt === true ? 'required' : globals(...ENCRYPT_PARAMETERS)
   const fruit = Object.entries(share.fruit === true ? FRUIT_DEFAULTS : {}).map(
     ([name, value]) => `  ${name} = ${globals(name) ?? value}\n`,
   )

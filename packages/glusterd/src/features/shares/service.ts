@@ -60,8 +60,8 @@ export class ShareService implements Service<WantedShare> {
   }
 
   /** Throws ManagementError if this server cannot offer the share. */
-  check(protocol: ShareProtocol, name: string): void {
-    this.files[protocol].check(name)
+  check(protocol: ShareProtocol, name: string, share: Share | undefined): void {
+    this.files[protocol].check(name, share)
     if (process.geteuid?.() !== 0)
       throw new ManagementError('SHARE_REFUSED', 'Shares need a glusterd that runs as root')
     if (!/^[\w./-]+$/.test(this.#directory))

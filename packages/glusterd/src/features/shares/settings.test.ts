@@ -94,3 +94,8 @@ test("Ganesha sends numeric owners unless the operator's block decides", () => {
   expect(GANESHA.render([], '')).toContain('Only_Numeric_Owners = true')
   expect(GANESHA.render([], 'NFSv4 { Grace_Period = 30; }')).not.toContain('NFSV4')
 })
+
+test('a blank list is refused, because it would admit everyone', async () => {
+  for (const lists of [{ users: [''] }, { users: ['ann'], hosts: ['', ' '] }])
+    await expect(set({ protocol: 'smb', ...lists })).rejects.toThrow('is empty')
+})

@@ -34,7 +34,11 @@ export async function settingsFor(
   const { protocol, readOnly, rootSquash } = request
   const users = parseUsers(request.users)
   const { hosts, notices } = await parseHosts(request.hosts, surroundings.resolve)
-  const fault = nameFault(protocol, name) ?? protocolFault({ ...request, hosts, users })
+  const fault =
+    nameFault(protocol, name) ??
+    protocolFault({ ...request, hosts, users }) ??
+    blankFault('hosts', request.hosts, hosts) ??
+    blankFault('users', request.users, users)
   if (fault !== undefined) throw new ManagementError('REQUEST_INVALID', fault)
   const directory = posix.resolve(request.directory)
   const switches = switchesFor(request, surroundings)
@@ -65,6 +69,16 @@ function nameFault(protocol: ShareProtocol, name: string): string | undefined {
   if (protocol === 'nfs')
     return name.endsWith('$') ? `Only an SMB share can be hidden, as ${name} would be` : undefined
   return SAMBA_NAMES.test(name) ? `The name ${name} is reserved by Samba` : undefined
+}
+
+/** An unset variable in a script must not open the share: without a list, SMB admits all. */
+function blankFault(
+  list: string,
+  given: readonly string[],
+  parsed: readonly string[],
+): string | undefined {
+  const isBlank = given.length > 0 && parsed.length === 0
+  return isBlank ? `The list of ${list} is empty. To admit all ${list}, leave it out` : undefined
 }
 
 function protocolFault(request: ShareRequest): string | undefined {
