@@ -28,7 +28,8 @@ describe.skipIf(obstacle !== undefined)('an empty brick', { timeout: 200_000 }, 
 
   it('lists no empty volume while the other replica is down', async () => {
     await using cluster = await Cluster.start()
-    await cluster.volume('gv0', 2, { 'cluster.self-heal-daemon': 'off' }, ['replica', '2'])
+    const options = { 'cluster.self-heal-daemon': 'off', 'cluster.absent-brick-timeout': '2' }
+    await cluster.volume('gv0', 2, options, ['replica', '2'])
     const mount = await cluster.mount('gv0')
     await writeFile(`${mount.path}/file`, 'text', { flush: true })
     await mount.unmount()

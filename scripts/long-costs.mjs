@@ -68,6 +68,7 @@ export const LONG_COSTS = {
   },
   'e2e/power-heals.long.test.ts': { 'on xfs': 70, 'on ext4': 60, 'on btrfs': 90, 'fdatasync': 70, rest: 70 },
   'e2e/power-entries.long.test.ts': { 'on xfs': 70, rest: 70 },
+  'e2e/hasty-reboots.long.test.ts': { 'on replica': 70, 'on arbiter': 70, 'on disperse': 80, rest: 70 },
   'e2e/power-stripes.long.test.ts': { 'on xfs': 40, rest: 40 },
   'e2e/power.long.test.ts': 60,
   'e2e/prometheus.long.test.ts': '.ci/run does not install Prometheus',

@@ -23,6 +23,7 @@ export const FLAGS = {
   volfile: { type: 'string', short: 'f' },
   'xlator-option': { type: 'string', multiple: true },
   'stop-processes': { type: 'boolean' },
+  'heal-wait': { type: 'string' },
   debug: { type: 'boolean' },
   version: { type: 'boolean', short: 'V' },
   help: { type: 'boolean' },
@@ -55,6 +56,7 @@ export const HELP = `Usage: glusterd [option ...]
       --xlator-option management.KEY=VALUE  overrides an option of that file
       --debug                 foreground, log to standard error, level DEBUG
       --stop-processes        end this server's bricks, daemons and etcd, and exit; for a shutdown
+      --heal-wait SECONDS     before that, wait so long for the heals that need these bricks (300)
       --working-directory DIR volumes and peers (ASHLAR_WORKDIR; /var/lib/glusterd)
       --run-directory DIR     pid files and sockets (ASHLAR_RUNDIR; /var/run/gluster)
       --log-directory DIR     logs (ASHLAR_LOGDIR; /var/log/glusterfs)
@@ -89,6 +91,13 @@ export function configure(
     settings: resolveSettings(input, environment, brickProgram, file.input),
     unknown: [...file.unknown, ...overridden.unknown],
   }
+}
+
+const HEAL_WAIT_SECONDS = 300
+
+export function healWaitMs({ 'heal-wait': text = String(HEAL_WAIT_SECONDS) }: Flags): number {
+  if (!/^\d{1,5}$/.test(text)) throw new Error(`--heal-wait: '${text}' is not 0 to 99999 seconds`)
+  return Number(text) * 1000
 }
 
 function fromFlags(flags: Flags): SettingsInput {

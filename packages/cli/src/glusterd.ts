@@ -13,6 +13,7 @@ import {
   type Env,
   type Log,
   parseLogLevel,
+  silentLog,
   systemClock,
   systemRandom,
   VERSION,
@@ -21,7 +22,7 @@ import { Glusterd, type Settings, stopProcesses } from '@ashlar/glusterd'
 import { keepProcessAlive, redirectErrors, releaseMemoryWhenIdle } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
-import { configure, FLAGS, type Flags, HELP } from './glusterd-flags.ts'
+import { configure, FLAGS, type Flags, healWaitMs, HELP } from './glusterd-flags.ts'
 import { LogFileError, openProgramLog } from './program-log.ts'
 import { processTerminal, type Terminal } from './terminal.ts'
 
@@ -61,7 +62,12 @@ export async function main(argv: readonly string[]): Promise<number> {
 async function stopAll(flags: Flags, terminal: Terminal): Promise<number> {
   using _alive = keepProcessAlive()
   try {
-    const survivors = await stopProcesses(systemClock, configure(flags, process.env).settings)
+    const network = tcpNetwork(socketCalls)
+    const survivors = await stopProcesses(configure(flags, process.env).settings, {
+      env: { clock: systemClock, random: systemRandom(), log: silentLog, network },
+      limitMs: healWaitMs(flags),
+      say: line => terminal.out(line),
+    })
     if (survivors.length > 0) throw new Error(`these processes do not exit: ${survivors.join(' ')}`)
     return 0
   } catch (error) {

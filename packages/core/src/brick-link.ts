@@ -25,6 +25,8 @@ export interface LinkEvents {
   woken(): void
   /** The brick has revoked this client's locks. It is about to be reported as down, and then as up. */
   fenced(): void
+  /** The brick is about to stop. It waits briefly until this resolves. */
+  stopping(): Promise<void>
 }
 
 export interface BrickLink {

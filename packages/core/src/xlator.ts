@@ -218,6 +218,8 @@ export interface ProcessInfo {
   readonly subdirectory?: string | undefined
   /** Subscribe to the bricks' change notifications. */
   readonly watchesChanges?: boolean | undefined
+  /** True if a signal is ending the caller with this pid, which waits for a fop. */
+  readonly isKilled?: ((pid: number) => boolean) | undefined
   /** UUID of this server's glusterd, on bricks. */
   readonly glusterdUuid?: string | undefined
   /** The pid in this process's own fops: -6 for the self-heal daemon, -7 for `heal info`. */

@@ -12,6 +12,8 @@ import {
   Errno,
   haltOnAssertion,
   type Log,
+  SOLE_SOURCES,
+  type SoleSourcesReport,
   type TcpAddress,
   type Volfile,
 } from '@ashlar/core'
@@ -160,6 +162,7 @@ export class HealProcess {
       }
       case XLATOR_OP: {
         const input = args.input instanceof Dict ? args.input : new Dict()
+        if (input.has(SOLE_SOURCES)) return this.#soleSources()
         const name = input.getString('volname')
         await this.volumes.find(volume => volume.name === name)?.refresh()
         const healers = this.volumes.flatMap(volume => volume.healers)
@@ -170,6 +173,16 @@ export class HealProcess {
       default:
         throw new Error(`${row.name} is not supported`)
     }
+  }
+
+  async #soleSources(): Promise<Dict> {
+    const sets = this.volumes.flatMap(({ name, healers }) =>
+      healers.map(async (healer): Promise<SoleSourcesReport> => {
+        const found = await healer.soleSources?.()
+        return found === undefined || found.count === 0 ? [] : [{ volume: name, ...found }]
+      }),
+    )
+    return new Dict().setString(SOLE_SOURCES, JSON.stringify((await Promise.all(sets)).flat()))
   }
 
   /** Stops the daemon after the reply has been sent. */

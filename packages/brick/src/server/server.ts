@@ -163,6 +163,7 @@ export class Server implements Xlator {
   }
 
   async stop(): Promise<void> {
+    await this.#liveness.announceStop()
     this.#fence.stop()
     this.#records.stop()
     this.#retention.stop()

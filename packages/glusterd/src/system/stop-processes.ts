@@ -2,13 +2,18 @@
 
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Clock } from '@ashlar/core'
+import { DAEMONS } from '@ashlar/contract'
+import { awaitHeals, type HealWait } from './await-heals.ts'
 import { endProcess } from './end-process.ts'
 import { commandLineOf, ETCD_PROCESS, flagValue, pidIn, sendSignal } from './launcher.ts'
 import type { Settings } from './settings.ts'
 
-/** Ends the bricks, daemons and etcd that have pid files in the run directory. Returns the survivors' pids. */
-export async function stopProcesses(clock: Clock, { runDirectory }: Settings): Promise<number[]> {
+/**
+ * Ends the bricks, daemons and etcd that have pid files in the run directory, after the heals that need
+ * these bricks. Returns the survivors' pids.
+ */
+export async function stopProcesses({ runDirectory }: Settings, wait: HealWait): Promise<number[]> {
+  const { clock } = wait.env
   const pids = new Set(pidFilesIn(runDirectory).flatMap(file => pidIn(file) ?? []))
   // The pid may have been reused.
   const isOurs = (pid: number): boolean => {
@@ -25,6 +30,12 @@ export async function stopProcesses(clock: Clock, { runDirectory }: Settings): P
     })
     return ended ? [] : [pid]
   }
+  const healer = [...pids]
+    .filter(isOurs)
+    .map(commandLineOf)
+    .find(words => flagValue(words, '--process-name') === DAEMONS.selfHeal.process)
+  const socket = flagValue(healer, '-S')
+  if (socket !== undefined) await awaitHeals(socket, wait)
   return (await Promise.all([...pids].map(end))).flat()
 }
 

@@ -169,6 +169,14 @@ export class SimulatedCluster {
     return power ? brick.disk.losePower() : ''
   }
 
+  /** An orderly shutdown of a brick's machine. It needs the timeline to run. */
+  async shutDown(brick: SimulatedBrick): Promise<void> {
+    brick.disk.enter()
+    await brick.process?.stop()
+    brick.disk.files.syncAll()
+    this.stopBrick(brick, true)
+  }
+
   /** An empty disk takes the place of a brick's, on the same host. */
   async replaceBrick(index: number): Promise<void> {
     this.stopBrick(index, false)

@@ -11,7 +11,7 @@ const REPLICA: Plan = {
   ...makePlan(1, { shape: 'replica-3' }),
   clients: 2,
   timeouts: { 'ping-timeout': '42' },
-  options: { 'heal-timeout': '60' },
+  options: { 'heal-timeout': '60', 'absent-brick-timeout': '60' },
 }
 const ARBITER: Plan = {
   ...REPLICA,
@@ -267,12 +267,12 @@ describe.each(TYPES.slice(1))('a file that needs the silent brick, on %s', (_, p
     expect(drops()).toBe(0)
   })
 
-  it('fails after the ping timeout', async () => {
+  it('fails after absent-brick-timeout', async () => {
     const { one, finish } = await startStale()
     const { result, ms } = await finish(one.read())
     expect(result).toBe(Errno.EIO)
-    expect(ms).toBeGreaterThan(40_000)
-    expect(ms).toBeLessThan(50_000)
+    expect(ms).toBeGreaterThan(60_000)
+    expect(ms).toBeLessThan(70_000)
   })
 })
 

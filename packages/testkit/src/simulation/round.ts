@@ -82,6 +82,7 @@ export class Round {
     if (this.#course === 'blackout') return this.#blackout()
     if (this.#course === 'overlapping') return this.#overlap()
     if (this.#course === 'aftershock') return this.#strike('kill', false)
+    if (this.#course === 'reboots') return this.#reboots()
     const count = this.#course === 'rolling' ? 2 + rng.integer(3) : 1 + rng.integer(3)
     for (let number = 0; number < count; number++) {
       await this.#strike(rng.pick(scenario.faults), number > 0)
@@ -95,6 +96,25 @@ export class Round {
     const first = this.#strike(rng.pick(scenario.faults), false)
     this.#position += 1 + rng.integer(Math.max(1, scenario.plan.setSize - 1))
     await Promise.all([first, this.#strike(rng.pick(scenario.faults), true)])
+  }
+
+  /** The operator waits only until the bricks are online. */
+  async #reboots(): Promise<void> {
+    const stage = this.#stage
+    const { rng, cluster, history, pace } = stage
+    this.#ends.push(history.disturb('fault'))
+    for (let count = 2 + rng.integer(3); count > 0; count--) {
+      const bricks = cluster.sets.map(set => set[this.#position % set.length] as SimulatedBrick)
+      this.#position += 1
+      stage.note(`reboot of ${bricks.map(({ name }) => name).join(', ')}`)
+      pace.hurry(10)
+      await stage.sleep(rng.between(0, 20))
+      await Promise.all(bricks.map(brick => cluster.shutDown(brick)))
+      pace.hurry(10)
+      await stage.sleep(rng.between(500, 3000))
+      for (const brick of bricks) await cluster.startBrick(brick)
+      await stage.sleep(rng.between(100, 1500))
+    }
   }
 
   async #strike(wanted: FaultName, isHealing: boolean): Promise<void> {

@@ -65,6 +65,7 @@ export const SHAPES = {
   replaced: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['replace-brick'] },
   returned: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['reset-brick'] },
   degraded: { weight: 3, layouts: THREE, courses: ['rolling'], faults: ['kill'], commands: [] },
+  reboots: { weight: 2, layouts: [...THREE, DISPERSE_3, DISPERSE_3, ...twice([REPLICA_3, DISPERSE_3])], courses: ['reboots'], faults: ['stop'], commands: [] },
   blackout: { weight: 1, layouts: THREE, courses: ['blackout'], faults: ['kill'] },
   'power-cut': { weight: 2, layouts: [...THREE, ...DISTRIBUTE, ...STRIPES], courses: ['blackout'], faults: ['power'] },
   relapse: { weight: 3, layouts: THREE, courses: ['aftershock', 'aftershock', 'rolling'], faults: ['power'], commands: [] },

@@ -32,7 +32,15 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  * - `one-brick`: they strike the same brick of a set, which the volume must survive without a failed call.
  * - `rolling`: they strike different bricks in turn, before the heals have finished.
  * - `overlapping`: they strike different bricks at the same time.
+ * - `reboots`: the servers reboot in turn, before the heals have finished. Calls may wait, but none may fail.
  * - `blackout`: one strikes all bricks and clients at the same moment.
  * - `aftershock`: a blackout follows a kill and the command, when their heals and migrations are fresh.
  */
-export type Course = 'calm' | 'one-brick' | 'rolling' | 'overlapping' | 'blackout' | 'aftershock'
+export type Course =
+  | 'calm'
+  | 'one-brick'
+  | 'rolling'
+  | 'overlapping'
+  | 'reboots'
+  | 'blackout'
+  | 'aftershock'

@@ -28,6 +28,7 @@ export interface Fault {
 }
 
 const NOTICE_MS_MAX = 40_000
+const REBOOT_WORK_MS = 3000
 
 const isRedundant = ({ site }: Rig): boolean => site.type.isRedundant
 const boot = ({ rig }: Scene): Promise<void> => rig.bootAll()
@@ -130,6 +131,23 @@ export const FAULTS = {
     isOutage: true,
     endsAtBoot: true,
     begin: ({ victim }) => victim.shutDown(),
+    end: boot,
+  },
+  /** All servers reboot in turn, and the next one waits only until the bricks are online. */
+  'hasty-reboots': {
+    weight: 2,
+    applies: isRedundant,
+    async begin({ rig, site }) {
+      for (const victim of site.servers) {
+        site.outages.push({ victim, at: performance.now() })
+        await victim.shutDown()
+        await rig.load.work(REBOOT_WORK_MS)
+        await victim.boot()
+        const offline = async (): Promise<string[]> =>
+          (await victim.online(site.volume)).includes(false) ? ['a brick is offline'] : []
+        await eventually('the bricks of a rebooted server are online', offline, NOTICE_MS_MAX)
+      }
+    },
     end: boot,
   },
   partition: {

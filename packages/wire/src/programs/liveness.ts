@@ -31,6 +31,8 @@ export const livenessProgram = defineProgram(
       request: struct({ brick: text, drops: uint, latencyMs: uint, setLatencyMs: uint }),
       reply: pulse,
     },
+    /** The answer to STOPPING: no change of this client needs the brick any more. */
+    RELEASE: { num: 4, name: 'RELEASE', request: nothing, reply: pulse },
   },
 )
 
@@ -39,6 +41,7 @@ export const livenessCallbacks = {
   /** The client answers with a PROBE. */
   PULSE: { num: 0x41_53_01, name: 'PULSE', request: pulse, reply: nothing },
   FENCED: { num: 0x41_53_02, name: 'FENCED', request: nothing, reply: nothing },
+  STOPPING: { num: 0x41_53_03, name: 'STOPPING', request: nothing, reply: nothing },
 } as const
 
 export type Probe = RequestOf<typeof livenessProgram.procedures.PROBE>

@@ -35,6 +35,8 @@ const TICK_MS = 250
 const QUIET_MS = 500
 /** A client that has asked for a test write within this time is waiting for a fop. */
 const WAITING_MS = 1000
+/** glusterd kills a brick 5 s after SIGTERM. Clients of 0.3.0 never answer. */
+const STOPPING_MS_MAX = 2000
 const LOCKS: ReadonlySet<unknown> = new Set([P.INODELK, P.FINODELK, P.ENTRYLK, P.FENTRYLK])
 const COUNTERS: ReadonlySet<unknown> = new Set([P.XATTROP, P.FXATTROP])
 const HEAL_STEPS: ReadonlySet<unknown> = new Set([P.INODELK, P.FINODELK, ...COUNTERS])
@@ -53,6 +55,8 @@ export class Liveness {
   readonly #self: Pick<XlatorSelf, 'env' | 'clientFenced'>
   readonly #hooks: Hooks
   readonly #watched = new Map<Session, Watched>()
+  /** The clients that have not answered STOPPING, and the end of the wait for them. */
+  #stopping: { readonly sessions: Set<Session>; readonly done: () => void } | undefined
   #timer: Timer | undefined
   #clientWaitedAt = Number.NEGATIVE_INFINITY
 
@@ -70,7 +74,8 @@ export class Liveness {
       })
       return
     }
-    if (call.row !== L.DROPPED) this.#probed(session, call.args as Probe)
+    if (call.row === L.RELEASE) this.#released(session)
+    else if (call.row !== L.DROPPED) this.#probed(session, call.args as Probe)
     else if (!session.readOnly) this.dropouts.add(call.args as Dropout)
     call.reply(this.#pulse())
   }
@@ -92,6 +97,21 @@ export class Liveness {
 
   forget(session: Session): void {
     this.#watched.delete(session)
+    this.#released(session)
+  }
+
+  /** Resolves when the clients have finished the changes that could not do without this brick. */
+  async announceStop(): Promise<void> {
+    const sessions = new Set(this.#watched.keys())
+    if (sessions.size === 0) return
+    let timer: Timer | undefined
+    await new Promise<void>(done => {
+      this.#stopping = { sessions, done }
+      timer = this.#self.env.clock.after(STOPPING_MS_MAX, done)
+      for (const { connection } of sessions)
+        connection.callback(livenessCallbacks.STOPPING, undefined)
+    })
+    timer?.cancel()
   }
 
   /** Call before a fop, or a step of a compound, runs. */
@@ -119,6 +139,11 @@ export class Liveness {
         .slice(at + 1)
         .some(step => !COUNTERS.has(step.row) && !onlyReads(step.row, step.args as object))
     )
+  }
+
+  #released(session: Session): void {
+    this.#stopping?.sessions.delete(session)
+    if (this.#stopping?.sessions.size === 0) this.#stopping.done()
   }
 
   #probed(session: Session, { timeoutMs, testsDisk, healSerial }: Probe): void {

@@ -410,6 +410,8 @@ const ROWS: readonly DeclaredRow[] = [
   { key: 'cluster.stripe-coalesce', xlator: 'cluster/stripe', option: 'coalesce', opVersion: 1, client: true, unlisted: true, rule: 'stripe' },
   { key: 'cluster.readdir-failover', xlator: 'cluster/replicate', option: 'readdir-failover', opVersion: 2, client: true, unlisted: true },
   { key: 'network.failover-timeout', xlator: 'protocol/client', option: 'failover-timeout', opVersion: 1, unlisted: true, client: true },
+  { key: 'cluster.absent-brick-timeout', xlator: 'cluster/replicate', option: 'absent-brick-timeout', opVersion: 1, unlisted: true, client: true },
+  { key: 'cluster.absent-brick-timeout', xlator: 'cluster/disperse', option: 'absent-brick-timeout', opVersion: 1, unlisted: true, client: true },
   { key: 'disperse.undo-log', xlator: 'storage/posix', option: 'undo-log', opVersion: 1, unlisted: true, rule: 'disperse' },
 ]
 

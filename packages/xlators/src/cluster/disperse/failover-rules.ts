@@ -8,6 +8,7 @@ import { resolveReplies } from './inspect.ts'
 export function failoverRules(set: DisperseSet): FailoverRules {
   return {
     xdata: requestState(),
+    absenceMs: () => set.options['absent-brick-timeout'] * 1000,
     serves(replies, use) {
       const resolved = resolveReplies(set, replies, set.all)
       return resolved !== undefined && (use === 'read' || set.hasWriteQuorum(resolved.good))

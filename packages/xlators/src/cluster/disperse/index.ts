@@ -107,8 +107,7 @@ class Disperse implements HealingXlator {
   }
 
   reconfigure(): void {
-    // The brick that is kept out may have been replaced.
-    this.#failover.absences.recall()
+    this.#failover.absences.reconfigure()
     this.healer.daemon?.reconfigure()
   }
 
@@ -323,7 +322,7 @@ class Disperse implements HealingXlator {
 
   #brickDown(from: Subvolume): void {
     const set = this.#set
-    this.#failover.absences.recall()
+    this.#failover.brickDown(from.index)
     const served = set.hasQuorum(set.up)
     set.lost(from.index)
     this.#transactions.disconnected(from.index)

@@ -1,6 +1,7 @@
 /** Options of cluster/disperse. Source: xlators/cluster/ec/src/ec.c. */
 
 import { defineOptions } from '@ashlar/core'
+import { failoverOptions } from '../shared/failover/options.ts'
 
 export const disperseOptions = defineOptions({
   redundancy: { kind: 'int', min: 1, max: 15, doc: 'Bricks that may fail without loss of data.' },
@@ -69,6 +70,7 @@ export const disperseOptions = defineOptions({
     max: 1024,
     doc: 'Data healed under one lock, in units of 128 KiB.',
   },
+  ...failoverOptions,
 })
 
 export type DisperseOptions = typeof disperseOptions

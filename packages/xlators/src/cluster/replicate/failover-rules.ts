@@ -1,8 +1,8 @@
 /** Whether some bricks of a replica set can serve an inode without the others. */
 
-import { NO_CHILDREN, without } from '@ashlar/formats'
+import { accusersOf, ChangeKind, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { FailoverRules } from '../shared/failover/index.ts'
-import { succeeded } from '../shared/replies.ts'
+import { succeeded, whose } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 
@@ -10,6 +10,23 @@ import type { ReplicaSet } from './replica-set.ts'
 export function failoverRules(set: ReplicaSet, selector: ReadSelector): FailoverRules {
   return {
     xdata: selector.changelogXdata(),
+    absenceMs: () => set.options['absent-brick-timeout'] * 1000,
+    isSplit(replies) {
+      const { data, metadata } = selector.interpret(replies)
+      if (data !== NO_CHILDREN && metadata !== NO_CHILDREN) return false
+      const logs = replies.map(reply =>
+        reply?.ok === true ? set.changelog(reply.xdata) : undefined,
+      )
+      const isDirectory = replies.some(reply => reply?.ok === true && reply.stat.isDirectory)
+      const content = isDirectory ? ChangeKind.ENTRY : ChangeKind.DATA
+      const kind = data === NO_CHILDREN ? content : ChangeKind.METADATA
+      // A brick that a quorum blames has missed a change too.
+      const absent = without(
+        set.all,
+        whose(replies, set.all, () => true),
+      )
+      return indices(absent).every(index => set.hasQuorum(accusersOf(kind, logs, only(index))))
+    },
     serves(replies, use) {
       const { data, metadata, accused } = selector.interpret(replies)
       if (data === NO_CHILDREN || metadata === NO_CHILDREN) return false

@@ -127,7 +127,7 @@ class Replicate implements HealingXlator {
     })
     this.#failover = new Failover(set, failoverRules(set, this.#selector))
     waitForAbsentBricks(guardWrites(this), set, this.#failover)
-    this.healer = createHealer(set, this.#admission)
+    this.healer = createHealer(set, this.#admission, failoverRules(set, this.#selector))
     this.#lookups = {
       set,
       selector: this.#selector,
@@ -151,8 +151,7 @@ class Replicate implements HealingXlator {
   }
 
   reconfigure(): void {
-    // The brick that is kept out may have been replaced.
-    this.#failover.absences.recall()
+    this.#failover.absences.reconfigure()
     this.healer.reconfigure()
   }
 
@@ -732,7 +731,7 @@ class Replicate implements HealingXlator {
 
   #brickDown(from: Subvolume): void {
     const set = this.#set
-    this.#failover.absences.recall()
+    this.#failover.brickDown(from.index)
     const before = set.up
     set.lost(from.index)
     if (set.hasQuorum(before) && !set.hasQuorum(set.up)) set.env.log.warning('quorum is not met')

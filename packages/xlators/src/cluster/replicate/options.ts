@@ -1,6 +1,7 @@
 /** Options of cluster/replicate. Source: xlators/cluster/afr/src/afr.c. */
 
 import { defineOptions } from '@ashlar/core'
+import { failoverOptions } from '../shared/failover/options.ts'
 
 export const replicateOptions = defineOptions({
   'afr-pending-xattr': {
@@ -154,6 +155,7 @@ export const replicateOptions = defineOptions({
     max: 655_536,
     doc: 'Queued heals in the daemon, per brick.',
   },
+  ...failoverOptions,
 })
 
 export type ReplicateOptions = typeof replicateOptions

@@ -40,6 +40,8 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
   up: ChildMask = NO_CHILDREN
   /** The children that are down, and for which fops wait (failover/absences.ts). */
   awaited: ChildMask = NO_CHILDREN
+  /** The children that are connected, but not up until they have caught up (catch-up/admission.ts). */
+  arriving: ChildMask = NO_CHILDREN
   readonly late: LateReads = new LateReads(this)
   /** By child, as of its last connection. */
   readonly capabilities: Capabilities[] = []

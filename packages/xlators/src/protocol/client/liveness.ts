@@ -5,6 +5,7 @@ import {
   type Dropout,
   type LinkEvents,
   type LinkSample,
+  onBug,
   type XlatorSelf,
 } from '@ashlar/core'
 import { isFailure, type RpcClient } from '@ashlar/transport'
@@ -19,7 +20,7 @@ import {
 } from '@ashlar/wire'
 import type { ClientOptions } from './options.ts'
 
-const { PROBE, RESUME, DROPPED } = livenessProgram.procedures
+const { PROBE, RESUME, DROPPED, RELEASE } = livenessProgram.procedures
 /** Lets the transactions under the revoked locks fail before the brick accepts their requests again. */
 const RESUME_MS = 50
 /** A dropped brick is not taken back while a test write has been waiting for so long. */
@@ -125,8 +126,9 @@ export class Liveness implements BrickLink {
 
   /** Ignores the callbacks that are not of liveness. */
   callback(procedure: number, reader: Reader): void {
-    const { PULSE, FENCED } = livenessCallbacks
+    const { PULSE, FENCED, STOPPING } = livenessCallbacks
     if (procedure === FENCED.num) this.#fence()
+    if (procedure === STOPPING.num) this.#release().catch(onBug(this.#self.env, "a brick's stop"))
     if (procedure !== PULSE.num) return
     this.#record(PULSE.request.decode(reader))
     this.#announce()
@@ -154,6 +156,13 @@ export class Liveness implements BrickLink {
   #record({ stalledMs, healSerial }: Pulse): void {
     this.stalledMs = stalledMs
     this.#healSerial = healSerial
+  }
+
+  async #release(): Promise<void> {
+    const session = this.#session
+    await this.#set?.stopping()
+    if (session === this.#session)
+      this.#rpc.cast(livenessProgram, RELEASE, undefined, MANAGEMENT_CREDENTIAL)
   }
 
   #fence(): void {

@@ -16,6 +16,7 @@ import type {
   Healer,
   HealInfoWanted,
   Resolved,
+  SoleSources,
 } from '../../shared/heal/healer.ts'
 import { IndexKind, IndexView, indexCounts } from '../../shared/heal/index-view.ts'
 import { HealMemory } from '../../shared/heal/memory.ts'
@@ -23,6 +24,7 @@ import { syncBricks } from '../../shared/heal/sync.ts'
 import { namesOn } from '../../shared/paths-on-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
+import { failoverRules } from '../failover-rules.ts'
 import { Change } from '../inode-lock.ts'
 import { brickNames } from './outcome.ts'
 import { type Survey, survey } from './survey.ts'
@@ -73,6 +75,10 @@ export class DisperseHealer implements Healer {
 
   healFull(): void {
     this.daemon?.crawl()
+  }
+
+  async soleSources(): Promise<SoleSources | undefined> {
+    return this.daemon?.soleSources(failoverRules(this.#set))
   }
 
   statistics(): readonly CrawlStatistics[] {

@@ -16,7 +16,9 @@ import type {
   HealInfoWanted,
   Resolution,
   Resolved,
+  SoleSources,
 } from '../../shared/heal/healer.ts'
+import type { FailoverRules } from '../../shared/failover/index.ts'
 import { indexCounts } from '../../shared/heal/index-view.ts'
 import { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -55,19 +57,25 @@ export interface SetHealer extends Healer {
   dump(): Readonly<Record<string, unknown>>
 }
 
-export function createHealer(set: ReplicaSet, admission?: Admission): SetHealer {
-  return new SelfHeal(set, admission)
+export function createHealer(
+  set: ReplicaSet,
+  admission?: Admission,
+  rules?: FailoverRules,
+): SetHealer {
+  return new SelfHeal(set, admission, rules)
 }
 
 class SelfHeal implements SetHealer {
   readonly redundancy: Redundancy
   readonly #set: ReplicaSet
   readonly #admission: Admission | undefined
+  readonly #rules: FailoverRules | undefined
   readonly #memory = new HealMemory()
   readonly #daemon: HealDaemon
   readonly #background: HealQueue<Gfid, HealResult>
 
-  constructor(set: ReplicaSet, admission: Admission | undefined) {
+  constructor(set: ReplicaSet, admission: Admission | undefined, rules: FailoverRules | undefined) {
+    this.#rules = rules
     this.#admission = admission
     this.#set = set
     this.redundancy = replicaRedundancy(set)
@@ -126,6 +134,10 @@ class SelfHeal implements SetHealer {
 
   reconfigure(): void {
     if (this.#isDaemon) this.#daemon.reconfigure()
+  }
+
+  async soleSources(): Promise<SoleSources | undefined> {
+    return this.#isDaemon && this.#rules ? this.#daemon.soleSources(this.#rules) : undefined
   }
 
   healInode(gfid: Gfid): Promise<HealResult> {

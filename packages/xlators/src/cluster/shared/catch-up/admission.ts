@@ -37,8 +37,6 @@ export class Admission {
   readonly #set: ChildSet
   readonly #rules: CatchUpRules
   readonly #events: AdmissionEvents
-  /** Connected, but not up. */
-  #waiting: ChildMask = NO_CHILDREN
   /** Connected, and not known to have caught up with the whole set. */
   #behind: ChildMask = NO_CHILDREN
   /** The children that have connected or failed to, and those that the translator knows of. */
@@ -62,15 +60,15 @@ export class Admission {
   connected(child: Subvolume, behind: boolean): void {
     const brick = only(child.index)
     this.#set.capabilities[child.index] = child.capabilities()
-    this.#waiting |= brick
+    this.#set.arriving |= brick
     if (behind) this.#behind |= brick
     this.#changed(brick)
   }
 
   disconnected(child: Subvolume): void {
     const brick = only(child.index)
-    if (((this.#waiting | this.#set.up) & brick) !== NO_CHILDREN) this.#disconnects += 1
-    this.#waiting = without(this.#waiting, brick)
+    if (((this.#set.arriving | this.#set.up) & brick) !== NO_CHILDREN) this.#disconnects += 1
+    this.#set.arriving = without(this.#set.arriving, brick)
     this.#behind = without(this.#behind, brick)
     this.#announced |= brick
     this.#events.down(child)
@@ -87,7 +85,7 @@ export class Admission {
   async withCatchingUp(
     read: () => Promise<readonly BrickHealInfo[]>,
   ): Promise<readonly BrickHealInfo[]> {
-    const bricks = this.#behind | this.#waiting
+    const bricks = this.#behind | this.#set.arriving
     const cause = this.#problem === undefined ? '' : `; the last attempt: ${this.#problem}`
     const reason = `catching up: a brick has lost power, and is yet to be compared with every brick of its set${cause}`
     const root: HealEntry = { gfid: ROOT_GFID, path: '/', state: 'pending', reason, age: undefined }
@@ -107,11 +105,12 @@ export class Admission {
   #wake(): void {
     const set = this.#set
     this.#retry?.cancel()
-    if (this.#behind === NO_CHILDREN) return this.#admit(this.#waiting)
+    if (this.#behind === NO_CHILDREN) return this.#admit(this.#set.arriving)
     if (this.#stopped || this.#heard !== set.all) return
-    if ((this.#behind & set.up) === NO_CHILDREN) this.#admit(without(this.#waiting, this.#behind))
+    if ((this.#behind & set.up) === NO_CHILDREN)
+      this.#admit(without(this.#set.arriving, this.#behind))
     // A doubted brick that came up alone would keep its witnesses waiting.
-    if (!set.hasQuorum(set.up | this.#waiting)) return this.#announceWaiting()
+    if (!set.hasQuorum(set.up | this.#set.arriving)) return this.#announceWaiting()
     this.#start ??= set.env.clock.after(START_MS_MAX, () => this.#announceWaiting())
     this.#again = this.#running
     if (this.#running) return
@@ -127,7 +126,7 @@ export class Admission {
 
   async #attempt(): Promise<Failure | undefined> {
     const set = this.#set
-    const members = set.up | this.#waiting
+    const members = set.up | this.#set.arriving
     const disconnects = this.#disconnects
     const isVoid = (): boolean => this.#stopped || disconnects !== this.#disconnects
     const comparison = new Comparison(set, this.#rules, members, isVoid)
@@ -136,7 +135,7 @@ export class Admission {
     // The doubts say nothing of a brick that has come up meanwhile.
     if (without(set.up, members) !== NO_CHILDREN) return undefined
     this.#behind = without(this.#behind, members) | bricksOf(comparison.doubts)
-    this.#admit(admissible(comparison.doubts, set.up, this.#waiting & members))
+    this.#admit(admissible(comparison.doubts, set.up, this.#set.arriving & members))
     if (comparison.due.length === 0) return undefined
     const failed = await comparison.run()
     if (failed !== undefined) return failed
@@ -159,14 +158,14 @@ export class Admission {
   }
 
   #admit(bricks: ChildMask): void {
-    this.#waiting = without(this.#waiting, bricks)
+    this.#set.arriving = without(this.#set.arriving, bricks)
     this.#announced |= bricks
     for (const index of indices(bricks)) this.#events.up(this.#set.child(index))
   }
 
   /** The graph starts only when every child has been reported as up or down. */
   #announceWaiting(): void {
-    const bricks = without(this.#waiting, this.#announced)
+    const bricks = without(this.#set.arriving, this.#announced)
     this.#announced |= bricks
     for (const index of indices(bricks)) this.#events.down(this.#set.child(index))
   }

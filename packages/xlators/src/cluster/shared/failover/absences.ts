@@ -1,10 +1,13 @@
 /**
- * Absences: the bricks that are down only because this client has dropped them early, or because they
- * have fenced it. A fop that needs such a brick waits for it, as it would have without failover.
+ * Absences: decides which bricks are awaited, so that a fop which needs one waits instead of failing.
+ *
+ *   - A brick that this client has dropped early, or that has fenced it, is awaited for as long as the
+ *     fop would have waited without failover.
+ *   - Any brick that is down is awaited for `absent-brick-timeout`, while the rest of its set has quorum.
  */
 
 import type { BrickLink, Timer } from '@ashlar/core'
-import { type ChildMask, indices, only, without } from '@ashlar/formats'
+import { type ChildMask, has, indices, NO_CHILDREN, only, where, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 
 /** From the second drop on, a brick is kept out for this time, which doubles with each further one. */
@@ -12,6 +15,12 @@ const HOLD_FIRST_MS = 5000
 const HOLD_MAX_MS = 300_000
 /** After this time without a drop, a brick's earlier ones no longer count. */
 const FORGIVEN_MS = 600_000
+/**
+ * A set that loses its quorum goes on waiting for so long if a brick has been down for a while. That
+ * brick may be back already, and a client reconnects within 3 s.
+ */
+const GRACE_MS = 5000
+const WHILE_MS = 1000
 
 interface Absence {
   drops: number
@@ -19,23 +28,34 @@ interface Absence {
   /** Ends the hold, or else the wait. */
   timer: Timer | undefined
   held: boolean
+  downAt: number
+  /** Runs for `absent-brick-timeout` after `downAt`. */
+  missing: Timer | undefined
 }
 
 export class Absences {
   /** Counts the bricks that have come back while they were awaited. */
   returns = 0
+  /** The bricks that are down only because of an early drop or a fence. */
+  dropped: ChildMask = NO_CHILDREN
   readonly #set: ChildSet
+  readonly #timeoutMs: () => number
   readonly #absences: readonly Absence[]
-  readonly #waiting: (() => void)[] = []
-  #poll: Timer | undefined
+  readonly #waiting = new Set<() => void>()
+  #down: ChildMask = NO_CHILDREN
+  #grace: Timer | undefined
+  #stopped = false
 
-  constructor(set: ChildSet) {
+  constructor(set: ChildSet, timeoutMs: () => number) {
     this.#set = set
+    this.#timeoutMs = timeoutMs
     this.#absences = set.children.map(() => ({
       drops: 0,
       droppedAt: 0,
       timer: undefined,
       held: false,
+      downAt: 0,
+      missing: undefined,
     }))
   }
 
@@ -46,7 +66,8 @@ export class Absences {
     if (clock.monotonic() - absence.droppedAt > FORGIVEN_MS) absence.drops = 0
     absence.drops += 1
     absence.droppedAt = clock.monotonic()
-    this.#set.awaited |= only(index)
+    this.dropped |= only(index)
+    this.#update()
     this.#link(index).drop()
     const holdMs = absence.drops === 1 ? 0 : HOLD_FIRST_MS * 2 ** (absence.drops - 2)
     absence.held = true
@@ -59,7 +80,8 @@ export class Absences {
   expect(index: number): void {
     const absence = this.#of(index)
     const link = this.#link(index)
-    this.#set.awaited |= only(index)
+    this.dropped |= only(index)
+    this.#update()
     absence.held = false
     absence.timer?.cancel()
     absence.timer = this.#set.env.clock.after(link.patienceMs, () => this.#end(only(index)))
@@ -71,27 +93,101 @@ export class Absences {
     for (const [index, { held }] of this.#absences.entries()) if (held) this.expect(index)
   }
 
+  /** Applies a new `absent-brick-timeout`. The brick that is kept out may also have been replaced. */
+  reconfigure(): void {
+    this.recall()
+    for (const index of indices(this.#down)) this.#miss(index)
+    this.#changed()
+  }
+
+  /** Call before the set takes the brick for down. */
+  brickDown(index: number): void {
+    const set = this.#set
+    this.recall()
+    if (has(this.#down, index) || this.#stopped) return
+    const now = set.env.clock.monotonic()
+    const losesQuorum = set.hasQuorum(set.up) && !set.hasQuorum(without(set.up, only(index)))
+    if (losesQuorum && indices(this.#missing).some(i => now - this.#of(i).downAt >= WHILE_MS))
+      this.#beginGrace()
+    this.#down |= only(index)
+    this.#of(index).downAt = now
+    this.#miss(index)
+    this.#update()
+  }
+
   /** Call when any brick has come up. */
   brickUp(index: number): void {
-    if ((this.#set.awaited & only(index)) !== 0) this.returns += 1
+    if (this.#set.awaited !== NO_CHILDREN) this.returns += 1
+    this.#down = without(this.#down, only(index))
+    this.#miss(index)
     this.#end(only(index))
   }
 
   /** Resolves when a brick has come up or is no longer awaited, and at the latest after `ms`. */
   change(ms: number): Promise<void> {
-    this.#poll ??= this.#set.env.clock.after(ms, () => this.wake())
     this.recall()
-    return new Promise(resolve => this.#waiting.push(resolve))
+    return new Promise(resolve => {
+      const done = (): void => {
+        timer.cancel()
+        this.#waiting.delete(done)
+        resolve()
+      }
+      const timer = this.#set.env.clock.after(ms, done)
+      this.#waiting.add(done)
+    })
   }
 
   wake(): void {
-    this.#poll?.cancel()
-    this.#poll = undefined
-    for (const resolve of this.#waiting.splice(0)) resolve()
+    for (const done of [...this.#waiting]) done()
   }
 
   stop(): void {
+    this.#stopped = true
+    this.#grace?.cancel()
+    for (const index of indices(this.#down)) this.#miss(index)
     this.#end(this.#set.all)
+  }
+
+  get #missing(): ChildMask {
+    return where(this.#set.count, index => this.#of(index).missing !== undefined)
+  }
+
+  /** Starts, adjusts or ends the wait for a brick, according to its state and the option. */
+  #miss(index: number): void {
+    const { clock } = this.#set.env
+    const absence = this.#of(index)
+    const leftMs = absence.downAt + this.#timeoutMs() - clock.monotonic()
+    const reconnects = this.#set.child(index).brickLink !== undefined
+    absence.missing?.cancel()
+    absence.missing = undefined
+    if (!has(this.#down, index) || !reconnects || leftMs <= 0 || this.#stopped) return
+    absence.missing = clock.after(leftMs, () => {
+      absence.missing = undefined
+      this.#changed()
+    })
+  }
+
+  /** It goes on while the bricks that would restore the quorum are connected, and catch up. */
+  #beginGrace(): void {
+    const set = this.#set
+    this.#grace?.cancel()
+    this.#grace = set.env.clock.after(GRACE_MS, () => {
+      this.#grace = undefined
+      if (!set.hasQuorum(set.up) && set.hasQuorum(set.up | set.arriving)) this.#beginGrace()
+      else this.#changed()
+    })
+  }
+
+  #update(): void {
+    const set = this.#set
+    const waits = this.#grace !== undefined || set.hasQuorum(without(set.up, this.#down))
+    set.awaited = this.dropped | (waits ? this.#missing : NO_CHILDREN)
+  }
+
+  #changed(): void {
+    this.#update()
+    this.#set.reportDeferred()
+    this.wake()
   }
 
   #end(bricks: ChildMask): void {
@@ -99,9 +195,8 @@ export class Absences {
       this.#of(index).timer?.cancel()
       this.#of(index).held = false
     }
-    this.#set.awaited = without(this.#set.awaited, bricks)
-    this.#set.reportDeferred()
-    this.wake()
+    this.dropped = without(this.dropped, bricks)
+    this.#changed()
   }
 
   #of(index: number): Absence {

@@ -1,7 +1,16 @@
 /** Failover: drops a silent brick early if the rest of its set can do without it. README.md has the design. */
 
-import { delay, type Dict, type Gfid, inodeLoc, onBug, type Reply, ROOT_CTX } from '@ashlar/core'
-import { type ChildMask, indices, NO_CHILDREN, without } from '@ashlar/formats'
+import {
+  type Ctx,
+  delay,
+  type Dict,
+  type Gfid,
+  inodeLoc,
+  onBug,
+  type Reply,
+  ROOT_CTX,
+} from '@ashlar/core'
+import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { succeeded } from '../replies.ts'
 import { Absences } from './absences.ts'
@@ -11,15 +20,25 @@ import { SilenceWatch, TICK_MS } from './silence.ts'
 const CHECKED_MS = 1000
 /** The pause before a brick that a change needs is considered again. */
 const RETRY_MS = 1000
+/** The first pause before a check is repeated. It doubles up to `CHECKED_MS`. */
+const PAUSE_FIRST_MS = 10
+/** A brick that has announced its stop and is still connected after this time is used as before. */
+const STOPPING_MS_MAX = 10_000
 
 /** `removal`: of a directory, whose emptiness only current copies can judge. */
 export type Use = 'read' | 'change' | 'removal'
+
+type Lookups = readonly (Reply<'lookup'> | undefined)[]
 
 export interface FailoverRules {
   /** The xdata of a lookup that returns an inode's state. */
   readonly xdata: Dict
   /** Whether the bricks that have replied to such a lookup are enough. At least one has the inode. */
-  serves(replies: readonly (Reply<'lookup'> | undefined)[], use: Use): boolean
+  serves(replies: Lookups, use: Use): boolean
+  /** Whether the inode is in a split-brain that the bricks without a reply could not decide. */
+  isSplit?(replies: Lookups): boolean
+  /** `absent-brick-timeout`. */
+  absenceMs(): number
 }
 
 /** Returns the inodes that a fop needs. */
@@ -33,7 +52,9 @@ export class Failover {
   readonly #rules: FailoverRules
   readonly #watch: SilenceWatch
   /** The bricks that will be dropped unless a change in flight needs them. */
-  #leaving = NO_CHILDREN
+  #dropping = NO_CHILDREN
+  /** The bricks that have announced their stop. */
+  #stopping = NO_CHILDREN
   #retryAt = Number.NEGATIVE_INFINITY
   /** After a pause of this process: resolves when it has read its connections. */
   #resuming: Promise<void> | undefined
@@ -44,7 +65,9 @@ export class Failover {
   constructor(set: ChildSet, rules: FailoverRules) {
     this.#set = set
     this.#rules = rules
-    this.absences = new Absences(set)
+    // Daemons repeat their work later.
+    const isDaemon = (set.self.graph.process.clientPid ?? 0) < 0
+    this.absences = new Absences(set, () => (isDaemon ? 0 : rules.absenceMs()))
     this.#watch = new SilenceWatch(set, {
       troubled: due => this.#troubled(due),
       paused: () => {
@@ -54,6 +77,7 @@ export class Failover {
     for (const { brickLink: link, index } of set.children) {
       link?.attach({
         woken: () => this.#watch.wake(),
+        stopping: () => this.#letStop(index),
         fenced: () => {
           if (this.#stopped) return
           // The changes in flight have lost their locks, so no silent brick is kept for them. After an
@@ -71,6 +95,30 @@ export class Failover {
     this.absences.stop()
   }
 
+  /** Call before the set takes the brick for down. */
+  brickDown(index: number): void {
+    this.absences.brickDown(index)
+    if (!has(this.#stopping, index)) return
+    this.#stopping = without(this.#stopping, only(index))
+    this.absences.wake()
+  }
+
+  /** The bricks that are up, and on which no change may come to depend. */
+  get #leaving(): ChildMask {
+    return this.#dropping | this.#stopping
+  }
+
+  /** True if the caller no longer wants to wait. Its fop then runs, and fails, as it would without a wait. */
+  hasGivenUp(ctx: Ctx): boolean {
+    return ctx.signal?.aborted === true || this.#set.self.graph.process.isKilled?.(ctx.pid) === true
+  }
+
+  /** True if the bricks that are up cannot serve the inodes now. */
+  async needsAbsent(gfids: readonly Gfid[], use: Use): Promise<boolean> {
+    for (const gfid of gfids) this.#checks.delete(this.#keyOf(this.#set.up, gfid, use))
+    return !(await this.#serve(this.#set.up, gfids, use))
+  }
+
   /** True if a change must call `ready` first. */
   get unsettled(): boolean {
     this.#watch.checkPause()
@@ -78,10 +126,10 @@ export class Failover {
   }
 
   /** Waits while the inodes need a brick that is awaited. Returns true if it had to. */
-  async ready(gfids: readonly Gfid[], use: Use): Promise<boolean> {
+  async ready(ctx: Ctx, gfids: readonly Gfid[], use: Use): Promise<boolean> {
     const set = this.#set
     await this.#resuming
-    for (let waited = false; ; ) {
+    for (let waited = false, pauseMs = PAUSE_FIRST_MS; ; ) {
       const { generation, awaited } = set
       const leaving = this.#leaving
       if ((awaited | leaving) === NO_CHILDREN) return waited
@@ -89,9 +137,10 @@ export class Failover {
       waited ||= !served
       if (generation !== set.generation || awaited !== set.awaited || leaving !== this.#leaving)
         continue
-      if (served) return waited
+      if (served || this.hasGivenUp(ctx)) return waited
       // A change in progress can make the replies differ, and a heal can make the brick unnecessary.
-      await this.absences.change(CHECKED_MS)
+      await this.absences.change(pauseMs)
+      pauseMs = Math.min(2 * pauseMs, CHECKED_MS)
     }
   }
 
@@ -107,16 +156,40 @@ export class Failover {
       this.#checks.clear()
       this.#checksSince = now
     }
-    const key = `${set.generation} ${bricks} ${use} ${gfid}`
+    const key = this.#keyOf(bricks, gfid, use)
     const check =
       this.#checks.get(key) ??
       set.withInode(gfid, 0, async inode => {
         const args = { loc: inodeLoc(inode), xdata: this.#rules.xdata }
         const replies = await set.onAll(bricks, child => child.lookup(ROOT_CTX, args))
-        return succeeded(replies) === NO_CHILDREN || this.#rules.serves(replies, use)
+        if (succeeded(replies) === NO_CHILDREN || this.#rules.serves(replies, use)) return true
+        if (this.#rules.isSplit?.(replies) === true) return true
+        this.#checks.delete(key)
+        return false
       })
     this.#checks.set(key, check)
     return check
+  }
+
+  #keyOf(bricks: ChildMask, gfid: Gfid, use: Use): string {
+    return `${this.#set.generation} ${bricks} ${use} ${gfid}`
+  }
+
+  /** Resolves when no change in flight needs the brick. New ones that do wait until it is back. */
+  async #letStop(index: number): Promise<void> {
+    const set = this.#set
+    const { losses } = set
+    const isUp = (): boolean => set.isUp(index) && !has(set.lostSince(losses), index)
+    if (!isUp()) return
+    this.#stopping |= only(index)
+    set.env.clock.after(STOPPING_MS_MAX, () => {
+      if (isUp()) this.#stopping = without(this.#stopping, only(index))
+    })
+    while (isUp() && has(this.#stopping, index) && this.changes.size > 0 && !this.#stopped) {
+      const gfids = [...this.changes].flatMap(subjects => subjects())
+      if (await this.#serve(without(set.up, this.#leaving), gfids, 'change')) return
+      await delay(set.env.clock, PAUSE_FIRST_MS)
+    }
   }
 
   #troubled(due: ChildMask): void {
@@ -124,15 +197,15 @@ export class Failover {
     this.absences.recall()
     if (
       due === NO_CHILDREN ||
-      this.#leaving !== NO_CHILDREN ||
+      this.#dropping !== NO_CHILDREN ||
       env.clock.monotonic() < this.#retryAt
     )
       return
-    this.#leaving = due
+    this.#dropping = due
     this.#dropUnlessNeeded(due)
       .catch(onBug(env, 'a failover'))
       .finally(() => {
-        this.#leaving = NO_CHILDREN
+        this.#dropping = NO_CHILDREN
         this.absences.wake()
       })
   }

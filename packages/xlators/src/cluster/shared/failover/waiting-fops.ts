@@ -1,4 +1,4 @@
-/** Makes the fops of a set wait for a brick that failover has taken away, instead of failing without it. */
+/** Makes the fops of a set wait for an awaited brick (absences.ts), instead of failing without it. */
 
 import {
   type Ctx,
@@ -12,6 +12,7 @@ import {
   type Iatt,
   isAppend,
   type Loc,
+  LockType,
   MODIFYING_FOPS,
   NULL_GFID,
   OpenFlag,
@@ -20,7 +21,7 @@ import {
 } from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
-import type { Failover } from './index.ts'
+import type { Failover, Use } from './index.ts'
 
 interface Args {
   readonly loc?: Loc
@@ -29,11 +30,20 @@ interface Args {
   readonly fd?: Fd
   readonly flags?: number
   readonly steps?: readonly Step[]
+  readonly flock?: { readonly type: number }
 }
 type AnyReply =
   | { readonly ok: true; readonly stat?: Iatt; readonly replies?: readonly AnyReply[] }
   | Failure
 type AnyFop = (ctx: Ctx, args: Args) => Promise<AnyReply>
+
+/** One run of a fop. */
+interface Attempt {
+  readonly ctx: Ctx
+  readonly args: Args
+  /** `ChildSet.generation` when it began. */
+  readonly generation: number
+}
 
 const READS: readonly FopName[] = [
   ...(['lookup', 'stat', 'fstat', 'access', 'readlink', 'readv', 'seek', 'statfs'] as const),
@@ -47,16 +57,9 @@ const IDEMPOTENT: readonly FopName[] = [
   'fallocate',
   ...(['writev', 'truncate', 'ftruncate', 'discard', 'zerofill', 'setattr', 'fsetattr'] as const),
 ]
-const ENTRY_CHANGES: readonly FopName[] = [
-  'create',
-  'mknod',
-  'mkdir',
-  'symlink',
-  'link',
-  'unlink',
-  'rmdir',
-  'rename',
-]
+/** They are rolled back if they miss the quorum. */
+const CREATIONS: readonly FopName[] = ['create', 'mknod', 'mkdir', 'symlink', 'link']
+const ENTRY_CHANGES: readonly FopName[] = [...CREATIONS, 'unlink', 'rmdir', 'rename']
 /** A failed fop is repeated at least so often while a brick is awaited. */
 const REPEAT_MS = 1000
 /** A fop is no longer repeated when bricks have come back so often since it began. */
@@ -64,7 +67,6 @@ const RETURNS_MAX = 32
 
 function subjectsOf(fop: FopName, { loc, oldloc, newloc, fd, steps }: Args): Gfid[] {
   if (steps !== undefined) return steps.flatMap(step => subjectsOf(step.fop, step.args as Args))
-  if (LOCKS.includes(fop)) return []
   const locs = [loc, oldloc, newloc].filter(each => each !== undefined)
   const parents = ENTRY_CHANGES.includes(fop)
     ? locs.map(each => each.parent?.gfid ?? each.pargfid)
@@ -73,8 +75,16 @@ function subjectsOf(fop: FopName, { loc, oldloc, newloc, fd, steps }: Args): Gfi
   return [...parents, ...inodes].filter(gfid => gfid !== NULL_GFID)
 }
 
-/** Whether a change may have failed for a brick's absence, and can run twice. */
-function isRepeatable(fop: FopName, args: Args, reply: AnyReply | undefined): boolean {
+/**
+ * Whether a change may have failed for a brick's absence, and can run twice. `isSteady`: no brick has
+ * disconnected meanwhile, so the client knows what each has done.
+ */
+function isRepeatable(
+  fop: FopName,
+  args: Args,
+  reply: AnyReply | undefined,
+  isSteady = false,
+): boolean {
   if (reply === undefined) return false
   if (reply.ok) {
     const { steps = [] } = args
@@ -83,7 +93,10 @@ function isRepeatable(fop: FopName, args: Args, reply: AnyReply | undefined): bo
       steps.some((step, at) => isRepeatable(step.fop, step.args as Args, reply.replies?.[at]))
     )
   }
-  if (!isIdempotent(fop, args)) return false
+  const isLock =
+    LOCKS.includes(fop) && args.flock !== undefined && args.flock.type !== LockType.UNLCK
+  const leavesNothing = CREATIONS.includes(fop) || fop === 'open' || isLock
+  if (!isIdempotent(fop, args) && !(isSteady && leavesNothing)) return false
   // A disk reports a failed writeback only once, so a second sync would hide it.
   return reply.errno === Errno.ENOTCONN || (reply.errno === Errno.EIO && !SYNCS.includes(fop))
 }
@@ -100,60 +113,74 @@ export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Fai
   const wasAbsent = (returns: number): boolean =>
     set.awaited !== NO_CHILDREN || returns !== absences.returns
 
+  /**
+   * Whether an EIO or ENOTCONN comes from an absence, and not from damage. The inode behind a name is
+   * not known, and a stale brick can still have an entry that was removed.
+   */
+  const isDueToAbsence = async (fop: FopName, use: Use, { args, generation }: Attempt) =>
+    absences.dropped !== NO_CHILDREN ||
+    generation !== set.generation ||
+    (fop === 'lookup' && args.loc?.name !== '') ||
+    CREATIONS.includes(fop) ||
+    (await failover.needsAbsent(subjectsOf(fop, args), use)) ||
+    generation !== set.generation
+
   function repeating(
     call: AnyFop,
-    mustRepeat: (reply: AnyReply, args: Args) => boolean | Promise<boolean>,
+    mustRepeat: (reply: AnyReply, attempt: Attempt) => boolean | Promise<boolean>,
   ): AnyFop {
-    const repeat = async (
-      ctx: Ctx,
-      args: Args,
-      first: AnyReply,
-      began: number,
-    ): Promise<AnyReply> => {
+    const repeat = async (first: AnyReply, attempt: Attempt, began: number): Promise<AnyReply> => {
+      const { ctx, args } = attempt
       let reply = first
       let returns = began
+      let { generation } = attempt
       while (
         wasAbsent(returns) &&
         returns - began < RETURNS_MAX &&
-        ctx.signal?.aborted !== true &&
-        (await mustRepeat(reply, args))
+        (await mustRepeat(reply, { ctx, args, generation })) &&
+        !failover.hasGivenUp(ctx)
       ) {
-        if (returns === absences.returns && set.awaited !== NO_CHILDREN)
+        if (generation === set.generation && set.awaited !== NO_CHILDREN)
           await absences.change(REPEAT_MS)
         returns = absences.returns
+        generation = set.generation
         reply = await call(ctx, args)
       }
       return reply
     }
     return (ctx, args) => {
       const { returns } = absences
+      const { generation } = set
       return call(ctx, args).then(reply =>
-        wasAbsent(returns) ? repeat(ctx, args, reply, returns) : reply,
+        wasAbsent(returns) ? repeat(reply, { ctx, args, generation }, returns) : reply,
       )
     }
   }
 
   function reading(fop: FopName, call: AnyFop): AnyFop {
-    return repeating(call, reply => {
-      if (!reply.ok) return reply.errno === Errno.ENOTCONN || reply.errno === Errno.EIO
+    return repeating(call, (reply, attempt) => {
+      if (!reply.ok) {
+        const isSuspect = reply.errno === Errno.ENOTCONN || reply.errno === Errno.EIO
+        return isSuspect && isDueToAbsence(fop, 'read', attempt)
+      }
       // A lookup succeeds with stale attributes, so that a damaged file can be deleted.
       return (
         fop === 'lookup' &&
         reply.stat?.isRegular === true &&
-        failover.ready([reply.stat.gfid], 'read')
+        failover.ready(attempt.ctx, [reply.stat.gfid], 'read')
       )
     })
   }
 
   function changing(fop: FopName, call: AnyFop): AnyFop {
     const run: AnyFop = async (ctx, args) => {
-      const subjects = (): Gfid[] => subjectsOf(fop, args)
+      const subjects = (): Gfid[] => (LOCKS.includes(fop) ? [] : subjectsOf(fop, args))
       if (failover.unsettled) {
         const removed = fop === 'rmdir' ? args.loc?.inode : args.newloc?.inode
-        if (removed?.isDirectory === true) await failover.ready([removed.gfid], 'removal')
+        if (removed?.isDirectory === true) await failover.ready(ctx, [removed.gfid], 'removal')
         const reads =
           fop === 'open' && ((args.flags ?? 0) & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) === 0
-        await failover.ready(subjects(), reads ? 'read' : 'change')
+        await failover.ready(ctx, subjects(), reads ? 'read' : 'change')
       }
       changes.add(subjects)
       try {
@@ -162,8 +189,12 @@ export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Fai
         changes.delete(subjects)
       }
     }
-    if (fop !== 'compound' && !IDEMPOTENT.includes(fop)) return run
-    return repeating(run, (reply, args) => isRepeatable(fop, args, reply))
+    return repeating(
+      run,
+      (reply, attempt) =>
+        isRepeatable(fop, attempt.args, reply, attempt.generation === set.generation) &&
+        isDueToAbsence(fop, 'change', attempt),
+    )
   }
 
   const fops = xlator as Partial<Record<FopName, AnyFop>>

@@ -6,13 +6,15 @@
  */
 
 import { inodeLoc, onBug, type Timer } from '@ashlar/core'
-import { indices } from '@ashlar/formats'
+import { indices, NO_CHILDREN, only } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
+import type { FailoverRules } from '../failover/index.ts'
 import { HEAL_CTX } from './context.ts'
 import { FreeSpaceWatch } from './free-space.ts'
-import type { CrawlStatistics } from './healer.ts'
+import type { CrawlStatistics, SoleSources } from './healer.ts'
 import { IndexKind, IndexView } from './index-view.ts'
 import type { HealMemory } from './memory.ts'
+import { countSoleSources } from './sole-sources.ts'
 
 /** Crawls of a brick that are remembered (AFR_STATISTICS_HISTORY_SIZE). */
 const HISTORY_MAX = 50
@@ -127,6 +129,13 @@ export class HealDaemon {
   sweep(): void {
     this.#indexWanted = true
     this.#wake()
+  }
+
+  async soleSources(rules: FailoverRules): Promise<SoleSources> {
+    const own = (await this.#ownBricks()).reduce((mask, index) => mask | only(index), NO_CHILDREN)
+    const { count, canHeal } = await countSoleSources(this.#set, rules, own)
+    if (count > 0 && !this.working) this.sweep()
+    return { count, canHeal: canHeal && this.#enabled && this.#job.canHeal() }
   }
 
   crawl(): void {

@@ -75,6 +75,13 @@ export interface Resolved {
  */
 export type ResolveStage = 'lookup' | 'refused' | 'gfid'
 
+/** The pending heals that need this server's bricks as their source. */
+export interface SoleSources {
+  readonly count: number
+  /** Enough other bricks are up to take the data. */
+  readonly canHeal: boolean
+}
+
 export interface Healer {
   /** Name of the translator, `vol-replicate-0`. */
   readonly name: string
@@ -91,6 +98,8 @@ export interface Healer {
   info(wanted?: HealInfoWanted): Promise<readonly BrickHealInfo[]>
   /** How many entries each brick's index has; undefined where the brick is down. */
   counts(): Promise<readonly (number | undefined)[]>
+  /** In the self-heal daemon, before a shutdown. It also starts those heals. */
+  soleSources?(): Promise<SoleSources | undefined>
   /** The crawls of this process, per brick, newest last. */
   statistics(): readonly CrawlStatistics[]
   /**

@@ -1,0 +1,112 @@
+/** Calls that need an absent brick wait for it. The shape `reboots` tries whole workloads. */
+
+import { Errno, OpenFlag } from '@ashlar/core'
+import { ChangeKind, countersOf, encodeCounters } from '@ashlar/formats'
+import { describe, expect, it } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan, type Plan } from './plan.ts'
+import { treeOf } from './stored.ts'
+
+const REPLICA: Plan = {
+  ...makePlan(1, { shape: 'replica-3' }),
+  clients: 1,
+  options: { 'absent-brick-timeout': '20' },
+}
+const DISPERSE: Plan = {
+  ...REPLICA,
+  shape: 'dispersed',
+  disperse: { redundancy: 1, undoLog: 'sync' },
+}
+
+/** Without a self-heal daemon, `/new` is created while brick 0 is down. That brick is then started. */
+async function start(plan: Plan) {
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(volume.write('/old', 'old'))
+  await rig.pass(2500)
+  await rig.finish(cluster.shutDown(cluster.brick(0)))
+  const flags = OpenFlag.RDWR | OpenFlag.CREAT | OpenFlag.APPEND
+  const { fd } = await rig.finish(volume.create('/new', { flags }))
+  const append = (ctx = volume.ctx) =>
+    volume.top.writev(ctx, { fd, data: Buffer.from('x'), offset: 0, flags: OpenFlag.APPEND })
+  good(await rig.finish(append()))
+  await rig.pass(1500)
+  await cluster.startBrick(0)
+  const timed = async <T>(call: Promise<T>) => {
+    const began = cluster.timeline.now
+    const reply = await rig.finish(call)
+    return { reply, ms: cluster.timeline.now - began }
+  }
+  return { rig, cluster, volume, append, timed }
+}
+
+describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_, plan) => {
+  it('holds a change until its brick is back, while other files go on', async () => {
+    const { rig, cluster, volume, append, timed } = await start(plan)
+    await rig.pass(2000)
+    await rig.finish(cluster.shutDown(cluster.brick(1)))
+    const held = append()
+    expect(await timed(volume.read('/old'))).toEqual({ reply: 'old', ms: expect.closeTo(0, -3) })
+    await rig.pass(15_000)
+    await cluster.startBrick(1)
+    good(await rig.finish(held))
+    expect(await rig.finish(volume.read('/new'))).toBe('xx')
+  })
+
+  it('finishes the changes in flight before a brick that they need stops', async () => {
+    const { rig, cluster, volume, append } = await start(plan)
+    await rig.pass(2000)
+    cluster.brick(1).disk.hangsUntil = cluster.timeline.now + 500
+    const begun = append()
+    await rig.pass(100)
+    await rig.finish(cluster.shutDown(cluster.brick(1)))
+    await cluster.startBrick(1)
+    good(await rig.finish(begun))
+    expect(await rig.finish(volume.read('/new'))).toBe('xx')
+  })
+
+  it('bridges the time until it has reconnected to the previous brick', async () => {
+    const { rig, cluster, volume } = await start(plan)
+    cluster.stopBrick(1, false)
+    await rig.pass(1)
+    expect(cluster.reaches(rig.client(0), 0)).toBe(false)
+    expect(await rig.finish(volume.read('/old'))).toBe('old')
+  })
+
+  it('ends the wait at the timeout, or when the caller gives up', async () => {
+    const { rig, cluster, volume, append, timed } = await start(plan)
+    await rig.pass(2000)
+    await rig.finish(cluster.shutDown(cluster.brick(1)))
+    const controller = new AbortController()
+    const abandoned = append({ ...volume.ctx, signal: controller.signal })
+    await rig.pass(2000)
+    controller.abort()
+    const early = await timed(abandoned)
+    const late = await timed(append())
+    for (const { reply } of [early, late])
+      expect([Errno.EIO, Errno.ENOTCONN]).toContain(errnoOf(reply))
+    expect(early.ms).toBeLessThan(1500)
+    expect(early.ms + late.ms).toBeCloseTo(18_000, -3)
+  })
+})
+
+it('fails at once in a split-brain that the absent brick cannot decide', async () => {
+  const { rig, cluster, volume, timed } = await start(REPLICA)
+  const fd = await rig.finish(volume.open('/old'))
+  const blame = encodeCounters(countersOf(ChangeKind.DATA, 1))
+  for (const [index, brick] of cluster.bricks.entries())
+    for (const other of [0, 1, 2].filter(each => each !== index))
+      treeOf(brick)
+        .get('/old')!
+        .xattrs.set(`trusted.afr.${cluster.childName(other)}`, blame)
+  await rig.pass(2000)
+  await rig.finish(cluster.shutDown(cluster.brick(1)))
+  const { reply, ms } = await timed(
+    volume.top.readv(volume.ctx, { fd, offset: 0, size: 3, flags: 0 }),
+  )
+  expect(errnoOf(reply)).toBe(Errno.EIO)
+  expect(ms).toBeLessThan(500)
+})
