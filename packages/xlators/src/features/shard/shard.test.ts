@@ -144,6 +144,24 @@ function digest(data: Buffer): string {
   return `${data.length} bytes, ${createHash('sha1').update(data).digest('hex')}`
 }
 
+it('lets no later write leave a hole where a quota limit has refused one', async () => {
+  const { volume, faults } = await connect()
+  const fd = await newFile(volume, '/f', BLOCK)
+  const put = (block: number, letter: string) =>
+    volume.writeFd(fd, letter.repeat(BLOCK), block * BLOCK)
+  const refused = failure(Errno.EDQUOT)
+  for (const each of faults)
+    each.interfere((fop, { data }) =>
+      fop === 'writev' && data.includes('a') ? refused : undefined,
+    )
+  expect(await Promise.all([put(1, 'a'), put(2, 'b')])).toEqual([refused, refused])
+  expect(await put(3, 'c')).toEqual(refused)
+  expect((await read(volume, fd)).length).toBe(BLOCK)
+  expect(storedBlocks()).toEqual([])
+  good(await put(1, 'b'))
+  good(await put(3, 'c'))
+})
+
 describe('the format', () => {
   it('parses the names of blocks only', () => {
     expect(parseBlockName(blockName(ROOT_GFID, 12))).toEqual({ base: ROOT_GFID, index: 12 })

@@ -31,6 +31,7 @@ import {
 import { fenceXdata, ReadFence } from '../../cluster/shared/read-fence.ts'
 import { asRoot } from './calls.ts'
 import { Gate } from './gate.ts'
+import { Growth } from './growth.ts'
 import type { Self } from './options.ts'
 import { SizeLock, type Tenure } from './size-lock.ts'
 
@@ -94,6 +95,7 @@ export class ShardedFile {
   readonly blockSize: number
   readonly gate = new Gate()
   readonly lock: SizeLock
+  readonly growth: Growth
   /** The blocks that have changed since the last fsync. */
   readonly unsynced = new Set<number>()
   /** The file had blocks when this object was created, and no fsync has covered them since. */
@@ -127,6 +129,7 @@ export class ShardedFile {
     this.blockSize = blockSize
     this.hasEarlierWrites = size > blockSize
     this.lock = new SizeLock(deps.self, inode)
+    this.growth = new Growth(deps.self.env.clock)
   }
 
   get sectors(): number {

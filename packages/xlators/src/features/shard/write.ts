@@ -204,7 +204,11 @@ async function fill(
         return failed
       }
     }
-    const failed = (await fillPieces(io, start, length, call)).failed ?? (await file.grow(io, end))
+    const write = async (): Promise<Failure | undefined> =>
+      (await fillPieces(io, start, length, call)).failed
+    const failed =
+      (await (end > file.size ? file.growth.run(start, file.size, write) : write())) ??
+      (await file.grow(io, end))
     if (failed !== undefined && end > file.size) abandoned = end
     return failed ?? changeReply(io, prestat)
   }
