@@ -1,6 +1,6 @@
 /** WORM through the client and brick graphs of real volumes, with a wall clock that tests advance. */
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import {
   type Clock,
   Dict,
@@ -18,7 +18,7 @@ import {
   systemRandom,
   Xattrop,
 } from '@ashlar/core'
-import { lgetxattr, lremovexattr } from '@ashlar/sys'
+import { lgetxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
 import { errnoOf, good, type TestVolume, until, VolumeGraphs } from '@ashlar/testkit'
 import { checkerOf, checkTop } from '@ashlar/services'
 import { type HealingXlator, rebalancerOf } from '@ashlar/xlators'
@@ -319,6 +319,26 @@ describe.each(
     const healed = places('/f').map(place => readFileSync(place, 'utf8'))
     expect([errno, before, ...healed.slice(0, 2)]).toEqual([EROFS, 'data', 'data', 'data'])
   })
+
+  // Replica 2 has no quorum, so a change on one brick may have been acknowledged.
+  const leftovers = [
+    ['a crashed client has left', ['dirty']],
+    ['a GlusterFS client has blamed the others for', ['gv0-client-0', 'gv0-client-2']],
+  ] as const
+  it.each(topology.bricks === 3 ? leftovers : [])(
+    'is healed of a write that %s',
+    async (_, counters) => {
+      const stale = places('/f')[1]
+      writeFileSync(stale, 'other, longer data')
+      const once = Buffer.from([0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0])
+      for (const name of counters)
+        lsetxattr(stale, `${graphs.xattrPrefix}trusted.afr.${name}`, once, 0)
+      const { healer } = client.graph.xlator('gv0-replicate-0') as HealingXlator
+      expect(await healer.redundancy.heal(fd.inode.gfid)).toBeUndefined()
+      const healed = places('/f').map(place => readFileSync(place, 'utf8'))
+      expect([await client.read('/f'), ...healed.slice(0, 2)]).toEqual(['data', 'data', 'data'])
+    },
+  )
 
   it('does not delete, rename or replace the file', async () => {
     expect(errnoOf(await client.unlink('/f'))).toBe(EROFS)

@@ -1,7 +1,15 @@
 /** SourceChoice: plans a data heal around the replicas that fail their signatures. */
 
 import { causeOf, Dict, Errno, OpenFlag } from '@ashlar/core'
-import { type ChildMask, has, NO_CHILDREN, only, SIGNATURE_KEY, without } from '@ashlar/formats'
+import {
+  type ChildMask,
+  has,
+  NO_CHILDREN,
+  only,
+  RETENTION_KEY,
+  SIGNATURE_KEY,
+  without,
+} from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { verifySource } from '../../shared/heal/inspect-brick.ts'
 import { NO_INTACT_SOURCE, type Plan, planData } from './data-plan.ts'
@@ -9,8 +17,8 @@ import type { HealJob, Unhealed } from './job.ts'
 import { marked, type Replica, type Replicas } from './replicas.ts'
 
 /** The xdata of the lookups whose replies a SourceChoice gets. */
-export function requestSignature(): Dict {
-  return new Dict().setUint(SIGNATURE_KEY, 0)
+export function requestChoice(): Dict {
+  return new Dict().setUint(SIGNATURE_KEY, 0).setUint(RETENTION_KEY, 0)
 }
 
 export class SourceChoice {

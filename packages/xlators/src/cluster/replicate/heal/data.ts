@@ -32,7 +32,7 @@ import {
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
-import { requestSignature, SourceChoice } from './data-source.ts'
+import { requestChoice, SourceChoice } from './data-source.ts'
 import {
   isReplica,
   logsOf,
@@ -114,7 +114,7 @@ class DataHeal {
     resolution: Resolution | undefined,
   ): Promise<Outcome | 'again'> {
     const { set } = this.#job
-    const taken = await this.#locks.take(wanted, [lookupStep(this.#job, requestSignature())])
+    const taken = await this.#locks.take(wanted, [lookupStep(this.#job, requestChoice())])
     if ('ok' in taken) return lockFailed(taken.errno)
     const replicas = taken.map(replies => parseReplica(set, replies[0]))
     const missing = missingReplica(this.#job, replicas)
