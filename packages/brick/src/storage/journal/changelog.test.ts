@@ -1,6 +1,7 @@
 import * as fs from 'node:fs'
 import {
   Dict,
+  encodeMissedRange,
   Errno,
   type FopArgs,
   type Graph,
@@ -12,6 +13,7 @@ import {
 import { RemoteJournal } from '@ashlar/services'
 import { errnoOf, good, scratchParent } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { itemsIn } from './items.ts'
 import { Journal } from './journal.ts'
 import { Custody } from '../posix/custody.ts'
 import { serveJournal } from './changelog.ts'
@@ -59,6 +61,20 @@ test('a remote consumer reads from its cursor, which keeps its note across a res
   expect(errnoOf(await backup.read({ journal: 'other', position: next }, next))).toBe(Errno.ESTALE)
   good(await backup.unsubscribe())
   expect(journal.active).toBe(false)
+})
+
+test('the blame for a failed write records its range again', () => {
+  const dict = new Dict().setBytes('trusted.afr.gv0-client-2', Buffer.alloc(12))
+  const itemsFor = (start: number, end: number) => {
+    const args = {
+      fd: { inode: { gfid: ROOT_GFID } },
+      dict,
+      xdata: encodeMissedRange({ start, end }),
+    }
+    return itemsIn(undefined as never, 'fxattrop', args as never)
+  }
+  expect(itemsFor(5000, Infinity)).toContainEqual({ ...ITEM, origin: 'heal' })
+  expect(itemsFor(Number.NaN, 1)).toEqual([{ kind: 'object', gfid: ROOT_GFID, origin: 'heal' }])
 })
 
 test("malformed requests and the brick's own consumers are refused", async () => {

@@ -8,6 +8,7 @@ import {
   isAppend,
   LINKTO_KEY,
   type Loc,
+  missedRangeIn,
   nameByteLength,
   NULL_GFID,
   OpenFlag,
@@ -44,8 +45,15 @@ export function itemsIn(view: BrickView, fop: PlainFop, args: FopArgs[PlainFop])
   if (change === undefined) return []
   if (!('loc' in change)) {
     const { gfid } = change.inode
-    if (change.kind === 'counters' && [...change.dict.keys()].every(key => BOOKKEEPING.test(key)))
-      return [{ kind: 'object', gfid, origin: 'heal' }]
+    if (change.kind === 'counters' && [...change.dict.keys()].every(key => BOOKKEEPING.test(key))) {
+      const missed = missedRangeIn(args.xdata)
+      const again =
+        missed === undefined ? [] : [range(gfid, missed.start, missed.end - missed.start)]
+      return [{ kind: 'object', gfid } as const, ...again].map(item => ({
+        ...item,
+        origin: 'heal',
+      }))
+    }
     if (change.kind !== 'data') return [{ kind: 'object', gfid }]
     if (fop !== 'writev' || !isAppend(args as FopArgs['writev']))
       return [range(gfid, change.offset, change.length)]

@@ -2,7 +2,17 @@
  * The changelog updates of transactions (pre-op, blame, post-op), as xattrops.
  */
 
-import { type Ctx, Dict, type Fd, type Loc, type Reply, type Step, Xattrop } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  encodeMissedRange,
+  type Fd,
+  type Loc,
+  type MissedRange,
+  type Reply,
+  type Step,
+  Xattrop,
+} from '@ashlar/core'
 import {
   addCounters,
   type BrickChangelog,
@@ -34,6 +44,8 @@ export interface ChangelogUpdate {
    * zero.
    */
   readonly readsAll?: boolean
+  /** The bytes of a change that the blamed bricks have just failed. */
+  readonly missed?: MissedRange | undefined
   /** With granular entry heal: the name to add to the index, or to remove from it. */
   readonly name?: { readonly value: string; readonly pending: boolean } | undefined
 }
@@ -59,7 +71,7 @@ export function changelogStep(
   if (dict.size === 0) return undefined
   const xdata =
     update.name === undefined || !set.options['granular-entry-heal']
-      ? undefined
+      ? update.missed && encodeMissedRange(update.missed)
       : new Dict().setString(update.name.pending ? ENTRY_CREATE : ENTRY_DELETE, update.name.value)
   const { fd } = update
   if (fd !== undefined) {

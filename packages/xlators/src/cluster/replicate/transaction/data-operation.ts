@@ -1,6 +1,14 @@
 /** A data fop as the eager lock runs it, and the handling of short writes. */
 
-import { Errno, type Failure, failure, type PlainFop, type Reply, type Step } from '@ashlar/core'
+import {
+  Errno,
+  type Failure,
+  failure,
+  type Iatt,
+  type PlainFop,
+  type Reply,
+  type Step,
+} from '@ashlar/core'
 import type { RangeClaim } from '../../shared/claims.ts'
 
 /** One operation on a file's data. */
@@ -27,6 +35,15 @@ export interface FollowUp {
   readonly steps: readonly Step[]
   /** By brick, the replies of those steps that ran. Called before any wait for a lock. */
   replied(replies: readonly (readonly Reply<PlainFop>[])[]): void
+}
+
+/** The bytes that an operation has changed, given its replies. An append learns its offset from those. */
+export function changedRange<R>(
+  { range, once }: DataOperation<R>,
+  replies: readonly ({ readonly ok: boolean; readonly prestat?: Iatt } | undefined)[],
+): RangeClaim {
+  if (!once) return range
+  return { ...range, start: Math.max(0, ...replies.map(reply => reply?.prestat?.size ?? 0)) }
 }
 
 /** True if the reply says that the file has been deleted. */

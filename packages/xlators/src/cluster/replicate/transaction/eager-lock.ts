@@ -49,7 +49,7 @@ import { failuresIn, NO_QUORUM, reasonOf, succeeded, whose } from '../../shared/
 import type { ReadSelector } from '../read-selector.ts'
 import type { InodeState } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type DataOperation, isGone, shortAsFailures } from './data-operation.ts'
+import { changedRange, type DataOperation, isGone, shortAsFailures } from './data-operation.ts'
 import {
   CHANGES,
   CLEAN,
@@ -522,7 +522,7 @@ export class EagerLock {
     }
     if (!counts) return this.#quorumError(done, whole)
     if (failed !== NO_CHILDREN) {
-      let recorded = await this.#blame(failed, done)
+      let recorded = await this.#blame(failed, done, changedRange(operation, whole))
       // The blame for a synchronous write must be as durable as the write.
       if (!operation.unstable) recorded = succeeded(await this.#fsync(recorded))
       if (!set.hasQuorum(recorded)) {
@@ -554,10 +554,11 @@ export class EagerLock {
   }
 
   /** Blames `failed` on the bricks `done`; returns the bricks that recorded it. */
-  async #blame(failed: ChildMask, done: ChildMask): Promise<ChildMask> {
+  async #blame(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
     assert((failed & done) === NO_CHILDREN, 'a brick does not blame itself')
     const update: ChangelogUpdate = {
       ...this.#subject,
+      missed,
       blamed: failed,
       blame: DATA_ONCE,
       dirty: ZERO_COUNTERS,
