@@ -7,6 +7,11 @@ export function isDistributeDomain(domain: string): boolean {
   return domain.startsWith('dht.')
 }
 
+/** The locks of distribute, stripe and shard. Their holder goes on to wait for the locks of a set. */
+export function isAboveSets(domain: string): boolean {
+  return isDistributeDomain(domain) || domain.startsWith('stripe.') || domain.endsWith('-shard')
+}
+
 export function isReplicateDomain(domain: string): boolean {
   return /replicate-\d+$/.test(domain)
 }

@@ -1,7 +1,7 @@
 /** InodeLocks: all locks on one inode, by kind and domain. */
 
 import { assert, type Ctx, Errno, type Inode } from '@ashlar/core'
-import { isDistributeDomain, isSetDomain } from '@ashlar/formats'
+import { isAboveSets, isSetDomain } from '@ashlar/formats'
 import type { ClientLocks } from './client-locks.ts'
 import { ENTRY_RULES, type EntryLock } from './entry-locks.ts'
 import { LockDomain } from './lock-domain.ts'
@@ -63,8 +63,8 @@ export class InodeLocks {
 
   /**
    * Resolves when no other client's inodelk blocks the inode's removal. Current holders get a
-   * contention upcall, and so do later ones. Unlike on GlusterFS bricks, distribute's locks do not
-   * block it, which would deadlock: their holder next waits for replicate's locks, which the
+   * contention upcall, and so do later ones. Unlike on GlusterFS bricks, the locks of distribute,
+   * stripe and shard do not block it, which would deadlock: their holder next waits for replicate's locks, which the
    * remover holds.
    *
    * Returns false if the caller has disconnected meanwhile. A client's locks stay until its last
@@ -93,14 +93,14 @@ export class InodeLocks {
 
   #notifyHolders({ client, contention }: Removal): void {
     for (const [domain, locks] of this.ranges) {
-      if (isDistributeDomain(domain)) continue
+      if (isAboveSets(domain)) continue
       for (const lock of locks.granted) if (blocksRemoval(lock, client)) contention(lock)
     }
   }
 
   #lockedByOthers(client: string): boolean {
     for (const [domain, locks] of this.ranges) {
-      if (isDistributeDomain(domain)) continue
+      if (isAboveSets(domain)) continue
       if (locks.granted.some(lock => blocksRemoval(lock, client))) return true
     }
     return false

@@ -126,6 +126,12 @@ describe('removals', () => {
     good(await remove(by('b')))
   })
 
+  // The name may lead to another file than the one whose lock the caller has.
+  it.each(['gv0-shard', 'stripe.append'])('do not wait for a lock in %s', async domain => {
+    good(await inodelk(by('a', 'c2'), LockType.WRLCK, { domain }))
+    good(await remove(by('b')))
+  })
+
   // The lock holder may be waiting for the parent's lock, which the caller holds.
   describe('of a locked directory', () => {
     const at = (name: string): Loc =>
