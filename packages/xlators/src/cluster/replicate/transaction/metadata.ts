@@ -296,8 +296,9 @@ export class MetadataTransactions {
       // An error about content may come from stale bricks. Or another client's first attempt has
       // changed just the bricks that succeeded.
       const refusing = refusedWith(replies, said.errno)
+      const isRemoval = said.errno === Errno.ENODATA && operation.step.fop.endsWith('removexattr')
       const isValid =
-        set.hasQuorum(refusing) &&
+        set.hasQuorum(isRemoval ? refusing | done : refusing) &&
         (await this.#selector.hadGoodReplica(ctx, inode, 'metadata', refusing))
       return isValid ? said : NO_QUORUM
     }
