@@ -294,15 +294,20 @@ it("does not write to a stale replica's older file of the same name", async () =
   expect(treeOf(cluster.brick(0)).get('/f').content.cached.size).toBe(3)
 })
 
-it('reports a missing xattr although a change in progress has set it on one replica', async () => {
-  const { rig, one, other } = await twoClients('replica-3')
-  await rig.finish(one.write('/f', 'old'))
-  const dict = new Dict().setString('user.a', 'b')
-  const change = { loc: await rig.finish(other.loc('/f')), dict, flags: 0 }
-  good(await rig.finish(other.graph.xlator('gv0-client-2').setxattr(other.ctx, change)))
-  const removal = { loc: await rig.finish(one.loc('/f')), name: 'user.a' }
-  expect(errnoOf(await rig.finish(one.top.removexattr(one.ctx, removal)))).toBe(Errno.ENODATA)
-})
+it.each([3, 2])(
+  'reports a missing xattr that a change in progress has set on one of %i replicas',
+  async up => {
+    const { rig, cluster, one, other } = await twoClients('replica-3')
+    await rig.finish(one.write('/f', 'old'))
+    if (up === 2) cluster.stopBrick(0, false)
+    await rig.pass(4000)
+    const dict = new Dict().setString('user.a', 'b')
+    const change = { loc: await rig.finish(other.loc('/f')), dict, flags: 0 }
+    good(await rig.finish(other.graph.xlator('gv0-client-2').setxattr(other.ctx, change)))
+    const removal = { loc: await rig.finish(one.loc('/f')), name: 'user.a' }
+    expect(errnoOf(await rig.finish(one.top.removexattr(one.ctx, removal)))).toBe(Errno.ENODATA)
+  },
+)
 
 it('leaves a dispersed directory clean that is created again with its gfid', async () => {
   const { rig, cluster, one } = await twoClients('dispersed', { options: {} })

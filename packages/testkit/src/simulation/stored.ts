@@ -105,7 +105,7 @@ function describe(inode: ModelInode | undefined, role: Role): Record<string, str
     mode: `${inode.mode.toString(8)} ${inode.uid}:${inode.gid}`,
     ...Object.fromEntries(shared.map(([name, value]) => [name, value.toString('hex')])),
     ...(isRegular && { links: String(inode.links) }),
-    ...(hasData && { mtime: mtimeOf(inode) }),
+    ...(hasData && holdsData(inode) && { mtime: mtimeOf(inode) }),
     ...(hasData && !role.isFragment && { data: digestOf(inode.content.cached.bytes()) }),
   }
 }

@@ -86,7 +86,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     unordered('lookup', 'loc'),
     unordered('fstat', 'fd'),
     unordered('ftruncate', 'fd'),
-    ['unlock-overtakes-writes', 'await this.#settled(args.fd.inode)\n    return this.#child.lk(', 'return this.#child.lk('],
+    ['unlock-overtakes-writes', '.locked = true\n    await this.#settled(args.fd.inode)\n    return this.#child.lk(', '\n    return this.#child.lk('],
   ],
   [`${CACHES}/md-cache/index.ts`]: [
     ['rename-reply-hides-a-write', 'inode.fdCount > 0', 'false'],
@@ -97,7 +97,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['removal-keeps-the-name', 'metadata.invalidate()\n    metadata.unname(++this.#unnamings)', ''],
   ],
   [`${CACHES}/quick-read/index.ts`]: [
-    ['write-keeps-content', 'if (file !== undefined) this.#files.drop(file)', ''],
+    ['write-keeps-content', 'file.generation += 1\n    this.#files.drop(file)', ''],
   ],
   'formats/src/lock-domains.ts': [
     ['renamed-set-has-another-lock-domain', "isSetDomain(domain) ? domain.replace(", 'false ? domain.replace('],
@@ -149,6 +149,22 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
 export const MUTANTS: readonly Mutant[] = Object.entries(ROWS).flatMap(([file, rows]) =>
   rows.map(([name, original, replacement]) => ({ name, file, original, replacement })),
 )
+
+/** Those that a few seeds find. CI takes its share from them, because any change alters what a seed does. */
+export const QUICK_MUTANTS = [
+  'no-blame-for-a-failed-write',
+  'no-blame-for-metadata',
+  'shards-are-not-synced',
+  'lookup-overtakes-writes',
+  'change-keeps-attributes',
+  'removal-keeps-the-name',
+  'write-keeps-content',
+  'shared-lock-admits-a-writer',
+  'fsync-does-not-sync',
+  'failed-write-succeeds',
+  'append-uses-the-offset',
+  'open-file-is-deleted',
+]
 
 /** Undefined if the mutant no longer applies. */
 export function mutatedSource(

@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util'
 import { build } from 'esbuild'
 import { simulate } from '../simulate.ts'
 import { PACKAGES, sourceHash } from '../sources.ts'
-import { type Mutant, MUTANTS, mutatedSource } from './list.ts'
+import { type Mutant, MUTANTS, mutatedSource, QUICK_MUTANTS } from './list.ts'
 import type { Failed } from './search.ts'
 
 const USAGE = `Usage: npm run mutants -- [--from N] [--seconds N] [--share N] [NAME …]
@@ -17,7 +17,7 @@ Removes one safeguard of the product at a time, and runs random seeds until one 
 Fails if a mutant survives, or no longer applies.
 
   NAME         these mutants only
-  --share N    N mutants, chosen by the hash of the simulated source
+  --share N    N of the quickly found mutants, chosen by the hash of the simulated source
   --from N     the first seed [1]
   --seconds N  the time for each mutant [120]
 `
@@ -32,7 +32,7 @@ async function main(): Promise<number> {
       help: { type: 'boolean' },
       from: { type: 'string', default: '1' },
       seconds: { type: 'string', default: '120' },
-      share: { type: 'string', default: String(MUTANTS.length) },
+      share: { type: 'string' },
     },
   })
   if (values.help === true) {
@@ -40,13 +40,10 @@ async function main(): Promise<number> {
     return 0
   }
   for (const key of ['from', 'seconds', 'share'] as const)
-    if (!/^\d{1,15}$/.test(values[key])) throw new Error(`--${key} takes a number`)
+    if (!/^\d{1,15}$/.test(values[key] ?? '0')) throw new Error(`--${key} takes a number`)
   const unknown = names.find(name => !MUTANTS.some(each => each.name === name))
   if (unknown !== undefined) throw new Error(`there is no mutant ${unknown}; --help lists them`)
-  const chosen =
-    names.length > 0
-      ? MUTANTS.filter(({ name }) => names.includes(name))
-      : shareOf(Number(values.share))
+  const chosen = values.share === undefined ? named(names) : shareOf(Number(values.share))
   let found = 0
   for (const mutant of chosen) {
     const began = process.uptime()
@@ -64,9 +61,15 @@ async function main(): Promise<number> {
   return found === chosen.length ? 0 : 1
 }
 
+/** All of them, if there are no names. */
+function named(names: readonly string[]): Mutant[] {
+  return MUTANTS.filter(({ name }) => names.length === 0 || names.includes(name))
+}
+
 function shareOf(count: number): Mutant[] {
-  const first = count < MUTANTS.length ? sourceHash() % MUTANTS.length : 0
-  return [...MUTANTS.slice(first), ...MUTANTS.slice(0, first)].slice(0, count)
+  const quick = named(QUICK_MUTANTS)
+  const first = sourceHash() % quick.length
+  return [...quick.slice(first), ...quick.slice(0, first)].slice(0, count)
 }
 
 /** Returns the first seed that fails only with the mutant, or the reason why there is none. */

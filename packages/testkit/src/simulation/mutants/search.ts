@@ -28,7 +28,7 @@ const runs =
 
 /**
  * A seed is skipped if it lacks the translator, fault or command without which the safeguard has no work.
- * The patterns match the mutant's file and name.
+ * The caches need no fault, and a calm round has the most calls. The patterns match the mutant's file and name.
  */
 const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/not-sync|unsynced|power/, strikes('power', 'server')],
@@ -45,6 +45,7 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
     ({ plan }) => plan.setSize > 1 && plan.disperse === undefined,
   ],
   [/disperse|fragments|undo-log/, ({ plan }) => plan.disperse !== undefined],
+  [/performance\//, ({ courses }) => courses.includes('calm')],
   [/stripe\//, ({ plan }) => plan.stripe !== undefined],
   [/shard\//, ({ plan }) => 'features.shard' in plan.volumeOptions],
   [/performance\//, ({ plan }) => !('performance.write-behind' in plan.volumeOptions)],
