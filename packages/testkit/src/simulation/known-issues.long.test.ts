@@ -3,6 +3,7 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
+import { LockCommand, LockType } from '@ashlar/core'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -247,4 +248,19 @@ test('self-heal completes a deletion on disperse that a crash interrupts while a
   await startBricks(BRICKS)
   expect(differences()).toEqual([])
   expect(BRICKS.filter(hasFile)).toEqual([])
+})
+
+knownFault(KnownFault.DEAD_HOLDER, true, async () => {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'replica-3' }), clients: 2 })
+  const { cluster } = rig
+  const lock = async ({ volume }, command) => {
+    const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'a' }
+    const request = { loc: await volume.loc('/'), domain: 'gv0-shard', command, flock }
+    return volume.top.inodelk(volume.ctx, request)
+  }
+  await rig.finish(lock(rig.client(0), LockCommand.SETLK))
+  cluster.stopClient(rig.client(0), false)
+  const began = cluster.timeline.now
+  await rig.finish(lock(rig.client(1), LockCommand.SETLKW))
+  return cluster.timeline.now - began < 15_000
 })

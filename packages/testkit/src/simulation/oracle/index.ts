@@ -89,13 +89,12 @@ class Oracle {
     const found = call.claims.flatMap(claim => this.#refute(call, claim) ?? [])
     if (this.#met(call, 'outage', 'old-graph')) return found
     if (call.errno !== 0 && call.claims.length === 0) found.push(...this.#failed(call))
-    const limitMs = this.#met(call, 'dead-holder') ? DEAD_HOLDER_MS : WAIT_MS_MAX
-    if (
-      call.ended - call.started > limitMs &&
-      call.lock?.waits !== true &&
-      !mayMeetGrace(this.#history, call)
-    )
-      found.push(findingOf(call, 'availability', 'it has waited too long'))
+    const waitedMs = call.ended - call.started
+    if (waitedMs > WAIT_MS_MAX && call.lock?.waits !== true && !mayMeetGrace(this.#history, call)) {
+      const isKnown = this.#met(call, 'dead-holder') && waitedMs <= DEAD_HOLDER_MS
+      const known = isKnown ? KnownFault.DEAD_HOLDER : undefined
+      found.push({ ...findingOf(call, 'availability', 'it has waited too long'), known })
+    }
     return found
   }
 

@@ -12,5 +12,6 @@ export const KnownFault = {
     'a client that has not learnt of add-brick changes directories only on the old subvolumes',
   HALF_CREATED: 'a power failure during a create leaves an empty object with another gfid',
   RETURNED_FILE: 'a power failure leaves an entry that its hashed subvolume lacks',
+  DEAD_HOLDER: "a vanished client's locks block others for longer than 10 s",
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
 } as const
