@@ -9,6 +9,7 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { DirectedVolume } from './directed.ts'
+import { MIGRATE_DATA } from './oracle/claims.ts'
 import { KnownFault } from './oracle/known-faults.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { differences, rootOf } from './stored.ts'
@@ -263,4 +264,19 @@ knownFault(KnownFault.DEAD_HOLDER, true, async () => {
   const began = cluster.timeline.now
   await rig.finish(lock(rig.client(1), LockCommand.SETLKW))
   return cluster.timeline.now - began < 15_000
+})
+
+knownFault(KnownFault.MIGRATED_FILE, [], async () => {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'distribute' }), clients: 2 })
+  const [one, other] = [rig.client(0).volume, rig.client(1).volume]
+  const failed = []
+  for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) {
+    await rig.finish(one.write('/old', 'old'))
+    const fd = await rig.finish(one.open('/old'))
+    good(await rig.finish(other.rename('/old', `/${name}`)))
+    await rig.finish(other.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') }))
+    good(await rig.finish(other.unlink(`/${name}`)))
+    if (!(await rig.finish(one.writeFd(fd, 'new'))).ok) failed.push(name)
+  }
+  return failed
 })

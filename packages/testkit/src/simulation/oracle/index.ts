@@ -6,7 +6,7 @@
 
 import { Errno, LockType, OpenFlag } from '@ashlar/core'
 import { EMPTY } from './cells.ts'
-import { isDeleted } from './claims.ts'
+import { isDeleted, MIGRATE_DATA } from './claims.ts'
 import {
   type Call,
   type Claim,
@@ -126,7 +126,13 @@ class Oracle {
     if (isUnlinked && !isWritable && call.errno === Errno.ESTALE) return []
     const isCutOff =
       history.during(client, open.at, call.ended, 'fault', 'outage', 'old-graph').length > 0
-    const known = isUnlinked && isCutOff ? KnownFault.DELETED_FILE : undefined
+    const isMigration = (each: Call): boolean =>
+      each.gfid === gfid &&
+      each.text.includes(MIGRATE_DATA) &&
+      each.ended > open.at &&
+      each.started < call.ended
+    const moved = history.calls.some(isMigration) ? KnownFault.MIGRATED_FILE : undefined
+    const known = isUnlinked ? (isCutOff ? KnownFault.DELETED_FILE : moved) : undefined
     return [{ ...findingOf(call, 'open-file', 'an open file must stay usable'), known }]
   }
 
