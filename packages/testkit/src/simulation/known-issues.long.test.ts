@@ -3,7 +3,7 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
-import { LockCommand, LockType } from '@ashlar/core'
+import { Errno, LockCommand, LockType, OpenFlag } from '@ashlar/core'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -279,4 +279,26 @@ knownFault(KnownFault.MIGRATED_FILE, [], async () => {
     if (!(await rig.finish(one.writeFd(fd, 'new'))).ok) failed.push(name)
   }
   return failed
+})
+
+knownFault(KnownFault.HALF_DELETED, true, async () => {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'replica-3' }), clients: 2 })
+  const [one, other] = [rig.client(0).volume, rig.client(1).volume]
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(3000)
+  const [loc, entry] = await rig.finish(Promise.all([one.loc('/f'), other.free('/f')]))
+  rig.cluster.stopBrick(2, false)
+  await rig.pass(4000)
+  good(
+    await rig.finish(
+      other.graph.xlator('gv0-client-1').unlink(other.ctx, { loc: entry, xflags: 0 }),
+    ),
+  )
+  const fd = one.graph.openFd(loc.inode, { flags: OpenFlag.RDWR, pid: 1 })
+  let isAnswered = false
+  void one.top.open(one.ctx, { loc, fd, flags: fd.flags }).then(reply => {
+    isAnswered = reply.ok || reply.errno === Errno.ESTALE
+  })
+  await rig.pass(15_000)
+  return isAnswered
 })

@@ -25,6 +25,14 @@ export function aftermathOf(history: History, finding: Finding, sets: number): s
   const isDegraded = history.disturbances.some(
     ({ kind, from, to }) => kind === 'fault' && from < finding.at && to > finding.at,
   )
+  const isUnlinking = ({ fop, ended }: Call): boolean =>
+    fop === 'unlink' && ended > finding.at - 1000
+  const isRefused = finding.guarantee === 'availability' && finding.text.includes('ENOTCONN')
+  const isOfFile = ({ gfid = '' }: Call): boolean => finding.subjects.includes(gfid)
+  const isHalfGone = history.calls.some(
+    call => call.started < finding.at && isOfFile(call) && isUnlinking(call),
+  )
+  if (isDegraded && isRefused && isHalfGone) return KnownFault.HALF_DELETED
   const isTorn = earlier.some(({ fop, errno }) => fop === 'rename' && errno === UNANSWERED)
   return finding.guarantee === 'availability' && isDegraded && isTorn
     ? KnownFault.TORN_RENAME

@@ -13,6 +13,7 @@ export const KnownFault = {
   HALF_CREATED: 'a power failure during a create leaves an empty object with another gfid',
   RETURNED_FILE: 'a power failure leaves an entry that its hashed subvolume lacks',
   DEAD_HOLDER: "a vanished client's locks block others for longer than 10 s",
+  HALF_DELETED: 'a call on a file that is being deleted gets ENOTCONN while a replica is down',
   MIGRATED_FILE: 'an open file is lost if another client migrates and then deletes it',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
 } as const
