@@ -32,6 +32,11 @@ const runs =
  */
 const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/not-sync|unsynced|power/, strikes('power', 'server')],
+  [
+    /posix-locks|client-records/,
+    ({ plan, operations }) => plan.clients > 1 && operations.includes('lock'),
+  ],
+  [/vouches|not-told/, strikes('cut', 'silence', 'client-pause')],
   [/medium-error/, strikes('bad-sectors')],
   [/failed-fsync/, strikes('failed-sync')],
   [/failed-write-succeeds/, strikes('bad-sectors', 'full')],
