@@ -253,6 +253,20 @@ describe.each([
     expect([await lock(RIVAL, 'WRLCK'), await lock(RIVAL, 'RDLCK')]).toEqual([Errno.EAGAIN, 0])
   })
 
+  test("an upgrade keeps the shared lock if the bricks cannot store a client's absence", async () => {
+    const { rig, cluster, link, lock } = await start(plan)
+    expect(await lock(HOLDER, 'RDLCK')).toBe(0)
+    link('cut', undefined, RIVAL)
+    await rig.pass(100)
+    const errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+    for (const { disk } of cluster.bricks) disk.troubles.errors = errors
+    expect(await lock(HOLDER, 'WRLCK')).toBe(Errno.EIO)
+    for (const { disk } of cluster.bricks) disk.troubles.errors = undefined
+    link('good', undefined, RIVAL)
+    await rig.pass(5000)
+    expect([await lock(RIVAL, 'WRLCK'), await lock(RIVAL, 'RDLCK')]).toEqual([Errno.EAGAIN, 0])
+  })
+
   test('the second of two blocking upgrades fails with EDEADLK', async () => {
     const { rig, lock, wait } = await start(plan)
     expect([await lock(HOLDER, 'RDLCK'), await lock(RIVAL, 'RDLCK')]).toEqual([0, 0])

@@ -102,7 +102,8 @@ export class PosixRequests {
     // A migration counts as a grant: it leaves the locks of an absent client behind.
     const errno = (await records.granted(ctx.client, fd.inode.gfid, lock)) ?? 0
     if (errno === 0) return { ok: true, flock: echo }
-    this.#change(fd.inode, ({ posix }) => posix.unlock(lock))
+    // A claimant undoes the request itself. An unlock would also release what it had before an upgrade.
+    if (claimant === undefined) this.#change(fd.inode, ({ posix }) => posix.unlock(lock))
     return failure(errno)
   }
 

@@ -98,7 +98,8 @@ async function contest(
     const replies = await bricks.onAll(members, index => bricks.child(index).lk(ctx, request))
     const granted = succeeded(replies)
     const conflicts = conflictsIn(replies)
-    touched |= granted
+    // A brick whose disk fails may have granted the lock all the same.
+    touched |= whose(replies, members, reply => reply.ok || reply.errno !== Errno.EAGAIN)
     const pause = CONTEST_MS[round]
     const isOpen =
       conflicts !== NO_CHILDREN &&
