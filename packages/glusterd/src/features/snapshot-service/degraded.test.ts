@@ -145,7 +145,7 @@ it.each([2, 3])(
     await site.take()
     await site.restore(volume.bricks.slice(1).map(brick => brick.id))
     await graphs.serve(volume.id, index => brickVolfile(volume, index, graphs.place))
-    const options = new Map(volume.options)
+    const options = new Map(volume.options).set('cluster.absent-brick-timeout', '1')
     for (const kind of ['data', 'metadata', 'entry'])
       options.set(`cluster.${kind}-self-heal`, 'off')
     const client = await graphs.connect(clientVolfile({ ...volume, options }, 'trusted'))

@@ -13,6 +13,7 @@ const OPTIONS = Object.entries({
   'features.shard': 'on',
   'features.shard-block-size': '4MB',
   'cluster.post-op-delay-secs': '0',
+  'cluster.absent-brick-timeout': '1',
   'performance.open-behind': 'off',
   'performance.write-behind': 'off',
   'performance.quick-read': 'off',
