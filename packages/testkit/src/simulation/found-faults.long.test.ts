@@ -127,7 +127,7 @@ it('caches no name from a lookup that has overlapped its rename', async () => {
 async function withStaleBrick(shape: string, change, volumeOptions = makePlan(1).volumeOptions) {
   const { rig, cluster, one, other } = await twoClients(shape, {
     setSize: 3,
-    volumeOptions,
+    volumeOptions: { ...volumeOptions, 'cluster.absent-brick-timeout': '5' },
     ...(shape === 'dispersed' && { disperse: { redundancy: 1, undoLog: 'on' } }),
   })
   await rig.finish(one.write('/f', 'older'))

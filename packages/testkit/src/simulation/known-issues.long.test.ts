@@ -216,7 +216,8 @@ knownFault(KnownFault.RETURNED_FILE, [], async () => {
 })
 
 knownFault(KnownFault.TORN_RENAME, 0, async () => {
-  const { rig, clients } = await twoClients()
+  const volumeOptions = { ...REPLICATED.volumeOptions, 'cluster.absent-brick-timeout': '5' }
+  const { rig, clients } = await twoClients({ ...REPLICATED, volumeOptions })
   const { cluster } = rig
   const [dying, other] = clients
   await rig.finish(dying.volume.write('/g', NEW))
