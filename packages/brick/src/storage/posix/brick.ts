@@ -8,14 +8,17 @@ import {
   type Ctx,
   Errno,
   errnoText,
+  failure,
   type Fd,
   type Gfid,
   gfidFromBytes,
+  gfidText,
   Iatt,
   IATT_FLAGS_STAT,
   type Inode,
   isBrickEntry,
   type Loc,
+  mayLoseData,
   type Mdata,
   NULL_GFID,
   OpenFlag,
@@ -104,6 +107,11 @@ export interface ObjectPath {
 }
 
 const MDATA_DELAY_MS = 1000
+
+/** True if the disk has failed or is full. Times need not be stored if their object is deleted or immutable. */
+function isUnstored(result: number): boolean {
+  return result < 0 && mayLoseData('setxattr', failure(-result))
+}
 
 export class Brick extends Tree {
   readonly self: Self
@@ -277,8 +285,7 @@ export class Brick extends Tree {
     const mdata = freshMdata(now)
     const state = this.state(inode)
     state.mdata = mdata
-    if (open) this.#markDirty(inode, state, mdata)
-    else this.#store(inode.gfid, subject, mdata)
+    if (open || this.#store(inode.gfid, subject, mdata) < 0) this.#markDirty(inode, state, mdata)
   }
 
   /** Updates the times of an inode whose attributes are in `stat`. Storing them is deferred. */
@@ -312,17 +319,21 @@ export class Brick extends Tree {
       this.#markDirty(inode, state, state.mdata)
   }
 
-  /** Updates the times of a directory in which an entry was created or removed. */
-  touchParent(ctx: Ctx, gfid: Gfid, implied: number): void {
-    if (!this.self.options.ctime) return
+  /**
+   * Updates the times of a directory in which an entry was created or removed. Returns true if they are
+   * yet to be stored.
+   */
+  touchParent(ctx: Ctx, gfid: Gfid, implied: number): boolean {
+    if (!this.self.options.ctime) return false
     const touch = touchOf(this.self.env.clock, ctx, implied, true)
-    if (touch === undefined) return
+    if (touch === undefined) return false
     const fd = this.handles.directory(gfid)
-    if (fd < 0) return
+    if (fd < 0) return false
     const inode = this.self.inodes.obtain(gfid)
     this.state(inode).directory = true
     const stored = this.#directoryTimes(inode, fd)
     if (stored !== null || sys.fstat(fd, this.stat) === 0) this.#touchTimes(inode, stored, touch)
+    return this.state(inode).mdataDirty
   }
 
   /** Replaces an inode's times (utimes, heal) and stores them immediately. */
@@ -371,9 +382,11 @@ export class Brick extends Tree {
     for (const { gfid, mdata } of this.#unstored.read()) {
       const directory = typeof this.handles.readDirectoryHandle(gfid) !== 'number'
       const path = this.#timesPath(gfid, { ...unknownInode(), directory })
-      const stored = path === undefined ? null : this.#readMdata(path)
-      if (path === undefined || (stored !== null && !isChangedLater(mdata, stored))) continue
-      this.xattrs.set(path, MDATA_KEY, printMdata(mdata), 0)
+      if (typeof path === 'number') continue
+      const stored = this.#readMdata(path)
+      if (stored !== null && !isChangedLater(mdata, stored)) continue
+      const result = this.xattrs.set(path, MDATA_KEY, printMdata(mdata), 0)
+      if (isUnstored(result)) this.#reportLostTimes(gfid, result)
     }
     this.#unstored.clear()
   }
@@ -383,20 +396,45 @@ export class Brick extends Tree {
     if (state.mdataDirty) return
     state.mdataDirty = true
     this.#dirty.set(inode.gfid, inode)
+    this.#scheduleStore()
+  }
+
+  #scheduleStore(): void {
     this.#flushTimer ??= this.disk.writeClock.after(MDATA_DELAY_MS, () => {
       this.#flushTimer = undefined
       this.storeAllTimes()
+      if (this.#dirty.size > 0) this.#scheduleStore()
     })
   }
 
-  /** Stores an inode's times now, if they have changed. */
-  storeTimes(inode: Inode): void {
+  /**
+   * Stores an inode's times now, if they have changed. 0, or −errno if the disk has failed or is full:
+   * the timer then retries every second.
+   */
+  storeTimes(inode: Inode): number {
     const state = this.inodes.get(inode)
-    if (state?.mdataDirty !== true || state.mdata === undefined || state.mdata === null) return
-    state.mdataDirty = false
-    this.#dirty.delete(inode.gfid)
-    const path = this.#timesPath(inode.gfid, state)
-    if (path !== undefined) this.xattrs.set(path, MDATA_KEY, printMdata(state.mdata), 0)
+    if (state?.mdataDirty === true && state.mdata !== undefined && state.mdata !== null) {
+      const path = this.#timesPath(inode.gfid, state)
+      const result =
+        typeof path === 'number'
+          ? path
+          : this.xattrs.set(path, MDATA_KEY, printMdata(state.mdata), 0)
+      if (isUnstored(result)) return result
+    }
+    this.forgetTimes(inode)
+    return 0
+  }
+
+  /** The last attempt to store the times of an inode that leaves the inode table. */
+  evict(inode: Inode): void {
+    const result = this.storeTimes(inode)
+    if (result < 0) this.#reportLostTimes(inode.gfid, result)
+    this.forgetTimes(inode)
+  }
+
+  #reportLostTimes(gfid: Gfid, result: number): void {
+    const fields = { gfid: gfidText(gfid), error: errnoText(-result) }
+    this.self.env.log.warning('the times of an object cannot be stored', fields)
   }
 
   storeTimesOf(gfid: Gfid): void {
@@ -406,14 +444,13 @@ export class Brick extends Tree {
 
   storeAllTimes(): void {
     for (const inode of this.#dirty.values()) this.storeTimes(inode)
-    this.#dirty.clear()
-    this.#unstored.clear()
+    if (this.#dirty.size === 0) this.#unstored.clear()
   }
 
-  #timesPath(gfid: Gfid, state: InodeState): string | undefined {
+  #timesPath(gfid: Gfid, state: InodeState): string | number {
     if (gfid === ROOT_GFID || state.directory === true) {
       const fd = this.handles.directory(gfid)
-      return fd < 0 ? undefined : this.handles.directoryPath(fd, gfid)
+      return fd < 0 ? fd : this.handles.directoryPath(fd, gfid)
     }
     return state.unlinked ? this.handles.unlinkedPath(gfid) : this.handles.path(gfid)
   }

@@ -127,7 +127,10 @@ function createObject(
     brick.inodes.set(inode, known)
     return failure(-failed)
   }
-  brick.touchParent(ctx, entry.parent, ENTRY_TOUCH)
+  // A directory's fsync commits the journal only up to that directory's last change. It must cover the
+  // new object's gfid and xattrs, so some change of the directory must follow them: its times, or this one.
+  if (!brick.touchParent(ctx, entry.parent, ENTRY_TOUCH))
+    sys.fchownat(entry.directoryFd, '.', sys.KEEP_ID, sys.KEEP_ID)
   const statted =
     fd === undefined
       ? sys.statat(entry.directoryFd, entry.name, brick.stat)

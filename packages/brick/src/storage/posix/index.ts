@@ -169,7 +169,7 @@ function storageOf(self: Self, brick: Brick): Xlator {
       brick.close()
     },
     release: (fd: Fd) => data.release(fd),
-    forget: (inode: Inode) => brick.storeTimes(inode),
+    forget: (inode: Inode) => brick.evict(inode),
     dump: () => ({ directory: brick.root, reserveReached: brick.reserveReached }),
   }
 }

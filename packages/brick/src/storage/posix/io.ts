@@ -16,6 +16,7 @@ import {
   type Iatt,
   type Inode,
   isAppend,
+  isDiskError,
   MdataFlag,
   OpenFlag,
   type Reply,
@@ -274,11 +275,14 @@ export class DataPath {
     if (typeof borrowed === 'number') return failure(-borrowed)
     try {
       const { inode } = args.fd
-      brick.storeTimes(inode)
+      const untimed = this.#storeSyncedTimes(args)
+      if (untimed < 0) return failure(-untimed)
       let result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
       const prestat = this.#iatt(inode)
-      const flush = (): Promise<number> => this.#sync(borrowed, args.datasync)
+      // On ext4, fdatasync stores a new file's gfid and xattrs only with a later change of its size.
+      const datasync = args.datasync && brick.stat.size > 0
+      const flush = (): Promise<number> => this.#sync(borrowed, datasync)
       result = await (args.xdata?.has(SYNC_BATCHED) === true ? this.#batch.file(flush) : flush())
       if (result < 0) return failure(-result)
       result = sys.fstat(borrowed.fd, brick.stat)
@@ -303,12 +307,18 @@ export class DataPath {
     const borrowed = this.#brick.borrow(args.fd, sys.O.RDONLY | sys.O.DIRECTORY)
     if (typeof borrowed === 'number') return failure(-borrowed)
     try {
-      this.#brick.storeTimes(args.fd.inode)
-      const result = await this.#sync(borrowed, args.datasync)
+      // Always in full, because the entries are of no use without their gfids (create.ts).
+      const result = this.#storeSyncedTimes(args) || (await this.#sync(borrowed, false))
       return result < 0 ? failure(-result) : { ok: true }
     } finally {
       borrowed.done()
     }
+  }
+
+  /** 0 or −errno. A lack of space fails no sync: an inode that has no room for its times would never sync. */
+  #storeSyncedTimes({ fd, datasync }: FopArgs['fsync']): number {
+    const result = this.#brick.storeTimes(fd.inode)
+    return !datasync && isDiskError('setxattr', result) ? result : 0
   }
 
   async #sync({ fd }: Borrowed, datasync: boolean): Promise<number> {
