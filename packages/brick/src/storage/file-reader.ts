@@ -41,7 +41,9 @@ export class FileReader {
   private constructor(brick: Source, fd: number) {
     this.#brick = brick
     this.fd = fd
-    sys.fstat(fd, this.stat)
+    const result = sys.fstat(fd, this.stat)
+    if (result < 0) sys.close(fd)
+    must(result, 'stat a file')
   }
 
   /**

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
-import { treeOf } from './stored.ts'
+import { rootOf, treeOf } from './stored.ts'
 
 /** Each seed loses another part of the unsynced changes. */
 const SEEDS = [1, 2, 3]
@@ -55,4 +55,39 @@ it('fails an fsync that cannot store the times, and stores them when the disk ha
   brick.disk.troubles.errors = undefined
   await rig.pass(1500)
   expect(treeOf(brick).get('/f').xattrs.has(MDATA_KEY)).toBe(true)
+})
+
+it('removes a directory that a power failure has left without its gfid', async () => {
+  const { rig, brick, volume } = await oneBrick(1, 'xfs')
+  const { disk } = brick
+  const failAfterEntry = () => {
+    if (!rootOf(brick).entries.has('d')) return disk.trap(0, failAfterEntry)
+    // The record of the unfinished mkdir is never synced.
+    disk.files.edit(rootOf(brick).child('.glusterfs').child('changing-name'), {
+      kind: 'resize',
+      size: 0,
+    })
+    disk.files.syncAll()
+    rig.cluster.stopBrick(brick, true)
+  }
+  disk.trap(0, failAfterEntry)
+  expect((await rig.finish(volume.mkdir('/d'))).ok).toBe(false)
+  await rig.cluster.startBrick(brick)
+  await rig.pass(10_000)
+  expect(errnoOf(await rig.finish(volume.lookup('/d')))).toBe(Errno.ENOENT)
+  good(await rig.finish(volume.mkdir('/d')))
+})
+
+it('reports no size after a truncate whose stat the disk has failed', async () => {
+  const { rig, brick, volume } = await oneBrick(1, 'xfs')
+  const { fd } = await rig.finish(volume.create('/f'))
+  const { troubles } = brick.disk
+  brick.disk.trap(
+    0,
+    () => (troubles.errors = { accesses: ['inspect'], errno: Errno.EIO, chance: 1 }),
+    'write',
+  )
+  expect(errnoOf(await rig.finish(volume.top.ftruncate(volume.ctx, { fd, offset: 7 })))).toBe(
+    Errno.EIO,
+  )
 })

@@ -173,27 +173,6 @@ knownFault(KnownFault.LATE_CLIENT, false, async () => {
 
 const DISTRIBUTED: Plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, fileSystem: 'xfs' }
 
-knownFault(KnownFault.HALF_CREATED, [], async () => {
-  const { rig, clients } = await twoClients({ ...DISTRIBUTED, sets: 1 })
-  const { cluster } = rig
-  const { disk } = cluster.brick(0)
-  const failAfterEntry = () => {
-    if (!rootOf(cluster.brick(0)).entries.has('d')) return disk.trap(0, failAfterEntry)
-    disk.files.syncAll()
-    cluster.stopBrick(0, true)
-  }
-  // The marker of the unfinished mkdir is not synced.
-  const marker = rootOf(cluster.brick(0)).child('.glusterfs').child('changing-name')
-  marker.content.writeBack = () => false
-  marker.content.losePower = () => marker.content.cached.apply({ kind: 'resize', size: 0 })
-  disk.trap(0, failAfterEntry)
-  await rig.finish(clients[0].volume.mkdir('/d'))
-  await cluster.startBrick(0)
-  await rig.pass()
-  const d = rootOf(cluster.brick(0)).child('d')
-  return d === undefined || d.xattrs.has('trusted.gfid') ? [] : ['/d has no gfid']
-})
-
 knownFault(KnownFault.RETURNED_FILE, [], async () => {
   const { rig, clients } = await twoClients(DISTRIBUTED)
   const { cluster } = rig

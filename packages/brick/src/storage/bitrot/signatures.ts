@@ -145,7 +145,7 @@ export class Signatures {
     return await this.#watching(gfid, async watch => {
       const aborted = (): boolean => watch.changed || how.stopped?.() === true
       const hash = await hashOf(reader, aborted)
-      sys.fstat(reader.fd, reader.stat)
+      must(sys.fstat(reader.fd, reader.stat), 'stat a file')
       if (aborted() || reader.stat.nlink === 0) return unsigned
       const bytes = reader.stat.size
       if (signed === undefined) return { ...UNSIGNED, hash, bytes }

@@ -8,6 +8,7 @@ import {
   Errno,
   failure,
   type FopArgs,
+  Iatt,
   type Inode,
   MdataFlag,
   type Reply,
@@ -48,7 +49,8 @@ async function changeSpace(
     if (refused !== undefined) return refused
     result = await change(borrowed.fd)
     if (result < 0) return failure(-result)
-    sys.fstat(borrowed.fd, brick.stat)
+    result = sys.fstat(borrowed.fd, brick.stat)
+    if (result < 0) return failure(-result)
     brick.touch(ctx, inode, path, DATA_TOUCH)
     return { ok: true, prestat, poststat: brick.iatt(inode, path) }
   } finally {
@@ -173,7 +175,8 @@ export async function copyFileRange(
       length: within(farthest, args.length).length,
     })
     if (copied < 0) return failure(-copied)
-    sys.fstat(target.fd, brick.stat)
+    const statted = sys.fstat(target.fd, brick.stat)
+    if (statted < 0) return failure(-statted)
     brick.touch(ctx, args.target.inode, brick.handles.path(args.target.inode.gfid), DATA_TOUCH)
     const poststat = brick.iatt(args.target.inode, brick.handles.path(args.target.inode.gfid))
     return {
@@ -189,8 +192,9 @@ export async function copyFileRange(
   }
 }
 
-function attributes(brick: Brick, inode: Inode, fd: number): ReturnType<Brick['iatt']> {
-  sys.fstat(fd, brick.stat)
+/** Empty if the disk fails. */
+function attributes(brick: Brick, inode: Inode, fd: number): Iatt {
+  if (sys.fstat(fd, brick.stat) < 0) return new Iatt()
   return brick.iatt(inode, brick.handles.path(inode.gfid))
 }
 

@@ -157,7 +157,8 @@ export function truncate(brick: Brick, ctx: Ctx, args: FopArgs['truncate']): Rep
   if (refused !== undefined) return refused
   const result = sys.truncate(object.path, args.offset)
   if (result < 0) return failure(-result)
-  sys.statat(sys.AT_FDCWD, object.path, brick.stat)
+  const statted = sys.statat(sys.AT_FDCWD, object.path, brick.stat)
+  if (statted < 0) return failure(-statted)
   brick.touch(ctx, inode, object.path, DATA_TOUCH)
   return { ok: true, prestat, poststat: brick.iatt(inode, object.path) }
 }
@@ -167,13 +168,13 @@ export function ftruncate(brick: Brick, ctx: Ctx, args: FopArgs['ftruncate']): R
     if (isBeyond(args.offset)) return failure(Errno.EFBIG)
     const { inode } = args.fd
     const path = brick.handles.path(inode.gfid)
-    sys.fstat(fd, brick.stat)
+    const statted = sys.fstat(fd, brick.stat)
+    if (statted < 0) return failure(-statted)
     const prestat = brick.iatt(inode, path)
     const refused = guardOverwrite(brick, inode, args.xdata)
     if (refused !== undefined) return refused
-    const result = sys.ftruncate(fd, args.offset)
+    const result = sys.ftruncate(fd, args.offset) || sys.fstat(fd, brick.stat)
     if (result < 0) return failure(-result)
-    sys.fstat(fd, brick.stat)
     brick.touch(ctx, inode, path, DATA_TOUCH)
     return { ok: true, prestat, poststat: brick.iatt(inode, path) }
   })

@@ -420,13 +420,12 @@ function openExisting(
   const fd = sys.openat(entry.directoryFd, entry.name, flags & ~sys.O.CREAT)
   if (fd < 0) return failure(-fd)
   const gfid = brick.storedGfid(entry)
-  if (gfid === NULL_GFID) {
+  if (gfid === NULL_GFID || sys.fstat(fd, brick.stat) < 0) {
     sys.close(fd)
     return failure(Errno.EIO)
   }
   const inode = brick.self.inodes.obtain(gfid)
   remember(brick, args, inode, fd)
-  sys.fstat(fd, brick.stat)
   if ((flags & OpenFlag.TRUNC) !== 0)
     brick.touch(ctx, inode, entry, MdataFlag.MTIME | MdataFlag.CTIME)
   const parent = brick.directoryIatt(entry.parent)

@@ -26,6 +26,8 @@ export class Custody {
   #behind = false
   #id: string | undefined
   #uncheckedSince: number | undefined
+  /** If this start follows a power failure: the seconds in which the changes may have been cut short. */
+  #interrupted: { readonly from: number; readonly to: number } | undefined
 
   constructor(root: string, random: Random, readOnly = false) {
     this.#readOnly = readOnly
@@ -49,6 +51,14 @@ export class Custody {
     if (this.lastStop === 'power-failure') attempt(() => sys.renameSync(running, behind))
     this.#behind = this.lastStop === 'power-failure' || sys.existsSync(behind)
     attempt(() => this.#recordStart())
+    if (this.#behind && this.#uncheckedSince !== undefined)
+      this.#interrupted = { from: this.#uncheckedSince, to: mtimeOf(running) }
+  }
+
+  /** True if a power failure may have stored only the first steps of a change from this second. */
+  mayBeCutShort(second: number): boolean {
+    const span = this.#interrupted
+    return span !== undefined && second >= span.from && second <= span.to
   }
 
   /** After a power failure, and until `caughtUp`: the brick may lack changes that it has acknowledged. */

@@ -1,6 +1,6 @@
 /**
  * lookup and stat, by name or by gfid. A lookup also repairs what a crash has left incomplete: it
- * assigns a missing gfid and creates a missing handle.
+ * removes an unfinished object, assigns a missing gfid and creates a missing handle.
  * Facts: xlators/storage/posix/src/posix-entry-ops.c.
  */
 
@@ -21,7 +21,7 @@ import {
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import type { Brick, Entry } from './brick.ts'
+import { type Brick, type Entry, isRegular } from './brick.ts'
 import { withContent } from './content.ts'
 import { GFID_KEY } from './handles.ts'
 import { answer } from './requested.ts'
@@ -56,6 +56,7 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     // Replicate takes an entry without a gfid for missing.
     const stored = brick.xattrs.get(entry, GFID_KEY)
     if (isReadError(stored)) return failure(-stored)
+    if (removeUnfinished(brick, entry)) return failure(Errno.ENOENT)
     if (args.xdata?.has('gfidless-lookup') === true) gfid = NULL_GFID
     else {
       const given = adopt(brick, entry, args.xdata)
@@ -82,6 +83,17 @@ function attributes(brick: Brick, gfid: Gfid, entry: Entry, directory: boolean):
   const inode = brick.self.inodes.obtain(gfid)
   brick.state(inode).directory = directory
   return brick.iatt(inode, entry)
+}
+
+/**
+ * Removes an empty object that a power failure has left without its gfid, and so perhaps without its owner and
+ * xattrs. No sync has covered its create. Any other object without a gfid was put on the brick directly.
+ */
+function removeUnfinished(brick: Brick, entry: Entry): boolean {
+  const { mode, size, ctime } = brick.stat
+  if (!brick.custody.mayBeCutShort(ctime) || (isRegular(mode) && size > 0)) return false
+  const flags = (mode & S_IFMT) === S_IFDIR ? sys.AT_REMOVEDIR : 0
+  return sys.unlinkat(entry.directoryFd, entry.name, flags) === 0
 }
 
 /** Gives an object without a gfid the one in `gfid-req`. */

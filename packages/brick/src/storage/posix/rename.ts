@@ -94,7 +94,8 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
       recordName(brick, to, { parent: to.parent, name: to.name, links })
     }
   }
-  sys.statat(to.directoryFd, to.name, brick.stat)
+  const statted = sys.statat(to.directoryFd, to.name, brick.stat)
+  if (statted < 0) return failure(-statted)
   brick.state(inode).directory = directory
   brick.touch(ctx, inode, to, RENAME_TOUCH)
   const stat = brick.iatt(inode, to)

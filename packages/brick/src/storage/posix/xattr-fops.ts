@@ -225,7 +225,9 @@ function remove(
  */
 function touched(brick: Brick, ctx: Ctx, inode: Inode, object: ObjectPath): Reply<'setxattr'> {
   const prestat = brick.iatt(inode, object.path)
-  sys.statat(sys.AT_FDCWD, object.path, brick.stat)
+  const statted = sys.statat(sys.AT_FDCWD, object.path, brick.stat)
+  // ENODATA would mean that the xattr is missing.
+  if (statted < 0) return unreadable(statted)
   if (ctx.time !== undefined) brick.touch(ctx, inode, object.path, MdataFlag.CTIME)
   const stat = brick.iatt(inode, object.path)
   return { ok: true, xdata: new Dict().setIatt(PRESTAT, prestat).setIatt(POSTSTAT, stat) }

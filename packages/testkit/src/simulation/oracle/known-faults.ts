@@ -10,7 +10,6 @@ export const KnownFault = {
   BLACKOUT: 'a blackout leaves replicas that differ in unsynced bytes',
   LATE_CLIENT:
     'a client that has not learnt of add-brick changes directories only on the old subvolumes',
-  HALF_CREATED: 'a power failure during a create leaves an empty object with another gfid',
   RETURNED_FILE: 'a power failure leaves an entry that its hashed subvolume lacks',
   DEAD_HOLDER: "a vanished client's locks block others for longer than 10 s",
   HALF_DELETED: 'a call on a file that is being deleted gets ENOTCONN while a replica is down',
