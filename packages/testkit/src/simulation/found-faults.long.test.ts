@@ -341,3 +341,73 @@ it('removes a file that a heal has put aside if another replica has only its han
   await rig.pass(200_000)
   expect(differences(cluster)).toEqual([])
 })
+
+it.each([3, 2])(
+  'reports a file as deleted that an unlink in progress has left on one of %i replicas',
+  async up => {
+    const { rig, cluster, one, other } = await twoClients('replica-3')
+    await rig.finish(one.write('/f', 'old'))
+    const [loc, entry] = await rig.finish(Promise.all([one.loc('/f'), other.free('/f')]))
+    cluster.stopBrick(2, false)
+    await rig.pass(4000)
+    if (up === 3) await cluster.startBrick(2)
+    await rig.pass(4000)
+    const unlinkOn = index =>
+      other.graph.xlator(`gv0-client-${index}`).unlink(other.ctx, { loc: entry, xflags: 0 })
+    // Its cached state is void after a brick's return, and so is the knowledge that the set is in sync.
+    cluster.network.set('client-0', 'brick-1', 'cut')
+    cluster.network.set('client-0', 'brick-1', 'good')
+    await rig.pass(4000)
+    for (let index = 1; index < up; index++) good(await rig.finish(unlinkOn(index)))
+    const found = one.top.access(one.ctx, { loc, mask: 4 })
+    await rig.pass(8)
+    good(await rig.finish(unlinkOn(0)))
+    expect([0, Errno.ENOENT, Errno.ESTALE]).toContain(errnoOf(await rig.finish(found)))
+  },
+)
+
+it('heals the xattrs of a directory that an earlier power failure has left without a gfid', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3', {
+    options: { 'granular-entry-heal': 'no' },
+  })
+  const brick = cluster.brick(0)
+  good(await rig.finish(one.mkdir('/d')))
+  const directory = rootOf(brick).child('d')
+  const handle = gfidText(gfidFromBytes(directory.xattrs.get('trusted.gfid')))
+  unlinkat(
+    AT_FDCWD,
+    `${brick.path}/.glusterfs/${handle.slice(0, 2)}/${handle.slice(2, 4)}/${handle}`,
+  )
+  for (const name of [...directory.xattrs.keys()])
+    brick.disk.files.setXattr(directory, name, undefined)
+  brick.disk.files.edit(rootOf(brick).child('.glusterfs').child('changing-name'), {
+    kind: 'resize',
+    size: 0,
+  })
+  cluster.stopBrick(brick, false)
+  await rig.finish(one.write('/f', 'new'))
+  await cluster.startBrick(brick)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('creates shards after a power failure has taken their directory from a subvolume', async () => {
+  const volumeOptions = { ...makePlan(1).volumeOptions, 'features.shard': 'on' }
+  const { rig, cluster, one } = await twoClients('distribute', { volumeOptions })
+  const { fd } = await rig.finish(one.create('/f'))
+  good(await rig.finish(one.writeFd(fd, 'old', 3000)))
+  const brick = cluster.bricks.find(each => rootOf(each).child('.shard').entries.size === 0)
+  const handle = gfidText(gfidFromBytes(rootOf(brick).child('.shard').xattrs.get('trusted.gfid')))
+  unlinkat(
+    AT_FDCWD,
+    `${brick.path}/.glusterfs/${handle.slice(0, 2)}/${handle.slice(2, 4)}/${handle}`,
+  )
+  brick.disk.files.setEntries([{ parent: rootOf(brick), name: '.shard' }, undefined])
+  cluster.stopBrick(brick, false)
+  const { volume } = await cluster.addClient()
+  await rig.pass(1000)
+  await rig.finish(volume.read('/f').catch(() => {}))
+  await cluster.startBrick(brick)
+  await rig.pass(5000)
+  good(await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'n'.repeat(20_000))))
+})

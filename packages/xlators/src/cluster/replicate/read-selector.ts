@@ -11,6 +11,7 @@
 import {
   type ContextKey,
   type Ctx,
+  delay,
   Dict,
   EMPTY_IATT,
   entryLoc,
@@ -63,6 +64,8 @@ const INODELK_COUNT = 'glusterfs.inodelk-count'
 const PATHINFO = 'trusted.glusterfs.pathinfo'
 /** Lifetime of a cached inode state while the replica set is not known to be in sync. */
 const OUT_OF_SYNC_TTL_MS = 1000
+/** The pauses between the refreshes of an inode that a removal in progress may have taken from some bricks. */
+const REMOVAL_PAUSES_MS = [1, 10, 100]
 const NO_GOOD_REPLICA = failure(Errno.EIO)
 /** Scratch buffer for the gfid that read-hash-mode hashes. */
 const HASHED = Buffer.alloc(GFID_BYTES)
@@ -282,7 +285,11 @@ export class ReadSelector {
   }
 
   /** Inode refresh: reads the inode's changelog from all bricks that are up. A read skips late ones. */
-  async refresh(ctx: Ctx, inode: Inode, use: Use = 'change'): Promise<InodeState | Failure> {
+  refresh(ctx: Ctx, inode: Inode, use: Use = 'change'): Promise<InodeState | Failure> {
+    return this.#refresh(ctx, inode, use, 0)
+  }
+
+  async #refresh(ctx: Ctx, inode: Inode, use: Use, attempt: number): Promise<InodeState | Failure> {
     const set = this.#set
     const { generation } = set
     const began = set.env.clock.monotonic()
@@ -309,7 +316,12 @@ export class ReadSelector {
     const isKnown =
       set.hasQuorum(answered) ||
       (set.hasQuorum(answered | lacking) && (await this.#isNewTo(ctx, inode, lacking, found)))
-    return isKnown ? this.cache(inode, generation, found, began) : NO_QUORUM
+    if (isKnown) return this.cache(inode, generation, found, began)
+    // A removal does not lock the inode, and reaches the bricks at different times.
+    const pauseMs = REMOVAL_PAUSES_MS[attempt]
+    if (pauseMs === undefined || without(lacking, found.accused) === NO_CHILDREN) return NO_QUORUM
+    await delay(set.env.clock, pauseMs)
+    return this.#refresh(ctx, inode, use, attempt + 1)
   }
 
   /**

@@ -12,7 +12,7 @@ import {
   internalFop,
   type Loc,
 } from '@ashlar/core'
-import { hold, isFailure } from './calls.ts'
+import { isFailure } from './calls.ts'
 import type { Self } from './options.ts'
 
 const MODE = 0o755
@@ -40,8 +40,10 @@ export class InternalDirectory {
     const loc = this.#loc(parent)
     const reply = await this.#self.child.lookup(ctx, { loc })
     if (!reply.ok) return reply.errno === Errno.ENOENT ? undefined : reply
+    // Distribute needs the name, to create the directory on a subvolume that lacks it.
+    const { inodes } = this.#self
     if (reply.stat.gfid === this.#gfid)
-      return (this.#inode ??= hold(this.#self.inodes, loc.inode, reply.stat))
+      return (this.#inode ??= inodes.ref(inodes.link(loc.inode, reply.stat, parent, this.#name)))
     this.#self.env.log.error('sharding needs a name that another file has', { path: loc.path })
     return failure(Errno.EIO)
   }

@@ -9,19 +9,25 @@ import {
   entryLoc,
   Errno,
   failure,
+  type Failure,
+  type Iatt,
   type Inode,
   inodeLoc,
   NULL_GFID,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
+import { type ChildMask, only, where } from '@ashlar/formats'
 import { GFIDLESS_LOOKUP, removeEmpty } from '../../shared/heal/gfidless.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
+import { syncInode } from '../../shared/heal/sync.ts'
+import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import type { HealJob, Unhealed } from './job.ts'
 import { mergedName } from './merged-name.ts'
 import { type EntrySource, type NameAction, planName } from './name-plan.ts'
+import { blameStep } from './undo.ts'
 
 /** Looks up a name of the job's directory on each of its bricks. */
 export async function lookupName(job: HealJob, name: string): Promise<Replicas> {
@@ -120,16 +126,45 @@ async function repairGfidless(job: HealJob, name: string, replicas: Replicas): P
   if (known === undefined && job.isPartial) return replicas
   const gfid = isReplica(known) ? known.stat.gfid : set.env.random.uuid()
   const xdata = new Dict().setGfid('gfid-req', gfid)
+  const holders = where(set.count, index => {
+    const replica = replicas[index]
+    return isReplica(replica) && replica.stat.gfid === gfid
+  })
   await set.onAll(job.members, async (child, index) => {
     if (gfidless[index] !== true) return
     const object = set.self.inodes.obtain(gfid)
     const loc = entryLoc(inode, name, set.self.inodes.create())
     const there = await child.lookup(ctx, { loc: inodeLoc(object) })
+    const stat = statOf(replicas, index)
     const reply = there.ok
-      ? await removeEmpty(child, ctx, loc, statOf(replicas, index))
-      : await child.lookup(ctx, { loc, xdata })
+      ? await removeEmpty(child, ctx, loc, stat)
+      : ((await blameUnfinished(job, object, holders, { index, stat })) ??
+        (await child.lookup(ctx, { loc, xdata })))
     if (!reply.ok && reply.errno !== Errno.ENOENT)
       set.env.log.warning('cannot assign a gfid to an entry', { name, brick: child.name })
   })
   return lookupName(job, name)
+}
+
+/** An interrupted create has not set the owner and xattrs either. With a gfid, its object would pass for a good replica. */
+async function blameUnfinished(
+  { set, ctx }: HealJob,
+  object: Inode,
+  holders: ChildMask,
+  { index, stat }: { readonly index: number; readonly stat: Iatt },
+): Promise<Failure | undefined> {
+  const inode = set.self.inodes.ref(object)
+  inode.type ||= stat.type
+  try {
+    const isEmptyFile = stat.isRegular && stat.size === 0
+    const steps = [blameStep(set, inode, only(index), [Number(isEmptyFile), 1, 0])]
+    const replies = await set.onAll(holders, child => child.compound(ctx, { steps }))
+    const [failed] = failuresIn(
+      replies.map(reply => (reply?.ok === true ? reply.replies.at(-1) : reply)),
+    )
+    if (failed !== undefined || !(stat.isRegular || stat.isDirectory)) return failed
+    return failuresIn(await syncInode(set, holders, inode))[0]
+  } finally {
+    set.self.inodes.unref(inode)
+  }
 }
