@@ -18,6 +18,7 @@ export class Content {
   cached = new Pages()
   readonly #stored = new Pages()
   #unsynced: Unsynced[] = []
+  #hasFailed = false
 
   get isDirty(): boolean {
     return this.#unsynced.length > 0
@@ -37,7 +38,16 @@ export class Content {
 
   /** As Linux does, marks the pages clean although the disk lacks their data. They stay readable. */
   failWriteBack(serial: number): void {
+    this.#hasFailed = true
     for (const { edit } of this.#take(serial)) if (edit.kind !== 'write') this.#stored.apply(edit)
+  }
+
+  /** The content without the cache's clean pages, which hide a failed writeback. */
+  uncached(): Pages {
+    if (!this.#hasFailed) return this.cached
+    const pages = this.#stored.clone()
+    for (const { edit } of this.#unsynced) pages.apply(edit)
+    return pages
   }
 
   /** Each unsynced sector survives or not. Call it after the journal has decided which changes survive. */

@@ -123,6 +123,16 @@ export class FileSystem {
     this.#journal.commit(serial)
   }
 
+  /** Commits the journal without writing any data back, as the kernel may do at any time. */
+  commitJournal(): void {
+    this.#journal.commit(this.serial)
+  }
+
+  /** As memory pressure does. */
+  evictCleanPages(): void {
+    for (const { content } of this.#dirty) content.cached = content.uncached()
+  }
+
   /** Returns a description of the loss. */
   losePower(dice: Dice): string {
     const serialAt = (ageMs: number): number =>

@@ -17,7 +17,9 @@ import { type Found, machineOf, withObject, withOpen } from './paths.ts'
 export function pread(fd: number, buffer: Buffer, offset: number): number {
   return withOpen(fd, 'read', ({ inode, flags }) => {
     if ((flags & O.ACCMODE) === O.WRONLY || (flags & O.PATH) !== 0) return -Errno.EBADF
-    return inode.isDirectory ? -Errno.EISDIR : inode.content.cached.readInto(buffer, offset)
+    if (inode.isDirectory) return -Errno.EISDIR
+    const { content } = inode
+    return ((flags & O.DIRECT) === 0 ? content.cached : content.uncached()).readInto(buffer, offset)
   })
 }
 

@@ -63,7 +63,9 @@ export class Machine {
   #descriptors: (Descriptor | undefined)[] = []
   /** Changes with each process; undefined while none runs. */
   #process: object | undefined = {}
-  #trap: { callsLeft: number; readonly spring: () => void } | undefined
+  #trap:
+    | { callsLeft: number; readonly spring: () => void; readonly only: Access | undefined }
+    | undefined
 
   /** Replaces an earlier machine of the same name. */
   constructor({ name, type, clock, dice }: MachineOptions) {
@@ -141,9 +143,12 @@ export class Machine {
     return this.files.losePower(this.#dice)
   }
 
-  /** Lets `calls` further calls modify the disk, and runs `spring` before the next. It may kill the process. */
-  trap(calls: number, spring: () => void): void {
-    this.#trap = { callsLeft: calls, spring }
+  /**
+   * Lets `calls` further calls modify the disk, and runs `spring` before the next. It may kill the process.
+   * With `only`, other kinds of call do not count.
+   */
+  trap(calls: number, spring: () => void, only?: Access): void {
+    this.#trap = { callsLeft: calls, spring, only }
   }
 
   clearTrap(): void {
@@ -154,7 +159,8 @@ export class Machine {
   admit(access: Access): number {
     running = this
     const trap = this.#trap
-    if (trap && access !== 'inspect' && access !== 'read' && trap.callsLeft-- === 0) {
+    const counts = access !== 'inspect' && access !== 'read' && access === (trap?.only ?? access)
+    if (trap && counts && trap.callsLeft-- === 0) {
       this.#trap = undefined
       trap.spring()
     }

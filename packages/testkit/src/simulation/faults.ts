@@ -121,6 +121,23 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     },
   },
 
+  /** A client's connections to all bricks are reset, and it gets no new ones. It may lose its locks. */
+  isolation: {
+    effect: 'other',
+    strike({ stage, sender, ms }) {
+      const { cluster, history } = stage
+      const client = chosen(stage, stage.liveClients, sender)
+      if (client === undefined) return nothing
+      const { bricks, network } = cluster
+      const setLinks = (state: LinkState): void =>
+        bricks.forEach(({ name }) => network.set(client.name, name, state))
+      stage.note(`${client.name} is cut off`)
+      history.disturb('outage', client.name)(ms + RECOVERY_MS)
+      setLinks('cut')
+      return () => setLinks('good')
+    },
+  },
+
   'daemon-crash': {
     effect: 'other',
     strike({ stage, sender }) {

@@ -18,6 +18,16 @@ const WAIT_MS_MAX = 5000
 /** A daemon that sends a fop after such a pause has begun new work. */
 const DAEMON_IDLE_MS = 500
 const HURRIED_OPERATIONS = 12
+const POLL_MS = 20
+/** The reply to a sync has arrived by then, and the next steps have begun. */
+const AFTER_SYNC_MS = 12
+const STEPS_MAX = { time: 1, disk: 60, clients: 60, daemons: 400, sync: 20 }
+
+export interface Aim {
+  /** A daemon has work. */
+  readonly isBusy: boolean
+  readonly losesPower: boolean
+}
 
 interface Countdown {
   readonly senders: 'clients' | 'daemons'
@@ -43,21 +53,30 @@ export class Moments {
 
   /**
    * Runs `strike` at a moment of the seed's choice, in the midst of the event that is running then.
-   * It gets the name of the process whose message has set it off, if any. `busy`: a daemon has work.
+   * It gets the name of the process whose message has set it off, if any.
    */
-  at<T>(brick: SimulatedBrick, busy: boolean, strike: (sender?: string) => T): Promise<T> {
+  at<T>(brick: SimulatedBrick, aim: Aim, strike: (sender?: string) => T): Promise<T> {
     const [rng, { timeline }] = [this.#rng, this.#cluster]
-    const kind = rng.weighted({ time: 2, disk: 2, clients: 3, daemons: busy ? 8 : 0 })
-    if (kind !== 'daemons') this.#pace.hurry(HURRIED_OPERATIONS)
+    const kind = rng.weighted({
+      ...{ time: 2, disk: 2, clients: 3 },
+      daemons: aim.isBusy ? 8 : 0,
+      // A sync puts one disk ahead of the others, and its reply makes a promise.
+      sync: aim.losesPower ? 7 : 0,
+    })
+    if (kind !== 'daemons')
+      this.#pace.hurry(aim.losesPower ? 3 * HURRIED_OPERATIONS : HURRIED_OPERATIONS)
     return new Promise(resolve => {
+      let isOver = false
       const spring = (sender?: string): void => {
+        if (isOver) return
+        isOver = true
         timer.cancel()
         brick.disk.clearTrap()
         this.#countdowns.delete(countdown)
         resolve(strike(sender))
       }
       // Early steps are as likely as late ones in any order of magnitude.
-      const step = Math.floor(Math.exp(rng.between(0, Math.log(kind === 'daemons' ? 400 : 60))))
+      const step = Math.floor(Math.exp(rng.between(0, Math.log(STEPS_MAX[kind]))))
       const countdown: Countdown = {
         senders: kind === 'daemons' ? kind : 'clients',
         left: step,
@@ -68,8 +87,30 @@ export class Moments {
         spring,
       )
       if (kind === 'disk') brick.disk.trap(step, spring)
+      else if (kind === 'sync')
+        brick.disk.trap(
+          step - 1,
+          () => timeline.after(rng.between(0, AFTER_SYNC_MS), spring),
+          'sync',
+        )
       else if (kind !== 'time') this.#countdowns.add(countdown)
     })
+  }
+
+  /** Resolves when a daemon has begun to work. */
+  async daemonAtWork(): Promise<void> {
+    const { timeline } = this.#cluster
+    const began = timeline.now
+    while (this.#daemonSentAt <= began && timeline.now < began + WAIT_MS_MAX)
+      await timeline.sleep(POLL_MS)
+  }
+
+  /** Resolves when the daemons have stopped working. */
+  async daemonsIdle(): Promise<void> {
+    const { timeline } = this.#cluster
+    const began = timeline.now
+    while (timeline.now < Math.min(this.#daemonSentAt + DAEMON_IDLE_MS, began + WAIT_MS_MAX))
+      await timeline.sleep(POLL_MS)
   }
 
   /** Lets a process finish its current event, whose messages reach a random part of the bricks, and calls `kill`. */

@@ -50,8 +50,8 @@ export class Round {
     await stage.sleep(rng.between(50, 1500))
     const command = scenario.commands.length === 0 ? undefined : rng.pick(scenario.commands)
     const [epilogue] = await Promise.all([command && this.#command(command), this.#faults()])
+    if (this.#course === 'aftershock') await this.#aftershock()
     await stage.sleep(rng.between(0, 4000))
-    if (this.#course === 'aftershock') await this.#blackout()
     pace.allow(0)
     await stage.until(() => stage.programs.every(({ isBusy }) => !isBusy), IDLE_MS_MAX)
     const left = await this.#settle()
@@ -124,7 +124,8 @@ export class Round {
     const brick = this.#victim()
     const ms = rng.between(1, rng.pick(DURATIONS_MS))
     const isBusy = isHealing || stage.scenario.commands.length > 0
-    const repair = await stage.moments.at(brick, isBusy, sender => {
+    const losesPower = FAULTS[name].effect === 'power'
+    const repair = await stage.moments.at(brick, { isBusy, losesPower }, sender => {
       stage.note(
         `${name} strikes${FAULTS[name].effect === 'other' ? '' : ` ${brick.name}`} for ${Math.round(ms)} ms`,
       )
@@ -158,6 +159,9 @@ export class Round {
 
   /** Without a synced undo log disperse has a write hole, which a power failure opens if it takes the writer too. */
   #permitted(name: FaultName): FaultName {
+    const { setSize, options } = this.#stage.scenario.plan
+    // A client that returns to one brick first would use it alone.
+    if (name === 'isolation' && setSize === 2 && !('quorum-type' in options)) return 'client-crash'
     const hasWriteHole = this.#stage.scenario.plan.disperse?.undoLog === 'on'
     const isAlone =
       name === 'power' &&
@@ -166,20 +170,37 @@ export class Round {
     return FAULTS[name].effect === 'power' && hasWriteHole && !isAlone ? 'kill' : name
   }
 
-  async #blackout(): Promise<void> {
+  /** Clients that go on writing would sync or replace what the heal has written. */
+  async #aftershock(): Promise<void> {
+    const { pace, moments, rng } = this.#stage
+    const isQuiet = rng.chance(0.7)
+    if (isQuiet) pace.allow(0)
+    await moments.daemonAtWork()
+    await moments.daemonsIdle()
+    await this.#blackout(isQuiet)
+    pace.allow(OPERATIONS_MAX / 4)
+  }
+
+  async #blackout(isImmediate = false): Promise<void> {
     const stage = this.#stage
     const { rng, history, cluster, scenario } = stage
     const power = FAULTS[this.#permitted(rng.pick(scenario.faults))].effect === 'power'
-    const bricks = await stage.moments.at(this.#victim(), scenario.commands.length > 0, () => {
+    const aim = { isBusy: scenario.commands.length > 0, losesPower: power }
+    const strike = (): SimulatedBrick[] => {
       stage.note(power ? 'all machines lose power' : 'all processes are killed')
       this.#ends.push(history.disturb('outage'))
       if (power) history.powerFailures.push(history.now())
       for (const client of stage.liveClients) stage.killClient(client, !power)
       for (const daemon of cluster.daemons) cluster.stopClient(daemon, !power)
+      // Then no record remains of a repair whose data is still in the cache.
+      if (power && rng.chance(0.4))
+        for (const { disk } of cluster.bricks) disk.files.commitJournal()
       for (const brick of cluster.bricks)
         stage.note(`${brick.name} stops: ${cluster.stopBrick(brick, power)}`)
       return cluster.bricks
-    })
+    }
+    if (aim.isBusy && !isImmediate) await stage.moments.daemonAtWork()
+    const bricks = isImmediate ? strike() : await stage.moments.at(this.#victim(), aim, strike)
     const spanMs = rng.pick([100, 3000])
     const start = async (brick: SimulatedBrick): Promise<void> => {
       await stage.sleep(rng.between(1, spanMs))
@@ -213,6 +234,9 @@ export class Round {
     await stage.until(isConnected, RECONNECT_MS_MAX)
     await stage.sleep(HEAL_POLL_MS)
     await stage.until(() => differences(cluster).length === 0, HEAL_MS_MAX, HEAL_POLL_MS)
+    // What a failed sync has left only in the cache must be healed too.
+    if (this.#course === 'one-brick' && cluster.plan.setSize > 1)
+      for (const { disk } of cluster.bricks) disk.files.evictCleanPages()
     const left = differences(cluster)
     if (left.length === 0) for (const end of this.#ends.splice(0)) end()
     await stage.sleep(HEAL_POLL_MS)

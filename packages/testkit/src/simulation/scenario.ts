@@ -13,6 +13,8 @@ import {
   type Course,
   FAULT_NAMES,
   type FaultName,
+  HABIT_NAMES,
+  type HabitName,
   OPERATION_NAMES,
   type OperationName,
 } from './vocabulary.ts'
@@ -25,6 +27,7 @@ export interface Scenario {
   readonly commands: readonly CommandName[]
   /** The favoured operations. */
   readonly operations: readonly OperationName[]
+  readonly habits: readonly HabitName[]
   /** The unit of the workload's writes. */
   readonly cellBytes: number
   /** Where the workload works; '' is the root. */
@@ -37,6 +40,7 @@ const SMALL_CELL_BYTES = 256
 /** Files then exceed the limits of quick-read, and take a heal several steps. */
 const LARGE_CELL_BYTES = 16 * 1024
 const CELLS_PER_BLOCK = 8
+const HABIT_SHARE = 0.45
 
 const FEATURES = [
   { 'features.shard': 'on' },
@@ -77,14 +81,16 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
     faults,
     commands: row.commands ?? (rng.chance(0.35) ? few(COMMAND_NAMES, 2) : []),
     operations: row.operations ?? few(OPERATION_NAMES, 5),
+    habits: HABIT_NAMES.filter(() => rng.chance(HABIT_SHARE)),
     cellBytes,
     directories: rng.pick([[''], ['', '/p'], ['', '/p', '/q'], ['/p', '/p/r', '/q/r']]),
     names: ['a', 'b', 'c', 'd'].slice(0, 1 + rng.integer(4)),
   }
 }
 
-export function scenarioText({ plan, courses, faults, commands, operations }: Scenario): string {
-  const lists = Object.entries({ rounds: courses, faults, commands, operations })
+export function scenarioText(scenario: Scenario): string {
+  const { plan, courses, faults, commands, operations, habits } = scenario
+  const lists = Object.entries({ rounds: courses, faults, commands, operations, habits })
   const texts = lists.map(([title, names]) => `${title}: ${names.join(' ') || 'none'}`)
   return [planText(plan), ...texts].join('; ')
 }

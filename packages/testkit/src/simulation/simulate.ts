@@ -1,7 +1,7 @@
 /** One simulation: the rounds of a scenario, a reading of the whole volume, and the oracle's verdict. */
 
 import { createHash } from 'node:crypto'
-import { aftermathOf } from './oracle/aftermath.ts'
+import { aftermathOf, mayBeTorn } from './oracle/aftermath.ts'
 import type { Finding, History } from './oracle/history.ts'
 import { judge, lostFiles } from './oracle/index.ts'
 import { KnownFault } from './oracle/known-faults.ts'
@@ -91,6 +91,7 @@ class Run {
     const { cluster, history } = stage
     await cluster.start()
     await stage.fillClients()
+    await stage.programs[0]?.populate()
     for (const course of stage.scenario.courses) {
       const round = new Round(stage, course)
       const differences = await round.run()
@@ -116,8 +117,7 @@ class Run {
       if (infos.flat().some(({ entries }) => !('ok' in entries) && entries.length > 0)) return
     }
     for (const text of differences) {
-      const mayTear = history.powerFailures.length > 0 && cluster.plan.disperse === undefined
-      const isTorn = mayTear && /differs in (data|mtime)/.test(text)
+      const isTorn = cluster.plan.disperse === undefined && mayBeTorn(history, text)
       this.#report('convergence', text, isTorn ? KnownFault.BLACKOUT : undefined)
     }
   }

@@ -86,17 +86,19 @@ export class Stage {
     while (this.liveClients.length < scenario.plan.clients) {
       const client = await this.mount()
       const { session } = client.process
-      const programs = ['a', 'b'].slice(0, this.rng.chance(0.3) ? 2 : 1).map(letter => {
-        const name = `${client.name.replace('client-', 'c')}${letter}`
-        return new Program({
-          name,
-          session,
-          scenario,
-          cells,
-          rng: new SeededRandom(scenario.plan.seed, name),
-          focus: this.#focus,
+      const programs = ['a', 'b']
+        .slice(0, scenario.habits.includes('threaded') ? 2 : 1)
+        .map(letter => {
+          const name = `${client.name.replace('client-', 'c')}${letter}`
+          return new Program({
+            name,
+            session,
+            scenario,
+            cells,
+            rng: new SeededRandom(scenario.plan.seed, name),
+            focus: this.#focus,
+          })
         })
-      })
       this.#programs.set(client, programs)
       for (const program of programs) void program.run(pace, () => client.up)
     }

@@ -87,7 +87,7 @@ function compare(one: SimulatedBrick, other: SimulatedBrick, role: Role): string
         .slice(0, aspects.includes('gfid') ? 1 : undefined)
         .map(
           key =>
-            `${path} differs in ${key}: ${one.name} has ${mine[key]}, ${other.name} ${theirs[key]}`,
+            `${path} differs in ${key}: ${one.name} has ${mine[key]}, ${other.name} ${theirs[key]} (${mine['gfid'] ?? theirs['gfid']})`,
         )
     })
 }

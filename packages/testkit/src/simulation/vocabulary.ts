@@ -9,12 +9,31 @@ export const OPERATION_NAMES = [
 ] as const
 export type OperationName = (typeof OPERATION_NAMES)[number]
 
+/** Choices that the programs of some seeds make much more often than others do. */
+export const HABIT_NAMES = [
+  /** They run little else than the seed's favoured operations. */
+  'narrow',
+  /** They stay with one file. */
+  'focused',
+  /** Each client runs two of them. */
+  'threaded',
+  /** They read or stat after a change. */
+  'verifying',
+  /** They sync after a write. */
+  'syncing',
+  /** They take shared locks, and wait to upgrade them. */
+  'upgrading',
+  /** They hold locks for seconds. */
+  'holding',
+] as const
+export type HabitName = (typeof HABIT_NAMES)[number]
+
 /** faults.ts */
 // biome-ignore format: a list of names
 export const FAULT_NAMES = [
   'kill', 'stop', 'power', 'server', 'cut', 'silence', 'one-way', 'pause', 'slow', 'hung-disk', 'full',
   'bad-sectors', 'failed-sync', 'client-crash', 'client-pause', 'daemon-crash', 'daemon-pause',
-  'bad-inodes',
+  'bad-inodes', 'isolation',
 ] as const
 export type FaultName = (typeof FAULT_NAMES)[number]
 
@@ -34,7 +53,7 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  * - `overlapping`: they strike different bricks at the same time.
  * - `reboots`: the servers reboot in turn, before the heals have finished. Calls may wait, but none may fail.
  * - `blackout`: one strikes all bricks and clients at the same moment.
- * - `aftershock`: a blackout follows a kill and the command, when their heals and migrations are fresh.
+ * - `aftershock`: a blackout follows a kill, as soon as the heal has ended.
  */
 export type Course =
   | 'calm'

@@ -7,6 +7,7 @@ import { constants, type FileHandle, FsError, type Session, Volume } from '@ashl
 import {
   delay,
   Dict,
+  Errno,
   type Fd,
   type Fops,
   Iatt,
@@ -22,7 +23,7 @@ import { type Cells, CELLS_MAX } from './oracle/cells.ts'
 import { MIGRATE_DATA, XATTR } from './oracle/claims.ts'
 import type { Pace } from './pace.ts'
 import type { Scenario } from './scenario.ts'
-import { OPERATION_NAMES, type OperationName } from './vocabulary.ts'
+import { type HabitName, OPERATION_NAMES, type OperationName } from './vocabulary.ts'
 
 const { O_APPEND, O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR, O_TRUNC } = constants
 /** A file with one of these names is a log: it is only appended to. */
@@ -60,7 +61,9 @@ const USUAL: Partial<Record<OperationName, number>> = {
   statfs: 0.3,
   migrate: 0.3,
 }
-const FAVOURED = 12
+const FAVOURED = { usual: 12, narrow: 50 }
+/** Files that no operation changes. Migrations and heals must keep them intact all the same. */
+const ARCHIVES = ['/old.1', '/old.2', '/old.3']
 
 export interface ProgramOptions {
   /** Unique in the simulation. It begins the labels of the program's data. */
@@ -95,17 +98,36 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
 
   /** Runs until its client dies. */
   async run(pace: Pace, isAlive: () => boolean): Promise<void> {
-    const { operations } = this.#options.scenario
+    const { operations, habits } = this.#options.scenario
+    const favoured = FAVOURED[habits.includes('narrow') ? 'narrow' : 'usual']
     const weights = Object.fromEntries(
       OPERATION_NAMES.map(name => [
         name,
-        operations.includes(name) ? FAVOURED : (USUAL[name] ?? 1),
+        operations.includes(name) ? favoured : (USUAL[name] ?? 1),
       ]),
     ) as Record<OperationName, number>
     for (await pace.turn(); isAlive(); await pace.turn()) {
       this.isBusy = true
       await this[this.#rng.weighted(weights)]().catch(unlessFsError)
+      if (this.#does('verifying', 0, 0.5))
+        await (this.#rng.chance(0.7) ? this.stat() : this.read()).catch(unlessFsError)
       this.isBusy = false
+    }
+  }
+
+  /** Creates the directories and some synced files, so that the first operations have something to work on. */
+  async populate(): Promise<void> {
+    const { directories, names, commands } = this.#options.scenario
+    const parents = DIRECTORIES.flat().filter(path =>
+      directories.some(each => each.startsWith(path)),
+    )
+    for (const path of parents) await this.#volume.mkdir(path)
+    const paths = directories.flatMap(directory => names.map(name => `${directory}/${name}`))
+    const some = this.#rng.shuffled(paths).slice(0, OPEN_MAX)
+    for (const path of [...some, ...(commands.length > 0 ? ARCHIVES : [])]) {
+      await using handle = await this.#volume.open(path, O_RDWR | O_CREAT)
+      await this.#writeTo(handle)
+      await handle.sync()
     }
   }
 
@@ -122,7 +144,9 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   async write(): Promise<void> {
-    await this.#writeTo(await this.#file())
+    const handle = await this.#file()
+    await this.#writeTo(handle)
+    if (this.#does('syncing', 0, 0.6)) await handle.datasync()
   }
 
   async read(): Promise<void> {
@@ -310,7 +334,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     await [...session.files]
       .find(({ serial }) => serial === handle.fd)
       ?.use(async ({ top }, fd) => {
-        const request = async (type: number, waits: boolean): Promise<boolean> => {
+        const request = async (type: number, waits: boolean): Promise<number> => {
           const flock = {
             type,
             whence: 0,
@@ -320,23 +344,37 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
             lkOwner,
           }
           const command = waits ? LockCommand.SETLKW : LockCommand.SETLK
-          return (await top.lk(ctx, { fd, command, flock })).ok
+          const reply = await top.lk(ctx, { fd, command, flock })
+          return reply.ok ? 0 : reply.errno
         }
-        const isShared = rng.chance(0.3)
-        if (await request(isShared ? LockType.RDLCK : LockType.WRLCK, rng.chance(0.5))) {
+        const isShared = this.#does('upgrading', 0.3, 0.8)
+        const upgrades = async (): Promise<boolean> =>
+          rng.chance(0.7) &&
+          (await request(LockType.WRLCK, this.#does('upgrading', 0.3, 0.7))) === 0
+        const errno = await request(isShared ? LockType.RDLCK : LockType.WRLCK, rng.chance(0.5))
+        // An unlock would cover up what a refused request has left on the bricks.
+        if (errno === Errno.EAGAIN) return
+        if (errno === 0) {
+          if (rng.chance(0.5)) await top.fstat(ctx, { fd })
           await top.readv(ctx, { fd, offset, size, flags: 0 })
-          await delay(session.env.clock, rng.between(0, rng.chance(0.1) ? LONG_HOLD_MS : 10))
-          if (!isShared || (rng.chance(0.5) && (await request(LockType.WRLCK, rng.chance(0.3)))))
+          const isLong = this.#does('holding', 0.03, 0.4)
+          await delay(session.env.clock, rng.between(0, isLong ? LONG_HOLD_MS : 10))
+          if (!isShared || (await upgrades()))
             await top.writev(ctx, {
               fd,
               offset,
               data: cells.encode(lkOwner, first, count),
               flags: 0,
             })
-          if (rng.chance(0.5)) await top.fsync(ctx, { fd, datasync: true })
+          if (rng.chance(isLong ? 0.9 : 0.3)) await top.fsync(ctx, { fd, datasync: true })
         }
         await request(LockType.UNLCK, false)
       })
+  }
+
+  /** True with the probability `usual`, or `habitual` if the seed has the habit. */
+  #does(habit: HabitName, usual: number, habitual: number): boolean {
+    return this.#rng.chance(this.#options.scenario.habits.includes(habit) ? habitual : usual)
   }
 
   async #statDirectory(): Promise<void> {
@@ -366,7 +404,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   /** A file that is no log: one that is open already, or one opened now. */
   async #file(): Promise<FileHandle> {
     const open = this.#files.filter(({ isLog }) => !isLog)
-    if (open.length > 0 && this.#rng.chance(0.7))
+    if (open.length > 0 && !this.#does('focused', 0.3, 0.5))
       return (this.#rng.chance(0.6) ? (open.at(-1) as OpenFile) : this.#rng.pick(open)).handle
     return this.#open(this.#path(), 0)
   }
@@ -400,7 +438,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
 
   #path(): string {
     const { focus } = this.#options
-    if (focus.path === undefined || this.#rng.chance(0.5))
+    if (focus.path === undefined || !this.#does('focused', 0.5, 0.9))
       focus.path = this.#pathIn(this.#directory())
     return focus.path
   }

@@ -1,6 +1,7 @@
 /** Shows that the simulator can fail: `npm run mutants`. The product's files are never changed. */
 
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -19,11 +20,13 @@ Fails if a mutant survives, or no longer applies.
   NAME         these mutants only
   --share N    N of the quickly found mutants, chosen by the hash of the simulated source
   --from N     the first seed [1]
-  --seconds N  the time for each mutant [120]
+  --seconds N  the processor time for each mutant [120]
 `
 
 /** Most objects of a seed die young. */
 const YOUNG_HEAP = '--max-semi-space-size=64'
+/** A search that takes this many times its processor time is ended. */
+const HANG_FACTOR = 10
 
 async function main(): Promise<number> {
   const { values, positionals: names } = parseArgs({
@@ -46,14 +49,12 @@ async function main(): Promise<number> {
   const chosen = values.share === undefined ? named(names) : shareOf(Number(values.share))
   let found = 0
   for (const mutant of chosen) {
-    const began = process.uptime()
     const failed = await search(mutant, values.from, Number(values.seconds))
-    const took = `${(process.uptime() - began).toFixed(0)} s`
     if (typeof failed === 'string') say(`${mutant.name}: FAILED: ${failed}`)
     else {
       found += 1
       say(
-        `${mutant.name}: found after ${failed.count} seeds and ${took}, by seed ${failed.seed} (${failed.problem.split(':')[0]})`,
+        `${mutant.name}: found after ${failed.count} seeds and ${failed.seconds.toFixed(0)} s, by seed ${failed.seed} (${failed.problem.split(':')[0]})`,
       )
     }
   }
@@ -86,19 +87,20 @@ async function search(mutant: Mutant, from: string, seconds: number): Promise<Fa
     await bundle(program, path, contents)
     const child = spawn(
       process.execPath,
-      [YOUNG_HEAP, program, `${mutant.file} ${mutant.name}`, from],
-      {
-        stdio: ['ignore', 'pipe', 'inherit'],
-        timeout: seconds * 1000,
-      },
+      [YOUNG_HEAP, program, `${mutant.file} ${mutant.name}`, from, String(seconds)],
+      { stdio: ['ignore', 'pipe', 'inherit'], timeout: HANG_FACTOR * seconds * 1000 },
     )
+    const exited = once(child, 'exit')
     for await (const line of createInterface({ input: child.stdout })) {
       const failed = JSON.parse(line) as Failed
-      if ((await simulate(failed.seed)).problems.length > 0) continue
-      child.kill()
-      return failed
+      if ((await simulate(failed.seed)).problems.length === 0) {
+        child.kill()
+        return failed
+      }
+      say(`seed ${failed.seed} fails without a mutant too`)
     }
-    return child.killed ? `it has survived for ${seconds} s` : 'its search has crashed'
+    const [status] = await exited
+    return status === 0 ? `it has survived for ${seconds} s` : 'its search has crashed or hung'
   } finally {
     rmSync(directory, { recursive: true })
   }

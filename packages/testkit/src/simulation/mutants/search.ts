@@ -1,17 +1,19 @@
 /**
  * Runs seeds until one fails. main.ts bundles this program with a mutant, and reads a line from it for
- * each failure. Arguments: the mutant's file and name, and the first seed.
+ * each failure. Arguments: the mutant's file and name, the first seed, and the seconds of processor time.
  */
 
 import { writeSync } from 'node:fs'
 import { type Scenario, scenarioOf } from '../scenario.ts'
 import { simulate } from '../simulate.ts'
-import type { CommandName, FaultName } from '../vocabulary.ts'
+import type { CommandName, Course, FaultName, OperationName } from '../vocabulary.ts'
 
 export interface Failed {
   readonly seed: number
   /** Seeds that have run, including this one. */
   readonly count: number
+  /** Of processor time, so that a busy machine lets no mutant survive. */
+  readonly seconds: number
   readonly problem: string
 }
 
@@ -25,22 +27,45 @@ const runs =
   (...names: CommandName[]): Need =>
   ({ commands }) =>
     names.some(name => commands.includes(name))
+const follows =
+  (...names: Course[]): Need =>
+  ({ courses }) =>
+    names.some(name => courses.includes(name))
+const favours =
+  (...names: OperationName[]): Need =>
+  ({ operations }) =>
+    names.some(name => operations.includes(name))
 
 /**
- * A seed is skipped if it lacks the translator, fault or command without which the safeguard has no work.
+ * A seed is skipped if it lacks the translator, fault, command or operation without which the safeguard has no work.
  * The caches need no fault, and a calm round has the most calls. The patterns match the mutant's file and name.
  */
 const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/not-sync|unsynced|power/, strikes('power', 'server')],
+  [/does-not-sync|not-synced/, follows('blackout', 'aftershock')],
+  [/undo-log/, strikes('power', 'server')],
+  [/undo-log/, ({ plan }) => plan.disperse?.undoLog === 'sync'],
+  [/heal-does-not-sync/, follows('aftershock')],
+  [/lost-writer/, follows('blackout')],
+  [/posix-locks|client-records| (un)?lock-/, favours('lock')],
   [
-    /posix-locks|client-records/,
-    ({ plan, operations }) => plan.clients > 1 && operations.includes('lock'),
+    /locks|client-records| (un)?lock-|under-a-lock|not-located|arbiter|renamed-set/,
+    ({ plan }) => plan.clients > 1,
   ],
-  [/vouches|not-told/, strikes('cut', 'silence', 'client-pause')],
+  [/vouches|not-told/, strikes('isolation')],
+  [/under-a-lock|read-fence/, strikes('cut', 'silence', 'one-way')],
+  [/under-a-lock/, favours('append')],
+  [/entrylks/, favours('create', 'rename', 'mkdir')],
+  [/not-located/, favours('unlink', 'replace')],
+  [/gives-attributes/, favours('rename', 'link', 'replace')],
+  [/arbiter-size/, ({ plan }) => 'performance.cache-invalidation' in plan.volumeOptions],
   [/medium-error/, strikes('bad-sectors')],
   [/failed-fsync/, strikes('failed-sync')],
   [/failed-write-succeeds/, strikes('bad-sectors', 'full')],
-  [/migration/, runs('add-brick', 'remove-brick')],
+  [
+    /migration/,
+    scenario => runs('add-brick', 'remove-brick')(scenario) || favours('migrate')(scenario),
+  ],
   [/renamed-set/, runs('remove-brick')],
   [/new-(replica|fragment)/, runs('replace-brick', 'reset-brick')],
   [/arbiter/, ({ plan }) => plan.arbiter],
@@ -49,6 +74,7 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
     /replica|index\/changing|renamed-set/,
     ({ plan }) => plan.setSize > 1 && plan.disperse === undefined,
   ],
+  [/medium-error|failed-fsync|inodelks|shared\//, ({ plan }) => plan.setSize > 1],
   [/disperse|fragments|undo-log/, ({ plan }) => plan.disperse !== undefined],
   [/performance\//, ({ courses }) => courses.includes('calm')],
   [/stripe\//, ({ plan }) => plan.stripe !== undefined],
@@ -60,13 +86,21 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   ],
 ]
 
-const [mutant = '', from] = process.argv.slice(2)
+function usedSeconds(): number {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1e6
+}
+
+const [mutant = '', from, limit] = process.argv.slice(2)
 const needs = NEEDS.filter(([pattern]) => pattern.test(mutant))
-for (let seed = Number(from), count = 0; ; seed++) {
+for (let seed = Number(from), count = 0; usedSeconds() < Number(limit); seed++) {
   const scenario = scenarioOf(seed)
   if (!needs.every(([, isMet]) => isMet(scenario))) continue
   count += 1
   const [problem] = (await simulate(seed)).problems
   if (problem !== undefined)
-    writeSync(1, `${JSON.stringify({ seed, count, problem } satisfies Failed)}\n`)
+    writeSync(
+      1,
+      `${JSON.stringify({ seed, count, seconds: usedSeconds(), problem } satisfies Failed)}\n`,
+    )
 }

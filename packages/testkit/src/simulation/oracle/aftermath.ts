@@ -3,11 +3,25 @@
 import { ROOT } from './claims.ts'
 import { type Call, type Finding, type History, UNANSWERED } from './history.ts'
 import { KnownFault } from './known-faults.ts'
-import { DURABLE_AFTER_MS } from './registers.ts'
+import { DURABLE_AFTER_MS, Registers } from './registers.ts'
 
-const CREATIONS = new Set(['create', 'mkdir', 'symlink'])
-const ENTRY_CHANGES = new Set([...CREATIONS, 'link', 'rename', 'rmdir'])
+const ENTRY_CHANGES = new Set(['create', 'mkdir', 'symlink', 'link', 'rename', 'rmdir'])
 const ATTRIBUTE_CHANGES = new Set(['setattr', 'setxattr', 'removexattr'])
+/** A file's dirty mark is on the disk this long after an overwrite, also on a slow disk. */
+const MARKED_AFTER_MS = 1000
+
+/** True if a difference of two replicas concerns a file that was being written when the power failed. */
+export function mayBeTorn(history: History, difference: string): boolean {
+  if (!/differs in (data|mtime)/.test(difference)) return false
+  const registers = new Registers(history, false)
+  return history.powerFailures.some(
+    at =>
+      history.during('', at - MARKED_AFTER_MS, at, 'migration').length > 0 ||
+      registers
+        .dataChanges(at - MARKED_AFTER_MS, at)
+        .some(({ gfid }) => gfid !== undefined && difference.includes(gfid)),
+  )
+}
 
 /** Returns the open fault that explains a finding, if there is one. */
 export function aftermathOf(history: History, finding: Finding, sets: number): string | undefined {
@@ -16,7 +30,6 @@ export function aftermathOf(history: History, finding: Finding, sets: number): s
     (ENTRY_CHANGES.has(fop) || (ATTRIBUTE_CHANGES.has(fop) && gfid === ROOT)) &&
     history.during(client, started, ended, 'old-graph').length > 0
   if (earlier.some(isLate)) return KnownFault.LATE_CLIENT
-  if (isAdopted(history, finding)) return KnownFault.HALF_CREATED
   const mayBeUndone = ({ fop, started }: Call): boolean =>
     (fop === 'unlink' || fop === 'mkdir') &&
     history.powerFailures.some(at => at > started && at < started + DURABLE_AFTER_MS)
@@ -42,14 +55,4 @@ export function aftermathOf(history: History, finding: Finding, sets: number): s
 /** The finding names the call's object, an entry that the call has changed, or one in its directory. */
 function concerns({ gfid, writes }: Call, { subjects }: Finding): boolean {
   return subjects.some(subject => writes.has(subject) || subject.split('/')[0] === gfid)
-}
-
-/** After a power failure, the finding names an object that no call has created under that gfid. */
-function isAdopted({ calls, powerFailures }: History, { subjects, at }: Finding): boolean {
-  const created = new Set(calls.filter(({ fop }) => CREATIONS.has(fop)).map(({ gfid }) => gfid))
-  const isUnknown = (subject: string): boolean => {
-    const [id = ''] = subject.split('/')
-    return id !== ROOT && !created.has(id) && calls.some(({ text }) => text.includes(`= ${id}`))
-  }
-  return powerFailures.some(each => each < at) && subjects.some(isUnknown)
 }

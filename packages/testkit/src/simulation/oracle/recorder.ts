@@ -33,8 +33,11 @@ export function recorder(history: History, cells: Cells, client: string): AnyXla
         (fop: PlainFop): AnyFop =>
         async (ctx, args) => {
           const { loc, creator, fd = creator } = args as { loc?: Loc; fd?: Fd; creator?: Fd }
+          // The workload sends a stat by gfid only for a file that it has open.
+          const through =
+            fd ?? (fop === 'stat' && loc?.name === '' ? [...loc.inode.fds][0] : undefined)
           const meaning = SEMANTICS[fop]
-          const call = history.begin({ client, observer, fop, open: fd && openOf(fd) })
+          const call = history.begin({ client, observer, fop, open: through && openOf(through) })
           const context = { call, cells, history }
           const inode = loc?.inode ?? fd?.inode
           call.gfid = inode?.linked === true ? idOf(inode.gfid) : undefined

@@ -99,6 +99,13 @@ export class Registers {
     return this.#fates.filter(({ sure, lost }) => sure && lost === NEVER).map(({ call }) => call)
   }
 
+  /** The changes of data that may have reached the bricks in a period. */
+  dataChanges(from: number, to: number): Call[] {
+    return this.#fates
+      .filter(({ call, settled }) => DATA_FOPS.has(call.fop) && call.started < to && settled > from)
+      .map(({ call }) => call)
+  }
+
   values(register: string, sight: Sight): Set<string> {
     const { writes, visible } = this.#seen(register, sight)
     const values = new Set(visible.length === 0 ? [EMPTY] : [])
