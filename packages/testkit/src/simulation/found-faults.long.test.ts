@@ -9,9 +9,11 @@ import {
   Errno,
   gfidFromBytes,
   gfidText,
+  Iatt,
   inodeLoc,
   OpenFlag,
   S_IFDIR,
+  SetAttr,
 } from '@ashlar/core'
 import { AT_FDCWD, lsetxattr, unlinkat, writeFileSync } from '@ashlar/sys/model'
 import { expect, it } from 'vitest'
@@ -410,4 +412,28 @@ it('creates shards after a power failure has taken their directory from a subvol
   await cluster.startBrick(brick)
   await rig.pass(5000)
   good(await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'n'.repeat(20_000))))
+})
+
+it('reports a file as deleted whose last descriptors are closed during a change of its mode', async () => {
+  for (let ms = 0; ms < 4; ms += 0.25) {
+    const { rig, cluster, one, other } = await twoClients('replica-3')
+    await rig.finish(one.write('/f', 'old'))
+    const loc = inodeLoc((await rig.finish(one.loc('/f'))).inode)
+    const { inode } = await rig.finish(other.loc('/f'))
+    const fds = [0, 2].map(() => other.graph.openFd(inode, { flags: OpenFlag.RDWR, pid: 1 }))
+    for (const [at, fd] of fds.entries()) {
+      const child = other.graph.xlator(cluster.childName(2 * at))
+      good(
+        await rig.finish(
+          child.open(other.ctx, { loc: inodeLoc(inode), fd: fd.bind(), flags: fd.flags }),
+        ),
+      )
+    }
+    good(await rig.finish(other.unlink('/f')))
+    const stat = Object.assign(new Iatt(), { mode: 0o600 })
+    const changed = one.top.setattr(one.ctx, { loc, stat, valid: SetAttr.MODE })
+    await rig.pass(ms)
+    fds[1].unref()
+    expect([0, Errno.ESTALE]).toContain(errnoOf(await rig.finish(changed)))
+  }
 })

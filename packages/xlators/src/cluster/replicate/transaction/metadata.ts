@@ -33,7 +33,7 @@ import {
   ZERO_COUNTERS,
 } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
-import { NO_QUORUM, succeeded } from '../../shared/replies.ts'
+import { isGone, NO_QUORUM, succeeded } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
@@ -300,7 +300,7 @@ export class MetadataTransactions {
       const isValid =
         set.hasQuorum(isRemoval ? refusing | done : refusing) &&
         (await this.#selector.hadGoodReplica(ctx, inode, 'metadata', refusing))
-      return isValid ? said : NO_QUORUM
+      return isValid ? said : this.#withoutQuorum(ctx, inode)
     }
     if (failed !== NO_CHILDREN) {
       const dirty = hasPreOp ? negated(ONCE) : ZERO_COUNTERS
@@ -312,7 +312,7 @@ export class MetadataTransactions {
       )
       if (!set.hasQuorum(succeeded(blamed))) {
         const isDeleted = set.hasQuorum(refusedWith(blamed, Errno.ESTALE))
-        return isDeleted ? failure(Errno.ESTALE) : NO_QUORUM
+        return isDeleted ? failure(Errno.ESTALE) : this.#withoutQuorum(ctx, inode)
       }
     } else if (hasPreOp) {
       const clear = this.#changelogStep(inode, lazy, NO_CHILDREN, ZERO_COUNTERS, negated(ONCE))
@@ -321,6 +321,12 @@ export class MetadataTransactions {
         .catch(onBug(set.env, 'a changelog update'))
     }
     return this.#selector.reply<R>(ctx, inode, { replies, done })
+  }
+
+  /** The error of a change that too few bricks have. An unlink takes no lock on the inode, and may be the cause. */
+  async #withoutQuorum(ctx: Ctx, inode: Inode): Promise<Failure> {
+    const state = await this.#selector.refresh(ctx, inode)
+    return 'ok' in state && isGone(state) ? state : NO_QUORUM
   }
 
   /** Rolls back the pre-op's blame of the absent bricks. */
