@@ -7,6 +7,7 @@
  */
 
 import { COPY_TORN, type Dict } from '@ashlar/core'
+import { RETENTION_KEY } from './worm.ts'
 
 /** Start of the lock range that stands for an inode's metadata (LLONG_MAX − 1, to the end). */
 export const METADATA_START = 0x7fff_ffff_ffff_fffen
@@ -28,6 +29,8 @@ export interface BrickChangelog {
   readonly dirty: Counters
   /** The brick's machine crashed while the file was dirty. Only Ashlar bricks report this. */
   readonly torn?: boolean
+  /** The replica has a WORM commit. Only the lookups of a data heal request that xattr. */
+  readonly retained?: boolean
 }
 
 /** The value of a changelog xattr; zeros for what is missing or too short. */
@@ -73,6 +76,7 @@ export function readChangelog(
     pending: keys.map(key => decodeCounters(xattrs?.getBytes(key))),
     dirty: decodeCounters(xattrs?.getBytes(dirtyKey)),
     torn: xattrs?.has(COPY_TORN) === true,
+    retained: xattrs?.has(RETENTION_KEY) === true,
   }
 }
 

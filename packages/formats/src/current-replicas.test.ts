@@ -101,3 +101,24 @@ test.each([
   }))
   expect(judgeReplicas(RULES['replica 3'], ChangeKind.DATA, logs).readable).toBe(readable)
 })
+
+test.each([
+  ['overrule one that has missed the commit and blames them', 'replica 3', 0b110, 0b110],
+  ['do so with an arbiter', 'arbiter', 0b110, 0b110],
+  ['decide nothing without a quorum', 'replica 3', 0b010, 0b001],
+  [
+    'decide nothing if one brick can acknowledge a change',
+    'replica 3 without quorum',
+    0b110,
+    0b001,
+  ],
+] as const)('retained replicas %s', (_, rule, retained, current) => {
+  const [missed, blamed] = [countersOf(ChangeKind.METADATA, 1), countersOf(ChangeKind.DATA, 1)]
+  const logs = [0, 1, 2].map(index => ({
+    pending: index === 0 ? [ZERO_COUNTERS, blamed, blamed] : [missed, ZERO_COUNTERS, ZERO_COUNTERS],
+    dirty: ZERO_COUNTERS,
+    retained: has(retained, index),
+  }))
+  const verdict = judgeReplicas(RULES[rule], ChangeKind.DATA, logs)
+  expect(verdict).toMatchObject({ current, sources: current, stale: 0b111 & ~current })
+})

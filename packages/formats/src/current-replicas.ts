@@ -43,10 +43,12 @@ export interface ReplicaVerdict {
   readonly current: ChildMask
   /** The current replicas that can serve reads: not an arbiter, and not torn. */
   readonly readable: ChildMask
-  /** The bricks that are blamed and not current, including unreachable ones. */
+  /** The bricks that are blamed or overruled, and not current, including unreachable ones. */
   readonly stale: ChildMask
   /** The replicas that blame themselves. */
   readonly unfilled: ChildMask
+  /** The stale replicas that have accepted a change which the retained ones have refused. */
+  readonly overruled: ChildMask
   /**
    * The replicas that a heal may copy: the current ones or, if there are none, those between which
    * a heal of all bricks may still choose. None means split-brain.
@@ -75,13 +77,39 @@ export function judgeReplicas(
   const { present, unfilled } = blame
   const blamed = blamedBy(kind, logs)
   const arbiter = rule.arbiter < 0 ? NO_CHILDREN : only(rule.arbiter)
-  let current = without(present, blamed)
+  const overruled = kind === ChangeKind.DATA ? overruledByRetention(rule, logs) : NO_CHILDREN
+  let current = without(present, overruled || blamed)
   if (without(current, arbiter) === NO_CHILDREN) current |= exonerated(rule, blame)
   const sources = current === NO_CHILDREN ? lastResort(rule, kind, blame) : current
   const holders = without(sources, arbiter)
   const contentSources = kind === ChangeKind.DATA ? withoutTorn(holders, logs) : holders
-  const stale = without(blamed, current)
-  return { current, readable: contentSources & current, stale, unfilled, sources, contentSources }
+  const stale = without(blamed | overruled, current)
+  const readable = contentSources & current
+  return { current, readable, stale, unfilled, overruled, sources, contentSources }
+}
+
+/**
+ * The replicas of a WORM file that have missed its commit, and accepted a change since. It requires that
+ * those with the commit share a brick with every quorum, and that none blames another. They then have
+ * every acknowledged change, so the others' blame or dirty mark stands for one that was refused.
+ */
+function overruledByRetention(rule: ReplicaRule, logs: Changelogs): ChildMask {
+  const retained = where(logs.length, index => logs[index]?.retained === true)
+  if (retained === NO_CHILDREN) return NO_CHILDREN
+  const logsOf = (bricks: ChildMask): Changelogs => indices(bricks).map(index => logs[index])
+  const rest = without(reporters(logs), retained)
+  const decides =
+    rule.hasQuorum(retained) &&
+    !rule.hasQuorum(without(allChildren(rule.count), retained)) &&
+    indices(retained).some(index => index !== rule.arbiter)
+  const agree =
+    logsOf(retained).every(log => log?.torn !== true) &&
+    (blamedBy(ChangeKind.DATA, logsOf(retained)) & retained) === NO_CHILDREN
+  const hasMissed = without(rest, blamedBy(ChangeKind.METADATA, logsOf(retained))) === NO_CHILDREN
+  const hasChanged =
+    (blamedBy(ChangeKind.DATA, logsOf(rest)) & retained) !== NO_CHILDREN ||
+    logsOf(rest).some(log => log?.dirty[ChangeKind.DATA] !== 0)
+  return decides && agree && hasMissed && hasChanged ? rest : NO_CHILDREN
 }
 
 function blameIn({ count }: ReplicaRule, kind: ChangeKind, logs: Changelogs): Blame {

@@ -38,7 +38,7 @@ export interface Direction extends ReplicaVerdict {
 
 export function findDirection(rule: ReplicaRule, kind: ChangeKind, logs: Changelogs): Direction {
   const verdict = judgeReplicas(rule, kind, logs)
-  const { sources, unfilled } = verdict
+  const { sources, unfilled, overruled } = verdict
   const others = without(reporters(logs), sources)
   const blamed = blamedBy(kind, logs)
   const ofSources = logs.map((log, index) => (has(sources, index) ? log : undefined))
@@ -46,7 +46,7 @@ export function findDirection(rule: ReplicaRule, kind: ChangeKind, logs: Changel
   const undisputed = without(sources, blamed) !== NO_CHILDREN
   return {
     ...verdict,
-    sinks: undisputed ? others & (blamedBy(kind, ofSources) | unfilled) : others,
+    sinks: undisputed ? others & (blamedBy(kind, ofSources) | unfilled | overruled) : others,
     splitBrain: sources === NO_CHILDREN,
     witness: witnesses(kind, logs),
     pending: blamed !== NO_CHILDREN,

@@ -7,7 +7,6 @@
 import { Errno } from '@ashlar/core'
 import {
   accusersOf,
-  blamedBy,
   ChangeKind,
   type ChildMask,
   first,
@@ -15,22 +14,13 @@ import {
   indices,
   NO_CHILDREN,
   only,
-  RETENTION_KEY,
   where,
   without,
 } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { sizeMajority } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import {
-  type Replicas,
-  directionOf,
-  isReplica,
-  logsOf,
-  marked,
-  present,
-  statOf,
-} from './replicas.ts'
+import { type Replicas, directionOf, logsOf, marked, present, statOf } from './replicas.ts'
 import { type Unhealed, unhealed } from './job.ts'
 import { lacksSource } from './partial.ts'
 import { chooseWinner, ctimeOf, greatest, mtimeOf, Refusal, sizeOf } from './split-brain.ts'
@@ -90,12 +80,6 @@ function planByChangelogs(
   const members = present(replicas)
   const data = members & set.dataBricks
   const direction = directionOf(set, replicas, ChangeKind.DATA)
-  const retained = retainedQuorum(set, replicas)
-  if (retained !== NO_CHILDREN && resolution === undefined) {
-    const holders = retained & set.dataBricks
-    const sources = settleSources(replicas, without(holders, damaged) || holders, direction.witness)
-    return { source: choose(replicas, sources), sinks: without(members, sources) }
-  }
   if (direction.splitBrain) return planSplit(set, replicas, data, resolution)
   if (resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
   if (direction.contentSources === NO_CHILDREN) return arbiterOnly(set, replicas, direction.sinks)
@@ -114,33 +98,6 @@ function planByChangelogs(
       has(direction.sources & ~set.dataBricks, index) && (direction.witness[index] ?? 0) === 0,
   )
   return { source: choose(replicas, sources), sinks: without(members, sources | arbiter | spared) }
-}
-
-/**
- * The replicas of a WORM file that overrule the rest, which has missed the commit and accepted a change
- * since. They are a quorum with the commit, of which none blames another. Such a quorum has every
- * acknowledged change, so the rest's blame or dirty mark stands for one that was refused.
- */
-function retainedQuorum(set: ReplicaSet, replicas: Replicas): ChildMask {
-  const logs = logsOf(replicas)
-  const blamed = (kind: ChangeKind, by: ChildMask): ChildMask =>
-    blamedBy(
-      kind,
-      indices(by).map(index => logs[index]),
-    )
-  const committed = where(replicas.length, index => {
-    const replica = replicas[index]
-    return isReplica(replica) && replica.xdata?.has(RETENTION_KEY) === true
-  })
-  const rest = without(present(replicas), committed)
-  const isIntact = indices(committed).every(index => logs[index]?.torn !== true)
-  const agree = isIntact && (blamed(ChangeKind.DATA, committed) & committed) === NO_CHILDREN
-  const decides = set.suffices(committed) && (committed & set.dataBricks) !== NO_CHILDREN
-  const hasMissed = without(rest, blamed(ChangeKind.METADATA, committed)) === NO_CHILDREN
-  const hasChanged =
-    (blamed(ChangeKind.DATA, rest) & committed) !== NO_CHILDREN ||
-    indices(rest).some(index => logs[index]?.dirty[ChangeKind.DATA] !== 0)
-  return agree && decides && hasMissed && hasChanged ? committed : NO_CHILDREN
 }
 
 /**
