@@ -6,8 +6,11 @@
 
 import { type Clock, Errno, type Failure } from '@ashlar/core'
 
-/** Outlasts the writes that write-behind holds. A retry of the refused write ends it sooner. */
-const REFUSAL_MS = 5000
+/**
+ * A refusal must outlast the writes that write-behind has acknowledged. Those wait only for other writes,
+ * or briefly for more data, so only the time without a write in progress counts. A retry ends it sooner.
+ */
+const REFUSAL_IDLE_MS = 5000
 
 interface Running {
   readonly start: number
@@ -17,10 +20,25 @@ interface Running {
 export class Growth {
   readonly #clock: Clock
   readonly #running = new Set<Running>()
-  #refusal: { readonly start: number; readonly until: number; readonly failed: Failure } | undefined
+  #refusal: { readonly start: number; readonly failed: Failure; idleMs: number } | undefined
+  #writes = 0
+  #idleSince = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
+  }
+
+  /** Call when any write of the file arrives, before it waits for anything. */
+  enter(): void {
+    const refusal = this.#refusal
+    if (this.#writes++ > 0 || refusal === undefined) return
+    refusal.idleMs += this.#clock.monotonic() - this.#idleSince
+    if (refusal.idleMs >= REFUSAL_IDLE_MS) this.#refusal = undefined
+  }
+
+  leave(): void {
+    if (--this.#writes === 0 && this.#refusal !== undefined)
+      this.#idleSince = this.#clock.monotonic()
   }
 
   /** Runs a write from `start` on that ends beyond `size`. The writes themselves run in parallel. */
@@ -30,11 +48,8 @@ export class Growth {
     write: () => Promise<Failure | undefined>,
   ): Promise<Failure | undefined> {
     const refusal = this.#refusal
-    if (refusal !== undefined) {
-      const leavesHole = start > Math.max(refusal.start, size)
-      if (leavesHole && this.#clock.monotonic() < refusal.until) return refusal.failed
-      this.#refusal = undefined
-    }
+    if (refusal !== undefined && start > Math.max(refusal.start, size)) return refusal.failed
+    this.#refusal = undefined
     const earlier = [...this.#running].filter(each => each.start < start).map(each => each.done)
     const done = Promise.all([write(), ...earlier]).then(
       ([own, ...others]) => own ?? others.find(each => each?.errno === Errno.EDQUOT),
@@ -42,11 +57,12 @@ export class Growth {
     const running = { start, done }
     this.#running.add(running)
     const failed = await done.finally(() => this.#running.delete(running))
-    if (
-      failed?.errno === Errno.EDQUOT &&
-      start < (this.#refusal?.start ?? Number.POSITIVE_INFINITY)
-    )
-      this.#refusal = { start, until: this.#clock.monotonic() + REFUSAL_MS, failed }
+    if (failed?.errno === Errno.EDQUOT) this.#refuse(start, failed)
     return failed
+  }
+
+  #refuse(start: number, failed: Failure): void {
+    if (start < (this.#refusal?.start ?? Number.POSITIVE_INFINITY))
+      this.#refusal = { start, failed, idleMs: 0 }
   }
 }

@@ -213,7 +213,7 @@ async function fill(
     return failed ?? changeReply(io, prestat)
   }
 
-  const reply = await file.gate.run(offset === undefined, async () => {
+  const change = async (): Promise<ChangeReply | Failure> => {
     if (offset === undefined || offset + length > file.size) return file.locked(io, fillLocked)
     const prestat = file.attributes()
     const { failed, lengthened } = await fillPieces(io, offset, length, call)
@@ -222,10 +222,17 @@ async function fill(
     const stale = failed ?? (unsure ? await file.refresh(io) : undefined)
     if (stale !== undefined) return stale
     return offset + length > file.size ? file.locked(io, fillLocked) : changeReply(io, prestat)
-  })
-  if (abandoned > 0)
-    await file.gate.run(true, () => file.locked(io, () => cut(io, file.size, abandoned)))
-  return reply
+  }
+
+  file.growth.enter()
+  try {
+    const reply = await file.gate.run(offset === undefined, change)
+    if (abandoned > 0)
+      await file.gate.run(true, () => file.locked(io, () => cut(io, file.size, abandoned)))
+    return reply
+  } finally {
+    file.growth.leave()
+  }
 }
 
 /** `lengthened`: a block may have become longer. */
