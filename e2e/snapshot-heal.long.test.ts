@@ -153,9 +153,9 @@ describe.skipIf(unfit !== undefined)('snapshots', { timeout: 400_000 }, () => {
     },
   )
 
-  test('of files that were being written on disperse are rebuilt, apart from a torn one', async () => {
-    await using site = await startSite()
-    const { cluster, run, brick } = site
+  /** Takes s1 of a dispersed volume while `busy` and `torn` have undo records. */
+  async function cutDuringWrites(site: Awaited<ReturnType<typeof startSite>>) {
+    const { cluster, run } = site
     const options = { 'disperse.eager-lock-timeout': '60', 'performance.write-behind': 'off' }
     await cluster.volume('gv0', 3, options, ['disperse', '3'])
     const live = await cluster.mount('gv0')
@@ -164,27 +164,60 @@ describe.skipIf(unfit !== undefined)('snapshots', { timeout: 400_000 }, () => {
     const files = await Promise.all(
       ['busy', 'torn'].map(name => fs.open(`${live.path}/${name}`, 'w')),
     )
-    for (const file of [...files, ...files]) await file.write(data, 0, data.length, 0)
+    for (const file of files) {
+      await file.write(LARGE, 100, data.length, 0)
+      await file.sync()
+      await file.write(data, 0, data.length, 0)
+    }
+    await files[1].write(data, 0, data.length, 0)
     // The cut would wait for a running client to end its undo logs.
     signal(live.pid as number, 'SIGKILL')
     await Promise.allSettled(files.map(file => file.close()))
     const tree = await site.take('s1')
     await run('volume heal gv0 enable')
     await fs.access(`${tree(1)}/.glusterfs/unlink/undo-log`)
+    return { tree, data }
+  }
+
+  test('of files that were being written on disperse survive the loss of each disk in turn', async () => {
+    await using site = await startSite()
+    const { cluster, run, brick } = site
+    const { tree, data } = await cutDuringWrites(site)
     const fragment = await fs.readFile(`${tree(3)}/busy`)
     await overwrite(`${tree(1)}/torn`, 'a part of the logged write is missing')
+    const expectFiles = async (volume: string) => {
+      const mount = await cluster.mount(volume)
+      for (const name of ['busy', 'torn'])
+        expect((await fs.readFile(`${mount.path}/${name}`)).equals(data), name).toBe(true)
+      await mount.unmount()
+    }
+    for (const [index, lost] of [3, 2, 1].entries()) {
+      await run(`volume replace-brick gv0 ${brick(lost)} ${brick(4 + index)} commit force`)
+      await site.rebuilt(tree(4 + index))
+      await run('snapshot activate s1')
+      await expectFiles('/snaps/s1/gv0')
+      await run('snapshot deactivate s1')
+    }
+    expect(await fs.readFile(`${tree(4)}/busy`)).toEqual(fragment)
+    expect(await site.health()).not.toContain('SNAPSHOT_')
+    await run('volume stop gv0')
+    await run('snapshot restore s1')
+    await run('volume start gv0')
+    await expectFiles('gv0')
+  })
+
+  test('leave out a file that was being written on disperse, if too few undo logs describe that', async () => {
+    await using site = await startSite()
+    const { cluster, run, brick } = site
+    const { tree, data } = await cutDuringWrites(site)
+    await fs.rm(`${tree(1)}/.glusterfs/unlink/undo-log`)
     await run(`volume replace-brick gv0 ${brick(3)} ${brick(4)} commit force`)
     await site.rebuilt(tree(4))
-    expect(await fs.readFile(`${tree(4)}/busy`)).toEqual(fragment)
-    await site.reports(/SNAPSHOT_INCOMPLETE .*\/torn: a write/)
-    await run('snapshot activate s1')
-    const old = await cluster.mount('/snaps/s1/gv0')
-    expect(await fs.readFile(`${old.path}/busy`)).toEqual(data)
-    expect(await fs.readFile(`${old.path}/torn`)).toEqual(data)
+    await site.reports(/SNAPSHOT_INCOMPLETE .*\/(busy|torn): a write/)
     await run('volume stop gv0')
     await run('snapshot restore s1 force')
     await run('volume start gv0')
-    expect(await fs.readFile(`${(await cluster.mount('gv0')).path}/torn`)).toEqual(data)
+    expect(await fs.readFile(`${(await cluster.mount('gv0')).path}/busy`)).toEqual(data)
   })
 
   test('do not count a disperse brick that was not healed at the cut, until it is rebuilt', async () => {

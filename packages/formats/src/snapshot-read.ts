@@ -5,13 +5,13 @@ import { commandResult, JsonCall } from './json-call.ts'
 
 const request = z.object({
   /**
-   * `describe`: attributes. `list`: a page of entries. `read`: a chunk of data. `absolve`: removes the
-   * blame of `brick`, whose tree is being rebuilt.
+   * `describe`: attributes. `list`: a page of entries. `read`: a chunk of data. `log`: a page of
+   * undo records. `absolve`: removes the blame of `brick`, whose tree is being rebuilt.
    */
-  action: z.enum(['describe', 'list', 'read', 'absolve']),
+  action: z.enum(['describe', 'list', 'read', 'log', 'absolve']),
   snapshot: z.guid(),
   gfid: z.guid(),
-  /** In entries or in bytes. */
+  /** In entries, bytes or records. */
   offset: z.optional(z.int().check(z.nonnegative())),
   /** For `read`: the checksum of the chunk that the caller has. */
   unless: z.optional(z.string()),

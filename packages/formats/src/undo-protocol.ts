@@ -4,6 +4,7 @@
  */
 
 import { confined, Dict, extensionKey } from '@ashlar/core'
+import type { ChildMask } from './child-mask.ts'
 
 const OF_FRAGMENT = confined("it concerns one fragment's undo log")
 /** In an fsync, it marks a flush of disperse's own, which promises nothing to an application. */
@@ -90,6 +91,24 @@ export interface UndoPage {
   readonly expired: number
   /** Oldest first. Empty after the last. */
   readonly records: readonly UndoRecord[]
+}
+
+/** What the other bricks of a snapshot have of a file that was being written. The arrays are by brick. */
+export interface LogSources {
+  readonly logs: readonly (UndoPage | undefined)[]
+  /** The bricks with `UndoFlag.GAPS`. */
+  readonly withGaps: ChildMask
+  readonly fragmentBytes: number
+  readonly chunksAt: (offset: number) => Promise<readonly (Buffer | undefined)[]>
+  /** Stores a part of the rebuilt fragment. */
+  readonly write: (offset: number, data: Buffer) => Promise<void>
+}
+
+/** `checksum`: the CRC-32 of the data that a write has brought. */
+export type RebuiltRecord = Omit<UndoRecord, 'intact'> & { readonly checksum: number }
+
+export interface RebuiltLog extends Omit<UndoPage, 'records'> {
+  readonly records: readonly RebuiltRecord[]
 }
 
 const NUMBER_BYTES = 8

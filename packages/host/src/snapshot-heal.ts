@@ -9,7 +9,7 @@ import {
   type SnapshotHeal,
   type SnapshotMethod,
 } from '@ashlar/brick'
-import { Codec, HEAL_CTX } from '@ashlar/xlators'
+import { Codec, HEAL_CTX, rebuildLog } from '@ashlar/xlators'
 import { HealSession } from './heal-session.ts'
 
 export interface SnapshotHealTask extends Pick<SnapshotHeal, 'brickPath' | 'id' | 'brick' | 'set'> {
@@ -61,7 +61,7 @@ export async function healSnapshot(
       ctx: HEAL_CTX,
       holders,
       absent,
-      recode: recoderOf(task),
+      ...codingOf(task),
       onProgress,
     }
     return await (task.cut === null ? repairSnapshot(heal) : rebuildSnapshot(heal, task.cut))
@@ -91,20 +91,23 @@ export function usableHolders(
     : usable
 }
 
-function recoderOf({
+function codingOf({
   set: { bricks, fragments: count = 1 },
   brick,
-}: SnapshotHealTask): SnapshotHeal['recode'] {
+}: SnapshotHealTask): Pick<SnapshotHeal, 'recode' | 'rebuildLog'> {
   let codec: Codec | undefined
-  return fragments => {
-    codec ??= new Codec(count, bricks.length)
-    const own = Buffer.allocUnsafe(fragments.find(Boolean)?.length ?? 0)
-    const data = Buffer.allocUnsafe(own.length * count)
-    codec.decode(fragments, data)
-    codec.encode(
-      data,
-      bricks.map(id => (id === brick ? own : undefined)),
-    )
-    return own
+  const codecOf = (): Codec => (codec ??= new Codec(count, bricks.length))
+  return {
+    recode(fragments) {
+      const own = Buffer.allocUnsafe(fragments.find(Boolean)?.length ?? 0)
+      const data = Buffer.allocUnsafe(own.length * count)
+      codecOf().decode(fragments, data)
+      codecOf().encode(
+        data,
+        bricks.map(id => (id === brick ? own : undefined)),
+      )
+      return own
+    },
+    rebuildLog: sources => rebuildLog(codecOf(), bricks.indexOf(brick), sources),
   }
 }

@@ -56,6 +56,7 @@ export {
 export type { Finding } from './cluster/compare/finding.ts'
 export { RepairWatch } from './cluster/compare/repair-watch.ts'
 export { Codec } from './cluster/disperse/code/codec.ts'
+export { rebuildLog } from './cluster/disperse/undo/rebuilt-log.ts'
 export { disperse } from './cluster/disperse/index.ts'
 export type {
   Checkpoint,

@@ -53,7 +53,7 @@ export async function seedFile(
   }
 }
 
-/** Turns to other sources when one is unreadable or fails its signature. Returns the SHA-256 of signed data. */
+/** Needs sources that have received the same writes. Returns the SHA-256 of signed data. */
 export async function fillFile(
   fill: FileFill,
   fresh: readonly Source[],
@@ -63,15 +63,30 @@ export async function fillFile(
   if (outdated !== undefined)
     throw new ObjectError(`it was being written, and ${outdated.brick} runs an earlier release`)
   // A fragment that is computed from a torn stripe would make the stripe pass for consistent.
-  const inStep = largestInStep(fresh, lengthOf(fill.heal, fresh[0] as Source))
+  const size = lengthOf(fill.heal, fresh[0] as Source)
+  const inStep = largestInStep(fresh, size)
   if (inStep.length < needed) throw new TornError()
-  let sources = inStep
-    .filter(source => xattrOf(source, BAD_FILE_KEY) === undefined)
+  return fillFromAny(fill, inStep, size)
+}
+
+export function isIntact(source: Source): boolean {
+  return xattrOf(source, BAD_FILE_KEY) === undefined
+}
+
+/** Turns to other sources when one is unreadable or fails its signature. */
+export async function fillFromAny(
+  fill: FileFill,
+  candidates: readonly Source[],
+  size: number,
+): Promise<string | undefined> {
+  const needed = fill.heal.set.fragments ?? 1
+  let sources = candidates
+    .filter(isIntact)
     .sort((a, b) => Number(a.signed === undefined) - Number(b.signed === undefined))
   let reason = 'it is damaged on the other bricks'
   while (sources.length >= needed) {
     try {
-      return await fillFrom(fill, sources.slice(0, needed))
+      return await fillFrom(fill, sources.slice(0, needed), size)
     } catch (error) {
       if (!(error instanceof ObjectError) || error.brick === undefined) throw error
       reason = error.message
@@ -82,17 +97,20 @@ export async function fillFile(
 }
 
 /** The bytes that each brick stores of the file. */
-function lengthOf({ set: { fragments } }: SnapshotHeal, source: Source): number {
+export function lengthOf({ set: { fragments } }: SnapshotHeal, source: Source): number {
   if (fragments === undefined) return source.size
   const stripes = Math.ceil(fragmentStateOf(source).size / (fragments * STRIPE_SHARE_BYTES))
   return stripes * STRIPE_SHARE_BYTES
 }
 
-async function fillFrom(fill: FileFill, sources: readonly Source[]): Promise<string | undefined> {
+async function fillFrom(
+  fill: FileFill,
+  sources: readonly Source[],
+  size: number,
+): Promise<string | undefined> {
   const { heal, gfid, fd, step } = fill
   const { fragments } = heal.set
   const isReplica = fragments === undefined
-  const size = lengthOf(heal, sources[0] as Source)
   // An append extends the fragments before it stores the file's size.
   const odd = sources.find(source =>
     fragmentStateOf(source).dirty[0] === 0 ? source.size !== size : source.size < size,
@@ -152,7 +170,7 @@ async function readLocal(fd: number, offset: number, length: number): Promise<Bu
   return buffer
 }
 
-async function writeDifferences(
+export async function writeDifferences(
   fd: number,
   offset: number,
   local: Buffer | undefined,

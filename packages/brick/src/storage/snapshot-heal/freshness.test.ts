@@ -1,4 +1,4 @@
-import { ChangeKind, encodeCounters } from '@ashlar/formats'
+import { ChangeKind, encodeCounters, encodeDelta } from '@ashlar/formats'
 import { expect, test } from 'vitest'
 import { AFR_PREFIX, freshAmong, staleAmong } from './freshness.ts'
 
@@ -29,4 +29,14 @@ test('a rebuild does not copy an unfilled replica whose accuser is lost', () => 
   const [, ...holders] = witnessesOf('ab bb')
   const fresh = freshAmong({ bricks }, holders, ChangeKind.DATA)
   expect(fresh.map(({ brick }) => brick)).toEqual(['c'])
+})
+
+test('an interrupted update of the size leaves both fragments sources, of the smaller size', () => {
+  const holders = [5000, 3000].map((size, index) => {
+    const state = encodeDelta({ version: [1, 1], dirty: [1, 0], size })
+    const xattrs = [...state.keys()].map(key => [key, state.getBytes(key).toString('base64')])
+    return { brick: bricks[index], xattrs }
+  })
+  const fresh = freshAmong({ bricks, fragments: 2 }, holders, ChangeKind.DATA)
+  expect(fresh.map(({ brick }) => brick)).toEqual(['b', 'a'])
 })

@@ -48,7 +48,7 @@ export function fragmentStateOf({
   return decodeState(dict)
 }
 
-/** None if too few are current. Of fragments, the one with the newest metadata comes first. */
+/** None if too few are current. Of fragments, the first has the valid size, and then the newest metadata. */
 export function freshAmong<W extends Witness>(
   set: SnapshotSet,
   witnesses: readonly W[],
@@ -91,11 +91,16 @@ function freshFragments(dataCount: number, byBrick: ByBrick): number[] {
   // A rebuild decodes only data, so a fragment that has missed a change of metadata still serves.
   const ofData = states.map(state => state && { ...state, version: [state.version[0], 0] as const })
   const resolved = resolveFragments({ count: states.length, dataCount }, ofData)
-  const fresh = resolved === undefined ? [] : indices(withDataOf(states, resolved))
+  if (resolved === undefined) return []
+  // After an interrupted update of the size, the good fragments have the data of the smaller one.
+  const fresh = indices(withDataOf(states, resolved) | resolved.good).filter(
+    index => states[index]?.version[0] === resolved.version[0],
+  )
+  const size = (index: number): number => states[index]?.size ?? 0
   const metadataVersion = (index: number): number => states[index]?.version[1] ?? 0
   return fresh.length < dataCount
     ? []
-    : fresh.sort((a, b) => metadataVersion(b) - metadataVersion(a))
+    : fresh.sort((a, b) => size(a) - size(b) || metadataVersion(b) - metadataVersion(a))
 }
 
 export interface UnhealedObject extends Pick<Attributes, 'xattrs'> {

@@ -40,7 +40,7 @@ import type { Tree } from '../posix/tree.ts'
 import { requireSnapshot } from '../snapshot/layout.ts'
 import { UNDO_LOG_DIRECTORY, UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { AFR_PREFIX, fragmentStateOf } from './freshness.ts'
-import { type InFlight, type LoggedFiles, readInFlight } from './in-flight.ts'
+import { type InFlight, type LoggedFiles, readInFlight, readLogPage } from './in-flight.ts'
 
 const PAGE_ENTRIES = 128
 const TARGET_BYTES_MAX = 4096
@@ -65,6 +65,8 @@ export interface ReadResults {
   list: { readonly entries: readonly ListedEntry[]; readonly next: number | null }
   /** `holeEnd` is past the offset if the chunk has no data. Otherwise the reply has it, unless the caller does. */
   read: { readonly holeEnd: number }
+  /** The reply has the page. */
+  log: true
   absolve: true
 }
 
@@ -103,6 +105,11 @@ export class SnapshotReader {
     if (object === undefined) throw new Error('the snapshot lacks the object')
     if (request.action === 'list') return this.#list(tree, gfid, request.offset ?? 0)
     if (request.action === 'read') return read(tree, object, request, reply)
+    if (request.action === 'log') {
+      const page = await readLogPage(this.#brick.self.env, tree, gfid, request.offset ?? 0)
+      reply.setBytes(SNAPSHOT_DATA_KEY, page)
+      return true
+    }
     const removed = tree.xattrs.remove(object.path, `${AFR_PREFIX}${request.brick}`)
     if (removed !== -Errno.ENODATA) must(removed, 'clear a changelog')
     return true

@@ -53,7 +53,14 @@ import type { SnapshotMethod } from '../snapshot/protocol.ts'
 import { methodOf, NoSpaceError, requireSpace } from '../snapshot/space.ts'
 import { fillFile, seedFile } from './file-fill.ts'
 import { AFR_PREFIX, fragmentStateOf, freshAmong, xattrOf } from './freshness.ts'
-import { describe, type Description, type ListedEntry, type ReadResults } from './reader.ts'
+import { LogFill } from './log-fill.ts'
+import {
+  describe,
+  type Description,
+  type ListedEntry,
+  mayBeInFlight,
+  type ReadResults,
+} from './reader.ts'
 import {
   callHolder,
   describeAll,
@@ -94,13 +101,14 @@ export async function rebuildSnapshot(
   const path = rebuildPath(brickPath, id)
   sys.mkdirSync(path, { mode: 0o700, recursive: true })
   using target = createTree(path)
+  using log = new LogFill(path, env)
   using live = openTree(brickPath)
   using tree = nearest && openTree(completePath(brickPath, nearest.id))
   const neighbour = tree && {
     tree,
     restedBefore: Math.min(cut, nearest?.cut ?? 0) - CLOCK_MARGIN_S,
   }
-  const { failed, torn } = await new Rebuild(heal, target, live, neighbour)
+  const { failed, torn } = await new Rebuild(heal, { target, log }, live, neighbour)
     .run()
     .catch((error: unknown) => {
       // A tree that cannot be completed must not keep the brick full.
@@ -108,6 +116,7 @@ export async function rebuildSnapshot(
       throw error
     })
   if (failed.count > 0) return { method, failed, torn }
+  log.seal()
   await markSynced(target, env.random)
   writeRecord(path, { method, since: 0, rebuilt: { brick, cut } })
   await syncTree(target)
@@ -121,6 +130,7 @@ export async function rebuildSnapshot(
 class Rebuild {
   readonly #heal: SnapshotHeal
   readonly #target: Tree
+  readonly #log: LogFill
   readonly #live: Tree
   readonly #neighbour: Neighbour | undefined
   readonly #destination: Destination
@@ -131,9 +141,15 @@ class Rebuild {
   #files = 0
   #bytes = 0
 
-  constructor(heal: SnapshotHeal, target: Tree, live: Tree, neighbour: Neighbour | undefined) {
+  constructor(
+    heal: SnapshotHeal,
+    { target, log }: { target: Tree; log: LogFill },
+    live: Tree,
+    neighbour: Neighbour | undefined,
+  ) {
     this.#heal = heal
     this.#target = target
+    this.#log = log
     this.#live = live
     this.#neighbour = neighbour
     this.#destination = new Destination(target, heal.env.random, () => this.#step(0))
@@ -285,14 +301,16 @@ class Rebuild {
     const fd = openFile(this.#target, path, sys.O.RDWR)
     try {
       const fill = { heal: this.#heal, gfid: gfidText(gfid), fd, step: this.#step }
-      if (stat.size > 0) return await fillFile(fill, fresh)
+      const fillData = async (): Promise<string | undefined> =>
+        (await this.#log.fill(fill, fresh)) ? undefined : fillFile(fill, fresh)
+      if (stat.size > 0) return await fillData()
       const neighbour = this.#neighbour
       const object = neighbour && locate(neighbour.tree, gfid)
       const other = neighbour && object && describe(neighbour.tree, object)
       const seeded = await seedFile(fill, other ? neighbour.tree : this.#live, gfid, source.size)
       const unchanged =
         seeded && other && source.mtime < neighbour.restedBefore && isSameVersion(source, other)
-      return unchanged ? other.signed : await fillFile(fill, fresh)
+      return unchanged && !fresh.some(mayBeInFlight) ? other.signed : await fillData()
     } finally {
       sys.close(fd)
     }
@@ -342,7 +360,7 @@ class Rebuild {
   }
 }
 
-/** True if too few fragments match because of an interrupted size update, or an earlier placeholder. */
+/** True if too few fragments match because of an earlier placeholder. */
 function hasTornState({ set }: SnapshotHeal, all: readonly Source[]): boolean {
   if (set.fragments === undefined || freshAmong(set, all, ChangeKind.DATA).length > 0) return false
   const states = all.map(fragmentStateOf).filter(({ healing }) => !healing)

@@ -3,6 +3,8 @@
 import { type Ctx, type Env, errnoText, type Fops, type Statfs } from '@ashlar/core'
 import {
   type ChangeKind,
+  type LogSources,
+  type RebuiltLog,
   SNAPSHOT_DATA_KEY,
   type SnapshotRead,
   snapshotReadCall,
@@ -25,6 +27,8 @@ export interface SnapshotHeal {
   readonly absent: number
   /** For disperse: computes this brick's fragment from others, which are in the order of the set. */
   recode(fragments: readonly (Buffer | undefined)[]): Buffer
+  /** For disperse: computes this brick's share of the writes in flight. Undefined if a stripe is undecided. */
+  rebuildLog(sources: LogSources): Promise<RebuiltLog | undefined>
   onProgress(progress: MirrorProgress): void
 }
 

@@ -41,19 +41,19 @@ export class StripeChooser {
   /** The stripe's data; undefined if no combination can be verified. */
   choose(witnesses: Witnesses): Buffer | undefined {
     const current = witnesses.map(each => each?.current)
-    const byNumbers = this.#byNumbers(witnesses)
+    const [byNumbers] = this.states(witnesses)
     if (byNumbers !== undefined) return byNumbers.data ?? this.#verified(current)
     return this.#verified(current) ?? this.#search(witnesses)
   }
 
   /**
-   * Returns the state after the newest write that may have been acknowledged and can be decoded.
-   * Undefined if too few bricks have complete logs; no data if those contradict each other.
+   * Yields the state after each write that may have been acknowledged and can be decoded, newest first.
+   * None if too few bricks have complete logs; no data if those contradict each other.
    */
-  #byNumbers(witnesses: Witnesses): { data: Buffer | undefined } | undefined {
+  *states(witnesses: Witnesses): Generator<{ number: number; data: Buffer | undefined }> {
     const complete = witnesses.filter(each => each?.complete === true) as Witness[]
     const numbers = new Set(complete.flatMap(({ writes }) => writes.map(({ number }) => number)))
-    if (numbers.size === 0) return undefined
+    if (numbers.size === 0) return
     // 0 stands for the state before all logged writes.
     for (const number of [...[...numbers].sort((a, b) => b - a), 0]) {
       const has = ({ writes }: Witness, intact: boolean): boolean =>
@@ -68,11 +68,10 @@ export class StripeChooser {
         const witness = witnesses[index]
         return witness?.complete === true && has(witness, true) ? chunk : undefined
       })
-      if (countOf(certain) >= this.#codec.dataCount) return { data: this.#decode(certain) }
-      const data = this.#verified(chunks)
-      if (data !== undefined) return { data }
+      const isCertain = countOf(certain) >= this.#codec.dataCount
+      const data = isCertain ? this.#decode(certain) : this.#verified(chunks)
+      if (isCertain || data !== undefined) yield { number, data }
     }
-    return undefined
   }
 
   /**

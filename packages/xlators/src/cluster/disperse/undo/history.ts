@@ -49,6 +49,8 @@ export class History {
   readonly intents: UndoRecord[] = []
   /** Continues the interrupted session, so that an interrupted repair can be recovered in turn. */
   readonly repairTag: ChangeTag
+  /** The changes up to this number are on every good brick. */
+  readonly expired: number
   readonly #complete: readonly boolean[]
   readonly #withGaps: ChildMask
   /** By the chunk's offset in a fragment, then by brick. */
@@ -62,6 +64,7 @@ export class History {
     this.#complete = logs.map(log => session !== NO_SESSION && log?.session === session)
     const own = logs.filter((_, index) => this.#complete[index]) as UndoPage[]
     const expired = Math.max(0, ...own.map(log => log.expired))
+    this.expired = expired
     let last = expired
     for (const [index, log] of logs.entries()) {
       const complete = this.#complete[index] === true
