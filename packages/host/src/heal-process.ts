@@ -162,7 +162,8 @@ export class HealProcess {
       }
       case XLATOR_OP: {
         const input = args.input instanceof Dict ? args.input : new Dict()
-        if (input.has(SOLE_SOURCES)) return this.#soleSources()
+        const limitMs = input.getNumber(SOLE_SOURCES)
+        if (limitMs !== undefined) return this.#soleSources(limitMs)
         const name = input.getString('volname')
         await this.volumes.find(volume => volume.name === name)?.refresh()
         const healers = this.volumes.flatMap(volume => volume.healers)
@@ -175,11 +176,12 @@ export class HealProcess {
     }
   }
 
-  async #soleSources(): Promise<Dict> {
+  async #soleSources(limitMs: number): Promise<Dict> {
     const sets = this.volumes.flatMap(({ name, healers }) =>
       healers.map(async (healer): Promise<SoleSourcesReport> => {
-        const found = await healer.soleSources?.()
-        return found === undefined || found.count === 0 ? [] : [{ volume: name, ...found }]
+        const found = await healer.soleSources?.(limitMs)
+        const isFree = found === undefined || (found.count === 0 && found.isComplete)
+        return isFree ? [] : [{ volume: name, ...found }]
       }),
     )
     return new Dict().setString(SOLE_SOURCES, JSON.stringify((await Promise.all(sets)).flat()))

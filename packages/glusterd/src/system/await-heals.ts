@@ -5,8 +5,10 @@ import { callProcess } from './control-call.ts'
 
 const POLL_MS = 1000
 const REPORT_MS = 10_000
-/** The daemon counts for up to 10 s. */
-const ANSWER_MS = 20_000
+/** The first count is short, so that the log soon has the reason for the wait. Later ones get the time that is left. */
+const COUNT_MS_MIN = 5000
+/** The time for a reply, beyond that of the count. */
+const ANSWER_MS = 10_000
 
 export interface HealWait {
   readonly env: Env
@@ -14,16 +16,30 @@ export interface HealWait {
   readonly say: (line: string) => void
 }
 
-/** `socket`: the control socket of the self-heal daemon. */
-export async function awaitHeals(socket: string, { env, limitMs, say }: HealWait): Promise<void> {
-  const { clock } = env
+/** Returns the report of the self-heal daemon with this control socket, or undefined if it gives none. */
+export async function querySoleSources(
+  env: Env,
+  socket: string,
+  countMs: number,
+): Promise<SoleSourcesReport | undefined> {
+  const input = new Dict().setInt(SOLE_SOURCES, countMs)
+  const reply = await callProcess(env, socket, 'XLATOR_OP', {
+    input,
+    answerMs: countMs + ANSWER_MS,
+  })
+  const text = reply?.output.getString(SOLE_SOURCES)
+  return text === undefined ? undefined : (JSON.parse(text) as SoleSourcesReport)
+}
+
+export async function awaitHeals(
+  query: (countMs: number) => Promise<SoleSourcesReport | undefined>,
+  { env: { clock }, limitMs, say }: HealWait,
+): Promise<void> {
   const deadline = clock.monotonic() + limitMs
-  const input = new Dict().setInt(SOLE_SOURCES, 1)
   for (let reportedAt: number | undefined; ; await delay(clock, POLL_MS)) {
-    const reply = await callProcess(env, socket, 'XLATOR_OP', { input, answerMs: ANSWER_MS })
-    const text = reply?.output.getString(SOLE_SOURCES)
-    if (text === undefined) return say('The self-heal daemon does not report its pending heals.')
-    const sets = JSON.parse(text) as SoleSourcesReport
+    const leftMs = reportedAt === undefined ? 0 : Math.ceil(deadline - clock.monotonic())
+    const sets = await query(Math.max(leftMs, COUNT_MS_MIN))
+    if (sets === undefined) return say('The self-heal daemon does not report its pending heals.')
     if (sets.length === 0)
       return reportedAt === undefined ? undefined : say('No heal needs this server any more.')
     const now = clock.monotonic()
@@ -42,9 +58,14 @@ export async function awaitHeals(socket: string, { env, limitMs, say }: HealWait
 }
 
 function listed(sets: SoleSourcesReport): string {
-  const counts = new Map<string, number>()
-  for (const { volume, count } of sets) counts.set(volume, (counts.get(volume) ?? 0) + count)
-  return [...counts]
-    .map(([volume, count]) => `${count} ${count === 1 ? 'entry' : 'entries'} of ${volume}`)
+  return [...new Set(sets.map(set => set.volume))]
+    .map(volume => {
+      const own = sets.filter(set => set.volume === volume)
+      const count = own.reduce((sum, set) => sum + set.count, 0)
+      if (count === 0)
+        return `possibly some entries of ${volume}, whose heal index was not read in full`
+      const bound = own.every(set => set.isComplete) ? '' : 'at least '
+      return `${bound}${count} ${count === 1 ? 'entry' : 'entries'} of ${volume}`
+    })
     .join(', ')
 }

@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import { DAEMONS } from '@ashlar/contract'
-import { awaitHeals, type HealWait } from './await-heals.ts'
+import { awaitHeals, type HealWait, querySoleSources } from './await-heals.ts'
 import { endProcess } from './end-process.ts'
 import { commandLineOf, ETCD_PROCESS, flagValue, pidIn, sendSignal } from './launcher.ts'
 import type { Settings } from './settings.ts'
@@ -35,7 +35,7 @@ export async function stopProcesses({ runDirectory }: Settings, wait: HealWait):
     .map(commandLineOf)
     .find(words => flagValue(words, '--process-name') === DAEMONS.selfHeal.process)
   const socket = flagValue(healer, '-S')
-  if (socket !== undefined) await awaitHeals(socket, wait)
+  if (socket !== undefined) await awaitHeals(ms => querySoleSources(wait.env, socket, ms), wait)
   return (await Promise.all([...pids].map(end))).flat()
 }
 

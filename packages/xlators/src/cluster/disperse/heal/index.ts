@@ -77,8 +77,8 @@ export class DisperseHealer implements Healer {
     this.daemon?.crawl()
   }
 
-  async soleSources(): Promise<SoleSources | undefined> {
-    return this.daemon?.soleSources(failoverRules(this.#set))
+  async soleSources(limitMs: number): Promise<SoleSources | undefined> {
+    return this.daemon?.soleSources(failoverRules(this.#set), limitMs)
   }
 
   statistics(): readonly CrawlStatistics[] {
@@ -100,8 +100,9 @@ export class DisperseHealer implements Healer {
       set.children.map(async ({ name: brick }, index) => {
         if (!set.isUp(index)) return { brick, entries: failure(Errno.ENOTCONN) }
         const entries: HealEntry[] = []
-        const failed = await new IndexView(set, index, HEAL_CTX).each(
+        const failed = await new IndexView(set, index, HEAL_CTX).search(
           IndexKind.PENDING,
+          () => entries.length > 0,
           async page => {
             await forEachConcurrently(page, INFO_AT_ONCE, async ({ gfid }) => {
               if (!described.has(gfid)) described.set(gfid, this.#describe(gfid, paths))

@@ -136,8 +136,10 @@ class SelfHeal implements SetHealer {
     if (this.#isDaemon) this.#daemon.reconfigure()
   }
 
-  async soleSources(): Promise<SoleSources | undefined> {
-    return this.#isDaemon && this.#rules ? this.#daemon.soleSources(this.#rules) : undefined
+  async soleSources(limitMs: number): Promise<SoleSources | undefined> {
+    return this.#isDaemon && this.#rules
+      ? this.#daemon.soleSources(this.#rules, limitMs)
+      : undefined
   }
 
   healInode(gfid: Gfid): Promise<HealResult> {

@@ -80,17 +80,21 @@ async function entriesOf(
   const seen = new Set<Gfid>()
   const entries: HealEntry[] = []
   for (const kind of [IndexKind.PENDING, IndexKind.DIRTY] as const) {
-    const failed = await view.each(kind, async page => {
-      const fresh = page.map(({ gfid }) => gfid).filter(gfid => !seen.has(gfid))
-      for (const gfid of fresh) seen.add(gfid)
-      const groups = groupsOf(fresh, GROUP_FILES)
-      const found: (HealEntry | undefined)[][] = []
-      await forEachConcurrently([...groups.entries()], PARALLEL_GROUPS, async ([k, gfids]) => {
-        found[k] = await describe(gfids)
-      })
-      entries.push(...found.flat().filter(entry => entry !== undefined))
-      return true
-    })
+    const failed = await view.search(
+      kind,
+      () => entries.length > 0,
+      async page => {
+        const fresh = page.map(({ gfid }) => gfid).filter(gfid => !seen.has(gfid))
+        for (const gfid of fresh) seen.add(gfid)
+        const groups = groupsOf(fresh, GROUP_FILES)
+        const found: (HealEntry | undefined)[][] = []
+        await forEachConcurrently([...groups.entries()], PARALLEL_GROUPS, async ([k, gfids]) => {
+          found[k] = await describe(gfids)
+        })
+        entries.push(...found.flat().filter(entry => entry !== undefined))
+        return true
+      },
+    )
     if (failed !== undefined) return failed
   }
   return entries

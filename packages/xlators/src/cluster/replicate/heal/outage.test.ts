@@ -24,6 +24,7 @@ import {
   gfidText,
   inodeLoc,
   OpenFlag,
+  ROOT_GFID,
   S_IFCHR,
   SetAttr,
 } from '@ashlar/core'
@@ -42,8 +43,9 @@ import {
   until,
   within,
 } from '@ashlar/testkit'
-import { afterEach, expect, it } from 'vitest'
+import { afterEach, expect, it, vi } from 'vitest'
 import { type Healer, healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
+import { IndexView } from '../../shared/heal/index-view.ts'
 import { replicate } from '../index.ts'
 import type { SetHealer } from './index.ts'
 
@@ -401,6 +403,25 @@ it('fills a brick that was replaced by an empty one', async () => {
   await heal()
   expect(expectAlike().length).toBe(7)
   expect(bricks.xattr(1, '/d/e/f', 'user.a')?.toString()).toBe('1')
+})
+
+it('reports a refill as pending, although its directory is healed between the listing and the lookup', async () => {
+  const volume = await start(3)
+  good(await volume.mkdir('/d'))
+  await volume.write('/d/f', 'content')
+  await bricks.replace(1)
+  const healer = await daemon({ 'self-heal-daemon': 'off' })
+  expect(await healer.markEmpty('gv0-client-1')).toBeUndefined()
+  const { each } = IndexView.prototype
+  let healing: Promise<unknown> | undefined
+  using _ = vi.spyOn(IndexView.prototype, 'each').mockImplementation(function (kind, page) {
+    return each.call(this, kind, async entries => {
+      await (healing ??= healer.redundancy.heal(ROOT_GFID))
+      return page(entries)
+    })
+  })
+  const [first] = await healer.info()
+  expect(first.entries).toMatchObject([{ path: '/d' }])
 })
 
 it('heals hard links, symbolic links and devices', async () => {

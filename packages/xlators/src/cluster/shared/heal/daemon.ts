@@ -131,11 +131,11 @@ export class HealDaemon {
     this.#wake()
   }
 
-  async soleSources(rules: FailoverRules): Promise<SoleSources> {
+  async soleSources(rules: FailoverRules, limitMs: number): Promise<SoleSources> {
     const own = (await this.#ownBricks()).reduce((mask, index) => mask | only(index), NO_CHILDREN)
-    const { count, canHeal } = await countSoleSources(this.#set, rules, own)
-    if (count > 0 && !this.working) this.sweep()
-    return { count, canHeal: canHeal && this.#enabled && this.#job.canHeal() }
+    const found = await countSoleSources(this.#set, rules, own, limitMs)
+    if ((found.count > 0 || !found.isComplete) && !this.working) this.sweep()
+    return { ...found, canHeal: found.canHeal && this.#enabled && this.#job.canHeal() }
   }
 
   crawl(): void {

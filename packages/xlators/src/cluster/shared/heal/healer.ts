@@ -78,6 +78,8 @@ export type ResolveStage = 'lookup' | 'refused' | 'gfid'
 /** The pending heals that need this server's bricks as their source. */
 export interface SoleSources {
   readonly count: number
+  /** False if a heal index is unreadable, or was not read to its end. There may then be more. */
+  readonly isComplete: boolean
   /** Enough other bricks are up to take the data. */
   readonly canHeal: boolean
 }
@@ -99,7 +101,7 @@ export interface Healer {
   /** How many entries each brick's index has; undefined where the brick is down. */
   counts(): Promise<readonly (number | undefined)[]>
   /** In the self-heal daemon, before a shutdown. It also starts those heals. */
-  soleSources?(): Promise<SoleSources | undefined>
+  soleSources?(limitMs: number): Promise<SoleSources | undefined>
   /** The crawls of this process, per brick, newest last. */
   statistics(): readonly CrawlStatistics[]
   /**

@@ -33,6 +33,8 @@ export const IndexKind = {
 } as const
 export type IndexKind = (typeof IndexKind)[keyof typeof IndexKind]
 
+/** Of `search`. Busy clients keep adding directories. */
+const PASSES_MAX = 8
 /** The rmdir flag that removes a whole tree. */
 const WHOLE = 1
 /** Virtual xattrs of the root that return the number of entries. */
@@ -95,6 +97,31 @@ export class IndexView {
           ),
       ),
     )
+  }
+
+  /**
+   * Like `each`, for a caller that concludes from finding nothing that nothing is pending. The heal of a listed
+   * directory can end before the caller inspects it, and add its entries behind the listing. So unless `isFound`,
+   * the index is read again while it has new directories. `page` gets each entry once.
+   */
+  async search(
+    kind: IndexKind,
+    isFound: () => boolean,
+    page: (entries: readonly Indexed[]) => Promise<boolean>,
+  ): Promise<Failure | undefined> {
+    const seen = new Set<Gfid>()
+    for (let passes = 1; ; passes++) {
+      let hasDirectory = false
+      let goesOn = true
+      const failed = await this.each(kind, async entries => {
+        const fresh = entries.filter(({ gfid }) => !seen.has(gfid))
+        for (const { gfid } of fresh) seen.add(gfid)
+        hasDirectory ||= fresh.some(entry => entry.directory)
+        return (goesOn = await page(fresh))
+      })
+      const isDone = !goesOn || !hasDirectory || isFound() || passes === PASSES_MAX
+      if (failed !== undefined || isDone) return failed
+    }
   }
 
   /** Removes a gfid from the index. */

@@ -10,17 +10,21 @@ import type { SoleSources } from './healer.ts'
 import { IndexKind, IndexView } from './index-view.ts'
 
 const PARALLEL_LOOKUPS = 16
-/** A large index is read only for so long. */
-const COUNT_MS_MAX = 10_000
+/** Once a needed heal is found, the rest of the index only makes the number exact. */
+const EXACT_MS_MAX = 5000
 
+/** Stops after about `limitMs`. */
 export async function countSoleSources(
   set: ChildSet,
   rules: FailoverRules,
   own: ChildMask,
+  limitMs: number,
 ): Promise<SoleSources> {
   const { clock } = set.env
-  const deadline = clock.monotonic() + COUNT_MS_MAX
+  const began = clock.monotonic()
   const needed = new Set<Gfid>()
+  const isLate = (): boolean =>
+    clock.monotonic() - began >= (needed.size > 0 ? Math.min(limitMs, EXACT_MS_MAX) : limitMs)
   const isNeeded = (gfid: Gfid): Promise<boolean> =>
     set.withInode(gfid, 0, async inode => {
       const args = { loc: inodeLoc(inode), xdata: rules.xdata }
@@ -29,13 +33,22 @@ export async function countSoleSources(
       const others = replies.map((reply, index) => (has(own, index) ? undefined : reply))
       return succeeded(others) === NO_CHILDREN || !rules.serves(others, 'read')
     })
+  const isFound = (): boolean => needed.size > 0
+  let isComplete = true
   for (const index of own === set.all ? [] : indices(own)) {
-    await new IndexView(set, index, HEAL_CTX).each(IndexKind.PENDING, async page => {
-      await forEachConcurrently(page, PARALLEL_LOOKUPS, async ({ gfid }) => {
-        if (await isNeeded(gfid)) needed.add(gfid)
-      })
-      return clock.monotonic() < deadline
-    })
+    let isCut = false
+    const failed = await new IndexView(set, index, HEAL_CTX).search(
+      IndexKind.PENDING,
+      isFound,
+      async page => {
+        await forEachConcurrently(page, PARALLEL_LOOKUPS, async ({ gfid }) => {
+          if (isLate()) isCut = true
+          else if (await isNeeded(gfid)) needed.add(gfid)
+        })
+        return !isCut
+      },
+    )
+    if (failed !== undefined || isCut) isComplete = false
   }
-  return { count: needed.size, canHeal: set.hasQuorum(without(set.up, own)) }
+  return { count: needed.size, isComplete, canHeal: set.hasQuorum(without(set.up, own)) }
 }

@@ -1,0 +1,37 @@
+import { Errno, failure, type Gfid } from '@ashlar/core'
+import { afterEach, expect, test, vi } from 'vitest'
+import type { ChildSet } from '../child-set.ts'
+import type { FailoverRules } from '../failover/index.ts'
+import { IndexView } from './index-view.ts'
+import { countSoleSources } from './sole-sources.ts'
+
+afterEach(() => vi.restoreAllMocks())
+
+/** Each entry of the index takes a second, and is needed if it is true. A failure ends the listing. */
+function count(entries: readonly boolean[], limitMs: number, failed?: ReturnType<typeof failure>) {
+  let now = 0
+  vi.spyOn(IndexView.prototype, 'each').mockImplementation(async (_, page) => {
+    for (let n = 0; n < entries.length; n++)
+      if (!(await page([{ gfid: `${n}` as Gfid, directory: false }]))) return undefined
+    return failed
+  })
+  const set = {
+    ...{ all: 0b111, up: 0b111, env: { clock: { monotonic: () => now } } },
+    child: () => ({}),
+    hasQuorum: () => true,
+    withInode: async () => entries[(now += 1000) / 1000 - 1],
+  }
+  return countSoleSources(set as unknown as ChildSet, {} as FailoverRules, 0b001, limitMs)
+}
+
+const MANY = Array.from({ length: 30 }, () => false)
+
+test.each([
+  ['a whole index', [MANY, 60_000], 0, true],
+  ['a needed entry at the end of a large index', [[...MANY, true], 60_000], 1, true],
+  ['a needed entry before a large index', [[true, ...MANY], 60_000], 1, false],
+  ['an index that outlasts the limit', [MANY, 5000], 0, false],
+  ['an unreadable index', [[], 5000, failure(Errno.EIO)], 0, false],
+] as const)('counts %s', async (_, [entries, limitMs, failed], found, isComplete) => {
+  expect(await count(entries, limitMs, failed)).toMatchObject({ count: found, isComplete })
+})
