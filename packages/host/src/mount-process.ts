@@ -4,14 +4,7 @@
  */
 
 import type { Env, Graph, GraphEvent, TcpAddress, UnixAddress } from '@ashlar/core'
-import {
-  allowsLongCaching,
-  type BridgeOptions,
-  FuseBridge,
-  isKilled,
-  Ledger,
-  mountFuse,
-} from '@ashlar/fuse'
+import { allowsLongCaching, type BridgeOptions, FuseBridge, Ledger, mountFuse } from '@ashlar/fuse'
 import { awaitQuorum } from './await-quorum.ts'
 import { GraphHost } from './graph-host.ts'
 import { brickOverlapping } from './local-bricks.ts'
@@ -95,7 +88,7 @@ export class MountProcess {
           if (!this.#host.isSwitching) this.#source.tryNextServer?.()
         },
         watchesChanges: allowsLongCaching(options.bridge),
-        isKilled,
+        isKilled: pid => this.#bridge?.isKilled(pid) === true,
         ...(options.subdirectory === undefined ? {} : { subdirectory: options.subdirectory }),
       }),
       xlatorOptions: [

@@ -234,6 +234,11 @@ export class FuseBridge {
     }
   }
 
+  /** True if a signal is ending the caller with this pid. */
+  isKilled(pid: number): boolean {
+    return this.#state.callers.isKilled(pid)
+  }
+
   /** Unmounts; with `lazy`, even if busy. Returns 0 or −errno. `closed` signals completion. */
   async unmount(options: { lazy?: boolean } = {}): Promise<number> {
     return await this.#state.device.unmount(options)

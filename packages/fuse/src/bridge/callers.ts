@@ -5,6 +5,7 @@
 
 import type { Clock, Ctx } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { isKilled } from './killed.ts'
 import type { FullBridgeOptions } from './options.ts'
 import type { Request } from './request.ts'
 
@@ -12,12 +13,15 @@ import type { Request } from './request.ts'
 const PROCESSES_MAX = 4096
 const STATUS_BYTES = 8192
 const AFTER_GROUPS = /\nGroups:.*\n/
+const PROCESS_ID = /\nTgid:\s*(\d+)/
 const NO_GROUPS: readonly number[] = []
 
 interface Known {
   readonly uid: number
   readonly gid: number
   readonly groups: readonly number[]
+  /** The id of the thread's process, or 0. */
+  readonly process: number
   readonly until: number
 }
 
@@ -59,7 +63,8 @@ export class Callers {
     const known = this.#known.get(pid)
     if (known !== undefined && known.uid === uid && known.gid === gid && now < known.until)
       return known.groups
-    const groups = this.#readGroups(pid)
+    const status = this.#readStatus(pid)
+    const groups = parseGroups(status)
     if (gidTimeout > 0) {
       this.#known.delete(pid)
       if (this.#known.size >= PROCESSES_MAX) {
@@ -68,15 +73,24 @@ export class Callers {
           break
         }
       }
-      this.#known.set(pid, { uid, gid, groups, until: now + gidTimeout * 1000 })
+      const process = Number(PROCESS_ID.exec(status)?.[1] ?? 0)
+      this.#known.set(pid, { uid, gid, groups, process, until: now + gidTimeout * 1000 })
     }
     return groups
   }
 
-  /** Reads /proc/PID/status. Empty if the process has exited or is in another pid namespace. */
-  #readGroups(pid: number): readonly number[] {
+  /**
+   * True if a signal is ending the caller. The threads of a killed process exit before the last one
+   * closes its files, and waits for their writes.
+   */
+  isKilled(pid: number): boolean {
+    return isKilled(pid) ?? isKilled(this.#known.get(pid)?.process ?? 0) ?? false
+  }
+
+  /** Reads /proc/PID/status up to the groups. Empty if the process has exited or is in another pid namespace. */
+  #readStatus(pid: number): string {
     const fd = sys.openat(sys.AT_FDCWD, `/proc/${pid}/status`, sys.O.RDONLY | sys.O.CLOEXEC)
-    if (fd < 0) return NO_GROUPS
+    if (fd < 0) return ''
     // The list of groups alone can be longer than the buffer.
     let status = ''
     let length: number
@@ -85,7 +99,7 @@ export class Callers {
       if (length > 0) status += this.#status.latin1Slice(0, length)
     } while (length > 0 && !AFTER_GROUPS.test(status))
     sys.close(fd)
-    return length < 0 ? NO_GROUPS : parseGroups(status)
+    return length < 0 ? '' : status
   }
 }
 
