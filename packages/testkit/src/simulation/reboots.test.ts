@@ -1,6 +1,6 @@
 /** Calls that need an absent brick wait for it. The shape `reboots` tries whole workloads. */
 
-import { Errno, OpenFlag } from '@ashlar/core'
+import { EntrylkCommand, EntrylkType, Errno, LockCommand, LockType, OpenFlag } from '@ashlar/core'
 import { ChangeKind, countersOf, encodeCounters } from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -67,6 +67,44 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     good(await rig.finish(begun))
     expect(await rig.finish(volume.read('/new'))).toBe('xx')
   })
+
+  it.each(['append', 'rename'])(
+    'repeats the %s that was waiting for a lock when a brick that it needs crashed',
+    async fop => {
+      const { rig, cluster, volume, append } = await start(plan)
+      await rig.pass(2000)
+      const { volume: other } = await cluster.addClient()
+      await rig.pass(200)
+      const loc = await rig.finish(other.loc(fop === 'append' ? '/new' : '/'))
+      const lock = async (type: number) => {
+        const domain = `gv0-${plan === REPLICA ? 'replicate' : 'disperse'}-0`
+        const brick = other.graph.xlator(cluster.childName(2))!
+        const ctx = { ...other.ctx, lkOwner: 'healer' }
+        const flock = { type, whence: 0, start: 0n, len: 0n, pid: 0, lkOwner: 'healer' }
+        const command = type === LockType.UNLCK ? EntrylkCommand.UNLOCK : EntrylkCommand.LOCK
+        const entries = { domain, loc, name: undefined, command, type: EntrylkType.WRLCK }
+        const isEntry = plan === REPLICA && fop === 'rename'
+        good(
+          await rig.finish(
+            isEntry
+              ? brick.entrylk(ctx, entries)
+              : brick.inodelk(ctx, { domain, loc, command: LockCommand.SETLKW, flock }),
+          ),
+        )
+      }
+      await lock(LockType.WRLCK)
+      const waiting = fop === 'append' ? append() : volume.rename('/new', '/moved')
+      await rig.pass(300)
+      cluster.stopBrick(1, false)
+      await rig.pass(300)
+      await lock(LockType.UNLCK)
+      await rig.pass(3000)
+      await cluster.startBrick(1)
+      good(await rig.finish(waiting))
+      const found = await rig.finish(volume.read(fop === 'append' ? '/new' : '/moved'))
+      expect(found).toBe(fop === 'append' ? 'xx' : 'x')
+    },
+  )
 
   it('bridges the time until it has reconnected to the previous brick', async () => {
     const { rig, cluster, volume } = await start(plan)

@@ -250,7 +250,7 @@ export class DataFops {
 
   async fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
     const isWhole = args.xdata?.has(SYNC_WHOLE_BRICK) === true
-    const failed = isWhole ? await this.#transactions.endAppending(ctx) : undefined
+    const failed = isWhole ? await this.#transactions.endAppending() : undefined
     if (failed !== undefined) return failed
     return this.#transactions.run(ctx, args.fd.inode, Change.NONE, READ_ALL, lock =>
       this.#flush(lock, child => child.fsyncdir(ctx, args)),

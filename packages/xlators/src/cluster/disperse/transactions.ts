@@ -10,12 +10,15 @@ import {
   isBrickFault,
   type Loc,
   NULL_GFID,
+  onBug,
   type PlainFop,
+  ROOT_CTX,
   S_IFREG,
   type Subvolume,
 } from '@ashlar/core'
 import { type ChildMask, isZeroPair, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
+import { unsent } from '../shared/failover/unsent.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
 import { isGone } from '../shared/replies.ts'
 import { groupReplies, type Replies, type Success, vote } from './combine.ts'
@@ -23,13 +26,11 @@ import type { DisperseSet } from './disperse-set.ts'
 import { EagerLock, type Extent } from './eager-lock.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
 import type { NewFileLock } from './new-file-lock.ts'
+import { AbandonedFiles } from './undo/abandoned-files.ts'
 import { takeLock } from './undo/recovery.ts'
 
 export const EVERYTHING: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: true }
 export const READ_ALL: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: false }
-
-/** Self-heal has long recovered the oldest of so many files. */
-const ABANDONED_MAX = 65_536
 
 export type Call<R> = (child: Subvolume, index: number) => Promise<R | Failure>
 
@@ -37,14 +38,14 @@ export class Transactions {
   readonly #set: DisperseSet
   readonly #locks = new Map<Gfid, EagerLock>()
   readonly #creating = new Map<Gfid, NewFileLock>()
-  /** The files whose appending session this client could not end, oldest first. */
-  readonly #abandoned = new Set<Gfid>()
+  readonly #abandoned: AbandonedFiles
   readonly #idleFiles: IdleSweep
   readonly #idleOthers: IdleSweep
 
   constructor(set: DisperseSet) {
     const { options, env } = set
     this.#set = set
+    this.#abandoned = new AbandonedFiles(gfid => this.#recover(gfid), onBug(env, 'a recovery'))
     this.#idleFiles = new IdleSweep(env.clock, () => options['eager-lock-timeout'] * 1000)
     this.#idleOthers = new IdleSweep(env.clock, () => options['other-eager-lock-timeout'] * 1000)
   }
@@ -117,12 +118,12 @@ export class Transactions {
       await eager.closed
       eager = this.#locks.get(inode.gfid)
     }
-    if (!set.hasQuorum(set.up)) return set.noQuorum
+    if (!set.hasQuorum(set.up)) return unsent(set.noQuorum)
     eager ??= this.#open(inode, takeLock(set, internalCtx(ctx, set.nextOwner()), inode, change))
     eager.enter()
     try {
       const lock = await eager.ready
-      if (!lock.ok) return lock
+      if (!lock.ok) return unsent(lock)
       if (lock.partial && change !== Change.READ) {
         // A change under this lock would outdate a brick that is merely late.
         eager.retire()
@@ -134,7 +135,7 @@ export class Transactions {
         if (lock.recoverable || lock.isRemoved) return undefined
         if (isZeroPair(change)) return await body(lock)
         const refused = await lock.prepare(change)
-        if (refused !== undefined) return refused
+        if (refused !== undefined) return unsent(refused)
         const reply = await body(lock)
         const unrecorded = await lock.record()
         return reply.ok ? (unrecorded ?? reply) : reply
@@ -227,25 +228,25 @@ export class Transactions {
    * Precedes a sync of whole bricks. After a power failure, recovery would still take the stripes of
    * an appending session for unsynced, and could cut them off.
    */
-  async endAppending(ctx: Ctx): Promise<Failure | undefined> {
+  async endAppending(): Promise<Failure | undefined> {
     const appending = [...this.#locks.values()].filter(({ lock }) => lock?.appending.active)
     await Promise.all(appending.map(eager => eager.flushed()))
-    for (const gfid of [...this.#abandoned]) {
-      // Taking the lock recovers the file.
-      const reply = await this.#set.withInode(gfid, S_IFREG, inode =>
-        this.run(ctx, inode, Change.NONE, READ_ALL, async lock =>
-          (lock.undo.unsynced & lock.good) === NO_CHILDREN ? { ok: true } : this.#set.noQuorum,
-        ),
-      )
-      if (!reply.ok && !isGone(reply)) return reply
-      this.#abandoned.delete(gfid)
-    }
-    return undefined
+    return this.#abandoned.recoverAll()
   }
 
   async drain(): Promise<void> {
     await Promise.all([...this.#locks.values()].map(eager => eager.released()))
     await Promise.all([this.#idleFiles.drain(), this.#idleOthers.drain()])
+  }
+
+  /** Taking the lock recovers the file. */
+  async #recover(gfid: Gfid): Promise<Failure | undefined> {
+    const reply = await this.#set.withInode(gfid, S_IFREG, inode =>
+      this.run(ROOT_CTX, inode, Change.NONE, READ_ALL, async lock =>
+        (lock.undo.unsynced & lock.good) === NO_CHILDREN ? { ok: true } : this.#set.noQuorum,
+      ),
+    )
+    return reply.ok || isGone(reply) ? undefined : reply
   }
 
   #open(inode: Inode, taken: InodeLock | Promise<InodeLock | Failure>): EagerLock {
@@ -258,8 +259,6 @@ export class Transactions {
       this.#locks.delete(inode.gfid)
       if (lock?.appending.active !== true || (lock.intact && !lock.recoverable)) return
       this.#abandoned.add(inode.gfid)
-      if (this.#abandoned.size > ABANDONED_MAX)
-        this.#abandoned.delete(this.#abandoned.values().next().value as Gfid)
     }
     const eager: EagerLock = new EagerLock(
       { set, idle: enabled ? idle : undefined, onClosed },

@@ -20,6 +20,7 @@ import {
 import type { ChildMask } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
 import type { RangeClaim } from '../../shared/claims.ts'
+import { unsent } from '../../shared/failover/unsent.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { FollowUp } from './data-operation.ts'
@@ -65,15 +66,20 @@ export class DataTransactions {
     const step: Step = { fop: 'writev', args }
     const token: Step =
       arbiter < 0 ? step : { fop: 'writev', args: { ...args, data: ARBITER_DATA, loan: undefined } }
-    return this.#obtain(args.fd.inode).run<WriteReply>(ctx, {
+    let isSent = false
+    const writing = this.#obtain(args.fd.inode).run<WriteReply>(ctx, {
       // Appends must reach all bricks in the same order, whatever their offsets.
       range: appends ? WHOLE : { start: args.offset, end: args.offset + length },
-      step: index => (index === arbiter ? token : step),
+      step: index => {
+        isSent = true
+        return index === arbiter ? token : step
+      },
       done: (each, index) => (index === arbiter ? length : each.written),
       unstable: (flags & (OpenFlag.SYNC | OpenFlag.DSYNC)) === 0,
       once: appends,
       followUp,
     })
+    return appends ? writing.then(reply => (reply.ok || isSent ? reply : unsent(reply))) : writing
   }
 
   truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {

@@ -36,6 +36,7 @@ import {
   without,
 } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
+import { unsent } from '../../shared/failover/unsent.ts'
 import { failuresIn, NO_QUORUM, reasonOf, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -100,13 +101,13 @@ export class EntryTransactions {
 
   async run<R extends EntryFopReply>(ctx: Ctx, operation: EntryOperation<R>): Promise<R | Failure> {
     const set = this.#set
-    if (!set.hasQuorum(set.up)) return NO_QUORUM
+    if (!set.hasQuorum(set.up)) return unsent(NO_QUORUM)
     const { lockees, step } = operation
     const held = this.#locking.acquireEager(lockees) ?? (await this.#locking.acquire(ctx, lockees))
-    if (!held.ok) return held
+    if (!held.ok) return unsent(held)
     try {
       const members = held.members & set.up
-      if (!set.hasQuorum(members)) return NO_QUORUM
+      if (!set.hasQuorum(members)) return unsent(NO_QUORUM)
       if (this.#isOptimistic(members)) {
         const { generation } = set
         const replies = await set.onAll(members, child => callStep<R>(child, ctx, step))
@@ -115,7 +116,7 @@ export class EntryTransactions {
       const refused =
         (await this.#checkLoneArbiter(ctx, operation, members)) ??
         (await this.#checkSourceEntry(ctx, operation, members))
-      if (refused !== undefined) return refused
+      if (refused !== undefined) return unsent(refused)
       const run = await this.#perform(ctx, exclusive(operation), members)
       if ('ok' in run) return run
       return await this.#settle(ctx, operation, run)
@@ -234,7 +235,7 @@ export class EntryTransactions {
     const { generation } = set
     const absent = without(set.all, members)
     const judges = await this.#decidingBricks(ctx, operation.empties, members)
-    if (typeof judges !== 'number') return judges
+    if (typeof judges !== 'number') return unsent(judges)
     const barred = this.#selector.inSync.holds()
       ? []
       : await intoItself(set, ctx, operation.step, members)
@@ -244,7 +245,7 @@ export class EntryTransactions {
     let unable: readonly (Failure | undefined)[] = []
     if (!optimistic && operation.undo === undefined) {
       const failures = await this.#preOpFirst(ctx, operation, members, absent)
-      if ('ok' in failures) return failures
+      if ('ok' in failures) return unsent(failures)
       unable = failures
     } else if (!optimistic) ask = this.#withPreOp<R>(ctx, operation, absent, answers)
     const askAble = (who: ChildMask): Promise<readonly (R | Failure | undefined)[]> =>

@@ -22,6 +22,7 @@ import {
 import { NO_CHILDREN } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { Failover, Use } from './index.ts'
+import { wasUnsent } from './unsent.ts'
 
 interface Args {
   readonly loc?: Loc
@@ -54,9 +55,12 @@ const SYNCS: readonly FopName[] = ['fsync', 'fsyncdir']
 const LOCKS: readonly FopName[] = ['lk', 'inodelk', 'finodelk', 'entrylk', 'fentrylk']
 const IDEMPOTENT: readonly FopName[] = [
   ...SYNCS,
+  'open',
   'fallocate',
   ...(['writev', 'truncate', 'ftruncate', 'discard', 'zerofill', 'setattr', 'fsetattr'] as const),
 ]
+/** A compound with one of them is not repeated: that step may have succeeded, or have reported a disk's error. */
+const ALONE: readonly FopName[] = [...SYNCS, 'open']
 /** They are rolled back if they miss the quorum. */
 const CREATIONS: readonly FopName[] = ['create', 'mknod', 'mkdir', 'symlink', 'link']
 const ENTRY_CHANGES: readonly FopName[] = [...CREATIONS, 'unlink', 'rmdir', 'rename']
@@ -89,16 +93,21 @@ function isRepeatable(
   if (reply.ok) {
     const { steps = [] } = args
     return (
-      steps.every(step => isIdempotent(step.fop, step.args as Args) && !SYNCS.includes(step.fop)) &&
+      steps.every(step => isIdempotent(step.fop, step.args as Args) && !ALONE.includes(step.fop)) &&
       steps.some((step, at) => isRepeatable(step.fop, step.args as Args, reply.replies?.[at]))
     )
   }
   const isLock =
     LOCKS.includes(fop) && args.flock !== undefined && args.flock.type !== LockType.UNLCK
-  const leavesNothing = CREATIONS.includes(fop) || fop === 'open' || isLock
-  if (!isIdempotent(fop, args) && !(isSteady && leavesNothing)) return false
+  const leavesNothing = CREATIONS.includes(fop) || isLock
+  if (!isIdempotent(fop, args) && !(isSteady && leavesNothing) && !wasUnsent(reply)) return false
   // A disk reports a failed writeback only once, so a second sync would hide it.
   return reply.errno === Errno.ENOTCONN || (reply.errno === Errno.EIO && !SYNCS.includes(fop))
+}
+
+/** A transaction's pre-checks also see entries, which a brick can lack although it has their inodes. */
+function lacksQuorum(reply: AnyReply): boolean {
+  return !reply.ok && reply.errno === Errno.ENOTCONN && wasUnsent(reply)
 }
 
 function isIdempotent(fop: FopName, args: Args): boolean {
@@ -193,7 +202,7 @@ export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Fai
       run,
       (reply, attempt) =>
         isRepeatable(fop, attempt.args, reply, attempt.generation === set.generation) &&
-        isDueToAbsence(fop, 'change', attempt),
+        (lacksQuorum(reply) || isDueToAbsence(fop, 'change', attempt)),
     )
   }
 
