@@ -412,7 +412,7 @@ it('reports a refill as pending, although its directory is healed between the li
   await bricks.replace(1)
   const healer = await daemon({ 'self-heal-daemon': 'off' })
   expect(await healer.markEmpty('gv0-client-1')).toBeUndefined()
-  const { each } = IndexView.prototype
+  const each = Reflect.get(IndexView.prototype, 'each')
   let healing: Promise<unknown> | undefined
   using _ = vi.spyOn(IndexView.prototype, 'each').mockImplementation(function (kind, page) {
     return each.call(this, kind, async entries => {
