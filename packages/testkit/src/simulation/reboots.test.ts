@@ -40,7 +40,7 @@ async function start(plan: Plan) {
     const reply = await rig.finish(call)
     return { reply, ms: cluster.timeline.now - began }
   }
-  return { rig, cluster, volume, append, timed }
+  return { rig, cluster, volume, fd, append, timed }
 }
 
 describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_, plan) => {
@@ -68,14 +68,14 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     expect(await rig.finish(volume.read('/new'))).toBe('xx')
   })
 
-  it.each(['append', 'rename'])(
+  it.each(['append', 'fsync', 'rename'])(
     'repeats the %s that was waiting for a lock when a brick that it needs crashed',
     async fop => {
-      const { rig, cluster, volume, append } = await start(plan)
+      const { rig, cluster, volume, fd, append } = await start(plan)
       await rig.pass(2000)
       const { volume: other } = await cluster.addClient()
       await rig.pass(200)
-      const loc = await rig.finish(other.loc(fop === 'append' ? '/new' : '/'))
+      const loc = await rig.finish(other.loc(fop === 'rename' ? '/' : '/new'))
       const lock = async (type: number) => {
         const domain = `gv0-${plan === REPLICA ? 'replicate' : 'disperse'}-0`
         const brick = other.graph.xlator(cluster.childName(2))!
@@ -93,7 +93,8 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
         )
       }
       await lock(LockType.WRLCK)
-      const waiting = fop === 'append' ? append() : volume.rename('/new', '/moved')
+      const fsync = () => volume.top.fsync(volume.ctx, { fd, datasync: false })
+      const waiting = { append, fsync, rename: () => volume.rename('/new', '/moved') }[fop]!()
       await rig.pass(300)
       cluster.stopBrick(1, false)
       await rig.pass(300)
@@ -101,10 +102,26 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
       await rig.pass(3000)
       await cluster.startBrick(1)
       good(await rig.finish(waiting))
-      const found = await rig.finish(volume.read(fop === 'append' ? '/new' : '/moved'))
+      const found = await rig.finish(volume.read(fop === 'rename' ? '/moved' : '/new'))
       expect(found).toBe(fop === 'append' ? 'xx' : 'x')
     },
   )
+
+  // A known issue: the client does not learn that the bricks have lost its writes.
+  it.fails('fails the fsync of a write that a blackout has undone', async () => {
+    const rig = await DirectedVolume.start(plan)
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    const { fd } = await rig.finish(volume.create('/f'))
+    for (const { disk } of cluster.bricks) disk.files.syncAll()
+    good(await rig.finish(volume.writeFd(fd, 'x'.repeat(50_000), 0)))
+    for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+    for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    await rig.pass(15_000)
+    const synced = await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false }))
+    const isKept = (await rig.finish(volume.read('/f'))) === 'x'.repeat(50_000)
+    expect(synced.ok && !isKept).toBe(false)
+  })
 
   it('bridges the time until it has reconnected to the previous brick', async () => {
     const { rig, cluster, volume } = await start(plan)

@@ -102,7 +102,8 @@ function isRepeatable(
   const leavesNothing = CREATIONS.includes(fop) || isLock
   if (!isIdempotent(fop, args) && !(isSteady && leavesNothing) && !wasUnsent(reply)) return false
   // A disk reports a failed writeback only once, so a second sync would hide it.
-  return reply.errno === Errno.ENOTCONN || (reply.errno === Errno.EIO && !SYNCS.includes(fop))
+  const mayHide = SYNCS.includes(fop) && !wasUnsent(reply)
+  return reply.errno === Errno.ENOTCONN || (reply.errno === Errno.EIO && !mayHide)
 }
 
 /** A transaction's pre-checks also see entries, which a brick can lack although it has their inodes. */
