@@ -27,6 +27,7 @@
  *   child's buffer.
  */
 
+import type { WholeFile } from './batches.ts'
 import type { Dict } from './dict.ts'
 import { Errno } from './errno.ts'
 import type { Fd } from './fd.ts'
@@ -361,7 +362,13 @@ export interface FopArgs {
    * `gfid-req` in xdata. EEXIST, ENOTDIR, ENAMETOOLONG. Cluster: use the same gfid on every child,
    * and serialize with other entry fops on the name.
    */
-  mknod: OnLoc & { readonly mode: number; readonly rdev: number; readonly umask: number }
+  mknod: OnLoc & {
+    readonly mode: number
+    readonly rdev: number
+    readonly umask: number
+    /** From a brick's batch: the new file's attributes and content. Never sent on the wire. */
+    readonly whole?: WholeFile | undefined
+  }
   /** Creates a directory; see mknod. Distribute creates it on every subvolume, with a layout. */
   mkdir: OnLoc & { readonly mode: number; readonly umask: number }
   /** Creates a symlink to `target`; see mknod. */

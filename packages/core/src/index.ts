@@ -8,6 +8,7 @@ import './buffer.ts'
 
 export * from './append.ts'
 export * from './assert.ts'
+export * from './batches.ts'
 export * from './brick-link.ts'
 export * from './bug.ts'
 export * from './buffer-pool.ts'

@@ -6,6 +6,7 @@
  * from `env`.
  */
 
+import type { BatchLink } from './batches.ts'
 import type { BrickLink } from './brick-link.ts'
 import type { Capabilities } from './capabilities.ts'
 import type { ContextKey } from './context.ts'
@@ -118,6 +119,7 @@ export interface Subvolume extends Fops {
   /** Set if the child is a protocol/client. */
   readonly brickLink?: BrickLink | undefined
   readonly lockLink?: LockLink | undefined
+  readonly batches?: BatchLink | undefined
 }
 
 /** A translator instance. Every member is optional; an absent fop passes through. */
@@ -148,6 +150,7 @@ export interface Xlator extends Partial<Fops> {
   clientFenced?(client: string): void
   readonly brickLink?: BrickLink
   readonly lockLink?: LockLink
+  readonly batches?: BatchLink
   /** Handlers for the process and glusterd, by name. host/src/controls.ts has their types. */
   readonly control?: object
   /** State for a statedump. */

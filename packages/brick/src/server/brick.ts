@@ -18,6 +18,7 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
+import type { UnsyncedFiles } from '../storage/posix/unsynced-files.ts'
 import { EntryLoc, InodeLoc } from './brick-loc.ts'
 import type { ServerOptions } from './options.ts'
 import type { Session } from './session.ts'
@@ -36,9 +37,11 @@ export class Brick {
   readonly child: Subvolume
   readonly inodes: InodeTable
   readonly #self: XlatorSelf<ServerOptions>
+  readonly #unsynced: UnsyncedFiles | undefined
 
-  constructor(self: XlatorSelf<ServerOptions>, child: Subvolume) {
+  constructor(self: XlatorSelf<ServerOptions>, child: Subvolume, unsynced?: UnsyncedFiles) {
     this.#self = self
+    this.#unsynced = unsynced
     this.child = child
     this.inodes = self.inodes
   }
@@ -48,8 +51,19 @@ export class Brick {
     return this.#self.openFd(inode, { flags, pid: ctx.pid })
   }
 
-  /** Runs a fop on an object. */
-  async onInode<R>(
+  /** Runs a fop on an object, once no crash can remove that any more. */
+  onInode<R>(
+    session: Session,
+    gfid: Gfid,
+    run: (loc: InodeLoc) => Promise<R>,
+  ): Promise<R | Failure> {
+    const settled = this.#unsynced?.wait(session.inward(gfid))
+    if (settled === undefined) return this.onLock(session, gfid, run)
+    return settled.then(isFree => (isFree ? this.onLock(session, gfid, run) : failure(Errno.EIO)))
+  }
+
+  /** Runs a lock request on an object. It changes nothing, and a failed unlock would leak the lock. */
+  async onLock<R>(
     session: Session,
     gfid: Gfid,
     run: (loc: InodeLoc) => Promise<R>,
@@ -90,6 +104,8 @@ export class Brick {
     const fd = this.fdOf(session, number, gfid)
     if (typeof fd === 'number') return failure(fd)
     try {
+      const settled = this.#unsynced?.wait(fd.inode.gfid)
+      if (settled !== undefined && !(await settled)) return failure(Errno.EIO)
       return await run(fd)
     } finally {
       fd.unref()

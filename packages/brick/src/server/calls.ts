@@ -7,6 +7,7 @@ import {
   Errno,
   failure,
   type Failure,
+  type Inode,
   onBug,
   WATCH_RULES_KEY,
   type XlatorSelf,
@@ -15,6 +16,7 @@ import { type IncomingCall, NOT_CONNECTED, type ServedProgram } from '@ashlar/tr
 import {
   AcceptStatus,
   type AnyProcedure,
+  batchProgram,
   compoundProgram,
   compoundProgram2,
   type CompoundStep,
@@ -23,6 +25,7 @@ import {
 } from '@ashlar/wire'
 import type { Throttle } from '../throttle.ts'
 import { Activity } from './activity.ts'
+import type { Batches } from './batches/index.ts'
 import type { Brick } from './brick.ts'
 import type { Callers } from './callers.ts'
 import { mayWait, runCompound } from './compound.ts'
@@ -64,6 +67,8 @@ export interface CallsDeps {
   readonly callers: Callers
   readonly liveness: Liveness
   readonly diskQueue: DiskQueue | undefined
+  /** Undefined for a snapshot. */
+  readonly batches: Batches | undefined
   readonly throttle: Throttle
 }
 
@@ -73,18 +78,21 @@ export class Calls {
   readonly #callers: Callers
   readonly #liveness: Liveness
   readonly #diskQueue: DiskQueue | undefined
+  readonly #batches: Batches | undefined
   readonly #throttle: Throttle
 
-  constructor({ self, callers, liveness, diskQueue, throttle }: CallsDeps) {
+  constructor({ self, callers, liveness, diskQueue, batches, throttle }: CallsDeps) {
     this.activity = new Activity(self.env.clock)
     this.#self = self
     this.#callers = callers
     this.#liveness = liveness
     this.#diskQueue = diskQueue
+    this.#batches = batches
     this.#throttle = throttle
   }
 
   programs(): ServedProgram[] {
+    const batches = this.#batches
     return [
       {
         program: fopProgram,
@@ -97,6 +105,9 @@ export class Calls {
           this.#compound(call as IncomingCall<readonly CompoundStep[]>),
         blocking: (_row: AnyProcedure, steps: unknown) => mayWait(steps as readonly CompoundStep[]),
       })),
+      ...(batches === undefined
+        ? []
+        : [{ program: batchProgram, handle: (call: IncomingCall) => this.#batch(batches, call) }]),
       {
         program: livenessProgram,
         handle: call => {
@@ -164,6 +175,16 @@ export class Calls {
       return reply
     }
     this.#run(call, session, mayWait(steps), run)
+  }
+
+  #batch(batches: Batches, call: IncomingCall): void {
+    const client = this.#clientOf(call)
+    if (client === undefined) return
+    const { session } = client
+    const healing = ({ gfid }: Inode): void => this.#liveness.heals.note(gfid, session.client)
+    this.#run(call, session, false, ctx =>
+      batches.run({ ...client, ctx, healing }, call.row, call.args),
+    )
   }
 
   /** The call's client. Rejects the call if the connection has not been admitted. */

@@ -5,7 +5,7 @@
 
 import { type Clock, type Dict, type Gfid, NULL_GFID } from '@ashlar/core'
 import { isReplicateDomain } from '@ashlar/formats'
-import { type CompoundStep, fopProgram } from '@ashlar/wire'
+import { batchProgram, type CompoundStep, fopProgram } from '@ashlar/wire'
 import type { DiskControl, Target } from '../services.ts'
 import { badEntry } from './brick.ts'
 import { onlyReads } from './read-only-client.ts'
@@ -88,6 +88,7 @@ export class DiskQueue {
 
 /** The heal index records the locks of replicate. */
 function writes({ row, args }: Request): boolean {
+  if (row === batchProgram.procedures.READ) return false
   const { domain } = args as Arguments
   if (domain !== undefined) return isReplicateDomain(domain)
   return row === P.FSYNC || row === P.FSYNCDIR || !onlyReads(row, args as object)

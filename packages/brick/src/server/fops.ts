@@ -462,7 +462,7 @@ on(P.LK, ({ brick, session, ctx, args }) =>
   }),
 )
 on(P.INODELK, ({ brick, session, ctx, args }) =>
-  brick.onInode(session, args.gfid, async loc => {
+  brick.onLock(session, args.gfid, async loc => {
     const { domain, command, xdata } = args
     const flock = flockOf(ctx, args.type, args.flock)
     return replies.common(await brick.child.inodelk(ctx, { loc, domain, command, flock, xdata }))
@@ -476,7 +476,7 @@ on(P.FINODELK, ({ brick, session, ctx, args }) =>
   }),
 )
 on(P.ENTRYLK, ({ brick, session, ctx, args }) =>
-  brick.onInode(session, args.gfid, async loc => {
+  brick.onLock(session, args.gfid, async loc => {
     const { domain, command, type, xdata } = args
     const name = args.named === 0 ? undefined : args.name
     return replies.common(

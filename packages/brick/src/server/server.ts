@@ -41,6 +41,7 @@ import type { BrickServices } from '../services.ts'
 import type { ActivitySample } from './activity.ts'
 import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
 import { refusal } from './authentication.ts'
+import { Batches } from './batches/index.ts'
 import { Brick } from './brick.ts'
 import { Callers } from './callers.ts'
 import { Calls, type Client } from './calls.ts'
@@ -102,13 +103,18 @@ export class Server implements Xlator {
   readonly #defaultLruLimit: number
   #address: Address | undefined
 
-  constructor(self: XlatorSelf<ServerOptions>, { throttle, hooks, clients }: BrickServices) {
+  constructor(self: XlatorSelf<ServerOptions>, services: BrickServices) {
+    const { throttle, hooks, clients } = services
+    // With several subvolumes, it is unknown which of them the storage belongs to.
+    const storage = self.children.length === 1 ? services.storage?.brick : undefined
     this.#self = self
     this.#records = clients
     this.#liveness = new Liveness(self, hooks)
     const patienceMs = (): number => self.options['transport.tcp-user-timeout'] * 1000
     this.#diskQueue = hooks.disk && new DiskQueue(hooks.disk, self.env.clock, patienceMs)
-    this.#bricks = new Map(self.children.map(child => [child.name, new Brick(self, child)]))
+    this.#bricks = new Map(
+      self.children.map(child => [child.name, new Brick(self, child, storage?.unsynced)]),
+    )
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)
     this.#fence = new Fence(
@@ -121,6 +127,7 @@ export class Server implements Xlator {
       callers: this.#callers,
       liveness: this.#liveness,
       diskQueue: this.#diskQueue,
+      batches: storage && new Batches(storage),
       throttle,
     })
     this.#defaultLruLimit = self.inodes.lruLimit

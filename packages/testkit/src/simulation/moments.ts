@@ -3,6 +3,7 @@
  * system calls of a fop, or the messages that carry one write to the bricks of a set.
  */
 
+import { batchProgram, compoundProgram, fopProgram } from '@ashlar/wire'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { SimulatedBrick, SimulatedCluster } from './cluster.ts'
 import type { Pace } from './pace.ts'
@@ -10,7 +11,6 @@ import type { Pace } from './pace.ts'
 /** In an RPC call, after the record mark, xid, type and RPC version. */
 const PROGRAM_AT = 16
 const PROCEDURE_AT = 24
-const FOP_PROGRAM = 1_298_437
 /** GFS3_OP_IPC, which carries heartbeats. */
 const IPC = 47
 /** If the step that a fault waits for does not come, the fault strikes after this time. */
@@ -143,9 +143,8 @@ export class Moments {
 }
 
 function isFop(bytes: Buffer): boolean {
-  return (
-    bytes.length >= PROCEDURE_AT + 4 &&
-    bytes.readUInt32BE(PROGRAM_AT) === FOP_PROGRAM &&
-    bytes.readUInt32BE(PROCEDURE_AT) !== IPC
-  )
+  if (bytes.length < PROCEDURE_AT + 4) return false
+  const program = bytes.readUInt32BE(PROGRAM_AT)
+  if (program === fopProgram.number) return bytes.readUInt32BE(PROCEDURE_AT) !== IPC
+  return program === compoundProgram.number || program === batchProgram.number
 }

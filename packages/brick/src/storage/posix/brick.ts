@@ -56,6 +56,7 @@ import type { posixOptions } from './options.ts'
 import { RemovedFiles } from './removed-files.ts'
 import { Tree } from './tree.ts'
 import { UnstoredTimes } from './unstored-times.ts'
+import { UnsyncedFiles } from './unsynced-files.ts'
 import type { Place, Subject } from './xattr-space.ts'
 
 export type Self = XlatorSelf<typeof posixOptions>
@@ -131,6 +132,7 @@ export class Brick extends Tree {
   readonly custody: Custody
   readonly carried: CarriedFiles = new CarriedFiles(this)
   readonly syncs: BatchSync
+  readonly unsynced: UnsyncedFiles
   readonly disk: Disk
   readonly throttle: Throttle
   readonly #unstored: UnstoredTimes
@@ -153,6 +155,8 @@ export class Brick extends Tree {
       self.env.log.warning("gfid handles may be missing: run 'volume check'", {
         error: errnoText(-restored),
       })
+    this.unsynced = new UnsyncedFiles(this)
+    if (!opened.readOnly) this.unsynced.recover()
     this.changing = new ChangingName(opened.root, opened.readOnly)
     this.#recoverName()
     this.#unstored = new UnstoredTimes(opened.root, opened.readOnly)
@@ -165,6 +169,7 @@ export class Brick extends Tree {
 
   override close(): void {
     this.#flushTimer?.cancel()
+    this.unsynced.stop()
     this.removed.freeNow()
     this.storeAllTimes()
     this.#unstored.close()

@@ -27,12 +27,14 @@ import {
   S_IFDIR,
   S_IFMT,
   valueBytes,
+  type WholeFile,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { type Brick, type Entry, isRegular, notOpened } from './brick.ts'
 import { GFID_KEY } from './handles.ts'
 import { recordName } from './names-record.ts'
 import { answerAfterChange } from './requested.ts'
+import { fillWhole } from './whole-file.ts'
 import { fitsNewInode } from './xattr-room.ts'
 import type { Subject } from './xattr-space.ts'
 
@@ -73,6 +75,8 @@ interface Creator {
   readonly make: (entry: Entry, mode: number) => number
   /** The call returns a descriptor, which the caller keeps on success. */
   readonly opens?: boolean
+  /** Takes the place of the caller's identity, time and xdata. Requires `opens`. */
+  readonly whole?: WholeFile
 }
 
 /** The new object, as the later steps of a create need it. */
@@ -147,7 +151,32 @@ function initialize(
   created: Created,
   as: { mode: number; gid: number; directory: boolean },
 ): number {
-  const { entry, fd } = created
+  const { entry, inode, fd } = created
+  const { whole } = creator
+  const subject = fd ?? entry
+  const described =
+    whole === undefined
+      ? describe(brick, ctx, creator, created, as)
+      : fillWhole(brick, { entry, inode, fd: fd as number }, whole)
+  if (described < 0) return described
+  if (!as.directory)
+    recordName(brick, subject, { parent: entry.parent, name: entry.name, links: 1 })
+  if (whole === undefined) brick.createTimes(ctx, inode, subject, fd !== undefined)
+  const identified = brick.storeGfid(subject, created.gfid)
+  if (identified < 0) return identified
+  return as.directory
+    ? brick.handles.linkDirectory(created.gfid, entry.parent, entry.name)
+    : brick.handles.linkFile(created.gfid, entry.directoryFd, entry.name)
+}
+
+/** Gives the object its owner, and the xattrs of the request. 0 or −errno. */
+function describe(
+  brick: Brick,
+  ctx: Ctx,
+  creator: Creator,
+  { entry, fd }: Created,
+  as: { mode: number; gid: number; directory: boolean },
+): number {
   if (brick.isRoot && (ctx.uid !== 0 || as.gid !== 0)) {
     const owned =
       fd === undefined
@@ -160,18 +189,8 @@ function initialize(
       if (restored < 0) return restored
     }
   }
-  const subject = fd ?? entry
   if (isUserPid(ctx.pid) && !fitsNewInode(creator.xdata)) return -Errno.ENOSPC
-  const stored = storeGiven(brick, subject, creator.xdata)
-  if (stored < 0) return stored
-  if (!as.directory)
-    recordName(brick, subject, { parent: entry.parent, name: entry.name, links: 1 })
-  brick.createTimes(ctx, created.inode, subject, fd !== undefined)
-  const identified = brick.storeGfid(subject, created.gfid)
-  if (identified < 0) return identified
-  return as.directory
-    ? brick.handles.linkDirectory(created.gfid, entry.parent, entry.name)
-    : brick.handles.linkFile(created.gfid, entry.directoryFd, entry.name)
+  return storeGiven(brick, fd ?? entry, creator.xdata)
 }
 
 /**
@@ -283,6 +302,7 @@ function answerAfter(
 }
 
 export function mknod(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mknod'> {
+  if (args.whole !== undefined) return createWhole(brick, ctx, args, args.whole)
   if (args.xdata?.has(INTERNAL_FOP) === true) {
     const linked = linkToHandle(brick, ctx, args)
     if (linked !== undefined) return linked
@@ -300,6 +320,20 @@ export function mknod(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
     },
   })
   return 'errno' in created ? created : entryReply(brick, created, args.xdata)
+}
+
+function createWhole(
+  brick: Brick,
+  ctx: Ctx,
+  { loc, xdata, mode }: FopArgs['mknod'],
+  whole: WholeFile,
+): Reply<'mknod'> {
+  const flags = sys.O.WRONLY | sys.O.CREAT | sys.O.EXCL | sys.O.CLOEXEC
+  const make = (entry: Entry): number => sys.openat(entry.directoryFd, entry.name, flags, 0o600)
+  const created = createObject(brick, ctx, { loc, xdata, mode, whole, opens: true, make })
+  if ('errno' in created) return created
+  sys.close(created.fd as number)
+  return entryReply(brick, created, undefined)
 }
 
 /** Removes an entry that is a linkto file (mode 01000), so that another can take its name. */

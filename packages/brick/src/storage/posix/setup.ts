@@ -6,6 +6,7 @@
 import { Errno, errnoText, gfidText, gfidToBytes, parseGfid, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
+import { BATCH_RECORD_NAME } from './batch-record.ts'
 import { hasCarriedFiles } from './carried-files.ts'
 import { clientFileNames } from './client-files.ts'
 import { CUSTODY_FILE } from './custody.ts'
@@ -151,7 +152,7 @@ function makeRootHandle(root: string, rootFd: number): void {
 
 /** Deletes the files that were unlinked but open when the brick last stopped. No client will return for them. */
 function emptyUnlinked(root: string): void {
-  removeEntries(`${root}/.glusterfs/unlink`, [CUSTODY_FILE, UNDO_LOG_NAME])
+  removeEntries(`${root}/.glusterfs/unlink`, [CUSTODY_FILE, UNDO_LOG_NAME, BATCH_RECORD_NAME])
 }
 
 /** Removes the files of a directory, except those `spared`, and not its subdirectories. */

@@ -43,6 +43,10 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   [`${REPLICATE}/heal/entry.ts`]: [
     ['entry-heal-does-not-sync', 'await syncBricks(this.#set, this.#job.members, this.#job.inode)', '[]'],
   ],
+  'brick/src/storage/posix/unsynced-files.ts': [
+    ['batch-clears-the-blame-before-its-sync', '(await this.#sync(await steps.create())) ||', '(await steps.create(), 0) ||'],
+    ['power-failure-keeps-a-torn-batch', 'else if (files.length > 0) {', 'else if (false) {'],
+  ],
   [`${REPLICATE}/read-selector.ts`]: [
     ['size-under-a-lock-is-stale', 'return isCurrent ? reply :', 'return true ? reply :'],
   ],

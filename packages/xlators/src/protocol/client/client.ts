@@ -20,6 +20,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { callbackProgram, type Reader } from '@ashlar/wire'
+import { batchLink } from './batches.ts'
 import { eventOf } from './callbacks.ts'
 import { compoundFop } from './compound.ts'
 import { Cookies } from './cookies.ts'
@@ -113,6 +114,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     ...withLoneLocks({ ...fops, ...compoundFop(link, fops) }, peer.state, locks),
     brickLink: peer.liveness,
     lockLink: peer.state,
+    batches: batchLink(link),
     isConnected: () => peer.ready,
 
     ipc(ctx, args) {

@@ -36,7 +36,9 @@ export function entryFops(link: Link): EntryFops {
       return { ok: true, xdata: reply.xdata, stat, postparent }
     },
 
-    async mknod(ctx, { loc, mode, rdev, umask, xdata }) {
+    async mknod(ctx, { loc, mode, rdev, umask, xdata, whole }) {
+      // A moved brick forwards its fops. Its successor would create the file without the content.
+      if (whole !== undefined) return failure(Errno.EOPNOTSUPP)
       const pargfid = parentGfidOf(loc)
       const reply = await link.call(P.MKNOD, ctx, {
         pargfid,

@@ -32,6 +32,7 @@ import {
 import { isFailure, RpcClient } from '@ashlar/transport'
 import {
   AuthFlavor,
+  batchProgram,
   compoundProgram,
   compoundProgram2,
   type Credential,
@@ -98,6 +99,7 @@ export class Peer {
   #ready = false
   #compounds = false
   #stepsAfterWrite = false
+  #batches = false
   #hasLiveness = false
   #admitted = false
   #behind = false
@@ -169,6 +171,10 @@ export class Peer {
   /** The brick runs version 2 of compounds, in which steps may follow a write. */
   get stepsAfterWrite(): boolean {
     return this.#stepsAfterWrite
+  }
+
+  get batches(): boolean {
+    return this.#batches
   }
 
   reconfigure(): void {
@@ -350,6 +356,7 @@ export class Peer {
     this.#tlsFailures = 0
     this.#compounds = has(compoundProgram)
     this.#stepsAfterWrite = has(compoundProgram2)
+    this.#batches = has(batchProgram)
     this.#hasLiveness = has(livenessProgram)
     return this.#setvolume(current)
   }

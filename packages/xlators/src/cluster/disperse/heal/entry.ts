@@ -5,7 +5,14 @@
  * cannot, the directory is listed again.
  */
 
-import { Errno, gfidText, type Inode, isBrickEntry, nameByteLength } from '@ashlar/core'
+import {
+  BATCH_FILES_MAX,
+  Errno,
+  gfidText,
+  type Inode,
+  isBrickEntry,
+  nameByteLength,
+} from '@ashlar/core'
 import {
   type ChildMask,
   entryWatchCall,
@@ -18,11 +25,13 @@ import {
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { eachDifferingName } from '../../shared/heal/differing-names.ts'
 import { syncBricks } from '../../shared/heal/sync.ts'
+import { copyWholeFiles, offersBatches, withRoomFor } from '../../shared/heal/whole-files.ts'
 import { succeeded } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import type { NameHealer } from './name.ts'
 import { firstFailure, locked, STOPPED, unhealed, type Unhealed } from './outcome.ts'
+import { copyRules } from './whole-files.ts'
 
 /** Clients get the directory's lock again after so many entries, or after this time. */
 const BATCH_NAMES = 32
@@ -144,11 +153,37 @@ export class EntryHeal {
     return failed ?? firstFailure(set, replies, 'list the directory')
   }
 
+  /** Copies what batches can. Returns the other names. */
+  async #copyWhole(names: readonly string[]): Promise<readonly string[]> {
+    const [set, directory] = [this.#set, this.#directory]
+    const copied = new Set<string>()
+    const copy = async (lock: InodeLock, some: readonly string[]): Promise<number> => {
+      const sinks = without(set.all, lock.good)
+      if (lock.present !== set.all || sinks === NO_CHILDREN) return names.length
+      const isIntact = (): boolean => lock.intact
+      const job = { set, ctx: lock.ctx, directory, sinks, isIntact, rules: copyRules(set, sinks) }
+      const done = await copyWholeFiles(job, some)
+      for (const name of done.copied) copied.add(name)
+      return done.tried
+    }
+    for (let at = 0; at < names.length && offersBatches(set) && !this.#stopped(); ) {
+      const some = names.slice(at, at + BATCH_FILES_MAX)
+      const tried = await withRoomFor(set, some.length, () =>
+        locked(set, directory, lock => copy(lock, some)),
+      )
+      if (typeof tried !== 'number') break
+      at += tried
+    }
+    for (const name of copied) this.#failures.delete(name)
+    this.#names.progress ||= copied.size > 0
+    return names.filter(name => !copied.has(name))
+  }
+
   /** Returns the failure that ends the heal. Those of single names go to `#failures`. */
   async #heal(all: readonly string[], held: InodeLock | undefined): Promise<Unhealed | undefined> {
     const { clock } = this.#set.env
     const began = clock.monotonic()
-    const names = all.toReversed()
+    const names = (held === undefined ? await this.#copyWhole(all) : all).toReversed()
     const healBatch = async (lock: InodeLock): Promise<Unhealed | undefined> => {
       // A brick that has failed to lock would miss this batch, and still be promoted.
       if (without(this.#bricks, lock.present) !== NO_CHILDREN)

@@ -7,7 +7,7 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-entry.c.
  */
 
-import { Dict, Errno, errnoText, S_IFDIR, type Step } from '@ashlar/core'
+import { BATCH_FILES_MAX, Dict, Errno, errnoText, S_IFDIR, type Step } from '@ashlar/core'
 import {
   ChangeKind,
   type ChildMask,
@@ -19,6 +19,7 @@ import {
   without,
 } from '@ashlar/formats'
 import { syncBricks } from '../../shared/heal/sync.ts'
+import { type CopiedNames, copyWholeFiles, withRoomFor } from '../../shared/heal/whole-files.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   lookupStep,
@@ -41,6 +42,7 @@ import { absentToBlame, lacksSource } from './partial.ts'
 import { NameWorker } from './recreate.ts'
 import { ctimeOf, greatest } from './split-brain.ts'
 import { blameAbsent, syncFailure, undoStep } from './undo.ts'
+import { copyRules } from './whole-files.ts'
 
 /** Names that are healed under one lock, for which clients have to wait. */
 export const BATCH_NAMES = 32
@@ -97,7 +99,10 @@ class EntryHeal {
     if (typeof absent !== 'number') return absent
     const names = entryNames(this.#job, replicas, at)
     this.#names = names
-    const unread = await names.each(BATCH_NAMES, batch => this.#batch(batch))
+    const unread = await names.each(
+      copyRules(this.#job, at) === undefined ? BATCH_NAMES : BATCH_FILES_MAX,
+      group => this.#healGroup(group, at),
+    )
     if (unread !== undefined) return unread
     return this.#finish(replicas, at, names.full, absent)
   }
@@ -110,8 +115,31 @@ class EntryHeal {
     return entrySource(directionOf(this.#set, replicas, ChangeKind.ENTRY), present(replicas))
   }
 
-  /** Heals some names under the directory's lock. Returns false to abort the heal. */
-  async #batch(names: readonly string[]): Promise<boolean> {
+  /** Copies what batches can, and then heals the other names. Returns false to abort the heal. */
+  async #healGroup(names: readonly string[], initial: EntrySource): Promise<boolean> {
+    let untried = copyRules(this.#job, initial) === undefined ? [] : names
+    let left = names
+    const healSome = (at: EntrySource): Promise<void> => {
+      const some = left.slice(0, BATCH_NAMES)
+      left = left.slice(BATCH_NAMES)
+      return this.#healNames(some, at)
+    }
+    const copySome = async (at: EntrySource): Promise<void> => {
+      const { tried, copied } = await this.#copy(untried, at)
+      untried = untried.slice(tried)
+      left = left.filter(name => !copied.has(name))
+      // This saves the next lock.
+      if (untried.length === 0) await healSome(at)
+    }
+    let going = true
+    while (going && untried.length > 0)
+      going = await withRoomFor(this.#set, untried.length, () => this.#locked(copySome))
+    while (going && left.length > 0) going = await this.#locked(healSome)
+    return going
+  }
+
+  /** Runs `action` under the directory's lock. Returns false to abort the heal. */
+  async #locked(action: (at: EntrySource) => Promise<void>): Promise<boolean> {
     const taken = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
     if ('ok' in taken) {
       this.#failed ??= lockFailed(taken.errno)
@@ -121,11 +149,24 @@ class EntryHeal {
       const replicas = taken.map(replies => parseReplica(this.#set, replies[0]))
       const missing = this.#obstacle(replicas)
       if (missing !== undefined) this.#failed ??= missing
-      else await this.#healNames(names, this.#sourceOf(replicas))
+      else await action(this.#sourceOf(replicas))
       return missing === undefined
     } finally {
       await this.#locks.release([this.#whole])
     }
+  }
+
+  async #copy(names: readonly string[], at: EntrySource): Promise<CopiedNames> {
+    const { set, ctx, inode: directory } = this.#job
+    const rules = copyRules(this.#job, at)
+    if (rules === undefined) return { tried: names.length, copied: new Set() }
+    const isIntact = (): boolean => this.#job.isIntact
+    const done = await copyWholeFiles(
+      { set, ctx, directory, sinks: at.sinks, isIntact, rules },
+      names,
+    )
+    this.#names?.done([...done.copied])
+    return done
   }
 
   async #healNames(names: readonly string[], at: EntrySource): Promise<void> {

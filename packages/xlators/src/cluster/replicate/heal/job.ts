@@ -4,7 +4,8 @@
  */
 
 import { type Ctx, Errno, type Fd, type Gfid, type Inode, inodeLoc, type Loc } from '@ashlar/core'
-import { type ChildMask, indices } from '@ashlar/formats'
+import { type ChildMask, indices, NO_CHILDREN } from '@ashlar/formats'
+import type { Losses } from '../../shared/child-set.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
@@ -45,6 +46,7 @@ export class HealJob {
   readonly inode: Inode
   /** The bricks that take part: all, or the quorum of a partial heal. */
   readonly members: ChildMask
+  readonly #losses: Losses
 
   /** The job holds a reference to the inode until `end`. */
   constructor(set: ReplicaSet, gfid: Gfid, type = 0, members = set.all) {
@@ -54,9 +56,9 @@ export class HealJob {
     this.domain = set.name
     this.healDomain = `${set.name}:self-heal`
     // A brick can fence this client and take it back while the heal waits for another brick.
-    const { losses } = set
+    this.#losses = set.losses
     const hasLostLocks = (brick: string): boolean =>
-      indices(set.lostSince(losses)).some(index => set.child(index).leaves.includes(brick))
+      indices(set.lostSince(this.#losses)).some(index => set.child(index).leaves.includes(brick))
     this.ctx = { ...HEAL_CTX, lkOwner: set.nextOwner(), hasLostLocks }
     this.inode = inodes.ref(inodes.link(inodes.create(), { gfid, type }))
   }
@@ -67,6 +69,11 @@ export class HealJob {
 
   get isPartial(): boolean {
     return this.members !== this.set.all
+  }
+
+  /** No brick has dropped this client's locks since the job began. */
+  get isIntact(): boolean {
+    return this.set.lostSince(this.#losses) === NO_CHILDREN
   }
 
   get loc(): Loc {

@@ -1,0 +1,204 @@
+/** Heals that copy small files in batches, on the real bricks and under faults. */
+
+import { BATCH_FILE_BYTES_MAX, Errno, ROOT_CTX, ROOT_GFID, SetAttr, SpecialPid } from '@ashlar/core'
+import { batchProgram, fopProgram } from '@ashlar/wire'
+import { expect, it } from 'vitest'
+import { sized } from '../long-run.ts'
+import { errnoOf, good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan } from './plan.ts'
+import { differences, heldLocks, treeOf } from './stored.ts'
+
+const SHAPES = ['replica-3', 'arbiter', 'dispersed']
+const FILES = 6
+const { MKNOD } = fopProgram.procedures
+const { WRITE, RELEASE } = batchProgram.procedures
+
+/** The program and procedure of each RPC record. */
+function* callsIn(bytes) {
+  for (let at = 0; at + 28 <= bytes.length; at += 4 + (bytes.readUInt32BE(at) & 0x7fff_ffff))
+    yield [bytes.readUInt32BE(at + 16), bytes.readUInt32BE(at + 24)]
+}
+
+async function started(shape, wishes = {}) {
+  const plan = { ...makePlan(1, { shape }), clients: 1, volumeOptions: {}, options: {}, ...wishes }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const sent = { mknods: 0, batches: 0 }
+  const watchers = []
+  cluster.network.filter = (_from, _to, bytes) => {
+    for (const [program, procedure] of callsIn(bytes)) {
+      if (program === fopProgram.number && procedure === MKNOD.num) sent.mknods++
+      if (program !== batchProgram.number) continue
+      if (procedure === WRITE.num) sent.batches++
+      for (const watcher of watchers) watcher(procedure)
+    }
+    return true
+  }
+  /** Calls `action` once, when the healer sends this call. */
+  const at = (row, action) => {
+    let isDone = false
+    watchers.push(procedure => {
+      if (isDone || procedure !== row.num) return
+      isDone = true
+      action()
+    })
+  }
+  return { rig, cluster, volume: rig.client(0).volume, sent, at }
+}
+
+const contentOf = n => `${n}`.repeat(n * 700)
+
+async function fill(rig, volume) {
+  good(await rig.finish(volume.mkdir('/d')))
+  for (let n = 0; n < FILES; n++) await rig.finish(volume.write(`/d/f${n}`, contentOf(n)))
+  await rig.pass(10_000)
+}
+
+async function expectHealed(rig) {
+  await rig.pass(30_000)
+  expect(differences(rig.cluster)).toEqual([])
+  expect(heldLocks(rig.cluster)).toEqual([])
+}
+
+it.each([
+  ['replica-3', 0],
+  ['arbiter', 1],
+  ['arbiter', 2],
+  ['dispersed', 0],
+])('refills a brick of %s (index %d) with one batch', async (shape, victim) => {
+  const { rig, cluster, volume, sent } = await started(shape)
+  await fill(rig, volume)
+  const owner = { uid: 7, gid: 8, mode: 0o104750 }
+  good(await rig.finish(volume.setattr('/d/f1', SetAttr.UID | SetAttr.GID, owner)))
+  good(await rig.finish(volume.setattr('/d/f1', SetAttr.MODE, owner)))
+  good(await rig.finish(volume.setxattr('/d/f2', { 'user.a': Buffer.from('b') })))
+  await rig.pass(10_000)
+  await rig.finish(cluster.replaceBrick(victim))
+  await expectHealed(rig)
+  expect(sent).toEqual({ mknods: 0, batches: 1 })
+})
+
+it.each(SHAPES)('copies the files of an outage on %s, and clears their blame', async shape => {
+  const { rig, cluster, volume, sent } = await started(shape)
+  cluster.stopBrick(1, false)
+  await rig.pass(1000)
+  await fill(rig, volume)
+  await cluster.startBrick(1)
+  await expectHealed(rig)
+  expect(sent).toEqual({ mknods: 0, batches: 1 })
+})
+
+it.each(['replica-3', 'dispersed'])(
+  'leaves links, renames and large files on %s to the ordinary heal',
+  async shape => {
+    const { rig, cluster, volume, sent } = await started(shape)
+    await fill(rig, volume)
+    cluster.stopBrick(1, false)
+    await rig.pass(1000)
+    good(await rig.finish(volume.rename('/d/f1', '/d/renamed')))
+    await rig.finish(volume.write('/d/large', 'x'.repeat(5 * BATCH_FILE_BYTES_MAX)))
+    await rig.finish(volume.write('/d/linked', 'y'))
+    good(await rig.finish(volume.link('/d/linked', '/second')))
+    await rig.pass(10_000)
+    await cluster.startBrick(1)
+    await expectHealed(rig)
+    expect(sent.mknods).toBeGreaterThanOrEqual(2)
+  },
+)
+
+const POWER_CUTS = SHAPES.flatMap(shape => ['xfs', 'ext4', 'btrfs'].map(type => [shape, type]))
+
+/** Cuts the new brick's power at one system call. Returns false if the batch had ended by then. */
+async function cutPower(shape, fileSystem, calls) {
+  const { rig, cluster, volume, at } = await started(shape, { fileSystem })
+  await fill(rig, volume)
+  const brick = cluster.brick(0)
+  at(WRITE, () =>
+    brick.disk.trap(calls, () => {
+      // Any other program's fsync can commit the entries and gfids, without the data.
+      const { files } = brick.disk
+      files.sync(treeOf(brick).get('/d'), files.serial, false)
+      cluster.stopBrick(brick, true)
+    }),
+  )
+  at(RELEASE, () => brick.disk.clearTrap())
+  await rig.finish(cluster.replaceBrick(0))
+  await rig.pass(15_000)
+  const isCut = brick.process === undefined
+  if (isCut) await cluster.startBrick(0)
+  await expectHealed(rig)
+  return isCut
+}
+
+it.each(sized([POWER_CUTS[0], POWER_CUTS.at(-1)], POWER_CUTS))(
+  'resumes on %s and %s after the new brick has lost power in a batch',
+  async (shape, fileSystem) => {
+    let cuts = 0
+    while (await cutPower(shape, fileSystem, cuts * sized(29, 7))) cuts++
+    expect(cuts).toBeGreaterThan(sized(1, FILES))
+  },
+  120_000,
+)
+
+it.each(SHAPES)('keeps a write that a client sends during the batch on %s', async shape => {
+  const { rig, cluster, volume, at } = await started(shape)
+  await fill(rig, volume)
+  const fd = await rig.finish(volume.open('/d/f3'))
+  const written = new Promise(resolve => at(WRITE, () => resolve(volume.writeFd(fd, 'new'))))
+  await rig.finish(cluster.replaceBrick(0))
+  await rig.pass(15_000)
+  good(await written)
+  await expectHealed(rig)
+  cluster.stopBrick(1, false)
+  expect(await rig.finish(volume.read('/d/f3'))).toBe(`new${contentOf(3).slice(3)}`)
+})
+
+it('holds a request for a file that a crash would still remove', async () => {
+  const { rig, cluster, volume, at } = await started('replica-3')
+  await fill(rig, volume)
+  const brick = cluster.brick(0)
+  const { gfid } = await rig.finish(volume.stat('/d/f3'))
+  at(WRITE, () => (brick.disk.troubles.slowMs = 200))
+  await rig.finish(cluster.replaceBrick(0))
+  await cluster.timeline.run(cluster.timeline.now + 30_000, () => treeOf(brick).has('/d/f3'))
+  const { graph } = rig.client(0).process
+  const inode = graph.inodes.obtain(gfid)
+  const loc = { gfid, inode, name: '', pargfid: ROOT_GFID, parent: undefined, path: '' }
+  good(await rig.finish(graph.xlator(cluster.childName(0)).stat(ROOT_CTX, { loc })))
+  cluster.stopBrick(brick, true)
+  await cluster.startBrick(0)
+  expect(treeOf(brick).get('/d/f3')?.content.cached.bytes().toString()).toBe(contentOf(3))
+})
+
+it.each(['replica-3', 'dispersed'])(
+  'removes the files on %s that the disk has failed to sync',
+  async shape => {
+    const { rig, cluster, volume } = await started(shape)
+    await fill(rig, volume)
+    const brick = cluster.brick(0)
+    await rig.finish(cluster.replaceBrick(0))
+    await cluster.timeline.run(cluster.timeline.now + 30_000, () => treeOf(brick).has('/d/f3'))
+    brick.disk.troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+    await rig.pass(500)
+    expect(treeOf(brick).has('/d/f3')).toBe(false)
+    brick.disk.troubles.errors = undefined
+    await rig.pass(90_000)
+    await expectHealed(rig)
+  },
+)
+
+it('rejects a batch that does not come from self-heal, or is too large', async () => {
+  const { rig, cluster } = await started('replica-3')
+  const { batches } = cluster.healer.process.graph.xlator(cluster.childName(0))
+  const healer = { ...ROOT_CTX, pid: SpecialPid.SELF_HEALD }
+  const read = { directory: ROOT_GFID, domain: 'd', sizeMax: 0, withContent: false }
+  const errnoFor = async (ctx, names) =>
+    errnoOf(await rig.finish(batches.read(ctx, { ...read, names })))
+  expect(await errnoFor({ ...healer, uid: 1000 }, ['f'])).toBe(Errno.EPERM)
+  expect(await errnoFor({ ...ROOT_CTX, pid: SpecialPid.DEFRAG }, ['f'])).toBe(Errno.EPERM)
+  expect(await errnoFor(healer, Array(257).fill('f'))).toBe(Errno.E2BIG)
+  const names = ['..', 'a/b', '.glusterfs', 'x'.repeat(300), '']
+  const reply = good(await rig.finish(batches.read(healer, { ...read, names })))
+  expect(reply.files).toEqual(names.map(() => undefined))
+})
