@@ -76,6 +76,7 @@ export const LONG_COSTS = {
   'e2e/protect.long.test.ts': 70,
   'e2e/protection.long.test.ts': 100,
   'e2e/provisioning.long.test.ts': 80,
+  'e2e/refill.long.test.ts': 70,
   'e2e/rebalance.long.test.ts': {
     'shrinks a (distributed|replicated)': 140,
     'shrinks a (dispersed|striped)': 150,

@@ -4,6 +4,7 @@
 
 import * as z from 'zod'
 import { tagged } from './operation.ts'
+import { refillProgress } from './refill.ts'
 import { volumeView } from './volume.ts'
 
 /** The state of an entry in the heal index. */
@@ -34,6 +35,8 @@ export const brickHeal = z.object({
   /** `Connected`, or why the index could not be read. */
   status: z.string(),
   entries: z.array(healEntry),
+  /** Present while self-heal refills this brick. */
+  refill: refillProgress.optional(),
 })
 export type BrickHealView = z.infer<typeof brickHeal>
 

@@ -7,6 +7,7 @@ import * as z from 'zod'
 import { API_LIMITS } from './access.ts'
 import { health, healthState } from './health.ts'
 import { tagged } from './operation.ts'
+import { refillProgress } from './refill.ts'
 import { volumeStatus } from './volume.ts'
 
 /** The nine volume types. An arbiter volume is a replicate type with an `arbiterCount` of 1. */
@@ -52,6 +53,8 @@ export const inventoryBrick = z.object({
   capacity: capacity.nullable(),
   /** Entries in its heal index, counted up to 10,000; null if unknown or without redundancy. */
   pendingHeals: z.number().int().nullable(),
+  /** Present while self-heal refills it. */
+  refill: refillProgress.optional(),
   health,
 })
 export type InventoryBrick = z.infer<typeof inventoryBrick>

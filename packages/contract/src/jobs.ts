@@ -79,9 +79,19 @@ export type JobView = z.infer<typeof jobView>
 export const snapshotJobKind = z.enum(['snapshot', 'restore', 'clone', 'snapshot-heal'])
 export type SnapshotJobKind = z.infer<typeof snapshotJobKind>
 
-/** A job as `/v1/jobs` lists it. `provision` creates a volume by size, and `grow` enlarges one. */
+/**
+ * A job as `/v1/jobs` lists it. `provision` creates a volume by size, and `grow` enlarges one.
+ * `refill` is the heal of a brick that has joined its set empty.
+ */
 export const poolJob = jobView.extend({
-  kind: z.enum([...jobKind.options, 'provision', 'grow', 'failback', ...snapshotJobKind.options]),
+  kind: z.enum([
+    ...jobKind.options,
+    'provision',
+    'grow',
+    'failback',
+    'refill',
+    ...snapshotJobKind.options,
+  ]),
   /** The name of the snapshot that the job creates, reads or heals. */
   snapshot: z.string().optional(),
   volumeId: z.string(),
@@ -103,7 +113,7 @@ export const JOB_OPERATIONS = tagged('jobs', {
     method: 'GET',
     path: '/v1/jobs',
     summary:
-      'The latest data movement, check and snapshot jobs of each volume, and the last 100 provisioning jobs.',
+      'The latest data movement, refill, check and snapshot jobs of each volume, and the last 100 provisioning jobs.',
     access: 'read-only',
     reply: z.array(poolJob),
   },

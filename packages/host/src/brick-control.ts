@@ -13,7 +13,7 @@ type Handlers = ProcessControl &
   Pick<XlatorControls['features/bitrot-stub'], 'bitrot'> &
   Pick<XlatorControls['features/quota'], 'quota-report' | 'quota-totals' | 'quota-locate'> &
   Pick<XlatorControls['protocol/server'], 'dropouts' | 'activity'> &
-  Pick<XlatorControls['storage/posix'], 'move' | 'snapshot'>
+  Pick<XlatorControls['storage/posix'], 'move' | 'snapshot' | 'refill-tally' | 'refill-census'>
 type ArgumentsOf<H> = H extends (request: infer A) => unknown ? A : never
 
 export type ControlKind = keyof Handlers
@@ -42,6 +42,8 @@ export const CONTROL_TARGETS: Readonly<Record<ControlKind, keyof XlatorControls 
   activity: 'protocol/server',
   move: 'storage/posix',
   snapshot: 'storage/posix',
+  'refill-tally': 'storage/posix',
+  'refill-census': 'storage/posix',
   bitrot: 'features/bitrot-stub',
 }
 

@@ -46,6 +46,7 @@ export const STATE_ENTRIES: Readonly<Record<string, Fates>> = {
   // These two markers last until their operation is complete.
   restoring: { ...DROPPED, restore: 'kept', clone: 'kept' },
   'incoming.json': { ...DROPPED, move: 'kept' },
+  'refill.json': DROPPED,
   journal: DROPPED,
   history: DROPPED,
   running: DROPPED,

@@ -2,14 +2,17 @@
  * Pending heals, crawl statistics and resolved split-brains as text, as GlusterFS prints them.
  */
 
-import type {
-  BrickCrawlsView,
-  BrickHealView,
-  HealCountView,
-  HealEntryView,
-  ResolvedFileView,
-  SplitBrainRequest,
+import {
+  type BrickCrawlsView,
+  type BrickHealView,
+  type HealCountView,
+  type HealEntryView,
+  type RefillProgress,
+  type ResolvedFileView,
+  sizeText,
+  type SplitBrainRequest,
 } from '@ashlar/contract'
+import { clock } from '../jobs/text.ts'
 
 /** All entries, only the counts, or only the entries in split-brain. */
 export type HealInfoForm = 'all' | 'summary' | 'split-brain'
@@ -51,6 +54,7 @@ function brickLines(brick: Brick, form: HealInfoForm): string[] {
       `Number of entries in heal pending: ${count(states.pending)}`,
       `Number of entries in split-brain: ${count(states['split-brain'])}`,
       `Number of entries possibly healing: ${count(states.healing)}`,
+      ...(brick.refill === undefined ? [] : refillLines(brick.refill)),
     ]
   }
   const label = form === 'split-brain' ? 'Number of entries in split-brain' : 'Number of entries'
@@ -59,6 +63,19 @@ function brickLines(brick: Brick, form: HealInfoForm): string[] {
     ...shown.map(entry => `${entryName(entry)}${form === 'split-brain' ? '' : MARKS[entry.state]}`),
     status,
     `${label}: ${count(shown.length)}`,
+  ]
+}
+
+function refillLines(refill: RefillProgress): string[] {
+  const { filesLeft, filesPerSecond, secondsLeft } = refill
+  const amount = (files: number | null, bytes: number | null): string =>
+    files === null ? 'unknown' : `${files} files, ${sizeText(bytes)}`
+  const rate = amount(filesPerSecond, refill.bytesPerSecond)
+  return [
+    `Refill done: ${amount(refill.files, refill.bytes)}`,
+    `Refill remaining: ${amount(filesLeft, refill.bytesLeft)}`,
+    `Refill rate: ${rate}${filesPerSecond === null ? '' : ' a second'}`,
+    `Refill time left: ${secondsLeft === null ? 'unknown' : clock(secondsLeft)}`,
   ]
 }
 

@@ -2,7 +2,7 @@
  * `volume heal V info …` as XML. Unlike in other documents, the result follows the body.
  */
 
-import type { BrickHealView } from '@ashlar/contract'
+import type { BrickHealView, RefillProgress } from '@ashlar/contract'
 import { cliDocument, element, resultElements, type XmlElement } from '../xml.ts'
 import { entryName, type HealInfoForm, shownEntries, stateCounts } from './heal-text.ts'
 
@@ -55,5 +55,14 @@ function summaryElements(brick: BrickHealView): XmlElement[] {
     element('numberOfEntriesInHealPending', counts.pending),
     element('numberOfEntriesInSplitBrain', counts['split-brain']),
     element('numberOfEntriesPossiblyHealing', counts.healing),
+    ...(brick.refill === undefined ? [] : [refillElement(brick.refill)]),
   ]
+}
+
+/** A value that is unknown has no element. */
+function refillElement({ id, stalled, ...figures }: RefillProgress): XmlElement {
+  const known = Object.entries(figures).flatMap(([name, value]) =>
+    value === null ? [] : [element(name, value)],
+  )
+  return element('refill', [element('id', id), ...known, element('stalled', Number(stalled))])
 }

@@ -27,6 +27,9 @@ import { protectionFeature } from '../features/protection/index.ts'
 import { provisioningFeature } from '../features/provisioning/index.ts'
 import { quotaFeature } from '../features/quota/index.ts'
 import { rebalanceFeature } from '../features/rebalance/index.ts'
+import { refillFeature } from '../features/refill/index.ts'
+import { listRefills } from '../features/refill/listing.ts'
+import { RefillMonitor } from '../features/refill/monitor.ts'
 import { reportFeature } from '../features/report/index.ts'
 import { retentionFeature } from '../features/retention/index.ts'
 import { CommandContext } from '../features/shared/command-context.ts'
@@ -47,6 +50,7 @@ export function createFeatures(
   const healer = new HealService(context)
   const events = new EventService(context)
   const inventory = new Inventory(context)
+  const refills = new RefillMonitor(context, inventory)
   const snapshots = snapshotsFeature(context, occurrences => events.journal.record(occurrences))
   return [
     serverFeature(context, local),
@@ -60,7 +64,8 @@ export function createFeatures(
     optionsFeature(context),
     retentionFeature(context),
     snapshotServiceFeature(context),
-    healFeature(context, healer),
+    healFeature(context, healer, servers => listRefills(context, servers)),
+    refillFeature(context, refills),
     failoverFeature(context, occurrences => events.journal.record(occurrences)),
     integrityFeature(context, occurrences => events.journal.record(occurrences)),
     maintenanceFeature(context, healer),
@@ -80,7 +85,10 @@ export function createFeatures(
     sharesFeature(context, occurrences => events.journal.record(occurrences)),
     diagnosticsFeature(context),
     eventsFeature(context, events, onAlarm),
-    inventoryFeature(inventory, new Surveyor(context, healer, snapshots.holds)),
+    inventoryFeature(
+      inventory,
+      new Surveyor(context, healer, snapshots.holds, path => refills.running(path)),
+    ),
     alertsFeature(context, inventory, events.journal),
     protectionFeature(context, inventory, occurrences => events.journal.record(occurrences)),
     reportFeature(context, inventory, events.journal),

@@ -6,7 +6,7 @@ import { CirclePause, HeartPulse } from 'lucide-react'
 import { useMemo } from 'react'
 import { call } from '../../api/client.ts'
 import { useHealInfo } from '../../api/queries.ts'
-import { formatDuration } from '../../format.ts'
+import { count, formatBytes, formatDuration } from '../../format.ts'
 import { placeName } from '../../places.ts'
 import { ChangeButton } from '../../ui/change-button.tsx'
 import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
@@ -16,6 +16,7 @@ import { Loaded } from '../../ui/loaded.tsx'
 import { Notice } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
+import { describeRefill } from '../jobs/job-progress.ts'
 import { healObstacle } from './heal-obstacle.ts'
 import { type PendingFile, pendingFiles } from './pending-files.ts'
 import { ResolveDialog } from './resolve-dialog.tsx'
@@ -63,9 +64,25 @@ function StartedHealPanel({ volume }: { volume: InventoryVolume }) {
           {obstacle} A brick that is down is healed when it returns.
         </Notice>
       )}
+      <Refills volume={volume} />
       <Loaded query={info}>{data => <Files volume={volume} info={data} />}</Loaded>
     </Panel>
   )
+}
+
+function Refills({ volume }: { volume: InventoryVolume }) {
+  return volume.sets
+    .flatMap(set => set.bricks)
+    .map(
+      ({ id, name, refill }) =>
+        refill !== undefined && (
+          <Notice key={id} tone={refill.stalled ? 'warning' : 'info'} mx="lg" mb="sm">
+            {name} is being refilled: {describeRefill({ ...refill, state: 'running' })}
+            {refill.filesPerSecond !== null &&
+              ` · ${count(refill.filesPerSecond, 'file')} and ${formatBytes(refill.bytesPerSecond ?? 0)} a second`}
+          </Notice>
+        ),
+    )
 }
 
 function Files({ volume, info }: { volume: InventoryVolume; info: HealInfoView }) {

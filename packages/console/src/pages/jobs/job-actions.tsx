@@ -50,6 +50,8 @@ function stepsOf({ kind, volume: name, bricks, replacement }: PoolJob): Steps {
 export function JobActions({ job }: { job: PoolJob }) {
   // The commands of its session stop and resume it.
   if (job.kind === 'failback') return null
+  // Self-heal does it, and has no steps to choose.
+  if (job.kind === 'refill') return null
   const { pause, resume, commit, abort } = stepsOf(job)
   const { state, bricks } = job
   return (

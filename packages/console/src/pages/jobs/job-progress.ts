@@ -26,6 +26,21 @@ export function describeProgress(job: JobProgress): string {
     .join(' · ')
 }
 
+export function describeRefill(
+  job: Omit<JobProgress, 'scanned' | 'failures' | 'skipped' | 'problems'>,
+): string {
+  const { state, files, bytes, filesLeft, bytesLeft, seconds, secondsLeft } = job
+  const done = `${count(files, 'file')} copied (${formatBytes(bytes)}) in ${formatDuration(seconds)}`
+  if (state !== 'running') return done
+  return [
+    done,
+    filesLeft !== null && `${count(filesLeft, 'file')} to go (${formatBytes(bytesLeft ?? 0)})`,
+    secondsLeft === null ? 'time left unknown' : `about ${formatDuration(secondsLeft)} left`,
+  ]
+    .filter(Boolean)
+    .join(' · ')
+}
+
 export function describeCheck(job: JobProgress): string {
   const { state, files, scanned, failures, seconds, secondsLeft } = job
   return [

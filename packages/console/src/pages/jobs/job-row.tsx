@@ -6,7 +6,7 @@ import { count, formatTime } from '../../format.ts'
 import { Status, type Tone } from '../../ui/status.tsx'
 import { VolumeLink } from '../../ui/volume-link.tsx'
 import { JobActions } from './job-actions.tsx'
-import { describeCheck, describeCopy, describeProgress, percentDone } from './job-progress.ts'
+import { describeCheck, describeCopy, describeProgress, describeRefill, percentDone } from './job-progress.ts'
 
 const PROBLEMS_SHOWN_MAX = 100
 
@@ -15,6 +15,7 @@ const KINDS: Readonly<Record<PoolJob['kind'], string>> = {
   'fix-layout': 'Fix layout',
   'remove-brick': 'Drain bricks',
   'replace-brick': 'Move a brick',
+  refill: 'Refill a brick',
   failback: 'Failback',
   'pool-restart': 'Restart of the pool',
   check: 'Check',
@@ -50,7 +51,9 @@ export function JobRow({ job }: { job: PoolJob }) {
   const describe =
     job.kind === 'check'
       ? describeCheck
-      : job.snapshot === undefined
+      : job.kind === 'refill'
+        ? describeRefill
+        : job.snapshot === undefined
         ? describeProgress
         : describeCopy
   const details = [

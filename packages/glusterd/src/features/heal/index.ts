@@ -1,8 +1,8 @@
 /** Self-heal: the daemon, and `volume heal`. */
 
-import { ManagementError } from '@ashlar/contract'
+import { type HealInfoView, ManagementError, type RefillProgress } from '@ashlar/contract'
 import { HealOperation } from '@ashlar/host'
-import { setWidth } from '../../model/volume/volume.ts'
+import { type Brick, serversOf, setWidth } from '../../model/volume/volume.ts'
 import { handle, type ReplyOf, type RequestOf } from '../../pool/transport/procedure.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
@@ -15,11 +15,34 @@ import { HealService } from './service.ts'
 /** The daemon replies as soon as a sweep has begun. */
 const SWEEP_START_MS_MAX = 5_000
 
-export function healFeature(context: CommandContext, healer: HealService): Feature {
+/** The refills that some servers report. */
+type Refills = (
+  servers: readonly string[],
+) => Promise<readonly { brick: Brick; progress: RefillProgress; hasEnded: boolean }[]>
+
+export function healFeature(
+  context: CommandContext,
+  healer: HealService,
+  refillsOn: Refills,
+): Feature {
   const commands = new HealCommands(context, healer)
+
+  async function withRefills(info: HealInfoView): Promise<HealInfoView> {
+    if (info.bricks.every(({ entries }) => entries.length === 0)) return info
+    const refills = await refillsOn(serversOf(context.find(info.volume).bricks))
+    const bricks = info.bricks.map(view => {
+      const refill = refills.find(
+        ({ brick }) => brick.peer === view.peer && brick.path === view.path,
+      )
+      return refill?.hasEnded === false ? { ...view, refill: refill.progress } : view
+    })
+    return { ...info, bricks }
+  }
+
   return {
     routes: {
-      getHealInfo: ({ name, query }) => commands.info(name, query.paths === 'yes', query.only),
+      getHealInfo: async ({ name, query }) =>
+        withRefills(await commands.info(name, query.paths === 'yes', query.only)),
       getHealCounts: ({ name, query }) => commands.counts(name, query.brick),
       getHealStatistics: ({ name }) => commands.statistics(name),
       startHeal: async ({ name, body }) => {

@@ -1,6 +1,6 @@
 /** The pool procedure behind the inventory. */
 
-import { capacity, healthProblem, problemCode } from '@ashlar/contract'
+import { capacity, healthProblem, problemCode, refillProgress } from '@ashlar/contract'
 import * as z from 'zod'
 import { procedure } from '../../pool/transport/procedure.ts'
 
@@ -24,6 +24,7 @@ const brickReport = z.object({
   splitBrains: z.number().int(),
   /** It runs, but does not reply. Absent in the report of an earlier release. */
   hung: z.boolean().optional(),
+  refill: refillProgress.optional(),
   /** Why it has stopped itself. */
   diskFailure: z.object({ disk: z.string(), error: z.string() }).optional(),
 })

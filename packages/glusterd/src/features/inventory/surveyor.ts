@@ -39,6 +39,7 @@ export class Surveyor {
   readonly #context: CommandContext
   readonly #healer: HealService
   readonly #snapshotHolds: (disks: Disks) => ServerReport['snapshotHolds']
+  readonly #refillOf: (path: string) => BrickReport['refill']
   readonly #measured: Latest<Measurement>
   readonly #marks = new MarkCheck()
   /** glusterd reads the file only at its start. */
@@ -49,7 +50,9 @@ export class Surveyor {
     context: CommandContext,
     healer: HealService,
     snapshotHolds: (disks: Disks) => ServerReport['snapshotHolds'],
+    refillOf: (path: string) => BrickReport['refill'] = () => undefined,
   ) {
+    this.#refillOf = refillOf
     this.#context = context
     this.#healer = healer
     this.#snapshotHolds = snapshotHolds
@@ -75,6 +78,7 @@ export class Surveyor {
         pid: online || hung ? (pid ?? null) : null,
         port: online ? port : null,
         startFailure: online ? undefined : supervisor.startFailure(volume.name, brick.path),
+        refill: this.#refillOf(brick.path),
       }
       return [brick.path, { ...process, ...(measured?.heals.get(brick.path) ?? NO_HEALS) }]
     }

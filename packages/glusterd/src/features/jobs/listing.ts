@@ -9,7 +9,7 @@ import type { Journal } from '../events/journal.ts'
 import { brickId } from '../inventory/brick-id.ts'
 import { PROVISIONED, type ProvisioningJob } from '../inventory/storage-records.ts'
 import type { CommandContext } from '../shared/command-context.ts'
-import { startOfJob } from '../shared/job-id.ts'
+import { startOfJob } from '../../system/job-id.ts'
 import { collectProgress } from '../shared/jobs.ts'
 
 /** The jobs of each volume, then the finished provisioning jobs, newest first. */

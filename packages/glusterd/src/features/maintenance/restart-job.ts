@@ -12,7 +12,7 @@ import {
 } from '../../model/definition/definition.ts'
 import type { Job } from '../../model/definition/job.ts'
 import { CommandContext } from '../shared/command-context.ts'
-import { newJobId } from '../shared/job-id.ts'
+import { newJobId } from '../../system/job-id.ts'
 import { collectProgress } from '../shared/jobs.ts'
 
 export interface RestartResult {

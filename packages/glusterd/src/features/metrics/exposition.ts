@@ -126,7 +126,14 @@ function addBricks(registry: Registry, volumes: readonly InventoryVolume[]): voi
   add(
     registry,
     labelled(({ host }) => ({ host })),
-    [['gluster_volume_heal_count', "Entries in a brick's heal index.", b => b.pendingHeals]],
+    [
+      ['gluster_volume_heal_count', "Entries in a brick's heal index.", b => b.pendingHeals],
+      ['ashlar_brick_refill_files', 'Files that a refill has copied.', b => b.refill?.files],
+      ['ashlar_brick_refill_bytes', 'Bytes that a refill has copied.', b => b.refill?.bytes],
+      ['ashlar_brick_refill_left_files', 'Files left to copy.', b => b.refill?.filesLeft],
+      ['ashlar_brick_refill_left_bytes', 'Bytes left to copy.', b => b.refill?.bytesLeft],
+      ['ashlar_brick_refill_left_seconds', 'Estimated time left.', b => b.refill?.secondsLeft],
+    ],
   )
 }
 

@@ -10,7 +10,7 @@ import {
   type Volume,
 } from '../../model/volume/volume.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
-import { newJobId } from '../shared/job-id.ts'
+import { newJobId } from '../../system/job-id.ts'
 
 /** The values that layouts have on a new volume and after a directory heal. */
 const RESERVED_COMMIT_HASH_MAX = 1

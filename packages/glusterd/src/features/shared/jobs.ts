@@ -18,7 +18,7 @@ import type { Job } from '../../model/definition/job.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
 import type { CommandContext } from './command-context.ts'
-import { startOfJob } from './job-id.ts'
+import { startOfJob } from '../../system/job-id.ts'
 import type { Activity } from './job-kind.ts'
 import { JOB_PROGRESS } from './procedures.ts'
 

@@ -33,7 +33,7 @@ import {
 } from '../../model/volume/volume.ts'
 import { isOfEarlierRelease } from '../../pool/transport/procedure.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
-import { newJobId } from '../shared/job-id.ts'
+import { newJobId } from '../../system/job-id.ts'
 import { assessDamage } from './damage.ts'
 import type { SnapshotJobs } from './jobs.ts'
 import { findReady, type Found } from './lookup.ts'

@@ -3,9 +3,10 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Env } from '@ashlar/core'
-import { markForEmptyBricks } from '@ashlar/brick'
+import { beginRefill, markForEmptyBricks } from '@ashlar/brick'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { createHandles } from '../../system/brick-directory.ts'
+import { newJobId } from '../../system/job-id.ts'
 import { hasId } from './place.ts'
 
 /**
@@ -24,6 +25,7 @@ export async function markIfEmpty(
   if (setWidth(volume) === 1 || existsSync(join(path, evidence)) || !hasId(brick, volume.id)) return
   if (!joins) env.log.warning('a brick has lost its contents, and is healed from its set', { path })
   createHandles({ host, path })
+  beginRefill(path, newJobId(env))
   await markForEmptyBricks(
     env,
     path,
