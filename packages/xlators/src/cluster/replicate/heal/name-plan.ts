@@ -117,7 +117,7 @@ function quorumOf(set: ReplicaSet, replicas: Replicas, holders: ChildMask): Chil
 function latestFile(set: ReplicaSet, replicas: Replicas, holders: ChildMask): number | undefined {
   if (set.quorum === 0 || !set.hasQuorum(holders)) return undefined
   const candidates = indices(holders & set.dataBricks)
-  if (!candidates.every(index => statOf(replicas, index).isRegular)) return undefined
+  if (candidates.some(index => statOf(replicas, index).isDirectory)) return undefined
   const files = candidates.filter(index => !hasLinktoMode(statOf(replicas, index)))
   const changed = (index: number): bigint => ctimeOf(statOf(replicas, index))
   return (files.length > 0 ? files : candidates).toSorted((one, other) =>

@@ -11,6 +11,7 @@ import {
   offlineNetwork,
   parseVolfile,
   S_IFDIR,
+  S_IFLNK,
   S_IFREG,
   silentLog,
   systemClock,
@@ -426,6 +427,11 @@ describe('planName', () => {
     Object.assign((linkto[2] as { stat: Iatt }).stat, { mode: S_IFREG | 0o1000 })
     expect(planName(strict, unaccused, linkto)).toEqual([
       { kind: 'replace', on: 0, from: 1 },
+      { kind: 'replace', on: 2, from: 1 },
+    ])
+    const links = replicas('absent', { type: S_IFLNK, ctime: 5 }, { type: S_IFLNK, gfid: 'g' })
+    expect(planName(strict, { ...unaccused, sources: 0b110 }, links)).toEqual([
+      { kind: 'create', on: 0, from: 1 },
       { kind: 'replace', on: 2, from: 1 },
     ])
     const split = { kind: 'failed', splitBrain: true }
