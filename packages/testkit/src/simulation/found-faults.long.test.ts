@@ -11,9 +11,11 @@ import {
   gfidText,
   Iatt,
   inodeLoc,
+  LINKTO_KEY,
   OpenFlag,
   S_IFDIR,
   SetAttr,
+  Xattrop,
 } from '@ashlar/core'
 import { AT_FDCWD, lsetxattr, unlinkat, writeFileSync } from '@ashlar/sys/model'
 import { expect, it } from 'vitest'
@@ -436,4 +438,77 @@ it('reports a file as deleted whose last descriptors are closed during a change 
     fds[1].unref()
     expect([0, Errno.ESTALE]).toContain(errnoOf(await rig.finish(changed)))
   }
+})
+
+it("caches no other file's attributes from a rename whose source was replaced", async () => {
+  const { rig, one, other } = await twoClients('replica-3', { volumeOptions: {} })
+  await rig.finish(one.write('/f', 'old'))
+  const places = await rig.finish(Promise.all([one.present('/f'), one.present('/g')]))
+  good(await rig.finish(other.rename('/f', '/h')))
+  await rig.finish(other.write('/f', 'longer'))
+  good(await rig.finish(one.rename(...places)))
+  const loc = inodeLoc(places[0].inode)
+  expect(good(await rig.finish(one.top.stat(one.ctx, { loc }))).stat.size).toBe(3)
+})
+
+it('heals a file whose index entry a full disk has refused', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  await rig.pass(3000)
+  const dict = new Dict().setBytes(
+    'trusted.afr.gv0-client-2',
+    Buffer.from('000000010000000000000000', 'hex'),
+  )
+  const { troubles } = cluster.brick(0).disk
+  lsetxattr(`${cluster.brick(0).path}/f`, 'trusted.afr.gv0-client-2', Buffer.alloc(12))
+  troubles.full = true
+  const blame = { loc: inodeLoc(fd.inode), op: Xattrop.ADD_ARRAY, dict }
+  good(await rig.finish(one.graph.xlator('gv0-client-0').xattrop(one.ctx, blame)))
+  await rig.pass(7000)
+  troubles.full = false
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('finds no entry in a removed directory that a stale replica still has', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  good(await rig.finish(one.mkdir('/d')))
+  await rig.finish(one.write('/d/f', 'old'))
+  const loc = await rig.finish(one.free('/d/f'))
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(2, false)
+  good(await rig.finish(other.unlink('/d/f')))
+  good(await rig.finish(other.rmdir('/d')))
+  await cluster.startBrick(2)
+  await rig.pass(5000)
+  expect(errnoOf(await rig.finish(one.top.lookup(one.ctx, { loc })))).toBe(Errno.ESTALE)
+})
+
+it('hides the marks of an open file that was deleted during its migration', async () => {
+  const { rig, cluster, one } = await twoClients('distribute')
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  const index = cluster.bricks.findIndex(each => rootOf(each).entries.has('f'))
+  const file = rootOf(cluster.brick(index)).child('f')
+  good(await rig.finish(one.unlink('/f')))
+  file.xattrs.set(LINKTO_KEY, Buffer.from(`${cluster.childName(Number(index === 0))}\0`))
+  file.mode |= 0o3000
+  expect(good(await rig.finish(one.top.fstat(one.ctx, { fd }))).stat.mode & 0o7000).toBe(0)
+})
+
+it('keeps a dispersed file whose rename is interrupted while a brick has missed its creation', async () => {
+  const wishes = { setSize: 3, disperse: { redundancy: 1, undoLog: 'sync' } }
+  const { rig, cluster, one, other } = await twoClients('dispersed', wishes)
+  await rig.finish(one.write('/first', 'old'))
+  await rig.pass(3000)
+  cluster.stopBrick(2, false)
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(3000)
+  const [oldloc, newloc] = await rig.finish(Promise.all([one.present('/f'), one.free('/g')]))
+  good(await rig.finish(one.graph.xlator('gv0-client-0').rename(one.ctx, { oldloc, newloc })))
+  await cluster.startBrick(2)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+  expect(await rig.finish(other.read('/f').catch(() => other.read('/g')))).toBe('old')
 })

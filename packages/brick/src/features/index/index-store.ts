@@ -5,6 +5,7 @@
 
 import {
   assert,
+  type Clock,
   type ContextKey,
   Errno,
   type Gfid,
@@ -13,6 +14,7 @@ import {
   type Log,
   parseGfid,
   type Random,
+  type Timer,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Hooks } from '../../services.ts'
@@ -28,6 +30,10 @@ export interface Indexed {
   held: number
 }
 
+/** Entries that a full or failing disk has refused are tried again at this interval, up to this number. */
+const RETRY_MS = 5000
+const REFUSED_MAX = 65_536
+
 export class IndexStore {
   readonly pending: LinkDirectory
   readonly dirty: LinkDirectory
@@ -39,11 +45,16 @@ export class IndexStore {
   readonly #indexed: ContextKey<Indexed>
   readonly #random: Random
   readonly #log: Log
+  readonly #clock: Clock
+  /** The kinds of index that should list each gfid, but do not yet. */
+  readonly #refused = new Map<Gfid, number>()
+  #retry: Timer | undefined
   #pendingCount: number
   #dirtyCount: number
 
   constructor(options: {
     base: string
+    clock: Clock
     random: Random
     log: Log
     indexed: ContextKey<Indexed>
@@ -75,6 +86,7 @@ export class IndexStore {
     this.#indexed = options.indexed
     this.#random = random
     this.#log = options.log
+    this.#clock = options.clock
     this.#pendingCount = count(this.pending.names())
     this.#dirtyCount = count(this.dirty.names())
   }
@@ -100,8 +112,12 @@ export class IndexStore {
 
   /** Adds the inode to the indices of these kinds. */
   add(inode: Inode, kinds: number): void {
-    if ((kinds & Watch.PENDING) !== 0) this.#add(inode, Watch.PENDING, this.pending)
-    if ((kinds & Watch.DIRTY) !== 0) this.#add(inode, Watch.DIRTY, this.dirty)
+    if ((kinds & Watch.PENDING) !== 0) this.#addOrDefer(inode, Watch.PENDING, this.pending)
+    if ((kinds & Watch.DIRTY) !== 0) this.#addOrDefer(inode, Watch.DIRTY, this.dirty)
+  }
+
+  stop(): void {
+    this.#retry?.cancel()
   }
 
   /** Lists a file as dirty. */
@@ -182,6 +198,34 @@ export class IndexStore {
     return 0
   }
 
+  #addOrDefer(inode: Inode, kind: number, directory: LinkDirectory): void {
+    if (this.#add(inode, kind, directory) !== 'refused' || this.#refused.size >= REFUSED_MAX) return
+    this.#refused.set(inode.gfid, (this.#refused.get(inode.gfid) ?? 0) | kind)
+    this.#state(inode).known &= ~kind
+    this.#retry ??= this.#clock.after(RETRY_MS, () => this.#addRefused())
+  }
+
+  /** Stops at the first failure. A heal removes an entry that has become unnecessary. */
+  #addRefused(): void {
+    this.#retry = undefined
+    for (const [gfid, kinds] of this.#refused)
+      for (const kind of [Watch.PENDING, Watch.DIRTY].filter(each => (kinds & each) !== 0)) {
+        const result = (kind === Watch.PENDING ? this.pending : this.dirty).add(gfidText(gfid))
+        if (result < 0) {
+          this.#retry = this.#clock.after(RETRY_MS, () => this.#addRefused())
+          return
+        }
+        if (result === 0) this.#count(kind, 1)
+        this.#unrefuse(gfid, kind)
+      }
+  }
+
+  #unrefuse(gfid: Gfid, kind: number): void {
+    const left = (this.#refused.get(gfid) ?? 0) & ~kind
+    if (left === 0) this.#refused.delete(gfid)
+    else this.#refused.set(gfid, left)
+  }
+
   #add(inode: Inode, kind: number, directory: LinkDirectory): Listed {
     const state = this.#state(inode)
     if ((state.held & kind) !== 0) return 'there'
@@ -203,6 +247,7 @@ export class IndexStore {
   }
 
   #remove(inode: Inode, kind: number, directory: LinkDirectory): void {
+    if (this.#refused.size > 0) this.#unrefuse(inode.gfid, kind)
     const state = this.#state(inode)
     if ((state.known & kind) !== 0 && (state.held & kind) === 0) return
     const result = directory.remove(gfidText(inode.gfid))

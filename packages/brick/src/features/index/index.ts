@@ -120,6 +120,7 @@ class Index implements Xlator {
     this.#child = self.child
     const { random, log } = self.env
     this.#store = new IndexStore({
+      clock: self.env.clock,
       base,
       random,
       log,
@@ -192,6 +193,7 @@ class Index implements Xlator {
   }
 
   stop(): void {
+    this.#store.stop()
     this.#recent.stop(0)
     this.#unsynced.stop()
   }

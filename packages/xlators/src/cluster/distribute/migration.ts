@@ -181,7 +181,15 @@ async function attemptOn<F extends FopName>(
   if (phase === undefined) return reply
 
   const destination = await destinationOf(volume, ctx, fop, child, phase)
-  if (destination === undefined) return reply
+  if (destination === undefined) {
+    // A file that was deleted during its migration keeps the marks, and no lookup finds it.
+    if (fd !== undefined && stat.nlink === 0) {
+      const linkto = await child.fgetxattr(internalCtx(ctx), { fd, name: volume.linktoKey })
+      if (reply.ok && linkto.ok)
+        for (const each of attributesOf(reply)) if (each !== undefined) hideMarks(each)
+    }
+    return reply
+  }
   if ('ok' in destination) return destination
   if (phase === 'moved') {
     if (fd !== undefined) volume.files.leadsToStub(fd, child)

@@ -105,6 +105,7 @@ async function lookupReplicas(
       asking = { ...args, loc: { ...loc, gfid: NULL_GFID, inode: set.self.inodes.create() } }
       round = await lookupAll(deps, ctx, asking)
     }
+    if (await isParentRemoved(deps, ctx, asking, round)) return failure(Errno.ESTALE)
     if (isAgreed(round) || loc.name === '') {
       if (await isAbsenceUnproven(deps, ctx, asking, round)) return failure(Errno.EIO)
       return staleIfReplaced(args, conclude(deps, ctx, asking, round))
@@ -205,6 +206,20 @@ function isOrphan(set: ReplicaSet, { loc }: FopArgs['lookup'], { asked, replies 
   const nameless = whose(replies, asked, reply => reply.ok && reply.stat.nlink === 0)
   if (nameless === NO_CHILDREN || nameless !== succeeded(replies)) return false
   return 2 * size(whose(replies, asked, reply => !reply.ok && isGone(reply))) > set.count
+}
+
+/** True if the entry is left only in a directory that a quorum has removed. To a fresh lookup, ESTALE is about the parent. */
+async function isParentRemoved(
+  { set, selector }: LookupDeps,
+  ctx: Ctx,
+  { loc }: FopArgs['lookup'],
+  { asked, replies }: Round,
+): Promise<boolean> {
+  const there = succeeded(replies)
+  if (loc.name === '' || there === NO_CHILDREN || set.hasQuorum(there)) return false
+  const lacking = whose(replies, asked, reply => !reply.ok && reply.errno === Errno.ESTALE)
+  // The refresh succeeds if those bricks have only missed the directory's creation.
+  return set.hasQuorum(lacking) && 'ok' in (await selector.refresh(ctx, parentLoc(set, loc).inode))
 }
 
 /** True if no two bricks disagree on the entry's existence or gfid. */

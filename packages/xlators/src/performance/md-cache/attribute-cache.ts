@@ -257,8 +257,11 @@ export class AttributeCache {
       return
     }
     const now = this.#now()
-    if (!reply.stat.isEmpty) this.#store(oldloc.inode, reply.stat, now)
-    metadata.named(parentGfid(newloc), newloc.name, now)
+    // Bricks rename whatever the name leads to, and another client may have replaced the file.
+    if (reply.stat.gfid === oldloc.inode.gfid) {
+      if (!reply.stat.isEmpty) this.#store(oldloc.inode, reply.stat, now)
+      metadata.named(parentGfid(newloc), newloc.name, now)
+    }
     if (oldloc.parent !== undefined) this.#store(oldloc.parent, reply.postoldparent, now)
     if (newloc.parent !== undefined) this.#store(newloc.parent, reply.postnewparent, now)
   }

@@ -152,7 +152,8 @@ export class NameHealer {
         const state = lock.states[index]
         return state !== undefined && isZeroPair(state.version) && isZeroPair(state.dirty)
       })
-      return blank && !exists(largest) && groups.length > 1 ? undefined : largest
+      if (exists(largest) || groups.length === 1) return largest
+      return blank ? undefined : ((await this.#unknownToStale(lock, replies, groups)) ?? largest)
     }
     // An interrupted operation. The entry is kept if its inode can still be decoded.
     if (lock.present !== set.all) return undefined
@@ -161,6 +162,28 @@ export class NameHealer {
       if (await this.#mayExist(stat)) return group
     }
     return groups.find(group => !exists(group)) ?? NO_CHILDREN
+  }
+
+  /**
+   * The largest group lacks the entry. If it is a quorum only with stale bricks that never had the inode, those are
+   * no evidence: each name of an interrupted rename would be outvoted. Returns the group that keeps the entry then.
+   */
+  async #unknownToStale(
+    { good, present }: InodeLock,
+    replies: Replies<LookupReply>,
+    [lacking = NO_CHILDREN, ...others]: readonly ChildMask[],
+  ): Promise<ChildMask | undefined> {
+    const set = this.#set
+    if (present !== set.all || set.hasQuorum(lacking & good)) return undefined
+    for (const group of others.filter(each => (each & good) !== NO_CHILDREN)) {
+      const entry = replies[first(group)]
+      if (entry?.ok !== true || !(await this.#mayExist(entry.stat))) continue
+      const found = await set.withInode(entry.stat.gfid, entry.stat.type, inode =>
+        set.onAll(lacking & ~good, child => child.lookup(HEAL_CTX, { loc: inodeLoc(inode) })),
+      )
+      if (succeeded(found) === NO_CHILDREN) return group
+    }
+    return undefined
   }
 
   /** False only if the inode is being removed, or more bricks lack it than the redundancy covers. */
