@@ -80,7 +80,9 @@ export async function publish(
     if (!(await stage.until(() => isUpdated || !client.up, STEP_MS_MAX, 50)))
       throw new Error(`${client.name} does not switch to its new graph`)
     end?.()
-    stage.pace.hurry(20)
+    // Clients with different graphs must exclude each other.
+    if (meanwhile === undefined) stage.pace.hurry(20)
+    else stage.pace.burst(50)
   }
   await Promise.all(stage.liveClients.map(update))
 }

@@ -187,7 +187,9 @@ function failDisk({ stage, brick }: Strike, accesses: readonly Access[]): Repair
   // No program can tell an unreadable xattr from a missing one if both give ENODATA.
   const isAmbiguous = (errno: Errno): boolean =>
     errno === Errno.ENODATA && accesses.includes('inspect')
-  const errno = rng.pick(DISK_ERRNOS.filter(each => !isAmbiguous(each)))
+  // ENODATA is the likeliest to be misread, because it describes other requests.
+  const errnos = [...DISK_ERRNOS, Errno.ENODATA, Errno.ENODATA]
+  const errno = rng.pick(errnos.filter(each => !isAmbiguous(each)))
   brick.disk.troubles.errors = { accesses, errno, chance: rng.pick([0.02, 0.1, 0.5, 1]) }
   stage.note(`the errno is ${errno}`)
   return () => {

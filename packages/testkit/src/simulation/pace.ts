@@ -30,6 +30,12 @@ export class Pace {
     this.#budget = operations
   }
 
+  /** Lets this many operations run in a hurry, even if the round's are used up. */
+  burst(operations: number): void {
+    this.#budget = Math.max(this.#budget, operations)
+    this.hurry(operations)
+  }
+
   hurry(operations: number): void {
     this.#hurried = operations
     for (const wake of this.#waiting)

@@ -18,6 +18,8 @@ const HEAL_MS_MAX = 200_000
 const HEAL_POLL_MS = 1500
 /** Clients have reconnected to a brick by then, even to one that has dropped out several times. */
 const RECONNECT_MS_MAX = 70_000
+/** Most clients have reconnected by then. */
+const RECONNECT_MS = 3000
 
 const REPLACEMENTS = new Set<CommandName>(['replace-brick', 'reset-brick', 'move-brick'])
 
@@ -44,6 +46,10 @@ export class Round {
     const stage = this.#stage
     const { pace, rng, scenario } = stage
     stage.note(`a round begins: ${this.#course}`)
+    if (scenario.healsLate && this.#course === 'one-brick') {
+      stage.note('the self-heal daemon stops')
+      stage.cluster.stopClient(stage.cluster.healer, true)
+    }
     const isCalm = this.#course === 'calm'
     pace.allow(isCalm ? 2 * OPERATIONS_MAX : OPERATIONS_MAX)
     pace.hurry(isCalm ? 1.5 * OPERATIONS_MAX : 20)
@@ -139,6 +145,8 @@ export class Round {
     await stage.sleep(ms)
     stage.note(`${name} ends`)
     await repair()
+    // No heal makes the clients hurry when they have the stale brick again.
+    if (stage.scenario.healsLate) void stage.sleep(RECONNECT_MS).then(() => stage.pace.hurry(30))
   }
 
   /** Tells the oracle which guarantees a fault suspends. */
@@ -201,6 +209,8 @@ export class Round {
     }
     if (aim.isBusy && !isImmediate) await stage.moments.daemonAtWork()
     const bricks = isImmediate ? strike() : await stage.moments.at(this.#victim(), aim, strike)
+    // Further writes would cover up what the blackout has done to the last ones.
+    if (rng.chance(0.4)) stage.pace.allow(0)
     const spanMs = rng.pick([100, 3000])
     const start = async (brick: SimulatedBrick): Promise<void> => {
       await stage.sleep(rng.between(1, spanMs))

@@ -28,6 +28,8 @@ export interface Scenario {
   /** The favoured operations. */
   readonly operations: readonly OperationName[]
   readonly habits: readonly HabitName[]
+  /** The self-heal daemon is down while faults strike one brick, which therefore stays stale. */
+  readonly healsLate: boolean
   /** The unit of the workload's writes. */
   readonly cellBytes: number
   /** Where the workload works; '' is the root. */
@@ -68,6 +70,7 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
   // A power failure can tear a cell that is larger than a sector.
   const tears = faults.includes('power') || faults.includes('server')
   const cellBytes = !tears && rng.chance(0.08) ? LARGE_CELL_BYTES : SMALL_CELL_BYTES
+  const commands = row.commands ?? (rng.chance(0.35) ? few(COMMAND_NAMES, 2) : [])
   return {
     plan: {
       ...bare,
@@ -79,7 +82,9 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
     },
     courses,
     faults,
-    commands: row.commands ?? (rng.chance(0.35) ? few(COMMAND_NAMES, 2) : []),
+    commands,
+    healsLate:
+      bare.setSize > 1 && commands.length === 0 && courses.includes('one-brick') && rng.chance(0.4),
     operations: row.operations ?? few(OPERATION_NAMES, 5),
     habits: HABIT_NAMES.filter(() => rng.chance(HABIT_SHARE)),
     cellBytes,

@@ -67,7 +67,7 @@ export const SHAPES = {
   returned: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['reset-brick'] },
   degraded: { weight: 3, layouts: THREE, courses: ['rolling'], faults: ['kill'], commands: [] },
   reboots: { weight: 2, layouts: [...THREE, DISPERSE_3, DISPERSE_3, ...twice([REPLICA_3, DISPERSE_3])], courses: ['reboots'], faults: ['stop'], commands: [] },
-  blackout: { weight: 1, layouts: THREE, courses: ['blackout'], faults: ['kill'] },
+  blackout: { weight: 1, layouts: THREE, courses: ['blackout'], faults: ['kill'], commands: [] },
   'power-cut': { weight: 2, layouts: [...THREE, ...DISTRIBUTE, ...STRIPES], courses: ['blackout'], faults: ['power'] },
   relapse: { weight: 3, layouts: THREE, courses: ['aftershock', 'aftershock', 'rolling'], faults: ['power'], commands: [] },
   'grown-power': { weight: 2, layouts: DISTRIBUTE, courses: ['blackout'], faults: ['power'], commands: ['add-brick', 'remove-brick'], operations: ['replace', 'rename', 'migrate'] },

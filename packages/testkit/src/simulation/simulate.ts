@@ -98,6 +98,9 @@ class Run {
       this.#hasQuorum &&= !round.mayBeSplit
       if (differences.length > 0) return this.#unhealed(differences)
     }
+    // The programs have released their locks. A close would cover up what remains on a brick.
+    if (history.disturbances.every(({ kind }) => kind !== 'outage' && kind !== 'old-graph'))
+      await this.#awaitUnlocks()
     stage.note('the programs close their files, and a new client reads everything')
     for (const program of stage.programs) await program.closeAll()
     await stage.sleep(3000)
@@ -105,7 +108,12 @@ class Run {
     await readTree(process.session, stage.cells)
     const found = history.calls.flatMap(({ client, gfid }) => (client === name ? (gfid ?? []) : []))
     if (this.#hasQuorum) this.#findings.push(...lostFiles(history, new Set(found)))
-    if (!(await stage.until(() => heldLocks(cluster).length === 0, RELEASE_MS_MAX, 1000)))
+    await this.#awaitUnlocks()
+  }
+
+  async #awaitUnlocks(): Promise<void> {
+    const { cluster } = this.#stage
+    if (!(await this.#stage.until(() => heldLocks(cluster).length === 0, RELEASE_MS_MAX, 1000)))
       this.#report('convergence', `locks remain: ${heldLocks(cluster).join('; ')}`)
   }
 

@@ -19,6 +19,8 @@ export const HABIT_NAMES = [
   'threaded',
   /** They read or stat after a change. */
   'verifying',
+  /** They keep few files open. */
+  'closing',
   /** They sync after a write. */
   'syncing',
   /** They take shared locks, and wait to upgrade them. */

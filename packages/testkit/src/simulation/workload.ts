@@ -109,6 +109,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     for (await pace.turn(); isAlive(); await pace.turn()) {
       this.isBusy = true
       await this[this.#rng.weighted(weights)]().catch(unlessFsError)
+      if (this.#does('closing', 0, 0.4)) await this.closeAll()
       if (this.#does('verifying', 0, 0.5))
         await (this.#rng.chance(0.7) ? this.stat() : this.read()).catch(unlessFsError)
       this.isBusy = false

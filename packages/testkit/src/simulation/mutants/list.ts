@@ -29,13 +29,15 @@ function unordered(fop: string, inode: string): Row {
 const ROWS: Readonly<Record<string, readonly Row[]>> = {
   [`${REPLICATE}/transaction/eager-lock.ts`]: [
     ['no-blame-for-a-failed-write', 'let recorded = await this.#blame(failed, done, changedRange(operation, whole))', 'let recorded = done'],
-    ['no-blame-for-unsynced-writes', 'if (doubtful !== NO_CHILDREN) members = await this.#blameDisconnected(doubtful, members)', ''],
   ],
   [`${REPLICATE}/transaction/entry.ts`]: [
     ['no-blame-for-an-entry', 'await this.#changelog.blame(ctx, operation, { done, failed, hasPreOp })', 'done'],
   ],
   [`${REPLICATE}/transaction/metadata.ts`]: [
     ['no-blame-for-metadata', 'this.#changelogStep(inode, owner, failed, ONCE, dirty)', 'this.#changelogStep(inode, owner, NO_CHILDREN, ONCE, dirty)'],
+  ],
+  [`${REPLICATE}/heal/catch-up.ts`]: [
+    ['no-blame-after-a-power-failure', 'const blame = blameOf(set, replicas, doubt)', 'const blame = [0, 0, 0]'],
   ],
   [`${REPLICATE}/heal/data.ts`]: [
     ['data-heal-does-not-sync', "        setTimes,\n        { fop: 'fsync', args: { fd, datasync: false } },", 'setTimes,'],
@@ -66,7 +68,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['shards-are-not-synced', 'const indices = [...file.unsynced]', 'const indices = []'],
   ],
   'core/src/error-causes.ts': [
-    ['medium-error-is-a-refusal', 'const DATA = [...CHANGE, EFBIG, EOVERFLOW]', 'const DATA = [...CHANGE, EFBIG, EOVERFLOW, ENODATA]'],
+    ['medium-error-is-a-refusal', 'const SYNC: readonly Errno[] = []', 'const SYNC = [ENODATA]'],
   ],
   [`${REPLICATE}/heal/mark-empty.ts`]: [
     ['new-replica-is-not-blamed', 'brick: string): Promise<Failure | undefined> {', 'brick: string): Promise<Failure | undefined> {\n  return undefined'],
