@@ -59,7 +59,9 @@ export class Content {
       if (lost && edit.kind !== 'write') break
       if (lost) continue
       if (edit.kind !== 'write') this.#stored.apply(edit)
-      else for (const sector of sectorsOf(edit)) if (dice.chance(share)) this.#stored.apply(sector)
+      // An overwrite cannot extend the file: its blocks may belong to an earlier write that is lost.
+      else if (change !== undefined || edit.offset + edit.data.length <= this.#stored.size)
+        for (const sector of sectorsOf(edit)) if (dice.chance(share)) this.#stored.apply(sector)
     }
     this.cached = this.#stored.clone()
   }

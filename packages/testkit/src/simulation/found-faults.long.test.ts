@@ -22,6 +22,7 @@ import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
+import { MIGRATE_DATA } from './oracle/claims.ts'
 import { makePlan } from './plan.ts'
 import { differences, rootOf, treeOf } from './stored.ts'
 
@@ -511,4 +512,58 @@ it('keeps a dispersed file whose rename is interrupted while a brick has missed 
   await rig.pass()
   expect(differences(cluster)).toEqual([])
   expect(await rig.finish(other.read('/f').catch(() => other.read('/g')))).toBe('old')
+})
+
+it('stats an open file on a single subvolume that was deleted before any lookup of it', async () => {
+  const { rig, one, other } = await twoClients('replica-3')
+  await rig.finish(other.write('/f', 'old'))
+  // As a listing links it.
+  const { inodes } = one.graph
+  const inode = inodes.link(inodes.create(), good(await rig.finish(other.lookup('/f'))).stat)
+  const fd = one.graph.openFd(inode, { flags: OpenFlag.RDWR, pid: 1 }).bind()
+  good(await rig.finish(one.top.open(one.ctx, { loc: inodeLoc(inode), fd, flags: fd.flags })))
+  good(await rig.finish(other.unlink('/f')))
+  expect(good(await rig.finish(one.top.fstat(one.ctx, { fd }))).stat.size).toBe(3)
+})
+
+it('heals an open, deleted file of which a stale replica has only the handle', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  const loc = await rig.finish(one.free('/f'))
+  const { path, disk } = cluster.brick(1)
+  unlinkat(AT_FDCWD, `${path}/f`)
+  good(await rig.finish(one.top.unlink(one.ctx, { loc, xflags: 0 })))
+  disk.troubles.errors = { accesses: ['write'], errno: Errno.EIO, chance: 1 }
+  good(await rig.finish(one.writeFd(fd, 'new')))
+  disk.troubles.errors = undefined
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('migrates the xattrs to every replica of a set on which one has the earlier copy open', async () => {
+  const { rig, cluster, one, other } = await twoClients('two-sets', {
+    arbiter: false,
+    options: { 'read-hash-mode': '0' },
+  })
+  await rig.finish(one.write('/f', 'old'))
+  good(await rig.finish(one.setxattr('/f', { 'user.a': Buffer.from('b') })))
+  const isHome = name => rootOf(cluster.brick(home)).child(name) !== undefined
+  const home = rootOf(cluster.brick(0)).entries.has('f') ? 0 : 3
+  const loc = inodeLoc(await rig.finish(other.inode('/f')))
+  const fd = other.graph.openFd(loc.inode, { flags: OpenFlag.RDWR, pid: 1 }).bind()
+  good(
+    await rig.finish(
+      other.graph.xlator(cluster.childName(home)).open(other.ctx, { loc, fd, flags: fd.flags }),
+    ),
+  )
+  const moveTo = async (from, to) => {
+    good(await rig.finish(one.rename(`/${from}`, `/${to}`)))
+    await rig.finish(one.setxattr(`/${to}`, { [MIGRATE_DATA]: Buffer.from('force') }))
+  }
+  let name = 'f'
+  for (let count = 0; isHome(name); count++) await moveTo(name, (name = `g${count}`))
+  await moveTo(name, 'f')
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
 })

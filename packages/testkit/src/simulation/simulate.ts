@@ -56,12 +56,13 @@ class Run {
     const { cluster, history, scenario, migrated } = await this.#play()
     const { disperse, setSize } = scenario.plan
     const redundancy = disperse ? 'fragments' : setSize > 1 ? 'replicas' : 'none'
+    const sets = Math.max(scenario.plan.sets, cluster.sets.length)
     const findings = [
       ...this.#findings,
       ...judge(history, { redundancy, hasQuorum: this.#hasQuorum }),
     ].map(finding => ({
       ...finding,
-      known: finding.known ?? aftermathOf(history, finding, cluster.sets.length),
+      known: finding.known ?? aftermathOf(history, finding, sets),
     }))
     const unknown = findings.filter(({ known }) => known === undefined).sort((a, b) => a.at - b.at)
     const lines = history.lines.map(lineText)

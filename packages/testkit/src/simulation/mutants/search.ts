@@ -45,6 +45,8 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/does-not-sync|not-synced/, follows('blackout', 'aftershock')],
   [/gives-attributes/, ({ healsLate }) => healsLate],
   [/self-blame/, follows('rolling', 'overlapping', 'reboots')],
+  [/synced-size|lost-appends/, favours('create', 'append')],
+  [/synced-size|lost-appends/, follows('blackout')],
   [/undo-log/, strikes('power', 'server')],
   [/undo-log/, ({ plan }) => plan.disperse?.undoLog === 'sync'],
   [/heal-does-not-sync/, follows('aftershock')],

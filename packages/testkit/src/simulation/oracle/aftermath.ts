@@ -30,9 +30,14 @@ export function aftermathOf(history: History, finding: Finding, sets: number): s
     (ENTRY_CHANGES.has(fop) || (ATTRIBUTE_CHANGES.has(fop) && gfid === ROOT)) &&
     history.during(client, started, ended, 'old-graph').length > 0
   if (earlier.some(isLate)) return KnownFault.LATE_CLIENT
-  const mayBeUndone = ({ fop, started }: Call): boolean =>
-    (fop === 'unlink' || fop === 'mkdir') &&
-    history.powerFailures.some(at => at > started && at < started + DURABLE_AFTER_MS)
+  // The first write of a rename is its source.
+  const hasReturned = ({ fop, gfid, writes }: Call): boolean =>
+    fop === 'rename' &&
+    finding.subjects.includes([...writes.keys()][0] as string) &&
+    (finding.text.endsWith(`not ${gfid}`) || finding.text.endsWith('is listed twice'))
+  const mayBeUndone = (call: Call): boolean =>
+    (call.fop === 'unlink' || call.fop === 'mkdir' || hasReturned(call)) &&
+    history.powerFailures.some(at => at > call.started && at < call.started + DURABLE_AFTER_MS)
   if (sets > 1 && finding.guarantee === 'entries' && earlier.some(mayBeUndone))
     return KnownFault.RETURNED_FILE
   const isDegraded = history.disturbances.some(

@@ -86,7 +86,10 @@ class Oracle {
       const isDead = this.#history.deaths.has(call.client)
       return isDead ? [] : [findingOf(call, 'availability', 'it hangs')]
     }
-    const found = call.claims.flatMap(claim => this.#refute(call, claim) ?? [])
+    const refuted = call.claims.flatMap(claim => this.#refute(call, claim) ?? [])
+    // A wrong entry makes its file's link count wrong too.
+    const hasWrongEntry = refuted.some(({ guarantee }) => guarantee === 'entries')
+    const found = refuted.filter(({ guarantee }) => !hasWrongEntry || guarantee !== 'links')
     if (this.#met(call, 'outage', 'old-graph')) return found
     if (call.errno !== 0 && call.claims.length === 0) found.push(...this.#failed(call))
     const waitedMs = call.ended - call.started

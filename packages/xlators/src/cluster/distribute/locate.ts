@@ -30,7 +30,8 @@ export async function locate(
   if (!reply.ok && !isGone(reply)) return reply
   if (!reply.ok) {
     // No lookup finds a file that was deleted, but it stays usable where it is open.
-    const cached = inode.isDirectory ? undefined : volume.files.subvolumeOf(inode)
+    const only = volume.single ? volume.children[0] : undefined
+    const cached = inode.isDirectory ? undefined : (only ?? volume.files.subvolumeOf(inode))
     return cached === undefined ? failure(Errno.ESTALE) : { cached }
   }
   return volume.states.get(inode) ?? failure(Errno.ESTALE)

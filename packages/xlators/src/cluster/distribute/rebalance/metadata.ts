@@ -40,8 +40,9 @@ export async function copyXattrs(move: Move, fence?: () => Promise<void>): Promi
     const dict = new Dict()
     for (const key of userKeys(wanted)) {
       const value = wanted.getBytes(key) ?? Buffer.alloc(0)
-      if (key !== ACCESS_ACL && stored.getBytes(key)?.equals(value) !== true)
-        dict.setBytes(key, value)
+      // A replica that still has an earlier copy of the file open reuses it, so one listing proves nothing at first.
+      const isStored = round > 0 && stored.getBytes(key)?.equals(value) === true
+      if (key !== ACCESS_ACL && !isStored) dict.setBytes(key, value)
     }
     // Among them is an ACL that the new file has inherited from its directory.
     const surplus = userKeys(stored).filter(key => !wanted.has(key))
