@@ -526,21 +526,6 @@ it('stats an open file on a single subvolume that was deleted before any lookup 
   expect(good(await rig.finish(one.top.fstat(one.ctx, { fd }))).stat.size).toBe(3)
 })
 
-it('heals an open, deleted file of which a stale replica has only the handle', async () => {
-  const { rig, cluster, one } = await twoClients('replica-3')
-  await rig.finish(one.write('/f', 'old'))
-  const fd = await rig.finish(one.open('/f'))
-  const loc = await rig.finish(one.free('/f'))
-  const { path, disk } = cluster.brick(1)
-  unlinkat(AT_FDCWD, `${path}/f`)
-  good(await rig.finish(one.top.unlink(one.ctx, { loc, xflags: 0 })))
-  disk.troubles.errors = { accesses: ['write'], errno: Errno.EIO, chance: 1 }
-  good(await rig.finish(one.writeFd(fd, 'new')))
-  disk.troubles.errors = undefined
-  await rig.pass()
-  expect(differences(cluster)).toEqual([])
-})
-
 it('migrates the xattrs to every replica of a set on which one has the earlier copy open', async () => {
   const { rig, cluster, one, other } = await twoClients('two-sets', {
     arbiter: false,

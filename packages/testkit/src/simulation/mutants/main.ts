@@ -25,6 +25,8 @@ Fails if a mutant survives, or no longer applies.
 
 /** Most objects of a seed die young. */
 const YOUNG_HEAP = '--max-semi-space-size=64'
+/** A search is too short to repay V8's best compiler. Node 20 has no other. */
+const COMPILERS = Number.parseInt(process.versions.node, 10) >= 24 ? ['--no-turbofan'] : []
 /** A search that takes this many times its processor time is ended. */
 const HANG_FACTOR = 10
 
@@ -87,7 +89,7 @@ async function search(mutant: Mutant, from: string, seconds: number): Promise<Fa
     await bundle(program, path, contents)
     const child = spawn(
       process.execPath,
-      [YOUNG_HEAP, program, `${mutant.file} ${mutant.name}`, from, String(seconds)],
+      [YOUNG_HEAP, ...COMPILERS, program, `${mutant.file} ${mutant.name}`, from, String(seconds)],
       { stdio: ['ignore', 'pipe', 'inherit'], timeout: HANG_FACTOR * seconds * 1000 },
     )
     const exited = once(child, 'exit')
