@@ -228,7 +228,7 @@ export class AttributeCache {
       return
     }
     const now = this.#now()
-    if (loc.parent !== undefined) this.#store(loc.parent, reply.postparent, now)
+    if (loc.parent !== undefined) this.#storeParent(loc.parent, reply.postparent, now)
     if (reply.stat.gfid === NULL_GFID) return
     const inode = this.#inodeOf(loc.inode, reply.stat.gfid)
     this.#store(inode, reply.stat, now)
@@ -262,14 +262,14 @@ export class AttributeCache {
       if (!reply.stat.isEmpty) this.#store(oldloc.inode, reply.stat, now)
       metadata.named(parentGfid(newloc), newloc.name, now)
     }
-    if (oldloc.parent !== undefined) this.#store(oldloc.parent, reply.postoldparent, now)
-    if (newloc.parent !== undefined) this.#store(newloc.parent, reply.postnewparent, now)
+    if (oldloc.parent !== undefined) this.#storeParent(oldloc.parent, reply.postoldparent, now)
+    if (newloc.parent !== undefined) this.#storeParent(newloc.parent, reply.postnewparent, now)
   }
 
   removed(loc: Loc, reply: RemoveResult): void {
     this.#endRemoval(loc)
     if (!reply.ok) this.#forgetParent(loc)
-    else if (loc.parent !== undefined) this.#store(loc.parent, reply.postparent, this.#now())
+    else if (loc.parent !== undefined) this.#storeParent(loc.parent, reply.postparent, this.#now())
   }
 
   /** After a lock is granted: other clients may have changed the file and its sibling entries. */
@@ -386,6 +386,15 @@ export class AttributeCache {
   }
 
   // Internals.
+
+  /** The reply of an entry fop can be older than a chmod or chown of its directory that has ended meanwhile. */
+  #storeParent(parent: Inode, stat: Iatt, now: number): void {
+    const metadata = this.of(parent)
+    const { mode, uid, gid } = metadata.everStored ?? stat
+    if (stat.isEmpty || (mode === stat.mode && uid === stat.uid && gid === stat.gid))
+      this.#store(parent, stat, now)
+    else metadata.invalidate()
+  }
 
   #now(): number {
     return this.#self.env.clock.monotonic()

@@ -66,6 +66,26 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['stat'])
   })
 
+  test("a rename's reply does not undo a later chmod of its directory", async () => {
+    const { top, inodes } = world.graph
+    const { root } = inodes
+    const renamed = top.rename(ROOT_CTX, {
+      oldloc: entryLoc(root, 'f', file),
+      newloc: entryLoc(root, 'g', inodes.create()),
+    })
+    const changed = top.setattr(ROOT_CTX, { loc: inodeLoc(root), stat: EMPTY_IATT, valid: 1 })
+    const [old, poststat] = [rootStat(11), Object.assign(rootStat(11), { mode: S_IFDIR | 0o700 })]
+    await world.waiting('setattr').answer({ ok: true, prestat: old, poststat })
+    await changed
+    await world.waiting('rename').answer({
+      ...{ ok: true, stat: fileStat('f', 11), preoldparent: old, prenewparent: old },
+      ...{ postoldparent: old, postnewparent: old },
+    })
+    await renamed
+    void stat(root)
+    expect(world.outstanding).toEqual(['stat'])
+  })
+
   test('a create returns the attributes of the directory', async () => {
     const { root, ...inodes } = world.graph.inodes
     void inodes

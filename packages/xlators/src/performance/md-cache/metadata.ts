@@ -8,6 +8,8 @@
 import type { DictValue, Gfid, Iatt } from '@ashlar/core'
 
 export class Metadata {
+  /** The attributes that were stored last, even if they have been invalidated since. */
+  everStored: Iatt | undefined = undefined
   #stat: Iatt | undefined
   #statAt = -Infinity
   #ticket = 0
@@ -60,6 +62,7 @@ export class Metadata {
     const held = this.statSince(since)
     if (held !== undefined && isOlder(stat, held)) return
     this.#stat = stat
+    this.everStored = stat
     this.#statAt = now
   }
 
