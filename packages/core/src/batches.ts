@@ -65,9 +65,9 @@ export interface BatchLink {
     request: BatchRead,
   ): Promise<{ readonly ok: true; readonly files: readonly (WholeFile | undefined)[] } | Failure>
   /**
-   * Creates the files, or fails one with EEXIST if the brick has its name or its gfid. A file that
-   * succeeds is on the disk. Any other is whole or absent, also after a power failure. The caller
-   * must hold the directory's lock on this brick.
+   * Creates the files, or fails one with EEXIST if the brick has its name or its gfid. The last files
+   * fail with EAGAIN if time runs out. A file that succeeds is on the disk. Any other is whole or
+   * absent, also after a power failure. The caller must hold the directory's lock on this brick.
    */
   write(ctx: Ctx, request: BatchWrite): Promise<BatchResults>
   release(ctx: Ctx, request: BatchRelease): Promise<BatchResults>

@@ -21,7 +21,7 @@ import { badEntry } from '../brick.ts'
 import { type BatchRequest, isAbandoned, takingTurns } from './request.ts'
 
 const ROUND_FILES_MAX = 4 * BATCH_FILES_MAX
-/** Clients wait for the healer's locks, so the files that a round has not begun by then fail with EAGAIN. */
+/** Clients wait for the healer's locks. After this time, each further batch of a round gets one file. */
 const CREATE_MS_MAX = 400
 
 interface NewFile extends RecordedFile {
@@ -116,9 +116,9 @@ export class BatchWriter {
     const { clock } = this.#storage.self.env
     const deadline = clock.monotonic() + CREATE_MS_MAX
     const turn = takingTurns(clock)
-    for (const file of files) {
+    for (const [n, file] of files.entries()) {
+      if (clock.monotonic() > deadline && files[n - 1]?.request === file.request) continue
       file.errno = await create(file)
-      if (clock.monotonic() > deadline) break
       await turn()
     }
     return files.filter(({ errno }) => errno === 0).map(({ gfid }) => gfid)

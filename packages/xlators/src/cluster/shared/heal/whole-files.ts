@@ -13,6 +13,7 @@ import {
   type BatchRead,
   type Ctx,
   type Dict,
+  Errno,
   type Gfid,
   type Inode,
   isOverallocated,
@@ -102,9 +103,13 @@ export async function copyWholeFiles(
     const copy = await rules.plan(copies)
     return copy === undefined ? [] : [{ name, gfid, copy }]
   })
-  const written = await write(job, ctx, (await Promise.all(plans)).flat())
+  const planned = (await Promise.all(plans)).flat()
+  const errnos = await write(job, ctx, planned)
+  const written = planned.filter((_, n) => errnos[n] === 0)
   await release(job, ctx, locked, written)
-  return { tried: tried || names.length, copied: new Set(written.map(({ name }) => name)) }
+  const postponed = planned.find((_, n) => errnos[n] === Errno.EAGAIN)
+  const count = postponed === undefined ? tried : names.indexOf(postponed.name)
+  return { tried: count || names.length, copied: new Set(written.map(({ name }) => name)) }
 }
 
 /** A batch writes every byte, so it would lose holes and reserved space. */
@@ -114,16 +119,19 @@ function isCopyOf(gfid: Gfid, file: WholeFile | undefined): boolean {
   return !isOverallocated(stat) && stat.blocks * 512 >= content.length
 }
 
-/** Returns the files that every sink has stored. */
-async function write(job: WholeFilesJob, ctx: Ctx, planned: Planned[]): Promise<Planned[]> {
+/** Returns 0 for each file that every sink has stored, and otherwise the errno of one. */
+async function write(job: WholeFilesJob, ctx: Ctx, planned: Planned[]): Promise<number[]> {
   const { set, sinks } = job
-  if (planned.length === 0 || !job.isIntact()) return []
+  if (planned.length === 0 || !job.isIntact()) return planned.map(() => Errno.ENOTCONN)
   const replies = await set.onAll(sinks, (_, index) => {
     const files = planned.map(({ name, copy }) => ({ name, ...copy.forSink(index) }))
     return linkTo(set, index).write(ctx, { directory: job.directory.gfid, files })
   })
-  const results = indices(sinks).map(index => replies[index])
-  return planned.filter((_, at) => results.every(reply => reply?.ok && reply.errnos[at] === 0))
+  const errnoOf = (index: number, n: number): number => {
+    const reply = replies[index]
+    return reply?.ok === true ? (reply.errnos[n] as number) : Errno.EIO
+  }
+  return planned.map((_, n) => indices(sinks).map(index => errnoOf(index, n)).find(Boolean) ?? 0)
 }
 
 /** A counter that stays raised keeps its file in the heal index, and the next pass heals it. */
