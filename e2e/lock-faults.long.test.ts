@@ -12,7 +12,7 @@ const TYPES = [
 ]
 /** Evaluates each line, and prints the result or the errno's name. */
 const PYTHON = `
-import errno, os, signal, sys
+import errno, mmap, os, signal, sys
 from fcntl import *
 signal.signal(signal.SIGALRM, lambda *_: 1 / 0)
 fd = os.open('/mnt/lock', os.O_RDWR | os.O_CREAT)
@@ -95,6 +95,36 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('locks', { timeout: 400_000 
     expect(
       await one("fd = os.open('/mnt/lock', os.O_RDWR); lockf(fd, LOCK_EX); save(fd, b'own')"),
     ).toBe('ok')
+  })
+
+  it('that are lost let no mapped page through another descriptor', async () => {
+    await using pool = await TestPool.create()
+    const { clients, one, other } = await start(pool, 'replica 3')
+    expect(await one("flock(fd, LOCK_EX); save(fd, b'old'); mine = mmap.mmap(fd, 3)")).toBe('ok')
+    expect(await one("idle = mmap.mmap(os.open('/mnt/lock', os.O_RDWR), 3)")).toBe('ok')
+    await clients[0].setConnected(false)
+    expect(await other("flock(fd, LOCK_EX); save(fd, b'new'); flock(fd, LOCK_UN)")).toBe('ok')
+    await clients[0].setConnected(true)
+    await until('the holder is told', WAIT_MS, async () => (await one('os.fsync(fd)')) === 'EIO')
+    expect(await one("mine[:] = b'bad'; mine.flush()")).toBe('EIO')
+    expect(await clients[1].sh('cat /mnt/lock')).toBe('new')
+  })
+
+  it('and their files survive the change from one brick to replica 3', async () => {
+    await using pool = await TestPool.create()
+    const [first, ...others] = await pool.form(3)
+    await first.gluster(`volume create gv0 ${first.name}:/data/b force`)
+    await first.gluster('volume start gv0')
+    const clients = [await pool.client('gv0'), await pool.client('gv0', { number: 2 })]
+    const [one, other] = clients.map(program)
+    expect(await one("flock(fd, LOCK_EX); save(fd, b'old')")).toBe('ok')
+    const added = others.map(({ name }) => `${name}:/data/b`).join(' ')
+    await first.gluster(`volume add-brick gv0 replica 3 ${added} force`)
+    await until('the writes reach a new brick', WAIT_MS, async () => {
+      expect.soft(await one("save(fd, b'new')")).toBe('ok')
+      return (await others[1].sh('cat /data/b/lock || true')) === 'new'
+    })
+    expect(await other('flock(fd, LOCK_EX | LOCK_NB)')).toBe('EAGAIN')
   })
 
   it('survive a stop of the volume and a blackout of its servers', async () => {

@@ -32,7 +32,7 @@ export const LONG_COSTS = {
   'e2e/growing.long.test.ts': 110,
   'e2e/known-issues.long.test.ts': 15,
   'e2e/kubernetes.long.test.ts': '.ci/run does not install Kubernetes',
-  'e2e/lock-faults.long.test.ts': { 'and a deleted file': 200, 'that another machine': 120, rest: 90 },
+  'e2e/lock-faults.long.test.ts': { 'and a deleted file': 200, 'that another machine': 120, rest: 170 },
   'e2e/moving-locks.long.test.ts': 100,
   'e2e/quota-edges.long.test.ts': 40,
   'e2e/rare-remedies.long.test.ts': { 'on one server': 60, rest: 200 },

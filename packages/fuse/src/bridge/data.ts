@@ -8,6 +8,8 @@ import {
   failure,
   type Fd,
   inodeLoc,
+  LOCK_LOST,
+  lockVerdict,
   OpenFlag,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -38,7 +40,7 @@ import {
   WRITE_OUT,
 } from '../protocol/table.ts'
 import { dropPrivileges } from './attributes.ts'
-import type { OpenFile } from './files.ts'
+import { isWritable, type OpenFile } from './files.ts'
 import { unlockAll } from './locks.ts'
 import type { Node } from './nodes.ts'
 import { graphOpenFlags, graphWriteFlags, kernelOpenFlags } from './open-flags.ts'
@@ -108,8 +110,12 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
 
 export async function write(state: BridgeState, request: Request): Promise<void> {
   const { fh, offset, size, writeFlags, lockOwner, flags } = request.take(WRITE_IN)
-  const file = state.fileToChange(request, fh)
-  if (file === undefined) return
+  const named = state.fileToChange(request, fh)
+  if (named === undefined) return
+  const lockers = (writeFlags & WRITE_CACHE) === 0 ? [] : state.files.lockersOfPages(named)
+  if (lockers === undefined) return state.fail(request, LOCK_LOST)
+  // The graph guards a write by the locks of its own fd.
+  const file = lockers.find(({ fd, damaged }) => isWritable(fd) && !damaged) ?? named
   if (!Number.isSafeInteger(offset + size)) {
     state.fail(request, failure(Errno.EFBIG))
     return
@@ -123,8 +129,11 @@ export async function write(state: BridgeState, request: Request): Promise<void>
   }
   file.dirty = true
   const fd = file.fd.ref()
+  const { top } = state.graph
   const mapped = graphWriteFlags(state, fd, flags, (writeFlags & WRITE_CACHE) !== 0)
-  const reply = await state.graph.top.writev(ctx, { fd, data, offset, flags: mapped, loan })
+  let refused: Failure | undefined
+  for (const locker of lockers) if (locker !== file) refused ??= await lockVerdict(ctx, locker.fd)
+  const reply = refused ?? (await top.writev(ctx, { fd, data, offset, flags: mapped, loan }))
   fd.unref()
   if (!reply.ok) {
     state.failInode(request, reply)

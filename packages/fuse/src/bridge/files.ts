@@ -49,6 +49,8 @@ export class FileTable {
   readonly #byHandle = new Map<number, OpenFile>()
   /** Files that have locks. */
   readonly #locking = new Map<Node, Set<OpenFile>>()
+  /** Files that a graph switch has lost with their locks. */
+  readonly #lostLocks = new Set<OpenFile>()
   /** Set on a mount with `recover`. */
   ledger: Ledger | undefined
   nextHandle = 1
@@ -121,6 +123,7 @@ export class FileTable {
     const file = this.#byHandle.get(handle)
     if (file === undefined) return
     this.#byHandle.delete(handle)
+    this.#lostLocks.delete(file)
     this.ledger?.dropFile(handle)
     this.unlocked(file)
     file.node.opened -= 1
@@ -149,6 +152,23 @@ export class FileTable {
   /** Closing any fd of a node releases all of the owner's locks on it. */
   closed(node: Node, lkOwner: string): void {
     this.#change(node, locks => locks.closed(lkOwner))
+  }
+
+  /** The file cannot be opened on the current graph. */
+  lost(file: OpenFile): void {
+    if (file.locks.size > 0 && this.has(file)) this.#lostLocks.add(file)
+    this.unlocked(file)
+  }
+
+  /**
+   * The kernel writes cached pages through any handle of the file, whichever program has changed them.
+   * Returns the files whose locks must therefore hold, or undefined if one has been lost.
+   */
+  lockersOfPages({ node, fd }: OpenFile): OpenFile[] | undefined {
+    if (!node.locked) return []
+    for (const other of fd.inode.fds) if (other.lockLost) return undefined
+    for (const other of this.#lostLocks) if (other.node === node) return undefined
+    return [...(this.#locking.get(node) ?? [])]
   }
 
   /** The file has no locks any more. */

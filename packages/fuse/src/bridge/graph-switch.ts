@@ -9,11 +9,13 @@ import {
   type Ctx,
   delay,
   Dict,
+  entryLoc,
   Errno,
   failure,
   type Failure,
   Fd,
   type Graph,
+  type Inode,
   inodeLoc,
   LOCK_INFO,
   LockCommand,
@@ -109,7 +111,7 @@ async function sync(state: BridgeState, old: Graph, file: OpenFile): Promise<voi
 export function settle(state: BridgeState, file: OpenFile, { errno }: Failure): void {
   file.reopenState = errno === Errno.ENOTCONN ? 'disconnected' : 'lost'
   if (file.reopenState === 'disconnected') return
-  state.files.unlocked(file)
+  state.files.lost(file)
   state.env.log.warning('an open file was lost', {
     path: file.node.inode.path(),
     errno,
@@ -166,7 +168,9 @@ export async function reopen(state: BridgeState, file: OpenFile): Promise<Fd | F
   const { graph } = state
   const before = file.fd
   if (state.removedDirectories.has(file.node)) return graph.anonymousFd(graph.inodes.root, 0)
-  const inode = await state.resolve(file.node.id)
+  let inode = await state.resolve(file.node.id)
+  if ('ok' in inode && inode.errno === Errno.ESTALE && (await lookUpPath(graph, file.node.inode)))
+    inode = await state.resolve(file.node.id)
   if ('ok' in inode) return inode
   if (state.graph !== graph) return failure(Errno.ESTALE)
   const loc = inodeLoc(inode)
@@ -184,6 +188,29 @@ export async function reopen(state: BridgeState, file: OpenFile): Promise<Fd | F
     return reply
   }
   return fd.bind()
+}
+
+/**
+ * Looks up the names by which the previous graph knew the inode. If most replicas are new, only that
+ * makes replicate create the file on them; by its gfid alone, it seems to be deleted.
+ */
+async function lookUpPath({ inodes, top }: Graph, old: Inode): Promise<boolean> {
+  const path = old.path()
+  if (!path.startsWith('/')) return false
+  let parent = inodes.ref(inodes.root)
+  try {
+    for (const name of path.split('/').filter(Boolean)) {
+      const loc = entryLoc(parent, name, inodes.create())
+      const reply = await top.lookup(ROOT_CTX, { loc })
+      if (!reply.ok) return false
+      const child = inodes.ref(inodes.link(loc.inode, reply.stat))
+      inodes.unref(parent)
+      parent = child
+    }
+    return true
+  } finally {
+    inodes.unref(parent)
+  }
 }
 
 /**

@@ -1,9 +1,18 @@
 /** POSIX locks and flock, including blocking requests and their cancellation. */
 
-import { Errno, failure, type Flock, LockCommand, LockType, undoOfGrant } from '@ashlar/core'
+import {
+  Errno,
+  failure,
+  type Flock,
+  LockCommand,
+  LockType,
+  type Reply,
+  undoOfGrant,
+} from '@ashlar/core'
 import { LK_FLOCK, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { INTERRUPT_IN, LK_IN, LK_OUT } from '../protocol/table.ts'
 import type { OpenFile } from './files.ts'
+import type { RunningRequest } from './late-grants.ts'
 import type { Request } from './request.ts'
 import type { BridgeState, Waiting } from './state.ts'
 
@@ -73,10 +82,14 @@ async function setNonBlocking(
   if (flock.type !== LockType.UNLCK) file.node.locked = true
   const ctx = state.callers.ctx(request, flock.lkOwner)
   const fd = file.fd.ref()
-  const reply = await state.graph.top.lk(ctx, { fd, command: LockCommand.SETLK, flock })
+  const { top } = state.graph
+  const running = state.lateGrants.begin(fd.inode, flock)
+  if (running.turn !== undefined) await running.turn
+  const reply = await top.lk(ctx, { fd, command: LockCommand.SETLK, flock })
   fd.unref()
+  if (reply.ok) state.files.granted(file, flock)
+  running.end()
   if (!reply.ok) return state.failInode(request, reply)
-  state.files.granted(file, flock)
   await replyGranted(state, request, wanted)
 }
 
@@ -122,8 +135,10 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
     message: request.message(),
   }
   state.waiting.set(request.unique, waiting)
-  let outcome = await waitForLock(state, request, wanted, waiting)
+  let running = state.lateGrants.begin(file.fd.inode, flock)
+  let outcome = await waitForLock(state, request, wanted, waiting, running)
   while (outcome === 'switched' || (outcome === Errno.EDEADLK && wanted.isFlock)) {
+    running.end()
     // flock(2) has no EDEADLK: a conversion gives up the old lock before it waits.
     if (outcome !== 'switched') await unlockAll(state, request, file, flock.lkOwner)
     await state.moved
@@ -133,19 +148,20 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
       waiting.controller = new AbortController()
       if (waiting.reason === 'interrupted') waiting.controller.abort()
       else waiting.reason = undefined
-      outcome = await waitForLock(state, request, wanted, waiting)
+      running = state.lateGrants.begin(file.fd.inode, flock)
+      outcome = await waitForLock(state, request, wanted, waiting, running)
     }
   }
   // A successor runs the request again. A lock granted meanwhile moves to it, or ends with this process.
   const serving = state.handover === undefined || (await state.handover)
   state.waiting.delete(request.unique)
-  if (!serving) return
   if (outcome === undefined && file.reopenState === 'lost') outcome = Errno.EBADF
+  if (serving && outcome === undefined) state.files.granted(file, flock)
+  running.end()
+  if (!serving) return
   if (outcome === 'interrupted') state.device.replyError(request.unique, Errno.EINTR)
-  else if (outcome === undefined) {
-    state.files.granted(file, flock)
-    await replyGranted(state, request, wanted)
-  } else state.failInode(request, failure(outcome))
+  else if (outcome === undefined) await replyGranted(state, request, wanted)
+  else state.failInode(request, failure(outcome))
 }
 
 /** Returns undefined if the lock was granted, otherwise the errno or the reason for cancelling. */
@@ -154,13 +170,16 @@ async function waitForLock(
   request: Request,
   wanted: LockRequest,
   waiting: Waiting,
+  { turn }: RunningRequest,
 ): Promise<number | 'interrupted' | 'switched' | undefined> {
   const { file, flock } = wanted
   const { graph } = state
   const { signal } = waiting.controller
   const ctx = state.callers.ctx(request, flock.lkOwner, signal)
   const fd = file.fd.ref()
-  const granted = graph.top.lk(ctx, { fd, command: LockCommand.SETLKW, flock })
+  const send = (): Promise<Reply<'lk'>> =>
+    graph.top.lk(ctx, { fd, command: LockCommand.SETLKW, flock })
+  const granted = turn === undefined ? send() : turn.then(send)
   const cancelled = new Promise<undefined>(resolve => {
     if (signal.aborted) resolve(undefined)
     signal.addEventListener('abort', () => resolve(undefined), { once: true })
@@ -171,15 +190,16 @@ async function waitForLock(
     return reply.ok ? undefined : reply.errno
   }
   // The request was cancelled: undo a later grant.
-  void granted.then(async late => {
-    if (late.ok) {
-      const { replaced, unlocks } = undoOfGrant(state.files.locksOn(file.node), flock)
-      const undoing = { ...ctx, signal: undefined }
-      for (const part of [...replaced, ...unlocks])
-        await graph.top.lk(undoing, { fd, command: LockCommand.SETLK, flock: part })
-    }
+  const undo = async (): Promise<void> => {
+    const { replaced, unlocks } = undoOfGrant(state.files.locksOn(file.node), flock)
+    const undoing = { ...ctx, signal: undefined }
+    for (const part of [...replaced, ...unlocks])
+      await graph.top.lk(undoing, { fd, command: LockCommand.SETLK, flock: part })
     fd.unref()
-  })
+  }
+  void granted.then(late =>
+    late.ok ? state.lateGrants.add(fd.inode, { flock, undo }) : fd.unref(),
+  )
   return waiting.reason ?? 'interrupted'
 }
 

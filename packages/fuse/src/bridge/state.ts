@@ -21,6 +21,7 @@ import {
   inodeLoc,
   type Loc,
   NULL_GFID,
+  onBug,
   type Reply,
   ROOT_CTX,
   UNLINKED_LOOKUP,
@@ -33,6 +34,7 @@ import { Callers } from './callers.ts'
 import { FileTable, type OpenFile } from './files.ts'
 import { Invalidations } from './invalidation.ts'
 import { KernelCache } from './kernel-cache.ts'
+import { LateGrants } from './late-grants.ts'
 import { generationOf, type Node, NodeTable } from './nodes.ts'
 import type { FullBridgeOptions } from './options.ts'
 import type { Request } from './request.ts'
@@ -86,6 +88,7 @@ export class BridgeState {
   readonly gfids: GfidSource
   /** By the unique number of the request. */
   readonly waiting = new Map<number, Waiting>()
+  readonly lateGrants = new LateGrants(bug => onBug(this.env, 'the undo of a lock')(bug))
   readonly entryTimeout: Timeout
   readonly attributeTimeout: Timeout
   readonly negativeTimeout: Timeout

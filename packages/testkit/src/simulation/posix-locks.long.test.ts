@@ -6,6 +6,7 @@ import { describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
+import { treeOf } from './stored.ts'
 
 const base = {
   ...makePlan(1, { shape: 'replica-3' }),
@@ -122,6 +123,32 @@ describe.each(PLANS)('on %s', (_, plan) => {
       expect(standby).toEqual({ errno: 0 })
     },
   )
+
+  test('a standby keeps waiting while all bricks restart', async () => {
+    const set = await start(plan)
+    expect(await set.lock(HOLDER, 'WRLCK')).toBe(0)
+    const standby = set.wait(RIVAL, 'WRLCK')
+    await set.rig.pass(500)
+    await set.restart(false)
+    await set.rig.pass(20_000)
+    expect(standby).toEqual({})
+    await set.lock(HOLDER, 'UNLCK')
+    await set.rig.pass(100)
+    expect(standby).toEqual({ errno: 0 })
+  })
+
+  test("a signal for one thread does not end another's wait for the same range", async () => {
+    const set = await start(plan)
+    expect(await set.lock(HOLDER, 'WRLCK')).toBe(0)
+    const signalled = new AbortController()
+    const waiters = [{ signal: signalled.signal }, {}].map(each => set.wait(RIVAL, 'WRLCK', each))
+    await set.rig.pass(500)
+    signalled.abort()
+    await set.rig.pass(1000)
+    await set.lock(HOLDER, 'UNLCK')
+    await set.rig.pass(1000)
+    expect(waiters).toEqual([{ errno: Errno.EINTR }, { errno: 0 }])
+  })
 
   test('a deleted file is healed of the writes that each brick misses in turn', async () => {
     const { rig, bricks, fds, link, write } = await start(plan)
@@ -385,4 +412,34 @@ describe('on replica 3', () => {
     await rig.pass(20_000)
     expect(await write(HOLDER, 'bad')).toBe(Errno.EIO)
   })
+})
+
+test('a lock is lost if its file migrates while the holder is cut off', async () => {
+  const set = await start({ ...LONE, sets: 2 })
+  const { rig, cluster } = set
+  const { volume } = rig.client(RIVAL)
+  const holders = name =>
+    set.bricks.filter(
+      index => treeOf(cluster.brick(index)).get(name)?.content.cached.bytes().length > 0,
+    )
+  const [source] = holders('/f')
+  expect(await set.lock(HOLDER, 'WRLCK')).toBe(0)
+  set.link('cut')
+  await rig.pass(LONG_MS)
+  let name = '/f'
+  for (let n = 0; holders(name).includes(source); n++) {
+    expect(n).toBeLessThan(20)
+    good(await rig.finish(volume.rename(name, (name = `/n${n}`))))
+    await rig.finish(
+      volume.setxattr(name, { 'trusted.distribute.migrate-data': Buffer.from('force') }),
+    )
+  }
+  expect(await set.lock(RIVAL, 'WRLCK')).toBe(0)
+  expect(await set.write(RIVAL, 'new')).toBe(0)
+  await set.lock(RIVAL, 'UNLCK')
+  // As after a remove-brick commit, the source never tells of the loss.
+  set.link('good', [1 - source])
+  await rig.pass(8000)
+  expect(await set.write(HOLDER, 'bad')).toBe(Errno.EIO)
+  expect(await rig.finish(volume.read(name))).toBe('new')
 })

@@ -88,7 +88,9 @@ class Transfer {
     }
     for (const [fd, owners] of this.#owners) {
       // Another fop may have found the stub.
-      const left = moved || volume.files.isUsableOn(fd, destination) ? source : destination
+      const left: Subvolume =
+        moved || volume.files.isUsableOn(fd, destination) ? source : destination
+      if (left === destination) volume.files.copied(fd, undefined)
       for (const flock of owners.values())
         await lockAsOwner(left, fd, { ...flock, type: LockType.UNLCK, start: 0n, len: 0n })
       volume.files.forgetAhead(fd)
@@ -117,8 +119,9 @@ class Transfer {
         // The fd has followed the file, and a late copy could undo an upgrade there.
         if (!files.isUsableOn(fd, this.source)) break
         owners.set(flock.lkOwner, flock)
-        if ((await lockAsOwner(destination, fd, flock)).ok)
-          await lockAsOwner(this.source, fd, flock, LockCommand.GETLK, copied)
+        if (!(await lockAsOwner(destination, fd, flock)).ok) continue
+        files.copied(fd, destination)
+        await lockAsOwner(this.source, fd, flock, LockCommand.GETLK, copied)
       }
     }
   }

@@ -224,16 +224,23 @@ it('a write that hits the stub runs again on the destination', async () => {
   expect(onDisk(second)).toBe('0123456789ab')
 })
 
-it.each(['before', 'after'])('a lock taken %s the migration excludes other clients', async when => {
-  const { client, fd, migrator, read, direct, second } = await setUp()
-  const lock = (by: TestVolume, on: Fd) =>
-    by.top.lk(by.ctx, { fd: on, command: LockCommand.SETLK, flock: WHOLE })
-  if (when === 'before') good(await lock(client, fd))
+const lock = (by: TestVolume, fd: Fd) =>
+  by.top.lk(by.ctx, { fd, command: LockCommand.SETLK, flock: WHOLE })
+
+it('a lock taken after the migration excludes other clients', async () => {
+  const { client, fd, migrator, direct, second } = await setUp()
   await migrator.run()
-  if (when === 'before') await read(fd)
-  else good(await lock(client, fd))
+  good(await lock(client, fd))
   const other = direct[second]!
   expect(errnoOf(await lock(other, await other.open('/f')))).toBe(Errno.EAGAIN)
+})
+
+it('a lock that the migrator has left behind is lost, because a rival may have come and gone', async () => {
+  const { client, fd, migrator, onDisk, second } = await setUp()
+  good(await lock(client, fd))
+  await migrator.run()
+  expect(errnoOf(await client.writeFd(fd, 'ab'))).toBe(Errno.EIO)
+  expect(onDisk(second)).toBe('0123456789')
 })
 
 it.each([

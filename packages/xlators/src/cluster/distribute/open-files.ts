@@ -50,6 +50,10 @@ export interface OpenFile {
   locker?: Ctx
   /** The destination of a migration, on which the fd is open too. A second open would drop its locks. */
   ahead?: Subvolume | undefined
+  /** The locks' bricks let no migration commit until this client has copied the locks. */
+  isAwaited?: boolean
+  /** The destination that has these copies. */
+  copiedTo?: Subvolume | undefined
 }
 
 export class OpenFiles {
@@ -107,6 +111,8 @@ export class OpenFiles {
     const file = this.#key.get(fd)
     if (file === undefined) return
     file.locker = ctx
+    if (flock.type !== LockType.UNLCK)
+      file.isAwaited = file.on?.capabilities().stableHandles === true
     file.locks ??= new HeldLocks()
     file.locks.granted(flock)
   }
@@ -140,6 +146,12 @@ export class OpenFiles {
     return file.reopening
   }
 
+  /** The fd's locks are on this destination too. Undefined: they have been released there. */
+  copied(fd: Fd, destination: Subvolume | undefined): void {
+    const file = this.#key.get(fd)
+    if (file !== undefined) file.copiedTo = destination
+  }
+
   /** The migration has ended. The next one may create another file on that destination. */
   forgetAhead(fd: Fd): void {
     const file = this.#key.get(fd)
@@ -149,6 +161,17 @@ export class OpenFiles {
   async #open(ctx: Ctx, fd: Fd, file: OpenFile, child: Subvolume): Promise<Failure | undefined> {
     const failed = file.ahead === child ? undefined : await openOn(ctx, fd, child)
     if (failed !== undefined) return failed
+    // The file has moved without its locks, so the source had released them, and a rival may have come and gone.
+    if (file.isAwaited === true && file.copiedTo !== child && this.locksOf(fd).length > 0) {
+      fd.lockLost = true
+      file.locks = undefined
+      this.#log.warning(
+        'a lock is lost, because its file has migrated while this client was away',
+        {
+          path: fd.inode.path(),
+        },
+      )
+    }
     for (const flock of this.locksOf(fd)) {
       const locked = await lockAsOwner(child, fd, flock)
       if (locked.ok) continue
@@ -161,6 +184,7 @@ export class OpenFiles {
       })
     }
     file.on = child
+    file.copiedTo = undefined
     return undefined
   }
 }

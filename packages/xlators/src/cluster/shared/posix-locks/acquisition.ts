@@ -16,7 +16,7 @@ import {
 } from '@ashlar/core'
 import { LOCK_CANCEL, only } from '@ashlar/formats'
 import { NO_QUORUM } from '../replies.ts'
-import { attempt } from './attempt.ts'
+import { attempt, type Outcome } from './attempt.ts'
 import type { LockedFile } from './locked-file.ts'
 import { rollBack, sendAsOwner, withClaimant } from './requests.ts'
 
@@ -25,6 +25,8 @@ const BLOCKED_POLL_MS = 2000
 const UNREADY_POLL_MS = 100
 /** A request fails with ENOTCONN if the bricks that it needs are not ready for so long. */
 const UNREADY_MS_MAX = 60_000
+/** A request that has blocked outlasts an outage of this length, as a standby must outlast a restart. */
+const OUTAGE_MS_MAX = 600_000
 
 interface Queued {
   readonly brick: number
@@ -67,23 +69,30 @@ export class Acquisition {
     const { clock } = bricks.set.self.env
     const { fd, command } = this.#args
     const { signal } = this.#ctx
+    let hasBlocked = false
     for (let readyAt = clock.monotonic(); ; ) {
       const refused = await file.verdict(this.#ctx)
       if (fd.lockLost) return LOCK_LOST
-      if (refused !== undefined) return refused
-      const outcome = await file.mutex.run(() =>
-        attempt(file, this.#uncancellable, this.#args, signal),
-      )
-      if (outcome.kind === 'granted' || outcome.kind === 'failed') return outcome.reply
-      if (outcome.kind === 'later') {
-        this.#leaveQueue()
-        if (clock.monotonic() - readyAt > UNREADY_MS_MAX) return NO_QUORUM
-        await bricks.change(UNREADY_POLL_MS, signal)
-      } else if (command === LockCommand.SETLKW) {
+      const outcome: Outcome =
+        refused === undefined
+          ? await file.mutex.run(() => attempt(file, this.#uncancellable, this.#args, signal))
+          : { kind: 'failed', reply: refused }
+      if (outcome.kind === 'granted') return outcome.reply
+      if (outcome.kind === 'taken') {
+        if (command !== LockCommand.SETLKW) return failure(Errno.EAGAIN)
+        hasBlocked = true
         const errno = await this.#block(outcome.brick, outcome.flock)
         if (errno !== 0) return failure(errno)
         readyAt = clock.monotonic()
-      } else return failure(Errno.EAGAIN)
+      } else {
+        const isOutage = outcome.kind === 'failed'
+        if (isOutage && (!hasBlocked || outcome.reply.errno !== Errno.ENOTCONN))
+          return outcome.reply
+        this.#leaveQueue()
+        const limitMs = hasBlocked ? OUTAGE_MS_MAX : UNREADY_MS_MAX
+        if (bricks.stopped || clock.monotonic() - readyAt > limitMs) return NO_QUORUM
+        await bricks.change(isOutage ? BLOCKED_POLL_MS : UNREADY_POLL_MS, signal)
+      }
       if (signal?.aborted === true) return failure(Errno.EINTR)
     }
   }
@@ -100,12 +109,8 @@ export class Acquisition {
     await bricks.change(BLOCKED_POLL_MS, signal, queued.done)
     const { reply } = queued
     if (reply === undefined || reply.ok) return 0
-    if (
-      reply.errno === Errno.EDEADLK ||
-      reply.errno === Errno.EINTR ||
-      reply.errno === Errno.ENOLCK
-    )
-      return reply.errno
+    // EINTR comes from another thread of the owner, which has cancelled its request for this range.
+    if (reply.errno === Errno.EDEADLK || reply.errno === Errno.ENOLCK) return reply.errno
     // The next attempt finds out whether the other bricks suffice.
     await bricks.change(UNREADY_POLL_MS, signal)
     return 0

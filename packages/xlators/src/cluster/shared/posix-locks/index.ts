@@ -26,7 +26,6 @@ const RETRY_MAX_MS = 2000
 export class PosixLocks {
   readonly #bricks: LockBricks
   readonly #files = new Map<Inode, LockedFile>()
-  #stopped = false
 
   constructor(set: LockSet) {
     this.#bricks = new LockBricks(set)
@@ -36,7 +35,7 @@ export class PosixLocks {
   bricksChanged(): void {
     const bricks = this.#bricks
     const changed = bricks.refresh()
-    if (changed === NO_CHILDREN || this.#stopped) return
+    if (changed === NO_CHILDREN || this.#bricks.stopped) return
     const { connections } = bricks
     const recovered = (): void => {
       const steady = bricks.unchangedSince(connections)
@@ -50,7 +49,8 @@ export class PosixLocks {
   }
 
   stop(): void {
-    this.#stopped = true
+    this.#bricks.stopped = true
+    this.#bricks.wake()
     for (const { retry } of this.#files.values()) retry?.timer.cancel()
   }
 
@@ -154,7 +154,7 @@ export class PosixLocks {
 
   /** Forgets a file without locks, and plans a repair for one that needs it. */
   #settle(inode: Inode, file: LockedFile, retryMs = RETRY_FIRST_MS): void {
-    if (this.#stopped || (file.unplaced === NO_CHILDREN && !needsConfirmation(file))) {
+    if (this.#bricks.stopped || (file.unplaced === NO_CHILDREN && !needsConfirmation(file))) {
       file.retry?.timer.cancel()
       file.retry = undefined
     } else {

@@ -39,6 +39,8 @@ export class LockBricks {
   connected: ChildMask = NO_CHILDREN
   /** Connected, but the brick may still have the locks of an earlier connection. */
   recovering: ChildMask = NO_CHILDREN
+  /** The graph has stopped, so no brick will return. */
+  stopped = false
   /** The bricks that had or have a connection which keeps no state, since their last recovery. */
   #stateless: ChildMask = NO_CHILDREN
   readonly #listeners = new Set<() => void>()
