@@ -43,5 +43,5 @@ export const LOCK_RECLAIM = extensionKey('lock-reclaim', OF_OWN_LOCKS)
 export const LOCK_UNBROKEN = extensionKey('lock-unbroken', OF_OWN_LOCKS)
 /** On a refusal: the brick has just started, and waits for earlier holders. */
 export const LOCK_GRACE = extensionKey('lock-grace', OF_OWN_LOCKS)
-/** On GETLK: the owner's blocked request for this range fails with EINTR. */
+/** On GETLK: the owner's blocked requests for this range fail with ECANCELED. */
 export const LOCK_CANCEL = extensionKey('lock-cancel', OF_OWN_LOCKS)

@@ -15,7 +15,6 @@ import {
   type Failure,
   Fd,
   type Graph,
-  type Inode,
   inodeLoc,
   LOCK_INFO,
   LockCommand,
@@ -166,11 +165,17 @@ export function dependsOnLocks({ locks, fd }: OpenFile): boolean {
 
 export async function reopen(state: BridgeState, file: OpenFile): Promise<Fd | Failure> {
   const { graph } = state
+  const path = file.node.inode.path()
+  const fd = await reopenByGfid(state, file)
+  const isMissing = 'ok' in fd && fd.errno === Errno.ESTALE && state.graph === graph
+  return isMissing && (await lookUpPath(graph, path)) ? reopenByGfid(state, file) : fd
+}
+
+async function reopenByGfid(state: BridgeState, file: OpenFile): Promise<Fd | Failure> {
+  const { graph } = state
   const before = file.fd
   if (state.removedDirectories.has(file.node)) return graph.anonymousFd(graph.inodes.root, 0)
-  let inode = await state.resolve(file.node.id)
-  if ('ok' in inode && inode.errno === Errno.ESTALE && (await lookUpPath(graph, file.node.inode)))
-    inode = await state.resolve(file.node.id)
+  const inode = await state.resolve(file.node.id)
   if ('ok' in inode) return inode
   if (state.graph !== graph) return failure(Errno.ESTALE)
   const loc = inodeLoc(inode)
@@ -191,11 +196,10 @@ export async function reopen(state: BridgeState, file: OpenFile): Promise<Fd | F
 }
 
 /**
- * Looks up the names by which the previous graph knew the inode. If most replicas are new, only that
- * makes replicate create the file on them; by its gfid alone, it seems to be deleted.
+ * Looks up each name of the path. If most replicas are new, this makes replicate create the file on
+ * them. Until then it has no quorum, and seems to be deleted.
  */
-async function lookUpPath({ inodes, top }: Graph, old: Inode): Promise<boolean> {
-  const path = old.path()
+async function lookUpPath({ inodes, top }: Graph, path: string): Promise<boolean> {
   if (!path.startsWith('/')) return false
   let parent = inodes.ref(inodes.root)
   try {

@@ -87,7 +87,8 @@ async function setNonBlocking(
   if (running.turn !== undefined) await running.turn
   const reply = await top.lk(ctx, { fd, command: LockCommand.SETLK, flock })
   fd.unref()
-  if (reply.ok) state.files.granted(file, flock)
+  // An unlock that reaches no brick holds too: the graph no longer restores the lock.
+  if (reply.ok || flock.type === LockType.UNLCK) state.files.granted(file, flock)
   running.end()
   if (!reply.ok) return state.failInode(request, reply)
   await replyGranted(state, request, wanted)

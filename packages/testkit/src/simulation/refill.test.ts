@@ -1,6 +1,16 @@
 /** Heals that copy small files in batches, on the real bricks and under faults. */
 
-import { BATCH_FILE_BYTES_MAX, Errno, ROOT_CTX, ROOT_GFID, SetAttr, SpecialPid } from '@ashlar/core'
+import {
+  BATCH_FILE_BYTES_MAX,
+  EntrylkCommand,
+  EntrylkType,
+  Errno,
+  inodeLoc,
+  ROOT_CTX,
+  ROOT_GFID,
+  SetAttr,
+  SpecialPid,
+} from '@ashlar/core'
 import { batchProgram, fopProgram } from '@ashlar/wire'
 import { expect, it } from 'vitest'
 import { sized } from '../long-run.ts'
@@ -201,4 +211,36 @@ it('rejects a batch that does not come from self-heal, or is too large', async (
   const names = ['..', 'a/b', '.glusterfs', 'x'.repeat(300), '']
   const reply = good(await rig.finish(batches.read(healer, { ...read, names })))
   expect(reply.files).toEqual(names.map(() => undefined))
+})
+
+it('finds a file while most replicas are new, and a heal has locked its name', async () => {
+  const { rig, cluster, volume } = await started('replica-3', {
+    volumeOptions: { 'cluster.self-heal-daemon': 'off' },
+  })
+  for (let n = 0; n < FILES; n++) await rig.finish(volume.write(`/f${n}`, contentOf(n)))
+  await rig.pass(10_000)
+  for (const index of [0, 1]) cluster.stopBrick(index, false)
+  await rig.pass(1000)
+  for (const index of [0, 1]) await rig.finish(cluster.replaceBrick(index))
+  await rig.pass(10_000)
+  const other = (await rig.finish(cluster.addClient())).volume
+  await rig.pass(1000)
+  const { graph } = rig.client(0).process
+  const loc = inodeLoc(graph.inodes.root)
+  const entrylk = command =>
+    graph
+      .xlator(cluster.childName(2))
+      .entrylk(volume.ctx, {
+        loc,
+        domain: 'gv0-replicate-0',
+        name: 'f3',
+        command,
+        type: EntrylkType.WRLCK,
+      })
+  good(await rig.finish(entrylk(EntrylkCommand.LOCK)))
+  expect([0, 1, 2].filter(index => treeOf(cluster.brick(index)).has('/f3'))).toEqual([2])
+  const found = other.lookup('/f3')
+  await rig.pass(500)
+  good(await rig.finish(entrylk(EntrylkCommand.UNLOCK)))
+  expect(errnoOf(await rig.finish(found))).toBe(0)
 })

@@ -120,7 +120,7 @@ export class PosixRequests {
       if (copiedTo !== undefined) posix.copied(lock, copiedTo)
       const isCancelled = ({ owner, start, end }: PosixLock): boolean =>
         owner === lock.owner && start === lock.start && end === lock.end
-      if (xdata?.has(LOCK_CANCEL) === true) posix.refuse(isCancelled, Errno.EINTR)
+      if (xdata?.has(LOCK_CANCEL) === true) posix.refuse(isCancelled, Errno.ECANCELED)
       return lock.movable === true ? posix.immovable : posix.conflict(lock)
     })
   }

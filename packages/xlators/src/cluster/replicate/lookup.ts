@@ -270,7 +270,12 @@ async function decide(
     // If neither side has one, because a brick is down, a brick may merely have missed the entry.
     if (set.hasQuorum(there)) {
       if (gfids(round, there).size === 1) return restricted(round, there)
-    } else if (set.hasQuorum(without(answered, there))) return failure(Errno.ENOENT)
+    } else if (set.hasQuorum(without(answered, there))) {
+      // New bricks can be a quorum that lacks every entry, and the lock that of their heal.
+      const state = await selector.state(ctx, parent.inode)
+      if ('ok' in state || without(answered, there | state.accused) !== NO_CHILDREN)
+        return failure(Errno.ENOENT)
+    }
   }
   if (answered === set.all) {
     await deps.healName(parent.gfid, args.loc.name)

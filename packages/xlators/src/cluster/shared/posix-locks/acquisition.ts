@@ -109,9 +109,10 @@ export class Acquisition {
     await bricks.change(BLOCKED_POLL_MS, signal, queued.done)
     const { reply } = queued
     if (reply === undefined || reply.ok) return 0
-    // EINTR comes from another thread of the owner, which has cancelled its request for this range.
+    // From `clear-locks`. Without a signal, the kernel would turn EINTR into an errno of its own.
+    if (reply.errno === Errno.EINTR) return Errno.ENOLCK
     if (reply.errno === Errno.EDEADLK || reply.errno === Errno.ENOLCK) return reply.errno
-    // The next attempt finds out whether the other bricks suffice.
+    // The brick has failed, or another thread of the owner has cancelled its request for this range.
     await bricks.change(UNREADY_POLL_MS, signal)
     return 0
   }
