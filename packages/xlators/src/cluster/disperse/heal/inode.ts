@@ -139,6 +139,9 @@ class InodeHeal {
     const stopped = this.#stopped
     let sinks = NO_CHILDREN
     const start = await locked(set, inode, async lock => {
+      // The heal's own changes would spoil the logs, from which an absent brick lets the file be recovered.
+      if (lock.undo.inherited === 'preserve' && lock.present !== set.all)
+        return this.#incomplete(lock.present)
       await lock.level()
       if (inode.isDirectory) await this.#entries.begin(lock.present)
       if (inode.type !== S_IFREG) return lock

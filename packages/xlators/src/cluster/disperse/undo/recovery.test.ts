@@ -196,6 +196,15 @@ describe('a torn write', () => {
     await expectContent()
   })
 
+  test('that k bricks cannot decide fails with EIO until the absent brick returns', async () => {
+    await start(2, 1, index => (index === 1 ? 'off' : 'on'))
+    await tear([0])
+    await join(2)
+    expect(await read()).toBe(Errno.EIO)
+    await join()
+    await expectContent()
+  })
+
   test('is undone although one brick has no log', async () => {
     await start(2, 1, index => (index === 2 ? 'off' : 'on'))
     await tear([0, 2])

@@ -15,6 +15,7 @@ import {
   OpenFlag,
 } from '@ashlar/core'
 import {
+  type ChildMask,
   CHUNK_BYTES,
   fragmentBytes,
   has,
@@ -53,9 +54,10 @@ export async function takeLock(
   for (let recoveries = 0; ; recoveries++) {
     const lock = await InodeLock.take(set, ctx, inode, change)
     if (!lock.ok || (lock.undo.abandoned & lock.good) === NO_CHILDREN) return lock
-    if (failed !== undefined || recoveries === RECOVERIES_MAX) {
+    // With other bricks, a recovery that has failed may succeed.
+    if (failed?.bricks === lock.good || recoveries === RECOVERIES_MAX) {
       lock.undo.inherited = 'preserve'
-      lock.torn = failed?.torn ?? lock.torn
+      lock.torn = failed?.doubtful ?? lock.torn
       const lost = lock.undo.lost & lock.good
       if (lost !== NO_CHILDREN) lock.lostFrom = set.stripeCeiling(lock.undo.syncedSize(lost))
       return lock
@@ -72,6 +74,10 @@ export async function takeLock(
 class Recovery {
   /** The file offsets of the stripes that need a repair. */
   readonly torn = new Set<number>()
+  /** Those, and the stripes of an interrupted write that cannot be decided. No read may trust them. */
+  readonly doubtful = new Set<number>()
+  /** The good bricks at the start. */
+  readonly bricks: ChildMask
   readonly #set: DisperseSet
   readonly #lock: InodeLock
   readonly #ctx: Ctx
@@ -83,6 +89,7 @@ class Recovery {
   constructor(set: DisperseSet, lock: InodeLock) {
     this.#set = set
     this.#lock = lock
+    this.bricks = lock.good
     this.#ctx = { ...lock.ctx, time: untouched() }
     this.#fd = set.self.anonymousFd(lock.inode, OpenFlag.RDWR)
     this.#chooser = new StripeChooser(set.codec)
@@ -118,8 +125,8 @@ class Recovery {
     // Outdating a brick now would lose a fragment that can verify the undecided stripes later.
     if (this.#unverified > 0 && lock.good !== lock.initial.good) return 'failed'
     if (this.#unverified > 0 && !allPresent) {
-      lock.torn = this.torn
-      if (this.torn.size > 0) undo.inherited = 'preserve'
+      lock.torn = this.doubtful
+      if (this.doubtful.size > 0) undo.inherited = 'preserve'
       return 'unchanged'
     }
     if (!interrupted && this.torn.size === 0 && lock.good === lock.initial.good) {
@@ -185,6 +192,8 @@ class Recovery {
       })
       const data = this.#chooser.choose(witnesses)
       if (data === undefined) this.#unverified += 1
+      if (data === undefined && (lock.undo.interrupted & lock.good) !== NO_CHILDREN)
+        this.doubtful.add(offset * set.dataCount)
       const chunks = witnesses.map(each => data && each && Buffer.allocUnsafe(CHUNK_BYTES))
       if (data !== undefined) set.codec.encode(data, chunks)
       for (const [index, chunk] of chunks.entries()) {
@@ -195,7 +204,7 @@ class Recovery {
         if (open[index] === undefined)
           this.#repairs.push((open[index] = { index, offset, chunks: [] }))
         open[index].chunks.push(chunk)
-        this.torn.add(offset * set.dataCount)
+        for (const stripes of [this.torn, this.doubtful]) stripes.add(offset * set.dataCount)
       }
     }
   }
