@@ -198,6 +198,22 @@ it.each(['replica-3', 'dispersed'])(
   },
 )
 
+it('keeps serving a directory whose batch a full brick has refused', async () => {
+  const { rig, cluster, volume, at } = await started('replica-3')
+  await fill(rig, volume)
+  const brick = cluster.brick(0)
+  const { inode } = await rig.finish(volume.loc('/d'))
+  at(WRITE, () => (brick.disk.troubles.full = true))
+  await rig.finish(cluster.replaceBrick(0))
+  await rig.pass(10_000)
+  expect(brick.disk.troubles.full).toBe(true)
+  const child = rig.client(0).process.graph.xlator(cluster.childName(0))
+  good(await rig.finish(child.stat(ROOT_CTX, { loc: inodeLoc(inode) })))
+  brick.disk.troubles.full = false
+  await rig.pass(90_000)
+  await expectHealed(rig)
+})
+
 it('rejects a batch that does not come from self-heal, or is too large', async () => {
   const { rig, cluster } = await started('replica-3')
   const { batches } = cluster.healer.process.graph.xlator(cluster.childName(0))
@@ -228,15 +244,13 @@ it('finds a file while most replicas are new, and a heal has locked its name', a
   const { graph } = rig.client(0).process
   const loc = inodeLoc(graph.inodes.root)
   const entrylk = command =>
-    graph
-      .xlator(cluster.childName(2))
-      .entrylk(volume.ctx, {
-        loc,
-        domain: 'gv0-replicate-0',
-        name: 'f3',
-        command,
-        type: EntrylkType.WRLCK,
-      })
+    graph.xlator(cluster.childName(2)).entrylk(volume.ctx, {
+      loc,
+      domain: 'gv0-replicate-0',
+      name: 'f3',
+      command,
+      type: EntrylkType.WRLCK,
+    })
   good(await rig.finish(entrylk(EntrylkCommand.LOCK)))
   expect([0, 1, 2].filter(index => treeOf(cluster.brick(index)).has('/f3'))).toEqual([2])
   const found = other.lookup('/f3')

@@ -39,11 +39,13 @@ export interface RecordedFile {
 export class BatchRecord {
   readonly #tree: Tree
   readonly #directory: string
+  readonly #path: string
   #isLinked = false
 
   constructor(tree: Tree) {
     this.#tree = tree
     this.#directory = `${tree.root}/.glusterfs/unlink`
+    this.#path = `${this.#directory}/${BATCH_RECORD_NAME}`
   }
 
   /** The files that the previous process has left, or −errno. A torn record preceded its files. */
@@ -73,6 +75,14 @@ export class BatchRecord {
     return linked
   }
 
+  /** Empties the record durably. A full disk may refuse a write, but not the record's removal. 0 or −errno. */
+  async clear(): Promise<number> {
+    if ((await this.write([])) === 0) return 0
+    const removed = sys.unlinkat(sys.AT_FDCWD, this.#path)
+    this.#isLinked = false
+    return removed < 0 && removed !== -Errno.ENOENT ? removed : flushPath(this.#directory)
+  }
+
   /** Removes what the disk has of each file, unsynced. 0, or the first −errno. */
   removeFiles(files: readonly RecordedFile[]): number {
     const results = files.flatMap(file => [this.#removeName(file), this.#removeHandle(file)])
@@ -100,8 +110,7 @@ export class BatchRecord {
   }
 
   #open(flags: number): number {
-    const path = `${this.#directory}/${BATCH_RECORD_NAME}`
-    return sys.openat(sys.AT_FDCWD, path, flags | sys.O.NOFOLLOW | sys.O.CLOEXEC, 0o600)
+    return sys.openat(sys.AT_FDCWD, this.#path, flags | sys.O.NOFOLLOW | sys.O.CLOEXEC, 0o600)
   }
 }
 

@@ -67,7 +67,7 @@ export class UnsyncedFiles {
       result =
         (await this.#record.write(files)) ||
         (await this.#sync(await steps.create())) ||
-        (await this.#record.write([]))
+        (await this.#record.clear())
       if (result === 0) this.#hold([])
       else await steps.remove()
     } finally {
@@ -105,7 +105,7 @@ export class UnsyncedFiles {
     const result =
       this.#record.removeFiles(this.#files) ||
       (await this.#syncRemovals()) ||
-      (this.#stopped ? -Errno.ENOTCONN : await this.#record.write([]))
+      (this.#stopped ? -Errno.ENOTCONN : await this.#record.clear())
     if (result === 0) this.#hold([])
     if (result === 0 || this.#stopped) return result === 0
     env.log.error('the files of a failed heal cannot be removed', { error: errnoText(-result) })
