@@ -30,6 +30,8 @@ export class Fd {
   lockGuards: Set<LockGuard> | undefined = undefined
   /** Another program may have held one of its locks. Its writes, syncs and locks fail from then on. */
   lockLost = false
+  /** A power failure has undone writes to the file. The next fsync fails, and clears this. */
+  writesLost = false
   #references = 1
   #onRelease: ((fd: Fd) => void) | undefined
 

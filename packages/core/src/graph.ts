@@ -360,6 +360,7 @@ function makeEdge(child: Node, index: number): Subvolume {
     capabilities: bindCapabilities(child),
     brickLink: child.xlator.brickLink,
     lockLink: child.xlator.lockLink,
+    cacheLink: child.xlator.cacheLink,
     batches: child.xlator.batches,
   }
   for (const fop of FOP_NAMES) edge[fop] = bind(child, fop)

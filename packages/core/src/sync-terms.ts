@@ -6,5 +6,7 @@ import { crossing, extensionKey, OF_CHANGELOG } from './extension-keys.ts'
 export const SYNC_BATCHED = 'batch-fsync'
 /** In an fsync of the root, or any fsyncdir: flush the whole brick. Ashlar bricks echo the key. */
 export const SYNC_WHOLE_BRICK = extensionKey('sync-brick', crossing('each brick flushes itself'))
+/** With `SYNC_WHOLE_BRICK`: a program syncs the mount, and is to learn of lost writes. Bricks ignore it. */
+export const SYNC_MOUNT = extensionKey('sync-mount', crossing('each set reports its own losses'))
 /** From replicate: the changelog keys of the bricks that miss this sync, separated by spaces. */
 export const SYNC_WITHOUT = extensionKey('sync-without', OF_CHANGELOG)

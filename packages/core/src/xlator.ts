@@ -19,6 +19,7 @@ import type { Graph } from './graph.ts'
 import type { Iatt } from './iatt.ts'
 import type { Inode, InodeTable } from './inode.ts'
 import type { LockLink } from './lock-guard.ts'
+import type { CacheLink } from './lost-writes.ts'
 import type { OptionSchema, OptionValues } from './options.ts'
 
 /** The upcall for a change by another client (rpc/xdr/src/glusterfs3-xdr.x). */
@@ -119,6 +120,7 @@ export interface Subvolume extends Fops {
   /** Set if the child is a protocol/client. */
   readonly brickLink?: BrickLink | undefined
   readonly lockLink?: LockLink | undefined
+  readonly cacheLink?: CacheLink | undefined
   readonly batches?: BatchLink | undefined
 }
 
@@ -150,6 +152,7 @@ export interface Xlator extends Partial<Fops> {
   clientFenced?(client: string): void
   readonly brickLink?: BrickLink
   readonly lockLink?: LockLink
+  readonly cacheLink?: CacheLink
   readonly batches?: BatchLink
   /** Handlers for the process and glusterd, by name. host/src/controls.ts has their types. */
   readonly control?: object

@@ -8,6 +8,8 @@ import type { Dict } from '@ashlar/core'
 
 /** In the reply to SETVOLUME and `STANDING`: the brick may have lost acknowledged changes. */
 export const BEHIND = 'ashlar-behind'
+/** In the reply to SETVOLUME: identifies the last loss of the brick's cache. Empty if it has had none. */
+export const LAST_CACHE_LOSS = 'ashlar-last-cache-loss'
 
 export const CatchUpCall = {
   /** Returns `BEHIND`, `START`, `COMPARED` and `OUTLIVED`. */

@@ -23,6 +23,7 @@ import {
   isOutdatedHealer,
   keepaliveOf,
   KEEPS_STATE,
+  LAST_CACHE_LOSS,
   OUTDATED_HEALER,
   tlsOf,
 } from '@ashlar/formats'
@@ -87,6 +88,7 @@ export class Server implements Xlator {
   readonly #down = new Set<string>()
   /** The bricks that may have lost acknowledged changes. */
   readonly #behind = new Set<string>()
+  readonly #lastCacheLoss: string | undefined
   readonly #clients = new Map<string, Client>()
   readonly #rpc: RpcServer
   readonly #files: FilesShare
@@ -109,6 +111,7 @@ export class Server implements Xlator {
     const storage = self.children.length === 1 ? services.storage?.brick : undefined
     this.#self = self
     this.#records = clients
+    this.#lastCacheLoss = storage?.custody.lastLoss
     this.#liveness = new Liveness(self, hooks)
     const patienceMs = (): number => self.options['transport.tcp-user-timeout'] * 1000
     this.#diskQueue = hooks.disk && new DiskQueue(hooks.disk, self.env.clock, patienceMs)
@@ -420,6 +423,7 @@ export class Server implements Xlator {
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
     const reply = setvolumeReply(graph.process.uuid, graph.volumeId)
     if (this.#behind.has(result.brick.child.name)) reply.setInt(BEHIND, 1)
+    if (this.#lastCacheLoss !== undefined) reply.setString(LAST_CACHE_LOSS, this.#lastCacheLoss)
     if (token !== undefined) reply.setInt(KEEPS_STATE, Math.ceil(this.#retention.timeoutMs / 1000))
     call.reply({ ret: 0, errno: 0, dict: reply })
     if (version === this.#rulesVersion) return

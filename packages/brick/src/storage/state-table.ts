@@ -51,6 +51,7 @@ export const STATE_ENTRIES: Readonly<Record<string, Fates>> = {
   history: DROPPED,
   running: DROPPED,
   behind: DROPPED,
+  'last-loss': DROPPED,
   unchecked: DROPPED,
   'changing-name': DROPPED,
   'unstored-times': DROPPED,

@@ -7,6 +7,7 @@ import {
   forEachConcurrently,
   OpenFlag,
   ROOT_CTX,
+  SYNC_MOUNT,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
 import { flushWrites } from './graph-switch.ts'
@@ -27,7 +28,7 @@ export async function syncfs(state: BridgeState, request: Request): Promise<void
     if (isOpen && !file.damaged) await flushWrites(state, graph, file)
   })
   const fd = graph.anonymousFd(graph.inodes.root, OpenFlag.DIRECTORY)
-  const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, 1)
+  const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, 1).setInt(SYNC_MOUNT, 1)
   const reply = await graph.top.fsyncdir(ROOT_CTX, { fd, datasync: false, xdata })
   fd.unref()
   const errnos = files.map(({ damaged, writeError }) => (damaged ? Errno.EIO : writeError))

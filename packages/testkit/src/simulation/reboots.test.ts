@@ -107,22 +107,6 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     },
   )
 
-  // A known issue: the client does not learn that the bricks have lost its writes.
-  it.fails('fails the fsync of a write that a blackout has undone', async () => {
-    const rig = await DirectedVolume.start(plan)
-    const { cluster } = rig
-    const { volume } = rig.client(0)
-    const { fd } = await rig.finish(volume.create('/f'))
-    for (const { disk } of cluster.bricks) disk.files.syncAll()
-    good(await rig.finish(volume.writeFd(fd, 'x'.repeat(50_000), 0)))
-    for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
-    for (const brick of cluster.bricks) await cluster.startBrick(brick)
-    await rig.pass(15_000)
-    const synced = await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false }))
-    const isKept = (await rig.finish(volume.read('/f'))) === 'x'.repeat(50_000)
-    expect(synced.ok && !isKept).toBe(false)
-  })
-
   it('bridges the time until it has reconnected to the previous brick', async () => {
     const { rig, cluster, volume } = await start(plan)
     cluster.stopBrick(1, false)

@@ -17,6 +17,8 @@ const UNSYNCED_S = 120
 export class Custody {
   /** `crash`: the process died, but the kernel's cache survived. */
   readonly lastStop: 'clean' | 'crash' | 'power-failure'
+  /** Differs after each power failure, like NFS's write verifier. Empty before the first. */
+  readonly lastLoss: string = ''
   readonly #home: string
   readonly #random: Random
   readonly #readOnly: boolean
@@ -41,6 +43,7 @@ export class Custody {
     else this.lastStop = isCacheLost(lastCache, this.#cache) ? 'power-failure' : 'crash'
     this.#uncheckedSince = Number(readText(`${this.#home}/unchecked`)) || undefined
     if (readOnly) return
+    this.lastLoss = this.#recordLoss()
     if (this.lastStop !== 'clean' && this.#uncheckedSince === undefined) {
       const alive = Math.max(mtimeOf(running), mtimeOf(`${this.#home}/health_check`))
       this.#uncheckedSince = alive - UNSYNCED_S
@@ -97,6 +100,16 @@ export class Custody {
 
   close(): void {
     if (!this.#readOnly && !this.#keepsOldRecord) attempt(() => sys.rmSync(`${this.#home}/running`))
+  }
+
+  /** Call before `running` is replaced. The empty file that a full disk leaves counts as a new loss. */
+  #recordLoss(): string {
+    const path = `${this.#home}/last-loss`
+    const recorded = readText(path)
+    if (this.lastStop !== 'power-failure' && recorded !== '') return recorded ?? ''
+    const loss = gfidText(this.#random.uuid())
+    attempt(() => sys.writeFileSync(path, loss, { flush: true }))
+    return loss
   }
 
   get #keepsOldRecord(): boolean {

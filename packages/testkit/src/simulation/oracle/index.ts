@@ -121,6 +121,8 @@ class Oracle {
     const history = this.#history
     const isWritable = open !== undefined && (open.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
     if (this.#mayReportEarlierWrite(call) || reportsLostLock(history, call)) return []
+    if (call.fop === 'fsync' && call.errno === Errno.EIO && this.#registers.mayReportLoss(call))
+      return []
     if (call.errno === Errno.EDQUOT && this.#met(call, 'limit')) return []
     const isUnlinked = open !== undefined && isDeleted(this.#view(call, {}), gfid)
     if (open === undefined || !(isUnlinked || LOST_FILE.has(call.errno)))

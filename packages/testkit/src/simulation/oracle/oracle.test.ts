@@ -61,6 +61,26 @@ it('lets a power failure undo a write only if it was not synced', () => {
   expect(broken()).toEqual(['data'])
 })
 
+it.each([
+  [0, ['data']],
+  [Errno.EIO, []],
+])('lets a write be lost only if the next fsync fails: errno %i', (errno, findings) => {
+  write('one', 'unsynced')
+  history.powerFailures.push(history.now())
+  call('one', 'fsync', {}, errno)
+  now += 5000
+  read('other', '-')
+  expect(broken()).toEqual(findings)
+})
+
+it('lets no fsync fail for a write that was synced before the power failure', () => {
+  write('one', 'synced')
+  call('one', 'fsync')
+  history.powerFailures.push(history.now())
+  call('one', 'fsync', {}, Errno.EIO)
+  expect(broken()).toEqual(['availability'])
+})
+
 it('lets a call fail only during an outage', () => {
   const end = history.disturb('outage')
   write('one', 'a', Errno.EIO)

@@ -99,6 +99,17 @@ export class Registers {
     return this.#fates.filter(({ sure, lost }) => sure && lost === NEVER).map(({ call }) => call)
   }
 
+  /** True if a power failure has come between a change of the file and its sync, in this call's client. */
+  mayReportLoss({ observer, gfid, ended }: Call): boolean {
+    return this.#fates.some(
+      ({ call, synced }) =>
+        call.observer === observer &&
+        call.gfid === gfid &&
+        DATA_FOPS.has(call.fop) &&
+        this.history.powerFailures.some(at => at > call.started && at < Math.min(synced, ended)),
+    )
+  }
+
   /** The changes of data that may have reached the bricks in a period. */
   dataChanges(from: number, to: number): Call[] {
     return this.#fates
@@ -162,6 +173,7 @@ export class Registers {
       fate.synced = later.find(each => each.fop === 'fsync' && each.errno === 0)?.ended ?? NEVER
     const durable = Math.min(fate.synced, fate.settled + DURABLE_AFTER_MS)
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
+    if (isData && call.fop !== 'create' && isVouchedFor(fate, onFile)) fate.lost = NEVER
     if (call.errno === UNANSWERED) fate.settled = NEVER
     for (const { cutFrom, cutTo, at } of this.history.restores) {
       if (call.started > at || fate.settled < cutFrom) continue
@@ -219,6 +231,16 @@ export class View {
       most: entries.filter(entry => this.mayBe(entry, gfid)).length,
     }
   }
+}
+
+/** An fsync has succeeded through a descriptor that was open at the power failure, and none has failed before. */
+function isVouchedFor({ call, lost }: Fate, onFile: readonly Call[]): boolean {
+  const syncs = onFile.filter(({ fop, ended }) => fop === 'fsync' && ended > call.started)
+  const success = syncs.find(
+    ({ started, errno, open }) => errno === 0 && started > call.ended && (open?.at ?? 0) < lost,
+  )
+  if (success === undefined) return false
+  return !syncs.some(({ errno, started }) => errno !== 0 && started < success.ended)
 }
 
 /** A client's calls take effect in their order, even if write-behind holds them. */

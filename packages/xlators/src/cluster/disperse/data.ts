@@ -332,7 +332,9 @@ export class DataFops {
       }
       const before = lock.size
       const reply = await body(lock, isAlone)
-      return reply.ok ? this.#withSizes(reply, before, lock.size) : reply
+      if (!reply.ok) return reply
+      if (from(lock) !== SYNCHRONOUS) this.#set.unsynced.wrote(inode.gfid, lock.good)
+      return this.#withSizes(reply, before, lock.size)
     }
     const reply = await this.#transactions.run(ctx, inode, Change.DATA, claim, run)
     return reply === AGAIN ? this.#change(ctx, inode, { from }, body) : (reply as R | Failure)

@@ -30,6 +30,7 @@ import {
 } from '@ashlar/formats'
 import { ChildSet } from '../shared/child-set.ts'
 import { PostOpBatch } from '../shared/post-op-batch.ts'
+import { UnsyncedWrites } from '../shared/unsynced-writes.ts'
 import { Codec, DATA_BRICKS_MAX } from './code/codec.ts'
 import type { DisperseOptions } from './options.ts'
 
@@ -51,6 +52,8 @@ export class DisperseSet extends ChildSet<Self> {
   readonly config: Buffer
   readonly codec: Codec
   readonly postOps = new PostOpBatch(this)
+  readonly unsynced: UnsyncedWrites = new UnsyncedWrites(this)
+  readonly dataBricks: ChildMask = this.all
   readonly #pool = new BufferPool()
   #reads = 0
 
@@ -76,6 +79,10 @@ export class DisperseSet extends ChildSet<Self> {
 
   hasQuorum(members: ChildMask): boolean {
     return size(members) >= this.dataCount
+  }
+
+  canRestore(holders: ChildMask): boolean {
+    return this.hasQuorum(holders)
   }
 
   hasWriteQuorum(members: ChildMask): boolean {

@@ -123,8 +123,10 @@ class Disperse implements HealingXlator {
   discard: Fops['discard'] = (ctx, args) => this.#data.clear('discard', ctx, args)
   zerofill: Fops['zerofill'] = (ctx, args) => this.#data.clear('zerofill', ctx, args)
   seek: Fops['seek'] = (ctx, args) => this.#data.seek(ctx, args)
-  fsync: Fops['fsync'] = (ctx, args) => this.#data.fsync(ctx, args)
-  fsyncdir: Fops['fsyncdir'] = (ctx, args) => this.#data.fsyncdir(ctx, args)
+  fsync: Fops['fsync'] = (ctx, args) =>
+    this.#set.unsynced.fsync(args.fd, () => this.#data.fsync(ctx, args))
+  fsyncdir: Fops['fsyncdir'] = (ctx, args) =>
+    this.#set.unsynced.fsyncdir(args, () => this.#data.fsyncdir(ctx, args))
 
   mknod: Fops['mknod'] = (ctx, args) => this.#entries.mknod(ctx, args)
   mkdir: Fops['mkdir'] = (ctx, args) => this.#entries.mkdir(ctx, args)

@@ -20,6 +20,7 @@ import {
 import { ChildSet } from '../shared/child-set.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
 import { PostOpBatch } from '../shared/post-op-batch.ts'
+import { UnsyncedWrites } from '../shared/unsynced-writes.ts'
 import { Latencies } from './latencies.ts'
 import type { ReplicateOptions } from './options.ts'
 
@@ -36,6 +37,7 @@ export class ReplicaSet extends ChildSet<Self> {
   readonly idle: IdleSweep
   /** Files whose post-op and unlock are queued. */
   readonly postOps = new PostOpBatch(this)
+  readonly unsynced: UnsyncedWrites = new UnsyncedWrites(this)
 
   constructor(self: Self) {
     super(self)
@@ -86,6 +88,10 @@ export class ReplicaSet extends ChildSet<Self> {
     if (needed === 0 || present >= needed) return true
     // Half of an even set is enough when the first brick is in it.
     return this.quorumType === 'auto' && present * 2 === this.count && has(members, 0)
+  }
+
+  canRestore(holders: ChildMask): boolean {
+    return (holders & this.dataBricks) !== NO_CHILDREN
   }
 
   /** True if some bricks returned a changelog, and none of them can take a change of `kind`. */

@@ -10,6 +10,7 @@ import {
   failure,
   type Failure,
   type Fd,
+  flagLostWrites,
   type FopArgs,
   type Iatt,
   inodeLoc,
@@ -18,6 +19,7 @@ import {
   KEEP_SIZE,
   OpenFlag,
   type Reply,
+  WRITES_LOST,
 } from '@ashlar/core'
 import { blockCount, type Piece, piecesOf } from '@ashlar/formats'
 import { syncBricks } from '../../barriers.ts'
@@ -147,17 +149,23 @@ export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fs
     if (earlier !== undefined) return earlier
     const indices = [...file.unsynced]
     file.unsynced.clear()
+    let isLost = false
     const [failed, base] = await Promise.all([
       untilFailure(indices, PARALLEL_BLOCKS_MAX, async index => {
         const reply = await onBlock(io, index, false, (ctx, fd) =>
           self.child.fsync(ctx, { fd, datasync, xdata }),
         )
-        return isFailure(reply) ? reply : undefined
+        isLost ||= reply === WRITES_LOST
+        return isFailure(reply) && reply !== WRITES_LOST ? reply : undefined
       }),
       (async () => (datasync ? undefined : await file.settle(io)) ?? syncBase(io, args))(),
     ])
     if (failed !== undefined) for (const index of indices) file.unsynced.add(index)
-    return failed ?? (base.ok ? changeReply(io, prestat) : base)
+    if (!isLost) return failed ?? (base.ok ? changeReply(io, prestat) : base)
+    // A block reports its loss only once, and has none of the file's descriptors.
+    flagLostWrites(file.inode)
+    args.fd.writesLost = false
+    return WRITES_LOST
   })
 }
 
@@ -165,8 +173,10 @@ export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fs
 async function syncSize(io: Io): Promise<Failure | undefined> {
   const fd = io.fd?.ref() ?? io.self.anonymousFd(io.file.inode, OpenFlag.RDWR)
   const reply = await syncBase({ ...io, ctx: asRoot(io.ctx) }, { fd, datasync: false })
+  // The size is synced. The loss is left for the program's own fsync to report.
+  if (reply === WRITES_LOST) fd.writesLost = true
   fd.unref()
-  return reply.ok ? undefined : reply
+  return reply.ok || reply === WRITES_LOST ? undefined : reply
 }
 
 /** fdatasync need not store xattrs, so a changed size takes a full fsync. */

@@ -30,6 +30,7 @@ import { inodeFops } from './inode-fops.ts'
 import { Link } from './link.ts'
 import { lockFops } from './lock-fops.ts'
 import { loneLocks, withLoneLocks } from './lone-brick.ts'
+import { withLoneWrites } from './lone-writes.ts'
 import type { ClientOptions } from './options.ts'
 import { Peer } from './peer.ts'
 import { recover } from './recovery.ts'
@@ -108,12 +109,13 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   }
 
   const plain = { ...entryFops(link), ...inodeFops(link), ...fdFops(link), ...lockFops(link) }
-  const fops = { ...plain, ...beforeRelease(link, plain) }
+  const fops = withLoneWrites(self, peer, { ...plain, ...beforeRelease(link, plain) })
   const locks = loneLocks(self, peer.state, fops)
   return {
     ...withLoneLocks({ ...fops, ...compoundFop(link, fops) }, peer.state, locks),
     brickLink: peer.liveness,
     lockLink: peer.state,
+    cacheLink: peer.cache,
     batches: batchLink(link),
     isConnected: () => peer.ready,
 

@@ -68,8 +68,10 @@ export class Link {
   call<Q, R extends Head>(row: Procedure<Q, R>, ctx: Ctx, args: Q): Promise<R | Failure> {
     return new Promise(resolve => {
       const { peer, collecting } = this
-      const answer = (reply: R | Failure): void =>
+      const answer = (reply: R | Failure): void => {
+        if ((reply as R).ret >= 0) peer.cache.repliedAt = this.self.env.clock.monotonic()
         resolve((reply as R).ret < 0 ? this.#failed(row.name, args, reply) : reply)
+      }
       const unlocked =
         ctx.hasLostLocks?.(this.self.name) === true && !('domain' in (args as object))
       if (!peer.ready || unlocked || (peer.liveness.fenced && !passesFence(row.name, args)))

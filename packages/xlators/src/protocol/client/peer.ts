@@ -45,6 +45,7 @@ import {
   portmapProgram,
   type Reader,
 } from '@ashlar/wire'
+import { BrickCache } from './brick-cache.ts'
 import { ClientState } from './client-state.ts'
 import { LastPort } from './last-port.ts'
 import { Liveness } from './liveness.ts'
@@ -88,6 +89,7 @@ export class Peer {
   readonly rpc: RpcClient
   readonly liveness: Liveness
   readonly state: ClientState
+  readonly cache = new BrickCache()
   readonly #self: XlatorSelf<ClientOptions>
   readonly #events: PeerEvents
   /** The port from the portmap. Valid for one attempt. */
@@ -308,6 +310,7 @@ export class Peer {
     this.#lastPort.stopWaiting()
     this.#admitted = false
     this.state.closed()
+    this.cache.isConnected = false
     this.liveness.end()
     this.#events.lost()
     this.#reportDown()
@@ -406,6 +409,7 @@ export class Peer {
       return this.rpc.reconnect('now')
     }
     this.state.admitted(answer.dict)
+    this.cache.admitted(answer.dict)
     const childUp = answer.dict?.getNumber('child_up') ?? 1
     this.#behind = answer.dict?.has(BEHIND) === true
     if (this.#hasLiveness) {

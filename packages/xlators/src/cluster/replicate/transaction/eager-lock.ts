@@ -530,7 +530,16 @@ export class EagerLock {
         return NO_QUORUM
       }
     }
+    if (operation.unstable) set.unsynced.wrote(this.#inode.gfid, this.#holders(done))
     return this.#selector.reply<R>(ctx, this.#inode, { replies, done })
+  }
+
+  /** The bricks of `done` from which a heal would restore the write: not the stale or disconnected ones. */
+  #holders(done: ChildMask): ChildMask {
+    const set = this.#set
+    const stale = without(set.dataBricks, this.#selector.known(this.#inode)?.data ?? set.all)
+    const holders = without(done, stale | set.lostSince(this.#losses))
+    return set.canRestore(holders) ? holders : done
   }
 
   /**

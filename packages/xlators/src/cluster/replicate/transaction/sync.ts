@@ -10,11 +10,13 @@ import {
   type FopArgs,
   mayLoseData,
   type Reply,
+  S_IFREG,
   type Subvolume,
   SYNC_WITHOUT,
 } from '@ashlar/core'
 import { type ChildMask, has, NO_CHILDREN, setPeers, without } from '@ashlar/formats'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../../shared/replies.ts'
+import type { IsCurrent } from '../../shared/unsynced-writes.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { DataTransactions } from './data.ts'
@@ -31,7 +33,22 @@ export class Syncs {
     this.#data = data
   }
 
-  async fsync(ctx: Ctx, args: FopArgs['fsync'], members = this.#set.up): Promise<Reply<'fsync'>> {
+  fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+    return this.#set.unsynced.fsync(args.fd, () => this.#fsync(ctx, args), this.#isCurrent(ctx))
+  }
+
+  fsyncdir(ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
+    return this.#set.unsynced.fsyncdir(args, () => this.#fsyncdir(ctx, args), this.#isCurrent(ctx))
+  }
+
+  #isCurrent(ctx: Ctx): IsCurrent {
+    return (gfid, bricks) =>
+      this.#set.withInode(gfid, S_IFREG, inode =>
+        this.#selector.hadGoodReplica(ctx, inode, 'data', bricks),
+      )
+  }
+
+  async #fsync(ctx: Ctx, args: FopArgs['fsync'], members = this.#set.up): Promise<Reply<'fsync'>> {
     const set = this.#set
     const { inode } = args.fd
     if (!set.hasQuorum(members)) return NO_QUORUM
@@ -47,13 +64,13 @@ export class Syncs {
       // Linux reports a failed writeback only once, so the post-op's fsync would succeed.
       const lossy = whose(replies, failed, reply => !reply.ok && mayLoseData('fsync', reply))
       const rest = lossy === NO_CHILDREN ? done : await this.#data.blameUnsynced(inode, lossy, done)
-      return set.hasQuorum(rest) ? this.fsync(ctx, args, rest) : (judged.failure ?? NO_QUORUM)
+      return set.hasQuorum(rest) ? this.#fsync(ctx, args, rest) : (judged.failure ?? NO_QUORUM)
     }
     if (members === set.up) synced?.()
     return this.#selector.reply<Reply<'fsync'>>(ctx, inode, { replies, done })
   }
 
-  async fsyncdir(
+  async #fsyncdir(
     ctx: Ctx,
     args: FopArgs['fsyncdir'],
     members = this.#set.up,
@@ -63,7 +80,7 @@ export class Syncs {
     )
     const done = succeeded(replies)
     if (!this.#set.hasQuorum(done)) return worstOf(failuresIn(replies))
-    return done === members ? { ok: true } : this.fsyncdir(ctx, args, done)
+    return done === members ? { ok: true } : this.#fsyncdir(ctx, args, done)
   }
 
   #send<R>(

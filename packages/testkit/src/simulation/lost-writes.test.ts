@@ -1,0 +1,197 @@
+/** A sync fails if a power failure has undone an earlier write of its client, and only then. */
+
+import { Dict, Errno, type Failure, OpenFlag, SYNC_MOUNT, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import { describe, expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan, type Plan } from './plan.ts'
+
+const REPLICA: Plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 1, options: {} }
+const DISPERSE: Plan = {
+  ...REPLICA,
+  shape: 'dispersed',
+  disperse: { redundancy: 1, undoLog: 'sync' },
+}
+const SETS: Record<string, Plan> = {
+  replica: REPLICA,
+  arbiter: { ...makePlan(1, { shape: 'arbiter' }), clients: 1, options: {} },
+  disperse: DISPERSE,
+}
+const LONE: Plan = { ...REPLICA, shape: 'distribute', setSize: 1 }
+const SHARDED: Plan = {
+  ...REPLICA,
+  volumeOptions: { ...REPLICA.volumeOptions, 'features.shard': 'on' },
+}
+const DATA = 'x'.repeat(5000)
+const { EIO } = Errno
+
+/** `/f` is durable, empty and open twice. */
+async function start(plan: Plan) {
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  const { fd } = await rig.finish(volume.create('/f'))
+  const open = () => rig.finish(volume.open('/f', OpenFlag.RDWR))
+  const other = await open()
+  const root = await rig.finish(volume.loc('/'))
+  for (const { disk } of cluster.bricks) disk.files.syncAll()
+  const errno = async (call: Promise<{ ok: true } | Failure>) => {
+    const reply = await rig.finish(call)
+    return reply.ok ? 0 : reply.errno
+  }
+  const fsync = (on = fd, datasync = false) =>
+    errno(volume.top.fsync(volume.ctx, { fd: on, datasync }))
+  const syncAll = (xdata = new Dict().setInt(SYNC_MOUNT, 1)) => {
+    const fd = volume.graph.anonymousFd(root.inode, OpenFlag.DIRECTORY)
+    xdata.setInt(SYNC_WHOLE_BRICK, 1)
+    return errno(volume.top.fsyncdir(volume.ctx, { fd, datasync: false, xdata }))
+  }
+  /** The bricks have acknowledged the write when this resolves. */
+  const write = async (offset = 0, flags = 0) => {
+    const args = { fd, data: Buffer.from(DATA), offset, flags }
+    good(await rig.finish(volume.top.writev(volume.ctx, args)))
+    good(await rig.finish(volume.top.flush(volume.ctx, { fd })))
+  }
+  const restart = async (power: boolean, bricks = cluster.bricks) => {
+    for (const brick of bricks) cluster.stopBrick(brick, power)
+    for (const brick of bricks) await cluster.startBrick(brick)
+    // An idle client notices a power failure only when it sends a request.
+    await rig.finish(volume.top.statfs(volume.ctx, { loc: root }))
+    await rig.pass(8000)
+  }
+  const read = () => rig.finish(volume.read('/f'))
+  return { rig, cluster, volume, fd, other, open, fsync, syncAll, write, restart, read }
+}
+
+describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE, lone: LONE }))(
+  '%s',
+  (_, plan) => {
+    it('reports a blackout once to each open descriptor, and once to the mount', async () => {
+      const { other, open, fsync, syncAll, write, restart, read } = await start(plan)
+      await write()
+      await restart(true)
+      expect(await syncAll(new Dict())).toBe(0)
+      expect([await fsync(), await fsync()]).toEqual([EIO, 0])
+      expect([await fsync(other, true), await fsync(other)]).toEqual([EIO, 0])
+      expect(await fsync(await open())).toBe(0)
+      expect([await syncAll(), await syncAll()]).toEqual([EIO, 0])
+      await write()
+      expect([await fsync(), await read()]).toEqual([0, DATA])
+    })
+
+    it('reports it after the file has been closed and opened again', async () => {
+      const { fd, other, open, fsync, write, restart } = await start(plan)
+      await write()
+      for (const each of [fd, other]) each.unref()
+      await restart(true)
+      const reopened = await open()
+      expect([await fsync(reopened), await fsync(reopened)]).toEqual([EIO, 0])
+    })
+
+    it('reports it although the bricks have restarted again before the client is back', async () => {
+      const { cluster, fsync, write, restart } = await start(plan)
+      await write()
+      for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+      for (const brick of cluster.bricks) await cluster.startBrick(brick)
+      await restart(false)
+      expect(await fsync()).toBe(EIO)
+    })
+
+    it('succeeds after the brick processes are killed, also after an earlier blackout', async () => {
+      const { fsync, syncAll, write, restart, read } = await start(plan)
+      await restart(true)
+      await write()
+      await restart(false)
+      expect([await fsync(), await syncAll(), await read()]).toEqual([0, 0, DATA])
+    })
+
+    it('succeeds after an orderly reboot', async () => {
+      const { rig, cluster, fsync, write, restart, read } = await start(plan)
+      await write()
+      await rig.finish(Promise.all(cluster.bricks.map(brick => cluster.shutDown(brick))))
+      await restart(false)
+      expect([await fsync(), await read()]).toEqual([0, DATA])
+    })
+
+    it.each(['fsync', 'the mount', 'O_DSYNC', 'time'])('succeeds if %s has synced', async how => {
+      const { rig, volume, fsync, syncAll, write, restart, read } = await start(plan)
+      await write(0, how === 'O_DSYNC' ? OpenFlag.DSYNC : 0)
+      if (how === 'fsync') expect(await fsync()).toBe(0)
+      if (how === 'the mount') expect(await syncAll()).toBe(0)
+      if (how === 'time') {
+        await rig.pass(301_000)
+        await rig.finish(volume.mkdir('/later'))
+      }
+      await restart(true)
+      expect([await fsync(), await syncAll(), await read()]).toEqual([0, 0, DATA])
+    })
+  },
+)
+
+describe.each(Object.entries(SETS))('%s', (_, plan) => {
+  it.each([0, 2])('succeeds if brick %i loses power while the others are killed', async index => {
+    const { cluster, fsync, write, restart, read } = await start(plan)
+    await write()
+    cluster.stopBrick(index, true)
+    await restart(false)
+    expect([await fsync(), await read()]).toEqual([0, DATA])
+  })
+
+  it('succeeds if the bricks lose power in turn', async () => {
+    const { cluster, fsync, write, restart, read } = await start(plan)
+    await write()
+    for (const brick of cluster.bricks) await restart(true, [brick])
+    expect([await fsync(), await read()]).toEqual([0, DATA])
+  })
+
+  it('succeeds if the release of the eager lock has synced', async () => {
+    const { rig, fsync, write, restart, read } = await start(plan)
+    await write()
+    await rig.pass(3000)
+    await restart(true)
+    expect([await fsync(), await read()]).toEqual([0, DATA])
+  })
+
+  it('fails if the brick that has kept its cache has missed the write', async () => {
+    const { rig, cluster, fsync, write, restart } = await start(plan)
+    cluster.stopBrick(1, false)
+    await rig.pass(15_000)
+    await write()
+    for (const index of [0, 2]) cluster.stopBrick(index, true)
+    await restart(false)
+    expect(await fsync()).toBe(EIO)
+  })
+})
+
+it('fails if the only replica that has kept the write is down', async () => {
+  const { cluster, fsync, write, restart } = await start(REPLICA)
+  await write()
+  cluster.stopBrick(2, false)
+  await restart(true, cluster.bricks.slice(0, 2))
+  expect(await fsync()).toBe(EIO)
+})
+
+it('succeeds only when the replica that alone has the write is back', async () => {
+  const options = { 'absent-brick-timeout': '20' }
+  const { rig, cluster, fsync, write, restart, read } = await start({ ...SETS.arbiter!, options })
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(1, false)
+  await rig.pass(8000)
+  await write()
+  cluster.stopBrick(0, false)
+  await restart(false, [cluster.brick(1)])
+  expect(await fsync()).toBe(Errno.ENOTCONN)
+  await restart(false)
+  expect([await fsync(), await read()]).toEqual([0, DATA])
+})
+
+it('reports the lost blocks of a sharded file once to each descriptor', async () => {
+  const { other, fsync, write, restart } = await start(SHARDED)
+  const offsets = [0, 10_000]
+  for (const offset of offsets) await write(offset)
+  expect(await fsync()).toBe(0)
+  for (const offset of offsets) await write(offset)
+  await restart(true)
+  const errnos = [await fsync(), await fsync(), await fsync(other), await fsync(other)]
+  expect(errnos).toEqual([EIO, 0, EIO, 0])
+})

@@ -1,0 +1,275 @@
+/**
+ * UnsyncedWrites: the changes of data that a set of bricks has acknowledged to this client, until they
+ * are on its disks. It fails a sync that follows their loss, for replicate, disperse and a lone brick.
+ *
+ * Each write has holders: the bricks that have it, in their cache or on their disk. A brick that comes
+ * back without its cache is no longer a holder. The write is lost when the remaining holders cannot
+ * restore it, or when a sync succeeds without enough of them. As with a failed writeback on Linux, each
+ * open descriptor then gets EIO from one fsync, and so does the next sync of the mount. If no descriptor
+ * has reported the loss yet, one that is opened later does.
+ */
+
+import {
+  type CachingBrick,
+  Dict,
+  type Failure,
+  type Fd,
+  flagLostWrites,
+  type FopArgs,
+  type Gfid,
+  gfidText,
+  onBug,
+  type Reply,
+  ROOT_CTX,
+  SYNC_BATCHED,
+  SYNC_MOUNT,
+  SYNC_WHOLE_BRICK,
+  WRITES_LOST,
+  type XlatorSelf,
+} from '@ashlar/core'
+import {
+  allChildren,
+  type ChildMask,
+  has,
+  NO_CHILDREN,
+  only,
+  where,
+  without,
+} from '@ashlar/formats'
+import { NO_QUORUM } from './replies.ts'
+
+/** A brick that still replies so long after a write has written it back. Linux does that after 30 s. */
+export const WRITEBACK_MS = 300_000
+/** Each time that so many more files have unsynced writes, the bricks are synced. */
+export const UNSYNCED_FILES_MAX = 50_000
+/** The least time between two searches for writes that have been written back. */
+const SWEEP_MS = 60_000
+
+export interface HolderRules {
+  readonly self: Pick<XlatorSelf, 'env' | 'inodes' | 'anonymousFd'>
+  readonly children: readonly CachingBrick[]
+  /** All but an arbiter. */
+  readonly dataBricks: ChildMask
+  hasQuorum(members: ChildMask): boolean
+  /** Whether a write survives if only these bricks have it. */
+  canRestore(holders: ChildMask): boolean
+}
+
+/** Whether one of the bricks has the file's current data. A set that syncs only such bricks needs none. */
+export type IsCurrent = (gfid: Gfid, bricks: ChildMask) => Promise<boolean>
+
+/** The writes to one file that have the same holders. */
+interface Writes {
+  holders: ChildMask
+  /** The holders that have synced all of them. */
+  synced: ChildMask
+  /** A holder has lost them. */
+  isReduced: boolean
+  /** The serial number and the monotonic time of the last one. */
+  serial: number
+  at: number
+}
+
+export class UnsyncedWrites {
+  readonly #set: HolderRules
+  readonly #files = new Map<Gfid, Writes[]>()
+  /** The files whose loss no fsync has reported, oldest first. At most `UNSYNCED_FILES_MAX`. */
+  readonly #unreported = new Set<Gfid>()
+  #isUnreportedToMount = false
+  #serial = 0
+  #sweptAt = 0
+
+  constructor(set: HolderRules) {
+    this.#set = set
+    set.children.forEach(({ cacheLink }, index) =>
+      cacheLink?.attach({
+        syncing: gfid => this.#syncing(index, gfid),
+        lost: () => this.#cacheLost(index),
+      }),
+    )
+  }
+
+  /** Call before a change of data is acknowledged, unless it is synchronous. */
+  wrote(gfid: Gfid, holders: ChildMask): void {
+    if (!this.#set.children.some(child => child.cacheLink?.reportsLoss === true)) return
+    const at = this.#set.self.env.clock.monotonic()
+    const serial = ++this.#serial
+    const all = this.#files.get(gfid)
+    const same = all?.find(each => each.holders === holders && !each.isReduced)
+    if (same !== undefined) {
+      same.synced = NO_CHILDREN
+      same.serial = serial
+      same.at = at
+      return
+    }
+    const writes = { holders, synced: NO_CHILDREN, isReduced: false, serial, at }
+    this.#files.set(gfid, [...(all ?? []), writes])
+    if (all === undefined) this.#limit(at)
+  }
+
+  /** Runs the set's fsync, and fails it if it has succeeded without an earlier write. */
+  async fsync(
+    fd: Fd,
+    sync: () => Promise<Reply<'fsync'>>,
+    isCurrent?: IsCurrent,
+  ): Promise<Reply<'fsync'>> {
+    const serial = this.#serial
+    const reply = await sync()
+    if (!reply.ok) return reply
+    const { inode } = fd
+    if (this.#files.has(inode.gfid)) {
+      const undecided = await this.#judge(inode.gfid, serial, isCurrent)
+      if (undecided !== undefined) return undecided
+    }
+    if (this.#unreported.delete(inode.gfid)) flagLostWrites(inode)
+    else if (!fd.writesLost) return reply
+    fd.writesLost = false
+    return WRITES_LOST
+  }
+
+  /** Like `fsync`. Only a sync of the mount reports a loss: a translator's barrier would hide it. */
+  async fsyncdir(
+    { xdata }: FopArgs['fsyncdir'],
+    sync: () => Promise<Reply<'fsyncdir'>>,
+    isCurrent?: IsCurrent,
+  ): Promise<Reply<'fsyncdir'>> {
+    const serial = this.#serial
+    const reply = await sync()
+    if (!reply.ok || xdata?.has(SYNC_MOUNT) !== true) return reply
+    for (const gfid of Array.from(this.#files.keys())) {
+      const undecided = await this.#judge(gfid, serial, isCurrent)
+      if (undecided !== undefined) return undecided
+    }
+    if (!this.#isUnreportedToMount) return reply
+    this.#isUnreportedToMount = false
+    return WRITES_LOST
+  }
+
+  /**
+   * Settles the writes up to `serial`, after a sync of the set has succeeded. Fails with ENOTCONN if
+   * only absent bricks have one of them.
+   */
+  async #judge(gfid: Gfid, serial: number, isCurrent?: IsCurrent): Promise<Failure | undefined> {
+    const set = this.#set
+    for (const writes of this.#files.get(gfid) ?? []) {
+      if (writes.serial > serial) continue
+      const { isReduced, synced } = writes
+      const isCovered = set.canRestore(synced)
+      if (isReduced) {
+        // A later change without the remaining holders has made them sinks of the next heal.
+        const isKept = isCovered && (await isCurrent?.(gfid, synced)) !== false
+        if (!isKept) this.#lose(gfid, writes)
+      } else if (!isCovered && (await isCurrent?.(gfid, this.#connected)) === false) {
+        return NO_QUORUM
+      }
+      if (writes.serial <= serial) this.#remove(gfid, writes)
+    }
+    return undefined
+  }
+
+  #syncing(index: number, gfid: Gfid | undefined): () => void {
+    const serial = this.#serial
+    return () => {
+      for (const file of gfid === undefined ? this.#files.keys() : [gfid])
+        for (const writes of this.#files.get(file) ?? []) {
+          if (writes.serial > serial || !has(writes.holders, index)) continue
+          writes.synced |= only(index)
+          if (this.#isDurable(writes, writes.synced)) this.#remove(file, writes)
+        }
+    }
+  }
+
+  /** One stored replica is not enough: after a blackout, a heal can take another for its source. */
+  #isDurable({ holders }: Writes, stored: ChildMask): boolean {
+    const set = this.#set
+    const unstored = without(holders & set.dataBricks, stored)
+    if (unstored === NO_CHILDREN) return true
+    const isLeftOut = (unstored & this.#connected) === NO_CHILDREN
+    return isLeftOut && set.canRestore(stored) && set.hasQuorum(without(holders, unstored))
+  }
+
+  #cacheLost(index: number): void {
+    const set = this.#set
+    const all = allChildren(set.children.length)
+    const connected = this.#connected
+    this.#dropWrittenBack()
+    for (const [gfid, ofFile] of this.#files)
+      for (const writes of ofFile) {
+        if (!has(without(writes.holders, this.#writtenBack(writes)), index)) continue
+        const holders = without(writes.holders, only(index))
+        writes.holders = holders
+        writes.synced &= holders
+        writes.isReduced = true
+        // A quorum without the write can overrule the holders before they are back.
+        const counted = set.hasQuorum(without(all, holders)) ? holders & connected : holders
+        if (!set.canRestore(counted)) this.#lose(gfid, writes)
+      }
+  }
+
+  #lose(gfid: Gfid, writes: Writes): void {
+    if (!this.#remove(gfid, writes)) return
+    const { env, inodes } = this.#set.self
+    if (!this.#unreported.has(gfid))
+      env.log.warning('a power failure may have undone writes that were not synced', {
+        gfid: gfidText(gfid),
+      })
+    // The descriptors are flagged now, because the file may migrate before their next fsync.
+    const inode = inodes.find(gfid)
+    if (inode !== undefined) flagLostWrites(inode)
+    this.#isUnreportedToMount = true
+    this.#unreported.add(gfid)
+    for (const oldest of this.#unreported) {
+      if (this.#unreported.size <= UNSYNCED_FILES_MAX) break
+      this.#unreported.delete(oldest)
+    }
+  }
+
+  /** Returns false if they had been removed before. */
+  #remove(gfid: Gfid, writes: Writes): boolean {
+    const all = this.#files.get(gfid) ?? []
+    const rest = all.filter(each => each !== writes)
+    if (rest.length === 0) this.#files.delete(gfid)
+    else this.#files.set(gfid, rest)
+    return rest.length < all.length
+  }
+
+  /** Bounds the table. Call after adding a file. */
+  #limit(now: number): void {
+    const { self, children } = this.#set
+    if (now - this.#sweptAt >= SWEEP_MS) {
+      this.#sweptAt = now
+      this.#dropWrittenBack()
+    }
+    if (this.#files.size % UNSYNCED_FILES_MAX !== 0) return
+    for (const index of children.keys())
+      this.#syncBrick(index).catch(onBug(self.env, 'syncing a brick'))
+  }
+
+  #dropWrittenBack(): void {
+    for (const [gfid, all] of this.#files)
+      for (const writes of all) {
+        const stored = this.#writtenBack(writes)
+        if (stored !== NO_CHILDREN && this.#isDurable(writes, stored)) this.#remove(gfid, writes)
+      }
+  }
+
+  #writtenBack({ holders, at }: Writes): ChildMask {
+    const { children } = this.#set
+    const repliedAt = (index: number): number => children[index]?.cacheLink?.repliedAt ?? at
+    return holders & where(children.length, index => repliedAt(index) - at >= WRITEBACK_MS)
+  }
+
+  /** The link reports a success. After a failure the writes stay in the table. */
+  async #syncBrick(index: number): Promise<void> {
+    const { self, children } = this.#set
+    const fd = self.anonymousFd(self.inodes.root, 0)
+    const xdata = new Dict().setInt(SYNC_BATCHED, 1).setInt(SYNC_WHOLE_BRICK, 1)
+    await children[index]?.fsync(ROOT_CTX, { fd, datasync: true, xdata })
+    fd.unref()
+  }
+
+  get #connected(): ChildMask {
+    const { children } = this.#set
+    return where(children.length, index => children[index]?.cacheLink?.isConnected !== false)
+  }
+}

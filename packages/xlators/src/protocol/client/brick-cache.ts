@@ -1,0 +1,49 @@
+/** BrickCache: reports a brick's syncs, and the loss of its kernel's cache, to the keeper of the unsynced writes. */
+
+import {
+  type CacheLink,
+  type CacheWatcher,
+  type Dict,
+  type Fops,
+  SYNC_WHOLE_BRICK,
+} from '@ashlar/core'
+import { LAST_CACHE_LOSS } from '@ashlar/formats'
+
+type Syncs = Pick<Fops, 'fsync' | 'fsyncdir'>
+
+export class BrickCache implements CacheLink {
+  isConnected = false
+  reportsLoss = false
+  repliedAt = Number.NEGATIVE_INFINITY
+  #watcher: CacheWatcher | undefined
+  #lastLoss = ''
+
+  attach(watcher: CacheWatcher): void {
+    this.#watcher = watcher
+  }
+
+  /** `reply` is that of SETVOLUME. A brick that has been moved or restored has had no loss yet. */
+  admitted(reply: Dict | undefined): void {
+    const loss = reply?.getString(LAST_CACHE_LOSS)
+    this.reportsLoss = loss !== undefined
+    if (loss !== undefined && loss !== '' && loss !== this.#lastLoss) {
+      this.#lastLoss = loss
+      this.#watcher?.lost()
+    }
+    this.isConnected = true
+  }
+
+  /** Returns the syncs of `plain`, observed. Only a brick that echoes the key has synced everything. */
+  observe(plain: Syncs): Syncs {
+    const observed =
+      <F extends keyof Syncs>(fop: F) =>
+      async (...[ctx, args]: Parameters<Syncs[F]>) => {
+        const isWhole = args.xdata?.has(SYNC_WHOLE_BRICK) === true
+        const synced = this.#watcher?.syncing(isWhole ? undefined : args.fd.inode.gfid)
+        const reply = await plain[fop](ctx, args)
+        if (reply.ok && (!isWhole || reply.xdata?.has(SYNC_WHOLE_BRICK) === true)) synced?.()
+        return reply
+      }
+    return { fsync: observed('fsync'), fsyncdir: observed('fsyncdir') } as Syncs
+  }
+}
