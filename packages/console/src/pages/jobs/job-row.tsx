@@ -6,7 +6,13 @@ import { count, formatTime } from '../../format.ts'
 import { Status, type Tone } from '../../ui/status.tsx'
 import { VolumeLink } from '../../ui/volume-link.tsx'
 import { JobActions } from './job-actions.tsx'
-import { describeCheck, describeCopy, describeProgress, describeRefill, percentDone } from './job-progress.ts'
+import {
+  describeCheck,
+  describeCopy,
+  describeProgress,
+  describeRefill,
+  percentDone,
+} from './job-progress.ts'
 
 const PROBLEMS_SHOWN_MAX = 100
 
@@ -54,8 +60,8 @@ export function JobRow({ job }: { job: PoolJob }) {
       : job.kind === 'refill'
         ? describeRefill
         : job.snapshot === undefined
-        ? describeProgress
-        : describeCopy
+          ? describeProgress
+          : describeCopy
   const details = [
     job.snapshot,
     job.bricks.join(', '),

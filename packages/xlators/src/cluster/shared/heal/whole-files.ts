@@ -131,7 +131,12 @@ async function write(job: WholeFilesJob, ctx: Ctx, planned: Planned[]): Promise<
     const reply = replies[index]
     return reply?.ok === true ? (reply.errnos[n] as number) : Errno.EIO
   }
-  return planned.map((_, n) => indices(sinks).map(index => errnoOf(index, n)).find(Boolean) ?? 0)
+  return planned.map(
+    (_, n) =>
+      indices(sinks)
+        .map(index => errnoOf(index, n))
+        .find(Boolean) ?? 0,
+  )
 }
 
 /** A counter that stays raised keeps its file in the heal index, and the next pass heals it. */
