@@ -67,7 +67,8 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/gives-attributes/, favours('rename', 'link', 'replace')],
   [/arbiter-size/, ({ plan }) => 'performance.cache-invalidation' in plan.volumeOptions],
   [/medium-error|failed-fsync/, strikes('failed-sync')],
-  [/failed-write-succeeds/, strikes('bad-sectors', 'full')],
+  [/failed-write/, strikes('bad-sectors', 'full')],
+  [/for-a-failed-write/, favours('write', 'append')],
   [
     /migration/,
     scenario => runs('add-brick', 'remove-brick')(scenario) || favours('migrate')(scenario),

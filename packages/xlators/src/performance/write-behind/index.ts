@@ -135,7 +135,9 @@ class WriteBehind implements Xlator {
       file.wrote(offset, data.length, append)
       this.#hold(fd.inode)
     } else if (file !== undefined) this.#endNew(fd.inode)
-    return queue.write({ ctx, fd, data, offset, flags, xdata, loan, append, early })
+    const mayOvertake = queue.acknowledged > 0
+    const reply = queue.write({ ctx, fd, data, offset, flags, xdata, loan, append, early })
+    return mayOvertake ? withoutAttributes(await reply) : reply
   }
 
   async flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
@@ -418,3 +420,9 @@ export const writeBehind = defineXlator({
   options: writeBehindOptions,
   create: self => new WriteBehind(self),
 })
+
+/** The attributes from a write's reply can lack an acknowledged write that it has overtaken. */
+function withoutAttributes(reply: Reply<'writev'>): Reply<'writev'> {
+  if (!reply.ok || reply.poststat === EMPTY_IATT) return reply
+  return { ...reply, prestat: EMPTY_IATT, poststat: EMPTY_IATT }
+}

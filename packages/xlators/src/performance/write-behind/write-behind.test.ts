@@ -84,6 +84,14 @@ describe('write-behind', () => {
     expect(writes()).toEqual(['0:aaaa', '100:cc', '2:bb'])
   })
 
+  test('a write that may overtake an acknowledged one returns no attributes', async () => {
+    await write(100, 'a')
+    const synchronous = write(0, 'b', OpenFlag.DSYNC)
+    await settled()
+    while (world.outstanding.length > 0) await world.waiting('writev').answer(wrote(1))
+    expect(await synchronous).toMatchObject({ ok: true, poststat: EMPTY_IATT })
+  })
+
   test('with strict-write-ordering every write waits for the one before', async () => {
     start({ 'strict-write-ordering': 'on' })
     await write(0, 'a')
