@@ -8,6 +8,9 @@ import { endProcess } from './end-process.ts'
 import { commandLineOf, ETCD_PROCESS, flagValue, pidIn, sendSignal } from './launcher.ts'
 import type { Settings } from './settings.ts'
 
+/** A brick waits for its clients and syncs its file system. Killed before that, it suspects a power failure. */
+const EXIT_MS_MAX = 10_000
+
 /**
  * Ends the bricks, daemons and etcd that have pid files in the run directory, after the heals that need
  * these bricks. Returns the survivors' pids.
@@ -27,6 +30,7 @@ export async function stopProcesses({ runDirectory }: Settings, wait: HealWait):
     const ended = await endProcess(clock, {
       alive: () => isOurs(pid),
       signal: signal => sendSignal(pid, signal),
+      exitMs: EXIT_MS_MAX,
     })
     return ended ? [] : [pid]
   }

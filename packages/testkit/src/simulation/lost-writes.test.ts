@@ -113,6 +113,29 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE, lone: LONE 
       expect([await fsync(), await read()]).toEqual([0, DATA])
     })
 
+    it.each([
+      { disk: 'works', hangsMs: 0, errno: 0 },
+      { disk: 'hangs', hangsMs: 60_000, errno: EIO },
+    ])('hides no power failure after an orderly stop, if the disk $disk', async each => {
+      const { rig, cluster, fsync, write, restart, read } = await start(plan)
+      await write()
+      const began = cluster.timeline.now
+      const stops = cluster.bricks.map(({ disk, process }) => {
+        disk.hangsUntil = began + each.hangsMs
+        disk.enter()
+        return process!.stop()
+      })
+      const killed = cluster.timeline.sleep(10_000).then(() => 'killed')
+      const end = await rig.finish(Promise.race([Promise.all(stops), killed]))
+      // The undo log waits for a flush of its own.
+      expect(end === 'killed').toBe(plan === DISPERSE && each.hangsMs > 0)
+      for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+      for (const { disk } of cluster.bricks) disk.hangsUntil = 0
+      await restart(false)
+      expect(await fsync()).toBe(each.errno)
+      if (each.errno === 0) expect(await read()).toBe(DATA)
+    })
+
     it.each(['fsync', 'the mount', 'O_DSYNC', 'time'])('succeeds if %s has synced', async how => {
       const { rig, volume, fsync, syncAll, write, restart, read } = await start(plan)
       await write(0, how === 'O_DSYNC' ? OpenFlag.DSYNC : 0)

@@ -35,7 +35,7 @@ const TICK_MS = 250
 const QUIET_MS = 500
 /** A client that has asked for a test write within this time is waiting for a fop. */
 const WAITING_MS = 1000
-/** glusterd kills a brick 5 s after SIGTERM. Clients of 0.3.0 never answer. */
+/** Clients of 0.3.0 never answer. */
 const STOPPING_MS_MAX = 2000
 const LOCKS: ReadonlySet<unknown> = new Set([P.INODELK, P.FINODELK, P.ENTRYLK, P.FENTRYLK])
 const COUNTERS: ReadonlySet<unknown> = new Set([P.XATTROP, P.FXATTROP])

@@ -59,6 +59,9 @@ import { UnstoredTimes } from './unstored-times.ts'
 import { UnsyncedFiles } from './unsynced-files.ts'
 import type { Place, Subject } from './xattr-space.ts'
 
+/** glusterd kills a brick 10 s after it has asked it to stop, and the clients may take 2 s of those. */
+const STOP_SYNC_MS_MAX = 7000
+
 export type Self = XlatorSelf<typeof posixOptions>
 
 /** The brick's context of an inode. */
@@ -167,15 +170,28 @@ export class Brick extends Tree {
     return this.syncs.whole()
   }
 
-  override close(): void {
+  /** An orderly stop. Unless the sync succeeds in time, the next start takes it for a crash. */
+  async stop(): Promise<void> {
     this.#flushTimer?.cancel()
     this.unsynced.stop()
     this.removed.freeNow()
     this.storeAllTimes()
     this.#unstored.close()
     this.changing.close()
-    super.close()
-    this.custody.close()
+    const isSynced = this.readOnly || (await this.#syncInTime())
+    this.close()
+    if (isSynced) this.custody.close()
+    else this.self.env.log.warning('the brick stops, but its file system has not been synced')
+  }
+
+  #syncInTime(): Promise<boolean> {
+    return new Promise(resolve => {
+      const timer = this.self.env.clock.after(STOP_SYNC_MS_MAX, () => resolve(false))
+      void this.syncAll().then(result => {
+        timer.cancel()
+        resolve(result === 0)
+      })
+    })
   }
 
   state(inode: Inode): InodeState {

@@ -98,8 +98,13 @@ export class Custody {
     attempt(() => sys.rmSync(`${this.#home}/unchecked`))
   }
 
+  /** Call only when all changes are on the disk: a later power failure goes unnoticed. */
   close(): void {
-    if (!this.#readOnly && !this.#keepsOldRecord) attempt(() => sys.rmSync(`${this.#home}/running`))
+    if (this.#readOnly || this.#keepsOldRecord) return
+    attempt(() => {
+      sys.rmSync(`${this.#home}/running`)
+      syncDirectory(this.#home)
+    })
   }
 
   /** Call before `running` is replaced. The empty file that a full disk leaves counts as a new loss. */

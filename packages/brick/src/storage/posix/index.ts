@@ -166,7 +166,7 @@ function storageOf(self: Self, brick: Brick): Xlator {
     },
     stop: () => {
       housekeeping.stop()
-      brick.close()
+      return brick.stop()
     },
     release: (fd: Fd) => data.release(fd),
     forget: (inode: Inode) => brick.evict(inode),
