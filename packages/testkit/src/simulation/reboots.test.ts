@@ -1,9 +1,11 @@
 /** Calls that need an absent brick wait for it. The shape `reboots` tries whole workloads. */
 
+import { Volume } from '@ashlar/client'
 import { EntrylkCommand, EntrylkType, Errno, LockCommand, LockType, OpenFlag } from '@ashlar/core'
 import { ChangeKind, countersOf, encodeCounters } from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
+import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { treeOf } from './stored.ts'
@@ -107,6 +109,21 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     },
   )
 
+  it('keeps a file open that needs the absent brick during a graph switch', async () => {
+    const { rig, cluster } = await start(plan)
+    const { session } = rig.client(0).process
+    await rig.pass(2000)
+    const library = new Volume({ session, disconnect: async () => {} })
+    const handle = await rig.finish(library.open('/new', 'r'))
+    await rig.finish(cluster.shutDown(cluster.brick(1)))
+    cluster.publish(withOptions(cluster.definition, { 'performance.quick-read': 'on' }))
+    const switched = cluster.update(rig.client(0))
+    await rig.pass(8000)
+    await cluster.startBrick(1)
+    await rig.finish(switched)
+    expect(await rig.finish(handle.readFile('utf8'))).toBe('x')
+  })
+
   it('bridges the time until it has reconnected to the previous brick', async () => {
     const { rig, cluster, volume } = await start(plan)
     cluster.stopBrick(1, false)
@@ -129,6 +146,54 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
       expect([Errno.EIO, Errno.ENOTCONN]).toContain(errnoOf(reply))
     expect(early.ms).toBeLessThan(1500)
     expect(early.ms + late.ms).toBeCloseTo(18_000, -3)
+  })
+})
+
+it('lets a brick stop while a step of a compound waits for it', async () => {
+  const { rig, cluster, volume, fd, timed } = await start(REPLICA)
+  await rig.pass(2000)
+  cluster.brick(1).disk.hangsUntil = cluster.timeline.now + 300
+  const args = { fd, data: Buffer.from('x'), offset: 0, flags: OpenFlag.APPEND }
+  const steps = [0, 1].map(() => ({ fop: 'writev', args }) as const)
+  const begun = volume.graph.xlator('gv0-replicate-0')!.compound(volume.ctx, { steps })
+  await rig.pass(100)
+  expect((await timed(cluster.shutDown(cluster.brick(1)))).ms).toBeLessThan(1000)
+  await cluster.startBrick(1)
+  expect(good(await rig.finish(begun)).replies.map(errnoOf)).toEqual([0, 0])
+  expect(await rig.finish(volume.read('/new'))).toBe('xxx')
+})
+
+describe('after brick 0 has missed changes of entries, and brick 1 has stopped', () => {
+  async function missed() {
+    const { rig, cluster, volume } = await start(REPLICA)
+    await rig.pass(2000)
+    await rig.finish(cluster.shutDown(cluster.brick(0)))
+    good(await rig.finish(volume.mkdir('/directory')))
+    good(await rig.finish(volume.unlink('/old')))
+    const loc = await rig.finish(volume.loc('/directory'))
+    await cluster.startBrick(0)
+    await rig.pass(4000)
+    await rig.finish(cluster.shutDown(cluster.brick(1)))
+    return { rig, cluster, volume, loc }
+  }
+
+  it('repeats a create that fails while the brick comes back', async () => {
+    const { rig, cluster, volume } = await missed()
+    const loc = await rig.finish(volume.free('/old'))
+    cluster.brick(2).disk.hangsUntil = cluster.timeline.now + 900
+    await cluster.startBrick(1)
+    good((await rig.finish(volume.create(loc))).reply)
+  })
+
+  it('holds an entry lock until the brick is back', async () => {
+    const { rig, cluster, volume, loc } = await missed()
+    const request = { domain: 'test', loc, name: 'name', type: EntrylkType.WRLCK }
+    const locking = volume.graph
+      .xlator('gv0-replicate-0')!
+      .entrylk(volume.ctx, { ...request, command: EntrylkCommand.LOCK })
+    await rig.pass(5000)
+    await cluster.startBrick(1)
+    good(await rig.finish(locking))
   })
 })
 

@@ -114,6 +114,11 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
     this.#lostAt = this.env.clock.monotonic()
   }
 
+  /** Incremented when a child disconnects. */
+  get disconnects(): number {
+    return this.generation - this.arrivals
+  }
+
   lostWithin(ms: number): boolean {
     return this.env.clock.monotonic() - this.#lostAt < ms
   }

@@ -1,7 +1,9 @@
 /** Makes the fops of a set wait for an awaited brick (absences.ts), instead of failing without it. */
 
 import {
+  asWriteThenSetattr,
   type Ctx,
+  EntrylkCommand,
   Errno,
   type Failure,
   type Fd,
@@ -32,6 +34,7 @@ interface Args {
   readonly flags?: number
   readonly steps?: readonly Step[]
   readonly flock?: { readonly type: number }
+  readonly command?: number
 }
 type AnyReply =
   | { readonly ok: true; readonly stat?: Iatt; readonly replies?: readonly AnyReply[] }
@@ -44,6 +47,8 @@ interface Attempt {
   readonly args: Args
   /** `ChildSet.generation` when it began. */
   readonly generation: number
+  /** `ChildSet.disconnects` when it began. */
+  readonly disconnects: number
 }
 
 const READS: readonly FopName[] = [
@@ -75,8 +80,9 @@ function subjectsOf(fop: FopName, { loc, oldloc, newloc, fd, steps }: Args): Gfi
   const parents = ENTRY_CHANGES.includes(fop)
     ? locs.map(each => each.parent?.gfid ?? each.pargfid)
     : []
-  const inodes = [...locs, ...(fd === undefined ? [] : [fd])].map(({ inode }) => inode.gfid)
-  return [...parents, ...inodes].filter(gfid => gfid !== NULL_GFID)
+  // The first lookup of a gfid, as after a graph switch, has an inode that is not linked yet.
+  const inodes = locs.map(({ inode, gfid }) => (inode.linked ? inode.gfid : gfid))
+  return [...parents, ...inodes, fd?.inode.gfid ?? NULL_GFID].filter(gfid => gfid !== NULL_GFID)
 }
 
 /**
@@ -97,13 +103,16 @@ function isRepeatable(
       steps.some((step, at) => isRepeatable(step.fop, step.args as Args, reply.replies?.[at]))
     )
   }
-  const isLock =
-    LOCKS.includes(fop) && args.flock !== undefined && args.flock.type !== LockType.UNLCK
-  const leavesNothing = CREATIONS.includes(fop) || isLock
+  const leavesNothing = CREATIONS.includes(fop) || requestsLock(fop, args)
   if (!isIdempotent(fop, args) && !(isSteady && leavesNothing) && !wasUnsent(reply)) return false
   // A disk reports a failed writeback only once, so a second sync would hide it.
   const mayHide = SYNCS.includes(fop) && !wasUnsent(reply)
   return reply.errno === Errno.ENOTCONN || (reply.errno === Errno.EIO && !mayHide)
+}
+
+function requestsLock(fop: FopName, { flock, command }: Args): boolean {
+  if (!LOCKS.includes(fop)) return false
+  return flock === undefined ? command !== EntrylkCommand.UNLOCK : flock.type !== LockType.UNLCK
 }
 
 /** A transaction's pre-checks also see entries, which a brick can lack although it has their inodes. */
@@ -143,26 +152,27 @@ export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Fai
       const { ctx, args } = attempt
       let reply = first
       let returns = began
-      let { generation } = attempt
+      let { generation, disconnects } = attempt
       while (
         wasAbsent(returns) &&
         returns - began < RETURNS_MAX &&
-        (await mustRepeat(reply, { ctx, args, generation })) &&
+        (await mustRepeat(reply, { ctx, args, generation, disconnects })) &&
         !failover.hasGivenUp(ctx)
       ) {
         if (generation === set.generation && set.awaited !== NO_CHILDREN)
           await absences.change(REPEAT_MS)
         returns = absences.returns
         generation = set.generation
+        disconnects = set.disconnects
         reply = await call(ctx, args)
       }
       return reply
     }
     return (ctx, args) => {
       const { returns } = absences
-      const { generation } = set
+      const { generation, disconnects } = set
       return call(ctx, args).then(reply =>
-        wasAbsent(returns) ? repeat(reply, { ctx, args, generation }, returns) : reply,
+        wasAbsent(returns) ? repeat(reply, { ctx, args, generation, disconnects }, returns) : reply,
       )
     }
   }
@@ -202,17 +212,28 @@ export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Fai
     return repeating(
       run,
       (reply, attempt) =>
-        isRepeatable(fop, attempt.args, reply, attempt.generation === set.generation) &&
+        isRepeatable(fop, attempt.args, reply, attempt.disconnects === set.disconnects) &&
         (lacksQuorum(reply) || isDueToAbsence(fop, 'change', attempt)),
     )
   }
 
+  /**
+   * Most compounds run as single fops, each of which waits by itself. Counted as a change in flight,
+   * such a compound would hold up the stop of the brick that its step waits for.
+   */
+  function compounding(call: AnyFop): AnyFop {
+    const whole = changing('compound', call)
+    return (ctx, args) =>
+      (asWriteThenSetattr(ctx, args.steps ?? []) === undefined ? call : whole)(ctx, args)
+  }
+
   const fops = xlator as Partial<Record<FopName, AnyFop>>
-  const others: readonly FopName[] = [...SYNCS, ...LOCKS, 'open', 'compound']
+  const others: readonly FopName[] = [...SYNCS, ...LOCKS, 'open']
   for (const fop of [...FOP_NAMES, 'compound'] as const) {
     const call = fops[fop]?.bind(xlator)
     if (call === undefined) continue
-    if (READS.includes(fop)) fops[fop] = reading(fop, call)
+    if (fop === 'compound') fops[fop] = compounding(call)
+    else if (READS.includes(fop)) fops[fop] = reading(fop, call)
     else if (MODIFYING_FOPS.has(fop) || others.includes(fop)) fops[fop] = changing(fop, call)
   }
 }
