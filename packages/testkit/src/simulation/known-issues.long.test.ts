@@ -4,11 +4,14 @@
  */
 
 import { Errno, LockCommand, LockType, OpenFlag } from '@ashlar/core'
+import { changed } from '@ashlar/glusterd/volumes'
+import { controlOf } from '@ashlar/host'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { DirectedVolume } from './directed.ts'
+import { moveRequest } from './move-brick.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { KnownFault } from './oracle/known-faults.ts'
 import { makePlan, type Plan } from './plan.ts'
@@ -281,4 +284,44 @@ knownFault(KnownFault.HALF_DELETED, true, async () => {
   })
   await rig.pass(15_000)
   return isAnswered
+})
+
+knownFault(KnownFault.MOVED_BRICK, [0, Errno.EAGAIN], async () => {
+  const { rig, clients } = await twoClients({ ...DISTRIBUTED, sets: 1 })
+  const { cluster } = rig
+  const successor = cluster.newBrick(cluster.childName(0))
+  const next = changed(cluster.definition, { bricks: [successor] })
+  const [source, destination] = [cluster.brick(0), cluster.brickOf(successor)]
+  const request = async ({ process }, action) => {
+    await rig.pass(2000)
+    const control = controlOf(process.graph, 'storage/posix')
+    return rig.finish(control.move(moveRequest(cluster, destination, action)))
+  }
+  await cluster.startBrick(destination, next)
+  await request(destination, 'receive')
+  await request(source, 'copy')
+  expect((await request(source, 'seal')).state).toBe('sealed')
+  cluster.stopBrick(destination, false)
+  await cluster.startBrick(destination, next)
+  source.isForwarding = true
+  void controlOf(source.process.graph, 'storage/posix').move(
+    moveRequest(cluster, destination, 'forward'),
+  )
+  cluster.publish(next)
+  await rig.finish(cluster.update(clients[0]))
+  const errnos = []
+  for (const { volume } of clients) {
+    const { top, ctx } = volume
+    const flock = {
+      type: LockType.WRLCK,
+      whence: 0,
+      start: 0n,
+      len: 0n,
+      pid: 1,
+      lkOwner: ctx.lkOwner,
+    }
+    const fd = await rig.finish(volume.open('/f'))
+    errnos.push(errnoOf(await rig.finish(top.lk(ctx, { fd, command: LockCommand.SETLK, flock }))))
+  }
+  return errnos
 })

@@ -2,7 +2,7 @@
 
 import type { MoveReport, MoveRequest } from '@ashlar/brick'
 import { type Brick, changed, type Volume } from '@ashlar/glusterd/volumes'
-import type { SimulatedBrick } from './cluster.ts'
+import type { SimulatedBrick, SimulatedCluster } from './cluster.ts'
 import { callBrick, publish } from './command-steps.ts'
 import { PORT } from './definition.ts'
 import type { Stage } from './stage.ts'
@@ -16,6 +16,24 @@ export async function moveBrick(stage: Stage, source: SimulatedBrick): Promise<v
   const { bricks } = stage.cluster.definition
   const old = bricks.find(({ hostname }) => hostname === source.name)
   if (old !== undefined) await new Move(stage, old).run()
+}
+
+/** `generation` is that of glusterd's definition. */
+export function moveRequest(
+  { definition: { username, password }, plan }: SimulatedCluster,
+  { name, path }: SimulatedBrick,
+  action: MoveRequest['action'],
+  generation = 1,
+): MoveRequest {
+  return {
+    action,
+    secret: name,
+    position: [1, generation],
+    destination: {
+      ...{ 'remote-host': name, 'remote-port': String(PORT), 'remote-subvolume': path },
+      ...{ username, password, ...plan.timeouts },
+    },
+  }
 }
 
 class Move {
@@ -71,7 +89,9 @@ class Move {
       await cluster.startBrick(this.#destination, this.#next)
       source.isForwarding = isAlone
       const forwarded = isAlone && this.#request(source, 'forward')
+      const endForwarding = isAlone ? stage.history.disturb('forwarding') : undefined
       await Promise.all([publish(stage, this.#next, undefined), forwarded])
+      endForwarding?.()
       cluster.stopBrick(source, false)
     }
     source.isOffline = false
@@ -87,17 +107,7 @@ class Move {
   }
 
   #request(brick: SimulatedBrick, action: MoveRequest['action']): Promise<MoveReport | undefined> {
-    const { name, path } = this.#destination
-    const { username, password } = this.#next
-    const request: MoveRequest = {
-      action,
-      secret: name,
-      position: [1, this.#generation],
-      destination: {
-        ...{ 'remote-host': name, 'remote-port': String(PORT), 'remote-subvolume': path },
-        ...{ username, password, ...this.#stage.cluster.plan.timeouts },
-      },
-    }
+    const request = moveRequest(this.#stage.cluster, this.#destination, action, this.#generation)
     return callBrick(this.#stage, brick, control => control.move(request)).catch(() => undefined)
   }
 }

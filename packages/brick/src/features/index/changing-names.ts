@@ -5,7 +5,7 @@
  * With the optimistic changelog, entry operations have no pre-op while all replicas take part. A
  * client that disconnects may have changed only some bricks, so its directories are marked dirty
  * and self-heal compares them. The same happens after the brick was killed, since all replicas and
- * clients may have been.
+ * clients may have been. Metadata changes have no pre-op either, and get the same treatment.
  */
 
 import {
@@ -32,6 +32,8 @@ export class ChangingNames {
   readonly #lists: readonly RecentChanges[]
   /** By client: its locks, and the directories they are in. */
   readonly #locks = new Map<string, Map<string, Gfid>>()
+  /** By client: its metadata locks, and their inodes. */
+  readonly #attributeLocks = new Map<string, Map<string, Gfid>>()
 
   /** `lists` persist the directories for the next start. */
   constructor(list: DirtyList, lists: readonly RecentChanges[]) {
@@ -67,8 +69,22 @@ export class ChangingNames {
     }
   }
 
-  /** Marks as dirty the directories in which a disconnected client held entry locks. */
+  /** Call after an inodelk was granted or released. */
+  lockedInode(ctx: Ctx, args: FopArgs['inodelk']): void {
+    if (args.flock.start !== METADATA_START) return
+    const { gfid } = args.loc.inode
+    const lock = `${gfid}${ctx.lkOwner}`
+    const locks = this.#attributeLocks.get(ctx.client)
+    if (args.flock.type === LockType.UNLCK) locks?.delete(lock)
+    else if (changesAttributes(ctx, args))
+      this.#attributeLocks.set(ctx.client, (locks ?? new Map<string, Gfid>()).set(lock, gfid))
+  }
+
+  /** Marks as dirty the inodes on which a disconnected client held entry or metadata locks. */
   clientGone(client: string): void {
+    for (const gfid of new Set(this.#attributeLocks.get(client)?.values()))
+      void addDirty(this.#list, this.#list.inodes.obtain(gfid), ATTRIBUTES)
+    this.#attributeLocks.delete(client)
     const directories = [...(this.#locks.get(client)?.values() ?? [])]
     this.#locks.delete(client)
     for (const gfid of new Set(directories))

@@ -217,7 +217,9 @@ class Index implements Xlator {
   async inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
     if (args.flock.type === LockType.UNLCK) this.#held.unlocked(ctx.client, args.loc.inode.gfid)
     const reply = await this.#changing.lock(ctx, args, asked => this.#child.inodelk(ctx, asked))
-    if (reply.ok && changesAttributes(ctx, args)) this.#recent.touch(args.loc.inode.gfid)
+    if (!reply.ok) return reply
+    this.#names.lockedInode(ctx, args)
+    if (changesAttributes(ctx, args)) this.#recent.touch(args.loc.inode.gfid)
     return reply
   }
 

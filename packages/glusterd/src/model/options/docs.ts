@@ -6,6 +6,7 @@
 /** Key → what it does. */
 export const OPTION_DOCS: Readonly<Record<string, string>> = {
   'cluster.rebalance-stats': 'Log how long each file took during a rebalance.',
+  'cluster.readdir-optimize': 'List subdirectories from the first subvolume only.',
   'cluster.lock-migration': 'Migrate a file’s locks when a rebalance moves it.',
   'cluster.force-migration': 'Let a rebalance move files that are being written.',
   'diagnostics.dump-fd-stats': 'Log what was read and written through a file when it is closed.',

@@ -83,7 +83,7 @@ const NO_EFFECT: ReadonlySet<string> = new Set(
   cluster.halo-min-replicas cluster.halo-nfsd-max-latency cluster.halo-shd-max-latency
   cluster.localtime-logging cluster.lock-migration cluster.locking-scheme
   cluster.metadata-change-log cluster.quorum-reads
-  cluster.readdir-failover cluster.rebalance-stats
+  cluster.readdir-failover cluster.readdir-optimize cluster.rebalance-stats
   cluster.self-heal-readdir-size cluster.shd-wait-qlength cluster.strict-readdir
   cluster.use-compound-fops
   config.brick-threads config.client-threads config.global-threading config.memory-accounting

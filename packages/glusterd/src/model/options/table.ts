@@ -14,7 +14,7 @@ const ROWS: readonly DeclaredRow[] = [
   { key: 'cluster.min-free-inodes', xlator: 'cluster/distribute', option: 'min-free-inodes', opVersion: 1, client: true, documented: true },
   { key: 'cluster.rebalance-stats', xlator: 'cluster/distribute', option: 'rebalance-stats', default: 'off', kind: 'bool', opVersion: 2, client: true, documented: true },
   { key: 'cluster.subvols-per-directory', xlator: 'cluster/distribute', option: 'directory-layout-spread', opVersion: 2, client: true, documented: true, rule: 'subvols-per-directory' },
-  { key: 'cluster.readdir-optimize', xlator: 'cluster/distribute', option: 'readdir-optimize', opVersion: 1, client: true, documented: true },
+  { key: 'cluster.readdir-optimize', xlator: 'cluster/distribute', option: 'readdir-optimize', default: 'off', kind: 'bool', opVersion: 1, client: true, documented: true },
   { key: 'cluster.rsync-hash-regex', xlator: 'cluster/distribute', option: 'rsync-hash-regex', default: null, opVersion: 3, client: true },
   { key: 'cluster.extra-hash-regex', xlator: 'cluster/distribute', option: 'extra-hash-regex', opVersion: 3, client: true },
   { key: 'cluster.dht-xattr-name', xlator: 'cluster/distribute', option: 'xattr-name', opVersion: 3, client: true },

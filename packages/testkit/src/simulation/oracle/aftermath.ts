@@ -30,6 +30,8 @@ export function aftermathOf(history: History, finding: Finding, sets: number): s
     (ENTRY_CHANGES.has(fop) || (ATTRIBUTE_CHANGES.has(fop) && gfid === ROOT)) &&
     history.during(client, started, ended, 'old-graph').length > 0
   if (earlier.some(isLate)) return KnownFault.LATE_CLIENT
+  const isForwarded = history.during('', finding.at, finding.at, 'forwarding').length > 0
+  if (finding.guarantee === 'one-holder' && isForwarded) return KnownFault.MOVED_BRICK
   // The first write of a rename is its source.
   const hasReturned = ({ fop, gfid, writes }: Call): boolean =>
     fop === 'rename' &&

@@ -15,4 +15,5 @@ export const KnownFault = {
   HALF_DELETED: 'a call on a file that is being deleted gets ENOTCONN while a replica is down',
   MIGRATED_FILE: 'an open file is lost if another client migrates and then deletes it',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
+  MOVED_BRICK: 'a moved brick and its successor both grant locks until all clients have switched',
 } as const

@@ -27,6 +27,7 @@ import {
   type StatReply,
 } from '@ashlar/core'
 import { has, indices, withInitialState } from '@ashlar/formats'
+import { isGone } from '../shared/replies.ts'
 import type { Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
@@ -58,13 +59,25 @@ export class EntryFops {
     )
   }
 
-  mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
+  async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
+    const set = this.#set
     const type = args.mode & S_IFMT
-    const regular = type === S_IFREG || type === 0
-    const request = regular
-      ? { ...args, xdata: withInitialState(args.xdata, this.#set.config) }
-      : args
-    return this.#make(ctx, args, child => child.mknod(ctx, request))
+    if (type !== S_IFREG && type !== 0)
+      return this.#make(ctx, args, child => child.mknod(ctx, args))
+    const request = { ...args, xdata: withInitialState(args.xdata, set.config) }
+    let created = 0
+    const reply = await this.#make(ctx, args, async child => {
+      const own = await child.mknod(ctx, request)
+      if (own.ok) created += 1
+      return own
+    })
+    if (!reply.ok || created === set.count) return reply
+    // A linkto file has its file's gfid. A stale brick can still have that file's old fragment
+    // under this name, which no entry heal would notice. An empty change leaves a dirty mark.
+    const marked = await set.withInode(reply.stat.gfid, S_IFREG, inode =>
+      this.#transactions.run(ctx, inode, Change.METADATA, EVERYTHING, async () => reply),
+    )
+    return marked.ok || isGone(marked) ? reply : marked
   }
 
   mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {

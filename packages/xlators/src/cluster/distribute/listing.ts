@@ -194,7 +194,6 @@ function isShown(
   if (isLinktoEntry(volume, entry)) return false
   if (volume.single) return true
   if (entry.type !== DT_DIR) return !volume.isUncertain(args.fd.inode, entry.name)
-  if (volume.self.options['readdir-optimize']) return child === volume.firstUp()
   const hashed = volume.listedChild(args.fd, entry.name)
   if (hashed !== undefined && volume.childUp[hashed.index] === true) return child === hashed
   return child === volume.firstUp()

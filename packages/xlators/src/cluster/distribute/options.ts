@@ -35,12 +35,6 @@ export const distributeOptions = defineOptions({
     since: 2,
     doc: 'Spread each directory over this many subvolumes only.',
   },
-  'readdir-optimize': {
-    kind: 'bool',
-    default: 'off',
-    since: 1,
-    doc: 'List subdirectories from the first subvolume only.',
-  },
   'rmdir-optimize': {
     kind: 'bool',
     default: 'on',

@@ -249,9 +249,11 @@ async function isAbsenceUnproven(
 ): Promise<boolean> {
   if (loc.name === '' || succeeded(replies) !== NO_CHILDREN) return false
   const answered = whose(replies, asked, isAnswer)
-  if (answered === NO_CHILDREN || answered === set.all) return false
+  // A brick that has removed the parent lacks the entry too.
+  const lacking = answered | whose(replies, asked, reply => !reply.ok && isGone(reply))
+  if (answered === NO_CHILDREN || lacking === set.all) return false
   const state = await selector.state(ctx, parentLoc(set, loc).inode)
-  return !('ok' in state) && without(answered, state.accused) === NO_CHILDREN
+  return !('ok' in state) && without(lacking, state.accused) === NO_CHILDREN
 }
 
 /** Settles a mismatch by a name heal, or else by the good replicas of the parent. */

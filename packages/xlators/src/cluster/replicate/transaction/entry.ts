@@ -108,6 +108,9 @@ export class EntryTransactions {
     try {
       const members = held.members & set.up
       if (!set.hasQuorum(members)) return unsent(NO_QUORUM)
+      // A replica that has just missed an entry of the target would be alone to replace it.
+      if (operation.moves !== undefined && operation.empties !== undefined)
+        this.#selector.requireRefresh()
       if (this.#isOptimistic(members)) {
         const { generation } = set
         const replies = await set.onAll(members, child => callStep<R>(child, ctx, step))
@@ -434,6 +437,8 @@ export class EntryTransactions {
       !set.hasQuorum(done) ||
       (failed !== NO_CHILDREN && !(await this.#stands(ctx, operation, replies)))
     ) {
+      // The bricks differ, so the caller's next lookup must not go to just one.
+      if (done !== NO_CHILDREN) this.#selector.inSync.renew()
       const left = await this.#undo(ctx, operation, replies, done)
       // A hung brick may still run the fop later, so the bricks that replied are marked dirty.
       const unknown = undecided(operation.step.fop, replies, members)

@@ -52,6 +52,8 @@ import { judge, CONTENT_ERRORS } from './outcome.ts'
 import { callStep } from './steps.ts'
 
 const ONCE = countersOf(ChangeKind.METADATA, 1)
+/** Too few bricks have a change. `run` finds out why. */
+const TOO_FEW: Failure = Object.freeze(failure(Errno.ENOTCONN))
 
 /** One change of an inode's attributes. */
 export interface MetadataOperation {
@@ -84,6 +86,17 @@ export class MetadataTransactions {
   }
 
   async run<R extends { readonly ok: true }>(
+    ctx: Ctx,
+    operation: MetadataOperation,
+  ): Promise<R | Failure> {
+    const reply = await this.#transact<R>(ctx, operation)
+    if (reply !== TOO_FEW) return reply
+    // A removal may be the cause. It takes no lock on the inode, but a brick delays it until the unlock.
+    const state = await this.#selector.refresh(ctx, operation.inode)
+    return 'ok' in state && isGone(state) ? state : NO_QUORUM
+  }
+
+  async #transact<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: MetadataOperation,
   ): Promise<R | Failure> {
@@ -300,7 +313,7 @@ export class MetadataTransactions {
       const isValid =
         set.hasQuorum(isRemoval ? refusing | done : refusing) &&
         (await this.#selector.hadGoodReplica(ctx, inode, 'metadata', refusing))
-      return isValid ? said : this.#withoutQuorum(ctx, inode)
+      return isValid ? said : TOO_FEW
     }
     if (failed !== NO_CHILDREN) {
       const dirty = hasPreOp ? negated(ONCE) : ZERO_COUNTERS
@@ -311,8 +324,8 @@ export class MetadataTransactions {
         child => callStep(child, owner, blame),
       )
       if (!set.hasQuorum(succeeded(blamed))) {
-        const isDeleted = set.hasQuorum(refusedWith(blamed, Errno.ESTALE))
-        return isDeleted ? failure(Errno.ESTALE) : this.#withoutQuorum(ctx, inode)
+        const lacking = refusedWith(replies, Errno.ESTALE) | refusedWith(blamed, Errno.ESTALE)
+        return set.hasQuorum(lacking) ? failure(Errno.ESTALE) : TOO_FEW
       }
     } else if (hasPreOp) {
       const clear = this.#changelogStep(inode, lazy, NO_CHILDREN, ZERO_COUNTERS, negated(ONCE))
@@ -321,12 +334,6 @@ export class MetadataTransactions {
         .catch(onBug(set.env, 'a changelog update'))
     }
     return this.#selector.reply<R>(ctx, inode, { replies, done })
-  }
-
-  /** The error of a change that too few bricks have. An unlink takes no lock on the inode, and may be the cause. */
-  async #withoutQuorum(ctx: Ctx, inode: Inode): Promise<Failure> {
-    const state = await this.#selector.refresh(ctx, inode)
-    return 'ok' in state && isGone(state) ? state : NO_QUORUM
   }
 
   /** Rolls back the pre-op's blame of the absent bricks. */

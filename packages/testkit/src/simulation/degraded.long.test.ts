@@ -1,0 +1,163 @@
+/** Directed tests of calls that meet a stale or absent brick. Random seeds have found these faults. */
+
+import { Errno, Iatt, OpenFlag, SetAttr } from '@ashlar/core'
+import { compoundProgram } from '@ashlar/wire'
+import { expect, it } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { MIGRATE_DATA } from './oracle/claims.ts'
+import { makePlan } from './plan.ts'
+import { differences, rootOf } from './stored.ts'
+
+const NAMES = 'abcdefgh'.split('')
+
+/** The first brick serves the reads of a replica set. */
+async function twoClients(shape: string, wishes = {}) {
+  const plan = makePlan(1, { shape })
+  const options = plan.disperse ? {} : { 'read-hash-mode': '0' }
+  const rig = await DirectedVolume.start({ ...plan, clients: 2, options, ...wishes })
+  return { rig, cluster: rig.cluster, one: rig.client(0).volume, other: rig.client(1).volume }
+}
+
+/** Removes a name on one brick, as the first step of an unlink or rmdir does. */
+async function removeOn(rig: DirectedVolume, index: number, fop: string, loc) {
+  const { graph, ctx } = rig.client(1).volume
+  good(await rig.finish(graph.xlator(rig.cluster.childName(index))[fop](ctx, { loc, xflags: 0 })))
+}
+
+it('finds an entry after EEXIST, although the brick that serves lookups has missed it', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  cluster.network.set('client-1', 'brick-0', 'cut')
+  await rig.pass(3000)
+  const loc = await rig.finish(one.free('/d'))
+  await rig.finish(one.lookup('/x'))
+  await rig.pass(50)
+  good(await rig.finish(other.mkdir('/d')))
+  const request = { loc, mode: 0o755, umask: 0, xdata: one.fresh() }
+  expect(errnoOf(await rig.finish(one.top.mkdir(one.ctx, request)))).toBe(Errno.EEXIST)
+  good(await rig.finish(one.lookup('/d')))
+})
+
+it('returns no EIO for a name in a directory that only a stale replica still has', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  cluster.stopClient(cluster.healer, true)
+  good(await rig.finish(one.mkdir('/d')))
+  cluster.network.set('client-1', 'brick-0', 'cut')
+  await rig.pass(3000)
+  await rig.finish(other.write('/d/f', 'new'))
+  good(await rig.finish(other.unlink('/d/f')))
+  await rig.pass(1500)
+  good(await rig.finish(one.lookup('/d')))
+  const loc = await rig.finish(one.free('/d/g'))
+  good(await rig.finish(other.rmdir('/d')))
+  const reply = await rig.finish(one.graph.xlator('gv0-replicate-0').lookup(one.ctx, { loc }))
+  expect([Errno.ENOENT, Errno.ESTALE]).toContain(errnoOf(reply))
+})
+
+it('fails a chmod with ESTALE if an unlink overtakes it on one brick, and its blame on another', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(3000)
+  const entry = await rig.finish(other.free('/f'))
+  const [loc, open] = await rig.finish(Promise.all([one.loc('/f'), other.loc('/f')]))
+  await rig.pass(50)
+  const file = rootOf(cluster.brick(2)).child('f')
+  const fd = other.graph.openFd(open.inode, { flags: OpenFlag.RDWR, pid: 1 }).bind()
+  const last = other.graph.xlator(cluster.childName(2))
+  good(await rig.finish(last.open(other.ctx, { loc: open, fd, flags: fd.flags })))
+  for (const index of [0, 2]) await removeOn(rig, index, 'unlink', entry)
+  const stat = Object.assign(new Iatt(), { mode: 0o600 })
+  const changed = one.top.setattr(one.ctx, { loc, stat, valid: SetAttr.MODE })
+  await cluster.timeline.run(cluster.timeline.now + 100, () => file.mode === 0o100600)
+  cluster.network.set('client-0', 'brick-2', 'silent')
+  fd.unref()
+  await rig.pass(50)
+  cluster.network.set('client-0', 'brick-2', 'good')
+  expect(errnoOf(await rig.finish(changed))).toBe(Errno.ESTALE)
+})
+
+it('lists with readdir-optimize the directories that the first subvolume has missed', async () => {
+  const volumeOptions = { 'cluster.readdir-optimize': 'on' }
+  const { rig, cluster, one, other } = await twoClients('distribute', { volumeOptions })
+  good(await rig.finish(one.lookup('/')))
+  cluster.stopBrick(0, false)
+  await rig.pass(100)
+  const created = []
+  for (const name of NAMES) if ((await rig.finish(one.mkdir(`/${name}`))).ok) created.push(name)
+  await cluster.startBrick(0)
+  await rig.pass(10_000)
+  expect(created).not.toEqual([])
+  expect((await rig.finish(other.names('/'))).sort()).toEqual(created)
+})
+
+it('heals a linkto file of whose migrated file a stale brick still has a fragment', async () => {
+  const { rig, cluster, one } = await twoClients('distributed-dispersed')
+  const holders = name => [0, 3].filter(index => rootOf(cluster.brick(index)).entries.has(name))
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(3000)
+  const [home] = holders('f')
+  cluster.stopBrick(home + 1, false)
+  let name = 'f'
+  for (const next of NAMES) {
+    if (!holders(name).includes(home)) break
+    good(await rig.finish(one.rename(`/${name}`, `/${next}`)))
+    name = next
+    await rig.finish(one.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') }))
+  }
+  await rig.pass(3000)
+  good(await rig.finish(one.rename(`/${name}`, '/f')))
+  expect(holders('f')).toEqual([0, 3])
+  await cluster.startBrick(home + 1)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('fails a chmod with ESTALE if its own lock delays an unlink while a replica is down', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(3000)
+  cluster.stopBrick(2, false)
+  await rig.pass(4000)
+  const [loc, entry] = await rig.finish(Promise.all([one.loc('/f'), other.free('/f')]))
+  cluster.network.filter = (from, to, bytes) => {
+    const isChange = bytes.length > 20 && bytes.readUInt32BE(16) === compoundProgram.number
+    if (isChange && to === 'brick-0') cluster.network.set(from, to, 'silent')
+    return true
+  }
+  const file = rootOf(cluster.brick(1)).child('f')
+  const stat = Object.assign(new Iatt(), { mode: 0o600 })
+  const changed = one.top.setattr(one.ctx, { loc, stat, valid: SetAttr.MODE })
+  await cluster.timeline.run(cluster.timeline.now + 100, () => file.mode === 0o100600)
+  expect(file.mode).toBe(0o100600)
+  cluster.network.filter = () => true
+  await removeOn(rig, 0, 'unlink', entry)
+  cluster.network.set('client-0', 'brick-0', 'good')
+  await removeOn(rig, 1, 'unlink', entry)
+  expect(errnoOf(await rig.finish(changed))).toBe(Errno.ESTALE)
+})
+
+it('heals an xattr that a client has set on one replica before it was cut off', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(3000)
+  void one.setxattr('/f', { 'user.a': Buffer.from('b') })
+  const hasXattr = brick => rootOf(brick).child('f').xattrs.has('user.a')
+  await cluster.timeline.run(cluster.timeline.now + 100, () => cluster.bricks.some(hasXattr))
+  for (const { name } of cluster.bricks) cluster.network.set('client-0', name, 'cut')
+  await rig.pass(10)
+  expect(differences(cluster)).not.toEqual([])
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('replaces no directory on the one replica that has just missed its entry', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  for (const path of ['/p', '/q']) good(await rig.finish(one.mkdir(path)))
+  cluster.network.set('client-1', 'brick-2', 'cut')
+  await rig.pass(3000)
+  const places = await rig.finish(Promise.all([one.present('/p'), one.present('/q')]))
+  await rig.pass(50)
+  await rig.finish(other.write('/q/f', 'new'))
+  expect(errnoOf(await rig.finish(one.rename(...places)))).toBe(Errno.ENOTEMPTY)
+  expect(rootOf(cluster.brick(2)).entries.has('p')).toBe(true)
+})
