@@ -21,16 +21,23 @@ const HURRIED_OPERATIONS = 12
 const POLL_MS = 20
 /** The reply to a sync has arrived by then, and the next steps have begun. */
 const AFTER_SYNC_MS = 12
-const STEPS_MAX = { time: 1, disk: 60, clients: 60, daemons: 400, sync: 20 }
+/** A kind of request is rare until the simulation has sent this many. */
+const RARE_MAX = 4
+/** A brick has worked on a request, or finished it, within this time. */
+const AFTER_RARE_MS = 2
+const STEPS_MAX = { time: 1, disk: 60, clients: 60, daemons: 400, sync: 20, rare: 16 }
 
 export interface Aim {
   /** A daemon has work. */
   readonly isBusy: boolean
   readonly losesPower: boolean
+  /** The fault must interrupt that work. */
+  readonly interrupts?: boolean
 }
 
 interface Countdown {
-  readonly senders: 'clients' | 'daemons'
+  /** The messages that it counts. `rare`: a daemon's rare requests. */
+  readonly kind: string
   left: number
   spring(sender: string): void
 }
@@ -43,6 +50,8 @@ export class Moments {
   /** A process that is about to die. Its last messages reach only some bricks. */
   #dying: { readonly name: string; readonly reaches: Map<string, boolean> } | undefined
   #daemonSentAt = 0
+  /** By program and procedure. */
+  readonly #sentCounts = new Map<string, number>()
 
   constructor(cluster: SimulatedCluster, rng: SeededRandom, pace: Pace) {
     this.#cluster = cluster
@@ -58,12 +67,14 @@ export class Moments {
   at<T>(brick: SimulatedBrick, aim: Aim, strike: (sender?: string) => T): Promise<T> {
     const [rng, { timeline }] = [this.#rng, this.#cluster]
     const kind = rng.weighted({
-      ...{ time: 2, disk: 2, clients: 3 },
-      daemons: aim.isBusy ? 8 : 0,
       // A sync puts one disk ahead of the others, and its reply makes a promise.
-      sync: aim.losesPower ? 7 : 0,
+      ...{ time: 2, disk: 2, clients: 3, sync: aim.losesPower ? 7 : 0 },
+      ...(aim.interrupts === true && { time: 0, disk: 0, clients: 0, sync: 0 }),
+      daemons: aim.isBusy ? 4 : 0,
+      // Most messages of a heal are lookups and locks. Its decisive steps are few.
+      rare: aim.isBusy ? 8 : 0,
     })
-    if (kind !== 'daemons')
+    if (kind !== 'daemons' && kind !== 'rare')
       this.#pace.hurry(aim.losesPower ? 3 * HURRIED_OPERATIONS : HURRIED_OPERATIONS)
     return new Promise(resolve => {
       let isOver = false
@@ -77,11 +88,9 @@ export class Moments {
       }
       // Early steps are as likely as late ones in any order of magnitude.
       const step = Math.floor(Math.exp(rng.between(0, Math.log(STEPS_MAX[kind]))))
-      const countdown: Countdown = {
-        senders: kind === 'daemons' ? kind : 'clients',
-        left: step,
-        spring,
-      }
+      const springSoon = (sender: string): void =>
+        void timeline.after(rng.between(0, AFTER_RARE_MS), () => spring(sender))
+      const countdown = { kind, left: step, spring: kind === 'rare' ? springSoon : spring }
       const timer = timeline.after(
         kind === 'time' ? rng.between(0, rng.pick([30, 3000])) : WAIT_MS_MAX,
         spring,
@@ -123,22 +132,26 @@ export class Moments {
   }
 
   #sent(from: string, to: string, bytes: Buffer): boolean {
-    if (isFop(bytes)) this.#count(from)
+    if (isFop(bytes)) this.#count(from, bytes)
     const dying = this.#dying
     if (dying?.name !== from) return true
     if (!dying.reaches.has(to)) dying.reaches.set(to, this.#rng.chance(0.5))
     return dying.reaches.get(to) === true
   }
 
-  #count(sender: string): void {
+  #count(sender: string, bytes: Buffer): void {
     const { now } = this.#cluster.timeline
     const senders = sender.startsWith('client-') ? 'clients' : 'daemons'
     if (senders === 'daemons') {
       if (now - this.#daemonSentAt > DAEMON_IDLE_MS) this.#pace.hurry(2 * HURRIED_OPERATIONS)
       this.#daemonSentAt = now
     }
+    const request = `${bytes.readUInt32BE(PROGRAM_AT)} ${bytes.readUInt32BE(PROCEDURE_AT)}`
+    const count = this.#sentCounts.get(request) ?? 0
+    this.#sentCounts.set(request, count + 1)
+    const kinds = senders === 'daemons' && count < RARE_MAX ? [senders, 'rare'] : [senders]
     for (const countdown of this.#countdowns)
-      if (countdown.senders === senders && --countdown.left === 0) countdown.spring(sender)
+      if (kinds.includes(countdown.kind) && --countdown.left === 0) countdown.spring(sender)
   }
 }
 

@@ -88,6 +88,7 @@ export class Round {
     if (this.#course === 'blackout') return this.#blackout()
     if (this.#course === 'overlapping') return this.#overlap()
     if (this.#course === 'aftershock') return this.#strike('kill', false)
+    if (this.#course === 'mid-heal') return this.#interruptHeal()
     if (this.#course === 'reboots') return this.#reboots()
     const count = this.#course === 'rolling' ? 2 + rng.integer(3) : 1 + rng.integer(3)
     for (let number = 0; number < count; number++) {
@@ -102,6 +103,15 @@ export class Round {
     const first = this.#strike(rng.pick(scenario.faults), false)
     this.#position += 1 + rng.integer(Math.max(1, scenario.plan.setSize - 1))
     await Promise.all([first, this.#strike(rng.pick(scenario.faults), true)])
+  }
+
+  async #interruptHeal(): Promise<void> {
+    const { rng, scenario, pace } = this.#stage
+    await this.#strike('kill', false)
+    if (rng.chance(0.7)) pace.allow(0)
+    if (rng.chance(0.5)) await this.#blackout()
+    else await this.#strike(rng.pick(scenario.faults), true)
+    pace.allow(OPERATIONS_MAX / 4)
   }
 
   /** The operator waits only until the bricks are online. */
@@ -131,7 +141,9 @@ export class Round {
     const ms = rng.between(1, rng.pick(DURATIONS_MS))
     const isBusy = isHealing || stage.scenario.commands.length > 0
     const losesPower = FAULTS[name].effect === 'power'
-    const repair = await stage.moments.at(brick, { isBusy, losesPower }, sender => {
+    const interrupts = isHealing && this.#course === 'mid-heal'
+    const repair = await stage.moments.at(brick, { isBusy, losesPower, interrupts }, sender => {
+      stage.focus.phase += 1
       stage.note(
         `${name} strikes${FAULTS[name].effect === 'other' ? '' : ` ${brick.name}`} for ${Math.round(ms)} ms`,
       )
@@ -144,6 +156,7 @@ export class Round {
     else stage.pace.hurry(10)
     await stage.sleep(ms)
     stage.note(`${name} ends`)
+    stage.focus.phase += 1
     await repair()
     // No heal makes the clients hurry when they have the stale brick again.
     if (stage.scenario.healsLate) void stage.sleep(RECONNECT_MS).then(() => stage.pace.hurry(30))
@@ -193,7 +206,12 @@ export class Round {
     const stage = this.#stage
     const { rng, history, cluster, scenario } = stage
     const power = FAULTS[this.#permitted(rng.pick(scenario.faults))].effect === 'power'
-    const aim = { isBusy: scenario.commands.length > 0, losesPower: power }
+    const interrupts = this.#course === 'mid-heal'
+    const aim = {
+      isBusy: interrupts || scenario.commands.length > 0,
+      losesPower: power,
+      interrupts,
+    }
     const strike = (): SimulatedBrick[] => {
       stage.note(power ? 'all machines lose power' : 'all processes are killed')
       this.#ends.push(history.disturb('outage'))
@@ -207,7 +225,7 @@ export class Round {
         stage.note(`${brick.name} stops: ${cluster.stopBrick(brick, power)}`)
       return cluster.bricks
     }
-    if (aim.isBusy && !isImmediate) await stage.moments.daemonAtWork()
+    if (aim.isBusy && !isImmediate && !interrupts) await stage.moments.daemonAtWork()
     const bricks = isImmediate ? strike() : await stage.moments.at(this.#victim(), aim, strike)
     // Further writes would cover up what the blackout has done to the last ones.
     if (rng.chance(0.4)) stage.pace.allow(0)

@@ -51,7 +51,6 @@ const FEATURES = [
   { 'performance.read-ahead': 'on' },
   { 'performance.io-cache': 'on' },
   { 'performance.xattr-cache-list': XATTR },
-  { 'cluster.readdir-optimize': 'on' },
   { 'cluster.lookup-optimize': 'off' },
 ]
 
@@ -63,7 +62,14 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
     rng.shuffled(all).slice(0, 1 + rng.integer(most))
   const course = (): Course =>
     row.courses === undefined
-      ? rng.weighted({ calm: 1, 'one-brick': 6, rolling: 3, overlapping: 1, blackout: 1 })
+      ? rng.weighted({
+          calm: 1,
+          'one-brick': 6,
+          rolling: 3,
+          overlapping: 1,
+          blackout: 1,
+          'mid-heal': 1,
+        })
       : rng.pick(row.courses)
   const courses = Array.from({ length: rng.pick([1, 1, 2]) }, course)
   const faults = row.faults ?? few([...FAULT_NAMES, 'kill', 'power'] as const, 3)
@@ -84,7 +90,11 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
     faults,
     commands,
     healsLate:
-      bare.setSize > 1 && commands.length === 0 && courses.includes('one-brick') && rng.chance(0.4),
+      row.healsLate ??
+      (bare.setSize > 1 &&
+        commands.length === 0 &&
+        courses.includes('one-brick') &&
+        rng.chance(0.4)),
     operations: row.operations ?? few(OPERATION_NAMES, 5),
     habits: HABIT_NAMES.filter(() => rng.chance(HABIT_SHARE)),
     cellBytes,

@@ -9,7 +9,7 @@ import { DEAD_HOLDER_MS } from './oracle/locks.ts'
 import { recorder } from './oracle/recorder.ts'
 import { Pace } from './pace.ts'
 import type { Scenario } from './scenario.ts'
-import { Program } from './workload.ts'
+import { type Focus, Program } from './workload.ts'
 
 const POLL_MS = 250
 
@@ -24,7 +24,7 @@ export class Stage {
   readonly rng: SeededRandom
   /** Files that rebalance has moved. */
   migrated = 0
-  readonly #focus = {}
+  readonly focus: Focus = { phase: 0 }
   readonly #programs = new Map<SimulatedClient, Program[]>()
 
   constructor(scenario: Scenario) {
@@ -96,7 +96,7 @@ export class Stage {
             scenario,
             cells,
             rng: new SeededRandom(scenario.plan.seed, name),
-            focus: this.#focus,
+            focus: this.focus,
           })
         })
       this.#programs.set(client, programs)

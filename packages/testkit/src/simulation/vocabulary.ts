@@ -5,7 +5,7 @@
 export const OPERATION_NAMES = [
   'create', 'write', 'read', 'append', 'truncate', 'fsync', 'close', 'replace', 'rename', 'link',
   'unlink', 'mkdir', 'rmdir', 'chmod', 'setxattr', 'getxattr', 'stat', 'list', 'lock',
-  'chown', 'removexattr', 'symlink', 'readlink', 'allocate', 'seek', 'statfs', 'migrate',
+  'chown', 'removexattr', 'symlink', 'readlink', 'allocate', 'seek', 'statfs', 'migrate', 'archive',
 ] as const
 export type OperationName = (typeof OPERATION_NAMES)[number]
 
@@ -27,6 +27,8 @@ export const HABIT_NAMES = [
   'upgrading',
   /** They hold locks for seconds. */
   'holding',
+  /** They favour one operation at a time, and another after each fault's start and end. */
+  'phased',
 ] as const
 export type HabitName = (typeof HABIT_NAMES)[number]
 
@@ -56,6 +58,7 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  * - `reboots`: the servers reboot in turn, before the heals have finished. Calls may wait, but none may fail.
  * - `blackout`: one strikes all bricks and clients at the same moment.
  * - `aftershock`: a blackout follows a kill, as soon as the heal has ended.
+ * - `mid-heal`: a fault interrupts the heal after a kill. It strikes the same brick, or all machines.
  */
 export type Course =
   | 'calm'
@@ -65,3 +68,4 @@ export type Course =
   | 'reboots'
   | 'blackout'
   | 'aftershock'
+  | 'mid-heal'

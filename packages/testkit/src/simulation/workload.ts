@@ -40,6 +40,8 @@ const DIRECTORIES = [
   ['/p/r', '/q/r'],
 ]
 const OPEN_MAX = 3
+/** The files that one program adds to the archive. */
+const ARCHIVED_MAX = 8
 /** More than any file has. */
 const READ_CELLS = 60
 const LONG_HOLD_MS = 8000
@@ -60,10 +62,19 @@ const USUAL: Partial<Record<OperationName, number>> = {
   seek: 0.3,
   statfs: 0.3,
   migrate: 0.3,
+  archive: 0.5,
 }
 const FAVOURED = { usual: 12, narrow: 50 }
 /** Files that no operation changes. Migrations and heals must keep them intact all the same. */
 const ARCHIVES = ['/old.1', '/old.2', '/old.3']
+
+/** What all programs share. */
+export interface Focus {
+  /** The path that any has used last. Most faults need several calls on one file in a row. */
+  path?: string
+  /** Counts the starts and ends of faults. */
+  phase: number
+}
 
 export interface ProgramOptions {
   /** Unique in the simulation. It begins the labels of the program's data. */
@@ -72,8 +83,7 @@ export interface ProgramOptions {
   readonly scenario: Scenario
   readonly cells: Cells
   readonly rng: SeededRandom
-  /** The path that any program has used last. Most faults need several calls on one file in a row. */
-  readonly focus: { path?: string }
+  readonly focus: Focus
 }
 
 interface OpenFile {
@@ -89,6 +99,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   readonly #rng: SeededRandom
   readonly #files: OpenFile[] = []
   #labels = 0
+  #archived = 0
 
   constructor(options: ProgramOptions) {
     this.#options = options
@@ -98,17 +109,9 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
 
   /** Runs until its client dies. */
   async run(pace: Pace, isAlive: () => boolean): Promise<void> {
-    const { operations, habits } = this.#options.scenario
-    const favoured = FAVOURED[habits.includes('narrow') ? 'narrow' : 'usual']
-    const weights = Object.fromEntries(
-      OPERATION_NAMES.map(name => [
-        name,
-        operations.includes(name) ? favoured : (USUAL[name] ?? 1),
-      ]),
-    ) as Record<OperationName, number>
     for (await pace.turn(); isAlive(); await pace.turn()) {
       this.isBusy = true
-      await this[this.#rng.weighted(weights)]().catch(unlessFsError)
+      await this[this.#rng.weighted(this.#weights())]().catch(unlessFsError)
       if (this.#does('closing', 0, 0.4)) await this.closeAll()
       if (this.#does('verifying', 0, 0.5))
         await (this.#rng.chance(0.7) ? this.stat() : this.read()).catch(unlessFsError)
@@ -142,6 +145,15 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     if (this.#rng.chance(0.15)) await handle.chmod(this.#rng.pick(MODES))
     else if (this.#rng.chance(0.2)) await this.#chmodAsCreator(handle)
     if (this.#rng.chance(0.4)) await handle.sync()
+  }
+
+  /** As tar does it: the file has a new name, and no operation changes it again. */
+  async archive(): Promise<void> {
+    if (this.#archived++ >= ARCHIVED_MAX) return this.list()
+    const path = `${this.#directory()}/${this.#label()}`
+    await using handle = await this.#volume.open(path, O_RDWR | O_CREAT | O_EXCL)
+    await this.#writeTo(handle, 0)
+    if (this.#rng.chance(0.5)) await handle.sync()
   }
 
   async write(): Promise<void> {
@@ -373,6 +385,20 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
       })
   }
 
+  #weights(): Record<OperationName, number> {
+    const { scenario, focus } = this.#options
+    const { operations, habits } = scenario
+    const weights = Object.fromEntries(
+      OPERATION_NAMES.map(name => [name, USUAL[name] ?? 1]),
+    ) as Record<OperationName, number>
+    for (const index of operations.keys()) {
+      const at = habits.includes('phased') ? focus.phase % operations.length : index
+      weights[operations[at] as OperationName] +=
+        FAVOURED[habits.includes('narrow') ? 'narrow' : 'usual']
+    }
+    return weights
+  }
+
   /** True with the probability `usual`, or `habitual` if the seed has the habit. */
   #does(habit: HabitName, usual: number, habitual: number): boolean {
     return this.#rng.chance(this.#options.scenario.habits.includes(habit) ? habitual : usual)
@@ -420,9 +446,9 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     return handle
   }
 
-  async #writeTo(handle: FileHandle): Promise<void> {
+  async #writeTo(handle: FileHandle, from?: number): Promise<void> {
     const { cells } = this.#options
-    const first = this.#rng.chance(0.3) ? 0 : this.#rng.integer(CELLS_MAX)
+    const first = from ?? (this.#rng.chance(0.3) ? 0 : this.#rng.integer(CELLS_MAX))
     const count = 1 + this.#rng.integer(Math.min(CELLS_MAX - first, this.#rng.pick([3, CELLS_MAX])))
     const data = cells.encode(this.#label(), first, count)
     await handle.write(data, 0, data.length, first * cells.bytes)

@@ -83,7 +83,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['arbiter-size-is-cached', 'if (!event.change.stat.isRegular) return', 'return'],
   ],
   'formats/src/current-replicas.ts': [
-    ['self-blame-is-a-vote', 'all.map((accusers, index) => without(accusers, only(index)))', 'all'],
+    ['blamed-replica-is-current', 'without(present, overruled || blamed)', 'without(present, overruled)'],
   ],
   [`${DISTRIBUTE}/locate.ts`]: [
     ['deleted-file-is-not-located', 'volume.files.subvolumeOf(inode)', 'undefined'],
