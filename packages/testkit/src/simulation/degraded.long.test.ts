@@ -1,13 +1,14 @@
 /** Directed tests of calls that meet a stale or absent brick. Random seeds have found these faults. */
 
-import { Errno, Iatt, OpenFlag, SetAttr } from '@ashlar/core'
+import { Dict, Errno, Iatt, OpenFlag, SetAttr, Xattrop } from '@ashlar/core'
+import { encodeCounters } from '@ashlar/formats'
 import { compoundProgram } from '@ashlar/wire'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { makePlan } from './plan.ts'
-import { differences, rootOf } from './stored.ts'
+import { differences, pendingHeals, rootOf, treeOf } from './stored.ts'
 
 const NAMES = 'abcdefgh'.split('')
 
@@ -161,3 +162,66 @@ it('replaces no directory on the one replica that has just missed its entry', as
   expect(errnoOf(await rig.finish(one.rename(...places)))).toBe(Errno.ENOTEMPTY)
   expect(rootOf(cluster.brick(2)).entries.has('p')).toBe(true)
 })
+
+it('leaves no index entry for a missing file, if the disk was too full for it', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(one.write('/f', 'old'))
+  const loc = await rig.finish(one.loc('/f'))
+  good(await rig.finish(one.unlink('/f')))
+  await rig.pass(3000)
+  const { troubles } = cluster.brick(0).disk
+  troubles.full = true
+  const dict = new Dict().setBytes('trusted.afr.gv0-client-1', encodeCounters([1, 0, 0]))
+  const request = { loc, op: Xattrop.ADD_ARRAY, dict }
+  const reply = await rig.finish(one.graph.xlator('gv0-client-0').xattrop(one.ctx, request))
+  expect(errnoOf(reply)).toBe(Errno.ESTALE)
+  troubles.full = false
+  await rig.pass()
+  expect(pendingHeals(cluster.brick(0))).toEqual([])
+})
+
+it('gives no gfid to the object of a failed create that the disk has not let go', async () => {
+  const { rig, cluster, one } = await twoClients('distribute', { sets: 1 })
+  const { disk } = cluster.brick(0)
+  const errors = { accesses: ['change'], errno: Errno.EIO, chance: 1 }
+  disk.trap(1, () => (disk.troubles.errors = errors), 'change')
+  expect(errnoOf(await rig.finish(one.mkdir('/d')))).toBe(Errno.EIO)
+  disk.troubles.errors = undefined
+  expect(rootOf(cluster.brick(0)).entries.has('d')).toBe(true)
+  await rig.pass(3000)
+  expect(errnoOf(await rig.finish(one.lookup('/d', one.fresh())))).toBe(Errno.ENOENT)
+})
+
+it('leaves no data beyond the size of a sharded file that is truncated during a write', async () => {
+  const volumeOptions = { ...makePlan(1).volumeOptions, 'features.shard': 'on' }
+  const { rig, cluster, one, other } = await twoClients('distribute', { volumeOptions, sets: 1 })
+  await rig.finish(one.write('/f', 'o'.repeat(4000)))
+  const fds = await rig.finish(Promise.all([one.open('/f'), other.open('/f')]))
+  await rig.pass(3000)
+  const truncated = other.top.ftruncate(other.ctx, { fd: fds[1], offset: 0 })
+  const isCut = () => ![...treeOf(cluster.brick(0)).keys()].some(path => path.endsWith('.1'))
+  await cluster.timeline.run(cluster.timeline.now + 100, isCut)
+  rig.client(1).pausedUntil = cluster.timeline.now + 500
+  good(await rig.finish(one.writeFd(fds[0], 'new', 3000)))
+  good(await rig.finish(truncated))
+  expect(await rig.finish(other.read('/f'))).toBe(`${'\0'.repeat(3000)}new`)
+})
+
+it.each([0, 1])(
+  'leaves a striped file no shorter than a truncate that fails on brick %i',
+  async index => {
+    const stripe = { count: 2, coalesce: true }
+    const { rig, cluster, one } = await twoClients('stripe', { sets: 2, stripe })
+    await rig.finish(one.write('/f', 'old'))
+    const fd = await rig.finish(one.open('/f'))
+    good(await rig.finish(one.writeFd(fd, 'end', 5000)))
+    const { troubles } = cluster.brick(index).disk
+    troubles.errors = { accesses: ['inspect', 'change', 'write'], errno: Errno.EIO, chance: 1 }
+    expect(errnoOf(await rig.finish(one.top.ftruncate(one.ctx, { fd, offset: 1500 })))).toBe(
+      Errno.EIO,
+    )
+    troubles.errors = undefined
+    expect((await rig.finish(one.stat('/f'))).size).toBeGreaterThan(1499)
+  },
+)

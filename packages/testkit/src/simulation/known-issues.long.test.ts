@@ -3,7 +3,7 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
-import { Errno, LockCommand, LockType, OpenFlag } from '@ashlar/core'
+import { Errno, LockCommand, LockType, OpenFlag, SetAttr } from '@ashlar/core'
 import { changed } from '@ashlar/glusterd/volumes'
 import { controlOf } from '@ashlar/host'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
@@ -324,4 +324,18 @@ knownFault(KnownFault.MOVED_BRICK, [0, Errno.EAGAIN], async () => {
     errnos.push(errnoOf(await rig.finish(top.lk(ctx, { fd, command: LockCommand.SETLK, flock }))))
   }
   return errnos
+})
+
+knownFault(KnownFault.ROOT_MODE, 0o40700, async () => {
+  const { rig, clients } = await twoClients(DISTRIBUTED)
+  const [one, other] = clients.map(({ volume }) => volume)
+  const request = { loc: await rig.finish(other.free('/d')), mode: 0o755, umask: 0 }
+  rig.cluster.network.set('client-0', 'brick-0', 'cut')
+  await rig.pass(100)
+  good(await rig.finish(one.setattr('/', SetAttr.MODE, { mode: 0o700 })))
+  await rig.pass(100)
+  const ctx = { ...other.ctx, time: clients[1].process.env.clock.wall() }
+  const stale = other.graph.xlator('gv0-client-0')
+  good(await rig.finish(stale.mkdir(ctx, { ...request, xdata: other.fresh() })))
+  return (await rig.finish(other.stat('/'))).mode
 })

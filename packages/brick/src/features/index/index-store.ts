@@ -144,6 +144,7 @@ export class IndexStore {
   drop(gfid: Gfid, inode: Inode | undefined): void {
     const state = inode === undefined ? undefined : this.#indexed.get(inode)
     for (const kind of [Watch.PENDING, Watch.DIRTY]) {
+      if (this.#refused.size > 0) this.#unrefuse(gfid, kind)
       const count = kind === Watch.PENDING ? this.#pendingCount : this.#dirtyCount
       const absent = state !== undefined && (state.known & ~state.held & kind) !== 0
       if (count > 0 && !absent) this.removeNamed(kind, gfidText(gfid), inode)
@@ -241,6 +242,8 @@ export class IndexStore {
       return 'refused'
     }
     if (result === 0) this.#count(kind, 1)
+    // A later retry would add the entry behind the cached state, and no xattrop would remove it.
+    if (this.#refused.size > 0) this.#unrefuse(inode.gfid, kind)
     state.known |= kind
     state.held |= kind
     return result === 1 ? 'there' : 'new'

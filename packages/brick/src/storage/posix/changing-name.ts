@@ -19,10 +19,14 @@ import type { DirectoryHandle } from './handles.ts'
 const NAME_AT = 2 * GFID_BYTES
 /** NAME_MAX (limits.h) plus the terminating NUL. */
 const NAME_BYTES = 256
+/** A lookup gives further abandoned objects a gfid, as if they had been put on the brick. */
+const ABANDONED_MAX = 1024
 
 export class ChangingName {
   #fd: number
   readonly #record = Buffer.alloc(NAME_AT + NAME_BYTES)
+  /** The entries of failed creates that the disk has not let the brick remove. */
+  readonly #abandoned = new Set<string>()
 
   /** On a read-only brick, or if the file cannot be created, nothing is recorded. */
   constructor(root: string, readOnly = false) {
@@ -39,6 +43,15 @@ export class ChangingName {
     // A name that is too long will fail, but its record must still be terminated.
     this.#record[this.#record.length - 1] = 0
     sys.pwrite(this.#fd, this.#record, 0)
+  }
+
+  setAbandoned({ parent, name }: DirectoryHandle, isAbandoned: boolean): void {
+    if (!isAbandoned) this.#abandoned.delete(parent + name)
+    else if (this.#abandoned.size < ABANDONED_MAX) this.#abandoned.add(parent + name)
+  }
+
+  isAbandoned({ parent, name }: DirectoryHandle): boolean {
+    return this.#abandoned.has(parent + name)
   }
 
   /** The last record, whether or not its operation completed. `gfid` is the object's. */

@@ -208,7 +208,8 @@ function undo(brick: Brick, created: Created, directory: boolean): void {
   if (created.fd !== undefined) sys.close(created.fd)
   brick.forgetTimes(created.inode)
   brick.xattrs.forget(entry)
-  sys.unlinkat(entry.directoryFd, entry.name, directory ? sys.AT_REMOVEDIR : 0)
+  const removed = sys.unlinkat(entry.directoryFd, entry.name, directory ? sys.AT_REMOVEDIR : 0)
+  brick.changing.setAbandoned(entry, removed < 0)
   const handle = new sys.Stat()
   // The handle may be another object's that has this gfid already: it stays.
   if (

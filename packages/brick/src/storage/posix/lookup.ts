@@ -5,6 +5,7 @@
  */
 
 import {
+  causeOf,
   type Ctx,
   decodeName,
   type Dict,
@@ -56,7 +57,8 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     // Replicate takes an entry without a gfid for missing.
     const stored = brick.xattrs.get(entry, GFID_KEY)
     if (isReadError(stored)) return failure(-stored)
-    if (removeUnfinished(brick, entry)) return failure(Errno.ENOENT)
+    const unfinished = removeUnfinished(brick, entry)
+    if (unfinished !== undefined) return failure(unfinished)
     if (args.xdata?.has('gfidless-lookup') === true) gfid = NULL_GFID
     else {
       const given = adopt(brick, entry, args.xdata)
@@ -86,14 +88,19 @@ function attributes(brick: Brick, gfid: Gfid, entry: Entry, directory: boolean):
 }
 
 /**
- * Removes an empty object that a power failure has left without its gfid, and so perhaps without its owner and
- * xattrs. No sync has covered its create. Any other object without a gfid was put on the brick directly.
+ * Removes an empty object that a power failure or a failing disk has left without its gfid, and so perhaps without
+ * its owner and xattrs. No sync has covered its create. Returns the lookup's errno, or undefined for any other
+ * object without a gfid, which was put on the brick directly.
  */
-function removeUnfinished(brick: Brick, entry: Entry): boolean {
+function removeUnfinished(brick: Brick, entry: Entry): Errno | undefined {
   const { mode, size, ctime } = brick.stat
-  if (!brick.custody.mayBeCutShort(ctime) || (isRegular(mode) && size > 0)) return false
+  const isUnfinished = brick.custody.mayBeCutShort(ctime) || brick.changing.isAbandoned(entry)
+  if (!isUnfinished || (isRegular(mode) && size > 0)) return undefined
   const flags = (mode & S_IFMT) === S_IFDIR ? sys.AT_REMOVEDIR : 0
-  return sys.unlinkat(entry.directoryFd, entry.name, flags) === 0
+  const removed = sys.unlinkat(entry.directoryFd, entry.name, flags)
+  if (removed < 0) return causeOf('rmdir', -removed) === 'request' ? undefined : Errno.EIO
+  brick.changing.setAbandoned(entry, false)
+  return Errno.ENOENT
 }
 
 /** Gives an object without a gfid the one in `gfid-req`. */

@@ -30,6 +30,17 @@ export function aftermathOf(history: History, finding: Finding, sets: number): s
     (ENTRY_CHANGES.has(fop) || (ATTRIBUTE_CHANGES.has(fop) && gfid === ROOT)) &&
     history.during(client, started, ended, 'old-graph').length > 0
   if (earlier.some(isLate)) return KnownFault.LATE_CLIENT
+  const missesSubvolume = ({ fop, gfid, client, started, ended }: Call): boolean =>
+    fop === 'setattr' &&
+    gfid === ROOT &&
+    history.during(client, started, ended, 'outage').length > 0
+  if (
+    sets > 1 &&
+    finding.guarantee === 'attributes' &&
+    earlier.some(missesSubvolume) &&
+    / 0+1 (mode|owner) is /.test(finding.text)
+  )
+    return KnownFault.ROOT_MODE
   const isForwarded = history.during('', finding.at, finding.at, 'forwarding').length > 0
   if (finding.guarantee === 'one-holder' && isForwarded) return KnownFault.MOVED_BRICK
   // The first write of a rename is its source.

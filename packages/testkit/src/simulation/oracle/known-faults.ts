@@ -16,4 +16,5 @@ export const KnownFault = {
   MIGRATED_FILE: 'an open file is lost if another client migrates and then deletes it',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
   MOVED_BRICK: 'a moved brick and its successor both grant locks until all clients have switched',
+  ROOT_MODE: "a subvolume that has missed a change of the root's owner or mode can undo it",
 } as const

@@ -20,7 +20,7 @@ import {
 } from '@ashlar/core'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { mergeChanges, mergeStats } from './attributes.ts'
-import { onPieces, stripedFile } from './fan-out.ts'
+import { explain, onPieces, stripedFile } from './fan-out.ts'
 import { toPiece } from './geometry.ts'
 import { PERMISSIONS_DOMAIN, withInode } from './locks.ts'
 import { isPieceXattr } from './piece-xattrs.ts'
@@ -78,7 +78,14 @@ export async function changePieces(
   const { pieces } = file
   // Otherwise a truncate that is bound to fail would still cut the other pieces.
   if (!set.areUp(pieces.children)) return failure(Errno.ENOTCONN)
-  const replies = await onPieces(file, (child, index) => call(child, toPiece(pieces, index, size)))
+  const change = (index: number) =>
+    call(pieces.children[index] as Subvolume, toPiece(pieces, index, size))
+  // The piece with the last byte comes first. If it failed alone, the file could be shorter than both sizes.
+  const last =
+    pieces.coalesce && size > 0 ? Math.floor((size - 1) / pieces.blockSize) % pieces.count : -1
+  const first = last < 0 ? undefined : await change(last)
+  if (first?.ok === false) return explain(file, first)
+  const replies = await onPieces(file, (_, index) => (index === last && first) || change(index))
   return 'ok' in replies ? replies : mergeChanges(pieces, replies)
 }
 

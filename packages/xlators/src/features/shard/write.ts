@@ -227,11 +227,13 @@ async function fill(
     if (offset === undefined || offset + length > file.size) return file.locked(io, fillLocked)
     const prestat = file.attributes()
     const { failed, lengthened } = await fillPieces(io, offset, length, call)
-    // If another client has truncated the file, a block was too short for the range.
-    const unsure = failed === undefined && lengthened && !file.lock.protectsSize
-    const stale = failed ?? (unsure ? await file.refresh(io) : undefined)
-    if (stale !== undefined) return stale
-    return offset + length > file.size ? file.locked(io, fillLocked) : changeReply(io, prestat)
+    if (failed !== undefined) return failed
+    const isCovered = (): boolean => offset + length <= file.size
+    if (isCovered() && (!lengthened || file.lock.protectsSize)) return changeReply(io, prestat)
+    // Another client may have cut the block. Its truncate stores the size last, under the lock.
+    return file.locked(io, async tenure =>
+      isCovered() ? changeReply(io, prestat) : fillLocked(tenure),
+    )
   }
 
   file.growth.enter()
