@@ -124,7 +124,6 @@ export const LONG_COSTS = {
   'interop/quota.long.test.ts': { 'goes from GlusterFS': 60, 'has limits on type': 150, rest: 130 },
   'interop/rebalance.long.test.ts': 110,
   'interop/shard.long.test.ts': { 'goes from GlusterFS': 50, rest: 90 },
-  'packages/testkit/src/simulation/degraded.long.test.ts': 15,
   'packages/testkit/src/simulation/found-faults.long.test.ts': 45,
   'packages/testkit/src/simulation/known-issues.long.test.ts': 25,
   'packages/testkit/src/simulation/posix-locks.long.test.ts': 25,
