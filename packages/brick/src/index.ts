@@ -91,7 +91,7 @@ export {
   type Usage,
   type UsageReport,
 } from './storage/quota/protocol.ts'
-export { beginRefill, type RefillTally } from './storage/refill/tally.ts'
+export { beginRefill, type RefillTally, TALLY_FILE } from './storage/refill/tally.ts'
 export { type SnapshotBrick, takeSnapshot } from './storage/snapshot/coordinator.ts'
 export { type EmptyBricks, markForEmptyBricks } from './storage/snapshot/empty-bricks.ts'
 export {

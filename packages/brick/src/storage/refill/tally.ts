@@ -13,7 +13,7 @@ const tallySchema = z.object({ id: z.string(), files: z.number(), bytes: z.numbe
 /** `id` is that of the job. `files` includes directories and links. */
 export type RefillTally = z.infer<typeof tallySchema>
 
-const TALLY_FILE = new StateFile('.glusterfs/refill.json', tallySchema)
+export const TALLY_FILE = new StateFile('.glusterfs/refill.json', tallySchema)
 const SAVE_MS = 5000
 
 /** Call before the empty brick first starts. Throws. */

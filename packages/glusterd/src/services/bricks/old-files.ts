@@ -10,14 +10,14 @@ import { mkdir, open, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { LOST_AND_FOUND } from '@ashlar/core'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
-import { entryFates, placeFile, xattrFates } from '@ashlar/brick'
+import { entryFates, placeFile, TALLY_FILE, xattrFates } from '@ashlar/brick'
 import { OLD_FILES, own } from '../../system/brick-directory.ts'
 import { errnoText } from '../../system/errno-text.ts'
 
 const HANDLES = '.glusterfs'
 const PLACE_FILE = basename(placeFile.name)
 /** The entries that glusterd creates before a brick's first start. */
-const PREPARED = [PLACE_FILE, 'indices']
+const PREPARED = [PLACE_FILE, 'indices', basename(TALLY_FILE.name)]
 /** Suffix of the destination while files are moved in or out. */
 const PARTIAL = '.partial'
 
