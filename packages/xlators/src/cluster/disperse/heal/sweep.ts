@@ -41,13 +41,11 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
   for (let pass = 0; progress && pass < PASSES_MAX && !stopped(); pass++) {
     progress = false
     tally.failed = 0
-    // Directories come first, so that files exist on the sinks. They are healed one at a time,
-    // because two of them can hold links to one missing file.
+    // Directories come first, so that files exist on the sinks.
     for (const directories of [true, false]) {
-      const limit = directories ? 1 : set.options['shd-max-threads']
-      const failed = await view.each(IndexKind.PENDING, async page => {
+      const failed = await view.eachShuffled(IndexKind.PENDING, async page => {
         const entries = page.filter(entry => entry.directory === directories)
-        await forEachConcurrently(entries, limit, async ({ gfid }) => {
+        await forEachConcurrently(entries, set.options['shd-max-threads'], async ({ gfid }) => {
           if (stopped() || (await isTransient(sweep, gfid))) return
           const outcome = await heal(sweep, gfid, false)
           if (outcome.kind === 'gone') await view.remove(IndexKind.PENDING, gfid)

@@ -153,7 +153,7 @@ async function healAll(
     running: sweeper.parallel,
     waiting: sweeper.newParallel,
   }))
-  const failed = await view.each(kind, async entries => {
+  const failed = await view.eachShuffled(kind, async entries => {
     const meant = entries.filter(isMeant)
     const prefetcher = new LookupPrefetcher(
       sweeper.set,

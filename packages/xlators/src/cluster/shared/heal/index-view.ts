@@ -74,6 +74,21 @@ export class IndexView {
     return reply.ok ? (reply.dict.getNumber(name) ?? 0) : reply
   }
 
+  /**
+   * Like `each`, with every page in a random order. The daemons of several servers have the same
+   * entries, and in the same order they would compete for the lock of each one.
+   */
+  eachShuffled(
+    kind: IndexKind,
+    page: (entries: readonly Indexed[]) => Promise<boolean>,
+  ): Promise<Failure | undefined> {
+    const { random } = this.#set.env
+    return this.each(kind, entries => {
+      const ranked = entries.map(entry => ({ entry, rank: random.integer(2 ** 30) }))
+      return page(ranked.sort((one, other) => one.rank - other.rank).map(({ entry }) => entry))
+    })
+  }
+
   /** Calls `page` with the entries of a kind, a page at a time, until it returns false. */
   async each(
     kind: IndexKind,
