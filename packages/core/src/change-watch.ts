@@ -11,6 +11,7 @@
  */
 
 import { crossing, extensionKey } from './extension-keys.ts'
+import { WATCHED_CACHE_MS } from './staleness.ts'
 import { UpcallFlag } from './xlator.ts'
 
 /** The ipc op that subscribes a connection. Bricks of earlier releases fail it. */
@@ -35,9 +36,6 @@ export const BrickRules = {
    */
   SETATTR: 4,
 } as const
-
-/** How long the kernel may cache a watched object. */
-export const WATCHED_CACHE_MS = 600_000
 /** How long a brick keeps a watch at least: the kernel's time, md-cache's maximum, and a margin. */
 export const WATCH_MS = WATCHED_CACHE_MS + 600_000 + 60_000
 

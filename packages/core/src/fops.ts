@@ -33,7 +33,6 @@ import { Errno } from './errno.ts'
 import type { Fd } from './fd.ts'
 import type { Gfid } from './gfid.ts'
 import type { Iatt } from './iatt.ts'
-import type { Inode } from './inode.ts'
 import type { Loc } from './loc.ts'
 
 /**
@@ -194,8 +193,6 @@ export interface ReadReply extends Ok {
    * The sole consumer of `data` may call this when it is finished, so that the buffer is reused.
    */
   readonly done?: (() => void) | undefined
-  /** From quick-read to md-cache: a directory that is worth listing again, for its files' contents. */
-  readonly relist?: Inode | undefined
 }
 export interface WriteReply extends ChangeReply {
   readonly written: number
@@ -409,14 +406,10 @@ export interface FopArgs {
   open: OnLoc & {
     readonly fd: Fd
     readonly flags: number
-    /** quick-read has the whole content cached and will serve reads. Never sent on the wire. */
-    readonly contentHeld?: boolean | undefined
   } & KernelHeld
   /** Opens a directory as `fd`; see open. ENOTDIR. xdata may request a lease (names-lease.ts). */
   opendir: OnLoc & {
     readonly fd: Fd
-    /** md-cache has opened the directory for this caller and will serve the listing. Never sent. */
-    readonly contentHeld?: boolean | undefined
   } & KernelHeld
   /**
    * Reads up to `size` bytes; fewer at the end of the file. Cluster: retry on another readable

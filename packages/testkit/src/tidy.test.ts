@@ -145,7 +145,6 @@ const BANS: readonly Ban[] = [
       'packages/core/src/xlator.ts': 'a definition whatever its options are',
       'packages/wire/src/program.ts': 'rows of all types in one table',
       'packages/wire/src/codec.ts': 'codecs of all types in one table',
-      'packages/xlators/src/performance/io-cache/options.ts': 'an English word',
     },
   },
   {

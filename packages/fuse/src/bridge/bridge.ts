@@ -30,7 +30,7 @@ import { BridgeState } from './state.ts'
 import { FIRST_VIRTUAL_NODEID, VirtualNodes } from './virtual-nodes.ts'
 
 /** How long a graph switch waits for running requests, and its polling interval. */
-const QUIET_MS = 10_000
+const DRAIN_MS = 10_000
 const QUIET_POLL_MS = 2
 
 /** Counts the requests running on one graph. */
@@ -108,7 +108,7 @@ export class FuseBridge {
     return new Departure(this.#state, this.#virtual)
   }
 
-  /** Resolves to false if requests are still running on the graph after `QUIET_MS`. */
+  /** Resolves to false if requests are still running on the graph after `DRAIN_MS`. */
   quiet(): Promise<boolean> {
     return this.#quiet(this.#current)
   }
@@ -211,13 +211,13 @@ export class FuseBridge {
 
   /**
    * Waits for running requests: an open in flight would complete on the old graph and miss the
-   * migration. Blocked lock requests are not awaited. An open that takes longer than `QUIET_MS` (on
+   * migration. Blocked lock requests are not awaited. An open that takes longer than `DRAIN_MS` (on
    * a hung brick) may lose its file.
    */
   async #quiet(use: GraphUse): Promise<boolean> {
     const state = this.#state
     const { clock } = state.env
-    const until = clock.monotonic() + QUIET_MS
+    const until = clock.monotonic() + DRAIN_MS
     while (use.running > state.waiting.size + state.invalidating) {
       if (clock.monotonic() >= until) return false
       await delay(clock, QUIET_POLL_MS)

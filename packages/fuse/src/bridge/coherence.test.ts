@@ -11,6 +11,7 @@ import {
   Iatt,
   OpenFlag,
   parseVolfile,
+  QUIET_MS,
   ROOT_CTX,
   SetAttr,
   silentLog,
@@ -33,7 +34,6 @@ import { EXPIRE_ONLY, Fopen, Init, Init2, Notify, Opcode } from '../protocol/con
 import type { Struct } from '../protocol/struct.ts'
 import * as T from '../protocol/table.ts'
 import { FuseBridge } from './bridge.ts'
-import { QUIET_MS } from './kernel-cache.ts'
 import { MountPoints, mountPointNames } from './mount-points.ts'
 import type { BridgeOptions } from './options.ts'
 
@@ -319,9 +319,7 @@ const brickVolfile = (...options: string[]): string =>
     ['protocol/server', 'listen-port 1000', 'auth.addr.x2.allow *', ...options],
   )
 const CLIENT = ['protocol/client', 'remote-host brick', 'remote-port 1000', 'remote-subvolume x2']
-const CACHES = ['io-cache', 'open-behind', 'quick-read', 'md-cache'].map(name => [
-  `performance/${name}`,
-])
+const CACHES = ['open-behind', 'quick-read', 'md-cache'].map(name => [`performance/${name}`])
 
 /** Starts the brick and both clients, with the file /d/f. The reader has long timeouts when it returns. */
 async function start(options: BridgeOptions = {}, version: Version = '6.18') {

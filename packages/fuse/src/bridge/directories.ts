@@ -131,7 +131,7 @@ async function list(state: BridgeState, request: Request, plus: boolean): Promis
     return
   }
   if (length > 0) {
-    stream.advance(source, index, cookie)
+    stream.advance(index, cookie)
     if (listedOn !== undefined && source.graph === state.graph) {
       file.listedOn = undefined
       state.files.record(file)

@@ -1,20 +1,26 @@
 /**
  * A directory listing in progress. Entries are fetched from the graph in large batches and returned
- * to the kernel in the small ones that it requests, which saves round trips. The next batch is
- * prefetched while the kernel consumes the current one.
+ * to the kernel in the small ones that it requests, which saves round trips. Distribute
+ * prefetches the next batch meanwhile.
  *
  * The kernel caches the dentry and attributes of each entry. A batch fetched before a change
  * through this mount would restore stale ones, and a name could then open the wrong file. Such a
- * batch is discarded, and prefetch is turned off for the rest of the listing, since a caller that
- * modifies the directory while listing it would invalidate every batch.
+ * batch is discarded, and the rest of the listing gets small batches, since a caller that
+ * modifies the directory while listing it would invalidate every large one.
  */
 
-import type { Ctx, Dirent, DirentPlus, Failure, Fd, Graph } from '@ashlar/core'
+import {
+  type Ctx,
+  DIRECTORY_BATCH_MS_MAX,
+  type Dirent,
+  type DirentPlus,
+  type Failure,
+  type Fd,
+  type Graph,
+} from '@ashlar/core'
 
 /** Batch size in bytes, as GlusterFS counts them. */
 const BATCH_BYTES = 128 * 1024
-/** Maximum age of prefetched entries, about that of cached attributes. */
-const BATCH_MS_MAX = 1000
 
 export interface Batch {
   readonly entries: readonly (Dirent | DirentPlus)[]
@@ -34,7 +40,6 @@ export class DirectoryStream {
   /** The kernel's position in the batch, and the cookie before that entry. */
   #index = 0
   #cookie = 0n
-  #ahead: { from: bigint; plus: boolean; batch: Promise<Batch | Failure> } | undefined
   /** The mount has made a change during this listing. */
   #disturbed = false
 
@@ -50,7 +55,7 @@ export class DirectoryStream {
       (this.#index < current.entries.length || current.eof)
     )
       return current
-    const batch = await this.#next(source, cookie)
+    const batch = await fetchBatch(source, cookie, this.#disturbed ? source.size : BATCH_BYTES)
     if ('ok' in batch) return batch
     this.#batch = batch
     this.#index = 0
@@ -63,35 +68,16 @@ export class DirectoryStream {
     return this.#index
   }
 
-  /** Records that the entries before `index`, ending at `cookie`, were returned, and prefetches. */
-  advance(source: BatchSource, index: number, cookie: bigint): void {
+  /** Records that the entries before `index`, ending at `cookie`, were returned. */
+  advance(index: number, cookie: bigint): void {
     this.#index = index
     this.#cookie = cookie
-    const batch = this.#batch as Batch
-    const last = batch.entries.at(-1)
-    if (this.#disturbed || batch.eof || last === undefined) return
-    if (this.#ahead?.from === last.offset) return
-    this.#ahead = {
-      from: last.offset,
-      plus: source.plus,
-      batch: fetchBatch(source, last.offset, BATCH_BYTES),
-    }
-  }
-
-  async #next(source: BatchSource, cookie: bigint): Promise<Batch | Failure> {
-    const ahead = this.#ahead
-    this.#ahead = undefined
-    if (ahead?.from === cookie && (ahead.plus || !source.plus) && cookie !== 0n) {
-      const batch = await ahead.batch
-      if (!('ok' in batch) && this.#holds(batch, source)) return batch
-    }
-    return await fetchBatch(source, cookie, this.#disturbed ? source.size : BATCH_BYTES)
   }
 
   /** True if a batch fetched before this request is still valid. */
   #holds({ changes, fetchedAt }: Batch, source: BatchSource): boolean {
     if (changes !== source.changes) this.#disturbed = true
-    return changes === source.changes && source.now - fetchedAt < BATCH_MS_MAX
+    return changes === source.changes && source.now - fetchedAt < DIRECTORY_BATCH_MS_MAX
   }
 }
 

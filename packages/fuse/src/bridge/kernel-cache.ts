@@ -13,11 +13,14 @@
 import {
   BrickRules,
   type CacheInvalidation,
+  ChangeRecord,
   type Clock,
   type Gfid,
   type Graph,
   type Iatt,
   isSnapshotGfid,
+  QUIET_MS,
+  REQUEST_MS_MAX,
   UpcallFlag,
   WATCHED_CACHE_MS,
 } from '@ashlar/core'
@@ -25,13 +28,8 @@ import { Fopen } from '../protocol/constants.ts'
 import type { Invalidations } from './invalidation.ts'
 import type { NodeCache } from './node-cache.ts'
 import type { Node, NodeTable } from './nodes.ts'
-import { RecentChanges } from './recent-changes.ts'
 import type { Request } from './request.ts'
 
-/** A reply to a request that has taken longer gets a short timeout. */
-const REQUEST_MS_MAX = 1000
-/** `REQUEST_MS_MAX`, a second in md-cache, and a second in a directory stream. */
-export const QUIET_MS = 3000
 /**
  * The kernel applies a reply some time after it is written, and an invalidation can overtake it. So
  * an invalidation that follows a grant within this time is repeated after it.
@@ -48,7 +46,7 @@ export class KernelCache {
   /** The kernel drops a file's pages when it sees another mtime or size. */
   readonly #validatesPages: boolean
   /** Notified changes: of objects by gfid, of entries by `entryKey`. */
-  readonly #recent = new RecentChanges(QUIET_MS)
+  readonly #recent = new ChangeRecord()
   /** The kernel and the mount's options allow long timeouts. */
   enabled = false
   /** The kernel evaluates POSIX ACLs. */
@@ -100,8 +98,8 @@ export class KernelCache {
   grantName(request: Request, parent: Node, name: string): boolean {
     const now = this.#clock.monotonic()
     if (now < this.#activeFrom || parent.shared || isSlow(request, now)) return false
-    if (this.#recent.has(entryKey(parent.gfid, name), now)) return false
-    if (this.#recent.has(entryKey(parent.gfid, ''), now)) return false
+    if (this.#isRecent(entryKey(parent.gfid, name), now)) return false
+    if (this.#isRecent(entryKey(parent.gfid, ''), now)) return false
     return this.#addName(parent, name, now)
   }
 
@@ -128,7 +126,7 @@ export class KernelCache {
     const expiring = this.#invalidations.expiringNames(from).includes(oldName)
     if (from.cache.names?.delete(oldName) !== true && !expiring) return
     const now = this.#clock.monotonic()
-    const raced = expiring || this.#recent.has(entryKey(to.gfid, newName), now)
+    const raced = expiring || this.#isRecent(entryKey(to.gfid, newName), now)
     if (!raced && !to.shared && this.#addName(to, newName, now)) return
     this.#nodes.ledger?.names.add(to.id, newName)
     void this.#invalidations.expireNames(to, [newName])
@@ -238,7 +236,11 @@ export class KernelCache {
     if (now < this.#activeFrom || isSnapshotGfid(gfid)) return false
     // The caches in the graph now hold a slow reply too.
     if (isSlow(request, now)) cache.changed(now)
-    return now - cache.changedAt >= QUIET_MS && !this.#recent.has(gfid, now)
+    return now - cache.changedAt >= QUIET_MS && !this.#isRecent(gfid, now)
+  }
+
+  #isRecent(key: string, now: number): boolean {
+    return this.#recent.hasSince(key, now - QUIET_MS)
   }
 
   #addName(parent: Node, name: string, now: number): boolean {

@@ -3,28 +3,17 @@
  * `changing`, which must invalidate the cache and store nothing until the fop has completed.
  */
 
-import {
-  type Ctx,
-  type FopArgs,
-  type Inode,
-  OpenFlag,
-  type Subvolume,
-  type Xlator,
-} from '@ashlar/core'
+import { type Inode, type Layer, OpenFlag, type Subvolume } from '@ashlar/core'
 
 /** Runs a change of an inode's content. */
 export type Changing = <R>(inode: Inode, change: () => Promise<R>) => Promise<R>
 
-/** To be assigned to a translator: its fops that change content. */
-export function contentChanges(
-  child: Subvolume,
-  changing: Changing,
-): Xlator & Required<Pick<Xlator, 'open'>> {
-  return {
-    open: (ctx: Ctx, args: FopArgs['open']) =>
+export function contentChanges(child: Subvolume, changing: Changing): Layer {
+  return ({ open = child.open }) => ({
+    open: (ctx, args) =>
       (args.flags & OpenFlag.TRUNC) === 0
-        ? child.open(ctx, args)
-        : changing(args.loc.inode, () => child.open(ctx, args)),
+        ? open(ctx, args)
+        : changing(args.loc.inode, () => open(ctx, args)),
     writev: (ctx, args) => changing(args.fd.inode, () => child.writev(ctx, args)),
     truncate: (ctx, args) => changing(args.loc.inode, () => child.truncate(ctx, args)),
     ftruncate: (ctx, args) => changing(args.fd.inode, () => child.ftruncate(ctx, args)),
@@ -36,5 +25,5 @@ export function contentChanges(
     // setattr can set the mtime back, which would hide a change of content.
     setattr: (ctx, args) => changing(args.loc.inode, () => child.setattr(ctx, args)),
     fsetattr: (ctx, args) => changing(args.fd.inode, () => child.fsetattr(ctx, args)),
-  }
+  })
 }

@@ -8,20 +8,18 @@ import {
   type Fop,
   type Iatt,
   type Inode,
-  type InodeTable,
+  type Layer,
   NULL_GFID,
-  type Subvolume,
-  type Xlator,
+  type XlatorSelf,
 } from '@ashlar/core'
 
 type AttributeFop = 'lookup' | 'stat' | 'fstat' | 'link' | 'rename'
 
-/** Returns fops to assign to a translator. `seen` gets the attributes of each known file. */
+/** `seen` gets the attributes of each known file. */
 export function passingAttributes(
-  child: Subvolume,
-  inodes: InodeTable,
+  { child, inodes }: Pick<XlatorSelf, 'child' | 'inodes'>,
   seen: (inode: Inode, stat: Iatt) => void,
-): Xlator & Required<Pick<Xlator, AttributeFop | 'readdirp'>> {
+): Layer {
   const report = (stat: Iatt): void => {
     const inode = stat.isRegular && stat.gfid !== NULL_GFID ? inodes.find(stat.gfid) : undefined
     if (inode !== undefined) seen(inode, stat)
@@ -33,16 +31,19 @@ export function passingAttributes(
       return reply
     }
   }
-  return {
-    lookup: observing<'lookup'>((ctx, args) => child.lookup(ctx, args)),
-    stat: observing<'stat'>((ctx, args) => child.stat(ctx, args)),
-    fstat: observing<'fstat'>((ctx, args) => child.fstat(ctx, args)),
-    link: observing<'link'>((ctx, args) => child.link(ctx, args)),
-    rename: observing<'rename'>((ctx, args) => child.rename(ctx, args)),
-    readdirp: async (ctx, args) => {
-      const reply = await child.readdirp(ctx, args)
-      if (reply.ok) for (const { stat } of reply.entries) report(stat)
-      return reply
-    },
+  return inner => {
+    const below = { ...child, ...inner }
+    return {
+      lookup: observing<'lookup'>(below.lookup),
+      stat: observing<'stat'>(below.stat),
+      fstat: observing<'fstat'>(below.fstat),
+      link: observing<'link'>(below.link),
+      rename: observing<'rename'>(below.rename),
+      readdirp: async (ctx, args) => {
+        const reply = await below.readdirp(ctx, args)
+        if (reply.ok) for (const { stat } of reply.entries) report(stat)
+        return reply
+      },
+    }
   }
 }

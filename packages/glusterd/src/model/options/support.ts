@@ -69,6 +69,7 @@ const ABSENT_TRANSLATORS: ReadonlySet<string> = new Set([
   'features/simple-quota',
   'features/trash',
   'nfs/server',
+  'performance/io-cache',
   'performance/io-threads',
   'performance/nl-cache',
   'performance/readdir-ahead',

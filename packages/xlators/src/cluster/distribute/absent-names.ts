@@ -3,11 +3,10 @@
  * follows the same search (`refuseMisplaced`).
  */
 
-import type { Clock, Loc } from '@ashlar/core'
+import { ABSENT_NAME_MS_MAX, type Clock, type Loc } from '@ashlar/core'
 import type { Layout } from './layout.ts'
 
 const NAMES_MAX = 256
-const VALID_MS = 1000
 
 export class AbsentNames {
   readonly #clock: Clock
@@ -28,6 +27,9 @@ export class AbsentNames {
   /** Under an unchanged layout, any client that has created the name since has used the same subvolume. */
   has({ pargfid, name }: Loc, layout: Layout): boolean {
     const entry = this.#names.get(pargfid + name)
-    return entry?.layout?.equals(layout) === true && this.#clock.monotonic() - entry.at < VALID_MS
+    return (
+      entry?.layout?.equals(layout) === true &&
+      this.#clock.monotonic() - entry.at < ABSENT_NAME_MS_MAX
+    )
   }
 }

@@ -7,10 +7,15 @@
  * the directory would discard the next pages too.
  */
 
-import type { Clock, ContextKey, Fd, Reply, Subvolume } from '@ashlar/core'
+import {
+  type Clock,
+  type ContextKey,
+  type Fd,
+  PREFETCHED_PAGE_MS_MAX,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 
-/** An older page is requested again, because other clients change files too. */
-const AGE_MS_MAX = 500
 /**
  * Prefetched pages for each subvolume: enough to keep its brick busy, and little to discard in a
  * large directory.
@@ -117,7 +122,7 @@ export class ListingPrefetch {
   }
 
   #isFresh(page: Page): boolean {
-    return this.#clock.monotonic() - page.askedAt <= AGE_MS_MAX
+    return this.#clock.monotonic() - page.askedAt <= PREFETCHED_PAGE_MS_MAX
   }
 
   #add(

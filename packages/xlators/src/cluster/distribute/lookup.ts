@@ -17,6 +17,7 @@
  */
 
 import {
+  COMMIT_HASH_MS_MAX,
   type Ctx,
   Dict,
   EMPTY_IATT,
@@ -45,7 +46,6 @@ import { isLinkto, linktoTarget } from './linkto.ts'
 import { dropStaleLinks, type Found, mayLeadToNewSubvolume, repairLinkto } from './linkto-repair.ts'
 import { healNewSubdirectories } from './subdirectories.ts'
 import {
-  COMMIT_HASH_MS_MAX,
   type Distribution,
   internalCtx,
   isGone,

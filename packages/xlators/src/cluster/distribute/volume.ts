@@ -46,9 +46,6 @@ export interface InodeState {
 
 export type Self = XlatorSelf<typeof distributeOptions>
 
-/** A client trusts the volume's commit hash for this long. Rebalance waits longer after changing it. */
-export const COMMIT_HASH_MS_MAX = 1000
-
 interface ListingState {
   /** The directory's layout when the listing began. */
   readonly layout: Layout | undefined

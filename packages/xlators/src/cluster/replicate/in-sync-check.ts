@@ -4,18 +4,16 @@
  * A brick that has a change which another brick missed has an entry in its heal index. While all
  * bricks are up and have recently reported an empty index, no heal is pending and a lookup needs
  * only one brick. The indices are polled while lookups continue. If another client blames a brick
- * first, this client learns of it within `HOLDS_MS`, the time for which the kernel caches
+ * first, this client learns of it within `IN_SYNC_MS_MAX`, the time for which the kernel caches
  * attributes anyway.
  */
 
-import { Dict, inodeLoc, onBug, ROOT_CTX } from '@ashlar/core'
+import { Dict, IN_SYNC_MS_MAX, inodeLoc, onBug, ROOT_CTX } from '@ashlar/core'
 import type { ReplicaSet } from './replica-set.ts'
 
 const LINK_COUNT = 'link-count'
 const INDEX_COUNT = 'glusterfs.xattrop_index_count'
 const DIRTY_COUNT = 'glusterfs.xattrop_dirty_count'
-/** How long a poll's result is valid, from the time it was sent. */
-const HOLDS_MS = 1000
 /**
  * For this long after a brick reconnects, the dirty indices must be empty too: a writing client may
  * notice the outage later than this one, and not have blamed the brick yet. Longer than most
@@ -55,7 +53,7 @@ export class InSyncCheck {
     if (set.up !== set.all) return false
     const age = set.env.clock.monotonic() - this.#polledAt
     if (age > RENEW_MS || this.#polledGeneration !== set.generation) void this.#poll()
-    return this.#inSync && this.#polledGeneration === set.generation && age < HOLDS_MS
+    return this.#inSync && this.#polledGeneration === set.generation && age < IN_SYNC_MS_MAX
   }
 
   /** Like `holds`, but based on a poll that starts after this call. */
@@ -110,7 +108,7 @@ export class InSyncCheck {
     return Promise.all([this.#nothingPending(), !returned || this.#nothingDirty()])
       .then(zeros => {
         const empty = !zeros.includes(false)
-        const unbroken = this.#inSync && asked - this.#lastPollAt < HOLDS_MS
+        const unbroken = this.#inSync && asked - this.#lastPollAt < IN_SYNC_MS_MAX
         if (empty ? !unbroken : this.#inSync) this.epoch += 1
         this.#lastPollAt = asked
         this.#inSync = empty && blamed === this.#blames

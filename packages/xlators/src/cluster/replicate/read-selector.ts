@@ -26,6 +26,7 @@ import {
   inodeLoc,
   isBrickFault,
   type LookupReply,
+  OUT_OF_SYNC_MS_MAX,
   type PlainFop,
   type Reply,
   ROOT_CTX,
@@ -62,8 +63,6 @@ import { gfidLoc } from './transaction/lock-calls.ts'
 
 const INODELK_COUNT = 'glusterfs.inodelk-count'
 const PATHINFO = 'trusted.glusterfs.pathinfo'
-/** Lifetime of a cached inode state while the replica set is not known to be in sync. */
-const OUT_OF_SYNC_TTL_MS = 1000
 /** The pauses between the refreshes of an inode that a removal in progress may have taken from some bricks. */
 const REMOVAL_PAUSES_MS = [1, 10, 100]
 const NO_GOOD_REPLICA = failure(Errno.EIO)
@@ -148,7 +147,7 @@ export class ReadSelector {
     if (state === undefined || this.inSync.holds()) return state
     const since = Math.max(
       this.#refreshRequiredAt,
-      this.#set.env.clock.monotonic() - OUT_OF_SYNC_TTL_MS,
+      this.#set.env.clock.monotonic() - OUT_OF_SYNC_MS_MAX,
     )
     return state.cachedAt > since ? state : undefined
   }

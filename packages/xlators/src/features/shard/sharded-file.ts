@@ -17,6 +17,7 @@ import {
   type OpTime,
   type Reply,
   SetAttr,
+  SHARD_ATTRIBUTES_MS_MAX,
   type Timer,
 } from '@ashlar/core'
 import {
@@ -35,8 +36,6 @@ import { Growth } from './growth.ts'
 import type { Self } from './options.ts'
 import { SizeLock, type Tenure } from './size-lock.ts'
 
-/** How long cached attributes are used for the replies of reads and writes. */
-const ATTRIBUTES_MS = 1000
 /** Longest delay before the base file gets the mtime and the allocation of writes to other blocks. */
 const SETTLE_MS = 1000
 const CHANGED = MdataFlag.MTIME | MdataFlag.CTIME
@@ -154,7 +153,7 @@ export class ShardedFile {
     if (ticket >= this.#baseTicket) {
       this.#baseTicket = ticket
       this.base = base.clone()
-      this.#expiresAt = this.#deps.self.env.clock.monotonic() + ATTRIBUTES_MS
+      this.#expiresAt = this.#deps.self.env.clock.monotonic() + SHARD_ATTRIBUTES_MS_MAX
     }
     if (ticket < this.#sizeTicket || this.lock.protectsSize) return
     this.#sizeTicket = ticket

@@ -23,6 +23,7 @@ import {
   type Gfid,
   type Iatt,
   type Inode,
+  LISTED_MS_MAX,
   type Loc,
   type LookupReply,
   NULL_GFID,
@@ -30,7 +31,7 @@ import {
   UpcallFlag,
   type XlatorSelf,
 } from '@ashlar/core'
-import { ATTRIBUTES_MS_MAX, type Listed } from './listed.ts'
+import type { Listed } from './listed.ts'
 import { Metadata, sameContent } from './metadata.ts'
 import type { mdCacheOptions } from './options.ts'
 
@@ -55,7 +56,7 @@ interface Tickets {
   readonly names: number
 }
 
-type Changed = { ok: true; prestat: Iatt; poststat: Iatt } | { ok: false }
+export type Changed = { ok: true; prestat: Iatt; poststat: Iatt } | { ok: false }
 type CreateResult = { ok: true; stat: Iatt; postparent: Iatt } | { ok: false }
 type RemoveResult = { ok: true; postparent: Iatt } | { ok: false }
 
@@ -121,11 +122,11 @@ export class AttributeCache {
     if (this.of(inode).changing > 0) return undefined
     // Backdate it to expire with the listing: bricks may send no upcalls for it.
     const timeout = this.#self.options['md-cache-timeout'] * 1000
-    const at = entry.at - Math.max(0, timeout - ATTRIBUTES_MS_MAX)
+    const at = entry.at - Math.max(0, timeout - LISTED_MS_MAX)
     const metadata = this.seen(inode, entry.stat, this.tickets(inode), at)
     if (parent !== undefined) metadata.named(parent.gfid, loc.name, at)
     // An xattr that has become wanted since the request is unknown, not absent.
-    let requested = entry.xattrs
+    let requested = entry.xattrs ?? 0
     for (const name of this.#wanted) {
       if (requested-- === 0) break
       metadata.storeXattr(name, entry.dict?.get(name), at, since, metadata.xattrTicket)

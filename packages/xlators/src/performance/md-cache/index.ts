@@ -5,8 +5,8 @@
  * xlators/performance/md-cache/src/md-cache.c.
  *
  * This file has the fops and events; the cache is in `attribute-cache.ts` and the readdirp prefetch
- * in `look-ahead.ts` and `walk-ahead.ts`. Invariant: cache and prefetch learn of every change (the
- * prefetch before it is sent), and of every stale inode (`stale-inodes.ts`).
+ * in `look-ahead.ts` and `walk-ahead.ts`. Invariant: cache and prefetch learn of every change, and of
+ * every stale inode (`stale-inodes.ts`).
  */
 
 import {
@@ -16,38 +16,42 @@ import {
   Dict,
   Errno,
   failure,
-  Fd,
-  type Fop,
+  type Fd,
   type FopArgs,
-  type FopName,
+  type Fops,
   type GraphEvent,
   type Inode,
   IPC_UPCALL,
   type Loc,
-  MODIFYING_FOPS,
   onBug,
+  type OnFd,
+  type OnLoc,
   OpenFlag,
   type Reply,
   ROOT_CTX,
   SetAttr,
   type Subvolume,
   takesLock,
+  targetOf,
   type Xlator,
 } from '@ashlar/core'
-import { AttributeCache, type Self } from './attribute-cache.ts'
+import { type ListingCache, ListingCaches, mayMissChanges } from '../listing-cache.ts'
+import { AttributeCache, type Changed, type Self } from './attribute-cache.ts'
 import { LookAhead } from './look-ahead.ts'
-import { isLoc, watchStale } from './stale-inodes.ts'
+import { watchStale } from './stale-inodes.ts'
 import { CachedNames, mdCacheOptions } from './options.ts'
 
 class MdCache implements Xlator {
   readonly #self: Self
   readonly #child: Subvolume
   readonly #cache: AttributeCache
+  readonly #listings: ListingCache
   readonly #ahead: LookAhead
   #names: CachedNames
 
-  constructor(self: Self) {
+  constructor(self: Self, listings: ListingCache) {
     this.#self = self
+    this.#listings = listings
     this.#child = watchStale(self.child, inode => this.#onStale(inode))
     this.#cache = new AttributeCache(self)
     this.#names = new CachedNames(self.options)
@@ -56,6 +60,7 @@ class MdCache implements Xlator {
       child: this.#child,
       onBug: onBug(self.env, 'a prefetch'),
       inodes: self.inodes,
+      listings,
       usages: self.contextKey(),
       adopted: self.contextKey(),
       isWatched: () => self.graph.watchedLeaves.size === self.graph.brickCount,
@@ -65,45 +70,13 @@ class MdCache implements Xlator {
         this.#cache.wanted.size === 0 ? undefined : this.#cache.lookupXdata(undefined),
       timeout: () => (self.options['pass-through'] ? 0 : self.options['md-cache-timeout'] * 1000),
     })
-    for (const fop of MODIFYING_FOPS) this.#invalidateAround(fop)
-  }
-
-  /** Wraps a modifying fop to invalidate prefetched entries both before and after it. */
-  #invalidateAround<F extends FopName>(fop: F): void {
-    const ahead = this.#ahead
-    const change = (this as Xlator)[fop] as Fop<F> | undefined
-    if (change === undefined) return
-    const told: Fop<F> = async (ctx, args) => {
-      if (!ahead.idle) this.#changes(args)
-      const reply = await change.call(this, ctx, args)
-      if (ahead.idle) return reply
-      this.#changes(args)
-      // A create may have opened an existing file whose gfid the caller did not know.
-      if ('stat' in reply) ahead.changed(reply.stat.gfid)
-      return reply
-    }
-    Object.assign(this, { [fop]: told })
-  }
-
-  #changes(args: object): void {
-    const ahead = this.#ahead
-    // Object.values takes six times as long.
-    for (const key in args) {
-      const subject: unknown = args[key as keyof typeof args]
-      if (subject instanceof Fd) ahead.changed(subject.inode.gfid)
-      else if (isLoc(subject)) {
-        ahead.changed(subject.inode.gfid)
-        if (subject.name === '') continue
-        ahead.renamed(subject)
-        ahead.changed(subject.parent?.gfid ?? subject.pargfid)
-      }
-    }
+    listings.prefetcher = this.#ahead
   }
 
   /** Invalidates a stale inode and every cached entry on the path to it. */
   #onStale(inode: Inode): void {
     this.#ahead.stale(inode)
-    for (const { gfid } of this.#cache.stale(inode)) this.#ahead.changed(gfid)
+    for (const { gfid } of this.#cache.stale(inode)) this.#listings.changed(gfid)
   }
 
   stop(): void {
@@ -131,18 +104,13 @@ class MdCache implements Xlator {
   }
 
   notify(event: GraphEvent): void {
-    const down = event.kind === 'child-down' || event.kind === 'some-descendent-down'
-    if (down || event.kind === 'watches-lost') {
+    if (mayMissChanges(event)) {
       this.#cache.down()
       this.#ahead.clear()
     } else if (event.kind === 'names-recall') this.#ahead.recalled(event.gfid)
     else if (event.kind === 'child-up') this.#register()
-    else if (event.kind === 'cache-invalidation' && this.#obeys(event.change)) {
-      const { gfid, parentStat, oldParentStat } = event.change
-      for (const changed of [gfid, parentStat.gfid, oldParentStat.gfid])
-        this.#ahead.changed(changed)
+    else if (event.kind === 'cache-invalidation' && this.#obeys(event.change))
       this.#cache.upcall(event.change)
-    }
     this.#self.notify(event)
   }
 
@@ -197,8 +165,10 @@ class MdCache implements Xlator {
     const { gfid, firstDentry } = loc.inode
     if (firstDentry === undefined) return undefined
     const since = this.#cache.namesSince(firstDentry.parent)
-    const entry = this.#ahead.takeRecent(gfid, since)
-    return entry === undefined ? undefined : this.#cache.listed(loc, entry, since)
+    const entry = this.#listings.get(gfid)
+    return entry === undefined || entry.at <= since
+      ? undefined
+      : this.#cache.listed(loc, entry, since)
   }
 
   /** Serves the lookup of a subdirectory that has been looked up ahead of the caller's walk. */
@@ -224,23 +194,15 @@ class MdCache implements Xlator {
     return entry === undefined ? undefined : this.#cache.listed(loc, entry, since)
   }
 
-  async stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
-    const { inode } = args.loc
-    const stat = args.xdata === undefined ? this.#cache.fresh(inode) : undefined
-    if (stat !== undefined) return { ok: true, stat }
-    const before = this.#cache.tickets(inode)
-    const reply = await this.#child.stat(ctx, args)
-    if (reply.ok) this.#cache.seen(inode, reply.stat, before)
-    else this.#cache.of(inode).invalidate()
-    return reply
-  }
+  stat: Fops['stat'] = (ctx, args) => this.#stat(args, () => this.#child.stat(ctx, args))
+  fstat: Fops['fstat'] = (ctx, args) => this.#stat(args, () => this.#child.fstat(ctx, args))
 
-  async fstat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
-    const { inode } = args.fd
+  async #stat(args: OnLoc | OnFd, send: () => Promise<Reply<'stat'>>): Promise<Reply<'stat'>> {
+    const inode = targetOf(args)
     const stat = args.xdata === undefined ? this.#cache.fresh(inode) : undefined
     if (stat !== undefined) return { ok: true, stat }
     const before = this.#cache.tickets(inode)
-    const reply = await this.#child.fstat(ctx, args)
+    const reply = await send()
     if (reply.ok) this.#cache.seen(inode, reply.stat, before)
     else this.#cache.of(inode).invalidate()
     return reply
@@ -254,8 +216,11 @@ class MdCache implements Xlator {
 
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const started = this.#self.env.clock.monotonic()
-    const reply = await this.#ahead.readdirp(ctx, args)
-    if (reply.ok) this.#cache.seenEntries(reply.entries, reply.askedAt ?? started)
+    const { walk } = this.#ahead
+    const reply = walk.page(args) ?? (await this.#child.readdirp(ctx, walk.redirect(args)))
+    if (!reply.ok) return reply
+    walk.listed(ctx, args, reply)
+    this.#cache.seenEntries(reply.entries, reply.askedAt ?? started)
     return reply
   }
 
@@ -268,17 +233,15 @@ class MdCache implements Xlator {
     if (truncates) metadata.changing += 1
     const reply = await this.#child.open(ctx, args)
     if (truncates) metadata.changing -= 1
-    if (truncates || !reply.ok) {
-      metadata.invalidate()
-      this.#ahead.changed(args.loc.inode.gfid)
-    }
+    if (truncates || !reply.ok) metadata.invalidate()
+    if (!reply.ok) this.#listings.changed(args.loc.inode.gfid)
     return reply
   }
 
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
     const adopting = this.#ahead.walk.opendir(ctx, args)
-    const contentHeld = adopting !== false && (await adopting)
-    const reply = await this.#child.opendir(ctx, contentHeld ? { ...args, contentHeld } : args)
+    if (adopting !== false && (await adopting)) this.#listings.servedFds.add(args.fd)
+    const reply = await this.#child.opendir(ctx, args)
     if (!reply.ok) this.#cache.of(args.loc.inode).invalidate()
     return reply
   }
@@ -298,65 +261,36 @@ class MdCache implements Xlator {
     const isKnown = this.#cache.of(args.fd.inode).lastStat !== undefined
     if (reply.ok && !reply.stat.isEmpty && isKnown)
       this.#cache.seen(args.fd.inode, reply.stat, before)
-    if (reply.ok && reply.relist !== undefined) this.#ahead.relist(ctx, reply.relist)
     return reply
   }
 
-  async writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
-    const { inode } = args.fd
-    const ticket = this.#cache.begin(inode)
-    const reply = await this.#child.writev(ctx, args)
-    this.#cache.end(inode, reply, ticket)
-    return reply
-  }
+  writev: Fops['writev'] = (ctx, args) =>
+    this.#change(args.fd.inode, () => this.#child.writev(ctx, args))
 
-  async truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {
-    const { inode } = args.loc
-    const ticket = this.#cache.begin(inode)
-    const reply = await this.#child.truncate(ctx, args)
-    this.#cache.end(inode, reply, ticket)
-    return reply
-  }
+  truncate: Fops['truncate'] = (ctx, args) =>
+    this.#change(args.loc.inode, () => this.#child.truncate(ctx, args))
 
-  async ftruncate(ctx: Ctx, args: FopArgs['ftruncate']): Promise<Reply<'ftruncate'>> {
-    const { inode } = args.fd
-    const ticket = this.#cache.begin(inode)
-    const reply = await this.#child.ftruncate(ctx, args)
-    this.#cache.end(inode, reply, ticket)
-    return reply
-  }
+  ftruncate: Fops['ftruncate'] = (ctx, args) =>
+    this.#change(args.fd.inode, () => this.#child.ftruncate(ctx, args))
 
-  async fallocate(ctx: Ctx, args: FopArgs['fallocate']): Promise<Reply<'fallocate'>> {
-    const { inode } = args.fd
-    const ticket = this.#cache.begin(inode)
-    const reply = await this.#child.fallocate(ctx, args)
-    this.#cache.end(inode, reply, ticket)
-    return reply
-  }
+  fallocate: Fops['fallocate'] = (ctx, args) =>
+    this.#change(args.fd.inode, () => this.#child.fallocate(ctx, args))
 
-  async discard(ctx: Ctx, args: FopArgs['discard']): Promise<Reply<'discard'>> {
-    const { inode } = args.fd
-    const ticket = this.#cache.begin(inode)
-    const reply = await this.#child.discard(ctx, args)
-    this.#cache.end(inode, reply, ticket)
-    return reply
-  }
+  discard: Fops['discard'] = (ctx, args) =>
+    this.#change(args.fd.inode, () => this.#child.discard(ctx, args))
 
-  async zerofill(ctx: Ctx, args: FopArgs['zerofill']): Promise<Reply<'zerofill'>> {
-    const { inode } = args.fd
-    const ticket = this.#cache.begin(inode)
-    const reply = await this.#child.zerofill(ctx, args)
-    this.#cache.end(inode, reply, ticket)
-    return reply
-  }
+  zerofill: Fops['zerofill'] = (ctx, args) =>
+    this.#change(args.fd.inode, () => this.#child.zerofill(ctx, args))
 
-  async copy_file_range(
-    ctx: Ctx,
-    args: FopArgs['copy_file_range'],
-  ): Promise<Reply<'copy_file_range'>> {
-    const { inode } = args.target
+  copy_file_range: Fops['copy_file_range'] = (ctx, args) =>
+    this.#change(args.target.inode, () => this.#child.copy_file_range(ctx, args))
+
+  /** Runs a fop that changes the attributes. `valid`: the `SetAttr` bits of a setattr. */
+  async #change<R extends Changed>(inode: Inode, change: () => Promise<R>, valid = 0): Promise<R> {
     const ticket = this.#cache.begin(inode)
-    const reply = await this.#child.copy_file_range(ctx, args)
+    const reply = await change()
+    // A mode is a part of the ACL.
+    if ((valid & SetAttr.MODE) !== 0) this.#cache.of(inode).invalidateXattrs()
     this.#cache.end(inode, reply, ticket)
     return reply
   }
@@ -375,31 +309,15 @@ class MdCache implements Xlator {
    */
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     const reply = await this.#child.lk(ctx, args)
-    if (!reply.ok || !takesLock(args)) return reply
-    const { inode } = args.fd
-    this.#ahead.changed(inode.gfid)
-    this.#cache.locked(inode)
+    if (reply.ok && takesLock(args)) this.#cache.locked(args.fd.inode)
     return reply
   }
 
-  async setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {
-    const { inode } = args.loc
-    const ticket = this.#cache.begin(inode)
-    const reply = await this.#child.setattr(ctx, args)
-    // A mode is a part of the ACL.
-    if ((args.valid & SetAttr.MODE) !== 0) this.#cache.of(inode).invalidateXattrs()
-    this.#cache.end(inode, reply, ticket)
-    return reply
-  }
+  setattr: Fops['setattr'] = (ctx, args) =>
+    this.#change(args.loc.inode, () => this.#child.setattr(ctx, args), args.valid)
 
-  async fsetattr(ctx: Ctx, args: FopArgs['fsetattr']): Promise<Reply<'fsetattr'>> {
-    const { inode } = args.fd
-    const ticket = this.#cache.begin(inode)
-    const reply = await this.#child.fsetattr(ctx, args)
-    if ((args.valid & SetAttr.MODE) !== 0) this.#cache.of(inode).invalidateXattrs()
-    this.#cache.end(inode, reply, ticket)
-    return reply
-  }
+  fsetattr: Fops['fsetattr'] = (ctx, args) =>
+    this.#change(args.fd.inode, () => this.#child.fsetattr(ctx, args), args.valid)
 
   // Entries.
 
@@ -517,5 +435,6 @@ class MdCache implements Xlator {
 export const mdCache = defineXlator({
   type: 'performance/md-cache',
   options: mdCacheOptions,
-  create: self => new MdCache(self),
+  services: ListingCaches,
+  create: (self, caches) => caches.share(self, (fed, listings) => new MdCache(fed, listings)),
 })

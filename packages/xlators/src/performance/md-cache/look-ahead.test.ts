@@ -523,18 +523,18 @@ describe('look-ahead', () => {
       await list([listed('a'), listed('b')])
       const file = world.file('a')
       await change('setattr', () => chmod(file), CHANGED)
-      expect(held()).toEqual({ listings: 1, names: 2, entries: 2, changed: 1 })
+      expect(held()).toEqual({ listings: 1, names: 2, entries: 2 })
       world.clock.advance(1000)
-      expect(held()).toEqual({ listings: 1, names: 2, entries: 0, changed: 0 })
+      expect(held()).toEqual({ listings: 1, names: 2, entries: 0 })
       world.notify({ kind: 'names-recall', gfid: directory.gfid, lease: 'first' })
-      expect(held()).toEqual({ listings: 0, names: 0, entries: 0, changed: 0 })
+      expect(held()).toEqual({ listings: 0, names: 0, entries: 0 })
 
       // Where others make names nobody asks for a lease for a while.
       world.clock.advance(5000)
       await world.graph.start()
       await list([listed('c')], 'second')
       await world.graph.stop()
-      expect(held()).toEqual({ listings: 0, names: 0, entries: 0, changed: 0 })
+      expect(held()).toEqual({ listings: 0, names: 0, entries: 0 })
     })
   })
 

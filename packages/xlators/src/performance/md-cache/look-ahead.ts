@@ -3,14 +3,12 @@
  * the background, in large batches that bricks read in parallel, and later lookups are served from
  * the listing. A scan by name (`stat`, `rsync`, `git status`, `rm`) then runs at listing speed.
  *
- *   listed entry    served once, within md-cache's timeout and `ATTRIBUTES_MS_MAX`
+ *   listed entry    served once, within md-cache's timeout and `LISTED_MS_MAX`
  *   unlisted name   ENOENT, if the listing is complete and the entry lease (core/names-lease.ts)
  *                   is held; this saves a lookup per create in `tar x` or `cp -r`
  *   anything else   sent to the bricks
  *
- * An entry is not served if this client has changed it, or learnt of a change, since the listing
- * began. The same record of changes guards the entries of callers' own listings (`takeRecent`) and
- * the directories that are listed ahead of a tree walk (walk-ahead.ts).
+ * An entry is not served if the listing cache has recorded a change of its object since the listing began.
  */
 
 import {
@@ -19,30 +17,23 @@ import {
   Dict,
   type DirentPlus,
   type Fd,
-  type FopArgs,
   type Gfid,
   type Iatt,
   type Inode,
   inodeLoc,
   leaseOf,
+  LISTED_MS_MAX,
   type Loc,
+  nameByteLength,
   NAMES_LEASE,
   NAMES_LEASE_MS,
-  nameByteLength,
   NULL_GFID,
-  type ReaddirpReply,
   type Reply,
   ROOT_CTX,
   type Timer,
 } from '@ashlar/core'
-import {
-  ATTRIBUTES_MS_MAX,
-  BACKOFF_FIRST_MS,
-  BACKOFF_MAX_MS,
-  type Listed,
-  PIECE_BYTES,
-  RecentEntries,
-} from './listed.ts'
+import type { Prefetcher } from '../listing-cache.ts'
+import { type Listed, PIECE_BYTES, prefetchBackoff } from './listed.ts'
 import { WalkAhead, type WalkAheadDeps } from './walk-ahead.ts'
 
 /** Number of consecutive cache misses that start a prefetch. */
@@ -58,8 +49,6 @@ const ENTRIES_MAX = 20_000
 const USED_SHARE_MIN = 1 / 4
 /** Entries that are listed again for their contents. */
 const RELISTED_MAX = 1024
-/** Maximum number of changed files to track. Beyond it the listings are dropped. */
-const CHANGES_MAX = 100_000
 /** The client expires a lease this much earlier than the brick, to allow for clock drift. */
 const LEASE_MARGIN_MS = 50
 /** The leases that are renewed ahead of a scan that is repeated. */
@@ -129,31 +118,22 @@ class Usage {
   found = 0
   lastAt = Number.NEGATIVE_INFINITY
   listing: Listing | undefined
-  backoffUntil = Number.NEGATIVE_INFINITY
-  backoffMs = BACKOFF_FIRST_MS
-  /** No lease is requested until this time, because other clients create entries here. */
-  sharedUntil = Number.NEGATIVE_INFINITY
-  sharedMs = BACKOFF_FIRST_MS
+  readonly backoff = prefetchBackoff()
+  /** No lease is requested during this pause, because other clients create entries here. */
+  readonly shared = prefetchBackoff()
 }
 
 export interface LookAheadDeps extends WalkAheadDeps {
   readonly usages: ContextKey<Usage>
 }
 
-export class LookAhead {
+export class LookAhead implements Prefetcher {
   readonly #deps: LookAheadDeps
   /** Listings by directory, oldest first. */
   readonly #listings = new Map<Gfid, Listing>()
   /** The listings that still have attributes. */
   readonly #attributed = new Set<Listing>()
-  readonly #recent: RecentEntries
   readonly walk: WalkAhead
-  /** The time of each file's last change, while `#tracksChanges`. */
-  readonly #changed = new Map<Gfid, number>()
-  /** When `#changed` last overflowed. Any file may have changed until then. */
-  #untrackedUntil = Number.NEGATIVE_INFINITY
-  /** Callers' readdirps in flight. */
-  #reading = 0
   #relistedAt = Number.NEGATIVE_INFINITY
   #names = 0
   /** The last lookup of an unlisted name. */
@@ -161,36 +141,7 @@ export class LookAhead {
 
   constructor(deps: LookAheadDeps) {
     this.#deps = deps
-    this.#recent = new RecentEntries(deps.clock)
-    this.walk = new WalkAhead(deps, (gfid, at) => this.#changedSince(gfid, at))
-  }
-
-  /** Serves a caller's readdirp from a prefetch or sends it, and records the entries. */
-  async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
-    const { child, clock } = this.#deps
-    const asked = clock.monotonic()
-    if (!this.#tracksChanges) this.#changed.clear()
-    this.#reading += 1
-    try {
-      const reply = this.walk.page(args) ?? (await child.readdirp(ctx, this.walk.redirect(args)))
-      if (reply.ok) this.#record(ctx, args, reply, reply.askedAt ?? asked)
-      return reply
-    } finally {
-      this.#reading -= 1
-    }
-  }
-
-  #record(ctx: Ctx, args: FopArgs['readdirp'], reply: ReaddirpReply, at: number): void {
-    if (this.#deps.timeout() <= 0) return
-    this.#recent.add(reply.entries, at)
-    this.walk.listed(ctx, args, reply)
-  }
-
-  /** Removes and returns the entry that a caller's readdirp has requested after `since`. */
-  takeRecent(gfid: Gfid, since: number): Listed | undefined {
-    const entry = this.#recent.take(gfid)
-    if (entry === undefined || entry.at <= since) return undefined
-    return this.#changedSince(gfid, entry.at) ? undefined : entry
+    this.walk = new WalkAhead(deps)
   }
 
   /**
@@ -206,7 +157,7 @@ export class LookAhead {
     listing.shared = true
     listing.relisted = true
     this.#run(ctx, listing, true)
-    if (now - this.#relistedAt >= ATTRIBUTES_MS_MAX) this.walk.repeatAll()
+    if (now - this.#relistedAt >= LISTED_MS_MAX) this.walk.repeatAll()
     this.#relistedAt = now
   }
 
@@ -250,10 +201,10 @@ export class LookAhead {
     const listing = this.#listingOf(loc)
     const entry = listing?.entries.get(loc.name)
     if (listing === undefined || entry === undefined) return undefined
-    const youngest = this.#deps.clock.monotonic() - ATTRIBUTES_MS_MAX
+    const youngest = this.#deps.clock.monotonic() - LISTED_MS_MAX
     if (entry.at <= since || entry.at <= youngest || listing.newerNames.has(loc.name))
       return undefined
-    if (this.#changedSince(entry.stat.gfid, listing.began)) return undefined
+    if (this.#deps.listings.hasChangedSince(entry.stat.gfid, listing.began)) return undefined
     listing.entries.delete(loc.name)
     listing.used += 1
     return entry
@@ -294,27 +245,7 @@ export class LookAhead {
   }
 
   get idle(): boolean {
-    return this.#listings.size === 0 && !this.#tracksChanges
-  }
-
-  /** Records that this or another client has changed the file. */
-  changed(gfid: Gfid): void {
-    if (gfid === NULL_GFID || !this.#tracksChanges) return
-    const now = this.#deps.clock.monotonic()
-    this.#changed.set(gfid, now)
-    if (this.#changed.size <= CHANGES_MAX) return
-    for (const listing of this.#attributed) this.#drop(listing)
-    this.#changed.clear()
-    this.#untrackedUntil = now
-  }
-
-  /** True while attributes from a listing are held or on their way. */
-  get #tracksChanges(): boolean {
-    return this.#attributed.size + this.#reading + this.#recent.size + this.walk.size > 0
-  }
-
-  #changedSince(gfid: Gfid, at: number): boolean {
-    return (this.#changed.get(gfid) ?? this.#untrackedUntil) >= at
+    return this.#listings.size === 0
   }
 
   /** Drops the listing of a stale inode, and its entries in its parents' listings. */
@@ -327,13 +258,12 @@ export class LookAhead {
     }
   }
 
-  /** Records that this client creates or removes the entry. */
-  renamed(loc: Loc): void {
+  entryChanges(loc: Loc): void {
     const listing = this.#listingOf(loc)
     if (listing === undefined) return
     // The old object loses a link, so the nlink listed under its other names is stale.
     const before = listing.entries.get(loc.name)
-    if (before !== undefined) this.changed(before.stat.gfid)
+    if (before !== undefined) this.#deps.listings.changed(before.stat.gfid)
     this.#supersede(listing, loc.name)
     this.#know(listing, loc.name)
   }
@@ -343,8 +273,7 @@ export class LookAhead {
     const listing = this.#listings.get(directory)
     if (listing === undefined) return
     const usage = this.#deps.usages.obtain(listing.inode, () => new Usage())
-    usage.sharedUntil = this.#deps.clock.monotonic() + usage.sharedMs
-    usage.sharedMs = Math.min(usage.sharedMs * 2, BACKOFF_MAX_MS)
+    usage.shared.pause(this.#deps.clock.monotonic())
     // The attributes of existing entries stay valid.
     if (this.#attributed.has(listing)) this.#unlease(listing)
     else this.#drop(listing)
@@ -352,7 +281,6 @@ export class LookAhead {
 
   /** Drops all listings. */
   clear(): void {
-    this.#recent.clear()
     this.walk.clear()
     for (const listing of this.#listings.values()) this.#drop(listing)
   }
@@ -364,7 +292,6 @@ export class LookAhead {
       listings: this.#listings.size,
       names: this.#names,
       entries,
-      changed: this.#changed.size,
     }
   }
 
@@ -380,15 +307,15 @@ export class LookAhead {
 
   #begin(ctx: Ctx, inode: Inode, usage: Usage, now: number): void {
     usage.runMin = RUN
-    if (now < usage.backoffUntil || this.#deps.timeout() <= 0) return
+    if (usage.backoff.isPaused(now) || this.#deps.timeout() <= 0) return
     const before = this.#listings.get(inode.gfid)
     // Keep a listing that is in progress or still mostly unused.
     if (before !== undefined && this.#attributed.has(before) && !isSpent(before)) return
     this.#backOffIfUnused(usage, now)
-    if (now < usage.backoffUntil) return
+    if (usage.backoff.isPaused(now)) return
     if (before !== undefined) this.#drop(before)
     const listing = new Listing(inode, now, usage.run * ENTRIES_PER_LOOKUP)
-    listing.shared = now < usage.sharedUntil
+    listing.shared = usage.shared.isPaused(now)
     usage.listing = listing
     this.#run(ctx, listing, usage.found >= usage.run / 2)
   }
@@ -434,12 +361,8 @@ export class LookAhead {
     const { listing } = usage
     usage.listing = undefined
     if (listing === undefined) return
-    if (listing.used >= listing.listed * USED_SHARE_MIN) {
-      usage.backoffMs = BACKOFF_FIRST_MS
-      return
-    }
-    usage.backoffUntil = now + usage.backoffMs
-    usage.backoffMs = Math.min(usage.backoffMs * 2, BACKOFF_MAX_MS)
+    if (listing.used >= listing.listed * USED_SHARE_MIN) usage.backoff.reset()
+    else usage.backoff.pause(now)
   }
 
   /** Lists the directory. Without a lease it does so only if `attributes` are wanted. */
@@ -463,7 +386,6 @@ export class LookAhead {
         if (!reply.ok || listing.dropped) return
         const at = reply.askedAt ?? asked
         for (const entry of reply.entries) this.#take(listing, entry, at, xattrs)
-        if (listing.relisted) this.#recent.add(reply.entries, at)
         const last = reply.entries.at(-1)
         if (reply.eof || last === undefined) {
           listing.complete = listing.lease !== undefined
@@ -545,7 +467,7 @@ export class LookAhead {
   #ended(listing: Listing): void {
     listing.ended = true
     if (listing.dropped) return
-    const kept = Math.min(this.#deps.timeout(), ATTRIBUTES_MS_MAX)
+    const kept = Math.min(this.#deps.timeout(), LISTED_MS_MAX)
     listing.expiry = this.#deps.clock.after(kept, () => {
       this.#forgetAttributes(listing)
       if (!listing.complete) this.#drop(listing)
@@ -554,7 +476,6 @@ export class LookAhead {
 
   #forgetAttributes(listing: Listing): void {
     this.#attributed.delete(listing)
-    if (!this.#tracksChanges) this.#changed.clear()
     listing.entries.clear()
     listing.newerNames.clear()
   }

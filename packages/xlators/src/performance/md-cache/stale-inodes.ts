@@ -55,6 +55,6 @@ function staleInodesOf(args: object, errno: number): Inode[] {
   return inodes
 }
 
-export function isLoc(value: unknown): value is Loc {
+function isLoc(value: unknown): value is Loc {
   return typeof value === 'object' && value !== null && 'inode' in value && 'name' in value
 }

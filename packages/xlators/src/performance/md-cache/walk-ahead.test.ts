@@ -11,6 +11,7 @@ import {
   type Fd,
   type FopArgs,
   type FopName,
+  type Graph,
   type Iatt,
   type Inode,
   inodeLoc,
@@ -21,10 +22,13 @@ import {
 } from '@ashlar/core'
 import { fileStat, gfidOf, good, type PendingCall, scripted } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
+import { ListingCaches } from '../listing-cache.ts'
 import { mdCache } from './index.ts'
 import { BACKOFF_FIRST_MS, PIECE_BYTES } from './listed.ts'
 import { HELD_MAX, RUNNING_MAX, WALK_ENTRIES_MAX } from './walk-ahead.ts'
 import { UNVISITED_MAX, WINDOW_FIRST, WINDOW_MAX } from './walks.ts'
+
+const cacheOf = (graph: Graph) => [...graph.services(ListingCaches).caches.values()][0]!
 
 const WALKER: Ctx = { ...ROOT_CTX, uid: 7, gid: 7, groups: [7], pid: 70 }
 const PAGE_ENTRIES = 300
@@ -87,7 +91,8 @@ function start({ widths = [8], files = 1, watched = true, bare = false }: TreeOp
   }
 
   const pending = (): PendingCall[] => world.calls.filter(call => !call.answered)
-  const isDeferred = ({ args }: PendingCall): boolean => 'contentHeld' in args
+  const isDeferred = ({ args }: PendingCall): boolean =>
+    'fd' in args && 'loc' in args && cacheOf(world.graph).servedFds.has(args.fd)
 
   async function serve(): Promise<void> {
     // open-behind acknowledges a deferred opendir without a round trip.
@@ -369,9 +374,7 @@ describe('a prefetched directory', () => {
     tree.notify('t.07:0')
     tree.clock.advance(1)
     const before = tree.sent('readdirp').length
-    void tree.top.readv(WALKER, { fd, offset: 0, size: 4, flags: 0 })
-    const reply = { data: Buffer.alloc(4), stat: EMPTY_IATT, eof: true, relist: tree.link('t.07') }
-    await tree.world.waiting('readv').answer({ ok: true, ...reply })
+    cacheOf(tree.world.graph).prefetcher?.relist(WALKER, tree.link('t.07'))
     await tree.drain()
     const listed = tree.sent('readdirp').slice(before)
     const names = listed.map(call => nameOf(tree.fdOf(call).inode))

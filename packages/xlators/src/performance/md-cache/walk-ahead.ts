@@ -9,7 +9,7 @@
  *
  * Invariants: a prefetch runs with the walker's credentials, and is served only to a caller with the
  * same ones. It is served only while every brick sends change notifications, within
- * `ATTRIBUTES_MS_MAX`, and if no change of the directory has been made or notified since it began.
+ * `LISTED_MS_MAX`, and if no change of the directory has been made or notified since it began.
  * An entry that has changed since then is served without attributes.
  */
 
@@ -26,6 +26,7 @@ import {
   type Inode,
   inodeLoc,
   type InodeTable,
+  LISTED_MS_MAX,
   type Loc,
   NULL_GFID,
   type ReaddirpReply,
@@ -33,13 +34,8 @@ import {
   type Subvolume,
   type Timer,
 } from '@ashlar/core'
-import {
-  ATTRIBUTES_MS_MAX,
-  BACKOFF_FIRST_MS,
-  BACKOFF_MAX_MS,
-  type Listed,
-  PIECE_BYTES,
-} from './listed.ts'
+import type { ListingCache } from '../listing-cache.ts'
+import { type Listed, PIECE_BYTES, prefetchBackoff } from './listed.ts'
 import { type Directory, type Walk, Walks } from './walks.ts'
 
 /** Maximum number of prefetches in flight. */
@@ -59,6 +55,7 @@ export interface WalkAheadDeps {
   readonly clock: Clock
   readonly child: Subvolume
   readonly inodes: InodeTable
+  readonly listings: ListingCache
   readonly adopted: ContextKey<Prefetch>
   readonly onBug: (bug: unknown) => void
   openFd(inode: Inode): Fd
@@ -98,7 +95,6 @@ class Prefetch {
 
 export class WalkAhead {
   readonly #deps: WalkAheadDeps
-  readonly #changedSince: (gfid: Gfid, at: number) => boolean
   readonly #walks: Walks
   /** Oldest first. */
   readonly #held = new Map<Directory, Prefetch>()
@@ -108,12 +104,10 @@ export class WalkAhead {
   /** Prefetches that may start before the next step of a walker. */
   #starts = 0
   #credit = CREDIT_FIRST
-  #backoffUntil = Number.NEGATIVE_INFINITY
-  #backoffMs = BACKOFF_FIRST_MS
+  readonly #backoff = prefetchBackoff()
 
-  constructor(deps: WalkAheadDeps, changedSince: (gfid: Gfid, at: number) => boolean) {
+  constructor(deps: WalkAheadDeps) {
     this.#deps = deps
-    this.#changedSince = changedSince
     this.#walks = new Walks(deps.clock)
   }
 
@@ -132,7 +126,7 @@ export class WalkAhead {
       prefetch.entry = undefined
       if (entry === undefined || !this.#isFresh(prefetch, parent)) return undefined
       // Other entries of the parent may have changed: a rename or removal changes the directory itself.
-      return this.#changedSince(entry.stat.gfid, prefetch.began) ? undefined : entry
+      return this.#hasChanged(entry.stat.gfid, prefetch) ? undefined : entry
     })
   }
 
@@ -171,7 +165,7 @@ export class WalkAhead {
     if (size < PIECE_BYTES || xdata !== undefined || !this.#isValid(prefetch, fd.inode))
       return undefined
     const entries = page.entries.map(entry =>
-      this.#changedSince(entry.stat.gfid, prefetch.began)
+      this.#hasChanged(entry.stat.gfid, prefetch)
         ? { ...entry, stat: EMPTY_IATT, dict: undefined }
         : entry,
     )
@@ -189,7 +183,7 @@ export class WalkAhead {
 
   /** Records a page that a caller has received. */
   listed(ctx: Ctx, { fd, offset }: FopArgs['readdirp'], { entries }: ReaddirpReply): void {
-    if (!this.#deps.isWatched()) return
+    if (!this.#deps.isWatched() || this.#deps.timeout() <= 0) return
     const walk = this.#walks.listed(ctx, fd.inode, offset === 0n, entries)
     if (walk !== undefined) this.#step(walk)
   }
@@ -221,13 +215,17 @@ export class WalkAhead {
   }
 
   #isValid(prefetch: Prefetch, directory: Inode): boolean {
-    return this.#isFresh(prefetch, directory) && !this.#changedSince(directory.gfid, prefetch.began)
+    return this.#isFresh(prefetch, directory) && !this.#hasChanged(directory.gfid, prefetch)
+  }
+
+  #hasChanged(gfid: Gfid, { began }: Prefetch): boolean {
+    return this.#deps.listings.hasChangedSince(gfid, began)
   }
 
   #isFresh({ dropped, began }: Prefetch, directory: Inode): boolean {
     const deps = this.#deps
     if (dropped || !deps.isWatched() || began <= deps.namesSince(directory)) return false
-    return deps.clock.monotonic() - began < ATTRIBUTES_MS_MAX
+    return deps.clock.monotonic() - began < LISTED_MS_MAX
   }
 
   #step(walk: Walk): void {
@@ -242,7 +240,7 @@ export class WalkAhead {
     let room = walk.window
     for (const directory of walk.ahead(each => this.#held.has(each))) {
       if (room === 0 || this.#starts === 0 || this.#running >= RUNNING_MAX) return
-      if (this.#deps.clock.monotonic() < this.#backoffUntil) return
+      if (this.#backoff.isPaused(this.#deps.clock.monotonic())) return
       if (!directory.prefetched) this.#start(directory)
       if (this.#held.has(directory)) room -= 1
     }
@@ -255,7 +253,7 @@ export class WalkAhead {
     this.#starts -= 1
     this.#running += 1
     this.#held.set(directory, prefetch)
-    const lifetime = Math.min(this.#deps.timeout(), ATTRIBUTES_MS_MAX)
+    const lifetime = Math.min(this.#deps.timeout(), LISTED_MS_MAX)
     prefetch.expiry = clock.after(lifetime, () => this.#expire(prefetch))
     const found = this.#find(prefetch)
     prefetch.found = Promise.allSettled([found])
@@ -332,19 +330,18 @@ export class WalkAhead {
   #use(prefetch: Prefetch): void {
     prefetch.used = true
     this.#credit = Math.min(this.#credit + USED_CREDIT, CREDIT_MAX)
-    if (this.#credit === CREDIT_MAX) this.#backoffMs = BACKOFF_FIRST_MS
+    if (this.#credit === CREDIT_MAX) this.#backoff.reset()
   }
 
   /** Drops a prefetch, and backs off exponentially if too many have gone unused. */
   #expire(prefetch: Prefetch): void {
     this.#drop(prefetch)
     const now = this.#deps.clock.monotonic()
-    if (prefetch.used || now < this.#backoffUntil) return
+    if (prefetch.used || this.#backoff.isPaused(now)) return
     this.#credit -= 1
     if (this.#credit > 0) return
     this.#credit = CREDIT_FIRST
-    this.#backoffUntil = now + this.#backoffMs
-    this.#backoffMs = Math.min(this.#backoffMs * 2, BACKOFF_MAX_MS)
+    this.#backoff.pause(now)
   }
 
   #drop(prefetch: Prefetch): void {

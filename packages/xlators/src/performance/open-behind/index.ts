@@ -28,9 +28,8 @@ import {
   type Fop,
   type FopArgs,
   type GraphEvent,
-  type Iatt,
   type Inode,
-  NULL_GFID,
+  layered,
   OpenFlag,
   type PlainFop,
   type Reply,
@@ -39,13 +38,11 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { type ListingCache, ListingCaches } from '../listing-cache.ts'
 import { openBehindOptions } from './options.ts'
-import { RecentPermissions, type Permissions } from './recent-permissions.ts'
 
 type Self = XlatorSelf<typeof openBehindOptions>
 
-/** How long cached permissions are valid. */
-const PERMISSIONS_MS = 1000
 /** An fd open for this long is opened on the brick, so that the file survives an unlink. */
 const HELD_MS = 100
 const S_IRUSR = 0o400
@@ -71,69 +68,33 @@ class OpenBehind implements Xlator {
   readonly #self: Self
   readonly #child: Subvolume
   readonly #delayed
-  readonly #permissions
+  readonly #listings: ListingCache
   /** Number of fops in flight that remove a dentry of the inode. */
   readonly #removals
-  readonly #listed = new RecentPermissions(PERMISSIONS_MS)
-  /** When rights were last changed through this client. */
-  #changedAt = -Infinity
   /** Deferred opens not yet sent, oldest first, with the time of each. */
   readonly #held = new Map<DeferredOpen, number>()
   #timer: Timer | undefined
-  #downAt = -Infinity
   #early = 0
   #sent = 0
 
-  constructor(self: Self) {
+  constructor(self: Self, listings: ListingCache) {
     this.#self = self
     this.#child = self.child
     this.#delayed = self.contextKey<DeferredOpen>()
-    this.#permissions = self.contextKey<Permissions>()
+    this.#listings = listings
     this.#removals = self.contextKey<number>()
   }
 
   dump(): Readonly<Record<string, unknown>> {
-    return { answeredEarly: this.#early, openedLater: this.#sent, listed: this.#listed.count }
+    return { answeredEarly: this.#early, openedLater: this.#sent }
   }
 
   notify(event: GraphEvent): void {
-    if (event.kind === 'child-down' || event.kind === 'some-descendent-down')
-      this.#downAt = this.#now()
-    else if (event.kind === 'cache-invalidation') {
-      const inode = this.#self.inodes.find(event.change.gfid)
-      this.#listed.delete(event.change.gfid)
-      if (inode !== undefined) {
-        this.#permissions.set(inode, undefined)
-        // The kernel drops its pages now, and the other client may delete the file next.
-        void this.#openAll(inode)
-      }
-    }
+    const isChange = event.kind === 'cache-invalidation'
+    const inode = isChange ? this.#self.inodes.find(event.change.gfid) : undefined
+    // The kernel drops its pages now, and the other client may delete the file next.
+    if (inode !== undefined) void this.#openAll(inode)
     this.#self.notify(event)
-  }
-
-  async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
-    const reply = await this.#child.lookup(ctx, args)
-    if (reply.ok) this.#learn(args.loc.inode, reply.stat, this.#now())
-    else this.#permissions.set(args.loc.inode, undefined)
-    return reply
-  }
-
-  async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
-    const failed = await this.#opened(args.fd)
-    if (failed !== undefined) return failed
-    const asked = this.#now()
-    const reply = await this.#child.readdirp(ctx, args)
-    if (!reply.ok) return reply
-    const at = reply.askedAt ?? asked
-    // The reply may predate a permission change by this client.
-    if (at <= this.#changedAt) return reply
-    for (const { stat } of reply.entries) {
-      if (stat.gfid === NULL_GFID) continue
-      const inode = this.#self.inodes.find(stat.gfid)
-      if (inode !== undefined) this.#learn(inode, stat, at)
-      else if (stat.isRegular) this.#listed.set(stat.gfid, { uid: stat.uid, mode: stat.mode, at })
-    }
-    return reply
   }
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
@@ -142,7 +103,7 @@ class OpenBehind implements Xlator {
   }
 
   async opendir(ctx: Ctx, args: FopArgs['opendir']): Promise<Reply<'opendir'>> {
-    const held = args.kernelHeld === true || args.contentHeld === true
+    const held = args.kernelHeld === true || this.#listings.servedFds.has(args.fd)
     if (!held || this.#self.options['pass-through']) return this.#child.opendir(ctx, args)
     return this.#defer(new DeferredOpen(ctx, { ...args, flags: args.fd.flags }))
   }
@@ -255,33 +216,19 @@ class OpenBehind implements Xlator {
     return undefined
   }
 
-  #mayDefer(ctx: Ctx, { loc, flags, contentHeld, kernelHeld, xdata }: FopArgs['open']): boolean {
+  #mayDefer(ctx: Ctx, { loc, fd, flags, kernelHeld, xdata }: FopArgs['open']): boolean {
     if (this.#self.options['pass-through'] || xdata !== undefined) return false
     if ((flags & NOT_DELAYED) !== OpenFlag.RDONLY) return false
     if ((this.#removals.get(loc.inode) ?? 0) > 0) return false
     if (kernelHeld === true) return true
-    if (contentHeld !== true) return false
-    const permissions = this.#permissions.get(loc.inode) ?? this.#listed.get(loc.inode.gfid)
-    if (permissions === undefined || permissions.at <= this.#downAt) return false
-    if (this.#now() - permissions.at >= PERMISSIONS_MS) return false
-    return ctx.uid === 0 || (ctx.uid === permissions.uid && (permissions.mode & S_IRUSR) !== 0)
+    if (!this.#listings.servedFds.has(fd)) return false
+    const stat = this.#listings.get(loc.inode.gfid)?.stat
+    if (stat === undefined) return false
+    return ctx.uid === 0 || (ctx.uid === stat.uid && (stat.mode & S_IRUSR) !== 0)
   }
 
   #now(): number {
     return this.#self.env.clock.monotonic()
-  }
-
-  #learn(inode: Inode, stat: Iatt, at: number): void {
-    const known = this.#self.inodes.find(stat.gfid) ?? inode
-    const permissions = stat.isRegular ? { uid: stat.uid, mode: stat.mode, at } : undefined
-    this.#listed.delete(stat.gfid)
-    this.#permissions.set(known, permissions)
-  }
-
-  #forget(inode: Inode): void {
-    this.#changedAt = this.#now()
-    this.#listed.delete(inode.gfid)
-    this.#permissions.set(inode, undefined)
   }
 
   #hold(delayed: DeferredOpen): void {
@@ -341,17 +288,12 @@ class OpenBehind implements Xlator {
     if (inode.fds.size > 0) await this.#openAll(inode)
     const reply = await take()
     this.#removals.set(inode, (this.#removals.get(inode) ?? 0) - 1)
-    this.#listed.delete(inode.gfid)
-    this.#permissions.set(inode, undefined)
     return reply
   }
 
   async #changing<R>(inode: Inode, change: () => Promise<R>): Promise<R> {
     await this.#openAll(inode)
-    this.#forget(inode)
-    const reply = await change()
-    this.#forget(inode)
-    return reply
+    return change()
   }
 }
 
@@ -360,6 +302,7 @@ const FOPS_REQUIRING_OPEN = [
   'writev',
   'fsync',
   'readdir',
+  'readdirp',
   'fsyncdir',
   'ftruncate',
   'fsetxattr',
@@ -380,11 +323,11 @@ type FdFop = (typeof FOPS_REQUIRING_OPEN)[number]
 export const openBehind = defineXlator({
   type: 'performance/open-behind',
   options: openBehindOptions,
-  create: self => {
-    const xlator = new OpenBehind(self)
-    const requiringOpen = Object.fromEntries(
-      FOPS_REQUIRING_OPEN.map(fop => [fop, xlator.requiringOpen(fop)]),
-    )
-    return Object.assign(xlator as Xlator, requiringOpen)
-  },
+  services: ListingCaches,
+  create: (self, caches) =>
+    caches.share(self, (fed, listings) => {
+      const core = new OpenBehind(fed, listings)
+      const fops = FOPS_REQUIRING_OPEN.map(fop => [fop, core.requiringOpen(fop)] as const)
+      return layered(core, () => Object.fromEntries(fops))
+    }),
 })

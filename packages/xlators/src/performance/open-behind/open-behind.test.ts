@@ -1,17 +1,10 @@
-import {
-  type Ctx,
-  entryLoc,
-  Errno,
-  failure,
-  type Fd,
-  type Inode,
-  inodeLoc,
-  OpenFlag,
-  ROOT_CTX,
-} from '@ashlar/core'
+import { type Ctx, EMPTY_IATT, entryLoc, Errno, failure, type Fd, type Graph, type Inode, inodeLoc, OpenFlag, ROOT_CTX } from '@ashlar/core'
 import { fileStat, type Scripted, scripted, settled } from '@ashlar/testkit'
 import { beforeEach, describe, expect, test } from 'vitest'
+import { ListingCaches } from '../listing-cache.ts'
 import { openBehind } from './index.ts'
+
+const cacheOf = (graph: Graph) => [...graph.services(ListingCaches).caches.values()][0]!
 
 const OWNER = 1000
 
@@ -42,7 +35,8 @@ describe('open-behind', () => {
   ): Promise<{ fd: Fd; early: boolean }> => {
     const fd = world.graph.openFd(inode, { flags, pid: 1 })
     let answered = false
-    const args = { loc: inodeLoc(inode), fd, flags, ...(contentHeld ? { contentHeld } : {}) }
+    if (contentHeld) cacheOf(world.graph).servedFds.add(fd)
+    const args = { loc: inodeLoc(inode), fd, flags }
     const reply = world.graph.top.open(ctx, args).then(() => {
       answered = true
     })
@@ -142,6 +136,7 @@ describe('open-behind', () => {
       expect((await open()).early).toBe(false)
       await world.waiting(fop).answer(failure(Errno.EIO))
       expect((await open()).early).toBe(false)
+      world.clock.advance(1)
       await lookup()
       expect((await open()).early).toBe(true)
     },
@@ -268,7 +263,7 @@ describe('open-behind', () => {
 
     test('does not when this client changes permissions meanwhile, or its credentials later', async () => {
       world.clock.advance(1)
-      await list(() => chmod(inode))
+      await list(() => chmod(world.file('new')))
       expect((await open()).early).toBe(false)
       world.clock.advance(1)
       await list()
@@ -280,7 +275,7 @@ describe('open-behind', () => {
       await list()
       world.notify({
         kind: 'cache-invalidation',
-        change: { gfid: inode.gfid, flags: 1, stat: fileStat('new', 11) },
+        change: { gfid: inode.gfid, flags: 1, parentStat: EMPTY_IATT, oldParentStat: EMPTY_IATT },
       } as never)
       expect((await open()).early).toBe(false)
     })

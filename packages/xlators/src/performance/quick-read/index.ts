@@ -11,15 +11,16 @@
 
 import {
   type Ctx,
-  Dict,
   defineXlator,
+  Dict,
   EMPTY_IATT,
   type FopArgs,
   type GraphEvent,
   type Iatt,
   type Inode,
+  layered,
   LISTED_CONTENT,
-  NULL_GFID,
+  LISTED_MS_MAX,
   OpenFlag,
   type Reply,
   type Subvolume,
@@ -30,8 +31,8 @@ import {
 } from '@ashlar/core'
 import { LOOKUP_CONTENT } from '@ashlar/formats'
 import { contentChanges } from '../content-changes.ts'
+import { type ListingCache, ListingCaches } from '../listing-cache.ts'
 import { passingAttributes } from '../passing-attributes.ts'
-import { ListedContents } from './listed-contents.ts'
 import { ListedDirectory } from './listed-directory.ts'
 import { quickReadOptions } from './options.ts'
 import { ReadingShare } from './reading-share.ts'
@@ -59,32 +60,30 @@ class QuickRead implements Xlator {
   readonly #key
   readonly #directories
   readonly #files: SmallFiles
-  readonly #listed = new ListedContents()
+  readonly #listings: ListingCache
   readonly #share = new ReadingShare()
-  #expiring = false
   /** Prefetch credit, from 0 (prefetch is off) to `PREFETCH_CREDIT_MAX`. */
   #credit = PREFETCH_CREDIT_MAX / 2
   #downAt = -Infinity
   #hits = 0
   #misses = 0
 
-  constructor(self: Self) {
+  constructor(self: Self, listings: ListingCache) {
     this.#self = self
     this.#child = self.child
-    const changes = contentChanges(self.child, (inode, change) => this.#changing(inode, change))
-    const { stat, fstat, link, rename } = passingAttributes(self.child, self.inodes, (inode, now) =>
-      this.#validate(inode, now),
-    )
-    Object.assign(this, changes, {
-      stat,
-      fstat,
-      link,
-      rename,
-      open: (ctx: Ctx, args: FopArgs['open']) => changes.open(ctx, this.#opening(args)),
-    })
+    this.#listings = listings
+    listings.onUnread = files => this.#share.expired(files)
     this.#key = self.contextKey<SmallFile>()
     this.#directories = self.contextKey<ListedDirectory>()
     this.#files = new SmallFiles(self.options['cache-size'])
+  }
+
+  layered(): Xlator {
+    return layered<Xlator>(
+      this,
+      contentChanges(this.#child, (inode, change) => this.#changing(inode, change)),
+      passingAttributes(this.#self, (inode, stat) => this.#validate(inode, stat)),
+    )
   }
 
   reconfigure(): void {
@@ -93,7 +92,7 @@ class QuickRead implements Xlator {
 
   dump(): Readonly<Record<string, unknown>> {
     const { bytes, limit, count } = this.#files
-    const listed = this.#listed.count
+    const listed = this.#listings.contents
     return {
       bytes,
       limit,
@@ -115,7 +114,6 @@ class QuickRead implements Xlator {
     if (event.kind === 'child-down' || event.kind === 'some-descendent-down')
       this.#downAt = this.#now()
     else if (event.kind === 'cache-invalidation' && (event.change.flags & CHANGED) !== 0) {
-      this.#listed.changed(event.change.gfid)
       const inode = this.#self.inodes.find(event.change.gfid)
       if (inode !== undefined) this.#prune(inode)
     }
@@ -143,46 +141,33 @@ class QuickRead implements Xlator {
     const inode = this.#self.inodes.find(stat.gfid) ?? loc.inode
     const content = prefetches ? reply.xdata?.getBytes(LOOKUP_CONTENT) : undefined
     if (prefetches && stat.size <= this.#self.options['max-file-size']) this.#credit -= 1
-    if (reply.xdata?.has(BAD_INODE) === true) this.#prune(inode)
-    else if (content?.length === stat.size) this.#take(inode, { stat, content, generation })
+    if (reply.xdata?.has(BAD_INODE) === true) {
+      this.#prune(inode)
+      this.#listings.changed(stat.gfid)
+    } else if (content?.length === stat.size) this.#take(inode, { stat, content, generation })
     else this.#validate(inode, stat)
     return reply
   }
 
-  async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
-    const reply = await this.#list(ctx, args)
-    if (!reply.ok || this.#files.count === 0) return reply
-    for (const { stat } of reply.entries) {
-      const inode = stat.gfid === NULL_GFID ? undefined : this.#self.inodes.find(stat.gfid)
-      if (inode !== undefined && !stat.isEmpty) this.#validate(inode, stat)
-    }
-    return reply
-  }
-
   /** Sends a readdirp, requesting content while small files are being read. */
-  async #list(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
+  readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const limit = this.#self.options['max-file-size']
     const prefetches = this.#wantsListedContents()
     if (args.offset === 0n) {
-      const until = this.#now() + this.#self.options['cache-timeout'] * 1000
+      const until =
+        this.#now() + Math.min(this.#self.options['cache-timeout'] * 1000, LISTED_MS_MAX)
       const directory = this.#directories.obtain(args.fd.inode, () => new ListedDirectory())
       directory.listed(prefetches ? until : undefined)
     }
     if (!prefetches) return this.#child.readdirp(ctx, args)
     const xdata = (args.xdata?.clone() ?? new Dict()).setUint(LISTED_CONTENT, limit)
-    let reply: Reply<'readdirp'> | undefined
-    await this.#listed.during(
-      async () => (reply = await this.#child.readdirp(ctx, { ...args, xdata })),
-      this.#now(),
-    )
-    this.#expire()
-    return reply as Reply<'readdirp'>
+    return this.#child.readdirp(ctx, { ...args, xdata })
   }
 
   #wantsListedContents(): boolean {
     const { options } = this.#self
     if (options['pass-through'] || options['max-file-size'] === 0) return false
-    return this.#share.isWorth && this.#listed.count < LISTED_MAX
+    return this.#share.isWorth && this.#listings.contents < LISTED_MAX
   }
 
   /** Records a miss. Returns the file's directory if that should be listed again for its contents. */
@@ -194,24 +179,10 @@ class QuickRead implements Xlator {
     return this.#directories.get(directory)?.missed(this.#now()) === true ? directory : undefined
   }
 
-  /** Schedules the expiry of unread content from readdirp. */
-  #expire(): void {
-    if (this.#expiring || this.#listed.count === 0) return
-    this.#expiring = true
-    const timeout = this.#self.options['cache-timeout'] * 1000
-    this.#self.env.clock.after(timeout, () => {
-      this.#expiring = false
-      this.#share.expired(this.#listed.expire(this.#now() - timeout))
-      this.#expire()
-    })
-  }
-
   /** Moves content prefetched by readdirp into the main cache. */
   #promoteListed(inode: Inode): SmallFile | undefined {
-    if (this.#listed.count === 0) return undefined
-    const oldest = this.#now() - this.#self.options['cache-timeout'] * 1000
-    const listed = this.#listed.take(inode.gfid, Math.max(oldest, this.#downAt))
-    if (listed === undefined) return undefined
+    const listed = this.#listings.takeContent(inode.gfid)
+    if (listed?.content === undefined) return undefined
     const file = this.#key.obtain(inode, () => new SmallFile())
     if (file.changing > 0) return undefined
     this.#share.took()
@@ -228,12 +199,11 @@ class QuickRead implements Xlator {
     return file !== undefined && this.#isFresh(file) ? file : undefined
   }
 
-  /** Sets `contentHeld`, which allows open-behind to defer the open. */
-  #opening(args: FopArgs['open']): FopArgs['open'] {
-    if ((args.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY) return args
-    const file = this.#held(args.loc.inode)
-    const held = file !== undefined && this.#isFresh(file, READING_MS)
-    return held ? { contentHeld: true, ...args } : args
+  open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
+    const reads = (args.flags & OpenFlag.ACCMODE) === OpenFlag.RDONLY
+    const file = reads ? this.#held(args.loc.inode) : undefined
+    if (file !== undefined && this.#isFresh(file, READING_MS)) this.#listings.servedFds.add(args.fd)
+    return this.#child.open(ctx, args)
   }
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
@@ -254,8 +224,8 @@ class QuickRead implements Xlator {
     if (reply.ok && offset === 0 && reply.eof && this.#isSmall(reply.data.length)) {
       this.#misses += 1
       this.#earnCredit()
-      const relist = this.#worthRelisting(fd.inode)
-      if (relist !== undefined) return { ...reply, relist }
+      const directory = this.#worthRelisting(fd.inode)
+      if (directory !== undefined) this.#listings.prefetcher?.relist(ctx, directory)
     }
     return reply
   }
@@ -315,7 +285,7 @@ class QuickRead implements Xlator {
 
   /** Renews the cached content if it matches `stat`, and drops it otherwise. */
   #validate(inode: Inode, stat: Iatt): void {
-    this.#listed.compare(stat)
+    this.#listings.compare(stat)
     const file = this.#key.get(inode)
     if (file?.content === undefined) return
     if (file.isOf(stat)) file.validatedAt = this.#now()
@@ -323,7 +293,6 @@ class QuickRead implements Xlator {
   }
 
   #prune(inode: Inode): void {
-    this.#listed.changed(inode.gfid)
     const file = this.#key.get(inode)
     if (file === undefined) return
     file.generation += 1
@@ -345,5 +314,6 @@ class QuickRead implements Xlator {
 export const quickRead = defineXlator({
   type: 'performance/quick-read',
   options: quickReadOptions,
-  create: self => new QuickRead(self),
+  services: ListingCaches,
+  create: (self, caches) => caches.share(self, (fed, cache) => new QuickRead(fed, cache).layered()),
 })

@@ -4,6 +4,7 @@ import {
   Errno,
   failure,
   type Fd,
+  type Graph,
   type Iatt,
   type Inode,
   inodeLoc,
@@ -14,7 +15,10 @@ import {
 } from '@ashlar/core'
 import { fileStat, good, type Scripted, scripted, settled } from '@ashlar/testkit'
 import { beforeEach, describe, expect, test } from 'vitest'
+import { ListingCaches } from '../listing-cache.ts'
 import { quickRead } from './index.ts'
+
+const cacheOf = (graph: Graph) => [...graph.services(ListingCaches).caches.values()][0]!
 
 const CONTENT = 'glusterfs.content'
 
@@ -68,21 +72,21 @@ describe('quick-read', () => {
 
   test('an open indicates to lower layers whether they will be sent reads', async () => {
     const held = async (): Promise<unknown> => {
-      const args = { loc: inodeLoc(inode), fd, flags: OpenFlag.RDONLY }
+      const opened = world.graph.openFd(inode, { flags: OpenFlag.RDONLY, pid: 1 })
+      const args = { loc: inodeLoc(inode), fd: opened, flags: OpenFlag.RDONLY }
       const reply = world.graph.top.open(ROOT_CTX, args)
       await settled()
-      const call = world.waiting('open')
-      await call.answer({ ok: true })
+      await world.waiting('open').answer({ ok: true })
       await reply
-      return call.args.contentHeld
+      return cacheOf(world.graph).servedFds.has(opened)
     }
-    expect(await held()).toBeUndefined()
+    expect(await held()).toBe(false)
     await lookup('text')
     world.clock.advance(799)
     expect(await held()).toBe(true)
     // A read that follows might come too late for it.
     world.clock.advance(1)
-    expect(await held()).toBeUndefined()
+    expect(await held()).toBe(false)
     expect(await read()).toBe('text')
   })
 
@@ -261,10 +265,14 @@ describe('quick-read', () => {
     const relistingMisses = async (count: number): Promise<number[]> => {
       const relisting: number[] = []
       for (let i = 1; i <= count; i++) {
+        cacheOf(world.graph).prefetcher = {
+          entryChanges: () => {},
+          relist: (_, directory) => directory.isRoot && relisting.push(i),
+        }
         const reply = world.graph.top.readv(ROOT_CTX, { fd, offset: 0, size: 100, flags: 0 })
         const data = Buffer.from('brick')
         await world.waiting('readv').answer({ ok: true, data, stat: postparent, eof: true })
-        if (good(await reply).relist?.isRoot === true) relisting.push(i)
+        good(await reply)
       }
       return relisting
     }

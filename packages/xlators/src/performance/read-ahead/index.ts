@@ -16,7 +16,9 @@ import {
   type GraphEvent,
   type Iatt,
   type Inode,
+  layered,
   OpenFlag,
+  READ_AHEAD_MS_MAX,
   type Reply,
   type Subvolume,
   takesLock,
@@ -30,8 +32,6 @@ import { type Block, join, type Part, Window } from './window.ts'
 
 type Self = XlatorSelf<typeof readAheadOptions>
 
-/** Maximum age of prefetched data. */
-const KEPT_MS = 1000
 /**
  * The options assume GlusterFS's largest FUSE request, 128 KiB. Ashlar's is 1 MiB, so pages are
  * scaled to hold the same number of requests.
@@ -52,16 +52,19 @@ class ReadAhead implements Xlator {
   constructor(self: Self) {
     this.#self = self
     this.#child = self.child
-    Object.assign(
-      this,
-      contentChanges(self.child, (inode, change) => this.#changing(inode, change)),
-      passingAttributes(self.child, self.inodes, (inode, stat) => {
-        if (inode.fds.size > 0) this.#latest.set(inode, stat)
-      }),
-    )
     this.#windows = self.contextKey<Window>()
     this.#changes = self.contextKey<number>()
     this.#latest = self.contextKey<Iatt>()
+  }
+
+  layered(): Xlator {
+    return layered<Xlator>(
+      this,
+      contentChanges(this.#child, (inode, change) => this.#changing(inode, change)),
+      passingAttributes(this.#self, (inode, stat) => {
+        if (inode.fds.size > 0) this.#latest.set(inode, stat)
+      }),
+    )
   }
 
   dump(): Readonly<Record<string, unknown>> {
@@ -84,7 +87,7 @@ class ReadAhead implements Xlator {
     if (offset !== window.expected) window.reset()
     else window.blocksWanted = Math.min(this.#self.options['page-count'], window.blocksWanted + 1)
     window.expected = end
-    const oldest = this.#self.env.clock.monotonic() - KEPT_MS
+    const oldest = this.#self.env.clock.monotonic() - READ_AHEAD_MS_MAX
     if (window.blocks.some(block => block.askedAt < oldest)) window.blocks = []
     const blocks = window.take(offset, end)
     const covered = blocks.at(-1)
@@ -179,5 +182,5 @@ function isOf(stat: Iatt, latest: Iatt | undefined): boolean {
 export const readAhead = defineXlator({
   type: 'performance/read-ahead',
   options: readAheadOptions,
-  create: self => new ReadAhead(self),
+  create: self => new ReadAhead(self).layered(),
 })

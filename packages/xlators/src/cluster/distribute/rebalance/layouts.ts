@@ -6,6 +6,7 @@
  */
 
 import {
+  COMMIT_HASH_MS_MAX,
   type Ctx,
   delay,
   Dict,
@@ -18,7 +19,7 @@ import { lookupAgain, writeLayout } from '../heal.ts'
 import { acquire } from '../held-locks.ts'
 import { COMMIT_HASH_INVALID, keepOverlap, type Layout, planLayout, type Range } from '../layout.ts'
 import { layoutWriteLocks } from '../locks.ts'
-import { COMMIT_HASH_MS_MAX, type Distribution, isGone } from '../volume.ts'
+import { type Distribution, isGone } from '../volume.ts'
 import { MigrationError, must, together, unlessGone } from './steps.ts'
 
 /** A range within this fraction of the ring of its planned size is not worth moving files for. */

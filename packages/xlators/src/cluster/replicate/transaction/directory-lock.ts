@@ -12,7 +12,7 @@
  * xlators/features/locks/src/entrylk.c is meant to, but walks a list that no lock is put on.)
  */
 
-import { assert, type Ctx, type Inode } from '@ashlar/core'
+import { assert, Backoff, type Ctx, type Inode } from '@ashlar/core'
 import { type ChildMask, NO_CHILDREN } from '@ashlar/formats'
 import { Claims, type NameClaim, namesConflict } from '../../shared/claims.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -37,8 +37,7 @@ export class DirectoryLock {
   /** Contention was reported while the lock was being acquired; bricks do not report it twice. */
   #unwanted = false
   #heldSince = 0
-  #sharedUntil = 0
-  #sharedMs = SHARED_FIRST_MS
+  readonly #shared = new Backoff(SHARED_FIRST_MS, SHARED_MAX_MS)
 
   /** `ctx` is the lock's owner. */
   constructor(set: ReplicaSet, inode: Inode, ctx: Ctx) {
@@ -66,7 +65,7 @@ export class DirectoryLock {
       return true
     }
     if (!this.#set.supportCompounds(this.#set.up)) return false
-    if (this.#set.env.clock.monotonic() < this.#sharedUntil) return false
+    if (this.#shared.isPaused(this.#set.env.clock.monotonic())) return false
     if (this.#releasing || this.#users > 0) return false
     this.#acquiring ??= this.#acquire().finally(() => {
       this.#acquiring = undefined
@@ -94,9 +93,7 @@ export class DirectoryLock {
 
   /** Called when another client waits for an entry lock in this directory. */
   contended(): void {
-    const now = this.#set.env.clock.monotonic()
-    this.#sharedUntil = now + this.#sharedMs
-    this.#sharedMs = Math.min(this.#sharedMs * 2, SHARED_MAX_MS)
+    this.#shared.pause(this.#set.env.clock.monotonic())
     this.requestRelease()
   }
 
