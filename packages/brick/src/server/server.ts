@@ -4,6 +4,8 @@
 
 import {
   type Address,
+  CAPABILITIES_KEY,
+  CAPABILITY_NAMES,
   type Dropout,
   Errno,
   type GraphEvent,
@@ -422,6 +424,7 @@ export class Server implements Xlator {
     if (token !== undefined) this.#records.admitted(client, token)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
     const reply = setvolumeReply(graph.process.uuid, graph.volumeId)
+    if (result.session.isAshlar) reply.setString(CAPABILITIES_KEY, CAPABILITY_NAMES.join())
     if (this.#behind.has(result.brick.child.name)) reply.setInt(BEHIND, 1)
     if (this.#lastCacheLoss !== undefined) reply.setString(LAST_CACHE_LOSS, this.#lastCacheLoss)
     if (token !== undefined) reply.setInt(KEEPS_STATE, Math.ceil(this.#retention.timeoutMs / 1000))

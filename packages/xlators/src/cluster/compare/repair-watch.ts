@@ -4,7 +4,7 @@
  */
 
 import { type Gfid, gfidText, onBug, S_IFREG } from '@ashlar/core'
-import { indices, only } from '@ashlar/formats'
+import { only } from '@ashlar/formats'
 import type { Redundancy } from '../shared/heal/redundancy.ts'
 import { checkAttributes } from './attributes.ts'
 import { checkData } from './data.ts'
@@ -21,7 +21,7 @@ export class RepairWatch {
   /** `bricks` are those of this server. A repair needs every brick of the set. */
   poll(bricks: readonly number[], stopped: () => boolean): void {
     const { set } = this.#redundancy
-    const capable = indices(set.all).every(index => set.supports(index, 'stableHandles'))
+    const capable = set.allSupport(set.all, 'inspection')
     if (this.#working || set.up !== set.all || !capable) return
     this.#working = true
     this.run(bricks, stopped)

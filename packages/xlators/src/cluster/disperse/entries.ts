@@ -155,7 +155,7 @@ export class EntryFops {
     const gfid = xdata?.getGfid('gfid-req')
     const writes = (flags & (OpenFlag.WRONLY | OpenFlag.RDWR)) !== 0
     if (gfid === undefined || !writes || loc.inode.linked) return undefined
-    if (!set.options['eager-lock'] || set.up !== set.all || !set.supportCompounds(set.all))
+    if (!set.options['eager-lock'] || set.up !== set.all || !set.allSupport(set.all, 'compounds'))
       return undefined
     return new NewFileLock(set, ctx, gfid)
   }

@@ -12,8 +12,8 @@ import {
   Errno,
   type Fd,
   type FopArgs,
-  fullestDeemed,
   type Fops,
+  fullestDeemed,
   type GraphEvent,
   type Inode,
   inodeLoc,
@@ -21,6 +21,7 @@ import {
   NAMES_LEASE,
   NULL_GFID,
   OpenFlag,
+  PRESERVED_BY_SETS,
   RENAME_GFID,
   RENAME_NOREPLACE_KEY,
   type Reply,
@@ -266,7 +267,7 @@ class Disperse implements HealingXlator {
   capabilities(): Capabilities {
     const set = this.#set
     const up = set.capabilities.filter((_, index) => set.isUp(index))
-    return sharedCapabilities(up, ['removesLockedFiles', 'stableHandles'])
+    return sharedCapabilities(up, PRESERVED_BY_SETS)
   }
 
   hasQuorum(): boolean {

@@ -322,7 +322,7 @@ export class InodeLock {
     const { inode, ctx } = this
     if (this.#synced === this.#changes || !this.#flushable || !set.hasQuorum(this.good)) return
     const synced = this.syncing()
-    if (batched && set.supportCompounds(this.members)) {
+    if (batched && set.allSupport(this.members, 'syncsWholeBrick')) {
       const flushed = await set.postOps.flush(this.members)
       if (set.hasQuorum(this.good) && (this.members & ~flushed) === NO_CHILDREN) return synced()
     }
@@ -350,7 +350,7 @@ export class InodeLock {
     const parting = clean ? { mark: this.#mark, version, xdata } : { mark: ZERO_PAIR, xdata }
     const { ctx, inode, members } = this
     const partingOf = (member: boolean): Parting => (member ? parting : { mark: ZERO_PAIR })
-    if (!batched || !set.supportCompounds(this.#locked)) {
+    if (!batched || !set.allSupport(this.#locked, 'compounds')) {
       await set.onAll(this.#locked, (child, index) =>
         unlock(set, child, ctx, inode, partingOf(has(members, index))),
       )

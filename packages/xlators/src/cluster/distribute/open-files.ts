@@ -112,7 +112,7 @@ export class OpenFiles {
     if (file === undefined) return
     file.locker = ctx
     if (flock.type !== LockType.UNLCK)
-      file.isAwaited = file.on?.capabilities().stableHandles === true
+      file.isAwaited = file.on?.capabilities().clientMovesLocks === true
     file.locks ??= new HeldLocks()
     file.locks.granted(flock)
   }
@@ -176,8 +176,7 @@ export class OpenFiles {
       const locked = await lockAsOwner(child, fd, flock)
       if (locked.ok) continue
       if (locked.errno === Errno.ENOTCONN) return locked
-      // GlusterFS's lock-migration takes the lock along itself.
-      if (child.capabilities().stableHandles) fd.lockLost = true
+      if (child.capabilities().clientMovesLocks) fd.lockLost = true
       this.#log.warning('a lock could not be taken on the destination of a migrated file', {
         path: fd.inode.path(),
         errno: locked.errno,

@@ -6,7 +6,6 @@
 
 import {
   asWriteThenSetattr,
-  runSteps,
   type Capabilities,
   type ContextKey,
   type Ctx,
@@ -35,9 +34,11 @@ import {
   OpenFlag,
   OptionError,
   type ParentReply,
+  PRESERVED_BY_SETS,
   type RenameReply,
   type Reply,
   RMDIR_GFID,
+  runSteps,
   S_IFDIR,
   S_IFMT,
   S_IFREG,
@@ -560,7 +561,7 @@ class Replicate implements HealingXlator {
   capabilities(): Capabilities {
     const set = this.#set
     const up = set.capabilities.filter((_, index) => set.isUp(index))
-    return sharedCapabilities(up, ['removesLockedFiles', 'stableHandles'])
+    return sharedCapabilities(up, PRESERVED_BY_SETS)
   }
 
   hasQuorum(): boolean {

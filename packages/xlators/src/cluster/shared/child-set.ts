@@ -5,6 +5,7 @@
 
 import {
   type Capabilities,
+  type Capability,
   type Ctx,
   type Env,
   type Gfid,
@@ -85,13 +86,12 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
     return this.children[index] as Subvolume
   }
 
-  supports(index: number, capability: keyof Capabilities): boolean {
+  supports(index: number, capability: Capability): boolean {
     return this.capabilities[index]?.[capability] === true
   }
 
-  /** A compound takes one round trip to each of `members`. */
-  supportCompounds(members: ChildMask): boolean {
-    const capable = where(this.count, index => this.supports(index, 'compounds'))
+  allSupport(members: ChildMask, capability: Capability): boolean {
+    const capable = where(this.count, index => this.supports(index, capability))
     return without(members, capable) === NO_CHILDREN
   }
 

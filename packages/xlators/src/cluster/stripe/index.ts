@@ -14,6 +14,7 @@ import {
   type GraphEvent,
   OpenFlag,
   OptionError,
+  PRESERVED_BY_SETS,
   RENAME_GFID,
   RENAME_NOREPLACE_KEY,
   RMDIR_GFID,
@@ -182,7 +183,7 @@ function create(self: Self): Xlator {
     capabilities: () =>
       sharedCapabilities(
         set.children.map(child => child.capabilities()),
-        ['conditionalUnlink', 'removesLockedFiles', 'stableHandles'],
+        ['conditionalUnlink', ...PRESERVED_BY_SETS],
       ),
     dump: () => ({
       subvolumes: set.children.map(

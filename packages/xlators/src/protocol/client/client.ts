@@ -4,14 +4,12 @@
 
 import {
   BrickRules,
-  ALL_CAPABILITIES,
   Dict,
   type FopArgs,
   IPC_NAMES_RETURNED,
   IPC_UPCALL,
   IPC_WATCH,
   NAMES_LEASE,
-  NO_CAPABILITIES,
   onBug,
   isSnapdClient,
   OptionError,
@@ -37,9 +35,6 @@ import { recover } from './recovery.ts'
 import { beforeRelease, releaseRemote } from './release.ts'
 import { Subscription } from './subscription.ts'
 
-/** The capabilities of a brick that lacks version 2 of compounds. */
-const EARLIER_CAPABILITIES = { ...ALL_CAPABILITIES, checksRmdirFirst: false }
-
 /** Throws OptionError when the volfile does not say where the brick is. */
 export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   const { options } = self
@@ -59,7 +54,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   const subscription = new Subscription(
     self,
     () => fops.ipc(ROOT_CTX, { op: IPC_WATCH }),
-    () => (peer.stepsAfterWrite ? 0 : BrickRules.SETATTR),
+    () => (peer.capabilities.reportsSetattrRule ? 0 : BrickRules.SETATTR),
   )
   const peer: Peer = new Peer(self, {
     admitted: () => recover(link),
@@ -70,7 +65,8 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     up: behind => {
       if (!peer.state.isAttached) locks.bricksChanged()
       if (registration !== undefined) sendIpc(registration)
-      if (self.graph.process.watchesChanges === true && peer.compounds) subscription.start()
+      if (self.graph.process.watchesChanges === true && peer.capabilities.changeWatches)
+        subscription.start()
       self.notify(behind ? { kind: 'child-up', behind } : { kind: 'child-up' })
     },
     down: () => {
@@ -124,10 +120,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
       return fops.ipc(ctx, args)
     },
 
-    capabilities() {
-      if (!peer.compounds) return NO_CAPABILITIES
-      return peer.stepsAfterWrite ? ALL_CAPABILITIES : EARLIER_CAPABILITIES
-    },
+    capabilities: () => peer.capabilities,
 
     start(): void {
       peer.rpc.start()

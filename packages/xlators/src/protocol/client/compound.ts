@@ -60,7 +60,7 @@ export class Collected {
     if (withData === undefined) return true
     if (withData.row !== WRITE || this.#fds !== undefined) return false
     const waits = step.fop === 'inodelk' && step.args.command === LockCommand.SETLKW
-    return this.#link.peer.stepsAfterWrite && AFTER_WRITE.has(step.fop) && !waits
+    return this.#link.peer.capabilities.stepsAfterWrite && AFTER_WRITE.has(step.fop) && !waits
   }
 
   get program(): typeof compoundProgram {
@@ -92,7 +92,11 @@ export class Collected {
 export function compoundFop(link: Link, plain: Pick<Fops, PlainFop>): Pick<Fops, 'compound'> {
   return {
     async compound(ctx, { steps }) {
-      if (!link.peer.compounds || steps.length < 2 || steps.some(({ fop }) => fop === 'lk'))
+      if (
+        !link.peer.capabilities.compounds ||
+        steps.length < 2 ||
+        steps.some(({ fop }) => fop === 'lk')
+      )
         return runSteps(plain, ctx, steps)
       if (!link.peer.ready || link.peer.liveness.fenced) return NOT_CONNECTED
       const unopened = unopenedFd(link, steps)

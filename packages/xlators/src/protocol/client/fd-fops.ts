@@ -94,8 +94,7 @@ export function fdFops(link: Link): FdFops {
 
     async flush(ctx, { fd, xdata }) {
       const number = link.fdNumber(fd)
-      // On an Ashlar brick, flush only releases the owner's locks.
-      if (link.peer.compounds && !link.fds.mayHoldLocks(fd)) return { ok: true }
+      if (link.peer.capabilities.flushOnlyUnlocks && !link.fds.mayHoldLocks(fd)) return { ok: true }
       const reply = await link.call(P.FLUSH, ctx, { gfid: fd.inode.gfid, fd: number, xdata })
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
     },
@@ -196,7 +195,7 @@ export function fdFops(link: Link): FdFops {
 
     async readdirp(ctx, { fd, size, offset, xdata }) {
       const number = link.fdNumber(fd)
-      const asksGfids = !link.peer.compounds
+      const asksGfids = !link.peer.capabilities.listsGfids
       const reply = await link.call(P.READDIRP, ctx, {
         gfid: fd.inode.gfid,
         fd: number,

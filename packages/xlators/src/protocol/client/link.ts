@@ -107,7 +107,8 @@ export class Link {
     const credential = credentialOf(ctx, this.self.options['send-gids'])
     const pid = pidOnWire(this.self.graph.process, ctx)
     if (pid !== ctx.pid) return { ...credential, pid }
-    if (this.peer.compounds || ctx.pid < 0 || !HOUSEKEEPING.has(fop)) return credential
+    if (this.peer.capabilities.honoursDelegation || ctx.pid < 0 || !HOUSEKEEPING.has(fop))
+      return credential
     return delegatorOf(ctx) === undefined
       ? credential
       : { ...credential, pid: SpecialPid.NO_ROOT_SQUASH }

@@ -11,9 +11,11 @@
 
 import {
   type Address,
+  type Capabilities,
   Dict,
   Errno,
   GLUSTERD_PORT,
+  NO_CAPABILITIES,
   onBug,
   SpecialPid,
   TLS_FAILURE,
@@ -33,8 +35,6 @@ import { isFailure, RpcClient } from '@ashlar/transport'
 import {
   AuthFlavor,
   batchProgram,
-  compoundProgram,
-  compoundProgram2,
   type Credential,
   DUMP_ID,
   dumpProgram,
@@ -47,6 +47,7 @@ import {
 } from '@ashlar/wire'
 import { BrickCache } from './brick-cache.ts'
 import { ClientState } from './client-state.ts'
+import { capabilitiesOf, type Serves } from './earlier-releases.ts'
 import { LastPort } from './last-port.ts'
 import { Liveness } from './liveness.ts'
 import type { ClientOptions } from './options.ts'
@@ -99,10 +100,8 @@ export class Peer {
   /** The current attempt goes to the last port, which another brick may have got since. */
   #guessing = false
   #ready = false
-  #compounds = false
-  #stepsAfterWrite = false
+  #capabilities: Capabilities = NO_CAPABILITIES
   #batches = false
-  #hasLiveness = false
   #admitted = false
   #behind = false
   #announced: 'up' | 'down' | undefined
@@ -165,14 +164,9 @@ export class Peer {
     return this.#ready
   }
 
-  /** The brick runs compounds. */
-  get compounds(): boolean {
-    return this.#compounds
-  }
-
-  /** The brick runs version 2 of compounds, in which steps may follow a write. */
-  get stepsAfterWrite(): boolean {
-    return this.#stepsAfterWrite
+  /** Those of the brick that has last admitted this client. */
+  get capabilities(): Capabilities {
+    return this.#capabilities
   }
 
   get batches(): boolean {
@@ -202,7 +196,8 @@ export class Peer {
   /** Reports a new volfile without reconnecting, which would drop the locks and fail the fops in flight. */
   #sendGeneration(): void {
     const generation = this.#self.options[BRICK_GENERATION]
-    if (!this.#admitted || !this.#compounds || generation === this.#sentGeneration) return
+    if (!this.#admitted || !this.#capabilities.compounds || generation === this.#sentGeneration)
+      return
     this.#sentGeneration = generation
     this.#amendSetvolume(new Dict().setUint(ANNOUNCED_GENERATION, generation))
   }
@@ -341,7 +336,7 @@ export class Peer {
     if (!current()) return
     this.#silent = false
     if (isFailure(dump) || dump.ret < 0) return this.#later('no list of programs')
-    const has = (program: { number: number; version: number }): boolean =>
+    const has: Serves = program =>
       dump.programs.some(each => each.number === program.number && each.version === program.version)
     if (has(portmapProgram) && !has(fopProgram) && !this.#atBrickPort)
       return this.#queryPortmap(current)
@@ -357,11 +352,7 @@ export class Peer {
     }
     if (!this.#encrypted && !this.#allowCleartext()) return
     this.#tlsFailures = 0
-    this.#compounds = has(compoundProgram)
-    this.#stepsAfterWrite = has(compoundProgram2)
-    this.#batches = has(batchProgram)
-    this.#hasLiveness = has(livenessProgram)
-    return this.#setvolume(current)
+    return this.#setvolume(current, has)
   }
 
   /** If it is not allowed, a pending mount fails and an established one keeps retrying. */
@@ -392,7 +383,7 @@ export class Peer {
     this.rpc.reconnect('now')
   }
 
-  async #setvolume(current: () => boolean): Promise<void> {
+  async #setvolume(current: () => boolean, serves: Serves): Promise<void> {
     const { SETVOLUME } = handshakeProgram.procedures
     const dict = setvolumeRequest(this.#self, this.#handshakes++, this.state.token)
     this.#sentGeneration = this.#self.options[BRICK_GENERATION]
@@ -408,11 +399,13 @@ export class Peer {
       this.#connections += 1
       return this.rpc.reconnect('now')
     }
+    this.#capabilities = capabilitiesOf(answer.dict, serves)
+    this.#batches = serves(batchProgram)
     this.state.admitted(answer.dict)
     this.cache.admitted(answer.dict)
     const childUp = answer.dict?.getNumber('child_up') ?? 1
     this.#behind = answer.dict?.has(BEHIND) === true
-    if (this.#hasLiveness) {
+    if (serves(livenessProgram)) {
       const works = await this.liveness.begin()
       if (!current()) return
       if (!works) return this.#later('its disk makes no progress')

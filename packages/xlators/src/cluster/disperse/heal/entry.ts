@@ -66,7 +66,7 @@ export class EntryHeal {
   /** The caller holds the directory's lock, and calls `end` later. */
   async begin(bricks: ChildMask): Promise<undefined> {
     this.#bricks = bricks
-    if (!this.#set.supportCompounds(bricks)) return
+    if (!this.#set.allSupport(bricks, 'entryWatches')) return
     const begun = succeeded(await this.#send(bricks, 'begin'))
     this.#watching |= begun
     this.#watched = begun === bricks

@@ -55,7 +55,7 @@ const ashlarPosix: typeof posix = {
     const record = (step: string) => steps.push(`${step} ${self.options.directory!.at(-1)}`)
     return {
       ...brick,
-      capabilities: () => ({ ...NO_CAPABILITIES, stableHandles: true }),
+      capabilities: () => ({ ...NO_CAPABILITIES, listsPaths: true, clientMovesLocks: true }),
       unlink: (ctx, args) => (record('unlink'), brick.unlink!(ctx, args)),
       fsetattr: (ctx, args) => (record('stub'), brick.fsetattr!(ctx, args)),
       fsync: (ctx, args) => (

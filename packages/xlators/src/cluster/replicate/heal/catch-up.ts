@@ -65,7 +65,7 @@ export function catchUpRules(set: ReplicaSet): CatchUpRules {
 /** Call when a brick is up again. No heal notifies the others of that if it has missed only syncs. */
 export async function announceReturn(set: ReplicaSet, index: number): Promise<void> {
   const xdata = setPeers(new Dict(), CatchUpKey.OUTLIVED, [set.pendingKeys[index] as string])
-  const others = where(set.count, other => other !== index && set.supports(other, 'compounds'))
+  const others = where(set.count, other => other !== index && set.supports(other, 'catchUp'))
   await set.onAll(others & set.up, child =>
     child.ipc(HEAL_CTX, { op: CatchUpCall.RETURNED, xdata }),
   )

@@ -155,8 +155,7 @@ class DataHeal {
     const gfid = gfidText(inode.gfid)
     for (const sink of indices(sinks)) {
       const brick = this.#job.brick(sink)
-      // A GlusterFS brick cannot set data aside.
-      if (!set.supports(sink, 'stableHandles')) continue
+      if (!set.supports(sink, 'inspection')) continue
       const result = await inspectBrick(set.child(sink), 'copyAside', { gfid })
       if ('error' in result) return unhealed(Errno.EIO, `${brick}: ${result.error}`)
       if ('ok' in result && result.errno !== Errno.EOPNOTSUPP)

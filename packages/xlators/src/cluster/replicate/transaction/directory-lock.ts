@@ -64,7 +64,7 @@ export class DirectoryLock {
       this.use()
       return true
     }
-    if (!this.#set.supportCompounds(this.#set.up)) return false
+    if (!this.#set.allSupport(this.#set.up, 'reportsEntryContention')) return false
     if (this.#shared.isPaused(this.#set.env.clock.monotonic())) return false
     if (this.#releasing || this.#users > 0) return false
     this.#acquiring ??= this.#acquire().finally(() => {

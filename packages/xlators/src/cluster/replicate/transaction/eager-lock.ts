@@ -266,7 +266,7 @@ export class EagerLock {
     }
     const absent = without(set.all, members)
     // On Ashlar bricks the lock itself implies the pre-op.
-    this.#implicitDirty = absent === NO_CHILDREN && set.supportCompounds(members)
+    this.#implicitDirty = absent === NO_CHILDREN && set.allSupport(members, 'implicitPreOp')
     const opening = this.#implicitDirty
       ? [lockStep(set.name, this.#owner, this.#request, 'try', CHANGES)]
       : [
