@@ -28,7 +28,7 @@ function unordered(fop: string, inode: string): Row {
 // biome-ignore format: a table
 const ROWS: Readonly<Record<string, readonly Row[]>> = {
   [`${REPLICATE}/transaction/eager-lock.ts`]: [
-    ['no-blame-for-a-failed-write', 'let recorded = await this.#blame(failed, done, changedRange(operation, whole))', 'let recorded = done'],
+    ['no-blame-for-a-failed-write', 'let recorded = await this.#blame(verdict.blamed, done, changedRange(operation, whole))', 'let recorded = done'],
   ],
   [`${REPLICATE}/transaction/entry.ts`]: [
     ['no-blame-for-an-entry', 'await this.#changelog.blame(ctx, operation, { done, failed, hasPreOp })', 'done'],

@@ -9,6 +9,7 @@
  *
  * While the lock is held, each fop costs one round trip. A brick that fails a fop is blamed on the
  * others before the fop is acknowledged, and gets no further fops under this lock.
+ * acquisition.ts has the state of one hold, and data-verdict.ts judges the replies.
  */
 
 import {
@@ -43,18 +44,17 @@ import {
   without,
   ZERO_COUNTERS,
 } from '@ashlar/formats'
-import type { Losses } from '../../shared/child-set.ts'
 import { type Claim, Claims, type RangeClaim, rangesConflict } from '../../shared/claims.ts'
-import { failuresIn, NO_QUORUM, reasonOf, succeeded, whose } from '../../shared/replies.ts'
+import { NO_QUORUM, succeeded, whose } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { InodeState } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
+import { Acquisition } from './acquisition.ts'
 import { changedRange, type DataOperation, isGone, shortAsFailures } from './data-operation.ts'
 import {
   CHANGES,
   CLEAN,
   gfidLoc,
-  deletedByMajority,
   type LockReply,
   type LockRequest,
   lockStep,
@@ -63,7 +63,8 @@ import {
   waitForAll,
 } from './lock-calls.ts'
 import { type ChangelogUpdate, changelogStep } from './changelog-update.ts'
-import { judge, CONTENT_ERRORS } from './outcome.ts'
+import { type Attempt, quorumError, verdictOn } from './data-verdict.ts'
+import { judge } from './outcome.ts'
 import { isRefusal } from './refusal.ts'
 import { callStep } from './steps.ts'
 
@@ -84,34 +85,17 @@ export class EagerLock {
   #phaseChange: Promise<unknown> | undefined
   #users = 0
   #drained: (() => void) | undefined
-  #generation = -1
-  /** `ReplicaSet.arrivals` when the lock was acquired. */
-  #arrivals = -1
-  /** The latest run of `#dropDisconnected`. */
-  #dropping: Promise<void> = Promise.resolve()
-  /** The disconnect counts when the lock was acquired. A brick that disconnects loses the lock. */
-  #losses: Losses = []
-  /** Bricks on which the lock is held. */
-  #locked: ChildMask = NO_CHILDREN
-  /** Bricks on which every fop under this lock has succeeded. */
-  #members: ChildMask = NO_CHILDREN
-  /** By child: the amount that the post-op must subtract from dirty. */
-  #dirty: number[] = []
-  /** A fop missed quorum: the post-op is skipped, so dirty stays set for self-heal. */
-  #keepDirty = false
-  #unstable = false
-  /** The lock request carried LOCK_CHANGES, which implies the pre-op on Ashlar bricks. */
-  #implicitDirty = false
+  /** The current hold, or the last one while the lock is free. */
+  #held: Acquisition
   /** Counts the operations that have started. */
   #operations = 0
-  #releaseSoon = false
-  #heldSince = 0
 
   constructor(set: ReplicaSet, selector: ReadSelector, inode: Inode, owner: Ctx) {
     this.#set = set
     this.#selector = selector
     this.#inode = inode
     this.#owner = owner
+    this.#held = new Acquisition(set)
   }
 
   /**
@@ -121,13 +105,13 @@ export class EagerLock {
   syncing(): () => void {
     const written = this.#users > 0 ? -1 : this.#operations
     return () => {
-      if (written === this.#operations && this.#users === 0) this.#unstable = false
+      if (written === this.#operations && this.#users === 0) this.#held.isUnstable = false
     }
   }
 
   /** Releases the lock once the fops in flight are done: it is contended, or idle. */
   requestRelease(): void {
-    if (this.#phase === 'acquiring') this.#releaseSoon = true
+    if (this.#phase === 'acquiring') this.#held.end()
     else if (this.#phase === 'held') this.#startRelease()
   }
 
@@ -147,11 +131,11 @@ export class EagerLock {
     this.#operations += 1
     try {
       for (;;) {
-        if (this.#phase === 'held' && this.#usable()) {
+        if (this.#phase === 'held' && this.#held.isUsable) {
           await this.#handleDisconnects()
           // The remaining bricks may be too few, while another brick has come up.
           // The lock can be released while a disconnected brick is being blamed.
-          if (this.#phase === 'held' && !this.#releaseSoon)
+          if (this.#phase === 'held' && !this.#held.isEnding)
             return await this.#runLocked(ctx, operation)
         }
         if (this.#phase === 'held') this.#startRelease()
@@ -161,14 +145,6 @@ export class EagerLock {
     } finally {
       this.#ranges.release(claim)
     }
-  }
-
-  /**
-   * A brick that comes up must be locked too, so the lock is reacquired. One that goes down leaves
-   * the locks on the others valid.
-   */
-  #usable(): boolean {
-    return !this.#releaseSoon && this.#arrivals === this.#set.arrivals
   }
 
   /** Blames a disconnected brick for the writes so far, before it can reconnect without them. */
@@ -182,27 +158,20 @@ export class EagerLock {
    * write has to wait for their fsync.
    */
   async #handleDisconnects(): Promise<void> {
-    if (this.#generation !== this.#set.generation) {
-      this.#generation = this.#set.generation
-      this.#dropping = this.#dropDisconnected()
+    const held = this.#held
+    if (held.generation !== this.#set.generation) {
+      held.generation = this.#set.generation
+      held.dropping = this.#dropDisconnected(held)
     }
-    await this.#dropping
+    await held.dropping
   }
 
-  async #dropDisconnected(): Promise<void> {
-    const set = this.#set
-    const gone = set.lostSince(this.#losses)
-    const lost = this.#members & gone
-    this.#locked = without(this.#locked, gone)
-    this.#members = without(this.#members, gone)
-    if (lost === NO_CHILDREN || this.#keepDirty) return
-    const recorded = await this.#blameDisconnected(lost, this.#members)
-    if (recorded !== NO_CHILDREN) {
-      this.#members &= recorded
-      return
-    }
-    this.#keepDirty = true
-    this.#releaseSoon = true
+  async #dropDisconnected(held: Acquisition): Promise<void> {
+    const lost = held.dropLost()
+    if (lost === NO_CHILDREN || held.keepsDirty) return
+    const recorded = await this.#blameDisconnected(lost, held.members)
+    if (recorded === NO_CHILDREN) held.abandon()
+    else held.exclude(without(this.#set.all, recorded))
   }
 
   /** Runs an operation under the lock that is already held. */
@@ -213,7 +182,7 @@ export class EagerLock {
     this.#users += 1
     if (this.#users === 1) this.#set.idle.remove(this)
     try {
-      const members = this.#members
+      const members = this.#held.members
       if (!this.#set.hasQuorum(members)) return NO_QUORUM
       const replies = await this.#set.onAll(members, (child, index) =>
         callStep<R>(child, ctx, operation.step(index)),
@@ -230,7 +199,7 @@ export class EagerLock {
     operation: DataOperation<R>,
   ): Promise<R | Failure> {
     assert(this.#phase === 'free', 'only a free eager lock is acquired')
-    assert(this.#locked === NO_CHILDREN, 'a free eager lock is held on no brick')
+    assert(this.#held.locked === NO_CHILDREN, 'a free eager lock is held on no brick')
     let phaseChanged: () => void = () => {}
     this.#phaseChange = new Promise<void>(resolve => {
       phaseChanged = resolve
@@ -239,11 +208,10 @@ export class EagerLock {
     this.#users = 1
     this.#set.self.inodes.ref(this.#inode)
     try {
-      const reply = await this.#acquireAndRun(ctx, operation)
-      return reply
+      return await this.#acquireAndRun(ctx, operation)
     } finally {
       assert(this.#phase === 'acquiring', 'an eager lock is not released while it is acquired')
-      this.#phase = this.#locked === NO_CHILDREN ? 'free' : 'held'
+      this.#phase = this.#held.locked === NO_CHILDREN ? 'free' : 'held'
       if (this.#phase === 'free') this.#set.self.inodes.unref(this.#inode)
       this.#endOperation()
       phaseChanged()
@@ -258,23 +226,19 @@ export class EagerLock {
     const refused = await this.#precheck(ctx)
     if (refused !== undefined) return refused
     const members = set.up
-    this.#begin()
-    if (operation.once) {
-      const held = await this.#waitForLock(members)
-      if (typeof held !== 'number') return held
-      return this.#runAfterWait(ctx, operation, NO_CHILDREN)
-    }
+    const held = (this.#held = new Acquisition(set))
+    if (operation.once) return this.#runAfterWait(ctx, operation, members, NO_CHILDREN)
     const absent = without(set.all, members)
     // On Ashlar bricks the lock itself implies the pre-op.
-    this.#implicitDirty = absent === NO_CHILDREN && set.allSupport(members, 'implicitPreOp')
-    const opening = this.#implicitDirty
+    held.hasImplicitPreOp = absent === NO_CHILDREN && set.allSupport(members, 'implicitPreOp')
+    const opening = held.hasImplicitPreOp
       ? [lockStep(set.name, this.#owner, this.#request, 'try', CHANGES)]
       : [
           lockStep(set.name, this.#owner, this.#request, 'try'),
           this.#preOpStep(absent, absent !== NO_CHILDREN),
         ]
     const at = opening.length
-    const followUp = this.#implicitDirty ? operation.followUp : undefined
+    const followUp = held.hasImplicitPreOp ? operation.followUp : undefined
     const replies = await this.#selector.blaming(this.#lacking(absent), members, (child, index) =>
       child.compound(ctx, {
         steps: [...opening, operation.step(index), ...(followUp?.steps ?? [])],
@@ -288,29 +252,29 @@ export class EagerLock {
       steps.map(each => (Array.isArray(each) ? (each[0] as LockReply) : each)),
     )
     const logs: (BrickChangelog | undefined)[] = []
-    for (const index of this.#implicitDirty ? [] : indices(locks.granted)) {
+    for (const index of held.hasImplicitPreOp ? [] : indices(locks.granted)) {
       const preOp = (steps[index] as Reply<PlainFop>[])[1] as Reply<'xattrop'> | undefined
       this.#recordPreOp(index, preOp)
       if (preOp?.ok === true) logs[index] = set.changelog(preOp.dict)
     }
     if (locks.contended !== NO_CHILDREN) {
       // Contended: the fop ran without all locks. Wait for them, then repeat it on every brick.
-      if (this.#implicitDirty) for (const index of indices(locks.granted)) this.#dirty[index] = 1
-      this.#implicitDirty = false
+      held.makePreOpExplicit(locks.granted)
       if (absent !== NO_CHILDREN) await this.#rollBackBlame(absent, reporters(logs))
       unlockAll(set, locks.granted, this.#owner, [this.#request])
-      const held = await this.#waitForLock(members)
-      if (typeof held !== 'number') return held
       const tried = whose(
         steps,
         locks.granted,
         each => Array.isArray(each) && each[at]?.ok === true,
       )
-      return this.#runAfterWait(ctx, operation, tried)
+      return this.#runAfterWait(ctx, operation, members, tried)
     }
-    this.#locked = locks.granted
-    this.#members = locks.granted
-    if (!set.hasQuorum(locks.granted)) return this.#lockQuorumFailed(steps)
+    held.granted(locks.granted)
+    if (!set.hasQuorum(locks.granted)) {
+      held.abandon()
+      const last = steps.map(each => (Array.isArray(each) ? each.at(-1) : each))
+      return quorumError(set, locks.granted, last)
+    }
     if (absent !== NO_CHILDREN && set.lacksGoodReplica(ChangeKind.DATA, logs))
       return this.#abortStale(absent, reporters(logs))
     const own = steps.map(each =>
@@ -320,18 +284,20 @@ export class EagerLock {
   }
 
   /**
-   * Runs the first operation after a blocking lock. The bricks `tried` have already run it under
+   * Waits for the lock, and runs the first operation. The bricks `tried` have already run it under
    * their own lock alone, so if it now fails, the replicas differ and dirty must stay set.
    */
   async #runAfterWait<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
+    members: ChildMask,
     tried: ChildMask,
   ): Promise<R | Failure> {
+    const granted = await waitForAll(this.#set, members, this.#owner, [this.#request])
+    if (typeof granted !== 'number') return granted
+    this.#held.grantedAfterWait(granted)
     const reply = await this.#runWithPreOp(ctx, operation)
-    if (reply.ok || tried === NO_CHILDREN) return reply
-    this.#keepDirty = true
-    this.#releaseSoon = true
+    if (!reply.ok && tried !== NO_CHILDREN) this.#held.abandon()
     return reply
   }
 
@@ -340,11 +306,11 @@ export class EagerLock {
     operation: DataOperation<R>,
   ): Promise<R | Failure> {
     const set = this.#set
-    const members = this.#members
+    const members = this.#held.members
     // A brick that disconnected during the wait for the lock may have had the only good replica.
     const refused = members === set.all ? undefined : await this.#precheck(ctx, members)
     if (refused !== undefined) {
-      this.#releaseSoon = true
+      this.#held.end()
       return refused
     }
     const absent = without(set.all, members)
@@ -374,8 +340,7 @@ export class EagerLock {
    * dirty counters stay set for self-heal.
    */
   async #abortStale(absent: ChildMask, recorded: ChildMask): Promise<Failure> {
-    this.#keepDirty = true
-    this.#releaseSoon = true
+    this.#held.abandon()
     await this.#rollBackBlame(absent, recorded)
     this.#selector.forget(this.#inode)
     return failure(Errno.EIO)
@@ -393,41 +358,9 @@ export class EagerLock {
     await this.#set.onAll(recorded, child => callStep(child, this.#owner, step))
   }
 
-  async #waitForLock(members: ChildMask): Promise<ChildMask | Failure> {
-    const held = await waitForAll(this.#set, members, this.#owner, [this.#request])
-    if (typeof held !== 'number') return held
-    this.#locked = held
-    this.#members = held
-    this.#losses = this.#set.losses
-    // A brick that came up meanwhile is not locked: the lock is reacquired after this operation.
-    this.#generation = this.#set.generation
-    return held
-  }
-
-  #begin(): void {
-    this.#generation = this.#set.generation
-    this.#arrivals = this.#set.arrivals
-    this.#dropping = Promise.resolve()
-    this.#losses = this.#set.losses
-    this.#locked = NO_CHILDREN
-    this.#members = NO_CHILDREN
-    this.#dirty = []
-    this.#implicitDirty = false
-    this.#keepDirty = false
-    this.#unstable = false
-    this.#releaseSoon = false
-    this.#heldSince = this.#set.env.clock.monotonic()
-  }
-
-  /**
-   * Records a successful pre-op. Self-heal may have cleared an increment from before the blocking
-   * lock, so the amount to subtract is capped at the brick's counter.
-   */
   #recordPreOp(index: number, reply: Reply<'xattrop'> | undefined): void {
-    if (reply?.ok !== true) return
-    const raised = (this.#dirty[index] ?? 0) + 1
-    const now = this.#set.changelog(reply.dict).dirty[ChangeKind.DATA]
-    this.#dirty[index] = Math.max(0, Math.min(raised, now))
+    if (reply?.ok === true)
+      this.#held.raisedDirty(index, this.#set.changelog(reply.dict).dirty[ChangeKind.DATA])
   }
 
   /**
@@ -463,27 +396,6 @@ export class EagerLock {
     }) as Step
   }
 
-  #lockQuorumFailed(steps: readonly (Reply<PlainFop>[] | Failure | undefined)[]): Failure {
-    this.#keepDirty = true
-    this.#releaseSoon = true
-    const last = steps.map(each => (Array.isArray(each) ? each.at(-1) : each))
-    return this.#quorumError(this.#locked, last)
-  }
-
-  /**
-   * The error when `done` is no quorum. ENOENT or ESTALE is returned only if a majority says so:
-   * fewer bricks may just have missed the create.
-   */
-  #quorumError(
-    done: ChildMask,
-    replies: readonly ({ readonly ok: boolean } | undefined)[],
-  ): Failure {
-    const said = reasonOf('writev', failuresIn(replies))
-    if (done === NO_CHILDREN || !CONTENT_ERRORS.has(said.errno)) return said
-    const failures = replies.map(reply => (reply?.ok === false ? (reply as Failure) : undefined))
-    return deletedByMajority(this.#set, done, failures) ?? NO_QUORUM
-  }
-
   /** Evaluates the replies. Any blame is written before the operation is acknowledged. */
   async #settle<R extends { readonly ok: true }>(
     ctx: Ctx,
@@ -492,41 +404,33 @@ export class EagerLock {
     replies: readonly (R | Failure | undefined)[],
   ): Promise<R | Failure> {
     const set = this.#set
-    const unsynced = this.#unstable
-    if (operation.unstable) this.#unstable = true
+    const held = this.#held
+    const unsynced = held.isUnstable
+    if (operation.unstable) held.isUnstable = true
     const whole = shortAsFailures(operation, replies)
     const judged = judge('writev', whole, members)
     if (judged.kind === 'refused') return judged.failure
     const { done, failed } = judged
-    const overruled = failed !== NO_CHILDREN && (await this.#overrule(ctx, done, whole))
-    const kept =
-      failed === NO_CHILDREN ||
-      (!overruled && (await this.#selector.hadGoodReplica(ctx, this.#inode, 'data', done)))
-    const counts = kept && set.hasQuorum(done)
-    if (!counts) {
-      this.#keepDirty = true
-      this.#releaseSoon = true
+    const sources = failed === NO_CHILDREN ? 'good' : await this.#judgeSources(ctx, done, whole)
+    const verdict = verdictOn(set, { replies: whole, done, failed, sources })
+    if (verdict.failure !== undefined) {
+      held.abandon()
       // No brick is blamed for this fop, but a disconnected brick may have lost earlier
       // acknowledged writes.
-      const lost = this.#members & set.lostSince(this.#losses)
+      const lost = held.members & held.lost
       if (unsynced && lost !== NO_CHILDREN)
-        await this.#blameDisconnected(lost, without(this.#members, lost))
+        await this.#blameDisconnected(lost, without(held.members, lost))
     }
-    if (overruled) {
-      this.#members = without(this.#members, done)
-      return failure(Errno.EROFS)
-    }
-    if (failed !== NO_CHILDREN) {
-      this.#members = without(this.#members, failed)
+    held.exclude(verdict.excluded)
+    if (failed !== NO_CHILDREN && sources !== 'overruled')
       this.#selector.blame(this.#inode, failed, 'data')
-    }
-    if (!counts) return this.#quorumError(done, whole)
-    if (failed !== NO_CHILDREN) {
-      let recorded = await this.#blame(failed, done, changedRange(operation, whole))
+    if (verdict.failure !== undefined) return verdict.failure
+    if (verdict.blamed !== NO_CHILDREN) {
+      let recorded = await this.#blame(verdict.blamed, done, changedRange(operation, whole))
       // The blame for a synchronous write must be as durable as the write.
       if (!operation.unstable) recorded = succeeded(await this.#fsync(recorded))
       if (!set.hasQuorum(recorded)) {
-        this.#releaseSoon = true
+        held.end()
         return NO_QUORUM
       }
     }
@@ -534,11 +438,20 @@ export class EagerLock {
     return this.#selector.reply<R>(ctx, this.#inode, { replies, done })
   }
 
+  async #judgeSources(
+    ctx: Ctx,
+    done: ChildMask,
+    replies: readonly ({ readonly ok: true } | Failure | undefined)[],
+  ): Promise<Attempt['sources']> {
+    if (await this.#overrule(ctx, done, replies)) return 'overruled'
+    return (await this.#selector.hadGoodReplica(ctx, this.#inode, 'data', done)) ? 'good' : 'stale'
+  }
+
   /** The bricks of `done` from which a heal would restore the write: not the stale or disconnected ones. */
   #holders(done: ChildMask): ChildMask {
     const set = this.#set
     const stale = without(set.dataBricks, this.#selector.known(this.#inode)?.data ?? set.all)
-    const holders = without(done, stale | set.lostSince(this.#losses))
+    const holders = without(done, stale | this.#held.lost)
     return set.canRestore(holders) ? holders : done
   }
 
@@ -585,8 +498,8 @@ export class EagerLock {
     this.#drained?.()
     this.#drained = undefined
     if (this.#phase !== 'held') return
-    const age = this.#set.env.clock.monotonic() - this.#heldSince
-    if (!this.#usable() || age > HELD_MAX_MS || !this.#set.options['eager-lock']) {
+    const age = this.#set.env.clock.monotonic() - this.#held.since
+    if (!this.#held.isUsable || age > HELD_MAX_MS || !this.#set.options['eager-lock']) {
       this.#startRelease()
     } else this.#set.idle.add(this)
   }
@@ -608,18 +521,12 @@ export class EagerLock {
         this.#drained = resolve
       })
     }
-    assert(without(this.#members, this.#locked) === NO_CHILDREN, 'only locked bricks get a post-op')
-    assert(
-      !this.#implicitDirty || this.#dirty.length === 0,
-      'a pre-op is implicit or explicit, never both',
-    )
-    const lost = this.#set.lostSince(this.#losses)
-    const locked = without(this.#locked, lost)
-    this.#locked = NO_CHILDREN
-    const flushes = this.#unstable && this.#set.options['ensure-durability']
-    const doubtful = flushes && !this.#keepDirty ? this.#members & lost : NO_CHILDREN
-    let members = without(this.#members & this.#set.up, lost)
-    if (this.#keepDirty) {
+    const { lost } = this.#held
+    const locked = this.#held.unlock()
+    const flushes = this.#held.isUnstable && this.#set.options['ensure-durability']
+    const doubtful = flushes && !this.#held.keepsDirty ? this.#held.members & lost : NO_CHILDREN
+    let members = without(this.#held.members & this.#set.up, lost)
+    if (this.#held.keepsDirty) {
       // No post-op follows, but these bricks can become the only source of acknowledged writes.
       if (flushes) await this.#durable(members)
       members = NO_CHILDREN
@@ -660,7 +567,7 @@ export class EagerLock {
     const update: ChangelogUpdate = {
       blamed: NO_CHILDREN,
       blame: ZERO_COUNTERS,
-      dirty: countersOf(ChangeKind.DATA, -(this.#dirty[index] ?? 0)),
+      dirty: countersOf(ChangeKind.DATA, -this.#held.dirtyOn(index)),
       ...this.#subject,
     }
     return {
@@ -670,7 +577,7 @@ export class EagerLock {
         this.#owner,
         this.#request,
         'unlock',
-        clean && this.#implicitDirty ? CLEAN : undefined,
+        clean && this.#held.hasImplicitPreOp ? CLEAN : undefined,
       ),
     }
   }

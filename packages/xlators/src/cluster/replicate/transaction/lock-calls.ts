@@ -39,6 +39,8 @@ import type { Losses } from '../../shared/child-set.ts'
 import type { LockHow } from '../../shared/lock-forwarding.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
+export type Quorum = Pick<ReplicaSet, 'count' | 'hasQuorum'>
+
 /**
  * xdata of a lock that implies the pre-op, and of an unlock that implies the post-op
  * (core/changing-lock.ts).
@@ -207,7 +209,7 @@ export async function waitForAll(
  * inode, are no quorum.
  */
 export function deletedByMajority(
-  set: ReplicaSet,
+  set: Quorum,
   left: ChildMask,
   failures: readonly (Failure | undefined)[],
 ): Failure | undefined {
