@@ -1,6 +1,9 @@
 /** Composes a translator from a core and the layers around it, without changing the core. */
 
+import type { Ctx, FopArgs, FopName, Reply } from './fops.ts'
 import type { Xlator } from './xlator.ts'
+
+type Call<A, R> = (ctx: Ctx, args: A) => Promise<R>
 
 /** Returns the members that the layer adds or replaces. `inner` has those below it. */
 export type Layer = (inner: Xlator) => Xlator
@@ -13,6 +16,20 @@ export function layered<X extends Xlator>(core: X, ...layers: readonly Layer[]):
   let xlator = membersOf(core)
   for (const layer of layers) xlator = { ...xlator, ...layer(xlator) }
   return xlator as X
+}
+
+/** For a layer: replaces those of `fops` that `inner` implements. `A` and `R` are what `wrap` reads of them. */
+export function wrapFops<A = FopArgs[FopName], R = Reply<FopName>>(
+  inner: Xlator,
+  fops: Iterable<FopName>,
+  wrap: (call: Call<A, R>, fop: FopName) => Call<A, R>,
+): Xlator {
+  const wrapped: Record<string, Call<A, R>> = {}
+  for (const fop of fops) {
+    const call = inner[fop] as unknown as Call<A, R> | undefined
+    if (call !== undefined) wrapped[fop] = wrap(call, fop)
+  }
+  return wrapped
 }
 
 /** The fields of `core`, and the methods of its class bound to it. */

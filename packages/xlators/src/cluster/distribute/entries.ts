@@ -187,9 +187,9 @@ export async function link(
   // The migrator moves only the names that it knows: a link added while it copies would be left on
   // the stub.
   return onFile<'link'>(volume, ctx, {
+    class: 'exclusive',
     inode: args.oldloc.inode,
     once: true,
-    exclusive: true,
     call: async cached => {
       const reply = await linkOn(volume, ctx, args, cached, linktos)
       if (reply.ok || reply.errno !== Errno.EEXIST || !linktos.has(cached)) return reply

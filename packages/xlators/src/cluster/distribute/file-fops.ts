@@ -64,6 +64,7 @@ export function writev(
   const { inode } = args.fd
   const appends = isAppend(args)
   return onFile<'writev'>(volume, ctx, {
+    class: 'change',
     inode,
     fd: args.fd,
     once: appends,
@@ -93,6 +94,7 @@ export function changeData<F extends DataFop>(
 ): Promise<Reply<F>> {
   const { inode } = args.fd
   return onFile<F>(volume, ctx, {
+    class: 'change',
     inode,
     fd: args.fd,
     call: child => callFop(child, name, ctx, args),
@@ -110,6 +112,7 @@ export function truncate(
   args: FopArgs['truncate'],
 ): Promise<Reply<'truncate'>> {
   return onFile<'truncate'>(volume, ctx, {
+    class: 'change',
     inode: args.loc.inode,
     call: child => child.truncate(ctx, args),
     repeat: (destination, caller) =>
@@ -127,6 +130,7 @@ export async function open(
   const truncates = (flags & OpenFlag.TRUNC) !== 0
   const request = truncates ? { ...args, flags: flags & ~OpenFlag.TRUNC } : args
   const reply = await onFile<'open'>(volume, ctx, {
+    class: 'read',
     inode: loc.inode,
     call: async child => {
       const opened = await child.open(ctx, request)
@@ -194,9 +198,9 @@ export function setattr(
       ? on.setattr(root, { loc: inodeLoc(inode), stat: like, valid: SetAttr.MODE })
       : on.fsetattr(root, { fd, stat: like, valid: SetAttr.MODE })
   return onFile<'setattr'>(volume, ctx, {
+    class: exclusive ? 'exclusive' : 'change',
     inode,
     fd,
-    exclusive,
     call: (child, locked = false) => {
       const first = unchecked
       unchecked = undefined
@@ -204,8 +208,8 @@ export function setattr(
       const request = exclusive && !volume.single ? keepingMarks(args, locked) : args
       return 'fd' in request ? child.fsetattr(ctx, request) : child.setattr(ctx, request)
     },
-    repeat: async (destination, caller) =>
-      exclusive ? { ok: true } : destination.setattr(caller, { loc: inodeLoc(inode), stat, valid }),
+    repeat: (destination, caller) =>
+      destination.setattr(caller, { loc: inodeLoc(inode), stat, valid }),
     undo: async (source, { prestat, poststat }) => {
       if (prestat.mode === poststat.mode) return
       const restored = await setMode(source, prestat)
@@ -238,10 +242,10 @@ export async function lk(
   const xdata = args.xdata?.clone().merge(MOVABLE) ?? MOVABLE
   const request = takesLock(args) ? { ...args, xdata } : args
   const reply = await onFile<'lk'>(volume, ctx, {
+    class: 'lock',
     inode: fd.inode,
     fd,
     probe: unlocks ? undefined : command === LockCommand.SETLKW ? 'after' : 'parallel',
-    untilCommit: true,
     call: child => child.lk(ctx, request),
     undo: async source => {
       const unlock = { ...flock, type: LockType.UNLCK }
@@ -272,6 +276,7 @@ export async function inodelk(
   const unlock = { ...args, command: LockCommand.SETLK, flock: { ...flock, type: LockType.UNLCK } }
   let asked: Subvolume | undefined
   const reply = await onFile<'inodelk'>(volume, ctx, {
+    class: 'read',
     inode: loc.inode,
     probe: takes ? 'after' : undefined,
     call: child => (asked = child).inodelk(ctx, args),

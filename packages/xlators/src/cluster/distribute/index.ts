@@ -10,18 +10,20 @@ import {
   defineXlator,
   EMPTY_IATT,
   type Fd,
-  type Fop,
   type FopArgs,
   type FopName,
+  type Fops,
   type GraphEvent,
   type Inode,
   inodeLoc,
+  layered,
   LOCK_INFO,
   MODIFYING_FOPS,
   type Reply,
   ROOT_CTX,
   runSteps,
   type Subvolume,
+  wrapFops,
   type Xlator,
 } from '@ashlar/core'
 import { LOCK_TRANSFER_DOMAIN, markedPhase } from '@ashlar/formats'
@@ -45,6 +47,9 @@ import { Distribution, type Self, worstFailure } from './volume.ts'
 import { fremovexattr, fsetxattr, readXattrs, removexattr, setxattr } from './xattrs.ts'
 
 class Distribute implements Xlator {
+  /** This translator with its layers. */
+  readonly top: Xlator
+  readonly distribution: Distribution
   readonly #volume: Distribution
   readonly #migrations: RequestedMigrations
   readonly #transfers: LockTransfers
@@ -56,30 +61,24 @@ class Distribute implements Xlator {
     this.#migrations = new RequestedMigrations(this.#volume, distributionOf)
     this.#transfers = new LockTransfers(this.#volume)
     this.#reported = self.children.map(() => false)
-    for (const fop of MODIFYING_FOPS) this.#countChanges(fop)
-  }
-
-  get volume(): Distribution {
-    return this.#volume
+    this.distribution = this.#volume
+    this.top = layered<Xlator>(this, inner => this.#countingChanges(inner))
   }
 
   /** Counts modifying fops, which invalidate prefetched listing pages. */
-  #countChanges<F extends FopName>(fop: F): void {
+  #countingChanges(inner: Xlator): Xlator {
     const { ahead } = this.#volume
-    const change = (this as Xlator)[fop] as Fop<F> | undefined
-    if (change === undefined) return
-    const counted: Fop<F> = async (ctx, args) => {
+    return wrapFops(inner, MODIFYING_FOPS, call => async (ctx, args) => {
       ahead.changes += 1
-      const reply = await change.call(this, ctx, args)
+      const reply = await call(ctx, args)
       ahead.changes += 1
       return reply
-    }
-    Object.assign(this, { [fop]: counted })
+    })
   }
 
   async compound(ctx: Ctx, { steps }: FopArgs['compound']): Promise<Reply<'compound'>> {
     const pair = asWriteThenSetattr(ctx, steps)
-    if (pair === undefined) return runSteps(this, ctx, steps)
+    if (pair === undefined) return runSteps(this.top as Fops, ctx, steps)
     const { ahead } = this.#volume
     ahead.changes += 1
     const reply = await file.writeThenSetattr(this.#volume, pair)
@@ -403,7 +402,7 @@ class Distribute implements Xlator {
     inode: Inode,
     call: (child: Subvolume) => Promise<Reply<F>>,
   ): Promise<Reply<F>> {
-    return onFile<F>(this.#volume, ctx, { inode, call })
+    return onFile<F>(this.#volume, ctx, { class: 'read', inode, call })
   }
 
   #onFd<F extends FopName>(
@@ -412,17 +411,17 @@ class Distribute implements Xlator {
     call: (child: Subvolume) => Promise<Reply<F>>,
     probe?: 'after',
   ): Promise<Reply<F>> {
-    return onFile<F>(this.#volume, ctx, { inode: fd.inode, fd, probe, call })
+    return onFile<F>(this.#volume, ctx, { class: 'read', inode: fd.inode, fd, probe, call })
   }
 }
 
 /** Returns undefined unless `xlator` is cluster/distribute. */
 export function distributionOf(xlator: Xlator): Distribution | undefined {
-  return xlator instanceof Distribute ? xlator.volume : undefined
+  return (xlator as Partial<Distribute>).distribution
 }
 
 export const distribute = defineXlator({
   type: 'cluster/distribute',
   options: distributeOptions,
-  create: self => new Distribute(self),
+  create: self => new Distribute(self).top,
 })

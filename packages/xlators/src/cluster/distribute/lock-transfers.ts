@@ -14,7 +14,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { LOCK_COPIED } from '@ashlar/formats'
-import { awaitOutcome, destinationOf } from './migration.ts'
+import { awaitOutcome, destinationOf } from './migration-target.ts'
 import { lockAsOwner } from './open-files.ts'
 import type { Distribution } from './volume.ts'
 

@@ -1,16 +1,19 @@
 /**
  * Runs a fop on a file's cached subvolume and follows the file when rebalance migrates it
- * (migration-marks.ts). The attributes in the reply show the phase:
+ * (migration-marks.ts). The attributes in the reply show the phase, and the fop's class decides:
  *
- *   copying  the reply stands, but a change is repeated on the destination: the migrator may already
- *            have copied that range
- *   moved    the reply describes an empty stub and is discarded; fds are reopened on the destination
- *            and the fop runs again there, as it does after ENOENT or ESTALE
+ *   class      while the file is being copied                        once it has moved
+ *   read       the reply stands                                      for all classes, the reply
+ *   change     it is repeated on the destination, because the        describes an empty stub: it is
+ *              migrator may already have copied that range           undone, fds are reopened on the
+ *   exclusive  it is undone, and runs again after the migration      destination, and the fop runs
+ *   lock       the reply stands, unless the migration has committed  there, as after ENOENT or ESTALE
  *
  * Facts: xlators/cluster/dht/src/dht-helper.c, dht-inode-read.c, dht-inode-write.c.
  */
 
 import {
+  assert,
   type Ctx,
   type Dict,
   Errno,
@@ -22,17 +25,22 @@ import {
   type Iatt,
   type Inode,
   inodeLoc,
-  isBrickFault,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
-import { hideMarks, markedPhase, type MigrationPhase } from '@ashlar/formats'
+import { hideMarks, markedPhase } from '@ashlar/formats'
 import { finishAbandoned } from './abandoned-migration.ts'
-import { lookupXdata } from './directory-view.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'
-import { isLinkto, linktoTarget } from './linkto.ts'
+import { isLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock } from './locks.ts'
+import {
+  awaitOutcome,
+  destinationOf,
+  findElsewhere,
+  lookupOn,
+  misnamedDestination,
+} from './migration-target.ts'
 import { type Distribution, internalCtx, isGone } from './volume.ts'
 
 /** Attempts of one fop on a file that keeps moving; then EBUSY. */
@@ -41,7 +49,10 @@ const ATTEMPTS_MAX = 8
 const PRESTAT = 'virt-gf-prestat'
 const POSTSTAT = 'virt-gf-poststat'
 
+export type FopClass = 'read' | 'change' | 'exclusive' | 'lock'
+
 export interface FileFop<F extends FopName> {
+  readonly class: FopClass
   readonly inode: Inode
   readonly fd?: Fd | undefined
   /** `locked`: the file's migration lock is held. */
@@ -56,10 +67,6 @@ export interface FileFop<F extends FopName> {
     caller: Ctx,
     reply: FopReplies[F],
   ): Promise<{ readonly ok: true } | Failure>
-  /** Cannot be repeated on the destination: waits for the migration to end and runs again. */
-  readonly exclusive?: boolean
-  /** Is not repeated, so its result on the source is void once the migration has committed. */
-  readonly untilCommit?: boolean
   /** Reverts the effect on the source before the fop runs again. */
   undo?(source: Subvolume, reply: FopReplies[F]): Promise<unknown>
 }
@@ -95,7 +102,7 @@ async function follow<F extends FopName>(
     return any === undefined ? failure(Errno.ENOTCONN) : fop.call(any)
   }
   let child = state.cached
-  let waits = fop.exclusive === true && state.migrating === true
+  let waits = fop.class === 'exclusive' && state.migrating === true
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     // The migrator holds this lock from before the first mark until the source is unlinked.
     let lock: HeldLocks | Failure | undefined
@@ -104,7 +111,7 @@ async function follow<F extends FopName>(
     let outcome: Outcome<F>
     try {
       const moved = waits ? await afterMigrator(volume, ctx, inode, child) : undefined
-      outcome = moved ?? (await attemptOn(volume, ctx, fop, child, waits))
+      outcome = moved ?? (await new Attempt(volume, ctx, fop, child, waits).run())
     } finally {
       lock?.release()
     }
@@ -134,121 +141,129 @@ async function afterMigrator(
   return next === undefined || 'ok' in next ? next : { retryOn: next, waits: false }
 }
 
-async function attemptOn<F extends FopName>(
-  volume: Distribution,
-  ctx: Ctx,
-  fop: FileFop<F>,
-  child: Subvolume,
-  locked: boolean,
-): Promise<Outcome<F>> {
-  const { fd, inode } = fop
-  const wasUp = volume.childUp[child.index] === true
-  const usable = fd === undefined || volume.files.isUsableOn(fd, child)
-  const unopened = usable ? undefined : await volume.files.reopen(ctx, fd, child)
-  const calling = unopened === undefined ? fop.call(child, locked) : Promise.resolve(unopened)
-  const probing = fop.probe === 'parallel' ? probe(ctx, fop, child) : undefined
-  const reply: Reply<F> = await calling
-  const retryOn = async (next: Subvolume, waits = false): Promise<Outcome<F>> => {
-    if (reply.ok) await fop.undo?.(child, reply as FopReplies[F])
-    return { retryOn: next, waits }
+/** One run of a fop on the subvolume that is believed to have the file. */
+class Attempt<F extends FopName> {
+  readonly #volume: Distribution
+  readonly #ctx: Ctx
+  readonly #fop: FileFop<F>
+  readonly #child: Subvolume
+  /** The file's migration lock is held. */
+  readonly #locked: boolean
+
+  constructor(volume: Distribution, ctx: Ctx, fop: FileFop<F>, child: Subvolume, locked: boolean) {
+    this.#volume = volume
+    this.#ctx = ctx
+    this.#fop = fop
+    this.#child = child
+    this.#locked = locked
   }
 
-  if (!reply.ok) {
+  async run(): Promise<Outcome<F>> {
+    const [volume, ctx, fop, child] = [this.#volume, this.#ctx, this.#fop, this.#child]
+    const { fd } = fop
+    const wasUp = volume.childUp[child.index] === true
+    const usable = fd === undefined || volume.files.isUsableOn(fd, child)
+    const unopened = usable ? undefined : await volume.files.reopen(ctx, fd, child)
+    const calling = unopened ?? fop.call(child, this.#locked)
+    const probing = fop.probe === 'parallel' ? probe(ctx, fop, child) : undefined
+    const reply: Reply<F> = await calling
+    const early = reply.ok ? undefined : this.#failed(reply, wasUp)
+    if (early !== undefined) return early
+    let stat = reply.ok ? telltale(reply, fop.class === 'exclusive') : undefined
+    if (stat === undefined) {
+      if (reply.ok && fop.probe === undefined) return reply
+      const probed = await (probing ?? probe(ctx, fop, child))
+      if (!probed.ok) return isGone(probed) ? this.#retryElsewhere(reply) : reply
+      stat = probed.stat
+    }
+    const phase = markedPhase(stat)
+    if (phase === undefined) return reply
+    const destination = await destinationOf(volume, ctx, fop, child, phase)
+    if (destination === undefined) return stat.nlink === 0 ? this.#deleted(reply) : reply
+    if ('ok' in destination) return destination
+    return phase === 'moved' ? this.#moved(reply, destination) : this.#copying(reply, destination)
+  }
+
+  /** Undefined if only the file's attributes can show whether a migration has caused the failure. */
+  #failed(reply: Failure, wasUp: boolean): Outcome<F> | Promise<Outcome<F>> | undefined {
+    const fop = this.#fop
     // remove-brick stops a drained brick while clients still take it for the cached subvolume.
     const unreachable = reply.errno === Errno.ENOTCONN && (!wasUp || fop.once !== true)
-    if (unreachable || isGone(reply) || reply.errno === Errno.EREMOTE) {
-      const next = await findElsewhere(volume, ctx, inode, child, unreachable)
-      return next === undefined ? reply : retryOn(next)
-    }
+    if (unreachable || isGone(reply) || reply.errno === Errno.EREMOTE)
+      return this.#retryElsewhere(reply, unreachable)
     // The brick has protected the marks (`KEEP_MARKS`).
-    const marked = fop.exclusive === true && reply.errno === Errno.EBUSY
-    if (marked && !locked) return retryOn(child, true)
+    const marked = fop.class === 'exclusive' && reply.errno === Errno.EBUSY
+    if (marked && !this.#locked) return { retryOn: this.#child, waits: true }
     // A stub has no permission bits.
-    if (fop.probe === undefined && reply.errno !== Errno.EACCES && !marked) return reply
+    return fop.probe === undefined && reply.errno !== Errno.EACCES && !marked ? reply : undefined
   }
 
-  let stat = reply.ok ? telltale(reply, fop.exclusive === true) : undefined
-  if (stat === undefined) {
-    if (reply.ok && fop.probe === undefined) return reply
-    const probed = await (probing ?? probe(ctx, fop, child))
-    if (!probed.ok) {
-      const next = isGone(probed) ? await findElsewhere(volume, ctx, inode, child) : undefined
-      return next === undefined ? reply : retryOn(next)
-    }
-    stat = probed.stat
+  /** A file that was deleted during its migration keeps the marks, and no lookup finds it. */
+  async #deleted(reply: Reply<F>): Promise<Reply<F>> {
+    const { fd } = this.#fop
+    if (fd === undefined) return reply
+    const name = this.#volume.linktoKey
+    const linkto = await this.#child.fgetxattr(internalCtx(this.#ctx), { fd, name })
+    return linkto.ok ? withoutMarks(reply) : reply
   }
-  const phase = markedPhase(stat)
-  if (phase === undefined) return reply
 
-  const destination = await destinationOf(volume, ctx, fop, child, phase)
-  if (destination === undefined) {
-    // A file that was deleted during its migration keeps the marks, and no lookup finds it.
-    if (fd !== undefined && stat.nlink === 0) {
-      const linkto = await child.fgetxattr(internalCtx(ctx), { fd, name: volume.linktoKey })
-      if (reply.ok && linkto.ok)
-        for (const each of attributesOf(reply)) if (each !== undefined) hideMarks(each)
-    }
-    return reply
+  async #moved(reply: Reply<F>, destination: Subvolume): Promise<Outcome<F>> {
+    const { fd, inode, once } = this.#fop
+    if (fd !== undefined) this.#volume.files.leadsToStub(fd, this.#child)
+    if (once === true && !this.#locked)
+      await migratorDone(this.#volume, this.#ctx, inode, this.#child)
+    return this.#retryOn(destination, reply)
   }
-  if ('ok' in destination) return destination
-  if (phase === 'moved') {
-    if (fd !== undefined) volume.files.leadsToStub(fd, child)
-    if (fop.once === true && !locked) await migratorDone(volume, ctx, inode, child)
-    return retryOn(destination)
+
+  async #copying(reply: Reply<F>, destination: Subvolume): Promise<Outcome<F>> {
+    const [fop, child] = [this.#fop, this.#child]
+    const state = this.#volume.states.get(fop.inode)
+    if (state?.cached === child) state.migrating = true
+    if (fop.class === 'lock') return this.#unlessCommitted(reply, destination)
+    if (!reply.ok || fop.class === 'read') return withoutMarks(reply)
+    // Marks that are still there under the lock were left by a migrator that crashed.
+    if (fop.class === 'exclusive')
+      return this.#locked ? withoutMarks(reply) : this.#retryOn(child, reply, true)
+    assert(fop.repeat !== undefined, 'a change can be repeated on the destination')
+    const done = { child, destination, reply: reply as FopReplies[F] }
+    return (await repeat(this.#volume, this.#ctx, fop, done)) ?? withoutMarks(reply)
   }
-  const state = volume.states.get(inode)
-  if (state?.cached === child) state.migrating = true
-  if (fop.untilCommit === true) {
-    const copy = await lookupOn(volume, ctx, inode, destination)
+
+  /** A lock is not repeated, so the source's reply is void once the migration has committed. */
+  async #unlessCommitted(reply: Reply<F>, destination: Subvolume): Promise<Outcome<F>> {
+    const [volume, ctx, fop, source] = [this.#volume, this.#ctx, this.#fop, this.#child]
+    const copy = await lookupOn(volume, ctx, fop.inode, destination)
     if (copy.ok && !isLinkto(volume, copy.stat, copy.xdata)) {
       // First, because a migrator that resumes would wait for this lock's confirmation.
-      if (reply.ok) await fop.undo?.(child, reply as FopReplies[F])
-      const next = await awaitOutcome(volume, ctx, { inode, source: child, destination })
+      await this.#undo(reply)
+      const next = await awaitOutcome(volume, ctx, { inode: fop.inode, source, destination })
       return 'ok' in next ? next : { retryOn: next, waits: false }
     }
     // The parallel probe may be older than the reply.
-    const now = copy.ok ? undefined : await probe(ctx, fop, child)
-    if (now?.ok === true && markedPhase(now.stat) === 'moved') return retryOn(destination)
+    const now = copy.ok ? undefined : await probe(ctx, fop, source)
+    const hasMoved = now?.ok === true && markedPhase(now.stat) === 'moved'
+    return hasMoved ? this.#retryOn(destination, reply) : withoutMarks(reply)
   }
-  if (!reply.ok) return reply
-  // Marks that are still there under the lock were left by a migrator that crashed.
-  if (fop.exclusive === true && !locked) return retryOn(child, true)
-  const failed = await repeat(volume, ctx, fop, {
-    child,
-    destination,
-    reply: reply as FopReplies[F],
-  })
-  for (const each of attributesOf(reply)) if (each !== undefined) hideMarks(each)
-  return failed ?? reply
+
+  async #retryElsewhere(reply: Reply<F>, finished = false): Promise<Outcome<F>> {
+    const { inode } = this.#fop
+    const next = await findElsewhere(this.#volume, this.#ctx, inode, this.#child, finished)
+    return next === undefined ? reply : this.#retryOn(next, reply)
+  }
+
+  async #retryOn(next: Subvolume, reply: Reply<F>, waits = false): Promise<Outcome<F>> {
+    await this.#undo(reply)
+    return { retryOn: next, waits }
+  }
+
+  async #undo(reply: Reply<F>): Promise<void> {
+    if (reply.ok) await this.#fop.undo?.(this.#child, reply as FopReplies[F])
+  }
 }
 
-/**
- * Waits until the migrator has ended, and returns the subvolume that has the file then. `ended` runs
- * before another migration can begin.
- */
-export async function awaitOutcome(
-  volume: Distribution,
-  ctx: Ctx,
-  { inode, source, destination }: { inode: Inode; source: Subvolume; destination: Subvolume },
-  ended?: () => Promise<void>,
-): Promise<Subvolume | Failure> {
-  const lock = await acquire(volume, ctx, [migrateLock(source, inodeLoc(inode), true)])
-  try {
-    await ended?.()
-    const found = await lookupOn(volume, ctx, inode, source)
-    if (found.ok && isLinkto(volume, found.stat, found.xdata)) return destination
-    if (found.ok)
-      return lock.ok
-        ? ((await finishAbandoned(volume, ctx, { inode, source }, found)) ?? source)
-        : lock
-    const copy = await lookupOn(volume, ctx, inode, destination)
-    if (copy.ok && copy.xdata?.has(volume.linktoKey) !== true) return destination
-    if (!isGone(found)) return found
-    if (copy.ok) return isLinkto(volume, copy.stat, copy.xdata) ? source : destination
-    return isGone(copy) ? source : copy
-  } finally {
-    if (lock.ok) lock.release()
-  }
+function withoutMarks<R extends { readonly ok: boolean }>(reply: R): R {
+  if (reply.ok) for (const each of attributesOf(reply)) if (each !== undefined) hideMarks(each)
+  return reply
 }
 
 /** Until then the destination may lack another client's append, whose place this one would take. */
@@ -313,106 +328,4 @@ function probe(
   child: Subvolume,
 ): Promise<Reply<'stat'>> {
   return fd === undefined ? child.stat(ctx, { loc: inodeLoc(inode) }) : child.fstat(ctx, { fd })
-}
-
-function lookupOn(
-  volume: Distribution,
-  ctx: Ctx,
-  inode: Inode,
-  child: Subvolume,
-): Promise<Reply<'lookup'>> {
-  const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, undefined) }
-  return child.lookup(internalCtx(ctx), args)
-}
-
-/**
- * The subvolume to which a marked file migrates. undefined if it does not migrate: a user set the
- * bits, or the migration was aborted. Never cached, because the next migration may go elsewhere.
- */
-export async function destinationOf(
-  volume: Distribution,
-  ctx: Ctx,
-  { fd, inode }: Pick<FileFop<FopName>, 'fd' | 'inode'>,
-  source: Subvolume,
-  phase: MigrationPhase,
-): Promise<Subvolume | Failure | undefined> {
-  const found = await lookupOn(volume, ctx, inode, source)
-  if (!found.ok && !isGone(found)) return found
-  let xattrs = found.ok ? found.xdata : undefined
-  // Older Ashlar bricks return the xattr in a lookup only for a marked file, and a chmod may just
-  // have erased the marks.
-  if (found.ok && markedPhase(found.stat) === undefined) {
-    const args = { loc: inodeLoc(inode), name: volume.linktoKey }
-    const read = await source.getxattr(internalCtx(ctx), args)
-    if (!read.ok && isBrickFault('getxattr', read) && !isGone(read)) return read
-    xattrs = read.ok ? read.dict : undefined
-  }
-  if (xattrs?.has(volume.linktoKey) === true) {
-    const target = linktoTarget(volume, xattrs)
-    // The destination is in a volfile that this client has not loaded yet.
-    if (target === undefined) return failure(Errno.ENOTCONN)
-    return target === source ? misnamedDestination(volume, ctx, inode, source) : target
-  }
-  const search = found.ok ? undefined : await searchElsewhere(volume, ctx, inode, source)
-  const elsewhere = search?.found
-  // The migration may have completed on a subvolume that is unreachable, without this change.
-  if (elsewhere === undefined && search?.complete === false) return failure(Errno.ENOTCONN)
-  if (elsewhere !== undefined || phase === 'copying' || fd === undefined) return elsewhere
-  // The fd may lead to an unlinked stub of a file that has since migrated back, or been deleted.
-  const stub = await source.fgetxattr(internalCtx(ctx), { fd, name: volume.linktoKey })
-  // After any other failure it may be a stub, which would read as empty.
-  if (!stub.ok) return stub.errno === Errno.ENODATA ? undefined : stub
-  return found.ok ? source : failure(Errno.ESTALE)
-}
-
-/**
- * Call if a marked file's linkto xattr names no subvolume that has its destination. Usually the
- * migration was aborted. But remove-brick renames subvolumes, so that the value can be that of a newer
- * graph. Going on with the source alone would then lose the change.
- */
-async function misnamedDestination(
-  volume: Distribution,
-  ctx: Ctx,
-  inode: Inode,
-  source: Subvolume,
-): Promise<Failure | undefined> {
-  const others = volume.upChildren().filter(child => child !== source)
-  const replies = await Promise.all(others.map(child => lookupOn(volume, ctx, inode, child)))
-  const isCopy = (reply: Reply<'lookup'>): boolean =>
-    reply.ok && (reply.stat.size > 0 || linktoTarget(volume, reply.xdata) !== source)
-  return replies.some(isCopy) ? failure(Errno.ENOTCONN) : undefined
-}
-
-/**
- * The subvolume other than `former` that has the file's data. With `finished`, a destination that
- * still has its linkto xattr does not count: `former` may be authoritative.
- */
-async function findElsewhere(
-  volume: Distribution,
-  ctx: Ctx,
-  inode: Inode,
-  former: Subvolume,
-  finished = false,
-): Promise<Subvolume | undefined> {
-  return (await searchElsewhere(volume, ctx, inode, former, finished)).found
-}
-
-/** Like `findElsewhere`. `complete`: every other subvolume has replied. */
-async function searchElsewhere(
-  volume: Distribution,
-  ctx: Ctx,
-  inode: Inode,
-  former: Subvolume,
-  finished = false,
-): Promise<{ readonly found: Subvolume | undefined; readonly complete: boolean }> {
-  if (!inode.linked) return { found: undefined, complete: true }
-  const others = volume.upChildren().filter(child => child !== former)
-  const replies = await Promise.all(others.map(child => lookupOn(volume, ctx, inode, child)))
-  const found = others.find((_, i) => {
-    const reply = replies[i]
-    if (reply?.ok !== true || isLinkto(volume, reply.stat, reply.xdata)) return false
-    return !finished || reply.xdata?.has(volume.linktoKey) !== true
-  })
-  const answered = replies.filter(reply => reply.ok || isGone(reply)).length
-  return { found, complete: answered === volume.children.length - 1 }
 }

@@ -35,8 +35,8 @@ const POLL_MS_MAX = 10_000
 /** About ten minutes. A longer outage can leave both files. */
 const ATTEMPTS_MAX = 60
 
-/** A failed unlink. `open`: its outcome is unknown. */
-export interface FailedUnlink {
+/** A failed step of a rename. `open`: its outcome is unknown. */
+export interface FailedStep {
   readonly failure: Failure
   readonly open: boolean
 }
@@ -49,7 +49,7 @@ export async function failedUnlink(
   on: Subvolume,
   loc: Loc,
   removed: Reply<'unlink'> | undefined,
-): Promise<FailedUnlink | undefined> {
+): Promise<FailedStep | undefined> {
   if (removed === undefined || removed.ok || isGone(removed)) return undefined
   if (!isOutcomeUnknown('unlink', removed)) return { failure: removed, open: false }
   const there = await on.lookup(ctx, { loc: newInodeLoc(loc) })

@@ -52,16 +52,16 @@ async function change(
     const exclusive = keys.includes(ACCESS_ACL)
     const claimsLocks = keys.includes(LOCK_INFO)
     const repeat = async (destination: Subvolume, caller: Ctx): Promise<Reply<'setxattr'>> => {
-      if (exclusive || claimsLocks) return { ok: true }
+      if (claimsLocks) return { ok: true }
       if (values !== undefined) return destination.setxattr(caller, { loc, dict: values, flags: 0 })
       const reply = await destination.removexattr(caller, { loc, name: keys[0] as string })
       return !reply.ok && reply.errno === Errno.ENODATA ? { ok: true } : reply
     }
     return onFile<'setxattr'>(volume, ctx, {
+      class: exclusive ? 'exclusive' : 'change',
       inode: loc.inode,
       fd,
       probe: 'after',
-      exclusive,
       call,
       repeat,
     })
@@ -175,7 +175,13 @@ export async function readXattrs(
   if (state.cached !== undefined) {
     // An fd reaches a stub even after it is unlinked.
     const probe = fd === undefined || name === LOCK_INFO ? undefined : 'parallel'
-    const reply = await onFile<'getxattr'>(volume, ctx, { inode: loc.inode, fd, probe, call })
+    const reply = await onFile<'getxattr'>(volume, ctx, {
+      class: 'read',
+      inode: loc.inode,
+      fd,
+      probe,
+      call,
+    })
     return hide(volume, name, reply)
   }
   if (name.startsWith(REAL_FILENAME)) return realFilename(volume, name, call)
