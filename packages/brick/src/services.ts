@@ -9,6 +9,7 @@ import { Gate } from './storage/gate.ts'
 import { Journal } from './storage/journal/journal.ts'
 import type { Brick } from './storage/posix/brick.ts'
 import { ClientFiles } from './storage/posix/client-files.ts'
+import type { DiskControl } from './storage/posix/disk/control.ts'
 import { Throttle } from './throttle.ts'
 
 export interface LocalStorage {
@@ -22,30 +23,6 @@ export interface LocalStorage {
 
 /** The most urgent request that a client's locks block. `background`: of a heal or a rebalance. */
 export type LockWaiter = 'none' | 'background' | 'client'
-
-/** An object that a request uses: an inode, or with `name` an entry of it. */
-export interface Target {
-  readonly gfid: Gfid
-  readonly name?: string
-  /** The request also uses the gfid handle of the entry's object. */
-  readonly withHandle?: boolean
-  /** The request lists the directory from this offset. */
-  readonly listsFrom?: bigint
-}
-
-/** Keeps protocol/server from running a request that would block the event loop. */
-export interface DiskControl {
-  /** Requests have lately had to wait for metadata. */
-  readonly slow: boolean
-  /** Reads an object's metadata into the kernel's caches, on threads. */
-  warm(target: Target): Promise<void>
-  /** Call before a change, and wait for the result: the file system may be frozen. */
-  writable(): Promise<void> | undefined
-  /** Starts a test write, unless one is running or has just ended. */
-  test(): void
-  /** How long the running test write has waited without any progress of the disk. */
-  stalledMs(): number
-}
 
 /** By these, the parts of a brick reach each other outside the path of fops. */
 export interface Hooks {

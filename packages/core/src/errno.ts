@@ -153,3 +153,8 @@ export function errnoFromName(name: string): Errno | undefined {
 export function errnoText(errno: Errno): string {
   return TEXT[errnoName(errno)] ?? `Unknown error ${errno}`
 }
+
+/** True for a failure or an error which says that the entry or the gfid does not exist. */
+export function isGone(outcome: { readonly ok?: boolean; readonly errno?: number } | undefined): boolean {
+  return outcome?.errno === Errno.ENOENT || outcome?.errno === Errno.ESTALE
+}

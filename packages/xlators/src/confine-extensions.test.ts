@@ -5,7 +5,7 @@ import { Dict, LISTED_CONTENT, ONLY_GRANTED, ROOT_CTX, UNLINK_GFID } from '@ashl
 import { LOOKUP_CONTENT } from '@ashlar/formats'
 import { expect, test } from 'vitest'
 import './cluster/shared/read-fence.ts'
-import { confineExtensions } from './confine-extensions.ts'
+import { confiningExtensions } from './confine-extensions.ts'
 
 const KEYS = [LISTED_CONTENT, LOOKUP_CONTENT, UNLINK_GFID, ONLY_GRANTED, 'ashlar.new', 'user.a']
 const all = () => Dict.from(Object.fromEntries(KEYS.map(key => [key, 1])))
@@ -50,17 +50,19 @@ test.each([
   [[], [ONLY_GRANTED, 'user.a']],
   [[UNLINK_GFID], [UNLINK_GFID, ONLY_GRANTED, 'user.a']],
 ])('with %j handled, only %j pass in either direction', async (handled, passing) => {
-  const xlator = confineExtensions(new Recorder(), handled)
+  const recorder = new Recorder()
+  const xlator = core.layered(recorder, confiningExtensions(handled))
   const xdata = all()
   const reply = await xlator.readdirp(ROOT_CTX, { xdata })
-  expect(xlator.seen).toEqual(passing)
+  expect(recorder.seen).toEqual(passing)
   expect([...reply.xdata.keys()]).toEqual(passing)
   expect([...reply.entries[0].dict.keys()]).toEqual(passing)
   expect([...xdata.keys()]).toEqual(KEYS)
 })
 
 test('the request for a whole listing passes, or a backup would miss a subvolume that is down', async () => {
-  const xlator = confineExtensions(new Recorder(), [])
+  const recorder = new Recorder()
+  const xlator = core.layered(recorder, confiningExtensions([]))
   await xlator.readdirp(ROOT_CTX, { xdata: new Dict().setInt(core.WHOLE_LISTING, 1) })
-  expect(xlator.seen).toEqual([core.WHOLE_LISTING])
+  expect(recorder.seen).toEqual([core.WHOLE_LISTING])
 })

@@ -1,14 +1,6 @@
 /** Applies the registry at the upper edge of a translator that splits data. */
 
-import {
-  crossesSplit,
-  type Ctx,
-  type Dict,
-  type DirentPlus,
-  FOP_NAMES,
-  type PlainFop,
-  type Xlator,
-} from '@ashlar/core'
+import { crossesSplit, type Dict, type DirentPlus, FOP_NAMES, type Layer, wrapFops } from '@ashlar/core'
 
 interface WithXdata {
   readonly xdata?: Dict | undefined
@@ -16,16 +8,15 @@ interface WithXdata {
 interface AnyReply extends WithXdata {
   readonly entries?: readonly DirentPlus[]
 }
-type AnyFop = (ctx: Ctx, args: WithXdata) => Promise<AnyReply>
 
 /**
- * Wraps the fops of `xlator` in place, so that extensions which must not cross it are removed from
- * requests, from replies and from the entries of readdirp. Returns `xlator`.
+ * The layer that removes the extensions which must not cross a translator from requests, from replies
+ * and from the entries of readdirp.
  *
  * `handled` lists the keys that the translator implements itself; they pass both ways. The translator
  * remains free to use any extension toward its children.
  */
-export function confineExtensions<X extends Xlator>(xlator: X, handled: readonly string[] = []): X {
+export function confiningExtensions(handled: readonly string[]): Layer {
   const passes = (key: string): boolean => crossesSplit(key) || handled.includes(key)
 
   /** Returns `dict` itself if nothing is removed. A dict may be shared, so it is never modified. */
@@ -48,12 +39,9 @@ export function confineExtensions<X extends Xlator>(xlator: X, handled: readonly
     return stripXdata({ ...reply, entries })
   }
 
-  const fops = xlator as unknown as Partial<Record<PlainFop, AnyFop>>
-  for (const fop of FOP_NAMES) {
-    const call = fops[fop]?.bind(xlator)
-    if (call === undefined) continue
-    const stripReply: (reply: AnyReply) => AnyReply = fop === 'readdirp' ? stripListing : stripXdata
-    fops[fop] = (ctx, args) => call(ctx, stripXdata(args)).then(stripReply)
-  }
-  return xlator
+  return inner =>
+    wrapFops<WithXdata, AnyReply>(inner, FOP_NAMES, (call, fop) => {
+      const stripReply: (reply: AnyReply) => AnyReply = fop === 'readdirp' ? stripListing : stripXdata
+      return (ctx, args) => call(ctx, stripXdata(args)).then(stripReply)
+    })
 }

@@ -82,7 +82,7 @@ export {
 } from './cluster/shared/heal/healer.ts'
 export type { Redundancy } from './cluster/shared/heal/redundancy.ts'
 export { directoryNames, placeByNames } from './cluster/shared/paths-on-brick.ts'
-export { isGone, succeeded } from './cluster/shared/replies.ts'
+export { succeeded } from './cluster/shared/replies.ts'
 export { blocksOf, type Geometry, toFile } from './cluster/stripe/geometry.ts'
 export { PIECE_XATTRS, readLabel } from './cluster/stripe/piece-xattrs.ts'
 export type { IoStatsControl } from './debug/io-stats/index.ts'

@@ -6,7 +6,7 @@
 import { type Clock, type Dict, type Gfid, NULL_GFID } from '@ashlar/core'
 import { isReplicateDomain } from '@ashlar/formats'
 import { batchProgram, type CompoundStep, fopProgram } from '@ashlar/wire'
-import type { DiskControl, Target } from '../services.ts'
+import type { DiskControl, Target } from '../storage/posix/disk/control.ts'
 import { badEntry } from './brick.ts'
 import { onlyReads } from './read-only-client.ts'
 import type { Session } from './session.ts'

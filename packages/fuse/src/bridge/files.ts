@@ -7,12 +7,7 @@ import type { Ledger } from './succession/ledger.ts'
 import type { DirectoryStream } from './directory-stream.ts'
 import type { LeafOrder } from './listing-offsets.ts'
 import type { Node } from './nodes.ts'
-
-/**
- * A file's state after a graph switch: `open` on the current graph; `disconnected` until its brick
- * returns and it is reopened; or `lost`, after which everything but release fails.
- */
-export type ReopenState = 'open' | 'disconnected' | 'lost'
+import type { ReopenState } from './succession/saved-mount.ts'
 
 export interface OpenFile {
   readonly handle: number

@@ -1,21 +1,8 @@
 /** Places: the entries that objects have now. A brick's paths are only hints, and are looked up. */
 
-import {
-  Crawler,
-  forEachConcurrently,
-  type Gfid,
-  GFID_TO_PATH,
-  type Iatt,
-  ROOT_GFID,
-} from '@ashlar/core'
+import { Crawler, forEachConcurrently, type Gfid, GFID_TO_PATH, type Iatt, isGone, ROOT_GFID } from '@ashlar/core'
 import { isReplicatedName, isReservedGfid } from '../geo-replication/rules.ts'
-import {
-  type Child,
-  FopError,
-  GEO_CTX,
-  type GfidVolume,
-  isGone,
-} from '../geo-replication/volume.ts'
+import { type Child, FopError, GEO_CTX, type GfidVolume } from '../geo-replication/volume.ts'
 
 export const LOOKUPS_AT_ONCE = 32
 /** A rename can come between the hint and its lookup. */

@@ -1,30 +1,6 @@
 /** GfidVolume: a volume as geo-replication reads it, by gfid, through a client graph without caches. */
 
-import {
-  type Ctx,
-  Dict,
-  type DirentPlus,
-  EMPTY_IATT,
-  entryLoc,
-  Errno,
-  errnoText,
-  type Failure,
-  type Fd,
-  GEO_STATE_KEY,
-  type Gfid,
-  type Graph,
-  type Iatt,
-  type Inode,
-  inodeLoc,
-  listDirectory,
-  type Loc,
-  OpenFlag,
-  ROOT_CTX,
-  SpecialPid,
-  type Subvolume,
-  valueBytes,
-  WHOLE_LISTING,
-} from '@ashlar/core'
+import { type Ctx, Dict, type DirentPlus, EMPTY_IATT, entryLoc, Errno, errnoText, type Failure, type Fd, GEO_STATE_KEY, type Gfid, type Graph, type Iatt, type Inode, inodeLoc, isGone, listDirectory, type Loc, OpenFlag, ROOT_CTX, SpecialPid, type Subvolume, valueBytes, WHOLE_LISTING } from '@ashlar/core'
 import { untouched } from '@ashlar/xlators'
 import type { Attributes } from './protocol.ts'
 import { isReplicatedName, isReplicatedXattr, isReservedGfid } from './rules.ts'
@@ -49,10 +25,6 @@ export class FopError extends Error {
 export function succeeded<R extends { ok: true }>(reply: R | Failure, activity: string): R {
   if (reply.ok) return reply
   throw new FopError(reply.errno, `cannot ${activity}: ${errnoText(reply.errno)}`)
-}
-
-export function isGone({ errno }: { readonly errno: Errno }): boolean {
-  return errno === Errno.ENOENT || errno === Errno.ESTALE
 }
 
 /** True if WORM has rejected the change. */

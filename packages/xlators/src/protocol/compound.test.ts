@@ -1,25 +1,7 @@
 /** Compounds between a client and a brick over a real socket, and without: the same, in more records. */
 
 import { locks } from '@ashlar/brick'
-import {
-  type Ctx,
-  Dict,
-  entryLoc,
-  EntrylkCommand,
-  EntrylkType,
-  Errno,
-  type Fd,
-  gfidFromRandom,
-  type Graph,
-  inodeLoc,
-  LockCommand,
-  LockType,
-  type Loc,
-  OpenFlag,
-  ROOT_CTX,
-  type Step,
-  systemRandom,
-} from '@ashlar/core'
+import { type Ctx, Dict, EntrylkCommand, EntrylkType, entryLoc, Errno, type Fd, gfidFromRandom, type Graph, inodeLoc, type Loc, LockCommand, LockType, NO_CAPABILITIES, OpenFlag, ROOT_CTX, type Step, systemRandom } from '@ashlar/core'
 import { countedNetwork, memoryStorage, SocketBrick, type TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
@@ -74,7 +56,7 @@ describe.each([
   ['a brick that does not', false],
 ])('%s', (_, knows) => {
   const start = (): Promise<TestVolume> => {
-    if (!knows) vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+    if (!knows) vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
     return mount()
   }
 

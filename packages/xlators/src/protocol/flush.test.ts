@@ -1,7 +1,7 @@
 /** Which closes of files a brick is told of: those by which locks may end. */
 
 import { locks } from '@ashlar/brick'
-import { type Ctx, Dict, type Fd, LockCommand, LockType, OpenFlag } from '@ashlar/core'
+import { type Ctx, Dict, type Fd, LockCommand, LockType, NO_CAPABILITIES, OpenFlag } from '@ashlar/core'
 import {
   countedNetwork,
   good,
@@ -193,7 +193,7 @@ describe('closing a file', () => {
   })
 
   test('always sends a flush to a GlusterFS brick', async () => {
-    vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+    vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
     const fd = await volume.open('/f')
     expect(await flushes(fd, one)).toBe(true)
     fd.unref()

@@ -1,7 +1,7 @@
 /** When a brick hears that a file is closed. */
 
 import { locks } from '@ashlar/brick'
-import { Errno, failure, LockCommand, LockType, type Reply, type Step } from '@ashlar/core'
+import { Errno, failure, LockCommand, LockType, NO_CAPABILITIES, type Reply, type Step } from '@ashlar/core'
 import {
   countedNetwork,
   good,
@@ -22,7 +22,7 @@ afterEach(() => {
 })
 
 test('a GlusterFS brick is sent a release only after it has replied to all calls on the fd', async () => {
-  vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   const network = countedNetwork(tcpNetwork())
   const brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks] })
   onTestFinished(() => brick.stop())

@@ -1,18 +1,6 @@
 /** The brick's side of formats/src/entry-watch.ts. The names are only in memory. */
 
-import {
-  type Ctx,
-  Errno,
-  failure,
-  type FopArgs,
-  type Fops,
-  type Gfid,
-  type Loc,
-  parseGfid,
-  type Reply,
-  SpecialPid,
-  type Xlator,
-} from '@ashlar/core'
+import { type Ctx, Errno, failure, type FopArgs, type Fops, type Gfid, type Loc, parseGfid, type Reply, SpecialPid, wrapFops, type Xlator } from '@ashlar/core'
 import { entryWatchCall, WATCHED_NAMES_MAX, WATCHED_NAMES_PER_REPLY } from '@ashlar/formats'
 
 /** Directories that are watched at a time. */
@@ -66,21 +54,17 @@ export class EntryWatches {
   }
 }
 
-/** Changes `index` in place, and returns it. The simulator's index gets the watches too. */
-export function withEntryWatches(child: Fops, index: Xlator): Xlator {
+/** The layer that adds the watches to a heal index. */
+export function entryWatches(child: Fops, index: Xlator): Xlator {
   const watches = new EntryWatches()
-  const inner = <F extends keyof Fops>(fop: F): Fops[F] =>
-    (index[fop]?.bind(index) ?? child[fop]) as Fops[F]
-  for (const fop of ['create', 'mknod', 'mkdir', 'symlink', 'unlink', 'rmdir'] as const) {
-    const call = inner(fop) as (ctx: Ctx, args: { readonly loc: Loc }) => Promise<never>
-    index[fop] = (ctx: Ctx, args: { readonly loc: Loc }) => {
+  const below = { ...child, ...index }
+  const { link, rename, ipc } = below
+  const named = ['create', 'mknod', 'mkdir', 'symlink', 'unlink', 'rmdir'] as const
+  return {
+    ...wrapFops<{ readonly loc: Loc }>(below, named, call => (ctx, args) => {
       watches.record(ctx, args.loc)
       return call(ctx, args)
-    }
-  }
-  const [link, rename, ipc] = [inner('link'), inner('rename'), inner('ipc')]
-  const clientGone = index.clientGone?.bind(index)
-  return Object.assign(index, {
+    }),
     link(ctx, args) {
       watches.record(ctx, args.newloc)
       return link(ctx, args)
@@ -94,7 +78,7 @@ export function withEntryWatches(child: Fops, index: Xlator): Xlator {
       args.op === entryWatchCall.op ? Promise.resolve(watches.ipc(ctx, args)) : ipc(ctx, args),
     clientGone(client) {
       watches.clientGone(client)
-      clientGone?.(client)
+      index.clientGone?.(client)
     },
-  } satisfies Xlator)
+  }
 }

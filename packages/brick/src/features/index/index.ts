@@ -4,38 +4,7 @@
  * by xattrop, and does nothing without a watchlist. Facts: xlators/features/index/src/index.c.
  */
 
-import {
-  requestDeletedGfid,
-  assert,
-  type ContextKey,
-  type Ctx,
-  defineOptions,
-  defineXlator,
-  Dict,
-  Errno,
-  failure,
-  type Failure,
-  type Fd,
-  type FopArgs,
-  type Gfid,
-  gfidText,
-  type Inode,
-  inodeLoc,
-  isInternal,
-  type Loc,
-  LockType,
-  MARK_HELD,
-  NULL_GFID,
-  parseGfid,
-  type Reply,
-  ROOT_CTX,
-  type Subvolume,
-  takeDeletedGfid,
-  WITHOUT_LOCKED,
-  Xattrop,
-  type Xlator,
-  type XlatorSelf,
-} from '@ashlar/core'
+import { assert, type ContextKey, type Ctx, defineOptions, defineXlator, Dict, Errno, failure, type Failure, type Fd, type FopArgs, type Fops, type Gfid, gfidText, type Inode, inodeLoc, isGone, isInternal, layered, type Loc, LockType, MARK_HELD, NULL_GFID, parseGfid, type Reply, requestDeletedGfid, ROOT_CTX, type Subvolume, takeDeletedGfid, WITHOUT_LOCKED, Xattrop, type Xlator, type XlatorSelf } from '@ashlar/core'
 import { ChangeKind, countersOf, decodeCounters, encodeCounters } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { BrickServices, type LocalStorage } from '../../services.ts'
@@ -43,10 +12,10 @@ import { CHANGED_KEPT_MS, RecentChanges, UNSYNCED_KEPT_MS } from './recent-chang
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
 import type { DirtyList } from './dirty-list.ts'
-import { withEntryWatches } from './entry-watches.ts'
+import { entryWatches } from './entry-watches.ts'
 import { countersIn, HeldMarks } from './held-marks.ts'
 import { HistoryDirectory } from './history-directory.ts'
-import { withPowerSafety } from './power-safety.ts'
+import { powerSafety, type PowerSafetyDeps } from './power-safety.ts'
 import { type Indexed, IndexStore } from './index-store.ts'
 import { TornFiles } from './torn-files.ts'
 import { isPlainName, type View, VIEW_NAMES, Views } from './views.ts'
@@ -96,6 +65,8 @@ interface InodeQueue {
 }
 
 class Index implements Xlator {
+  /** This translator with its layers. */
+  #top: Xlator = this
   readonly #self: Self
   readonly #child: Subvolume
   readonly #store: IndexStore
@@ -165,15 +136,20 @@ class Index implements Xlator {
   assembled(): Xlator {
     const brick = this.#brick
     if (brick === undefined) return this
-    withPowerSafety(this, {
+    const deps: PowerSafetyDeps = {
       self: this.#self,
       medium: new HistoryDirectory(brick.root),
       flag: brick.custody,
       isHealed: () => this.#store.pendingCount <= this.#held.size,
       roleOf: key => this.#watch.roleOf(key),
       syncIndex: directory => this.#store.sync(directory),
-    })
-    return withEntryWatches(this.#child, this)
+    }
+    this.#top = layered<Xlator>(
+      this,
+      inner => powerSafety(inner, deps),
+      inner => entryWatches(this.#child, inner),
+    )
+    return this.#top
   }
 
   async start(): Promise<void> {
@@ -354,7 +330,7 @@ class Index implements Xlator {
     if (!reply.ok || blamed === undefined || parent === undefined) return reply
     const xdata = new Dict().setString(ENTRY_CREATE, name)
     const blame = { loc: inodeLoc(parent), op: Xattrop.ADD_ARRAY, dict: blamed, xdata }
-    const noted = await this.xattrop(ROOT_CTX, blame)
+    const noted = await (this.#top as Fops).xattrop(ROOT_CTX, blame)
     if (!noted.ok)
       this.#self.env.log.warning('a removed directory may stay on other bricks', {
         name,
@@ -431,7 +407,7 @@ class Index implements Xlator {
   /** After the last close of an unlinked file: drops it, unless a heal has linked it again. */
   async #dropIfGone(inode: Inode): Promise<void> {
     const found = await this.#child.lookup(ROOT_CTX, { loc: inodeLoc(inode) })
-    if (!found.ok && isGone(found.errno)) this.#drop(inode.gfid, inode)
+    if (!found.ok && isGone(found)) this.#drop(inode.gfid, inode)
   }
 
   #drop(gfid: Gfid, inode: Inode | undefined): void {
@@ -449,8 +425,8 @@ class Index implements Xlator {
   /** Adds to an inode's counters. Succeeds if the inode has been deleted. */
   async #raise(inode: Inode, dict: Dict): Promise<Failure | undefined> {
     const args = { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict }
-    const reply = await this.xattrop(ROOT_CTX, args)
-    if (reply.ok || isGone(reply.errno)) return undefined
+    const reply = await (this.#top as Fops).xattrop(ROOT_CTX, args)
+    if (reply.ok || isGone(reply)) return undefined
     this.#self.env.log.warning('a file whose replicas may differ cannot be marked as dirty', {
       gfid: gfidText(inode.gfid),
       errno: reply.errno,
@@ -480,7 +456,7 @@ class Index implements Xlator {
       }
       const reply = await call()
       if (!reply.ok) {
-        if (!isGone(reply.errno)) return reply
+        if (!isGone(reply)) return reply
         this.#drop(inode.gfid, inode)
         if (noted === 0) this.#store.rollBackName(gfidText(inode.gfid), name as string)
         return reply
@@ -580,10 +556,6 @@ function asksLinkCount(xdata: Dict): boolean {
 function isOpen(inode: Inode): boolean {
   for (const fd of inode.fds) if (!fd.anonymous) return true
   return false
-}
-
-function isGone(errno: Errno): boolean {
-  return errno === Errno.ENOENT || errno === Errno.ESTALE
 }
 
 function watchList(self: Self): WatchList {

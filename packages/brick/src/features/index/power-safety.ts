@@ -1,6 +1,6 @@
-/** Adds `History`, `Evidence` and `Standing` to a heal index. The simulator's index gets them too. */
+/** The layer that adds `History`, `Evidence` and `Standing` to a heal index. */
 
-import { type Fops, targetOf, type Xlator, type XlatorSelf } from '@ashlar/core'
+import { targetOf, type Xlator, type XlatorSelf } from '@ashlar/core'
 import { Evidence, type EvidenceDeps } from './evidence.ts'
 import { History, type HistoryMedium } from './history.ts'
 import { type BehindFlag, Standing } from './standing.ts'
@@ -13,34 +13,26 @@ export interface PowerSafetyDeps extends Pick<EvidenceDeps, 'roleOf' | 'syncInde
   readonly isHealed: () => boolean
 }
 
-/** Changes `index` in place, and returns it. It must not implement writev, fsync, fsyncdir or ipc. */
-export function withPowerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
+/** The index must not implement writev, fsync, fsyncdir or ipc. */
+export function powerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
   const { self } = deps
   const history = new History(self.env, deps.medium, deps.isHealed)
   const evidence = new Evidence({ ...deps, history })
   const standing = new Standing(self, deps.flag, history)
-  const inner = <F extends keyof Fops>(fop: F): Fops[F] =>
-    (index[fop]?.bind(index) ?? self.child[fop]) as Fops[F]
-  const [inodelk, finodelk, entrylk] = [inner('inodelk'), inner('finodelk'), inner('entrylk')]
-  const [xattrop, fxattrop] = [inner('xattrop'), inner('fxattrop')]
-  const [start, stop, clientGone] = [
-    index.start?.bind(index),
-    index.stop?.bind(index),
-    index.clientGone?.bind(index),
-  ]
-  return Object.assign(index, {
+  const { inodelk, finodelk, entrylk, xattrop, fxattrop } = { ...self.child, ...index }
+  return {
     start() {
       standing.start()
-      return start?.()
+      return index.start?.()
     },
     stop() {
       evidence.stop()
       history.close()
-      return stop?.()
+      return index.stop?.()
     },
     clientGone(client) {
       standing.clientGone(client)
-      clientGone?.(client)
+      index.clientGone?.(client)
     },
     inodelk(ctx, args) {
       evidence.lockingInode(ctx, args)
@@ -68,5 +60,5 @@ export function withPowerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
     fsync: (ctx, args) => evidence.fsync(ctx, args),
     fsyncdir: (ctx, args) => evidence.fsyncdir(ctx, args),
     ipc: (ctx, args) => standing.ipc(ctx, args),
-  } satisfies Xlator)
+  }
 }

@@ -8,39 +8,7 @@
  * xlators/features/locks/src.
  */
 
-import {
-  type Ctx,
-  defineOptions,
-  defineXlator,
-  Dict,
-  EntrylkCommand,
-  Errno,
-  type Failure,
-  failure,
-  type Fd,
-  type Flock,
-  type FopArgs,
-  type FopName,
-  type Gfid,
-  gfidText,
-  type Inode,
-  isExclusive,
-  isOther,
-  type Loc,
-  LOCK_INFO,
-  LOCK_OPTIONAL,
-  LockCommand,
-  LockType,
-  NULL_GFID,
-  ONLY_GRANTED,
-  renameOnly,
-  type Reply,
-  RMDIR_GFID,
-  ROOT_CTX,
-  type Subvolume,
-  type Xlator,
-  type XlatorSelf,
-} from '@ashlar/core'
+import { type Ctx, defineOptions, defineXlator, Dict, EntrylkCommand, Errno, type Failure, failure, type Fd, type Flock, type Fop, type FopArgs, type FopName, type Gfid, gfidText, type Inode, isExclusive, isOther, layered, type Loc, LOCK_INFO, LOCK_OPTIONAL, LockCommand, LockType, NULL_GFID, ONLY_GRANTED, renameOnly, type Reply, RMDIR_GFID, ROOT_CTX, type Subvolume, wrapFops, type Xlator, type XlatorSelf } from '@ashlar/core'
 import { canonicalDomain, LOCK_TRANSFER_DOMAIN, METADATA_START } from '@ashlar/formats'
 import { BrickServices } from '../../services.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
@@ -137,7 +105,6 @@ class Locks implements Xlator {
     this.#key = self.contextKey<InodeLocks>()
     const run = gfidText(self.env.random.uuid())
     this.#brick = `${self.graph.process.volfileId}:${self.name}:${run}`
-    for (const fop of COUNTING) this.#count(fop)
     this.#drain = new Drain({
       clock: self.env.clock,
       locked: this.#rangeLocked,
@@ -412,12 +379,15 @@ class Locks implements Xlator {
     return dumpLocks(this.#locked)
   }
 
-  /** Wraps a fop so that it returns the lock counts which its xdata requests. */
-  #count(fop: (typeof COUNTING)[number]): void {
-    const child = this.#child[fop] as (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
+  /** The layer of fops that return the lock counts which their xdata requests. */
+  counting(): Xlator {
+    return wrapFops(this.#child, COUNTING, child => this.#count(child))
+  }
+
+  #count(child: Fop<FopName>): Fop<FopName> {
     const counted = async (
       ctx: Ctx,
-      args: FopArgs[typeof fop],
+      args: FopArgs[FopName],
       xdata: Dict,
     ): Promise<Reply<FopName>> => {
       const reply = await child(ctx, { ...args, xdata: withoutCounts(xdata) })
@@ -434,10 +404,8 @@ class Locks implements Xlator {
         }),
       }
     }
-    Object.assign(this, {
-      [fop]: (ctx: Ctx, args: FopArgs[typeof fop]) =>
-        requestsCounts(args.xdata) ? counted(ctx, args, args.xdata) : child(ctx, args),
-    })
+    return (ctx, args) =>
+      requestsCounts(args.xdata) ? counted(ctx, args, args.xdata) : child(ctx, args)
   }
 
   /** The inode whose locks are counted: the one that a lookup found, else the fop's own. */
@@ -555,5 +523,8 @@ export const locks = defineXlator({
   type: 'features/locks',
   options,
   services: BrickServices,
-  create: (self, services) => new Locks(self, services),
+  create: (self, services) => {
+    const core = new Locks(self, services)
+    return layered(core, () => core.counting())
+  },
 })

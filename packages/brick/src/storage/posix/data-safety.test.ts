@@ -2,7 +2,7 @@
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { inPlace, OpenFlag, SetAttr } from '@ashlar/core'
+import { ALL_CAPABILITIES, inPlace, NO_CAPABILITIES, OpenFlag, SetAttr } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { good, SocketBrick } from '@ashlar/testkit'
 import { Peer } from '@ashlar/xlators'
@@ -31,7 +31,7 @@ it.each([
   ['GlusterFS', false],
 ])("a write's flags override the fd's O_APPEND on a brick taken for %s", async (_, compounds) => {
   const { client, onDisk } = await setUp()
-  vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(compounds)
+  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(compounds ? ALL_CAPABILITIES : NO_CAPABILITIES)
   const write = async (opened: number, text: string, flags: number) => {
     const fd = await client.open('/f', OpenFlag.RDWR | opened)
     good(await client.top.writev(client.ctx, { fd, data: Buffer.from(text), offset: 0, flags }))

@@ -4,9 +4,14 @@
  */
 
 import type { Errno, Flock, Gfid } from '@ashlar/core'
-import type { ReopenState } from '../files.ts'
 import type { LeafOrder } from '../listing-offsets.ts'
 import type { Session } from '../session.ts'
+
+/**
+ * A file's state after a graph switch: `open` on the current graph; `disconnected` until its brick
+ * returns and it is reopened; or `lost`, after which everything but release fails.
+ */
+export type ReopenState = 'open' | 'disconnected' | 'lost'
 
 /** The flags of `Node`. `ALIAS`: a directory's second node, below `/.gfid`. */
 export const NodeMark = { ALIAS: 1, LOCKED: 2, SHARED: 4, LOST_WRITES: 8 } as const

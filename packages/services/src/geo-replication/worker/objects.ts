@@ -1,8 +1,8 @@
 /** Objects: makes the data and the attributes of the secondary's objects equal to the primary's. */
 
-import { type Gfid, type Iatt, KeyedMutex, S_IFMT, Semaphore, UNSEALED_KEY } from '@ashlar/core'
+import { type Gfid, type Iatt, isGone, KeyedMutex, S_IFMT, Semaphore, UNSEALED_KEY } from '@ashlar/core'
 import type { Attributes, Stamp } from '../protocol.ts'
-import { FopError, type Found, type GfidVolume, isGone } from '../volume.ts'
+import { FopError, type Found, type GfidVolume } from '../volume.ts'
 import type { ObjectChange } from './changes.ts'
 import type { Failures } from './failures.ts'
 import type { Link } from './link.ts'

@@ -1,6 +1,6 @@
 /** Compares the entries of one directory on the bricks of a set, and the handles that they need. */
 
-import { gfidText, type Inode, inodeLoc, S_IFREG } from '@ashlar/core'
+import { gfidText, type Inode, inodeLoc, isGone, S_IFREG } from '@ashlar/core'
 import {
   type ChildMask,
   type EntryView,
@@ -15,7 +15,7 @@ import {
 } from '@ashlar/formats'
 import { HEAL_CTX } from '../shared/heal/context.ts'
 import { readDirectory } from '../shared/heal/directory-reader.ts'
-import { isGone, succeeded } from '../shared/replies.ts'
+import { succeeded } from '../shared/replies.ts'
 import { compareData } from './data.ts'
 import {
   type Examination,

@@ -1,22 +1,6 @@
 /** Examination: the requests, locks and findings that the steps of a check share, for one set. */
 
-import {
-  causeOf,
-  type Ctx,
-  EntrylkCommand,
-  EntrylkType,
-  Errno,
-  errnoText,
-  type Failure,
-  type Gfid,
-  gfidText,
-  type Inode,
-  inodeLoc,
-  LockCommand,
-  LockType,
-  type LookupReply,
-  parseGfid,
-} from '@ashlar/core'
+import { causeOf, type Ctx, EntrylkCommand, EntrylkType, Errno, errnoText, type Failure, type Gfid, gfidText, type Inode, inodeLoc, isGone, LockCommand, LockType, type LookupReply, parseGfid } from '@ashlar/core'
 import {
   type ChildMask,
   indices,
@@ -30,7 +14,7 @@ import { HEAL_CTX } from '../shared/heal/context.ts'
 import { inspectBrick } from '../shared/heal/inspect-brick.ts'
 import type { Redundancy } from '../shared/heal/redundancy.ts'
 import { entrylk, inodelk } from '../shared/lock-forwarding.ts'
-import { failuresIn, isGone } from '../shared/replies.ts'
+import { failuresIn } from '../shared/replies.ts'
 import type { Finding } from './finding.ts'
 
 /** A brick is down or has failed, or the check is stopped. The step can be repeated later. */

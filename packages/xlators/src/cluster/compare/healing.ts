@@ -1,21 +1,10 @@
 /** Has self-heal rewrite what a check has blamed, and waits for the result. */
 
-import {
-  Crawler,
-  delay,
-  errnoText,
-  type Gfid,
-  type Inode,
-  NULL_GFID,
-  S_IFDIR,
-  type Subdirectory,
-  type Visit,
-} from '@ashlar/core'
+import { Crawler, delay, errnoText, type Gfid, type Inode, isGone, NULL_GFID, S_IFDIR, type Subdirectory, type Visit } from '@ashlar/core'
 import type { ChildMask } from '@ashlar/formats'
 import { HEAL_CTX } from '../shared/heal/context.ts'
 import { readDirectory } from '../shared/heal/directory-reader.ts'
 import type { Aspect } from '../shared/heal/redundancy.ts'
-import { isGone } from '../shared/replies.ts'
 import { type Examination, REPAIRED, type Remedy, unrepaired } from './examination.ts'
 
 /** The self-heal daemon may have begun the heal first. After these pauses the rest is left to it. */

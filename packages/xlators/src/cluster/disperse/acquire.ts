@@ -4,22 +4,7 @@
  * xlators/cluster/ec/src/ec-locks.c.
  */
 
-import {
-  type Ctx,
-  Dict,
-  Errno,
-  type Failure,
-  failure,
-  type Inode,
-  inodeLoc,
-  LockCommand,
-  LockType,
-  type Reply,
-  S_IFDIR,
-  S_IFREG,
-  type Step,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, Dict, Errno, type Failure, failure, type Inode, inodeLoc, isGone, LockCommand, LockType, type Reply, S_IFDIR, S_IFREG, type Step, type Subvolume } from '@ashlar/core'
 import {
   type ChildMask,
   decodeState,
@@ -38,7 +23,7 @@ import {
   ZERO_PAIR,
 } from '@ashlar/formats'
 import { type LockHow, lockAll } from '../shared/lock-forwarding.ts'
-import { failuresIn, isGone, succeeded } from '../shared/replies.ts'
+import { failuresIn, succeeded } from '../shared/replies.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { UndoSession } from './undo/session.ts'

@@ -1,8 +1,8 @@
 /** Pure functions that derive one result from the replies of several bricks. */
 
-import { Errno, type Failure, failure, type Iatt } from '@ashlar/core'
+import { Errno, type Failure, failure, type Iatt, isGone } from '@ashlar/core'
 import { type ChildMask, first, type Geometry, groupBy, NO_CHILDREN, size } from '@ashlar/formats'
-import { failuresIn, isGone } from '../shared/replies.ts'
+import { failuresIn } from '../shared/replies.ts'
 
 export type Replies<R> = readonly (R | Failure | undefined)[]
 export interface Success {

@@ -13,6 +13,7 @@ import {
   type FopArgs,
   type Gfid,
   Iatt,
+  isGone,
   type Loc,
   NULL_GFID,
   OpenFlag,
@@ -27,7 +28,6 @@ import {
   type StatReply,
 } from '@ashlar/core'
 import { has, indices, withInitialState } from '@ashlar/formats'
-import { isGone } from '../shared/replies.ts'
 import type { Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change, type InodeLock } from './inode-lock.ts'

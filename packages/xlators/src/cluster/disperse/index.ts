@@ -3,41 +3,12 @@
  * with its locks. docs/dispersed-volumes.md describes the guarantees.
  */
 
-import {
-  type Capabilities,
-  type Ctx,
-  defineXlator,
-  delay,
-  EMPTY_IATT,
-  Errno,
-  type Fd,
-  type FopArgs,
-  type Fops,
-  fullestDeemed,
-  type GraphEvent,
-  type Inode,
-  inodeLoc,
-  LOCK_INFO,
-  NAMES_LEASE,
-  NULL_GFID,
-  OpenFlag,
-  PRESERVED_BY_SETS,
-  RENAME_GFID,
-  RENAME_NOREPLACE_KEY,
-  type Reply,
-  RESERVED_RANGES,
-  RMDIR_GFID,
-  S_IFREG,
-  sharedCapabilities,
-  type Statfs,
-  type Subvolume,
-  UNLINK_GFID,
-} from '@ashlar/core'
-import { confineExtensions } from '../../confine-extensions.ts'
-import { guardWrites } from '../shared/posix-locks/guarded-writes.ts'
+import { type Capabilities, type Ctx, defineXlator, delay, EMPTY_IATT, Errno, type Fd, type FopArgs, type Fops, fullestDeemed, type GraphEvent, type Inode, inodeLoc, layered, LOCK_INFO, NAMES_LEASE, NULL_GFID, OpenFlag, PRESERVED_BY_SETS, RENAME_GFID, RENAME_NOREPLACE_KEY, type Reply, RESERVED_RANGES, RMDIR_GFID, S_IFREG, sharedCapabilities, type Statfs, type Subvolume, UNLINK_GFID, type Xlator } from '@ashlar/core'
+import { confiningExtensions } from '../../confine-extensions.ts'
+import { guardingWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
 import { Failover } from '../shared/failover/index.ts'
-import { waitForAbsentBricks } from '../shared/failover/waiting-fops.ts'
+import { waitingForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import * as forward from '../shared/lock-forwarding.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
@@ -64,6 +35,8 @@ const ENTRY_CONDITIONS = [RENAME_NOREPLACE_KEY, RENAME_GFID, RMDIR_GFID, UNLINK_
 
 class Disperse implements HealingXlator {
   readonly healer: DisperseHealer
+  /** This translator with its layers, which may delay or repeat any of the fops below. */
+  readonly top: Xlator
   readonly #set: DisperseSet
   readonly #admission: Admission
   readonly #failover: Failover
@@ -91,8 +64,8 @@ class Disperse implements HealingXlator {
       down: child => this.#brickDown(child),
     })
     this.#failover = new Failover(set, failoverRules(set))
-    waitForAbsentBricks(guardWrites(this), set, this.#failover)
     this.healer = new DisperseHealer(set, this.#admission)
+    this.top = layered<Xlator>(this, guardingWrites, waitingForAbsentBricks(set, this.#failover), confiningExtensions([...ENTRY_CONDITIONS, NAMES_LEASE, RESERVED_RANGES]))
   }
 
   start(): void {
@@ -227,7 +200,7 @@ class Disperse implements HealingXlator {
     if (!found.ok || !found.stat.isRegular) return made
     const { stat, postparent } = found
     const opened = await set.withInode(stat.gfid, S_IFREG, (inode: Inode) =>
-      this.open(ctx, { loc: inodeLoc(inode), fd, flags: flags & ~OpenFlag.CREAT }),
+      (this.top as Fops).open(ctx, { loc: inodeLoc(inode), fd, flags: flags & ~OpenFlag.CREAT }),
     )
     if (!opened.ok) return opened
     const current = (flags & OpenFlag.TRUNC) === 0 ? stat : set.fileStat(stat, 0)
@@ -356,6 +329,5 @@ export const disperse = defineXlator({
   // For copy_file_range, callers fall back to reads and writes. A checksum of a fragment means
   // nothing.
   declines: ['copy_file_range', 'rchecksum', 'lease', 'getactivelk', 'setactivelk'],
-  create: self =>
-    confineExtensions(new Disperse(self), [...ENTRY_CONDITIONS, NAMES_LEASE, RESERVED_RANGES]),
+  create: self => new Disperse(self).top,
 })

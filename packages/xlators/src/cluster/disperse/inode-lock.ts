@@ -11,18 +11,7 @@
  *   - An appending session changes no stripe that the file had when it began, and none after a sync.
  */
 
-import {
-  assert,
-  type Ctx,
-  Dict,
-  type Failure,
-  type Inode,
-  Mutex,
-  OpenFlag,
-  type Reply,
-  S_IFREG,
-  SYNC_BATCHED,
-} from '@ashlar/core'
+import { assert, type Ctx, Dict, type Failure, type Inode, isGone, Mutex, OpenFlag, type Reply, S_IFREG, SYNC_BATCHED } from '@ashlar/core'
 import {
   type ChildMask,
   type Delta,
@@ -44,7 +33,7 @@ import {
   ZERO_PAIR,
 } from '@ashlar/formats'
 import type { Losses } from '../shared/child-set.ts'
-import { isGone, succeeded } from '../shared/replies.ts'
+import { succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'

@@ -3,25 +3,7 @@
  * fails, another restarts the listing and the entries already returned are skipped.
  */
 
-import {
-  type ContextKey,
-  type Ctx,
-  Dict,
-  type Dirent,
-  type DirentPlus,
-  EMPTY_IATT,
-  entryLoc,
-  Errno,
-  type Failure,
-  failure,
-  type Fd,
-  type FopArgs,
-  inodeLoc,
-  isBrickFault,
-  jointNamesLease,
-  NAMES_LEASE,
-  type Reply,
-} from '@ashlar/core'
+import { type ContextKey, type Ctx, Dict, type Dirent, type DirentPlus, EMPTY_IATT, entryLoc, Errno, type Failure, failure, type Fd, type FopArgs, inodeLoc, isBrickFault, isGone, jointNamesLease, NAMES_LEASE, type Reply } from '@ashlar/core'
 import {
   type ChildMask,
   decodeState,
@@ -34,7 +16,6 @@ import {
 import { internalCtx } from '../shared/child-set.ts'
 import { IndexView } from '../shared/heal/index-view.ts'
 import { brickOfOffset, ListingProgress } from '../shared/listing-progress.ts'
-import { isGone } from '../shared/replies.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { Inspector } from './inspect.ts'

@@ -1,17 +1,7 @@
 /** The round trips that a caller waits for on 4+2, and the messages, counted on real sockets. */
 
 import { upcall } from '@ashlar/brick'
-import {
-  type Clock,
-  Dict,
-  Errno,
-  failure,
-  leaseOf,
-  NAMES_LEASE,
-  OpenFlag,
-  SetAttr,
-  systemClock,
-} from '@ashlar/core'
+import { ALL_CAPABILITIES, type Clock, Dict, Errno, failure, leaseOf, NAMES_LEASE, NO_CAPABILITIES, OpenFlag, SetAttr, systemClock } from '@ashlar/core'
 import {
   BrickSet,
   countedNetwork,
@@ -111,8 +101,8 @@ test.each([
   },
 ])('$name', async ({ name, ...expected }) => {
   if (name !== 'compounds')
-    vi.spyOn(Peer.prototype, 'stepsAfterWrite', 'get').mockReturnValue(false)
-  if (name === 'plain fops') vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+    vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({ ...ALL_CAPABILITIES, stepsAfterWrite: false, checksRmdirFirst: false })
+  if (name === 'plain fops') vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   await start()
   const { top, ctx } = volume
   await volume.write('/dir/old', 'text')

@@ -4,21 +4,11 @@
  * one of these finishes the switch itself.
  */
 
-import {
-  type Ctx,
-  type Failure,
-  type Inode,
-  inodeLoc,
-  LINKTO_MODE,
-  type LookupReply,
-  OpenFlag,
-  SetAttr,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, type Failure, type Inode, inodeLoc, isGone, LINKTO_MODE, type LookupReply, OpenFlag, SetAttr, type Subvolume } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
 import { lookupXdata } from './directory-view.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
-import { type Distribution, internalCtx, isGone, NO_TIMES } from './volume.ts'
+import { type Distribution, internalCtx, NO_TIMES } from './volume.ts'
 
 /**
  * The caller holds the migration lock on `source`, and `found` is a lookup there under that lock.

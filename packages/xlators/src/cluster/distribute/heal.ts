@@ -4,23 +4,7 @@
  * while a subvolume is down. Facts: xlators/cluster/dht/src/dht-selfheal.c.
  */
 
-import {
-  type Ctx,
-  Dict,
-  Errno,
-  failure,
-  type Gfid,
-  type Iatt,
-  inodeLoc,
-  internalFop,
-  type Loc,
-  type PlainFop,
-  type Reply,
-  ROOT_GFID,
-  SetAttr,
-  type Step,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, Dict, Errno, failure, type Gfid, type Iatt, inodeLoc, internalFop, isGone, type Loc, type PlainFop, type Reply, ROOT_GFID, SetAttr, type Step, type Subvolume } from '@ashlar/core'
 import { type DirectoryView, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
 import {
   COMMIT_HASH_INVALID,
@@ -36,14 +20,7 @@ import { allInPlace, wantsAudit } from './layout-audit.ts'
 import { isLockMisplaced } from './layout-check.ts'
 import { layoutWriteLocks, namespaceLocks } from './locks.ts'
 import { moveDirectoryOn } from './moved-directory.ts'
-import {
-  type Distribution,
-  internalCtx,
-  isGone,
-  namelessLoc,
-  newInodeLoc,
-  ownTimesOnly,
-} from './volume.ts'
+import { type Distribution, internalCtx, namelessLoc, newInodeLoc, ownTimesOnly } from './volume.ts'
 
 const PERMISSION_BITS = 0o7777
 

@@ -3,16 +3,9 @@
  * unsynced mkdir in a power failure. Their files on other subvolumes may have been synced.
  */
 
-import {
-  type Ctx,
-  entryLoc,
-  type Fd,
-  forEachConcurrently,
-  type Loc,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, entryLoc, type Fd, forEachConcurrently, isGone, type Loc, type Subvolume } from '@ashlar/core'
 import { repairName } from './lookup.ts'
-import { type Distribution, internalCtx, isGone, namelessLoc, newInodeLoc } from './volume.ts'
+import { type Distribution, internalCtx, namelessLoc, newInodeLoc } from './volume.ts'
 
 /** A listing with more subdirectories stops healing, usually before it has found a hidden one. */
 const TRACKED_MAX = 20_000

@@ -5,21 +5,11 @@
  * xlators/cluster/dht/src/dht-common.c.
  */
 
-import {
-  type Ctx,
-  delay,
-  type DirentPlus,
-  entryLoc,
-  type Failure,
-  type Inode,
-  inodeLoc,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, delay, type DirentPlus, entryLoc, type Failure, type Inode, inodeLoc, isGone, type Reply, type Subvolume } from '@ashlar/core'
 import { listSubvolume } from './subvolume-listing.ts'
 import { isLinktoEntry } from './linkto.ts'
 import { repairName } from './lookup.ts'
-import { type Distribution, internalCtx, isGone } from './volume.ts'
+import { type Distribution, internalCtx } from './volume.ts'
 
 /** For about a second, a brick reports ENOENT for a new entry without a gfid: its creator may still be at work. */
 const GFID_WAIT_MS = 2500

@@ -3,22 +3,13 @@
  * one.
  */
 
-import {
-  type Ctx,
-  delay,
-  Errno,
-  inodeLoc,
-  type Loc,
-  type LookupReply,
-  parseVolfile,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, delay, Errno, inodeLoc, isGone, type Loc, type LookupReply, parseVolfile, type Subvolume } from '@ashlar/core'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget, makeLinkto, removeStaleLinkto } from './linkto.ts'
 import { namespaceLocks } from './locks.ts'
-import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
+import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /** A subvolume's entry for the name. */
 export interface Found {

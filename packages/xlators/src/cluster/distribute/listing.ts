@@ -8,29 +8,14 @@
  * Facts: `dht_do_readdir`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import {
-  type Ctx,
-  decodeDirectoryOffset,
-  Dict,
-  type DirentPlus,
-  EMPTY_IATT,
-  Errno,
-  type Failure,
-  failure,
-  type FopArgs,
-  NAMES_LEASE,
-  type ReaddirpReply,
-  type Reply,
-  type Subvolume,
-  WHOLE_LISTING,
-} from '@ashlar/core'
+import { type Ctx, decodeDirectoryOffset, Dict, type DirentPlus, EMPTY_IATT, Errno, type Failure, failure, type FopArgs, isGone, NAMES_LEASE, type ReaddirpReply, type Reply, type Subvolume, WHOLE_LISTING } from '@ashlar/core'
 import { hideMarks } from '@ashlar/formats'
 import { asDirectory } from './directory-stats.ts'
 import { MDS_BYTES } from './directory-view.ts'
 import { overdueNames, revealDirectories } from './hidden-directories.ts'
 import { isLinktoEntry, LINKTO_BYTES_MAX } from './linkto.ts'
 import type { RequestPage } from './listing-prefetch.ts'
-import { type Distribution, isGone } from './volume.ts'
+import type { Distribution } from './volume.ts'
 
 const DT_DIR = 4
 const SKIPPED: ReadonlySet<number> = new Set([

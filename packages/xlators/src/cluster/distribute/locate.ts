@@ -3,17 +3,9 @@
  * none cached.
  */
 
-import {
-  type Ctx,
-  Errno,
-  failure,
-  type Failure,
-  type Inode,
-  inodeLoc,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, Errno, failure, type Failure, type Inode, inodeLoc, isGone, type Subvolume } from '@ashlar/core'
 import { lookup } from './lookup.ts'
-import { type Distribution, internalCtx, type InodeState, isGone, namelessLoc } from './volume.ts'
+import { type Distribution, internalCtx, type InodeState, namelessLoc } from './volume.ts'
 
 /** Returns the inode's state, after a nameless lookup if necessary. */
 export async function locate(

@@ -16,26 +16,7 @@
  * Facts: `dht_lookup`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import {
-  COMMIT_HASH_MS_MAX,
-  type Ctx,
-  Dict,
-  EMPTY_IATT,
-  entryLoc,
-  Errno,
-  failure,
-  type Failure,
-  type FopArgs,
-  type Iatt,
-  type Inode,
-  inodeLoc,
-  type Loc,
-  type LookupReply,
-  needsCertainAbsence,
-  NULL_GFID,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { COMMIT_HASH_MS_MAX, type Ctx, Dict, EMPTY_IATT, entryLoc, Errno, failure, type Failure, type FopArgs, type Iatt, type Inode, inodeLoc, isGone, type Loc, type LookupReply, needsCertainAbsence, NULL_GFID, type Reply, type Subvolume } from '@ashlar/core'
 import { hideMarks, markedPhase } from '@ashlar/formats'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
@@ -45,14 +26,7 @@ import { rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { dropStaleLinks, type Found, mayLeadToNewSubvolume, repairLinkto } from './linkto-repair.ts'
 import { healNewSubdirectories } from './subdirectories.ts'
-import {
-  type Distribution,
-  internalCtx,
-  isGone,
-  namelessLoc,
-  newInodeLoc,
-  worstFailure,
-} from './volume.ts'
+import { type Distribution, internalCtx, namelessLoc, newInodeLoc, worstFailure } from './volume.ts'
 
 type LookupArgs = FopArgs['lookup']
 

@@ -1,24 +1,13 @@
 /** Finds out where a file that may be migrating is, or is going (migration.ts). */
 
-import {
-  type Ctx,
-  Errno,
-  type Failure,
-  failure,
-  type Fd,
-  type Inode,
-  inodeLoc,
-  isBrickFault,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, Errno, type Failure, failure, type Fd, type Inode, inodeLoc, isBrickFault, isGone, type Reply, type Subvolume } from '@ashlar/core'
 import { markedPhase, type MigrationPhase } from '@ashlar/formats'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { migrateLock } from './locks.ts'
-import { type Distribution, internalCtx, isGone } from './volume.ts'
+import { type Distribution, internalCtx } from './volume.ts'
 
 /**
  * Waits until the migrator has ended, and returns the subvolume that has the file then. `ended` runs

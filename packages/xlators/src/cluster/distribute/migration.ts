@@ -12,22 +12,7 @@
  * Facts: xlators/cluster/dht/src/dht-helper.c, dht-inode-read.c, dht-inode-write.c.
  */
 
-import {
-  assert,
-  type Ctx,
-  type Dict,
-  Errno,
-  type Failure,
-  failure,
-  type Fd,
-  type FopName,
-  type FopReplies,
-  type Iatt,
-  type Inode,
-  inodeLoc,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { assert, type Ctx, type Dict, Errno, type Failure, failure, type Fd, type FopName, type FopReplies, type Iatt, type Inode, inodeLoc, isGone, type Reply, type Subvolume } from '@ashlar/core'
 import { hideMarks, markedPhase } from '@ashlar/formats'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'
@@ -41,7 +26,7 @@ import {
   lookupOn,
   misnamedDestination,
 } from './migration-target.ts'
-import { type Distribution, internalCtx, isGone } from './volume.ts'
+import { type Distribution, internalCtx } from './volume.ts'
 
 /** Attempts of one fop on a file that keeps moving; then EBUSY. */
 const ATTEMPTS_MAX = 8

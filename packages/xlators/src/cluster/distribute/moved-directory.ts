@@ -5,18 +5,9 @@
  * (`posix_mkdir`, xlators/storage/posix/src/posix-entry-ops.c).
  */
 
-import {
-  type Ctx,
-  entryLoc,
-  Errno,
-  failure,
-  type Loc,
-  type Reply,
-  S_IFDIR,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, entryLoc, Errno, failure, isGone, type Loc, type Reply, S_IFDIR, type Subvolume } from '@ashlar/core'
 import { directoryNames, placeByNames } from '../shared/paths-on-brick.ts'
-import { isGone, namelessLoc, newInodeLoc } from './volume.ts'
+import { namelessLoc, newInodeLoc } from './volume.ts'
 
 /**
  * Renames the directory with the gfid of `loc` to that name on `on`. Returns undefined if `on` does

@@ -3,17 +3,7 @@
  * or removed again. Facts: `dht_rmdir`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import {
-  type Ctx,
-  Errno,
-  failure,
-  type Failure,
-  type FopArgs,
-  type Loc,
-  type ParentReply,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, Errno, failure, type Failure, type FopArgs, isGone, type Loc, type ParentReply, type Reply, type Subvolume } from '@ashlar/core'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { parentLoc } from './directories.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'
@@ -21,7 +11,7 @@ import { isLockMisplaced } from './layout-check.ts'
 import { dropLeftovers } from './leftovers.ts'
 import { namespaceLocks } from './locks.ts'
 import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
-import { type Distribution, internalCtx, isGone, worstFailure } from './volume.ts'
+import { type Distribution, internalCtx, worstFailure } from './volume.ts'
 
 /** Rounds of one rmdir, each of which removes a page of stale linkto files per subvolume; then ENOTEMPTY. */
 const ROUNDS_MAX = 1000

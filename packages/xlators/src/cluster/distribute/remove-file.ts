@@ -4,21 +4,7 @@
  * Facts: `dht_unlink`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import {
-  type Ctx,
-  Dict,
-  Errno,
-  failure,
-  type FopArgs,
-  hasLinktoMode,
-  type Loc,
-  NULL_GFID,
-  type Reply,
-  type Subvolume,
-  UNLINK_GFID,
-  UNLINK_LAST,
-  UNLINK_NO_LINKTO,
-} from '@ashlar/core'
+import { type Ctx, Dict, Errno, failure, type FopArgs, hasLinktoMode, isGone, type Loc, NULL_GFID, type Reply, type Subvolume, UNLINK_GFID, UNLINK_LAST, UNLINK_NO_LINKTO } from '@ashlar/core'
 import { markedPhase, RETURN_REMOVED_IATT } from '@ashlar/formats'
 import { parentLoc } from './directories.ts'
 import { acquire } from './held-locks.ts'
@@ -28,7 +14,7 @@ import { migrateLock, namespaceLocks } from './locks.ts'
 import { repairName } from './lookup.ts'
 import { releaseWithTimeout } from './lock-timeout.ts'
 import { tidyParents } from './remove-directory.ts'
-import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
+import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /** Attempts of an unlink whose file keeps moving to another subvolume. */
 const ATTEMPTS_MAX = 10

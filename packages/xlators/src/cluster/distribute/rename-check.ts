@@ -6,24 +6,7 @@
  * another subvolume.
  */
 
-import {
-  callFop,
-  type Ctx,
-  Dict,
-  EMPTY_IATT,
-  Errno,
-  failure,
-  isExclusive,
-  type Failure,
-  type FopArgs,
-  type Gfid,
-  type Inode,
-  type Loc,
-  type LookupReply,
-  type RenameReply,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { callFop, type Ctx, Dict, EMPTY_IATT, Errno, failure, type Failure, type FopArgs, type Gfid, type Inode, isExclusive, isGone, type Loc, type LookupReply, type RenameReply, type Reply, type Subvolume } from '@ashlar/core'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { parentLoc } from './directories.ts'
 import { lookupXdata } from './directory-view.ts'
@@ -31,7 +14,7 @@ import type { HeldLocks, Work } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto } from './linkto.ts'
 import { lookup } from './lookup.ts'
-import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
+import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
 

@@ -4,21 +4,7 @@
  * dht_rename_dir in xlators/cluster/dht/src/dht-rename.c.
  */
 
-import {
-  type Ctx,
-  Errno,
-  exclusiveXdata,
-  failure,
-  type Failure,
-  type FopArgs,
-  type Gfid,
-  type Inode,
-  isExclusive,
-  type Loc,
-  renameOnly,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, Errno, exclusiveXdata, failure, type Failure, type FopArgs, type Gfid, type Inode, isExclusive, isGone, type Loc, renameOnly, type Reply, type Subvolume } from '@ashlar/core'
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire, type Work } from './held-locks.ts'
 import { isLockMisplaced } from './layout-check.ts'
@@ -29,7 +15,7 @@ import { STALE_PLACES, stalePlaces } from './rename-check.ts'
 import { healDirectoryLater } from './rename-recovery.ts'
 import { DirectoryRename } from './directory-rename.ts'
 import { syncName } from './sync.ts'
-import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
+import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
 

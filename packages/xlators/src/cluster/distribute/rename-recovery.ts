@@ -7,18 +7,7 @@
  * otherwise the old target is deleted.
  */
 
-import {
-  type Ctx,
-  delay,
-  type Failure,
-  type FopArgs,
-  type Gfid,
-  isOutcomeUnknown,
-  type Loc,
-  onBug,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, delay, type Failure, type FopArgs, type Gfid, isGone, isOutcomeUnknown, type Loc, onBug, type Reply, type Subvolume } from '@ashlar/core'
 import { parentLoc } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { isLinkto, linktoTarget, makeLinkto } from './linkto.ts'
@@ -26,7 +15,7 @@ import { lookupXdata } from './directory-view.ts'
 import { namespaceLocks, namespaceOrder } from './locks.ts'
 import { repairName } from './lookup.ts'
 import type { Places } from './rename-check.ts'
-import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
+import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
 

@@ -1,9 +1,9 @@
 /** Renames over a file of another subvolume, which refuses to let its names go: too few bricks. */
 
-import { existsSync, rmSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
 import { locks, posix } from '@ashlar/brick'
-import { defineXlator, Errno, failure } from '@ashlar/core'
+import { defineXlator, Errno, failure, layered, MODIFYING_FOPS, wrapFops, type Xlator } from '@ashlar/core'
 import {
   breakableLink,
   errnoOf,
@@ -30,10 +30,19 @@ let muteLinks = false
 /** What is told instead of those to renames. */
 let lost: Errno = Errno.ENOTCONN
 
+/** The changes and syncs that the bricks still get before the client is cut off. */
+let stepsLeft = Number.POSITIVE_INFINITY
+
+const cutting = (inner: Xlator) =>
+  wrapFops(inner, [...MODIFYING_FOPS, 'fsyncdir'], call => async (ctx, args) =>
+    stepsLeft-- > 0 ? call(ctx, args) : failure(Errno.ENOTCONN))
+
 const stubborn = defineXlator({
   type: 'testing/stubborn',
   options: {},
-  create: self => ({
+  create: self => layered({
+    mknod: self.child.mknod,
+    fsyncdir: self.child.fsyncdir,
     unlink: async (ctx, args) => {
       const linkto = args.xdata?.has('unlink-only-if-dht-linkto-file') === true
       if (refusing.has(`${self.name}/${args.loc.name}`) && !linkto) return failure(Errno.ENOTCONN)
@@ -49,7 +58,7 @@ const stubborn = defineXlator({
       const reply = await self.child.rename(ctx, args)
       return mute.has(self.name) ? failure(lost) : reply
     },
-  }),
+  }, cutting),
 })
 
 beforeEach(async () => {
@@ -74,6 +83,7 @@ end-volume`,
 afterEach(async () => {
   refusing.clear()
   mute.clear()
+  stepsLeft = Number.POSITIVE_INFINITY
   muteLinks = false
   lost = Errno.ENOTCONN
   await volume.stop()
@@ -111,9 +121,9 @@ async function movedFiles(): Promise<Moved[]> {
 }
 
 /** A new file on the brick `data`. */
-async function fileOn(data: number): Promise<string> {
+async function fileOn(data: number, prefix = 'new'): Promise<string> {
   for (let i = 0; ; i++) {
-    const name = `new-${data}-${i}`
+    const name = `${prefix}-${data}-${i}`
     await volume.write(`/${name}`, 'new')
     if (places(name).data[0] === data) return name
   }
@@ -330,3 +340,29 @@ it.each([false, true])(
     }
   },
 )
+
+it('a rename that is cut after any step loses neither the source nor the target name', async () => {
+  const contents = (name: string) =>
+    places(name).data.map(brick => readFileSync(`${home}/${brick}/${name}`, 'utf8'))
+  const targets = await movedFiles()
+  let cuts = 0
+  // The source is on the target's cached subvolume, on its hashed one, and on the third.
+  for (const on of [(t: Moved) => t.data, (t: Moved) => t.hashed, (t: Moved) => BRICKS - t.data - t.hashed]) {
+    for (let steps = 0, isDone = false; !isDone; steps++) {
+      const target = targets.pop() as Moved
+      const [old] = contents(target.name)
+      const source = await fileOn(on(target), `cut-${targets.length}`)
+      stepsLeft = steps
+      const reply = await volume.rename(`/${source}`, `/${target.name}`)
+      isDone = stepsLeft >= 0
+      stepsLeft = 0
+      const [left, found] = [contents(source), contents(target.name)]
+      expect([...left, ...found]).toContain('new')
+      expect(found.includes('new') || found.includes(old as string)).toBe(true)
+      if (reply.ok) expect([left, found]).toEqual([[], ['new']])
+      else cuts += 1
+      stepsLeft = Number.POSITIVE_INFINITY
+    }
+  }
+  expect(cuts).toBeGreaterThan(12)
+})

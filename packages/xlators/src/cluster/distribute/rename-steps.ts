@@ -12,22 +12,7 @@
  * server could leave the name with neither file, or with both. A rename within one subvolume syncs nothing.
  */
 
-import {
-  assert,
-  type Ctx,
-  Dict,
-  EMPTY_IATT,
-  Errno,
-  failure,
-  type Failure,
-  type FopArgs,
-  isExclusive,
-  isOutcomeUnknown,
-  type Loc,
-  type RenameReply,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { assert, type Ctx, Dict, EMPTY_IATT, Errno, failure, type Failure, type FopArgs, isExclusive, isGone, isOutcomeUnknown, type Loc, type RenameReply, type Reply, type Subvolume } from '@ashlar/core'
 import type { HeldLocks } from './held-locks.ts'
 import { makeLinkto, removeLinkto } from './linkto.ts'
 import type { Places } from './rename-check.ts'
@@ -35,7 +20,7 @@ import { rollBackLink, rollBackRename } from './rename-undo.ts'
 import { tidy } from './directory-rename.ts'
 import { type FailedStep, failedUnlink, recoverLater } from './rename-recovery.ts'
 import { syncName } from './sync.ts'
-import { type Distribution, internalCtx, isGone, newInodeLoc } from './volume.ts'
+import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
 

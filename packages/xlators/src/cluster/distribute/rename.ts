@@ -4,16 +4,7 @@
  * rename-steps.ts has the steps.
  */
 
-import {
-  type Ctx,
-  Errno,
-  failure,
-  isExclusive,
-  type FopArgs,
-  type Inode,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, Errno, failure, type FopArgs, type Inode, isExclusive, isGone, type Reply, type Subvolume } from '@ashlar/core'
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { removeStaleLinkto } from './linkto.ts'
@@ -32,7 +23,7 @@ import {
 import { renameDirectory } from './rename-directory.ts'
 import { tidy } from './directory-rename.ts'
 import { renameLocked } from './rename-steps.ts'
-import { type Distribution, isGone } from './volume.ts'
+import type { Distribution } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
 

@@ -2,7 +2,7 @@
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { accessControl, locks, posix, type Server, server } from '@ashlar/brick'
-import { inodeLoc, OpenFlag, systemClock, type TcpAddress } from '@ashlar/core'
+import { inodeLoc, NO_CAPABILITIES, OpenFlag, systemClock, type TcpAddress } from '@ashlar/core'
 import { countedNetwork, good, scratchParent, TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, describe, expect, test, vi } from 'vitest'
@@ -15,9 +15,9 @@ import { distribute } from './index.ts'
 const BRICKS = 2
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
 const network = countedNetwork(tcpNetwork())
-// Time stands still, so that no cache expires and adds a call on a slow machine.
-const now = systemClock.monotonic()
-const env = { clock: { ...systemClock, monotonic: () => now }, network }
+// Time all but stands still, so that no cache expires and adds a call on a slow machine.
+let now = systemClock.monotonic()
+const env = { clock: { ...systemClock, monotonic: () => (now += 1e-6) }, network }
 let home: string
 let bricks: TestVolume[]
 let volume: TestVolume
@@ -287,7 +287,7 @@ describe('round trips', () => {
       ],
     }),
   )('%s, to bricks that do not', async (name, ways) => {
-    vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+    vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
     await start()
     expect(await OPERATIONS[name]?.()).toEqual(ways)
   })

@@ -9,22 +9,7 @@ import {
   statSync,
   unlinkSync,
 } from 'node:fs'
-import {
-  type Clock,
-  defineXlator,
-  Dict,
-  entryLoc,
-  Errno,
-  failure,
-  type FopArgs,
-  gfidText,
-  hasLinktoMode,
-  inodeLoc,
-  type Loc,
-  LockType,
-  systemClock,
-  UNLINK_NO_LINKTO,
-} from '@ashlar/core'
+import { type Clock, defineXlator, Dict, entryLoc, Errno, failure, type FopArgs, gfidText, hasLinktoMode, inodeLoc, type Loc, LockType, NO_CAPABILITIES, systemClock, UNLINK_NO_LINKTO } from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph, type TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Peer } from '../../protocol/client/peer.ts'
@@ -61,7 +46,7 @@ let mine: TestVolume
 let theirs: TestVolume
 
 async function start(foreign = false): Promise<void> {
-  if (foreign) vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+  if (foreign) vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   set = await BrickSet.start({ count: BRICKS, layers: () => (foreign ? [foreignRemoval] : []) })
   const join = async (): Promise<SetGraph> => {
     const joined = await set.join(distribute)

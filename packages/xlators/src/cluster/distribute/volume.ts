@@ -3,22 +3,7 @@
  * up, and each inode's cached subvolume or layout.
  */
 
-import {
-  type ContextKey,
-  type Ctx,
-  Errno,
-  failure,
-  type Failure,
-  type Fd,
-  type Gfid,
-  type Inode,
-  type Loc,
-  MdataFlag,
-  NULL_GFID,
-  type OpTime,
-  type Subvolume,
-  type XlatorSelf,
-} from '@ashlar/core'
+import { type ContextKey, type Ctx, Errno, failure, type Failure, type Fd, type Gfid, type Inode, isGone, type Loc, MdataFlag, NULL_GFID, type OpTime, type Subvolume, type XlatorSelf } from '@ashlar/core'
 import { onBehalfOf } from '@ashlar/formats'
 import { AbsentNames } from './absent-names.ts'
 import { FreeSpace } from './free-space.ts'
@@ -278,19 +263,13 @@ export function ownTimesOnly({ self }: Distribution): OpTime {
 }
 
 /** By name ENOENT, by gfid ESTALE. */
-const NOT_THERE: ReadonlySet<number> = new Set([Errno.ENOENT, Errno.ESTALE])
-
-export function isGone(reply: { readonly ok: true } | Failure): boolean {
-  return !reply.ok && NOT_THERE.has(reply.errno)
-}
-
 /**
  * Selects the error to return. Any other errno ranks above ENOTCONN, which ranks above ENOENT
  * because a subvolume that is down may have the entry. ENOENT ranks above ESTALE because it shows
  * that the parent exists.
  */
 export function worstFailure(failures: readonly Failure[]): Failure {
-  const telling = failures.find(each => !NOT_THERE.has(each.errno) && each.errno !== Errno.ENOTCONN)
+  const telling = failures.find(each => !isGone(each) && each.errno !== Errno.ENOTCONN)
   return (
     telling ??
     failures.find(each => each.errno === Errno.ENOTCONN) ??

@@ -4,26 +4,12 @@
  * Facts: `dht_setxattr` and `dht_getxattr`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import {
-  type Ctx,
-  Dict,
-  Errno,
-  failure,
-  type Failure,
-  type Fd,
-  type FopArgs,
-  type Loc,
-  LOCK_INFO,
-  type Reply,
-  type Subvolume,
-  valueBytes,
-  xattrRules,
-} from '@ashlar/core'
+import { type Ctx, Dict, Errno, failure, type Failure, type Fd, type FopArgs, isGone, type Loc, LOCK_INFO, type Reply, type Subvolume, valueBytes, xattrRules } from '@ashlar/core'
 import { REAL_FILENAME } from '@ashlar/formats'
 import { count } from './heal-xattrs.ts'
 import { isFailure, leaderOf, locate } from './locate.ts'
 import { onFile } from './migration.ts'
-import { type Distribution, internalCtx, isGone, worstFailure } from './volume.ts'
+import { type Distribution, internalCtx, worstFailure } from './volume.ts'
 
 /** Only internal processes may write distribute's own xattrs. */
 function isReserved(volume: Distribution, ctx: Ctx, key: string): boolean {

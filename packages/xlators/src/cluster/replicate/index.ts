@@ -4,52 +4,11 @@
  * of the others for self-heal. Changelogs, heal indices and locks are GlusterFS's (see README.md).
  */
 
-import {
-  asWriteThenSetattr,
-  type Capabilities,
-  type ContextKey,
-  type Ctx,
-  defineXlator,
-  delay,
-  Dict,
-  EMPTY_IATT,
-  type EntryReply,
-  Errno,
-  type Failure,
-  failure,
-  type Fd,
-  type FopArgs,
-  type Gfid,
-  gfidText,
-  type GraphEvent,
-  type Inode,
-  inodeLoc,
-  internalFop,
-  type Loc,
-  LOCK_INFO,
-  LockCommand,
-  LockType,
-  NULL_GFID,
-  onBug,
-  OpenFlag,
-  OptionError,
-  type ParentReply,
-  PRESERVED_BY_SETS,
-  type RenameReply,
-  type Reply,
-  RMDIR_GFID,
-  runSteps,
-  S_IFDIR,
-  S_IFMT,
-  S_IFREG,
-  sharedCapabilities,
-  type Step,
-  type Subvolume,
-} from '@ashlar/core'
+import { asWriteThenSetattr, type Capabilities, type ContextKey, type Ctx, defineXlator, delay, Dict, EMPTY_IATT, type EntryReply, Errno, type Failure, failure, type Fd, type FopArgs, type Fops, type Gfid, gfidText, type GraphEvent, type Inode, inodeLoc, internalFop, layered, type Loc, LOCK_INFO, LockCommand, LockType, NULL_GFID, onBug, OpenFlag, OptionError, type ParentReply, PRESERVED_BY_SETS, type RenameReply, type Reply, RMDIR_GFID, runSteps, S_IFDIR, S_IFMT, S_IFREG, sharedCapabilities, type Step, type Subvolume, type Xlator } from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
-import { guardWrites } from '../shared/posix-locks/guarded-writes.ts'
+import { guardingWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Failover } from '../shared/failover/index.ts'
-import { waitForAbsentBricks } from '../shared/failover/waiting-fops.ts'
+import { waitingForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { failoverRules } from './failover-rules.ts'
 import { passFence } from './read-fence.ts'
@@ -89,6 +48,8 @@ const STOP_MS = 3000
 
 class Replicate implements HealingXlator {
   readonly healer: SetHealer
+  /** This translator with its layers, which may delay or repeat any of the fops below. */
+  readonly top: Xlator
   readonly #set: ReplicaSet
   readonly #choices: SplitBrainChoices
   readonly #selector: ReadSelector
@@ -127,7 +88,6 @@ class Replicate implements HealingXlator {
       down: child => this.#brickDown(child),
     })
     this.#failover = new Failover(set, failoverRules(set, this.#selector))
-    waitForAbsentBricks(guardWrites(this), set, this.#failover)
     this.healer = createHealer(set, this.#admission, failoverRules(set, this.#selector))
     this.#lookups = {
       set,
@@ -135,6 +95,7 @@ class Replicate implements HealingXlator {
       healName: (parent, name) => this.healer.healName(parent, name),
       found: gfid => this.#foundDamage(gfid),
     }
+    this.top = layered<Xlator>(this, guardingWrites, waitingForAbsentBricks(set, this.#failover))
   }
 
   start(): void {
@@ -293,7 +254,7 @@ class Replicate implements HealingXlator {
 
   async compound(ctx: Ctx, { steps }: FopArgs['compound']): Promise<Reply<'compound'>> {
     const pair = asWriteThenSetattr(ctx, steps)
-    if (pair === undefined) return runSteps(this, ctx, steps)
+    if (pair === undefined) return runSteps(this.top as Fops, ctx, steps)
     const { write, setattr } = pair
     const step: Step = { fop: 'fsetattr', args: setattr.args }
     const replies = await this.#metadata.runAfter(
@@ -414,7 +375,7 @@ class Replicate implements HealingXlator {
     made: Failure,
   ): Promise<Reply<'create'>> {
     const fresh = { ...loc, gfid: NULL_GFID, inode: this.#set.self.inodes.create() }
-    const found = await this.lookup(ctx, { loc: fresh })
+    const found = await (this.top as Fops).lookup(ctx, { loc: fresh })
     if (!found.ok || found.stat.type !== S_IFREG) return made
     const { stat, postparent } = found
     const present = { loc: { ...loc, gfid: stat.gfid }, fd, flags: flags & ~OpenFlag.CREAT }
@@ -469,7 +430,7 @@ class Replicate implements HealingXlator {
     let tried = args.loc.inode.gfid
     for (let left = SUCCESSORS_MAX; !reply.ok && reply.errno === Errno.ESTALE; left--) {
       const fresh = { ...args.loc, gfid: NULL_GFID, inode: inodes.create() }
-      const found = await this.lookup(ctx, { loc: fresh })
+      const found = await (this.top as Fops).lookup(ctx, { loc: fresh })
       if (!found.ok) return found
       const { gfid, isDirectory } = found.stat
       if (!isDirectory) return failure(Errno.ENOTDIR)
@@ -763,5 +724,5 @@ export const replicate = defineXlator({
   // For copy_file_range, callers fall back to reads and writes. Leases and lock migration are not
   // replicated.
   declines: ['copy_file_range', 'lease', 'getactivelk', 'setactivelk'],
-  create: self => new Replicate(self),
+  create: self => new Replicate(self).top,
 })

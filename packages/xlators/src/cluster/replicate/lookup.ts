@@ -7,22 +7,7 @@
  *   gfid mismatch ─────────────▶ likewise; EIO when the good replicas disagree
  */
 
-import {
-  type Ctx,
-  delay,
-  type Dict,
-  Errno,
-  type Failure,
-  failure,
-  type FopArgs,
-  type Gfid,
-  type Iatt,
-  isInternalEntry,
-  type Loc,
-  type LookupReply,
-  NULL_GFID,
-  type Reply,
-} from '@ashlar/core'
+import { type Ctx, delay, type Dict, Errno, type Failure, failure, type FopArgs, type Gfid, type Iatt, isGone, isInternalEntry, type Loc, type LookupReply, NULL_GFID, type Reply } from '@ashlar/core'
 import {
   type ChildMask,
   first,
@@ -34,7 +19,7 @@ import {
   size,
   without,
 } from '@ashlar/formats'
-import { isGone, failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
+import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { joinAttributes } from './reply-attributes.ts'

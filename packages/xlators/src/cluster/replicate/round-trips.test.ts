@@ -1,6 +1,6 @@
 /** How many round trips a caller waits for on three copies, counted on real sockets. */
 
-import { type Clock, Iatt, OpenFlag, SetAttr, systemClock } from '@ashlar/core'
+import { type Clock, Iatt, NO_CAPABILITIES, OpenFlag, SetAttr, systemClock } from '@ashlar/core'
 import { BrickSet, countedNetwork, good, type TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, expect, test, vi } from 'vitest'
@@ -114,7 +114,7 @@ const TRIPS = {
 }
 
 test.each(WAYS)('$name', async way => {
-  if (!way.compounds) vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+  if (!way.compounds) vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   bricks = await BrickSet.start({ count: BRICKS })
   await bricks.mkdir('/dir')
   const client = await bricks.join(replicate, way.options, { network, clock: STANDING_CLOCK })

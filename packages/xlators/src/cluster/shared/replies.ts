@@ -11,11 +11,6 @@ export function succeeded(replies: readonly ({ readonly ok: boolean } | undefine
   return where(replies.length, index => replies[index]?.ok === true)
 }
 
-/** The brick does not have the inode or entry. */
-export function isGone({ errno }: Failure): boolean {
-  return errno === Errno.ENOENT || errno === Errno.ESTALE
-}
-
 /** The failures among the replies. */
 export function failuresIn(replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure[] {
   return replies.filter((reply): reply is Failure => reply?.ok === false)

@@ -1,15 +1,11 @@
 /** Helpers for the fops that features/shard sends on its own behalf. */
 
-import { type Ctx, Errno, type Failure, type Iatt, type Inode, type InodeTable } from '@ashlar/core'
+import type { Ctx, Failure, Iatt, Inode, InodeTable } from '@ashlar/core'
 import { onBehalfOf } from '@ashlar/formats'
 
 /** Root, on behalf of the caller. It has no signal: an interrupt must not leave half a change. */
 export function asRoot(ctx: Ctx): Ctx {
   return { ...ctx, uid: 0, gid: 0, groups: onBehalfOf(ctx), signal: undefined }
-}
-
-export function isGone({ errno }: Failure): boolean {
-  return errno === Errno.ENOENT || errno === Errno.ESTALE
 }
 
 export function isFailure(value: object | undefined): value is Failure {

@@ -3,53 +3,18 @@
  * rebalance handle as separate files. The format is GlusterFS's; README.md has the rules.
  */
 
-import {
-  type CacheInvalidation,
-  callFop,
-  type Ctx,
-  defineXlator,
-  type Dict,
-  type Dirent,
-  EMPTY_IATT,
-  Errno,
-  type Failure,
-  failure,
-  type Fd,
-  type FopArgs,
-  type FopReplies,
-  type Fops,
-  type GraphEvent,
-  type Inode,
-  inodeLoc,
-  isUserPid,
-  type Loc,
-  NAMES_LEASE,
-  OpenFlag,
-  RENAME_GFID,
-  RENAME_NOREPLACE_KEY,
-  type Reply,
-  RMDIR_GFID,
-  ROOT_CTX,
-  ROOT_GFID,
-  S_IFMT,
-  S_IFREG,
-  SetAttr,
-  type Subvolume,
-  UNLINK_GFID,
-  WatchFlags,
-  type Xlator,
-} from '@ashlar/core'
+import { type CacheInvalidation, callFop, type Ctx, defineXlator, type Dict, type Dirent, EMPTY_IATT, Errno, type Failure, failure, type Fd, type FopArgs, type FopReplies, type Fops, type GraphEvent, type Inode, inodeLoc, isGone, isUserPid, layered, type Loc, NAMES_LEASE, OpenFlag, RENAME_GFID, RENAME_NOREPLACE_KEY, type Reply, RMDIR_GFID, ROOT_CTX, ROOT_GFID, S_IFMT, S_IFREG, SetAttr, type Subvolume, UNLINK_GFID, WatchFlags, type Xlator } from '@ashlar/core'
 import {
   parseBlockName,
   SHARD_DIRECTORY,
   SHARD_DIRECTORY_GFID,
   SHARD_XATTR_PREFIX,
 } from '@ashlar/formats'
-import { confineExtensions } from '../../confine-extensions.ts'
-import { guardWrites } from '../../cluster/shared/posix-locks/guarded-writes.ts'
+import { confiningExtensions } from '../../confine-extensions.ts'
+import { guardingWrites } from '../../cluster/shared/posix-locks/guarded-writes.ts'
 import { Allocation } from './allocation.ts'
 import { Blocks } from './blocks.ts'
-import { hold, isFailure, isGone } from './calls.ts'
+import { hold, isFailure } from './calls.ts'
 import { createSharded, removing } from './entries.ts'
 import { Files } from './files.ts'
 import { type Self, shardOptions } from './options.ts'
@@ -430,5 +395,5 @@ export const shard = defineXlator({
   type: 'features/shard',
   options: shardOptions,
   declines: ['copy_file_range', 'rchecksum'],
-  create: self => confineExtensions(guardWrites(new Shard(self)), ENTRY_EXTENSIONS),
+  create: self => layered(new Shard(self), guardingWrites, confiningExtensions(ENTRY_EXTENSIONS)),
 })

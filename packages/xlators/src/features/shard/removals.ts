@@ -3,29 +3,7 @@
  * is created before the last link is removed, so any client's sweep can finish the work.
  */
 
-import {
-  type Ctx,
-  Dict,
-  EntrylkCommand,
-  EntrylkType,
-  entryLoc,
-  Errno,
-  type Failure,
-  type Gfid,
-  gfidText,
-  type Inode,
-  inodeLoc,
-  internalFop,
-  listDirectory,
-  type Loc,
-  type LookupReply,
-  onBug,
-  parseGfid,
-  ROOT_CTX,
-  S_IFREG,
-  type Timer,
-  UNLINKED_LOOKUP,
-} from '@ashlar/core'
+import { type Ctx, Dict, EntrylkCommand, EntrylkType, entryLoc, Errno, type Failure, type Gfid, gfidText, type Inode, inodeLoc, internalFop, isGone, listDirectory, type Loc, type LookupReply, onBug, parseGfid, ROOT_CTX, S_IFREG, type Timer, UNLINKED_LOOKUP } from '@ashlar/core'
 import {
   blockCount,
   decodeShardXattrs,
@@ -36,7 +14,7 @@ import {
 } from '@ashlar/formats'
 import { syncBricks } from '../../barriers.ts'
 import type { Blocks } from './blocks.ts'
-import { hold, isFailure, isGone } from './calls.ts'
+import { hold, isFailure } from './calls.ts'
 import { InternalDirectory } from './directory.ts'
 import type { Self } from './options.ts'
 import { requestingXattrs } from './sharded-file.ts'

@@ -1,8 +1,8 @@
 /** A brick without redundancy is a set of one, whose protocol/client keeps the POSIX locks itself. */
 
-import { type Ctx, type Fops, LOCK_INFO, runSteps, type Step, type XlatorSelf } from '@ashlar/core'
+import { type Ctx, type Fops, layered, LOCK_INFO, runSteps, type Step, type XlatorSelf } from '@ashlar/core'
 import { LOCK_FREEZE, NO_CHILDREN } from '@ashlar/formats'
-import { guardWrites } from '../../cluster/shared/posix-locks/guarded-writes.ts'
+import { guardingWrites } from '../../cluster/shared/posix-locks/guarded-writes.ts'
 import { PosixLocks } from '../../cluster/shared/posix-locks/index.ts'
 import type { ClientState } from './client-state.ts'
 
@@ -25,7 +25,7 @@ export function loneLocks(
 export function withLoneLocks(plain: Fops, state: ClientState, locks: PosixLocks): Fops {
   const changesLocks = ({ fop, args }: Step): boolean =>
     fop === 'lk' || (fop === 'flush' && locks.hasLocks(args.fd))
-  const fops: Fops = guardWrites({
+  const locking: Fops = {
     ...plain,
     lk: (ctx, args) =>
       args.xdata?.has(LOCK_FREEZE) === true ? plain.lk(ctx, args) : locks.lk(ctx, args),
@@ -36,7 +36,8 @@ export function withLoneLocks(plain: Fops, state: ClientState, locks: PosixLocks
         : plain.fgetxattr(ctx, args),
     compound: (ctx, args) =>
       args.steps.some(changesLocks) ? runSteps(fops, ctx, args.steps) : plain.compound(ctx, args),
-  } satisfies Fops)
+  }
+  const fops = layered(locking, guardingWrites)
   const chosen = Object.entries(fops).map(([name, lone]: [string, AnyFop]) => {
     const inSet = plain[name as keyof Fops] as AnyFop
     const either: AnyFop = (ctx, args) => (state.isAttached ? inSet : lone)(ctx, args)

@@ -2,7 +2,7 @@
 
 import { type Clock, type Env, errnoText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import type { DiskControl, Target } from '../../../services.ts'
+import type { DiskControl, Target } from './control.ts'
 import type { Tree } from '../tree.ts'
 import { deviceCounters, type DeviceCounters, readQuickly } from './device.ts'
 import { DiskProgress } from './progress.ts'

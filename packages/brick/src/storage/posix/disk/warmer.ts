@@ -2,7 +2,7 @@
 
 import { type Gfid, NULL_GFID, S_IFDIR, S_IFMT } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import type { Target } from '../../../services.ts'
+import type { Target } from './control.ts'
 import type { Tree } from '../tree.ts'
 
 /** Deeper chains of closed directories are left to the fop, which also detects loops. */

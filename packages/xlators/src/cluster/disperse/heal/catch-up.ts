@@ -4,14 +4,7 @@
  * client that died with the brick: that fragment is marked as being rebuilt.
  */
 
-import {
-  type Failure,
-  type Inode,
-  inodeLoc,
-  type LookupReply,
-  S_IFREG,
-  Xattrop,
-} from '@ashlar/core'
+import { type Failure, type Inode, inodeLoc, isGone, type LookupReply, S_IFREG, Xattrop } from '@ashlar/core'
 import {
   decodeState,
   encodeDelta,
@@ -26,7 +19,7 @@ import type { CatchUpRules, Lookups } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
-import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'
+import { failuresIn, succeeded } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change } from '../inode-lock.ts'
 import { attributesKey } from './survey.ts'

@@ -4,26 +4,7 @@
  * fragments.
  */
 
-import {
-  Dict,
-  entryLoc,
-  Errno,
-  type Failure,
-  failure,
-  type Gfid,
-  gfidText,
-  type Iatt,
-  type Inode,
-  inodeLoc,
-  internalFop,
-  type Loc,
-  type LookupReply,
-  NULL_GFID,
-  type Reply,
-  S_IFDIR,
-  SetAttr,
-  type Subvolume,
-} from '@ashlar/core'
+import { Dict, entryLoc, Errno, type Failure, failure, type Gfid, gfidText, type Iatt, type Inode, inodeLoc, internalFop, isGone, type Loc, type LookupReply, NULL_GFID, type Reply, S_IFDIR, SetAttr, type Subvolume } from '@ashlar/core'
 import {
   type ChildMask,
   first,
@@ -38,7 +19,7 @@ import { HEAL_CTX, untouched } from '../../shared/heal/context.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { GFIDLESS_LOOKUP, removeEmpty } from '../../shared/heal/gfidless.ts'
 import { isWithin, namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
-import { isGone, succeeded, whose } from '../../shared/replies.ts'
+import { succeeded, whose } from '../../shared/replies.ts'
 import { groupReplies, type Replies } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'

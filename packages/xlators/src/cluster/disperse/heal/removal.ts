@@ -4,7 +4,7 @@
  * Its intent is the dirty mark of the parent, which a brick gets before it changes an entry.
  */
 
-import { type Iatt, type Inode, inodeLoc, type LookupReply } from '@ashlar/core'
+import { type Iatt, type Inode, inodeLoc, isGone, type LookupReply } from '@ashlar/core'
 import {
   type ChildMask,
   decodeState,
@@ -15,7 +15,7 @@ import {
   where,
 } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
-import { isGone, succeeded, whose } from '../../shared/replies.ts'
+import { succeeded, whose } from '../../shared/replies.ts'
 import type { Replies } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'

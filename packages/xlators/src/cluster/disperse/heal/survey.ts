@@ -1,6 +1,6 @@
 /** Decides whether an inode needs healing. On Ashlar bricks that takes no lock. */
 
-import { type Iatt, type Inode, inodeLoc, type LookupReply, MARK_HELD } from '@ashlar/core'
+import { type Iatt, type Inode, inodeLoc, isGone, type LookupReply, MARK_HELD } from '@ashlar/core'
 import {
   type ChildMask,
   decodeState,
@@ -15,7 +15,7 @@ import {
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { lookupEvenIfDeleted } from '../../shared/heal/open-deleted.ts'
-import { isGone, succeeded, whose } from '../../shared/replies.ts'
+import { succeeded, whose } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
 import { xattrsKey } from '../metadata.ts'

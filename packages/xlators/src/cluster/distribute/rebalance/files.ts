@@ -1,24 +1,12 @@
 /** FileMover: finds the files of a directory that this server must move, and moves them. */
 
-import {
-  type Ctx,
-  type DirentPlus,
-  entryLoc,
-  Errno,
-  type Gfid,
-  gfidToBytes,
-  type Iatt,
-  type Inode,
-  inodeLoc,
-  type Loc,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, type DirentPlus, entryLoc, Errno, type Gfid, gfidToBytes, type Iatt, type Inode, inodeLoc, isGone, type Loc, type Subvolume } from '@ashlar/core'
 import { listSubvolume } from '../subvolume-listing.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { hashBytes } from '../hash.ts'
 import { isLinkto, isLinktoEntry } from '../linkto.ts'
 import { repairName } from '../lookup.ts'
-import { type Distribution, isGone, namelessLoc, newInodeLoc } from '../volume.ts'
+import { type Distribution, namelessLoc, newInodeLoc } from '../volume.ts'
 import { handOverDirectory } from './hand-over.ts'
 import type { RebalanceJob, Share, Tally } from './job.ts'
 import { settleLayout } from './layouts.ts'

@@ -5,21 +5,12 @@
  * Facts: xlators/cluster/dht/src/dht-selfheal.c, dht-rebalance.c.
  */
 
-import {
-  COMMIT_HASH_MS_MAX,
-  type Ctx,
-  delay,
-  Dict,
-  type Inode,
-  inodeLoc,
-  internalFop,
-  type Subvolume,
-} from '@ashlar/core'
+import { COMMIT_HASH_MS_MAX, type Ctx, delay, Dict, type Inode, inodeLoc, internalFop, isGone, type Subvolume } from '@ashlar/core'
 import { lookupAgain, writeLayout } from '../heal.ts'
 import { acquire } from '../held-locks.ts'
 import { COMMIT_HASH_INVALID, keepOverlap, type Layout, planLayout, type Range } from '../layout.ts'
 import { layoutWriteLocks } from '../locks.ts'
-import { type Distribution, isGone } from '../volume.ts'
+import type { Distribution } from '../volume.ts'
 import { MigrationError, must, together, unlessGone } from './steps.ts'
 
 /** A range within this fraction of the ring of its planned size is not worth moving files for. */

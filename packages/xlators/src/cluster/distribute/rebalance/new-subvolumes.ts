@@ -1,26 +1,11 @@
 /** NewSubvolumes: gives the subvolumes that add-brick has appended the volume's directories. */
 
-import {
-  Crawler,
-  type Ctx,
-  direntType,
-  entryLoc,
-  Errno,
-  type Inode,
-  inodeLoc,
-  type LazyPath,
-  listDirectory,
-  ROOT_CTX,
-  S_IFDIR,
-  SpecialPid,
-  type Subvolume,
-  type Visit,
-} from '@ashlar/core'
+import { Crawler, type Ctx, direntType, entryLoc, Errno, type Inode, inodeLoc, isGone, type LazyPath, listDirectory, ROOT_CTX, S_IFDIR, SpecialPid, type Subvolume, type Visit } from '@ashlar/core'
 import { lookupXdata, viewDirectory } from '../directory-view.ts'
 import { count, healXattrs } from '../heal-xattrs.ts'
 import { createDirectoryOn } from '../heal.ts'
 import { lookup } from '../lookup.ts'
-import { type Distribution, isGone, NO_TIMES, ownTimesOnly } from '../volume.ts'
+import { type Distribution, NO_TIMES, ownTimesOnly } from '../volume.ts'
 import { healSubdirectories, listSubdirectories, openDirectory } from './directories.ts'
 import { isLater, TIMES } from './hand-over.ts'
 import { JobEnded, Retrier } from './retry.ts'

@@ -1,17 +1,7 @@
 /** What the steps of a migration share: their context, and how a failed step ends the attempt. */
 
-import {
-  type Ctx,
-  Dict,
-  errnoText,
-  type Failure,
-  type Inode,
-  type Loc,
-  OpenFlag,
-  type Subvolume,
-  SYNC_WHOLE_BRICK,
-} from '@ashlar/core'
-import { type Distribution, isGone } from '../volume.ts'
+import { type Ctx, Dict, errnoText, type Failure, type Inode, isGone, type Loc, OpenFlag, type Subvolume, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import type { Distribution } from '../volume.ts'
 
 /** One attempt to move one file. */
 export interface Move {

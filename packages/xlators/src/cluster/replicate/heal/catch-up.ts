@@ -4,7 +4,7 @@
  * the heal merges directories and deletes nothing.
  */
 
-import { Dict, type Failure, type Inode, inodeLoc, Xattrop } from '@ashlar/core'
+import { Dict, type Failure, type Inode, inodeLoc, isGone, Xattrop } from '@ashlar/core'
 import {
   CatchUpCall,
   CatchUpKey,
@@ -24,7 +24,7 @@ import {
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
-import { failuresIn, isGone, succeeded } from '../../shared/replies.ts'
+import { failuresIn, succeeded } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { attributesDiffer, requestXattrs } from './metadata.ts'
 import {

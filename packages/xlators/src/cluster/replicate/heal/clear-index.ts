@@ -5,17 +5,9 @@
  * which: a new brick is in the volfile before any client blames it.
  */
 
-import {
-  Dict,
-  errnoText,
-  type Gfid,
-  inodeLoc,
-  parseVolfile,
-  type Step,
-  Xattrop,
-} from '@ashlar/core'
+import { Dict, errnoText, type Gfid, inodeLoc, isGone, parseVolfile, type Step, Xattrop } from '@ashlar/core'
 import { decodeCounters, encodeCounters, isZero, negated } from '@ashlar/formats'
-import { failuresIn, isGone } from '../../shared/replies.ts'
+import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { HEALED, HealJob, type Outcome, unhealed } from './job.ts'
 import { touchCounters } from './undo.ts'

@@ -4,7 +4,7 @@
  */
 
 import { existsSync } from 'node:fs'
-import { Errno, failure, type FopArgs } from '@ashlar/core'
+import { Errno, failure, type FopArgs, NO_CAPABILITIES } from '@ashlar/core'
 import { BrickSet, good, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Peer } from '../../../protocol/client/peer.ts'
@@ -20,7 +20,7 @@ const DAEMON = {
 
 let bricks: BrickSet
 beforeEach(async () => {
-  vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   bricks = await BrickSet.start({ count: 3 })
 })
 afterEach(async () => {

@@ -46,12 +46,6 @@ export function changedRange<R>(
   return { ...range, start: Math.max(0, ...replies.map(reply => reply?.prestat?.size ?? 0)) }
 }
 
-/** True if the reply says that the file has been deleted. */
-export function isGone(reply: { readonly ok: boolean } | undefined): boolean {
-  const errno = (reply as Failure | undefined)?.errno
-  return errno === Errno.ENOENT || errno === Errno.ESTALE
-}
-
 /** Turns a write that is shorter than the longest one into ENOSPC. */
 export function shortAsFailures<R extends { readonly ok: true }>(
   operation: DataOperation<R>,

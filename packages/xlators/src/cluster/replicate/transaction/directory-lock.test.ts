@@ -1,4 +1,4 @@
-import { Errno, failure, type FopArgs } from '@ashlar/core'
+import { Errno, failure, type FopArgs, NO_CAPABILITIES } from '@ashlar/core'
 import { BrickSet, good, type SetGraph, until, within } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Peer } from '../../../protocol/client/peer.ts'
@@ -37,7 +37,7 @@ it('does not keep a lock during which a brick disconnected', async () => {
 
 // A client of GlusterFS waited for two to five seconds whenever ours had worked in the directory.
 it('is not taken on GlusterFS bricks, which do not report contention', async () => {
-  vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   const plain = await bricks.join(replicate)
   const locked: unknown[] = []
   plain.faultInjector(0).interfere((fop, args) => {

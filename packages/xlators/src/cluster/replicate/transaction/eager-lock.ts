@@ -12,23 +12,7 @@
  * acquisition.ts has the state of one hold, and data-verdict.ts judges the replies.
  */
 
-import {
-  assert,
-  type Ctx,
-  Dict,
-  Errno,
-  type Failure,
-  failure,
-  type Fd,
-  type Inode,
-  internalFop,
-  onBug,
-  type PlainFop,
-  type Reply,
-  type Step,
-  type Subvolume,
-  SYNC_BATCHED,
-} from '@ashlar/core'
+import { assert, type Ctx, Dict, Errno, type Failure, failure, type Fd, type Inode, internalFop, isGone, onBug, type PlainFop, type Reply, type Step, type Subvolume, SYNC_BATCHED } from '@ashlar/core'
 import {
   type BrickChangelog,
   ChangeKind,
@@ -50,7 +34,7 @@ import type { ReadSelector } from '../read-selector.ts'
 import type { InodeState } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { Acquisition } from './acquisition.ts'
-import { changedRange, type DataOperation, isGone, shortAsFailures } from './data-operation.ts'
+import { changedRange, type DataOperation, shortAsFailures } from './data-operation.ts'
 import {
   CHANGES,
   CLEAN,

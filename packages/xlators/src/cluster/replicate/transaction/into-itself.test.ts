@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { entryLoc } from '@ashlar/core'
+import { entryLoc, NO_CAPABILITIES } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, expect, it, vi } from 'vitest'
 import { Peer } from '../../../protocol/client/peer.ts'
@@ -10,7 +10,7 @@ afterEach(() => vi.restoreAllMocks())
 // Found by outages of GlusterFS's bricks: one lost the gfid handle of a directory by it, and whoever healed it
 // made it anew.
 it('a brick is not sent a rename of a directory into what is still its descendant there', async () => {
-  vi.spyOn(Peer.prototype, 'compounds', 'get').mockReturnValue(false)
+  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   const bricks = await BrickSet.start({ count: 3 })
   try {
     await bricks.mkdir('/outer')

@@ -6,18 +6,7 @@
  * that is not idempotent takes its locks first.
  */
 
-import {
-  type ChangeReply,
-  type Ctx,
-  Errno,
-  type Failure,
-  failure,
-  type Inode,
-  onBug,
-  type PlainFop,
-  type Reply,
-  type Step,
-} from '@ashlar/core'
+import { type ChangeReply, type Ctx, Errno, type Failure, failure, type Inode, isGone, onBug, type PlainFop, type Reply, type Step } from '@ashlar/core'
 import {
   type BrickChangelog,
   ChangeKind,
@@ -33,7 +22,7 @@ import {
   ZERO_COUNTERS,
 } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
-import { isGone, NO_QUORUM, succeeded } from '../../shared/replies.ts'
+import { NO_QUORUM, succeeded } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {

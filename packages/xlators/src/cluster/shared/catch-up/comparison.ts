@@ -4,23 +4,7 @@
  * takes no locks, and can be repeated.
  */
 
-import {
-  Dict,
-  Errno,
-  type Failure,
-  failure,
-  forEachConcurrently,
-  type Gfid,
-  GFID_BYTES,
-  gfidFromBytes,
-  type Inode,
-  inodeLoc,
-  type LookupReply,
-  NULL_GFID,
-  type Reply,
-  runEach,
-  type Step,
-} from '@ashlar/core'
+import { Dict, Errno, type Failure, failure, forEachConcurrently, type Gfid, GFID_BYTES, gfidFromBytes, type Inode, inodeLoc, isGone, type LookupReply, NULL_GFID, type Reply, runEach, type Step } from '@ashlar/core'
 import {
   BEHIND,
   CatchUpCall,
@@ -38,7 +22,7 @@ import {
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from '../heal/context.ts'
 import { syncBricks } from '../heal/sync.ts'
-import { failuresIn, isGone, succeeded, whose } from '../replies.ts'
+import { failuresIn, succeeded, whose } from '../replies.ts'
 import { type BrickStanding, type Doubt, doubtOf } from './doubts.ts'
 
 /** Inodes that are looked up together, and the number of such groups in flight. */

@@ -14,7 +14,8 @@ import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashla
 import type { ChildSet } from '../child-set.ts'
 import { succeeded } from '../replies.ts'
 import { Absences } from './absences.ts'
-import { SilenceWatch, TICK_MS } from './silence.ts'
+import { TICK_MS } from './late-reads.ts'
+import { SilenceWatch } from './silence.ts'
 
 /** For so long, bricks that were found to have an inode's current data are not queried again. */
 const CHECKED_MS = 1000

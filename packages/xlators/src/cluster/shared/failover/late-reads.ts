@@ -6,7 +6,9 @@
 import type { Subvolume } from '@ashlar/core'
 import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
-import { TICK_MS } from './silence.ts'
+
+/** The interval at which a set samples its bricks. */
+export const TICK_MS = 125
 
 /** A reply is late after 250 to 375 ms. */
 const LATE_TICKS = 3

@@ -6,8 +6,8 @@
 import type { BrickLink, GraphInfo, Timer } from '@ashlar/core'
 import { type ChildMask, has, indices, NO_CHILDREN, only, where, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
+import { TICK_MS } from './late-reads.ts'
 
-export const TICK_MS = 125
 /** A brick is troubled after this part of the timeout. For the remainder the rest of its set must work. */
 const TROUBLED_PART = 1 / 3
 /** The watch goes on for so long after the last call, since eager locks outlive their calls. */

@@ -1,26 +1,6 @@
 /** Makes the fops of a set wait for an awaited brick (absences.ts), instead of failing without it. */
 
-import {
-  asWriteThenSetattr,
-  type Ctx,
-  EntrylkCommand,
-  Errno,
-  type Failure,
-  type Fd,
-  FOP_NAMES,
-  type FopArgs,
-  type FopName,
-  type Gfid,
-  type Iatt,
-  isAppend,
-  type Loc,
-  LockType,
-  MODIFYING_FOPS,
-  NULL_GFID,
-  OpenFlag,
-  type Step,
-  type Xlator,
-} from '@ashlar/core'
+import { asWriteThenSetattr, type Ctx, EntrylkCommand, Errno, type Failure, type Fd, type FopArgs, type FopName, type Gfid, type Iatt, isAppend, type Layer, type Loc, LockType, MODIFYING_FOPS, NULL_GFID, OpenFlag, type Step, wrapFops } from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { Failover, Use } from './index.ts'
@@ -124,8 +104,7 @@ function isIdempotent(fop: FopName, args: Args): boolean {
   return IDEMPOTENT.includes(fop) && !(fop === 'writev' && isAppend(args as FopArgs['writev']))
 }
 
-/** Wraps the fops of `xlator` in place. */
-export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Failover): void {
+export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer {
   const { absences, changes } = failover
 
   /** Whether a failure may be due to an absence. `returns` is the count at the start of the attempt. */
@@ -227,13 +206,10 @@ export function waitForAbsentBricks(xlator: Xlator, set: ChildSet, failover: Fai
       (asWriteThenSetattr(ctx, args.steps ?? []) === undefined ? call : whole)(ctx, args)
   }
 
-  const fops = xlator as Partial<Record<FopName, AnyFop>>
-  const others: readonly FopName[] = [...SYNCS, ...LOCKS, 'open']
-  for (const fop of [...FOP_NAMES, 'compound'] as const) {
-    const call = fops[fop]?.bind(xlator)
-    if (call === undefined) continue
-    if (fop === 'compound') fops[fop] = compounding(call)
-    else if (READS.includes(fop)) fops[fop] = reading(fop, call)
-    else if (MODIFYING_FOPS.has(fop) || others.includes(fop)) fops[fop] = changing(fop, call)
-  }
+  const changers: FopName[] = [...MODIFYING_FOPS, ...SYNCS, ...LOCKS, 'open']
+  return inner => ({
+    ...wrapFops<Args, AnyReply>(inner, READS, (call, fop) => reading(fop, call)),
+    ...wrapFops<Args, AnyReply>(inner, changers, (call, fop) => changing(fop, call)),
+    ...wrapFops<Args, AnyReply>(inner, ['compound'], compounding),
+  })
 }

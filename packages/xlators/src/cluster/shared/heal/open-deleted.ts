@@ -1,7 +1,6 @@
 /** A file that is deleted but open has no name, and needs its redundancy all the same. */
 
-import { Dict, type Reply, UNLINKED_LOOKUP } from '@ashlar/core'
-import { isGone } from '../replies.ts'
+import { Dict, isGone, type Reply, UNLINKED_LOOKUP } from '@ashlar/core'
 
 type Lookups = (Reply<'lookup'> | undefined)[]
 

@@ -3,9 +3,9 @@
  * No entry heal finds such a file, so it would stay in `heal info` for good.
  */
 
-import { type Gfid, gfidText, inodeLoc } from '@ashlar/core'
+import { type Gfid, gfidText, inodeLoc, isGone } from '@ashlar/core'
 import type { ChildSet } from '../child-set.ts'
-import { isGone, succeeded } from '../replies.ts'
+import { succeeded } from '../replies.ts'
 import { HEAL_CTX } from './context.ts'
 import { inspectBrick } from './inspect-brick.ts'
 

@@ -1,16 +1,6 @@
 /** Holds back the writes and syncs through an fd whose POSIX locks are in doubt, and fails them if one is lost. */
 
-import {
-  type Ctx,
-  Errno,
-  type Failure,
-  failure,
-  type Fd,
-  LOCK_LOST,
-  lockVerdict,
-  type Step,
-  type Xlator,
-} from '@ashlar/core'
+import { type Ctx, Errno, type Failure, failure, type Fd, type Layer, LOCK_LOST, lockVerdict, type Step, wrapFops } from '@ashlar/core'
 
 const GUARDED = [
   'writev',
@@ -29,7 +19,6 @@ interface Args {
   readonly steps?: readonly Step[]
 }
 type AnyReply = { readonly ok: true } | Failure
-type AnyFop = (ctx: Ctx, args: Args) => Promise<AnyReply>
 
 /** The fd with locks through which the fop changes a file. */
 function lockedFd({ fd, target = fd, steps }: Args): Fd | undefined {
@@ -42,12 +31,8 @@ function lockedFd({ fd, target = fd, steps }: Args): Fd | undefined {
   return undefined
 }
 
-/** Wraps the fops of `xlator` in place, and returns it. */
-export function guardWrites<X extends Xlator>(xlator: X): X {
-  const fops = xlator as unknown as Partial<Record<(typeof GUARDED)[number], AnyFop>>
-  for (const fop of GUARDED) {
-    const call = fops[fop]?.bind(xlator)
-    if (call === undefined) continue
+export const guardingWrites: Layer = inner =>
+  wrapFops<Args, AnyReply>(inner, GUARDED, call => {
     const guarded = async (ctx: Ctx, args: Args, fd: Fd): Promise<AnyReply> => {
       const verdict = lockVerdict(ctx, fd)
       const reply = (verdict && (await verdict)) ?? (await call(ctx, args))
@@ -56,10 +41,8 @@ export function guardWrites<X extends Xlator>(xlator: X): X {
       // A brick has reconnected during the fop, and protocol/client has held the write back.
       return reply.errno === Errno.EBADFD ? failure(Errno.ENOTCONN) : reply
     }
-    fops[fop] = (ctx, args) => {
+    return (ctx, args) => {
       const fd = lockedFd(args)
       return fd === undefined ? call(ctx, args) : guarded(ctx, args, fd)
     }
-  }
-  return xlator
-}
+  })
