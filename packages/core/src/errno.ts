@@ -155,6 +155,8 @@ export function errnoText(errno: Errno): string {
 }
 
 /** True for a failure or an error which says that the entry or the gfid does not exist. */
-export function isGone(outcome: { readonly ok?: boolean; readonly errno?: number } | undefined): boolean {
+export function isGone(
+  outcome: { readonly ok?: boolean; readonly errno?: number } | undefined,
+): boolean {
   return outcome?.errno === Errno.ENOENT || outcome?.errno === Errno.ESTALE
 }

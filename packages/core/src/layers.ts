@@ -1,6 +1,6 @@
 /** Composes a translator from a core and the layers around it, without changing the core. */
 
-import type { Ctx, FopArgs, FopName, Reply } from './fops.ts'
+import type { Ctx, FopArgs, FopName, Fops, Reply } from './fops.ts'
 import type { Xlator } from './xlator.ts'
 
 type Call<A, R> = (ctx: Ctx, args: A) => Promise<R>
@@ -20,7 +20,7 @@ export function layered<X extends Xlator>(core: X, ...layers: readonly Layer[]):
 
 /** For a layer: replaces those of `fops` that `inner` implements. `A` and `R` are what `wrap` reads of them. */
 export function wrapFops<A = FopArgs[FopName], R = Reply<FopName>>(
-  inner: Xlator,
+  inner: Partial<Fops>,
   fops: Iterable<FopName>,
   wrap: (call: Call<A, R>, fop: FopName) => Call<A, R>,
 ): Xlator {

@@ -1,6 +1,13 @@
 /** Applies the registry at the upper edge of a translator that splits data. */
 
-import { crossesSplit, type Dict, type DirentPlus, FOP_NAMES, type Layer, wrapFops } from '@ashlar/core'
+import {
+  crossesSplit,
+  type Dict,
+  type DirentPlus,
+  FOP_NAMES,
+  type Layer,
+  wrapFops,
+} from '@ashlar/core'
 
 interface WithXdata {
   readonly xdata?: Dict | undefined
@@ -41,7 +48,8 @@ export function confiningExtensions(handled: readonly string[]): Layer {
 
   return inner =>
     wrapFops<WithXdata, AnyReply>(inner, FOP_NAMES, (call, fop) => {
-      const stripReply: (reply: AnyReply) => AnyReply = fop === 'readdirp' ? stripListing : stripXdata
+      const stripReply: (reply: AnyReply) => AnyReply =
+        fop === 'readdirp' ? stripListing : stripXdata
       return (ctx, args) => call(ctx, stripXdata(args)).then(stripReply)
     })
 }

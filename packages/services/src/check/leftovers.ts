@@ -3,7 +3,19 @@
  * of striped and sharded files. Operations that span sets pass through such states, so each is confirmed after a pause.
  */
 
-import { delay, entryLoc, forEachConcurrently, gfidText, hasLinktoMode, inodeLoc, isGone, type LookupReply, type Reply, S_IFDIR, S_IFREG } from '@ashlar/core'
+import {
+  delay,
+  entryLoc,
+  forEachConcurrently,
+  gfidText,
+  hasLinktoMode,
+  inodeLoc,
+  isGone,
+  type LookupReply,
+  type Reply,
+  S_IFDIR,
+  S_IFREG,
+} from '@ashlar/core'
 import {
   type ChildMask,
   first,
@@ -15,7 +27,16 @@ import {
   SHARD_MARKER_DIRECTORY_GFID,
   type Summary,
 } from '@ashlar/formats'
-import { CommandFailed, type Draft, type Examination, HEAL_CTX, type Remedy, repairedKeeping, succeeded, toGfid } from '@ashlar/xlators'
+import {
+  CommandFailed,
+  type Draft,
+  type Examination,
+  HEAL_CTX,
+  type Remedy,
+  repairedKeeping,
+  succeeded,
+  toGfid,
+} from '@ashlar/xlators'
 import { holdersOf, reportFailure, scanPage, type Summaries } from './set-check.ts'
 
 const CONFIRM_AFTER_MS = 2000

@@ -1,6 +1,14 @@
 /** Places: the entries that objects have now. A brick's paths are only hints, and are looked up. */
 
-import { Crawler, forEachConcurrently, type Gfid, GFID_TO_PATH, type Iatt, isGone, ROOT_GFID } from '@ashlar/core'
+import {
+  Crawler,
+  forEachConcurrently,
+  type Gfid,
+  GFID_TO_PATH,
+  type Iatt,
+  isGone,
+  ROOT_GFID,
+} from '@ashlar/core'
 import { isReplicatedName, isReservedGfid } from '../geo-replication/rules.ts'
 import { type Child, FopError, GEO_CTX, type GfidVolume } from '../geo-replication/volume.ts'
 

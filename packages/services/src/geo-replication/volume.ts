@@ -1,6 +1,31 @@
 /** GfidVolume: a volume as geo-replication reads it, by gfid, through a client graph without caches. */
 
-import { type Ctx, Dict, type DirentPlus, EMPTY_IATT, entryLoc, Errno, errnoText, type Failure, type Fd, GEO_STATE_KEY, type Gfid, type Graph, type Iatt, type Inode, inodeLoc, isGone, listDirectory, type Loc, OpenFlag, ROOT_CTX, SpecialPid, type Subvolume, valueBytes, WHOLE_LISTING } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  type DirentPlus,
+  EMPTY_IATT,
+  entryLoc,
+  Errno,
+  errnoText,
+  type Failure,
+  type Fd,
+  GEO_STATE_KEY,
+  type Gfid,
+  type Graph,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  isGone,
+  listDirectory,
+  type Loc,
+  OpenFlag,
+  ROOT_CTX,
+  SpecialPid,
+  type Subvolume,
+  valueBytes,
+  WHOLE_LISTING,
+} from '@ashlar/core'
 import { untouched } from '@ashlar/xlators'
 import type { Attributes } from './protocol.ts'
 import { isReplicatedName, isReplicatedXattr, isReservedGfid } from './rules.ts'

@@ -1,7 +1,26 @@
 /** Compounds between a client and a brick over a real socket, and without: the same, in more records. */
 
 import { locks } from '@ashlar/brick'
-import { type Ctx, Dict, EntrylkCommand, EntrylkType, entryLoc, Errno, type Fd, gfidFromRandom, type Graph, inodeLoc, type Loc, LockCommand, LockType, NO_CAPABILITIES, OpenFlag, ROOT_CTX, type Step, systemRandom } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  EntrylkCommand,
+  EntrylkType,
+  entryLoc,
+  Errno,
+  type Fd,
+  gfidFromRandom,
+  type Graph,
+  inodeLoc,
+  type Loc,
+  LockCommand,
+  LockType,
+  NO_CAPABILITIES,
+  OpenFlag,
+  ROOT_CTX,
+  type Step,
+  systemRandom,
+} from '@ashlar/core'
 import { countedNetwork, memoryStorage, SocketBrick, type TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'

@@ -1,7 +1,15 @@
 /** Which closes of files a brick is told of: those by which locks may end. */
 
 import { locks } from '@ashlar/brick'
-import { type Ctx, Dict, type Fd, LockCommand, LockType, NO_CAPABILITIES, OpenFlag } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  type Fd,
+  LockCommand,
+  LockType,
+  NO_CAPABILITIES,
+  OpenFlag,
+} from '@ashlar/core'
 import {
   countedNetwork,
   good,

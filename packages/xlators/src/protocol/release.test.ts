@@ -1,7 +1,15 @@
 /** When a brick hears that a file is closed. */
 
 import { locks } from '@ashlar/brick'
-import { Errno, failure, LockCommand, LockType, NO_CAPABILITIES, type Reply, type Step } from '@ashlar/core'
+import {
+  Errno,
+  failure,
+  LockCommand,
+  LockType,
+  NO_CAPABILITIES,
+  type Reply,
+  type Step,
+} from '@ashlar/core'
 import {
   countedNetwork,
   good,

@@ -1,6 +1,19 @@
 /** The brick's side of formats/src/entry-watch.ts. The names are only in memory. */
 
-import { type Ctx, Errno, failure, type FopArgs, type Fops, type Gfid, type Loc, parseGfid, type Reply, SpecialPid, wrapFops, type Xlator } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  failure,
+  type FopArgs,
+  type Fops,
+  type Gfid,
+  type Loc,
+  parseGfid,
+  type Reply,
+  SpecialPid,
+  wrapFops,
+  type Xlator,
+} from '@ashlar/core'
 import { entryWatchCall, WATCHED_NAMES_MAX, WATCHED_NAMES_PER_REPLY } from '@ashlar/formats'
 
 /** Directories that are watched at a time. */

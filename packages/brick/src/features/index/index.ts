@@ -4,7 +4,41 @@
  * by xattrop, and does nothing without a watchlist. Facts: xlators/features/index/src/index.c.
  */
 
-import { assert, type ContextKey, type Ctx, defineOptions, defineXlator, Dict, Errno, failure, type Failure, type Fd, type FopArgs, type Fops, type Gfid, gfidText, type Inode, inodeLoc, isGone, isInternal, layered, type Loc, LockType, MARK_HELD, NULL_GFID, parseGfid, type Reply, requestDeletedGfid, ROOT_CTX, type Subvolume, takeDeletedGfid, WITHOUT_LOCKED, Xattrop, type Xlator, type XlatorSelf } from '@ashlar/core'
+import {
+  assert,
+  type ContextKey,
+  type Ctx,
+  defineOptions,
+  defineXlator,
+  Dict,
+  Errno,
+  failure,
+  type Failure,
+  type Fd,
+  type FopArgs,
+  type Fops,
+  type Gfid,
+  gfidText,
+  type Inode,
+  inodeLoc,
+  isGone,
+  isInternal,
+  layered,
+  type Loc,
+  LockType,
+  MARK_HELD,
+  NULL_GFID,
+  parseGfid,
+  type Reply,
+  requestDeletedGfid,
+  ROOT_CTX,
+  type Subvolume,
+  takeDeletedGfid,
+  WITHOUT_LOCKED,
+  Xattrop,
+  type Xlator,
+  type XlatorSelf,
+} from '@ashlar/core'
 import { ChangeKind, countersOf, decodeCounters, encodeCounters } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { BrickServices, type LocalStorage } from '../../services.ts'

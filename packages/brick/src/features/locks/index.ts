@@ -8,7 +8,42 @@
  * xlators/features/locks/src.
  */
 
-import { type Ctx, defineOptions, defineXlator, Dict, EntrylkCommand, Errno, type Failure, failure, type Fd, type Flock, type Fop, type FopArgs, type FopName, type Gfid, gfidText, type Inode, isExclusive, isOther, layered, type Loc, LOCK_INFO, LOCK_OPTIONAL, LockCommand, LockType, NULL_GFID, ONLY_GRANTED, renameOnly, type Reply, RMDIR_GFID, ROOT_CTX, type Subvolume, wrapFops, type Xlator, type XlatorSelf } from '@ashlar/core'
+import {
+  type Ctx,
+  defineOptions,
+  defineXlator,
+  Dict,
+  EntrylkCommand,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type Flock,
+  type Fop,
+  type FopArgs,
+  type FopName,
+  type Gfid,
+  gfidText,
+  type Inode,
+  isExclusive,
+  isOther,
+  layered,
+  type Loc,
+  LOCK_INFO,
+  LOCK_OPTIONAL,
+  LockCommand,
+  LockType,
+  NULL_GFID,
+  ONLY_GRANTED,
+  renameOnly,
+  type Reply,
+  RMDIR_GFID,
+  ROOT_CTX,
+  type Subvolume,
+  wrapFops,
+  type Xlator,
+  type XlatorSelf,
+} from '@ashlar/core'
 import { canonicalDomain, LOCK_TRANSFER_DOMAIN, METADATA_START } from '@ashlar/formats'
 import { BrickServices } from '../../services.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'

@@ -31,7 +31,9 @@ it.each([
   ['GlusterFS', false],
 ])("a write's flags override the fd's O_APPEND on a brick taken for %s", async (_, compounds) => {
   const { client, onDisk } = await setUp()
-  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(compounds ? ALL_CAPABILITIES : NO_CAPABILITIES)
+  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(
+    compounds ? ALL_CAPABILITIES : NO_CAPABILITIES,
+  )
   const write = async (opened: number, text: string, flags: number) => {
     const fd = await client.open('/f', OpenFlag.RDWR | opened)
     good(await client.top.writev(client.ctx, { fd, data: Buffer.from(text), offset: 0, flags }))

@@ -1,6 +1,14 @@
 /** Objects: makes the data and the attributes of the secondary's objects equal to the primary's. */
 
-import { type Gfid, type Iatt, isGone, KeyedMutex, S_IFMT, Semaphore, UNSEALED_KEY } from '@ashlar/core'
+import {
+  type Gfid,
+  type Iatt,
+  isGone,
+  KeyedMutex,
+  S_IFMT,
+  Semaphore,
+  UNSEALED_KEY,
+} from '@ashlar/core'
 import type { Attributes, Stamp } from '../protocol.ts'
 import { FopError, type Found, type GfidVolume } from '../volume.ts'
 import type { ObjectChange } from './changes.ts'

@@ -1,6 +1,23 @@
 /** Examination: the requests, locks and findings that the steps of a check share, for one set. */
 
-import { causeOf, type Ctx, EntrylkCommand, EntrylkType, Errno, errnoText, type Failure, type Gfid, gfidText, type Inode, inodeLoc, isGone, LockCommand, LockType, type LookupReply, parseGfid } from '@ashlar/core'
+import {
+  causeOf,
+  type Ctx,
+  EntrylkCommand,
+  EntrylkType,
+  Errno,
+  errnoText,
+  type Failure,
+  type Gfid,
+  gfidText,
+  type Inode,
+  inodeLoc,
+  isGone,
+  LockCommand,
+  LockType,
+  type LookupReply,
+  parseGfid,
+} from '@ashlar/core'
 import {
   type ChildMask,
   indices,

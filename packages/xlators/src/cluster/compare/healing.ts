@@ -1,6 +1,17 @@
 /** Has self-heal rewrite what a check has blamed, and waits for the result. */
 
-import { Crawler, delay, errnoText, type Gfid, type Inode, isGone, NULL_GFID, S_IFDIR, type Subdirectory, type Visit } from '@ashlar/core'
+import {
+  Crawler,
+  delay,
+  errnoText,
+  type Gfid,
+  type Inode,
+  isGone,
+  NULL_GFID,
+  S_IFDIR,
+  type Subdirectory,
+  type Visit,
+} from '@ashlar/core'
 import type { ChildMask } from '@ashlar/formats'
 import { HEAL_CTX } from '../shared/heal/context.ts'
 import { readDirectory } from '../shared/heal/directory-reader.ts'

@@ -4,7 +4,23 @@
  * xlators/cluster/ec/src/ec-locks.c.
  */
 
-import { type Ctx, Dict, Errno, type Failure, failure, type Inode, inodeLoc, isGone, LockCommand, LockType, type Reply, S_IFDIR, S_IFREG, type Step, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  Errno,
+  type Failure,
+  failure,
+  type Inode,
+  inodeLoc,
+  isGone,
+  LockCommand,
+  LockType,
+  type Reply,
+  S_IFDIR,
+  S_IFREG,
+  type Step,
+  type Subvolume,
+} from '@ashlar/core'
 import {
   type ChildMask,
   decodeState,

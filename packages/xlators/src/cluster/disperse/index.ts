@@ -3,7 +3,38 @@
  * with its locks. docs/dispersed-volumes.md describes the guarantees.
  */
 
-import { type Capabilities, type Ctx, defineXlator, delay, EMPTY_IATT, Errno, type Fd, type FopArgs, type Fops, fullestDeemed, type GraphEvent, type Inode, inodeLoc, layered, LOCK_INFO, NAMES_LEASE, NULL_GFID, OpenFlag, PRESERVED_BY_SETS, RENAME_GFID, RENAME_NOREPLACE_KEY, type Reply, RESERVED_RANGES, RMDIR_GFID, S_IFREG, sharedCapabilities, type Statfs, type Subvolume, UNLINK_GFID, type Xlator } from '@ashlar/core'
+import {
+  type Capabilities,
+  type Ctx,
+  defineXlator,
+  delay,
+  EMPTY_IATT,
+  Errno,
+  type Fd,
+  type FopArgs,
+  type Fops,
+  fullestDeemed,
+  type GraphEvent,
+  type Inode,
+  inodeLoc,
+  layered,
+  LOCK_INFO,
+  NAMES_LEASE,
+  NULL_GFID,
+  OpenFlag,
+  PRESERVED_BY_SETS,
+  RENAME_GFID,
+  RENAME_NOREPLACE_KEY,
+  type Reply,
+  RESERVED_RANGES,
+  RMDIR_GFID,
+  S_IFREG,
+  sharedCapabilities,
+  type Statfs,
+  type Subvolume,
+  UNLINK_GFID,
+  type Xlator,
+} from '@ashlar/core'
 import { confiningExtensions } from '../../confine-extensions.ts'
 import { guardingWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
@@ -65,7 +96,12 @@ class Disperse implements HealingXlator {
     })
     this.#failover = new Failover(set, failoverRules(set))
     this.healer = new DisperseHealer(set, this.#admission)
-    this.top = layered<Xlator>(this, guardingWrites, waitingForAbsentBricks(set, this.#failover), confiningExtensions([...ENTRY_CONDITIONS, NAMES_LEASE, RESERVED_RANGES]))
+    this.top = layered<Xlator>(
+      this,
+      guardingWrites,
+      waitingForAbsentBricks(set, this.#failover),
+      confiningExtensions([...ENTRY_CONDITIONS, NAMES_LEASE, RESERVED_RANGES]),
+    )
   }
 
   start(): void {

@@ -11,7 +11,19 @@
  *   - An appending session changes no stripe that the file had when it began, and none after a sync.
  */
 
-import { assert, type Ctx, Dict, type Failure, type Inode, isGone, Mutex, OpenFlag, type Reply, S_IFREG, SYNC_BATCHED } from '@ashlar/core'
+import {
+  assert,
+  type Ctx,
+  Dict,
+  type Failure,
+  type Inode,
+  isGone,
+  Mutex,
+  OpenFlag,
+  type Reply,
+  S_IFREG,
+  SYNC_BATCHED,
+} from '@ashlar/core'
 import {
   type ChildMask,
   type Delta,

@@ -3,7 +3,26 @@
  * fails, another restarts the listing and the entries already returned are skipped.
  */
 
-import { type ContextKey, type Ctx, Dict, type Dirent, type DirentPlus, EMPTY_IATT, entryLoc, Errno, type Failure, failure, type Fd, type FopArgs, inodeLoc, isBrickFault, isGone, jointNamesLease, NAMES_LEASE, type Reply } from '@ashlar/core'
+import {
+  type ContextKey,
+  type Ctx,
+  Dict,
+  type Dirent,
+  type DirentPlus,
+  EMPTY_IATT,
+  entryLoc,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type FopArgs,
+  inodeLoc,
+  isBrickFault,
+  isGone,
+  jointNamesLease,
+  NAMES_LEASE,
+  type Reply,
+} from '@ashlar/core'
 import {
   type ChildMask,
   decodeState,

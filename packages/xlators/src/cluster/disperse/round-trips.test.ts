@@ -1,7 +1,19 @@
 /** The round trips that a caller waits for on 4+2, and the messages, counted on real sockets. */
 
 import { upcall } from '@ashlar/brick'
-import { ALL_CAPABILITIES, type Clock, Dict, Errno, failure, leaseOf, NAMES_LEASE, NO_CAPABILITIES, OpenFlag, SetAttr, systemClock } from '@ashlar/core'
+import {
+  ALL_CAPABILITIES,
+  type Clock,
+  Dict,
+  Errno,
+  failure,
+  leaseOf,
+  NAMES_LEASE,
+  NO_CAPABILITIES,
+  OpenFlag,
+  SetAttr,
+  systemClock,
+} from '@ashlar/core'
 import {
   BrickSet,
   countedNetwork,
@@ -101,8 +113,13 @@ test.each([
   },
 ])('$name', async ({ name, ...expected }) => {
   if (name !== 'compounds')
-    vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({ ...ALL_CAPABILITIES, stepsAfterWrite: false, checksRmdirFirst: false })
-  if (name === 'plain fops') vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
+    vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({
+      ...ALL_CAPABILITIES,
+      stepsAfterWrite: false,
+      checksRmdirFirst: false,
+    })
+  if (name === 'plain fops')
+    vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   await start()
   const { top, ctx } = volume
   await volume.write('/dir/old', 'text')

@@ -1,6 +1,22 @@
 /** Transactions: lock, read version and size, operate, combine the replies, update, unlock. */
 
-import { type Ctx, Errno, type Failure, failure, type Gfid, type Inode, isBrickFault, isGone, type Loc, NULL_GFID, onBug, type PlainFop, ROOT_CTX, S_IFREG, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  type Failure,
+  failure,
+  type Gfid,
+  type Inode,
+  isBrickFault,
+  isGone,
+  type Loc,
+  NULL_GFID,
+  onBug,
+  type PlainFop,
+  ROOT_CTX,
+  S_IFREG,
+  type Subvolume,
+} from '@ashlar/core'
 import { type ChildMask, isZeroPair, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { unsent } from '../shared/failover/unsent.ts'

@@ -4,7 +4,18 @@
  * one of these finishes the switch itself.
  */
 
-import { type Ctx, type Failure, type Inode, inodeLoc, isGone, LINKTO_MODE, type LookupReply, OpenFlag, SetAttr, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  type Failure,
+  type Inode,
+  inodeLoc,
+  isGone,
+  LINKTO_MODE,
+  type LookupReply,
+  OpenFlag,
+  SetAttr,
+  type Subvolume,
+} from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
 import { lookupXdata } from './directory-view.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'

@@ -3,7 +3,18 @@
  * both names.
  */
 
-import { type Ctx, Errno, failure, type Failure, type FopArgs, isGone, isOutcomeUnknown, type RenameReply, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  failure,
+  type Failure,
+  type FopArgs,
+  isGone,
+  isOutcomeUnknown,
+  type RenameReply,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { createDirectoryOn } from './heal.ts'
 import { internalCtx, newInodeLoc, worstFailure } from './volume.ts'

@@ -4,7 +4,24 @@
  * while a subvolume is down. Facts: xlators/cluster/dht/src/dht-selfheal.c.
  */
 
-import { type Ctx, Dict, Errno, failure, type Gfid, type Iatt, inodeLoc, internalFop, isGone, type Loc, type PlainFop, type Reply, ROOT_GFID, SetAttr, type Step, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  Errno,
+  failure,
+  type Gfid,
+  type Iatt,
+  inodeLoc,
+  internalFop,
+  isGone,
+  type Loc,
+  type PlainFop,
+  type Reply,
+  ROOT_GFID,
+  SetAttr,
+  type Step,
+  type Subvolume,
+} from '@ashlar/core'
 import { type DirectoryView, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
 import {
   COMMIT_HASH_INVALID,

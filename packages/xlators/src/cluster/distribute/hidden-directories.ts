@@ -3,7 +3,15 @@
  * unsynced mkdir in a power failure. Their files on other subvolumes may have been synced.
  */
 
-import { type Ctx, entryLoc, type Fd, forEachConcurrently, isGone, type Loc, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  entryLoc,
+  type Fd,
+  forEachConcurrently,
+  isGone,
+  type Loc,
+  type Subvolume,
+} from '@ashlar/core'
 import { repairName } from './lookup.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc } from './volume.ts'
 

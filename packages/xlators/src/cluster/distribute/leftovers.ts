@@ -5,7 +5,18 @@
  * xlators/cluster/dht/src/dht-common.c.
  */
 
-import { type Ctx, delay, type DirentPlus, entryLoc, type Failure, type Inode, inodeLoc, isGone, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  delay,
+  type DirentPlus,
+  entryLoc,
+  type Failure,
+  type Inode,
+  inodeLoc,
+  isGone,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { listSubvolume } from './subvolume-listing.ts'
 import { isLinktoEntry } from './linkto.ts'
 import { repairName } from './lookup.ts'

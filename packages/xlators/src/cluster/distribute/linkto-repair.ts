@@ -3,7 +3,17 @@
  * one.
  */
 
-import { type Ctx, delay, Errno, inodeLoc, isGone, type Loc, type LookupReply, parseVolfile, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  delay,
+  Errno,
+  inodeLoc,
+  isGone,
+  type Loc,
+  type LookupReply,
+  parseVolfile,
+  type Subvolume,
+} from '@ashlar/core'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'

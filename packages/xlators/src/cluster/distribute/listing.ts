@@ -8,7 +8,23 @@
  * Facts: `dht_do_readdir`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import { type Ctx, decodeDirectoryOffset, Dict, type DirentPlus, EMPTY_IATT, Errno, type Failure, failure, type FopArgs, isGone, NAMES_LEASE, type ReaddirpReply, type Reply, type Subvolume, WHOLE_LISTING } from '@ashlar/core'
+import {
+  type Ctx,
+  decodeDirectoryOffset,
+  Dict,
+  type DirentPlus,
+  EMPTY_IATT,
+  Errno,
+  type Failure,
+  failure,
+  type FopArgs,
+  isGone,
+  NAMES_LEASE,
+  type ReaddirpReply,
+  type Reply,
+  type Subvolume,
+  WHOLE_LISTING,
+} from '@ashlar/core'
 import { hideMarks } from '@ashlar/formats'
 import { asDirectory } from './directory-stats.ts'
 import { MDS_BYTES } from './directory-view.ts'

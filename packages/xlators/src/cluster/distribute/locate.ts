@@ -3,7 +3,16 @@
  * none cached.
  */
 
-import { type Ctx, Errno, failure, type Failure, type Inode, inodeLoc, isGone, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  failure,
+  type Failure,
+  type Inode,
+  inodeLoc,
+  isGone,
+  type Subvolume,
+} from '@ashlar/core'
 import { lookup } from './lookup.ts'
 import { type Distribution, internalCtx, type InodeState, namelessLoc } from './volume.ts'
 

@@ -16,7 +16,27 @@
  * Facts: `dht_lookup`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import { COMMIT_HASH_MS_MAX, type Ctx, Dict, EMPTY_IATT, entryLoc, Errno, failure, type Failure, type FopArgs, type Iatt, type Inode, inodeLoc, isGone, type Loc, type LookupReply, needsCertainAbsence, NULL_GFID, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  COMMIT_HASH_MS_MAX,
+  type Ctx,
+  Dict,
+  EMPTY_IATT,
+  entryLoc,
+  Errno,
+  failure,
+  type Failure,
+  type FopArgs,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  isGone,
+  type Loc,
+  type LookupReply,
+  needsCertainAbsence,
+  NULL_GFID,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { hideMarks, markedPhase } from '@ashlar/formats'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'

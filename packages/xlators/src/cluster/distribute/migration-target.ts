@@ -1,6 +1,18 @@
 /** Finds out where a file that may be migrating is, or is going (migration.ts). */
 
-import { type Ctx, Errno, type Failure, failure, type Fd, type Inode, inodeLoc, isBrickFault, isGone, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type Inode,
+  inodeLoc,
+  isBrickFault,
+  isGone,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { markedPhase, type MigrationPhase } from '@ashlar/formats'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { lookupXdata } from './directory-view.ts'

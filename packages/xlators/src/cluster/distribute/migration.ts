@@ -12,7 +12,23 @@
  * Facts: xlators/cluster/dht/src/dht-helper.c, dht-inode-read.c, dht-inode-write.c.
  */
 
-import { assert, type Ctx, type Dict, Errno, type Failure, failure, type Fd, type FopName, type FopReplies, type Iatt, type Inode, inodeLoc, isGone, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  assert,
+  type Ctx,
+  type Dict,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type FopName,
+  type FopReplies,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  isGone,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { hideMarks, markedPhase } from '@ashlar/formats'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'

@@ -5,7 +5,17 @@
  * (`posix_mkdir`, xlators/storage/posix/src/posix-entry-ops.c).
  */
 
-import { type Ctx, entryLoc, Errno, failure, isGone, type Loc, type Reply, S_IFDIR, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  entryLoc,
+  Errno,
+  failure,
+  isGone,
+  type Loc,
+  type Reply,
+  S_IFDIR,
+  type Subvolume,
+} from '@ashlar/core'
 import { directoryNames, placeByNames } from '../shared/paths-on-brick.ts'
 import { namelessLoc, newInodeLoc } from './volume.ts'
 

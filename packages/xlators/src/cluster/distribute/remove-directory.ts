@@ -3,7 +3,18 @@
  * or removed again. Facts: `dht_rmdir`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import { type Ctx, Errno, failure, type Failure, type FopArgs, isGone, type Loc, type ParentReply, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  failure,
+  type Failure,
+  type FopArgs,
+  isGone,
+  type Loc,
+  type ParentReply,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { parentLoc } from './directories.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'

@@ -4,7 +4,22 @@
  * Facts: `dht_unlink`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import { type Ctx, Dict, Errno, failure, type FopArgs, hasLinktoMode, isGone, type Loc, NULL_GFID, type Reply, type Subvolume, UNLINK_GFID, UNLINK_LAST, UNLINK_NO_LINKTO } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  Errno,
+  failure,
+  type FopArgs,
+  hasLinktoMode,
+  isGone,
+  type Loc,
+  NULL_GFID,
+  type Reply,
+  type Subvolume,
+  UNLINK_GFID,
+  UNLINK_LAST,
+  UNLINK_NO_LINKTO,
+} from '@ashlar/core'
 import { markedPhase, RETURN_REMOVED_IATT } from '@ashlar/formats'
 import { parentLoc } from './directories.ts'
 import { acquire } from './held-locks.ts'

@@ -6,7 +6,25 @@
  * another subvolume.
  */
 
-import { callFop, type Ctx, Dict, EMPTY_IATT, Errno, failure, type Failure, type FopArgs, type Gfid, type Inode, isExclusive, isGone, type Loc, type LookupReply, type RenameReply, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  callFop,
+  type Ctx,
+  Dict,
+  EMPTY_IATT,
+  Errno,
+  failure,
+  type Failure,
+  type FopArgs,
+  type Gfid,
+  type Inode,
+  isExclusive,
+  isGone,
+  type Loc,
+  type LookupReply,
+  type RenameReply,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { parentLoc } from './directories.ts'
 import { lookupXdata } from './directory-view.ts'

@@ -4,7 +4,22 @@
  * dht_rename_dir in xlators/cluster/dht/src/dht-rename.c.
  */
 
-import { type Ctx, Errno, exclusiveXdata, failure, type Failure, type FopArgs, type Gfid, type Inode, isExclusive, isGone, type Loc, renameOnly, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  exclusiveXdata,
+  failure,
+  type Failure,
+  type FopArgs,
+  type Gfid,
+  type Inode,
+  isExclusive,
+  isGone,
+  type Loc,
+  renameOnly,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire, type Work } from './held-locks.ts'
 import { isLockMisplaced } from './layout-check.ts'

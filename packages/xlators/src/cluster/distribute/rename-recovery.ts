@@ -7,7 +7,19 @@
  * otherwise the old target is deleted.
  */
 
-import { type Ctx, delay, type Failure, type FopArgs, type Gfid, isGone, isOutcomeUnknown, type Loc, onBug, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  delay,
+  type Failure,
+  type FopArgs,
+  type Gfid,
+  isGone,
+  isOutcomeUnknown,
+  type Loc,
+  onBug,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { parentLoc } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { isLinkto, linktoTarget, makeLinkto } from './linkto.ts'

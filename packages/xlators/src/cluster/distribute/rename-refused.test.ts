@@ -3,7 +3,15 @@
 import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
 import { locks, posix } from '@ashlar/brick'
-import { defineXlator, Errno, failure, layered, MODIFYING_FOPS, wrapFops, type Xlator } from '@ashlar/core'
+import {
+  defineXlator,
+  Errno,
+  failure,
+  layered,
+  MODIFYING_FOPS,
+  wrapFops,
+  type Xlator,
+} from '@ashlar/core'
 import {
   breakableLink,
   errnoOf,
@@ -34,31 +42,39 @@ let lost: Errno = Errno.ENOTCONN
 let stepsLeft = Number.POSITIVE_INFINITY
 
 const cutting = (inner: Xlator) =>
-  wrapFops(inner, [...MODIFYING_FOPS, 'fsyncdir'], call => async (ctx, args) =>
-    stepsLeft-- > 0 ? call(ctx, args) : failure(Errno.ENOTCONN))
+  wrapFops(
+    inner,
+    [...MODIFYING_FOPS, 'fsyncdir'],
+    call => async (ctx, args) => (stepsLeft-- > 0 ? call(ctx, args) : failure(Errno.ENOTCONN)),
+  )
 
 const stubborn = defineXlator({
   type: 'testing/stubborn',
   options: {},
-  create: self => layered({
-    mknod: self.child.mknod,
-    fsyncdir: self.child.fsyncdir,
-    unlink: async (ctx, args) => {
-      const linkto = args.xdata?.has('unlink-only-if-dht-linkto-file') === true
-      if (refusing.has(`${self.name}/${args.loc.name}`) && !linkto) return failure(Errno.ENOTCONN)
-      const reply = await self.child.unlink(ctx, args)
-      return mute.has(self.name) ? failure(Errno.ENOTCONN) : reply
-    },
-    link: async (ctx, args) => {
-      const reply = await self.child.link(ctx, args)
-      return muteLinks ? failure(Errno.ENOTCONN) : reply
-    },
-    rename: async (ctx, args) => {
-      if (refusing.has(`${self.name}/${args.newloc.name}`)) return failure(Errno.ENOTCONN)
-      const reply = await self.child.rename(ctx, args)
-      return mute.has(self.name) ? failure(lost) : reply
-    },
-  }, cutting),
+  create: self =>
+    layered(
+      {
+        mknod: self.child.mknod,
+        fsyncdir: self.child.fsyncdir,
+        unlink: async (ctx, args) => {
+          const linkto = args.xdata?.has('unlink-only-if-dht-linkto-file') === true
+          if (refusing.has(`${self.name}/${args.loc.name}`) && !linkto)
+            return failure(Errno.ENOTCONN)
+          const reply = await self.child.unlink(ctx, args)
+          return mute.has(self.name) ? failure(Errno.ENOTCONN) : reply
+        },
+        link: async (ctx, args) => {
+          const reply = await self.child.link(ctx, args)
+          return muteLinks ? failure(Errno.ENOTCONN) : reply
+        },
+        rename: async (ctx, args) => {
+          if (refusing.has(`${self.name}/${args.newloc.name}`)) return failure(Errno.ENOTCONN)
+          const reply = await self.child.rename(ctx, args)
+          return mute.has(self.name) ? failure(lost) : reply
+        },
+      },
+      cutting,
+    ),
 })
 
 beforeEach(async () => {
@@ -347,7 +363,11 @@ it('a rename that is cut after any step loses neither the source nor the target 
   const targets = await movedFiles()
   let cuts = 0
   // The source is on the target's cached subvolume, on its hashed one, and on the third.
-  for (const on of [(t: Moved) => t.data, (t: Moved) => t.hashed, (t: Moved) => BRICKS - t.data - t.hashed]) {
+  for (const on of [
+    (t: Moved) => t.data,
+    (t: Moved) => t.hashed,
+    (t: Moved) => BRICKS - t.data - t.hashed,
+  ]) {
     for (let steps = 0, isDone = false; !isDone; steps++) {
       const target = targets.pop() as Moved
       const [old] = contents(target.name)

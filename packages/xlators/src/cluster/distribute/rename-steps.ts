@@ -12,7 +12,23 @@
  * server could leave the name with neither file, or with both. A rename within one subvolume syncs nothing.
  */
 
-import { assert, type Ctx, Dict, EMPTY_IATT, Errno, failure, type Failure, type FopArgs, isExclusive, isGone, isOutcomeUnknown, type Loc, type RenameReply, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  assert,
+  type Ctx,
+  Dict,
+  EMPTY_IATT,
+  Errno,
+  failure,
+  type Failure,
+  type FopArgs,
+  isExclusive,
+  isGone,
+  isOutcomeUnknown,
+  type Loc,
+  type RenameReply,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import type { HeldLocks } from './held-locks.ts'
 import { makeLinkto, removeLinkto } from './linkto.ts'
 import type { Places } from './rename-check.ts'

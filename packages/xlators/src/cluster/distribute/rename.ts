@@ -4,7 +4,17 @@
  * rename-steps.ts has the steps.
  */
 
-import { type Ctx, Errno, failure, type FopArgs, type Inode, isExclusive, isGone, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  failure,
+  type FopArgs,
+  type Inode,
+  isExclusive,
+  isGone,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { removeStaleLinkto } from './linkto.ts'

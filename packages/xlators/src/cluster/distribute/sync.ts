@@ -1,6 +1,15 @@
 /** Makes entries durable: for the caller's fsyncdir, and between the steps of a rename or link. */
 
-import { type Ctx, type Failure, type FopArgs, isGone, type Loc, type Reply, type Subvolume, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import {
+  type Ctx,
+  type Failure,
+  type FopArgs,
+  isGone,
+  type Loc,
+  type Reply,
+  type Subvolume,
+  SYNC_WHOLE_BRICK,
+} from '@ashlar/core'
 import { syncEntries } from '../../barriers.ts'
 import { type Distribution, internalCtx, worstFailure } from './volume.ts'
 

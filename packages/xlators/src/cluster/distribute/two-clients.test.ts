@@ -9,7 +9,23 @@ import {
   statSync,
   unlinkSync,
 } from 'node:fs'
-import { type Clock, defineXlator, Dict, entryLoc, Errno, failure, type FopArgs, gfidText, hasLinktoMode, inodeLoc, type Loc, LockType, NO_CAPABILITIES, systemClock, UNLINK_NO_LINKTO } from '@ashlar/core'
+import {
+  type Clock,
+  defineXlator,
+  Dict,
+  entryLoc,
+  Errno,
+  failure,
+  type FopArgs,
+  gfidText,
+  hasLinktoMode,
+  inodeLoc,
+  type Loc,
+  LockType,
+  NO_CAPABILITIES,
+  systemClock,
+  UNLINK_NO_LINKTO,
+} from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph, type TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Peer } from '../../protocol/client/peer.ts'

@@ -3,7 +3,23 @@
  * up, and each inode's cached subvolume or layout.
  */
 
-import { type ContextKey, type Ctx, Errno, failure, type Failure, type Fd, type Gfid, type Inode, isGone, type Loc, MdataFlag, NULL_GFID, type OpTime, type Subvolume, type XlatorSelf } from '@ashlar/core'
+import {
+  type ContextKey,
+  type Ctx,
+  Errno,
+  failure,
+  type Failure,
+  type Fd,
+  type Gfid,
+  type Inode,
+  isGone,
+  type Loc,
+  MdataFlag,
+  NULL_GFID,
+  type OpTime,
+  type Subvolume,
+  type XlatorSelf,
+} from '@ashlar/core'
 import { onBehalfOf } from '@ashlar/formats'
 import { AbsentNames } from './absent-names.ts'
 import { FreeSpace } from './free-space.ts'

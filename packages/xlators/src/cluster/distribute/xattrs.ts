@@ -4,7 +4,22 @@
  * Facts: `dht_setxattr` and `dht_getxattr`, xlators/cluster/dht/src/dht-common.c.
  */
 
-import { type Ctx, Dict, Errno, failure, type Failure, type Fd, type FopArgs, isGone, type Loc, LOCK_INFO, type Reply, type Subvolume, valueBytes, xattrRules } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  Errno,
+  failure,
+  type Failure,
+  type Fd,
+  type FopArgs,
+  isGone,
+  type Loc,
+  LOCK_INFO,
+  type Reply,
+  type Subvolume,
+  valueBytes,
+  xattrRules,
+} from '@ashlar/core'
 import { REAL_FILENAME } from '@ashlar/formats'
 import { count } from './heal-xattrs.ts'
 import { isFailure, leaderOf, locate } from './locate.ts'

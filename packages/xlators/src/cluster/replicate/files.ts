@@ -3,7 +3,27 @@
  * replica.
  */
 
-import { type ContextKey, type Ctx, Dict, entryLoc, Errno, type Failure, failure, type Fd, type FopArgs, type Inode, inodeLoc, isBrickFault, isGone, jointNamesLease, NAMES_LEASE, OpenFlag, type Reply, type StatfsReply, type Subvolume } from '@ashlar/core'
+import {
+  type ContextKey,
+  type Ctx,
+  Dict,
+  entryLoc,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type FopArgs,
+  type Inode,
+  inodeLoc,
+  isBrickFault,
+  isGone,
+  jointNamesLease,
+  NAMES_LEASE,
+  OpenFlag,
+  type Reply,
+  type StatfsReply,
+  type Subvolume,
+} from '@ashlar/core'
 import { type ChildMask, first, has, NO_CHILDREN, only } from '@ashlar/formats'
 import { brickOfOffset } from '../shared/listing-progress.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'

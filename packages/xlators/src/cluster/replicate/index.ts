@@ -4,7 +4,51 @@
  * of the others for self-heal. Changelogs, heal indices and locks are GlusterFS's (see README.md).
  */
 
-import { asWriteThenSetattr, type Capabilities, type ContextKey, type Ctx, defineXlator, delay, Dict, EMPTY_IATT, type EntryReply, Errno, type Failure, failure, type Fd, type FopArgs, type Fops, type Gfid, gfidText, type GraphEvent, type Inode, inodeLoc, internalFop, layered, type Loc, LOCK_INFO, LockCommand, LockType, NULL_GFID, onBug, OpenFlag, OptionError, type ParentReply, PRESERVED_BY_SETS, type RenameReply, type Reply, RMDIR_GFID, runSteps, S_IFDIR, S_IFMT, S_IFREG, sharedCapabilities, type Step, type Subvolume, type Xlator } from '@ashlar/core'
+import {
+  asWriteThenSetattr,
+  type Capabilities,
+  type ContextKey,
+  type Ctx,
+  defineXlator,
+  delay,
+  Dict,
+  EMPTY_IATT,
+  type EntryReply,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type FopArgs,
+  type Fops,
+  type Gfid,
+  gfidText,
+  type GraphEvent,
+  type Inode,
+  inodeLoc,
+  internalFop,
+  layered,
+  type Loc,
+  LOCK_INFO,
+  LockCommand,
+  LockType,
+  NULL_GFID,
+  onBug,
+  OpenFlag,
+  OptionError,
+  type ParentReply,
+  PRESERVED_BY_SETS,
+  type RenameReply,
+  type Reply,
+  RMDIR_GFID,
+  runSteps,
+  S_IFDIR,
+  S_IFMT,
+  S_IFREG,
+  sharedCapabilities,
+  type Step,
+  type Subvolume,
+  type Xlator,
+} from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
 import { guardingWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Failover } from '../shared/failover/index.ts'

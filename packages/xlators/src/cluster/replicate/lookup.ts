@@ -7,7 +7,23 @@
  *   gfid mismatch ─────────────▶ likewise; EIO when the good replicas disagree
  */
 
-import { type Ctx, delay, type Dict, Errno, type Failure, failure, type FopArgs, type Gfid, type Iatt, isGone, isInternalEntry, type Loc, type LookupReply, NULL_GFID, type Reply } from '@ashlar/core'
+import {
+  type Ctx,
+  delay,
+  type Dict,
+  Errno,
+  type Failure,
+  failure,
+  type FopArgs,
+  type Gfid,
+  type Iatt,
+  isGone,
+  isInternalEntry,
+  type Loc,
+  type LookupReply,
+  NULL_GFID,
+  type Reply,
+} from '@ashlar/core'
 import {
   type ChildMask,
   first,

@@ -114,7 +114,8 @@ const TRIPS = {
 }
 
 test.each(WAYS)('$name', async way => {
-  if (!way.compounds) vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
+  if (!way.compounds)
+    vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   bricks = await BrickSet.start({ count: BRICKS })
   await bricks.mkdir('/dir')
   const client = await bricks.join(replicate, way.options, { network, clock: STANDING_CLOCK })

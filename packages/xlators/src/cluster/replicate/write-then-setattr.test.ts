@@ -1,7 +1,16 @@
 /** A write and a setattr in one compound, under both locks, on real bricks. */
 
 import { readFileSync, statSync } from 'node:fs'
-import { ALL_CAPABILITIES, Errno, failure, Iatt, LockCommand, LockType, SetAttr, stepsOf } from '@ashlar/core'
+import {
+  ALL_CAPABILITIES,
+  Errno,
+  failure,
+  Iatt,
+  LockCommand,
+  LockType,
+  SetAttr,
+  stepsOf,
+} from '@ashlar/core'
 import { METADATA_START } from '@ashlar/formats'
 import { BrickSet, countedNetwork, errnoOf, good, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
@@ -52,7 +61,11 @@ asRoot.each([
   [true, ['COMPOUND(INODELK WRITE INODELK FSETATTR)']],
   [false, ['COMPOUND(INODELK FSETATTR)', 'COMPOUND(INODELK WRITE)']],
 ])('where bricks run steps after a write is %s', async (current, expected) => {
-  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({ ...ALL_CAPABILITIES, stepsAfterWrite: current, checksRmdirFirst: current })
+  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({
+    ...ALL_CAPABILITIES,
+    stepsAfterWrite: current,
+    checksRmdirFirst: current,
+  })
   const { network, send } = await start()
   network.take()
   expect(await send()).toEqual([OK, OK])

@@ -3,7 +3,29 @@
  * in GlusterFS 3.12's brick format (see README.md beside this file).
  */
 
-import { defineXlator, type DirentPlus, EMPTY_IATT, Errno, failure, type FopArgs, type Fops, type GraphEvent, layered, OpenFlag, OptionError, PRESERVED_BY_SETS, RENAME_GFID, RENAME_NOREPLACE_KEY, RMDIR_GFID, sharedCapabilities, type Subvolume, UNLINK_GFID, UNLINK_LAST, UNLINK_NO_LINKTO, type Xlator } from '@ashlar/core'
+import {
+  defineXlator,
+  type DirentPlus,
+  EMPTY_IATT,
+  Errno,
+  failure,
+  type FopArgs,
+  type Fops,
+  type GraphEvent,
+  layered,
+  OpenFlag,
+  OptionError,
+  PRESERVED_BY_SETS,
+  RENAME_GFID,
+  RENAME_NOREPLACE_KEY,
+  RMDIR_GFID,
+  sharedCapabilities,
+  type Subvolume,
+  UNLINK_GFID,
+  UNLINK_LAST,
+  UNLINK_NO_LINKTO,
+  type Xlator,
+} from '@ashlar/core'
 import { confiningExtensions } from '../../confine-extensions.ts'
 import * as entries from './entries.ts'
 import { pathlessLoc } from './fan-out.ts'

@@ -1,6 +1,19 @@
 /** StripeSet: the children of one stripe translator, and the state that its fops share. */
 
-import { assert, BufferPool, type ContextKey, type Ctx, type Failure, type Gfid, type Inode, isGone, type Loc, NULL_GFID, type Subvolume, type XlatorSelf } from '@ashlar/core'
+import {
+  assert,
+  BufferPool,
+  type ContextKey,
+  type Ctx,
+  type Failure,
+  type Gfid,
+  type Inode,
+  isGone,
+  type Loc,
+  NULL_GFID,
+  type Subvolume,
+  type XlatorSelf,
+} from '@ashlar/core'
 import { type ChildMask, has } from '@ashlar/formats'
 import { ChildSet, internalCtx } from '../shared/child-set.ts'
 import type { Geometry } from './geometry.ts'

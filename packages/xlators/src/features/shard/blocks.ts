@@ -3,7 +3,25 @@
  * absence is never cached, and only ENOENT counts as absence.
  */
 
-import { type Ctx, Dict, entryLoc, Errno, failure, type Failure, type Fd, type Gfid, GfidSource, type Iatt, type Inode, inodeLoc, isGone, listDirectory, type Loc, OpenFlag, S_IFREG } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  entryLoc,
+  Errno,
+  failure,
+  type Failure,
+  type Fd,
+  type Gfid,
+  GfidSource,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  isGone,
+  listDirectory,
+  type Loc,
+  OpenFlag,
+  S_IFREG,
+} from '@ashlar/core'
 import { blockName, parseBlockName, SHARD_DIRECTORY, SHARD_DIRECTORY_GFID } from '@ashlar/formats'
 import { syncEntries } from '../../barriers.ts'
 import { hold, isFailure, untilFailure } from './calls.ts'

@@ -3,7 +3,30 @@
  * is created before the last link is removed, so any client's sweep can finish the work.
  */
 
-import { type Ctx, Dict, EntrylkCommand, EntrylkType, entryLoc, Errno, type Failure, type Gfid, gfidText, type Inode, inodeLoc, internalFop, isGone, listDirectory, type Loc, type LookupReply, onBug, parseGfid, ROOT_CTX, S_IFREG, type Timer, UNLINKED_LOOKUP } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  EntrylkCommand,
+  EntrylkType,
+  entryLoc,
+  Errno,
+  type Failure,
+  type Gfid,
+  gfidText,
+  type Inode,
+  inodeLoc,
+  internalFop,
+  isGone,
+  listDirectory,
+  type Loc,
+  type LookupReply,
+  onBug,
+  parseGfid,
+  ROOT_CTX,
+  S_IFREG,
+  type Timer,
+  UNLINKED_LOOKUP,
+} from '@ashlar/core'
 import {
   blockCount,
   decodeShardXattrs,

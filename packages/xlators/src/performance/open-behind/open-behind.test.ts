@@ -1,4 +1,16 @@
-import { type Ctx, EMPTY_IATT, entryLoc, Errno, failure, type Fd, type Graph, type Inode, inodeLoc, OpenFlag, ROOT_CTX } from '@ashlar/core'
+import {
+  type Ctx,
+  EMPTY_IATT,
+  entryLoc,
+  Errno,
+  failure,
+  type Fd,
+  type Graph,
+  type Inode,
+  inodeLoc,
+  OpenFlag,
+  ROOT_CTX,
+} from '@ashlar/core'
 import { fileStat, type Scripted, scripted, settled } from '@ashlar/testkit'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { ListingCaches } from '../listing-cache.ts'

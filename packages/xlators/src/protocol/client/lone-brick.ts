@@ -1,6 +1,14 @@
 /** A brick without redundancy is a set of one, whose protocol/client keeps the POSIX locks itself. */
 
-import { type Ctx, type Fops, layered, LOCK_INFO, runSteps, type Step, type XlatorSelf } from '@ashlar/core'
+import {
+  type Ctx,
+  type Fops,
+  layered,
+  LOCK_INFO,
+  runSteps,
+  type Step,
+  type XlatorSelf,
+} from '@ashlar/core'
 import { LOCK_FREEZE, NO_CHILDREN } from '@ashlar/formats'
 import { guardingWrites } from '../../cluster/shared/posix-locks/guarded-writes.ts'
 import { PosixLocks } from '../../cluster/shared/posix-locks/index.ts'

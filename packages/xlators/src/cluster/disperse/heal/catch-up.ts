@@ -4,7 +4,15 @@
  * client that died with the brick: that fragment is marked as being rebuilt.
  */
 
-import { type Failure, type Inode, inodeLoc, isGone, type LookupReply, S_IFREG, Xattrop } from '@ashlar/core'
+import {
+  type Failure,
+  type Inode,
+  inodeLoc,
+  isGone,
+  type LookupReply,
+  S_IFREG,
+  Xattrop,
+} from '@ashlar/core'
 import {
   decodeState,
   encodeDelta,

@@ -4,7 +4,27 @@
  * fragments.
  */
 
-import { Dict, entryLoc, Errno, type Failure, failure, type Gfid, gfidText, type Iatt, type Inode, inodeLoc, internalFop, isGone, type Loc, type LookupReply, NULL_GFID, type Reply, S_IFDIR, SetAttr, type Subvolume } from '@ashlar/core'
+import {
+  Dict,
+  entryLoc,
+  Errno,
+  type Failure,
+  failure,
+  type Gfid,
+  gfidText,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  internalFop,
+  isGone,
+  type Loc,
+  type LookupReply,
+  NULL_GFID,
+  type Reply,
+  S_IFDIR,
+  SetAttr,
+  type Subvolume,
+} from '@ashlar/core'
 import {
   type ChildMask,
   first,

@@ -1,6 +1,20 @@
 /** Lists, heals and opens the directories that a rebalance crawls. */
 
-import { ANONYMOUS_INODE_PREFIX, type Ctx, type Dirent, direntType, entryLoc, forEachConcurrently, type Gfid, type Inode, inodeLoc, isGone, listDirectory, S_IFDIR, type Subvolume } from '@ashlar/core'
+import {
+  ANONYMOUS_INODE_PREFIX,
+  type Ctx,
+  type Dirent,
+  direntType,
+  entryLoc,
+  forEachConcurrently,
+  type Gfid,
+  type Inode,
+  inodeLoc,
+  isGone,
+  listDirectory,
+  S_IFDIR,
+  type Subvolume,
+} from '@ashlar/core'
 import { directoryNames } from '../../shared/paths-on-brick.ts'
 import { lookup } from '../lookup.ts'
 import { type Distribution, namelessLoc } from '../volume.ts'

@@ -1,6 +1,19 @@
 /** FileMover: finds the files of a directory that this server must move, and moves them. */
 
-import { type Ctx, type DirentPlus, entryLoc, Errno, type Gfid, gfidToBytes, type Iatt, type Inode, inodeLoc, isGone, type Loc, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  type DirentPlus,
+  entryLoc,
+  Errno,
+  type Gfid,
+  gfidToBytes,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  isGone,
+  type Loc,
+  type Subvolume,
+} from '@ashlar/core'
 import { listSubvolume } from '../subvolume-listing.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { hashBytes } from '../hash.ts'

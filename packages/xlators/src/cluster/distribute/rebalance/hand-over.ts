@@ -1,6 +1,18 @@
 /** Gives the remaining subvolumes those attributes of a directory that only a drained one has. */
 
-import { type Ctx, Dict, Errno, type Iatt, type Inode, inodeLoc, isGone, SetAttr, type Subvolume, XattrFlag, xattrRules } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  Errno,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  isGone,
+  SetAttr,
+  type Subvolume,
+  XattrFlag,
+  xattrRules,
+} from '@ashlar/core'
 import type { Distribution } from '../volume.ts'
 import { userKeys } from './metadata.ts'
 import { stepError, unlessGone } from './steps.ts'

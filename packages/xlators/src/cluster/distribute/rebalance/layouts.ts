@@ -5,7 +5,17 @@
  * Facts: xlators/cluster/dht/src/dht-selfheal.c, dht-rebalance.c.
  */
 
-import { COMMIT_HASH_MS_MAX, type Ctx, delay, Dict, type Inode, inodeLoc, internalFop, isGone, type Subvolume } from '@ashlar/core'
+import {
+  COMMIT_HASH_MS_MAX,
+  type Ctx,
+  delay,
+  Dict,
+  type Inode,
+  inodeLoc,
+  internalFop,
+  isGone,
+  type Subvolume,
+} from '@ashlar/core'
 import { lookupAgain, writeLayout } from '../heal.ts'
 import { acquire } from '../held-locks.ts'
 import { COMMIT_HASH_INVALID, keepOverlap, type Layout, planLayout, type Range } from '../layout.ts'

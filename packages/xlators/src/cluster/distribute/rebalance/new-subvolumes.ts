@@ -1,6 +1,22 @@
 /** NewSubvolumes: gives the subvolumes that add-brick has appended the volume's directories. */
 
-import { Crawler, type Ctx, direntType, entryLoc, Errno, type Inode, inodeLoc, isGone, type LazyPath, listDirectory, ROOT_CTX, S_IFDIR, SpecialPid, type Subvolume, type Visit } from '@ashlar/core'
+import {
+  Crawler,
+  type Ctx,
+  direntType,
+  entryLoc,
+  Errno,
+  type Inode,
+  inodeLoc,
+  isGone,
+  type LazyPath,
+  listDirectory,
+  ROOT_CTX,
+  S_IFDIR,
+  SpecialPid,
+  type Subvolume,
+  type Visit,
+} from '@ashlar/core'
 import { lookupXdata, viewDirectory } from '../directory-view.ts'
 import { count, healXattrs } from '../heal-xattrs.ts'
 import { createDirectoryOn } from '../heal.ts'

@@ -1,6 +1,17 @@
 /** What the steps of a migration share: their context, and how a failed step ends the attempt. */
 
-import { type Ctx, Dict, errnoText, type Failure, type Inode, isGone, type Loc, OpenFlag, type Subvolume, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  errnoText,
+  type Failure,
+  type Inode,
+  isGone,
+  type Loc,
+  OpenFlag,
+  type Subvolume,
+  SYNC_WHOLE_BRICK,
+} from '@ashlar/core'
 import type { Distribution } from '../volume.ts'
 
 /** One attempt to move one file. */

@@ -5,7 +5,16 @@
  * which: a new brick is in the volfile before any client blames it.
  */
 
-import { Dict, errnoText, type Gfid, inodeLoc, isGone, parseVolfile, type Step, Xattrop } from '@ashlar/core'
+import {
+  Dict,
+  errnoText,
+  type Gfid,
+  inodeLoc,
+  isGone,
+  parseVolfile,
+  type Step,
+  Xattrop,
+} from '@ashlar/core'
 import { decodeCounters, encodeCounters, isZero, negated } from '@ashlar/formats'
 import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'

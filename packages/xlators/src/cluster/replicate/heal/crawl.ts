@@ -5,7 +5,18 @@
  * Source: xlators/cluster/afr/src/afr-self-heald.c (full sweep).
  */
 
-import { ANONYMOUS_INODE_PREFIX, Crawler, forEachConcurrently, type Gfid, gfidText, isGone, ROOT_GFID, S_IFDIR, type Subdirectory, type Visit } from '@ashlar/core'
+import {
+  ANONYMOUS_INODE_PREFIX,
+  Crawler,
+  forEachConcurrently,
+  type Gfid,
+  gfidText,
+  isGone,
+  ROOT_GFID,
+  S_IFDIR,
+  type Subdirectory,
+  type Visit,
+} from '@ashlar/core'
 import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { isReplica } from './replicas.ts'

@@ -12,7 +12,24 @@
  * acquisition.ts has the state of one hold, and data-verdict.ts judges the replies.
  */
 
-import { assert, type Ctx, Dict, Errno, type Failure, failure, type Fd, type Inode, internalFop, isGone, onBug, type PlainFop, type Reply, type Step, type Subvolume, SYNC_BATCHED } from '@ashlar/core'
+import {
+  assert,
+  type Ctx,
+  Dict,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type Inode,
+  internalFop,
+  isGone,
+  onBug,
+  type PlainFop,
+  type Reply,
+  type Step,
+  type Subvolume,
+  SYNC_BATCHED,
+} from '@ashlar/core'
 import {
   type BrickChangelog,
   ChangeKind,

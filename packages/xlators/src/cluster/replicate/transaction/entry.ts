@@ -130,6 +130,7 @@ export class EntryTransactions {
 
   /**
    * True if all bricks take part and are in sync, so that neither pre-op nor pre-checks are needed.
+   * This is decided once: otherwise every pre-check runs, even if the set is in sync by then.
    */
   #isOptimistic(members: ChildMask): boolean {
     const { all, options } = this.#set
@@ -218,7 +219,6 @@ export class EntryTransactions {
     changes: EntryOperation<EntryFopReply>['changes'],
     members: ChildMask,
   ): Promise<ChildMask | Failure> {
-    if (this.#selector.inSync.holds()) return members
     let good = members
     for (const { parent } of changes) {
       const state = await this.#selector.state(ctx, parent)
@@ -239,9 +239,7 @@ export class EntryTransactions {
     const absent = without(set.all, members)
     const judges = await this.#decidingBricks(ctx, operation.empties, members)
     if (typeof judges !== 'number') return unsent(judges)
-    const barred = this.#selector.inSync.holds()
-      ? []
-      : await intoItself(set, ctx, operation.step, members)
+    const barred = await intoItself(set, ctx, operation.step, members)
     const optimistic = members === set.all && set.options['optimistic-change-log']
     const answers: (Reply<'compound'> | undefined)[] = []
     let ask: Ask<R> = child => callStep<R>(child, ctx, operation.step)
@@ -283,7 +281,7 @@ export class EntryTransactions {
   ): Promise<Run<R>['replies']> {
     const selector = this.#selector
     let stale = NO_CHILDREN
-    for (const inode of selector.inSync.holds() ? [] : unlinks) {
+    for (const inode of unlinks) {
       if (!inode.linked || inode.isDirectory) continue
       const state = await selector.state(ctx, inode)
       if (!('ok' in state)) stale |= members & state.accusedMetadata
@@ -348,7 +346,7 @@ export class EntryTransactions {
     members: ChildMask,
   ): Promise<ChildMask | Failure> {
     const selector = this.#selector
-    if (directory === undefined || selector.inSync.holds()) return members
+    if (directory === undefined) return members
     // With all bricks up, the state from the recent lookup is enough and saves a round trip.
     const complete = members === this.#set.all
     const state = await (complete
@@ -476,7 +474,8 @@ export class EntryTransactions {
       indices(who)
         .map(index => replies[index] ?? failure(Errno.ENOTCONN))
         .filter((reply): reply is Failure => !reply.ok)
-    const good = await this.#goodFor(ctx, changes, members)
+    const isInSync = this.#selector.inSync.holds()
+    const good = isInSync ? members : await this.#goodFor(ctx, changes, members)
     const own = typeof good === 'number' ? failuresOf(good) : []
     if (own.length > 0) return reasonOf(step.fop, own)
     const others = failuresOf(members)

@@ -6,7 +6,19 @@
  * that is not idempotent takes its locks first.
  */
 
-import { type ChangeReply, type Ctx, Errno, type Failure, failure, type Inode, isGone, onBug, type PlainFop, type Reply, type Step } from '@ashlar/core'
+import {
+  type ChangeReply,
+  type Ctx,
+  Errno,
+  type Failure,
+  failure,
+  type Inode,
+  isGone,
+  onBug,
+  type PlainFop,
+  type Reply,
+  type Step,
+} from '@ashlar/core'
 import {
   type BrickChangelog,
   ChangeKind,

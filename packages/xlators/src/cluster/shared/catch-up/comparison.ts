@@ -4,7 +4,24 @@
  * takes no locks, and can be repeated.
  */
 
-import { Dict, Errno, type Failure, failure, forEachConcurrently, type Gfid, GFID_BYTES, gfidFromBytes, type Inode, inodeLoc, isGone, type LookupReply, NULL_GFID, type Reply, runEach, type Step } from '@ashlar/core'
+import {
+  Dict,
+  Errno,
+  type Failure,
+  failure,
+  forEachConcurrently,
+  type Gfid,
+  GFID_BYTES,
+  gfidFromBytes,
+  type Inode,
+  inodeLoc,
+  isGone,
+  type LookupReply,
+  NULL_GFID,
+  type Reply,
+  runEach,
+  type Step,
+} from '@ashlar/core'
 import {
   BEHIND,
   CatchUpCall,

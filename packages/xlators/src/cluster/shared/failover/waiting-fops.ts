@@ -1,6 +1,26 @@
 /** Makes the fops of a set wait for an awaited brick (absences.ts), instead of failing without it. */
 
-import { asWriteThenSetattr, type Ctx, EntrylkCommand, Errno, type Failure, type Fd, type FopArgs, type FopName, type Gfid, type Iatt, isAppend, type Layer, type Loc, LockType, MODIFYING_FOPS, NULL_GFID, OpenFlag, type Step, wrapFops } from '@ashlar/core'
+import {
+  asWriteThenSetattr,
+  type Ctx,
+  EntrylkCommand,
+  Errno,
+  type Failure,
+  type Fd,
+  type FopArgs,
+  type FopName,
+  type Gfid,
+  type Iatt,
+  isAppend,
+  type Layer,
+  type Loc,
+  LockType,
+  MODIFYING_FOPS,
+  NULL_GFID,
+  OpenFlag,
+  type Step,
+  wrapFops,
+} from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { Failover, Use } from './index.ts'

@@ -1,6 +1,17 @@
 /** Holds back the writes and syncs through an fd whose POSIX locks are in doubt, and fails them if one is lost. */
 
-import { type Ctx, Errno, type Failure, failure, type Fd, type Layer, LOCK_LOST, lockVerdict, type Step, wrapFops } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  type Layer,
+  LOCK_LOST,
+  lockVerdict,
+  type Step,
+  wrapFops,
+} from '@ashlar/core'
 
 const GUARDED = [
   'writev',
