@@ -96,7 +96,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   ],
   [`${CACHES}/md-cache/index.ts`]: [
     ['rename-reply-hides-a-write', 'inode.fdCount > 0', 'false'],
-    ['lock-keeps-attributes', 'this.#cache.locked(inode)', ''],
+    ['lock-keeps-attributes', 'this.#cache.locked(args.fd.inode)', 'void 0'],
   ],
   [`${CACHES}/md-cache/attribute-cache.ts`]: [
     ['change-keeps-attributes', 'metadata.changed(poststat, now, this.#since(now))', ''],
