@@ -225,3 +225,51 @@ it.each([0, 1])(
     expect((await rig.finish(one.stat('/f'))).size).toBeGreaterThan(1499)
   },
 )
+
+it('fails a mkdir of an existing name with EEXIST, although one replica is full', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  const loc = await rig.finish(one.free('/d'))
+  await rig.pass(3000)
+  await rig.finish(one.lookup('/x'))
+  await rig.pass(50)
+  cluster.brick(1).disk.troubles.full = true
+  good(await rig.finish(other.mkdir('/d')))
+  const request = { loc, mode: 0o755, umask: 0, xdata: one.fresh() }
+  expect(errnoOf(await rig.finish(one.top.mkdir(one.ctx, request)))).toBe(Errno.EEXIST)
+})
+
+it('fails a rename with ENOENT whose source only a stale replica still has', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(one.write('/f', 'old'))
+  cluster.network.set('client-1', 'brick-2', 'cut')
+  await rig.pass(3000)
+  const places = await rig.finish(Promise.all([one.present('/f'), one.present('/g')]))
+  await rig.pass(50)
+  good(await rig.finish(other.unlink('/f')))
+  expect(errnoOf(await rig.finish(one.rename(...places)))).toBe(Errno.ENOENT)
+  expect(rootOf(cluster.brick(2)).entries.has('g')).toBe(true)
+  await cluster.startHealer()
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+  expect(await rig.finish(one.names('/'))).toEqual([])
+})
+
+it.each(['two-sets', 'distributed-dispersed'])(
+  'leaves no dirty counter on a file that migrates away and back on %s',
+  async shape => {
+    const { rig, cluster, one } = await twoClients(shape)
+    cluster.stopClient(cluster.healer, true)
+    await rig.finish(one.write('/f', 'old'))
+    const home = rootOf(cluster.brick(rootOf(cluster.brick(0)).entries.has('f') ? 0 : 3))
+    const moveTo = async (from, to) => {
+      good(await rig.finish(one.rename(`/${from}`, `/${to}`)))
+      await rig.finish(one.setxattr(`/${to}`, { [MIGRATE_DATA]: Buffer.from('force') }))
+    }
+    let name = 'f'
+    for (let count = 0; home.entries.has(name); count++) await moveTo(name, (name = `g${count}`))
+    await moveTo(name, 'f')
+    await rig.pass(10_000)
+    expect(differences(cluster)).toEqual([])
+  },
+)

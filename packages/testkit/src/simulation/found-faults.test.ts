@@ -103,3 +103,21 @@ it("fails a late client's write to a file that migrates to the second subvolume"
     lsetxattr(`${path}/f`, LINKTO_KEY, Buffer.from('gv0-replicate-1\0'))
   expect(errnoOf(await rig.finish(late.writeFd(fd, 'new')))).toBe(Errno.ENOTCONN)
 })
+
+it('caches no name from a create that has opened a file during its rename', async () => {
+  const plan = { ...makePlan(1, { shape: 'dispersed' }), clients: 1, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const { volume } = rig.client(0)
+  for (let ms = 0; ms < 4; ms += 0.25) {
+    const [from, to] = [`/f${ms}`, `/g${ms}`]
+    await rig.finish(volume.write(from, 'old'))
+    const places = await rig.finish(Promise.all([volume.present(from), volume.present(to)]))
+    const created = volume.create(await rig.finish(volume.free(from)))
+    await rig.pass(ms)
+    good(await rig.finish(volume.rename(...places)))
+    const { reply, fd } = await rig.finish(created)
+    if (reply.ok) good(await rig.finish(volume.top.fstat(volume.ctx, { fd })))
+    const found = await rig.finish(volume.top.lookup(volume.ctx, { loc: places[0] }))
+    expect(found.ok && found.stat.gfid).not.toBe(places[0].inode.gfid)
+  }
+})

@@ -70,7 +70,7 @@ async function start(plan: Plan) {
 
 describe('known issue:', () => {
   // A few seeds of `power-cut` in a hundred fail for this reason.
-  describe('a blackout can leave replicas that differ in bytes whose sync had not returned', () => {
+  describe(KnownFault.BLACKOUT, () => {
     /** The power fails `ms` after an overwrite, of which each disk keeps other sectors. */
     async function differencesAfterBlackout(ms: number, seed: number) {
       const { cluster, client, write, startBricks, differences } = await start({
@@ -338,4 +338,38 @@ knownFault(KnownFault.ROOT_MODE, 0o40700, async () => {
   const stale = other.graph.xlator('gv0-client-0')
   good(await rig.finish(stale.mkdir(ctx, { ...request, xdata: other.fresh() })))
   return (await rig.finish(other.stat('/'))).mode
+})
+
+knownFault(KnownFault.MARKED_MODE, 0o600, async () => {
+  const { rig, clients } = await twoClients(DISTRIBUTED)
+  const { timeline, bricks } = rig.cluster
+  const [one, other] = clients.map(({ volume }) => volume)
+  const source = bricks.findIndex(brick => rootOf(brick).entries.has('f'))
+  const file = rootOf(bricks[source]).child('f')
+  let name = 'f'
+  for (let count = 0; !rootOf(bricks[1 - source]).entries.has(name); count++)
+    good(await rig.finish(one.rename(`/${name}`, `/${(name = `g${count}`)}`)))
+  await rig.finish(other.lookup(`/${name}`))
+  const reaches = async condition =>
+    expect(await timeline.run(timeline.now + SETTLE_MS, condition)).toBe(true)
+  void one.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') })
+  await reaches(() => file.xattrs.has('trusted.ashlar.migration.mode'))
+  clients[0].pausedUntil = timeline.now + 200
+  good(await rig.finish(other.setattr(`/${name}`, SetAttr.MODE, { mode: 0o600 })))
+  await reaches(() => (file.mode & 0o1000) !== 0)
+  return file.mode & 0o777
+})
+
+knownFault(KnownFault.STALE_VICTIM, 1, async () => {
+  const plan = { ...DISTRIBUTED, sets: 1, volumeOptions: {}, notifications: false }
+  const { rig, clients } = await twoClients(plan)
+  const [one, other] = clients.map(({ volume }) => volume)
+  await rig.finish(one.write('/g', NEW))
+  await rig.pass(2000)
+  const stale = await rig.finish(one.present('/g'))
+  good(await rig.finish(other.unlink('/g')))
+  good(await rig.finish(other.link('/f', '/g')))
+  expect((await rig.finish(one.stat('/f'))).nlink).toBe(2)
+  good(await rig.finish(one.top.unlink(one.ctx, { loc: stale, xflags: 0 })))
+  return (await rig.finish(one.stat('/f'))).nlink
 })

@@ -1,6 +1,7 @@
 /** Blackouts under a writer on a dispersed volume with default options, judged byte by byte. */
 
 import { Dict, type Fd, OpenFlag, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import { fopProgram } from '@ashlar/wire'
 import { expect, it, vi } from 'vitest'
 import { sized } from '../long-run.ts'
 import { SeededRandom } from '../seeded-random.ts'
@@ -10,6 +11,7 @@ import { makePlan, type Plan } from './plan.ts'
 import { differences } from './stored.ts'
 
 const BYTES_MAX = 200_000
+const READ = fopProgram.procedures.READ.num
 const SEEDS = sized(2, 150)
 
 /** A file, and the contents that it may have after a power failure. */
@@ -187,3 +189,28 @@ it('flushes the log only for synced stripes, and once between two syncs', async 
   await flushes(5, () => writer.append(1500))
   expect(await flushes(10, () => writer.append(1500))).toBe(0)
 })
+
+it.each([2, 7])(
+  'keeps the synced bytes if a second brick fails during the recovery (seed %i)',
+  async seed => {
+    const { rig, writer } = await start({ ...PLAN, seed, fileSystem: 'btrfs' })
+    const { cluster } = rig
+    await rig.finish(writer.append(768))
+    await rig.finish(writer.sync())
+    await rig.pass(70_000)
+    await rig.finish(writer.write(0, 2048))
+    await rig.finish(writer.write(768, 1024))
+    cluster.stopClient(rig.client(0), false)
+    cluster.stopBrick(0, true)
+    cluster.network.filter = (_from, to, bytes) => {
+      const readsLog = to === 'brick-2' && bytes.length > 28 && bytes.readUInt32BE(24) === READ
+      if (readsLog && cluster.brick(2).up) cluster.stopBrick(2, true)
+      return true
+    }
+    await cluster.startBrick(0)
+    await rig.pass()
+    expect(cluster.brick(2).up).toBe(false)
+    cluster.network.filter = () => true
+    expect(writer.fault(good(await reread(rig)).data)).toBeUndefined()
+  },
+)

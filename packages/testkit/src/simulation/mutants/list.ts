@@ -100,7 +100,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   ],
   [`${CACHES}/md-cache/attribute-cache.ts`]: [
     ['change-keeps-attributes', 'metadata.changed(poststat, now, this.#since(now))', ''],
-    ['removal-keeps-the-name', 'metadata.invalidate()\n    metadata.unname(++this.#unnamings)', ''],
+    ['removal-keeps-the-name', 'metadata.invalidate()\n    metadata.unname(++this.#serial)', ''],
   ],
   [`${CACHES}/quick-read/index.ts`]: [
     ['write-keeps-content', 'file.generation += 1\n    this.#files.drop(file)', ''],

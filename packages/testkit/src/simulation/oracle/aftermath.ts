@@ -1,7 +1,8 @@
 /** Assigns findings to the open faults of known-faults.ts that an earlier call has set off. */
 
 import { ROOT } from './claims.ts'
-import { type Call, type Finding, type History, UNANSWERED } from './history.ts'
+import { type Call, callText, type Finding, type History, UNANSWERED } from './history.ts'
+import { CACHE_MS } from './index.ts'
 import { KnownFault } from './known-faults.ts'
 import { DURABLE_AFTER_MS, Registers } from './registers.ts'
 
@@ -43,6 +44,8 @@ export function aftermathOf(history: History, finding: Finding, sets: number): s
     return KnownFault.ROOT_MODE
   const isForwarded = history.during('', finding.at, finding.at, 'forwarding').length > 0
   if (finding.guarantee === 'one-holder' && isForwarded) return KnownFault.MOVED_BRICK
+  if (isUndoneByMarks(history, finding, earlier)) return KnownFault.MARKED_MODE
+  if (followsStaleRemoval(history, finding)) return KnownFault.STALE_VICTIM
   // The first write of a rename is its source.
   const hasReturned = ({ fop, gfid, writes }: Call): boolean =>
     fop === 'rename' &&
@@ -68,6 +71,36 @@ export function aftermathOf(history: History, finding: Finding, sets: number): s
   return finding.guarantee === 'availability' && isDegraded && isTorn
     ? KnownFault.TORN_RENAME
     : undefined
+}
+
+/** A file has an old mode during the migration that was running at its chmod. */
+function isUndoneByMarks(history: History, finding: Finding, earlier: readonly Call[]): boolean {
+  if (finding.guarantee !== 'attributes' || !finding.text.includes(' mode is ')) return false
+  const migrations = history.during('', finding.at - CACHE_MS, finding.at, 'migration')
+  return earlier.some(
+    call =>
+      call.fop === 'setattr' &&
+      finding.text.includes(`after [${callText(call)}]`) &&
+      call.ended > finding.at - 2 * CACHE_MS &&
+      migrations.some(({ from }) => from < call.ended),
+  )
+}
+
+/** The finding's client has just removed a name that another client had just given to the file. */
+function followsStaleRemoval(
+  { calls }: History,
+  { guarantee, text, at, subjects }: Finding,
+): boolean {
+  if (guarantee !== 'links') return false
+  const before = (time: number): Call[] =>
+    calls.filter(({ ended }) => ended < time && ended > time - CACHE_MS)
+  return before(at).some(({ client, fop, writes, ended }) => {
+    if (!text.startsWith(`${client} `) || (fop !== 'unlink' && fop !== 'rename')) return false
+    const entry = [...writes.keys()].at(-1) as string
+    return before(ended).some(
+      other => other.client !== client && subjects.includes(other.writes.get(entry) ?? ''),
+    )
+  })
 }
 
 /** The finding names the call's object, an entry that the call has changed, or one in its directory. */

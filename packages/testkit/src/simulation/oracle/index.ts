@@ -20,7 +20,7 @@ import { DEAD_HOLDER_MS, judgeLocks, mayMeetGrace, reportsLostLock } from './loc
 import { Registers, View } from './registers.ts'
 
 /** A client sees another client's changes within a second. */
-const CACHE_MS = 1000
+export const CACHE_MS = 1000
 /** While one brick serves a set's lookups, a client notices another's blame of it within a second. */
 const BLAME_MS = 1100
 /** No call waits longer while the volume has quorum: a ping timeout of the plan, twice, and a margin. */

@@ -17,4 +17,6 @@ export const KnownFault = {
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
   MOVED_BRICK: 'a moved brick and its successor both grant locks until all clients have switched',
   ROOT_MODE: "a subvolume that has missed a change of the root's owner or mode can undo it",
+  MARKED_MODE: 'a migration briefly undoes a chmod that comes just before its marks',
+  STALE_VICTIM: "a client that removes a name through a stale entry keeps its file's link count",
 } as const

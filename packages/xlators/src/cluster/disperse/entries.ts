@@ -25,6 +25,7 @@ import {
   S_IFDIR,
   S_IFMT,
   S_IFREG,
+  SpecialPid,
   type StatReply,
 } from '@ashlar/core'
 import { has, indices, withInitialState } from '@ashlar/formats'
@@ -98,6 +99,14 @@ export class EntryFops {
   }
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
+    const unlinked = this.#unlink(ctx, args)
+    if (ctx.pid !== SpecialPid.DEFRAG) return unlinked
+    // The gfid of a migrated file can return, and the new file must not get this one's post-op.
+    const released = this.#transactions.released(args.loc.inode.gfid)
+    return Promise.all([unlinked, released]).then(([reply]) => reply)
+  }
+
+  #unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
     const call: Call<Extract<Reply<'unlink'>, Success>> = child => child.unlink(ctx, args)
     if (this.#bricksSpareDirectories) return this.#run(ctx, [args.loc], call)
     return this.#removeDirectory(ctx, [args.loc], args.loc, call)

@@ -234,6 +234,11 @@ export class Transactions {
     return this.#abandoned.recoverAll()
   }
 
+  /** Resolves when this client has released the inode's eager lock. */
+  async released(gfid: Gfid): Promise<void> {
+    await this.#locks.get(gfid)?.released()
+  }
+
   async drain(): Promise<void> {
     await Promise.all([...this.#locks.values()].map(eager => eager.released()))
     await Promise.all([this.#idleFiles.drain(), this.#idleOthers.drain()])

@@ -89,7 +89,8 @@ export async function makeLinkto(
   const asked = new Dict().setUint(volume.linktoKey, LINKTO_BYTES_MAX)
   const taken = { ...request.loc, inode: volume.self.inodes.create(), gfid: NULL_GFID }
   const there = await request.on.lookup(root, { loc: taken, xdata: asked })
-  if (!there.ok) return there
+  // The entry has just been removed. ENOENT would claim that its directory is missing.
+  if (!there.ok) return there.errno === Errno.ENOENT && request.force !== true ? reply : there
   if (!isLinkto(volume, there.stat, there.xdata)) return reply
   if (there.stat.gfid === request.gfid) return undefined
   if (request.force !== true) return reply

@@ -44,6 +44,7 @@ import {
   S_IFDIR,
   S_IFMT,
   S_IFREG,
+  SpecialPid,
   sharedCapabilities,
   type Step,
   type Subvolume,
@@ -454,7 +455,7 @@ class Replicate implements HealingXlator {
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
     const { lockee, change } = this.#name(args.loc)
-    return this.#entries.run<ParentReply>(ctx, {
+    const unlinked = this.#entries.run<ParentReply>(ctx, {
       lockees: [lockee],
       changes: [change],
       step: { fop: 'unlink', args },
@@ -462,6 +463,12 @@ class Replicate implements HealingXlator {
       unlinks: [args.loc.inode],
       gfidOf: () => undefined,
     })
+    // The gfid of a migrated file can return. A late post-op would then make the new file's dirty
+    // counter negative, and so hide its next pre-op.
+    const lock = ctx.pid === SpecialPid.DEFRAG ? this.#data.lockOf(args.loc.inode) : undefined
+    return lock === undefined
+      ? unlinked
+      : Promise.all([unlinked, lock.released()]).then(([reply]) => reply)
   }
 
   /**

@@ -1,6 +1,6 @@
 /** Helpers for the replies of several children, indexed by child. */
 
-import { causeOf, Errno, type Failure, failure, type PlainFop } from '@ashlar/core'
+import { type Cause, causeOf, Errno, type Failure, failure, type PlainFop } from '@ashlar/core'
 import { type ChildMask, has, NO_CHILDREN, only, where } from '@ashlar/formats'
 
 /** The error of a set without quorum, as in GlusterFS. */
@@ -30,12 +30,12 @@ export function worstOf(failures: readonly Failure[]): Failure {
   )
 }
 
-/** Like `worstOf`, but a failing disk does not hide why the other bricks have refused `fop`. */
+/** Like `worstOf`, but a failing or full disk does not hide why the other bricks have refused `fop`. */
 export function reasonOf(fop: PlainFop, failures: readonly Failure[]): Failure {
-  const refusals = failures.filter(
-    ({ errno }) => !['disk', 'connection'].includes(causeOf(fop, errno)),
-  )
-  return worstOf(refusals.length > 0 ? refusals : failures)
+  const causedBy = (...causes: Cause[]): Failure[] =>
+    failures.filter(({ errno }) => causes.includes(causeOf(fop, errno)))
+  const ranks = [causedBy('request', 'absence'), causedBy('shortage')]
+  return worstOf(ranks.find(rank => rank.length > 0) ?? failures)
 }
 
 /** The members that satisfy a test of their reply. */

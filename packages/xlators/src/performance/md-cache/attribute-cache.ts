@@ -67,8 +67,8 @@ export class AttributeCache {
   readonly #wanted = new Set<string>()
   /** Time of the last brick disconnect. Older entries are invalid. */
   #downAt = -Infinity
-  /** Counts the invalidations of dentries. */
-  #unnamings = 0
+  /** Counts the invalidations of dentries, and this client's changes of attributes. */
+  #serial = 0
 
   constructor(self: Self) {
     this.#self = self
@@ -149,7 +149,7 @@ export class AttributeCache {
 
   tickets(inode: Inode): Tickets {
     const metadata = this.of(inode)
-    return { stat: metadata.ticket, xattrs: metadata.xattrTicket, names: this.#unnamings }
+    return { stat: metadata.ticket, xattrs: metadata.xattrTicket, names: this.#serial }
   }
 
   /** Stores the attributes from a read-only fop. A difference means that another client wrote. */
@@ -206,6 +206,7 @@ export class AttributeCache {
   end(inode: Inode, reply: Changed, ticket: number): void {
     const metadata = this.of(inode)
     metadata.changing -= 1
+    metadata.changedBy = ++this.#serial
     if (!reply.ok) {
       metadata.invalidate()
       return
@@ -223,7 +224,16 @@ export class AttributeCache {
     }
   }
 
-  created(loc: Loc, reply: CreateResult): void {
+  /** The ticket for `created` and `renamed`. */
+  get serial(): number {
+    return this.#serial
+  }
+
+  /**
+   * Caches a new entry, unless a removal has overtaken the reply. A create without O_EXCL can open an
+   * existing file, which another thread is renaming.
+   */
+  created(loc: Loc, reply: CreateResult, ticket: number): void {
     if (!reply.ok) {
       this.#forgetParent(loc)
       return
@@ -232,8 +242,9 @@ export class AttributeCache {
     if (loc.parent !== undefined) this.#storeParent(loc.parent, reply.postparent, now)
     if (reply.stat.gfid === NULL_GFID) return
     const inode = this.#inodeOf(loc.inode, reply.stat.gfid)
-    this.#store(inode, reply.stat, now)
-    this.of(inode).named(parentGfid(loc), loc.name, now)
+    this.#storeUnlessChanged(inode, reply.stat, ticket)
+    if (this.of(inode).unnamedBy > ticket) this.of(inode).invalidate()
+    else this.of(inode).named(parentGfid(loc), loc.name, now)
   }
 
   /** Called before an unlink, rmdir or rename removes the entry. */
@@ -245,10 +256,10 @@ export class AttributeCache {
     const metadata = this.of(loc.inode)
     metadata.removals -= 1
     metadata.invalidate()
-    metadata.unname(++this.#unnamings)
+    metadata.unname(++this.#serial)
   }
 
-  renamed(oldloc: Loc, newloc: Loc, reply: Reply<'rename'>): void {
+  renamed(oldloc: Loc, newloc: Loc, reply: Reply<'rename'>, ticket: number): void {
     const metadata = this.of(oldloc.inode)
     this.#endRemoval(oldloc)
     this.#endRemoval(newloc)
@@ -260,7 +271,7 @@ export class AttributeCache {
     const now = this.#now()
     // Bricks rename whatever the name leads to, and another client may have replaced the file.
     if (reply.stat.gfid === oldloc.inode.gfid) {
-      if (!reply.stat.isEmpty) this.#store(oldloc.inode, reply.stat, now)
+      if (!reply.stat.isEmpty) this.#storeUnlessChanged(oldloc.inode, reply.stat, ticket)
       metadata.named(parentGfid(newloc), newloc.name, now)
     }
     if (oldloc.parent !== undefined) this.#storeParent(oldloc.parent, reply.postoldparent, now)
@@ -290,7 +301,7 @@ export class AttributeCache {
     metadata?.invalidateXattrs()
     const path = new Set([inode])
     for (const each of path) {
-      this.#key.get(each)?.unname(++this.#unnamings)
+      this.#key.get(each)?.unname(++this.#serial)
       for (const { parent } of each.dentries) path.add(parent)
     }
     return path
@@ -363,7 +374,7 @@ export class AttributeCache {
       for (const stat of [change.parentStat, change.oldParentStat]) this.#storeUpcall(stat)
     const metadata = inode === undefined ? undefined : this.#key.get(inode)
     if (metadata === undefined) return
-    if ((flags & (LOST | UpcallFlag.EXPLICIT_LOOKUP)) !== 0) metadata.unname(++this.#unnamings)
+    if ((flags & (LOST | UpcallFlag.EXPLICIT_LOOKUP)) !== 0) metadata.unname(++this.#serial)
     if ((flags & LOST) !== 0) {
       metadata.invalidate()
       metadata.invalidateXattrs()
@@ -416,6 +427,12 @@ export class AttributeCache {
   #store(inode: Inode, stat: Iatt, now: number): void {
     const metadata = this.of(inode)
     metadata.store(stat, now, this.#since(now), metadata.ticket)
+  }
+
+  /** The reply of an entry fop can be older than a change of its inode that has ended meanwhile. */
+  #storeUnlessChanged(inode: Inode, stat: Iatt, ticket: number): void {
+    if (this.of(inode).changedBy > ticket) this.of(inode).invalidate()
+    else this.#store(inode, stat, this.#now())
   }
 
   #forgetParent(loc: Loc): void {

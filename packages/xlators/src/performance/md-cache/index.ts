@@ -322,8 +322,9 @@ class MdCache implements Xlator {
   // Entries.
 
   async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
+    const ticket = this.#cache.serial
     const reply = await this.#child.create(ctx, args)
-    this.#cache.created(args.loc, reply)
+    this.#cache.created(args.loc, reply, ticket)
     this.#distrustIfOpen(reply)
     return reply
   }
@@ -338,28 +339,32 @@ class MdCache implements Xlator {
   }
 
   async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
+    const ticket = this.#cache.serial
     const reply = await this.#child.mknod(ctx, args)
-    this.#cache.created(args.loc, reply)
+    this.#cache.created(args.loc, reply, ticket)
     return reply
   }
 
   async mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
+    const ticket = this.#cache.serial
     const reply = await this.#child.mkdir(ctx, args)
-    this.#cache.created(args.loc, reply)
+    this.#cache.created(args.loc, reply, ticket)
     if (reply.ok) this.#ahead.made(args.loc.inode)
     return reply
   }
 
   async symlink(ctx: Ctx, args: FopArgs['symlink']): Promise<Reply<'symlink'>> {
+    const ticket = this.#cache.serial
     const reply = await this.#child.symlink(ctx, args)
-    this.#cache.created(args.loc, reply)
+    this.#cache.created(args.loc, reply, ticket)
     return reply
   }
 
   async link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
     this.#cache.of(args.oldloc.inode).invalidate()
+    const ticket = this.#cache.serial
     const reply = await this.#child.link(ctx, args)
-    this.#cache.created(args.newloc, reply)
+    this.#cache.created(args.newloc, reply, ticket)
     this.#distrustIfOpen(reply)
     return reply
   }
@@ -381,8 +386,9 @@ class MdCache implements Xlator {
   async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
     this.#cache.beginRemoval(args.oldloc)
     this.#cache.beginRemoval(args.newloc)
+    const ticket = this.#cache.serial
     const reply = await this.#child.rename(ctx, args)
-    this.#cache.renamed(args.oldloc, args.newloc, reply)
+    this.#cache.renamed(args.oldloc, args.newloc, reply, ticket)
     this.#distrustIfOpen(reply)
     return reply
   }

@@ -86,6 +86,25 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['stat'])
   })
 
+  test("a rename's reply does not undo a later change of its file", async () => {
+    const { top, inodes } = world.graph
+    const renamed = top.rename(ROOT_CTX, {
+      oldloc: entryLoc(inodes.root, 'f', file),
+      newloc: entryLoc(inodes.root, 'g', inodes.create()),
+    })
+    const changed = chmod()
+    const [prestat, poststat, parent] = [fileStat('f', 11), fileStat('f', 12), rootStat(11)]
+    await world.waiting('setattr').answer({ ok: true, prestat, poststat })
+    await changed
+    await world.waiting('rename').answer({
+      ...{ ok: true, stat: prestat, preoldparent: parent, prenewparent: parent },
+      ...{ postoldparent: parent, postnewparent: parent },
+    })
+    await renamed
+    void stat()
+    expect(world.outstanding).toEqual(['stat'])
+  })
+
   test('a create returns the attributes of the directory', async () => {
     const { root, ...inodes } = world.graph.inodes
     void inodes

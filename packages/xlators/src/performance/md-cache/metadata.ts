@@ -19,6 +19,8 @@ export class Metadata {
   removals = 0
   /** The argument of the last `unname`. */
   unnamedBy = 0
+  /** The cache's serial when this client's last change of the attributes ended. */
+  changedBy = 0
   /** For a directory: when a file in it was last locked. Older dentries are invalid. */
   lockedAt = -Infinity
   /** The name under which the inode was last found, and when. */

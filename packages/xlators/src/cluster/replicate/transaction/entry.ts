@@ -444,8 +444,9 @@ export class EntryTransactions {
       if (!hasPreOp && noting !== NO_CHILDREN)
         await this.#changelog.markDirty(ctx, operation, noting)
       // After a rename that succeeded on some brick, ENOENT would wrongly imply that nothing
-      // changed.
-      if (operation.moves !== undefined && left !== NO_CHILDREN) return halfDone(replies)
+      // changed, unless self-heal will undo it.
+      const isHalfDone = operation.moves !== undefined && left !== NO_CHILDREN
+      if (isHalfDone && (await this.#mayLast(ctx, operation, left))) return halfDone(replies)
       return this.#chooseError(ctx, operation, { replies, members })
     }
     if (failed !== NO_CHILDREN) {
@@ -459,6 +460,19 @@ export class EntryTransactions {
     const { creates } = operation
     if (creates !== undefined) this.#selector.cacheNew(creates.inode, run.generation, done)
     return bestReply(set, this.#selector, ctx, operation, { replies, done })
+  }
+
+  /** False if the bricks `done` are stale for every parent, so that no heal copies their change. */
+  async #mayLast<R extends EntryFopReply>(
+    ctx: Ctx,
+    { changes }: EntryOperation<R>,
+    done: ChildMask,
+  ): Promise<boolean> {
+    for (const { parent } of changes) {
+      const state = await this.#selector.refresh(ctx, parent)
+      if ('ok' in state || without(done, state.accused) !== NO_CHILDREN) return true
+    }
+    return false
   }
 
   /**
