@@ -1,7 +1,7 @@
 /** Round: some faults and perhaps a command while the programs work, and then the repair and the heal. */
 
 import type { SimulatedBrick } from './cluster.ts'
-import type { Epilogue } from './command-steps.ts'
+import { type Epilogue, STEP_MS_MAX } from './command-steps.ts'
 import { COMMANDS } from './commands.ts'
 import { FAULTS } from './faults.ts'
 import type { Stage } from './stage.ts'
@@ -107,11 +107,22 @@ export class Round {
 
   async #interruptHeal(): Promise<void> {
     const { rng, scenario, pace } = this.#stage
-    await this.#strike('kill', false)
+    const isRefill = scenario.commands.length === 0 && scenario.plan.setSize > 1 && rng.chance(0.5)
+    const victim = this.#victim()
+    const cause = isRefill ? this.#replace(victim) : this.#strike('kill', false)
+    // The command goes on until the clients have the volfile, and the heal does not wait for that.
+    const hasLeft = (): boolean => !this.#stage.cluster.bricks.includes(victim)
+    await (isRefill ? Promise.race([cause, this.#stage.until(hasLeft, STEP_MS_MAX, 5)]) : cause)
     if (rng.chance(0.7)) pace.allow(0)
     if (rng.chance(0.5)) await this.#blackout()
     else await this.#strike(rng.pick(scenario.faults), true)
+    await cause
     pace.allow(OPERATIONS_MAX / 4)
+  }
+
+  async #replace(victim: SimulatedBrick): Promise<void> {
+    this.#ends.push(this.#stage.history.disturb('fault'))
+    await COMMANDS['replace-brick'](this.#stage, victim)
   }
 
   /** The operator waits only until the bricks are online. */

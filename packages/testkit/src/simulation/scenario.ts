@@ -30,6 +30,8 @@ export interface Scenario {
   readonly habits: readonly HabitName[]
   /** The self-heal daemon is down while faults strike one brick, which therefore stays stale. */
   readonly healsLate: boolean
+  /** The first files are older than the bricks' histories of changes, so no catch-up compares them. */
+  readonly isAged: boolean
   /** The unit of the workload's writes. */
   readonly cellBytes: number
   /** Where the workload works; '' is the root. */
@@ -100,6 +102,7 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
     cellBytes,
     directories: rng.pick([[''], ['', '/p'], ['', '/p', '/q'], ['/p', '/p/r', '/q/r']]),
     names: ['a', 'b', 'c', 'd'].slice(0, 1 + rng.integer(4)),
+    isAged: bare.setSize > 1 && tears && rng.chance(courses.includes('mid-heal') ? 0.7 : 0.2),
   }
 }
 
@@ -107,5 +110,5 @@ export function scenarioText(scenario: Scenario): string {
   const { plan, courses, faults, commands, operations, habits } = scenario
   const lists = Object.entries({ rounds: courses, faults, commands, operations, habits })
   const texts = lists.map(([title, names]) => `${title}: ${names.join(' ') || 'none'}`)
-  return [planText(plan), ...texts].join('; ')
+  return [`${planText(plan)}${scenario.isAged ? ', aged' : ''}`, ...texts].join('; ')
 }

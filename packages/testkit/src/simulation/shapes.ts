@@ -73,7 +73,7 @@ export const SHAPES = {
   relapse: { weight: 3, layouts: THREE, courses: ['aftershock', 'aftershock', 'rolling'], faults: ['power'], commands: [] },
   refill: { weight: 3, layouts: [...THREE, DISPERSE_3], courses: ['mid-heal'], faults: ['power', 'power', 'power', 'kill'], commands: [], operations: ['archive'] },
   'bad-disk': { weight: 2, layouts: [...THREE, DISPERSE_3], courses: ['one-brick'], faults: ['full', 'bad-inodes'], commands: [], operations: ['create', 'unlink', 'rename', 'mkdir', 'link'] },
-  stale: { weight: 2, layouts: [REPLICA_3, ARBITER, DISPERSE_3, DISPERSE_3], courses: ['one-brick'], faults: ['kill'], commands: [], healsLate: true, operations: ['truncate', 'write', 'link'] },
+  stale: { weight: 2, layouts: [REPLICA_3, ARBITER, DISPERSE_3, DISPERSE_3], courses: ['one-brick'], faults: ['kill'], commands: [], healsLate: true, operations: ['rename', 'truncate'] },
   'grown-power': { weight: 2, layouts: DISTRIBUTE, courses: ['blackout'], faults: ['power'], commands: ['add-brick', 'remove-brick'], operations: ['replace', 'rename', 'migrate'] },
   partitioned: { weight: 3, layouts: [...STRIPED, ...twice([REPLICA_3])], courses: ['one-brick'], faults: ['cut'], clients: 3, operations: ['append', 'write', 'migrate', 'rename'] },
   server: { weight: 1, layouts: THREE, courses: ['one-brick'], faults: ['server'] },

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { longOnly, sized } from '../long-run.ts'
 import { simulateGeoReplication } from './geo/session.ts'
 import { MUTANTS, mutatedSource } from './mutants/list.ts'
+import { KnownFault } from './oracle/known-faults.ts'
 import { SHAPE_NAMES } from './shapes.ts'
 import { simulate } from './simulate.ts'
 import { PACKAGES } from './sources.ts'
@@ -36,4 +37,11 @@ describe('a simulated cluster', () => {
 it('has only mutants that apply', () => {
   const sourceOf = ({ file }) => readFileSync(`${PACKAGES}/${file}`, 'utf8')
   expect(MUTANTS.filter(each => mutatedSource(each, sourceOf(each)) === undefined)).toEqual([])
+})
+
+it('tolerates no fault that lacks a strict expected failure', () => {
+  const tests = readFileSync(new URL('known-issues.long.test.ts', import.meta.url), 'utf8')
+  expect(Object.keys(KnownFault).filter(name => !tests.includes(`(KnownFault.${name},`))).toEqual(
+    [],
+  )
 })

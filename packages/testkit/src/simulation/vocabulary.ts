@@ -58,7 +58,7 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  * - `reboots`: the servers reboot in turn, before the heals have finished. Calls may wait, but none may fail.
  * - `blackout`: one strikes all bricks and clients at the same moment.
  * - `aftershock`: a blackout follows a kill, as soon as the heal has ended.
- * - `mid-heal`: a fault interrupts the heal after a kill. It strikes the same brick, or all machines.
+ * - `mid-heal`: a fault interrupts the heal after a kill or a `replace-brick`. It strikes the same brick, or all machines.
  */
 export type Course =
   | 'calm'

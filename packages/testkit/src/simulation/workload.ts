@@ -10,6 +10,7 @@ import {
   Errno,
   type Fd,
   type Fops,
+  type Graph,
   Iatt,
   inodeLoc,
   KEEP_SIZE,
@@ -17,6 +18,7 @@ import {
   LockType,
   Seek,
   SetAttr,
+  type Timer,
 } from '@ashlar/core'
 import type { SeededRandom } from '../seeded-random.ts'
 import { type Cells, CELLS_MAX } from './oracle/cells.ts'
@@ -45,6 +47,11 @@ const ARCHIVED_MAX = 8
 /** More than any file has. */
 const READ_CELLS = 60
 const LONG_HOLD_MS = 8000
+/** Longer than the programs make each other wait for a lock. */
+const OLD_GRAPH_MS = 50_000
+/** More than a brick's history keeps, in the longest steps that it counts (features/index/history.ts). */
+const AGE_MS = 155_000
+const AGE_STEP_MS = 5000
 
 /** The weight of the operations that a seed does not favour; the default is 1. */
 const USUAL: Partial<Record<OperationName, number>> = {
@@ -121,17 +128,26 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
 
   /** Creates the directories and some synced files, so that the first operations have something to work on. */
   async populate(): Promise<void> {
-    const { directories, names, commands } = this.#options.scenario
+    const { directories, names, commands, isAged } = this.#options.scenario
     const parents = DIRECTORIES.flat().filter(path =>
       directories.some(each => each.startsWith(path)),
     )
     for (const path of parents) await this.#volume.mkdir(path)
     const paths = directories.flatMap(directory => names.map(name => `${directory}/${name}`))
     const some = this.#rng.shuffled(paths).slice(0, OPEN_MAX)
-    for (const path of [...some, ...(commands.length > 0 ? ARCHIVES : [])]) {
+    for (const path of [...some, ...(commands.length > 0 || isAged ? ARCHIVES : [])]) {
       await using handle = await this.#volume.open(path, O_RDWR | O_CREAT)
-      await this.#writeTo(handle)
+      if (this.#rng.chance(0.7)) await this.#writeTo(handle)
       await handle.sync()
+    }
+    if (isAged) await this.#age()
+  }
+
+  /** A brick's history ages only while changes arrive, and a change of the root reaches every brick. */
+  async #age(): Promise<void> {
+    for (let ms = 0; ms < AGE_MS; ms += AGE_STEP_MS) {
+      await delay(this.#options.session.env.clock, AGE_STEP_MS)
+      await this.#volume.chmod('/', 0o755)
     }
   }
 
@@ -346,7 +362,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     const [offset, size] = [first * cells.bytes, count * cells.bytes]
     await [...session.files]
       .find(({ serial }) => serial === handle.fd)
-      ?.use(async ({ top }, fd) => {
+      ?.use(async (graph, fd) => {
+        const { top } = graph
         const request = async (type: number, waits: boolean): Promise<number> => {
           const flock = {
             type,
@@ -357,7 +374,9 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
             lkOwner,
           }
           const command = waits ? LockCommand.SETLKW : LockCommand.SETLK
-          const reply = await top.lk(ctx, { fd, command, flock })
+          const reply = await this.#whileOn(graph, signal =>
+            top.lk({ ...ctx, signal }, { fd, command, flock }),
+          )
           return reply.ok ? 0 : reply.errno
         }
         const isShared = this.#does('upgrading', 0.3, 0.8)
@@ -383,6 +402,26 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
         }
         await request(LockType.UNLCK, false)
       })
+  }
+
+  /**
+   * Aborts a call that still waits long after a graph switch. A blocked lock request outlasts the
+   * bricks of a removed subvolume, and only a mount moves it to the new graph.
+   */
+  async #whileOn<T>(graph: Graph, call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { session } = this.#options
+    const controller = new AbortController()
+    const watch = (hadSwitched: boolean): Timer =>
+      session.env.clock.after(OLD_GRAPH_MS, () => {
+        if (hadSwitched) controller.abort()
+        else timer = watch(session.graph !== graph)
+      })
+    let timer = watch(false)
+    try {
+      return await call(controller.signal)
+    } finally {
+      timer.cancel()
+    }
   }
 
   #weights(): Record<OperationName, number> {
