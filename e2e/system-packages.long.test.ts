@@ -110,6 +110,32 @@ describe.skipIf(skipped)('system packages', { timeout: STEP_MS_MAX }, () => {
     expect(inDeb).toContain('-rw-r--r-- /usr/lib/systemd/system/glusterd.service')
   })
 
+  test("the .rpm recommends etcd, and has GlusterFS's names with the architecture", async () => {
+    const query = (flag: string) => succeed('rpm', ['--dbpath', scratch, '-qp', flag, rpm])
+    expect(await query('--recommends')).toMatch(/^etcd$/m)
+    const provided = await query('--provides')
+    for (const name of ['server', 'cli', 'fuse']) {
+      expect(provided).toContain(`glusterfs-${name} = `)
+      expect(provided).toMatch(new RegExp(`^glusterfs-${name}\\(\\w+-64\\) = `, 'm'))
+    }
+  })
+
+  test("apt installs etcd with the .deb, and leaves etcd's own service off unless it was there", async () => {
+    const root = join(scratch, 'apt-root')
+    await createDebianRoot(root)
+    copyFileSync(deb, join(root, 'ashlar.deb'))
+    const script = `exec 3>&1 >&2
+      apt-get update
+      apt-get install -y /ashlar.deb
+      systemctl is-enabled etcd >&3
+      apt-get purge -y ashlar etcd-server
+      apt-get install -y /ashlar.deb
+      etcd --version
+      systemctl is-enabled etcd >&3 || true`
+    const enter = ['-pfm', '--mount-proc', 'chroot', root, 'bash', '-ec', script]
+    expect(await succeed('unshare', enter, { timeoutMs: STEP_MS_MAX })).toBe('enabled\ndisabled\n')
+  })
+
   test("the .rpm keeps the settings that the erasure of GlusterFS's package takes away", async () => {
     const root = join(scratch, 'rpm-root')
     const scriptlet = async (tag: string) =>

@@ -49,6 +49,7 @@ function debScripts() {
 export function buildDeb({ root, output, release }) {
   const architecture = process.arch === 'x64' ? 'amd64' : process.arch
   const { glibc, atomic } = nodeRequirements(root)
+  // etcd is not a dependency, because clients and single servers do without it.
   // The suggestion of glusterfs-common keeps `apt autoremove` from taking libgfapi's translators.
   const control = `Package: ashlar
 Version: ${MANIFEST.version}-${release}
@@ -58,9 +59,9 @@ Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(run('du', ['-sk', root]), 10)}
 Depends: libc6 (>= ${glibc}), libstdc++6, libgcc-s1 | libgcc1, procps${atomic ? ', libatomic1' : ''}
-Recommends: fuse3, logrotate
-Suggests: etcd-server, bash-completion, samba, nfs-ganesha-vfs, glusterfs-common
-Provides: glusterfs-server (= ${PROVIDED_VERSION}), glusterfs-client (= ${PROVIDED_VERSION})
+Recommends: etcd-server, fuse3, logrotate
+Suggests: bash-completion, samba, nfs-ganesha-vfs, glusterfs-common
+Provides: ${['server', 'client', 'cli'].map(name => `glusterfs-${name} (= ${PROVIDED_VERSION})`).join(', ')}
 Conflicts: glusterfs-server, glusterfs-client, glusterfs-cli
 Description: ${SUMMARY}
 ${DESCRIPTION.map(line => ` ${line}\n`).join('')}`
@@ -91,6 +92,11 @@ export function buildRpm({ root, scratch, output, release }) {
     .map(entry => `/${relative(root, join(entry.parentPath, entry.name))}`)
     .filter(path => !ownDirectories.some(directory => path.startsWith(`${directory}/`)))
     .map(path => (path === LOGROTATE_RULE ? `%config(noreplace) ${path}` : path))
+  // Packages that need GlusterFS usually require its names with the architecture.
+  const provided = ['server', 'client', 'fuse', 'cli'].flatMap(name => [
+    `glusterfs-${name}`,
+    `glusterfs-${name}%{?_isa}`,
+  ])
   const spec = `# The files are packaged as staged: no stripping, no debug package, no changed shebangs.
 %global __os_install_post %{nil}
 %global debug_package %{nil}
@@ -103,9 +109,8 @@ Summary: ${SUMMARY}
 License: ${MANIFEST.license}
 AutoReqProv: no
 Requires: glibc >= ${glibc}, libstdc++, libgcc, coreutils >= 8.30, procps-ng${atomic ? ', libatomic' : ''}
-Recommends: fuse3, logrotate
-Suggests: etcd
-Provides: ${['server', 'client', 'fuse'].map(name => `glusterfs-${name} = ${PROVIDED_VERSION}`).join(', ')}
+Recommends: etcd, fuse3, logrotate
+Provides: ${provided.map(name => `${name} = ${PROVIDED_VERSION}`).join(', ')}
 Conflicts: glusterfs-server, glusterfs-fuse, glusterfs-cli
 
 %description

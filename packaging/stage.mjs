@@ -51,6 +51,7 @@ export function stage(root, nodeOptions = {}) {
 
   for (const unit of ['glusterd.service', 'glusterfsd.service'])
     write(`/usr/lib/systemd/system/${unit}`, packagingFile(unit))
+  write('/usr/lib/systemd/system-preset/80-ashlar.preset', packagingFile('ashlar.preset'))
   const dropIns = { 'nfs-ganesha': 'nfs-ganesha.conf', smbd: 'samba.conf', smb: 'samba.conf' }
   for (const [unit, file] of Object.entries(dropIns))
     write(`/usr/lib/systemd/system/${unit}.service.d/ashlar.conf`, packagingFile(file))
