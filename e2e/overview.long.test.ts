@@ -56,8 +56,15 @@ describe.skipIf(poolSkipReason() !== undefined)('the commands of the overview', 
     await run(`volume replace-brick ${first} start`, 'started successfully')
     await run(`volume replace-brick ${first} pause`, 'paused successfully')
     await run(`volume replace-brick ${first} abort`, 'aborted successfully')
+    const hint = async (words: string) => (await one.attempt(words)).err
+    expect(await hint(`volume rebalance-brick ${first} start`)).toContain(`${first} commit`)
+    await run('volume rebalance gv0 stop', 'success')
+    await run(`volume replace-brick ${first} status`, 'Migration paused')
+    expect(await hint('volume rebalance gv0 status')).toContain(`${first} start`)
     await run(`volume rebalance-brick ${first} start`, 'started successfully')
-    await run(`--wait volume replace-brick ${first} status`, 'Migration complete')
+    await run('--wait volume rebalance gv0 status', 'completed')
+    expect(await hint('volume rebalance gv0 status')).toContain(`${first} commit`)
+    await run(`volume replace-brick ${first} status`, 'Migration complete')
     await run(`volume replace-brick ${first} commit`, 'commit successful')
 
     await run('volume stop gv0', 'success')

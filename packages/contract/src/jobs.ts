@@ -134,14 +134,14 @@ export const JOB_OPERATIONS = tagged('jobs', {
   getRebalance: {
     method: 'GET',
     path: '/v1/volumes/:name/rebalance',
-    summary: 'The progress of the latest rebalance.',
+    summary: 'The progress of the latest rebalance, or of a brick move.',
     access: 'read-only',
     reply: jobView,
   },
   stopRebalance: {
     method: 'POST',
     path: '/v1/volumes/:name/rebalance/stop',
-    summary: 'Stops a rebalance at a checkpoint.',
+    summary: 'Stops a rebalance at a checkpoint, or pauses a brick move.',
     reply: jobView,
   },
 })

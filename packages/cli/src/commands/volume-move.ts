@@ -3,7 +3,7 @@
 import type { JobView, MoveBrickRequest } from '@ashlar/contract'
 import type { CommandInput } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
-import { detailLines } from '../jobs/text.ts'
+import { detailLines, nextMoveStep } from '../jobs/text.ts'
 import { exitStatusOf, waitIfAsked } from '../jobs/wait.ts'
 import { progressElements } from '../jobs/xml.ts'
 import { cliOutput, element } from '../xml.ts'
@@ -54,6 +54,7 @@ export function moveBrick(
       json: { volume, job },
       xml: () => cliOutput({ ...SUCCESS, message }, [element('volReplaceBrick', progress)]),
       text: () => {
+        if (verb === 'rebalance-brick' && job !== undefined) terminal.err(nextMoveStep(job))
         if (!reports) return
         for (const line of detailLines(job)) terminal.err(line)
         if (status === 0) terminal.out(`volume ${verb}: success: ${message}`)

@@ -4,7 +4,7 @@ import type { JobView, RebalanceRequest } from '@ashlar/contract'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element } from '../xml.ts'
-import { detailLines, statusTable } from './text.ts'
+import { detailLines, nextMoveStep, statusTable } from './text.ts'
 import { exitStatusOf, waitIfAsked } from './wait.ts'
 import { progressElements } from './xml.ts'
 
@@ -74,7 +74,10 @@ function showJob(input: CommandInput, job: JobView, op: number, last: string | u
   show(input, {
     json: { job },
     xml: () => cliOutput(SUCCESS, [element('volRebalance', [...head, ...progressElements(job)])]),
-    text: () => printJob(input, job, last),
+    text: () => {
+      printJob(input, job, last)
+      if (job.kind === 'replace-brick') input.terminal.err(nextMoveStep(job))
+    },
   })
   return exitStatusOf(input, job)
 }

@@ -75,6 +75,16 @@ export function detailLines(job: JobView): string[] {
   return lines
 }
 
+/** The command that a brick move waits for. `rebalance-brick` and `rebalance` cannot finish one. */
+export function nextMoveStep({ volume, bricks, replacement, state }: JobView): string {
+  const command = `gluster volume replace-brick ${volume} ${bricks[0]} ${replacement}`
+  if (state === 'completed')
+    return `The copy is complete. To switch to the new brick: ${command} commit`
+  if (state === 'running')
+    return `When the copy is complete, switch to the new brick: ${command} commit`
+  return `To resume the move: ${command} start. To cancel it, use abort instead of start.`
+}
+
 /** The block of `volume status` for one job. */
 export function taskBlock(job: JobView): string[] {
   const row = (name: string, value: string): string => `${name.padEnd(20)} : ${value.padEnd(20)}`

@@ -2,7 +2,7 @@
 
 import { type JobView, ManagementError, type RebalanceRequest } from '@ashlar/contract'
 import { movementOf } from '../../model/definition/definition.ts'
-import { isMigration, type Job, type MigrationJob } from '../../model/definition/job.ts'
+import { isMigration, isMove, type Job, type MigrationJob } from '../../model/definition/job.ts'
 import { distributeCount, type Volume } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { collectProgress, commitJob, requireNoConflict } from '../shared/jobs.ts'
@@ -32,15 +32,14 @@ export function startRebalance(
 }
 
 export function rebalanceStatus(context: CommandContext, name: string): Promise<JobView> {
-  const volume = distributedVolume(context, name)
-  return collectProgress(context, volume, rebalanceOf(context, name))
+  const { volume, job } = rebalanceOf(context, name)
+  return collectProgress(context, volume, job)
 }
 
 /** Replies when the processes have exited. */
 export function stopRebalance(context: CommandContext, name: string): Promise<JobView> {
   return context.change(async () => {
-    const volume = distributedVolume(context, name)
-    const job = rebalanceOf(context, name)
+    const { volume, job } = rebalanceOf(context, name)
     const stopped = { ...job, stopped: true }
     await commitJob(context, { volume, replaced: [job], job: stopped })
     await context.apply({ volume: name })
@@ -54,9 +53,12 @@ function isSameWork(one: MigrationJob, other: MigrationJob): boolean {
   return work(one) === work(other)
 }
 
-function rebalanceOf(context: CommandContext, name: string): Job {
+/** A brick move counts, because `rebalance-brick` starts one and has no status or stop of its own. */
+function rebalanceOf(context: CommandContext, name: string): { volume: Volume; job: Job } {
   const job = movementOf(context.pool.state.definition, name)
-  if (job?.kind === 'rebalance' || job?.kind === 'fix-layout') return job
+  if (job !== undefined && isMove(job)) return { volume: context.find(name), job }
+  const volume = distributedVolume(context, name)
+  if (job?.kind === 'rebalance' || job?.kind === 'fix-layout') return { volume, job }
   throw new ManagementError('JOB_NOT_FOUND', `Rebalance not started for volume ${name}.`)
 }
 
