@@ -108,7 +108,7 @@ export function setWatchlists(index: NodeDraft, volume: Volume, brick: Brick): v
 
 export function setServer(server: NodeDraft, volume: Volume, path: string): void {
   const { options } = volume
-  server.set('transport-type', volume.transport === 'rdma' ? 'rdma' : 'tcp')
+  server.set('transport-type', 'tcp')
   setTls(server, volume, true)
   setClients(server, volume)
   const family = options.get('transport.address-family')

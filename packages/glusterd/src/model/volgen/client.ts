@@ -185,7 +185,7 @@ function addClient(
   client.set('ping-timeout', options.get('network.ping-timeout') ?? '42')
   if (target.host !== undefined) client.set('remote-host', target.host)
   client.set('remote-subvolume', target.subvolume)
-  client.set('transport-type', volume.transport === 'rdma' ? 'rdma' : 'tcp')
+  client.set('transport-type', 'tcp')
   const family = options.get('transport.address-family')
   if (family !== undefined) client.set('transport.address-family', family)
   if (target.trust === 'trusted') {

@@ -66,3 +66,12 @@ describe.each(Object.entries(recordings))('%s', (name, recording) => {
     expect([...ours.keys()].sort()).toEqual(recorded.sort())
   })
 })
+
+it.each(['rdma', 'tcp,rdma'] as const)(
+  'a volume with transport %s has the volfiles of TCP',
+  transport => {
+    const volume = volumeOf(Object.values(recordings)[0] as Recording)
+    const place = { workDirectory: '/var/lib/glusterd', peer: volume.bricks[0]?.peer as string }
+    expect(volumeVolfiles({ ...volume, transport }, place)).toEqual(volumeVolfiles(volume, place))
+  },
+)
