@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { poolSkipReason, programObstacle, skipReason, TestPool, until } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
+import { EVENT_NAMES, occurrence } from '../packages/glusterd/src/features/events/catalog.ts'
 
 const GEM = fileURLToPath(new URL('../integrations/manageiq', import.meta.url))
 const PASSED = /\b[1-9]\d* runs, \d+ assertions, 0 failures, 0 errors, 0 skips/
@@ -16,7 +17,23 @@ describe.skipIf(skip !== undefined)('the ManageIQ provider', () => {
       Dir["{app,lib}/**/*.rb"].each { |file| RubyVM::InstructionSequence.compile_file(file) }
       YAML.load_file("config/settings.yml").fetch(:workers)
       puts Gem::Specification.load(Dir["*.gemspec"].first).files`
-    expect(ruby('-ryaml', '-e', script)).toContain('lib/manageiq/providers/ashlar/engine.rb')
+    const files = ruby('-ryaml', '-e', script)
+    expect(files).toContain('lib/manageiq/providers/ashlar/engine.rb')
+    expect(files).toContain('ASHLAR.class/_missing.yaml')
+  })
+
+  test('files no warning or critical event as a detail', () => {
+    const script = `puts YAML.load_file("config/settings.yml").dig(:ems, :ems_ashlar, :event_handling, :event_groups).to_json`
+    const groups = Object.values<Record<string, string[]>>(
+      JSON.parse(ruby('-ryaml', '-rjson', '-e', script)),
+    )
+    const at = (...levels: string[]) =>
+      groups.flatMap(group => levels.flatMap(level => group[level] ?? []))
+    const having = (severity: string) =>
+      EVENT_NAMES.filter(name => occurrence(name, undefined, {}).severity === severity)
+    expect(at('critical')).toEqual(expect.arrayContaining(having('critical')))
+    expect(at('critical', 'warning')).toEqual(expect.arrayContaining(having('warning')))
+    expect(EVENT_NAMES).toEqual(expect.arrayContaining(at('critical', 'warning', 'detail')))
   })
 
   test.each([
@@ -24,6 +41,7 @@ describe.skipIf(skip !== undefined)('the ManageIQ provider', () => {
     ['reads the options of a creation and of an edit', 'volume_options'],
     ['leaves a volume running if its deletion fails', 'deletion'],
     ['falls back to other servers, and never repeats a change', 'fallback'],
+    ['resumes its events, also with a new token', 'events'],
   ])('%s', (_title, name) => {
     expect(ruby(`test/${name}_test.rb`)).toMatch(PASSED)
   })

@@ -8,5 +8,5 @@ Gem::Specification.new do |spec|
   spec.license = "Apache-2.0"
 
   spec.required_ruby_version = ">= 3.1"
-  spec.files = Dir.glob(["{app,config,lib,systemd}/**/*.*", "README.md"], :base => __dir__)
+  spec.files = Dir.glob(["{app,config,content,lib,systemd}/**/*.*", "README.md"], :base => __dir__)
 end

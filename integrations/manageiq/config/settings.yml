@@ -17,9 +17,37 @@
         :power:
           :critical: [VOLUME_START, VOLUME_STOP]
         :status:
-          :critical: [PEER_DISCONNECT, QUORUM_LOST, BRICK_DISCONNECTED, BRICK_START_FAILED]
-          :warning: [SVC_DISCONNECTED, VOLUME_REBALANCE_FAILED, SNAPSHOT_CREATE_FAILED, SNAPSHOT_RESTORED]
-          :detail: [PEER_CONNECT, QUORUM_REGAINED, BRICK_CONNECTED, SVC_CONNECTED]
+          :critical:
+            - BITROT_BAD_FILE
+            - BRICK_DISCONNECTED
+            - BRICK_START_FAILED
+            - PEER_DISCONNECT
+            - POOL_RESTART_FAILED
+            - POSIX_HEALTH_CHECK_FAILED
+            - QUORUM_LOST
+            - SHARE_DOWN
+            - SNAPSHOT_RESTORE_FAILED
+          :warning:
+            - BRICK_DROPPED
+            - GEOREP_FAILBACK
+            - GEOREP_FAULTY
+            - GEOREP_PROMOTE
+            - PEER_READMIT
+            - PROBLEM_RAISED
+            - QUOTA_CROSSED_SOFT_LIMIT
+            - SNAPSHOT_CLONE_FAILED
+            - SNAPSHOT_CREATE_FAILED
+            - SNAPSHOT_HEAL_FAILED
+            - SNAPSHOT_INCOMPLETE
+            - SNAPSHOT_RESTORED
+            - SNAPSHOT_SCHEDULER_MISSED
+            - SNAPSHOT_SOFT_LIMIT_REACHED
+            - SVC_DISCONNECTED
+            - VOLUME_CHECK_FAILED
+            - VOLUME_CHECK_FINDINGS
+            - VOLUME_REBALANCE_FAILED
+            - VOLUME_SECURE_OFF
+          :detail: [PEER_CONNECT, QUORUM_REGAINED, BRICK_CONNECTED, SVC_CONNECTED, SHARE_UP, PROBLEM_CLEARED]
         :storage:
           :detail:
             - BRICK_REPLACE

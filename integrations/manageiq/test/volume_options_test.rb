@@ -46,9 +46,12 @@ class VolumeOptionsTest < Minitest::Test
     assert_equal({:size_bytes => 2 * GIB}, update(ROW.to_h.merge(:size_gib => 2)))
   end
 
+  def test_an_edit_ignores_the_description_that_the_form_was_opened_with
+    assert_equal({:by_bytes => GIB}, update(ROW.to_h.merge(:description => "A brick is offline.", :grow_gib => 1)))
+  end
+
   def test_an_edit_that_cannot_take_effect_raises
     assert_rejected(/not volume_type/) { update(:volume_type => "disperse") }
-    assert_rejected(/not description/) { update(:description => "Mine") }
     assert_rejected(/not limit/) { update(:limit => false) }
     assert_rejected(/not both/) { update(:grow_gib => 1, :size => 3 * GIB) }
     assert_rejected(/grow_gib must be a number/) { update(:grow_gib => -1) }

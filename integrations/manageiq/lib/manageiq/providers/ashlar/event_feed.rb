@@ -9,7 +9,8 @@ module ManageIQ
         # events of that page, which ManageIQ recognizes by type, time and `ems_ref`.
         def initialize(client, full_data = nil)
           @client = client
-          @cursor = full_data&.fetch("cursor", nil) || "start"
+          # An event that has passed through Kafka has symbols as its keys.
+          @cursor = full_data&.transform_keys(&:to_s)&.fetch("cursor", nil) || "start"
         end
 
         # Yields every new event. After an exception, the next call repeats the unfinished page.

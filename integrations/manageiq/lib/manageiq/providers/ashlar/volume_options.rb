@@ -11,8 +11,6 @@ module ManageIQ
         BYTES_MAX = (2**53) - 1
         DEFAULT_TYPE = "replicate".freeze
         NUMBER = /\A(\d+(\.\d+)?|\.\d+)(e[-+]?\d{1,2})?\z/i
-        # The pool determines these columns.
-        FIXED_COLUMNS = %i[volume_type description].freeze
 
         # An empty field of a form is treated as absent.
         def initialize(options)
@@ -30,8 +28,9 @@ module ManageIQ
 
         # For Client#update_volume. The edit form sends every column of `row`, and the row may be
         # stale. A value that equals the row's is therefore no request, or it would undo a newer change.
+        # The description follows the volume's health, so an open form may hold an old one. It is ignored.
         def for_update(row)
-          fixed = FIXED_COLUMNS.find { |column| changed(column, row) } || (:limit if @options.key?(:limit))
+          fixed = changed(:volume_type, row) ? :volume_type : (:limit if @options.key?(:limit))
           raise Error, "An edit can change the name and the size, but not #{fixed}" if fixed
 
           size = bytes(:size)

@@ -1,6 +1,13 @@
 class ManageIQ::Providers::Ashlar::StorageManager::EventCatcher::Runner < ManageIQ::Providers::BaseManager::EventCatcher::Runner
   POLL_SECONDS = 5
 
+  # ManageIQ loads the manager once, and notices only a new user or password. Without the reload, a
+  # replaced token would be used for ever.
+  def start_event_monitor
+    @ems.reload
+    super
+  end
+
   # Runs in a thread of its own, which ManageIQ restarts after an exception.
   def monitor_events
     @stopping = false
