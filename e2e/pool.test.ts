@@ -1,8 +1,9 @@
-/** Two servers and a client: the README's example, the peer commands, and the loss of a server. */
+/** Two servers and a client: the manual's example, the peer commands, and the loss of a server. */
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { BIN, longOnly, poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { blocksOf } from './manual.ts'
 import { damagedFiles, startWriter } from './writer.ts'
 
 const BRICK = '/data/brick1/gv0'
@@ -35,9 +36,8 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool of two servers', () => {
     expect(await one.status()).toMatchObject({ store: 'files', epoch: 0 })
   })
 
-  test("runs the README's example", async () => {
-    const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
-    const example = /```sh\n(gluster peer probe[^`]*)```/.exec(readme)?.[1] as string
+  test("runs the manual's example", async () => {
+    const [example = ''] = blocksOf('pool#Adding servers', 'sh')
     const [manage, use] = example.split(/\n(?=mount )/) as [string, string]
     for (const server of [one, two]) await server.sh('mkdir -p /data/brick1')
     // The example asks whether two replicas are really wanted.

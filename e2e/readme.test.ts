@@ -3,7 +3,15 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { longOnly, Machine, machineObstacle, skipReason } from '@ashlar/testkit'
+import {
+  BIN,
+  longOnly,
+  Machine,
+  machineObstacle,
+  poolSkipReason,
+  skipReason,
+  TestPool,
+} from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url)).replace(/\/$/, '')
@@ -27,7 +35,7 @@ async function inMachine(script: string): Promise<string> {
 describe('README', () => {
   test('has the commands that are tested', () => {
     expect(BLOCKS).toHaveLength(4)
-    // e2e/quick-start.test.ts runs the first, e2e/pool.test.ts the last, and the second is what runs this test.
+    // e2e/quick-start.test.ts runs the first, and the second is what runs this test.
     expect(BLOCKS[0]).toBe('npm start\n')
     expect(BLOCKS[1]).toBe('npm test\n')
   })
@@ -47,6 +55,20 @@ gluster --mode=script volume stop gv0
     expect(out).toContain('fuse')
     expect(out).toContain('volume stop: gv0: success')
   })
+
+  longOnly(test.skipIf(poolSkipReason() !== undefined))(
+    'three servers',
+    async () => {
+      await using pool = await TestPool.create()
+      const servers = [1, 2, 3].map(number => pool.server(number))
+      await Promise.all(servers.map(server => server.boot()))
+      for (const server of servers) await server.sh('mkdir /data/brick1')
+      const example = BLOCKS.find(block => block.includes('peer probe'))
+      await pool.server(1).sh(`ln -sf ${BIN}/mount.glusterfs /sbin/\n${example}`)
+      for (const server of servers) await server.sh('diff -r docs /data/brick1/gv0/docs')
+    },
+    300_000,
+  )
 
   test.skipIf(blocked !== undefined)('installing, and a user of fstab', async () => {
     const [install] = blocksOf(readFileSync(join(CHECKOUT, 'docs/installing.md'), 'utf8'))

@@ -17,6 +17,16 @@ function filesUnder(folder: string, end: string): string[] {
     .sort()
 }
 
+/** The anchors that GitHub gives a document's headings. */
+function anchorsOf(file: string): string[] {
+  return [...readFileSync(file, 'utf8').matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w -]/g, '')
+      .replaceAll(' ', '-'),
+  )
+}
+
 test('documents have valid links and name existing options', () => {
   const findings: string[] = []
   const table = readFileSync(join(ROOT, 'packages/glusterd/src/model/options/table.ts'), 'utf8')
@@ -32,11 +42,13 @@ test('documents have valid links and name existing options', () => {
     lines.forEach((line, i) => {
       if (/\/home\/\w+\/|\/work\/\w+/.test(line))
         findings.push(`${path}:${i + 1}: a path of some machine`)
-      for (const match of line.matchAll(/\]\(([^)#\s]+)(#[^)]*)?\)/g)) {
-        const target = match[1] as string
+      for (const match of line.matchAll(/\]\(([^)#\s]*)(?:#([^)]*))?\)/g)) {
+        const [, target = '', anchor] = match
         if (/^https?:/.test(target)) continue
-        if (!existsSync(join(ROOT, dirname(path), target)))
-          findings.push(`${path}:${i + 1}: ${target} is not there`)
+        const file = target === '' ? join(ROOT, path) : join(ROOT, dirname(path), target)
+        if (!existsSync(file)) findings.push(`${path}:${i + 1}: ${target} is not there`)
+        else if (anchor !== undefined && !anchorsOf(file).includes(anchor))
+          findings.push(`${path}:${i + 1}: ${target} has no heading #${anchor}`)
       }
       for (const match of line.matchAll(/volume (?:set|get|reset) \S+ ([a-z-]+\.[a-z-]+)/g))
         if (!match[1]?.startsWith('user.') && !table.includes(`'${match[1]}'`))
