@@ -9,8 +9,8 @@ import { beforeAll, describe, expect, test } from 'vitest'
 type Json = { paths: unknown; components: { schemas: Record<string, unknown> } }
 
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
-// As commits e88d98c0 and 6a1399bd (release 0.2.0) served them. Never regenerate them.
-const DOCUMENTS = ['openapi-2.json.gz', 'openapi-4.json.gz']
+// As commits e88d98c0, 6a1399bd (0.2.0) and e107f69d (0.3.0) served them. Never regenerate them.
+const DOCUMENTS = ['openapi-2.json.gz', 'openapi-4.json.gz', 'openapi-5.json.gz']
 const PROSE = new Set(['summary', 'description'])
 
 /** The facts of a document, one line each, with references resolved. */
@@ -67,7 +67,7 @@ describe('the HTTP API', () => {
 })
 
 describe('the built library', () => {
-  test('exports the values of release 0.2.0', async () => {
+  test('exports the values of releases 0.2.0 and 0.3.0', async () => {
     const program = `import { AbortError, connect, ConnectError, constants, Dir, Directory, Dirent, File,
       FileHandle, FsError, Session, Stats, Volume } from 'ashlar'`
     const outcome = await run(process.execPath, ['--input-type=module', '-e', program], {
@@ -76,9 +76,12 @@ describe('the built library', () => {
     expect(outcome).toMatchObject({ status: 0, err: '' })
   })
 
-  test('declares the types, methods and options of release 0.2.0', async () => {
+  test('declares the types, methods and options of releases 0.2.0 and 0.3.0', async () => {
     const flags = '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --lib esnext'
-    const words = [...flags.split(' '), 'e2e/fixtures/library-0.2.0.ts']
+    const words = [
+      ...flags.split(' '),
+      ...['0.2.0', '0.3.0'].map(release => `e2e/fixtures/library-${release}.ts`),
+    ]
     const outcome = await run(`${CHECKOUT}node_modules/.bin/tsc`, words, { cwd: CHECKOUT })
     expect(outcome).toMatchObject({ status: 0, out: '' })
   })

@@ -1,6 +1,6 @@
 /**
- * Each feature continues from the state that release 0.2.0 stored. The volumes gv0 and records have one
- * brick each on XFS, btrfs and ext4. The tests share the server, and run in order.
+ * Each feature continues from the state that each release stored. The volumes gv0 and records have one
+ * brick each on XFS, btrfs and ext4. The tests of a release share the server, and run in order.
  */
 
 import { readFileSync } from 'node:fs'
@@ -9,9 +9,12 @@ import type { BitrotView, GeoOverview, QuotaView, SnapshotList } from '@ashlar/c
 import { diskPoolSkipReason, succeed, TestPool, type TestServer, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
-// fixtures/record-format-4.mjs recorded it with commit 6a1399bd. Never regenerate it.
-// Its client credentials expire in December 2036.
-const ARCHIVE = fileURLToPath(new URL('fixtures/format-4.tar.xz', import.meta.url))
+// fixtures/record-state.mjs recorded them with commits 6a1399bd and e107f69d. Never regenerate them.
+// Their client credentials expire in December 2036.
+const RELEASES = [
+  ['0.2.0', 4],
+  ['0.3.0', 5],
+] as const
 const WAIT_MS = 120_000
 const DISKS = ['xfs', 'btrfs', 'ext4']
 const BLOCK_BYTES = 4 * 1024 ** 2
@@ -23,7 +26,10 @@ const SNAPSHOT_DOCS = ['changed', 'deleted', 'renamed']
 const LATEST_DOCS =
   'docs/changed:again\ndocs/changed:docs/changed\ndocs/created:created\ndocs/moved:docs/renamed\n'
 
-describe.skipIf(diskPoolSkipReason() !== undefined)('the state of release 0.2.0', () => {
+const skipped = diskPoolSkipReason() !== undefined
+
+describe.skipIf(skipped).each(RELEASES)('the state of release %s', (_release, format) => {
+  const archive = fileURLToPath(new URL(`fixtures/format-${format}.tar.xz`, import.meta.url))
   let pool: TestPool
   let server: TestServer
   /** The release's own replies, by route. */
@@ -55,7 +61,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('the state of release 0.2.0'
   beforeAll(async () => {
     pool = await TestPool.create()
     server = pool.server(1)
-    await succeed('tar', ['-xJf', ARCHIVE, '-C', server.disk])
+    await succeed('tar', ['-xJf', archive, '-C', server.disk])
     replies = JSON.parse(readFileSync(`${server.disk}/replies.json`, 'utf8'))
     await server.powerOn()
     await server.sh(`cat /proc/sys/kernel/random/uuid > /run/boot_id
@@ -103,7 +109,10 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('the state of release 0.2.0'
     )
     const tokens = await server.sh(`cd /data/client
       curl -sSf --noproxy '*' --cacert api-ca.pem --oauth2-bearer $(cat token) https://localhost:24080/v1/tokens`)
-    expect(JSON.parse(tokens)).toMatchObject([{ name: 'operator', role: 'admin' }])
+    expect(JSON.parse(tokens)).toMatchObject([
+      { name: 'operator', role: 'admin' },
+      ...(format < 5 ? [] : [{ name: 'driver', role: 'quota' }]),
+    ])
   })
 
   test('glusterfind lists exactly the changes since its last backup', async () => {
