@@ -5,7 +5,7 @@ import { CASES_COSTS, LONG_COSTS, PART_SECONDS_MAX } from '../scripts/long-costs
 import {
   budgetAfter,
   FILES_WITH_CASES,
-  FIXED_FILE,
+  FIXED_FILES,
   isLongFile,
   namedParts,
   partsOf,
@@ -33,7 +33,7 @@ test('scripts/long-costs.mjs has a row for every long file, and no other', () =>
 })
 
 test('successive commits reach every part, each within its budget', () => {
-  const budget = LONG_COSTS[FIXED_FILE] + PART_SECONDS_MAX
+  const budget = FIXED_FILES.reduce((sum, file) => sum + LONG_COSTS[file], PART_SECONDS_MAX)
   expect(budget).toBeLessThanOrEqual(SHARE_SECONDS_MIN)
   const shares = Array.from({ length: 2000 }, (_, n) => share(`commit ${n}`, budget))
   expect(shares.filter(({ left }) => left < 0)).toEqual([])
@@ -47,9 +47,12 @@ test('a commit always gets the same share, which shrinks after slow steps', () =
   expect(share('commit', budgetAfter(300), 3).names.length).toBeLessThan(names.length)
 })
 
-test('a slow run still has ten minutes for its share, and the fixed fault tests', () => {
-  expect(budgetAfter(5000)).toBe(600)
-  expect(share('commit', budgetAfter(5000), 10).names).toEqual([FIXED_FILE])
+test('a slow run still has eleven minutes for its share, with the fault tests and an upgrade', () => {
+  expect(budgetAfter(5000)).toBe(660)
+  expect(share('commit', budgetAfter(5000), 10).names).toEqual([
+    'e2e/short-upgrade.long.test.ts',
+    'e2e/torture.long.test.ts',
+  ])
 })
 
 test('the rest of a file is every test that no other part matches', () => {

@@ -26,7 +26,6 @@ const DEFINITIONS = 'gluster volume info; gluster api token list; glusterfind li
 const eventually = (machine: Container | TestServer, script: string) =>
   expect.poll(() => machine.sh(script), { timeout: 240_000, interval: 2000 })
 
-/** The release's glusterfind and geo-replication fail with features.uss, so gv0 does not have it. */
 async function createVolumes(server: Container) {
   await server.sh(
     `gluster peer probe server2; gluster peer probe server3

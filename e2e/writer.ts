@@ -36,7 +36,7 @@ export function startWriter(
   }
 }
 
-/** The files that a brick lacks or has with wrong content. `brick` is below /data. */
+/** The files that a brick lacks or has with wrong content. `brick` is relative to the server's disk. */
 export function damagedFiles(server: TestServer, brick: string, names: readonly string[]) {
   return names.filter(name => {
     const file = join(server.disk, brick, name)

@@ -10,8 +10,8 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import {
   budgetAfter,
+  FAULT_FILE,
   FILES_WITH_CASES,
-  FIXED_FILE,
   isLongFile,
   namedParts,
   partsOf,
@@ -116,7 +116,7 @@ function runShare() {
     run(name, [VITEST, 'run', file, ...titles], {
       env: {
         ASHLAR_LONG: isLongFile(file) ? '1' : 'cases',
-        ...(file === FIXED_FILE && faultEnvironment()),
+        ...(file === FAULT_FILE && faultEnvironment()),
       },
     })
     lines.push(`${column(process.uptime() - started)}  ${name}, recorded: ${seconds ?? 'none'}`)

@@ -7,14 +7,15 @@ import { CASES_COSTS, CASES_SECONDS_DEFAULT, LONG_COSTS } from './long-costs.mjs
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 
-/** A CI run has 25 minutes. */
+/** A CI run aims at 25 minutes, and must end within 30. */
 export const RUN_SECONDS_MAX = 1500
 /** Kept free for the checkout, and for a part that takes longer than recorded. */
 export const RESERVE_SECONDS = 180
 /** The share gets this time however long the earlier steps have taken. */
-export const SHARE_SECONDS_MIN = 600
-/** The fault tests with which every share begins. */
-export const FIXED_FILE = 'e2e/torture.long.test.ts'
+export const SHARE_SECONDS_MIN = 660
+export const FAULT_FILE = 'e2e/torture.long.test.ts'
+/** Every share begins with these. */
+export const FIXED_FILES = [FAULT_FILE, 'e2e/short-upgrade.long.test.ts']
 
 /** The seconds for a share that begins `elapsed` seconds after the start of the run. */
 export function budgetAfter(elapsed) {
@@ -67,14 +68,15 @@ export function partsOf(costs = COSTS) {
 }
 
 /**
- * Yields the fixed part, and then others in an order that depends on the commit, each if it fits
+ * Yields the fixed parts, and then others in an order that depends on the commit, each if it fits
  * `secondsLeft()` at that moment. Every part comes first for some commits, so small parts cannot
  * crowd out a large one.
  */
 export function* shareOf(commit, secondsLeft, parts = partsOf()) {
   const rank = ({ name }) => createHash('sha256').update(`${commit} ${name}`).digest('hex')
-  yield* parts.filter(part => part.file === FIXED_FILE)
-  const eligible = parts.filter(part => part.seconds !== undefined && part.file !== FIXED_FILE)
+  const isFixed = part => FIXED_FILES.includes(part.file)
+  yield* parts.filter(isFixed)
+  const eligible = parts.filter(part => part.seconds !== undefined && !isFixed(part))
   const ranked = eligible.map(part => ({ part, key: rank(part) }))
   for (const { part } of ranked.toSorted((one, other) => (one.key < other.key ? -1 : 1)))
     if (part.seconds <= secondsLeft()) yield part

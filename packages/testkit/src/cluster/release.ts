@@ -9,8 +9,8 @@ import { succeed } from './processes.ts'
 
 /** It wrote format 2. */
 const FORMAT_2 = 'e88d98c0'
-/** 0.2.0 */
-export const LAST_RELEASE = '6a1399bd'
+/** 0.3.0 */
+export const LAST_RELEASE = 'e107f69d'
 const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url))
 const BUILD_MS_MAX = 600_000
 
@@ -25,12 +25,22 @@ export function releaseObstacle(commit = FORMAT_2): string | undefined {
 }
 
 /** Returns the built checkout. Needs the npm registry. */
-export async function buildRelease(commit = FORMAT_2): Promise<string> {
-  const home = homeOf(commit)
+export function buildRelease(commit = FORMAT_2): Promise<string> {
+  return build(commit, homeOf(commit), 'npm ci --no-fund --no-audit')
+}
+
+/** Returns the `bin` directory. It is faster than `buildRelease`: it checks no types and builds no console. */
+export async function buildReleasePrograms(commit: string): Promise<string> {
+  const steps = `npm ci --no-fund --no-audit --ignore-scripts --prefer-offline
+    node_modules/.bin/tsc -b --noCheck packages/cli packages/client; node scripts/bundle.mjs`
+  return join(await build(commit, `${homeOf(commit)}-programs`, steps), 'bin')
+}
+
+async function build(commit: string, home: string, steps: string): Promise<string> {
   const stamp = join(home, 'built')
   if (existsSync(stamp)) return home
   mkdirSync(home, { recursive: true })
-  const script = `git -C "$1" archive ${commit} | tar -x -C "$2"; cd "$2"; npm ci --no-fund --no-audit; touch "$3"`
+  const script = `git -C "$1" archive ${commit} | tar -x -C "$2"; cd "$2"; ${steps}; touch "$3"`
   await succeed('bash', ['-ec', script, 'bash', CHECKOUT, home, stamp], { timeoutMs: BUILD_MS_MAX })
   return home
 }
