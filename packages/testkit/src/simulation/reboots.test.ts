@@ -132,6 +132,18 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     expect(await rig.finish(volume.read('/old'))).toBe('old')
   })
 
+  it('bridges that time for the close of a locked file', async () => {
+    const { rig, cluster, volume, fd } = await start(plan)
+    const { top, ctx } = volume
+    const { lkOwner } = ctx
+    const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 0, lkOwner }
+    good(await rig.finish(top.lk(ctx, { fd, command: LockCommand.SETLK, flock })))
+    cluster.stopBrick(1, false)
+    await rig.pass(10)
+    expect(cluster.reaches(rig.client(0), 0)).toBe(false)
+    good(await rig.finish(top.flush(ctx, { fd })))
+  })
+
   it('ends the wait at the timeout, or when the caller gives up', async () => {
     const { rig, cluster, volume, append, timed } = await start(plan)
     await rig.pass(2000)

@@ -56,8 +56,8 @@ const READS: readonly FopName[] = [
   ...(['getxattr', 'fgetxattr', 'opendir', 'readdir', 'readdirp'] as const),
 ]
 const SYNCS: readonly FopName[] = ['fsync', 'fsyncdir']
-/** They need only a quorum. */
-const LOCKS: readonly FopName[] = ['lk', 'inodelk', 'finodelk', 'entrylk', 'fentrylk']
+/** They need only a quorum. A flush releases POSIX locks. */
+const LOCKS: readonly FopName[] = ['lk', 'flush', 'inodelk', 'finodelk', 'entrylk', 'fentrylk']
 const IDEMPOTENT: readonly FopName[] = [
   ...SYNCS,
   'open',
