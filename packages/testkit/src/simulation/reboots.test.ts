@@ -175,38 +175,30 @@ it('lets a brick stop while a step of a compound waits for it', async () => {
   expect(await rig.finish(volume.read('/new'))).toBe('xxx')
 })
 
-describe('after brick 0 has missed changes of entries, and brick 1 has stopped', () => {
-  async function missed() {
-    const { rig, cluster, volume } = await start(REPLICA)
-    await rig.pass(2000)
-    await rig.finish(cluster.shutDown(cluster.brick(0)))
-    good(await rig.finish(volume.mkdir('/directory')))
-    good(await rig.finish(volume.unlink('/old')))
-    const loc = await rig.finish(volume.loc('/directory'))
-    await cluster.startBrick(0)
-    await rig.pass(4000)
-    await rig.finish(cluster.shutDown(cluster.brick(1)))
-    return { rig, cluster, volume, loc }
-  }
+it('repeats a create that fails on a stale entry while the absent brick comes back', async () => {
+  const { rig, cluster, volume } = await start(REPLICA)
+  await rig.pass(2000)
+  await rig.finish(cluster.shutDown(cluster.brick(0)))
+  good(await rig.finish(volume.unlink('/old')))
+  await cluster.startBrick(0)
+  await rig.pass(4000)
+  await rig.finish(cluster.shutDown(cluster.brick(1)))
+  const loc = await rig.finish(volume.free('/old'))
+  const slow = cluster.brick(2)
+  slow.disk.trap(0, () => (slow.pausedUntil = cluster.timeline.now + 3500))
+  const creating = volume.create(loc)
+  await rig.pass(100)
+  await cluster.startBrick(1)
+  good((await rig.finish(creating)).reply)
+})
 
-  it('repeats a create that fails while the brick comes back', async () => {
-    const { rig, cluster, volume } = await missed()
-    const loc = await rig.finish(volume.free('/old'))
-    cluster.brick(2).disk.hangsUntil = cluster.timeline.now + 900
-    await cluster.startBrick(1)
-    good((await rig.finish(volume.create(loc))).reply)
-  })
-
-  it('holds an entry lock until the brick is back', async () => {
-    const { rig, cluster, volume, loc } = await missed()
-    const request = { domain: 'test', loc, name: 'name', type: EntrylkType.WRLCK }
-    const locking = volume.graph
-      .xlator('gv0-replicate-0')!
-      .entrylk(volume.ctx, { ...request, command: EntrylkCommand.LOCK })
-    await rig.pass(5000)
-    await cluster.startBrick(1)
-    good(await rig.finish(locking))
-  })
+it('repeats an entry lock that a crash has left without a quorum', async () => {
+  const { rig, cluster, volume } = await start(REPLICA)
+  const loc = await rig.finish(volume.loc('/'))
+  const request = { domain: 'test', loc, name: 'name', type: EntrylkType.WRLCK }
+  cluster.stopBrick(1, false)
+  const set = volume.graph.xlator('gv0-replicate-0')!
+  good(await rig.finish(set.entrylk(volume.ctx, { ...request, command: EntrylkCommand.LOCK })))
 })
 
 it('fails at once in a split-brain that the absent brick cannot decide', async () => {

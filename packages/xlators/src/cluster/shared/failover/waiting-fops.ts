@@ -61,6 +61,7 @@ const LOCKS: readonly FopName[] = ['lk', 'flush', 'inodelk', 'finodelk', 'entryl
 const IDEMPOTENT: readonly FopName[] = [
   ...SYNCS,
   'open',
+  'flush',
   'fallocate',
   ...(['writev', 'truncate', 'ftruncate', 'discard', 'zerofill', 'setattr', 'fsetattr'] as const),
 ]
@@ -103,15 +104,18 @@ function isRepeatable(
       steps.some((step, at) => isRepeatable(step.fop, step.args as Args, reply.replies?.[at]))
     )
   }
-  const leavesNothing = CREATIONS.includes(fop) || requestsLock(fop, args)
-  if (!isIdempotent(fop, args) && !(isSteady && leavesNothing) && !wasUnsent(reply)) return false
+  // A brick releases internal locks with the connection, but keeps POSIX locks.
+  const leavesNothing = requestsLock(fop, args)
+    ? isSteady || fop !== 'lk'
+    : isSteady && CREATIONS.includes(fop)
+  if (!isIdempotent(fop, args) && !leavesNothing && !wasUnsent(reply)) return false
   // A disk reports a failed writeback only once, so a second sync would hide it.
   const mayHide = SYNCS.includes(fop) && !wasUnsent(reply)
   return reply.errno === Errno.ENOTCONN || (reply.errno === Errno.EIO && !mayHide)
 }
 
 function requestsLock(fop: FopName, { flock, command }: Args): boolean {
-  if (!LOCKS.includes(fop)) return false
+  if (!LOCKS.includes(fop) || fop === 'flush') return false
   return flock === undefined ? command !== EntrylkCommand.UNLOCK : flock.type !== LockType.UNLCK
 }
 
