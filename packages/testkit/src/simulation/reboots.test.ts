@@ -192,6 +192,22 @@ it('repeats a create that fails on a stale entry while the absent brick comes ba
   good((await rig.finish(creating)).reply)
 })
 
+it('drops no brick under a rename that has begun before the third brick was back', async () => {
+  const { rig, cluster, volume } = await start(REPLICA)
+  await rig.pass(4000)
+  await rig.finish(volume.mkdir('/clean'))
+  await rig.finish(volume.write('/clean/a', 'a'))
+  await rig.pass(2500)
+  await rig.finish(cluster.shutDown(cluster.brick(0)))
+  await rig.pass(100)
+  const slow = cluster.brick(2)
+  slow.disk.trap(0, () => (slow.pausedUntil = cluster.timeline.now + 4500))
+  const renaming = volume.rename('/clean/a', '/clean/b')
+  await rig.pass(100)
+  await cluster.startBrick(0)
+  good(await rig.finish(renaming))
+})
+
 it('repeats an entry lock that a crash has left without a quorum', async () => {
   const { rig, cluster, volume } = await start(REPLICA)
   const loc = await rig.finish(volume.loc('/'))

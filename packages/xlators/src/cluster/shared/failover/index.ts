@@ -42,13 +42,17 @@ export interface FailoverRules {
   absenceMs(): number
 }
 
-/** Returns the inodes that a fop needs. */
-export type Subjects = () => readonly Gfid[]
+export interface Change {
+  /** Returns the inodes that it needs. */
+  readonly subjects: () => readonly Gfid[]
+  /** The bricks that can take part. One that has connected since it began cannot, unless it may be repeated. */
+  readonly bricks: ChildMask
+}
 
 export class Failover {
   readonly absences: Absences
   /** The changes in flight. Dropping a brick that one of them needs would fail it halfway. */
-  readonly changes = new Set<Subjects>()
+  readonly changes = new Set<Change>()
   readonly #set: ChildSet
   readonly #rules: FailoverRules
   readonly #watch: SilenceWatch
@@ -150,6 +154,14 @@ export class Failover {
     return !(await Promise.all(gfids.map(gfid => this.#check(bricks, gfid, use)))).includes(false)
   }
 
+  /** Whether the changes in flight can succeed on `rest`. */
+  async #sufficesForChanges(rest: ChildMask): Promise<boolean> {
+    const served = [...this.changes].map(({ subjects, bricks }) =>
+      this.#serve(rest & bricks, subjects(), 'change'),
+    )
+    return this.#set.hasQuorum(rest) && !(await Promise.all(served)).includes(false)
+  }
+
   #check(bricks: ChildMask, gfid: Gfid, use: Use): Promise<boolean> {
     const set = this.#set
     const now = set.env.clock.monotonic()
@@ -187,8 +199,7 @@ export class Failover {
       if (isUp()) this.#stopping = without(this.#stopping, only(index))
     })
     while (isUp() && has(this.#stopping, index) && this.changes.size > 0 && !this.#stopped) {
-      const gfids = [...this.changes].flatMap(subjects => subjects())
-      if (await this.#serve(without(set.up, this.#leaving), gfids, 'change')) return
+      if (await this.#sufficesForChanges(without(set.up, this.#leaving))) return
       await delay(set.env.clock, PAUSE_FIRST_MS)
     }
   }
@@ -215,8 +226,7 @@ export class Failover {
     const set = this.#set
     const { generation } = set
     const rest = this.#watch.working
-    const gfids = [...this.changes].flatMap(subjects => subjects())
-    if (!(await this.#serve(rest, gfids, 'change'))) {
+    if (!(await this.#sufficesForChanges(rest))) {
       this.#retryAt = set.env.clock.monotonic() + RETRY_MS
       return
     }

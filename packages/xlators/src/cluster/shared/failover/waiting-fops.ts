@@ -47,8 +47,10 @@ interface Attempt {
   readonly args: Args
   /** `ChildSet.generation` when it began. */
   readonly generation: number
-  /** `ChildSet.disconnects` when it began. */
-  readonly disconnects: number
+  /** `Absences.returns` when it began. */
+  readonly returns: number
+  /** `ChildSet.disconnects` when it had finished waiting for bricks. */
+  disconnects: number
 }
 
 const READS: readonly FopName[] = [
@@ -148,40 +150,37 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
     generation !== set.generation
 
   function repeating(
-    call: AnyFop,
+    run: (attempt: Attempt) => Promise<AnyReply>,
     mustRepeat: (reply: AnyReply, attempt: Attempt) => boolean | Promise<boolean>,
   ): AnyFop {
-    const repeat = async (first: AnyReply, attempt: Attempt, began: number): Promise<AnyReply> => {
-      const { ctx, args } = attempt
-      let reply = first
-      let returns = began
-      let { generation, disconnects } = attempt
+    const begin = (ctx: Ctx, args: Args): Attempt => {
+      const { generation, disconnects } = set
+      return { ctx, args, generation, returns: absences.returns, disconnects }
+    }
+    const repeat = async (firstReply: AnyReply, first: Attempt): Promise<AnyReply> => {
+      let [reply, attempt] = [firstReply, first]
       while (
-        wasAbsent(returns) &&
-        returns - began < RETURNS_MAX &&
-        (await mustRepeat(reply, { ctx, args, generation, disconnects })) &&
-        !failover.hasGivenUp(ctx)
+        wasAbsent(attempt.returns) &&
+        attempt.returns - first.returns < RETURNS_MAX &&
+        (await mustRepeat(reply, attempt)) &&
+        !failover.hasGivenUp(first.ctx)
       ) {
-        if (generation === set.generation && set.awaited !== NO_CHILDREN)
+        if (attempt.generation === set.generation && set.awaited !== NO_CHILDREN)
           await absences.change(REPEAT_MS)
-        returns = absences.returns
-        generation = set.generation
-        disconnects = set.disconnects
-        reply = await call(ctx, args)
+        attempt = begin(first.ctx, first.args)
+        reply = await run(attempt)
       }
       return reply
     }
     return (ctx, args) => {
-      const { returns } = absences
-      const { generation, disconnects } = set
-      return call(ctx, args).then(reply =>
-        wasAbsent(returns) ? repeat(reply, { ctx, args, generation, disconnects }, returns) : reply,
-      )
+      const first = begin(ctx, args)
+      return run(first).then(reply => (wasAbsent(first.returns) ? repeat(reply, first) : reply))
     }
   }
 
   function reading(fop: FopName, call: AnyFop): AnyFop {
-    return repeating(call, (reply, attempt) => {
+    const run = ({ ctx, args }: Attempt): Promise<AnyReply> => call(ctx, args)
+    return repeating(run, (reply, attempt) => {
       if (!reply.ok) {
         const isSuspect = reply.errno === Errno.ENOTCONN || reply.errno === Errno.EIO
         return isSuspect && isDueToAbsence(fop, 'read', attempt)
@@ -196,7 +195,8 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
   }
 
   function changing(fop: FopName, call: AnyFop): AnyFop {
-    const run: AnyFop = async (ctx, args) => {
+    const run = async (attempt: Attempt): Promise<AnyReply> => {
+      const { ctx, args } = attempt
       const subjects = (): Gfid[] => (LOCKS.includes(fop) ? [] : subjectsOf(fop, args))
       if (failover.unsettled) {
         const removed = fop === 'rmdir' ? args.loc?.inode : args.newloc?.inode
@@ -204,12 +204,15 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
         const reads =
           fop === 'open' && ((args.flags ?? 0) & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) === 0
         await failover.ready(ctx, subjects(), reads ? 'read' : 'change')
+        attempt.disconnects = set.disconnects
       }
-      changes.add(subjects)
+      const mayRepeat = LOCKS.includes(fop) || isIdempotent(fop, args)
+      const change = { subjects, bricks: mayRepeat ? set.all : set.up }
+      changes.add(change)
       try {
         return await call(ctx, args)
       } finally {
-        changes.delete(subjects)
+        changes.delete(change)
       }
     }
     return repeating(
