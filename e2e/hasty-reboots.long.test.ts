@@ -25,6 +25,16 @@ async function bootUntilOnline(server: TestServer) {
   )
 }
 
+/** Only then can a shutdown learn which heals need the server. */
+async function daemonConnected(server: TestServer) {
+  await until('the daemon reaches all bricks', WAIT_MS, async () => {
+    const log = await server.sh('cat /var/log/glusterfs/glustershd.log')
+    const running = log.split('[glusterfs] stopped').at(-1) ?? ''
+    const count = (text: string) => running.split(text).length - 1
+    return count('] connected to the brick') - count('] disconnected from the brick') === 3
+  })
+}
+
 describe.skipIf(diskPoolSkipReason() !== undefined)('hasty reboots', { timeout: 600_000 }, () => {
   test.each(Object.entries(TYPES))('fail no call on %s', async (_, type) => {
     await using pool = await TestPool.create({ fileSystem: 'xfs' })
@@ -69,11 +79,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('hasty reboots', { timeout: 
       'mkdir /data/filler; for size in 256M 16M 1M; do while fallocate -l $size /data/filler/$((++n)); do :; done; done 2>/dev/null',
     )
     await one.startGlusterd()
-    await until(
-      'the daemon reaches all bricks',
-      WAIT_MS,
-      async () => !(await two.gluster('volume heal gv0 info summary')).includes('not connected'),
-    )
+    await daemonConnected(two)
     expect(await stopProcesses(two, '--heal-wait 2')).toMatch(
       /^Waiting up to \d s for the heals that need this server: . entr.* of gv0\.\nStopping, because the wait has timed out/,
     )
@@ -83,6 +89,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('hasty reboots', { timeout: 
     const reading = client.sh(read, { timeoutMs: WAIT_MS })
     await bootUntilOnline(two)
     await reading
+    await daemonConnected(two)
 
     await one.sh('rm -r /data/filler; sync -f /data')
     await stopProcesses(two)
