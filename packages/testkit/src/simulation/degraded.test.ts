@@ -2,6 +2,7 @@
 
 import { Dict, Errno, Iatt, OpenFlag, SetAttr, Xattrop } from '@ashlar/core'
 import { encodeCounters } from '@ashlar/formats'
+import { AT_FDCWD, unlinkat } from '@ashlar/sys/model'
 import { compoundProgram } from '@ashlar/wire'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -273,3 +274,84 @@ it.each(['two-sets', 'distributed-dispersed'])(
     expect(differences(cluster)).toEqual([])
   },
 )
+
+it('fails a rename with ESTALE whose target directory only a stale replica still has', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(one.write('/f', 'old'))
+  good(await rig.finish(one.mkdir('/d')))
+  cluster.network.set('client-1', 'brick-2', 'cut')
+  await rig.pass(3000)
+  const places = await rig.finish(Promise.all([one.present('/f'), one.present('/d/f')]))
+  await rig.pass(50)
+  good(await rig.finish(other.rmdir('/d')))
+  expect(errnoOf(await rig.finish(one.rename(...places)))).toBe(Errno.ESTALE)
+  await cluster.startHealer()
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+  expect(await rig.finish(one.names('/'))).toEqual(['f'])
+})
+
+it.each(['lookup', 'unlink', 'rename'])(
+  'takes no file for one without a gfid if the disk fails one call of a %s',
+  async fop => {
+    const { rig, cluster, one } = await twoClients('distribute', { sets: 1 })
+    const { disk } = cluster.brick(0)
+    const admit = disk.admit.bind(disk)
+    const numbers = [...Array(12).keys()].reverse()
+    for (const number of numbers)
+      for (const name of ['f', 'g']) await rig.finish(one.write(`/${name}${number}`, 'old'))
+    // The brick would repeat a failed lookup of an entry that it has cached.
+    cluster.stopBrick(0, false)
+    await cluster.startBrick(0)
+    await rig.pass(5000)
+    for (const failing of numbers) {
+      const [path, source] = [`/f${failing}`, `/g${failing}`]
+      const file = rootOf(cluster.brick(0)).child(path.slice(1))
+      const [from, loc] = await rig.finish(
+        Promise.all([one.entry(source), fop === 'lookup' ? one.free(path) : one.entry(path)]),
+      )
+      const client = one.graph.xlator(cluster.childName(0))
+      const args = { loc, oldloc: from, newloc: loc, xflags: 0 }
+      let calls = 0
+      disk.admit = access =>
+        access === 'inspect' && calls++ === failing ? -Errno.EBADMSG : admit(access)
+      const reply = await rig.finish(client[fop](one.ctx, args))
+      disk.admit = admit
+      await rig.pass(10)
+      expect([0, Errno.EBADMSG, Errno.EIO]).toContain(errnoOf(reply))
+      // A handle without a name would keep the file's space for good.
+      expect(file.links).not.toBe(1)
+    }
+  },
+)
+
+it('removes a replaced file from a stale disperse brick, although another has kept its handle', async () => {
+  const disperse = { redundancy: 1, undoLog: 'on' }
+  const { rig, cluster, one } = await twoClients('dispersed', { setSize: 3, disperse })
+  for (const path of ['/f', '/g']) await rig.finish(one.write(path, 'old'))
+  await rig.pass(3000)
+  const places = await rig.finish(Promise.all([one.present('/g'), one.present('/f')]))
+  cluster.stopBrick(0, false)
+  cluster.brick(1).disk.enter()
+  expect(unlinkat(AT_FDCWD, `${cluster.brick(1).path}/f`)).toBe(0)
+  good(await rig.finish(one.rename(...places)))
+  await cluster.startBrick(0)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('heals an open deleted file of which a stale replica has only the handle', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  await rig.pass(3000)
+  cluster.brick(2).disk.enter()
+  expect(unlinkat(AT_FDCWD, `${cluster.brick(2).path}/f`)).toBe(0)
+  cluster.stopBrick(2, false)
+  good(await rig.finish(one.writeFd(fd, 'new')))
+  good(await rig.finish(one.unlink('/f')))
+  await cluster.startBrick(2)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})

@@ -264,8 +264,13 @@ knownFault(KnownFault.MIGRATED_FILE, [], async () => {
   return failed
 })
 
-knownFault(KnownFault.HALF_DELETED, true, async () => {
-  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'replica-3' }), clients: 2 })
+knownFault(KnownFault.HALF_DELETED, true, () =>
+  opensHalfDeleted(makePlan(1, { shape: 'replica-3' })),
+)
+knownFault(`${KnownFault.HALF_DELETED}, on disperse`, true, () => opensHalfDeleted(DISPERSED))
+
+async function opensHalfDeleted(plan: Plan) {
+  const rig = await DirectedVolume.start({ ...plan, clients: 2 })
   const [one, other] = [rig.client(0).volume, rig.client(1).volume]
   await rig.finish(one.write('/f', 'old'))
   await rig.pass(3000)
@@ -284,7 +289,7 @@ knownFault(KnownFault.HALF_DELETED, true, async () => {
   })
   await rig.pass(15_000)
   return isAnswered
-})
+}
 
 knownFault(KnownFault.MOVED_BRICK, [0, Errno.EAGAIN], async () => {
   const { rig, clients } = await twoClients({ ...DISTRIBUTED, sets: 1 })
@@ -372,4 +377,22 @@ knownFault(KnownFault.STALE_VICTIM, 1, async () => {
   expect((await rig.finish(one.stat('/f'))).nlink).toBe(2)
   good(await rig.finish(one.top.unlink(one.ctx, { loc: stale, xflags: 0 })))
   return (await rig.finish(one.stat('/f'))).nlink
+})
+
+knownFault(KnownFault.UNDECIDED_STRIPE, OLD, async () => {
+  const disperse = { redundancy: 1, undoLog: 'sync' } as const
+  const rig = await DirectedVolume.start({ ...DISPERSED, disperse, clients: 2 })
+  const { cluster } = rig
+  const { volume, name } = rig.client(0)
+  const { fd } = await rig.finish(volume.create('/f'))
+  good(await rig.finish(volume.writeFd(fd, OLD)))
+  good(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false })))
+  // The overwrite needs a new session, which begins only on the first brick.
+  cluster.network.filter = (from, to) => from !== name || to === 'brick-0'
+  void volume.writeFd(fd, NEW)
+  await rig.pass(100)
+  cluster.stopClient(rig.client(0), true)
+  cluster.stopBrick(1, false)
+  await rig.pass(4000)
+  return rig.finish(rig.client(1).volume.read('/f').catch(String))
 })

@@ -54,15 +54,21 @@ class Run {
 
   async run(): Promise<Simulation> {
     const { cluster, history, scenario, migrated } = await this.#play()
-    const { disperse, setSize } = scenario.plan
+    const { disperse, setSize, volumeOptions } = scenario.plan
     const redundancy = disperse ? 'fragments' : setSize > 1 ? 'replicas' : 'none'
     const sets = Math.max(scenario.plan.sets, cluster.sets.length)
     const findings = [
       ...this.#findings,
-      ...judge(history, { redundancy, hasQuorum: this.#hasQuorum }),
+      ...judge(history, {
+        redundancy,
+        hasQuorum: this.#hasQuorum,
+        signsFiles: 'features.bitrot' in volumeOptions,
+      }),
     ].map(finding => ({
       ...finding,
-      known: finding.known ?? aftermathOf(history, finding, sets),
+      known:
+        finding.known ??
+        aftermathOf(history, finding, { sets, isDispersed: disperse !== undefined }),
     }))
     const unknown = findings.filter(({ known }) => known === undefined).sort((a, b) => a.at - b.at)
     const lines = history.lines.map(lineText)

@@ -24,9 +24,8 @@ import {
 import * as sys from '@ashlar/sys'
 import { type Brick, type Entry, isRegular } from './brick.ts'
 import { withContent } from './content.ts'
-import { GFID_KEY } from './handles.ts'
 import { answer } from './requested.ts'
-import { isReadError, unreadable } from './xattr-space.ts'
+import { unreadable } from './xattr-space.ts'
 
 /** A file younger than this may still be in the middle of its create. */
 const FRESH_SECONDS = 1
@@ -52,11 +51,9 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     }
     return unreadable(result)
   }
-  let gfid = brick.storedGfid(entry)
+  let gfid = brick.readGfid(entry)
+  if (typeof gfid === 'number') return failure(-gfid)
   if (gfid === NULL_GFID) {
-    // Replicate takes an entry without a gfid for missing.
-    const stored = brick.xattrs.get(entry, GFID_KEY)
-    if (isReadError(stored)) return failure(-stored)
     const unfinished = removeUnfinished(brick, entry)
     if (unfinished !== undefined) return failure(unfinished)
     if (args.xdata?.has('gfidless-lookup') === true) gfid = NULL_GFID

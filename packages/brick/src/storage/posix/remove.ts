@@ -46,7 +46,8 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
   const result = sys.statat(entry.directoryFd, entry.name, brick.stat)
   if (result < 0) return failure(-result)
   if ((brick.stat.mode & S_IFMT) === S_IFDIR) return failure(Errno.EISDIR)
-  const gfid = brick.storedGfid(entry)
+  const gfid = brick.readGfid(entry)
+  if (typeof gfid === 'number') return failure(-gfid)
   const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.obtain(gfid)
   if (
     args.xdata?.has('dont-unlink-for-open-fd') === true &&
@@ -167,7 +168,8 @@ export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rm
   const result = sys.statat(entry.directoryFd, entry.name, brick.stat)
   if (result < 0) return failure(-result)
   if ((brick.stat.mode & S_IFMT) !== S_IFDIR) return failure(Errno.ENOTDIR)
-  const gfid = brick.storedGfid(entry)
+  const gfid = brick.readGfid(entry)
+  if (typeof gfid === 'number') return failure(-gfid)
   if ((args.xdata?.getGfid(RMDIR_GFID) ?? gfid) !== gfid) return failure(Errno.ESTALE)
   brick.handles.dropDirectory(gfid)
   const removed =

@@ -16,6 +16,7 @@ import {
   isExclusive,
   isOther,
   MdataFlag,
+  isDiskError,
   NULL_GFID,
   renameOnly,
   type Reply,
@@ -61,10 +62,12 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
   if (result < 0) return failure(-result)
   const directory = (brick.stat.mode & S_IFMT) === S_IFDIR
   const links = brick.stat.nlink - 1
-  const gfid = brick.storedGfid(from)
+  const gfid = brick.readGfid(from)
+  if (typeof gfid === 'number') return failure(-gfid)
   if (gfid === NULL_GFID) return failure(Errno.ENODATA)
   if (isOther(args, gfid)) return failure(Errno.ESTALE)
   const target = existingTarget(brick, to)
+  if (typeof target === 'number') return failure(-target)
   const exclusive = isExclusive(args)
   if (exclusive && target !== undefined) return failure(Errno.EEXIST)
   if (
@@ -152,11 +155,13 @@ function renameExclusively(from: Entry, to: Entry): number {
 }
 
 /** The existing target of a rename, if any. */
-function existingTarget(brick: Brick, entry: Entry): Target | undefined {
+function existingTarget(brick: Brick, entry: Entry): Target | number | undefined {
   const stat = new sys.Stat()
-  if (sys.statat(entry.directoryFd, entry.name, stat) < 0) return undefined
+  const result = sys.statat(entry.directoryFd, entry.name, stat)
+  if (result < 0) return isDiskError('rename', result) ? result : undefined
   const directory = (stat.mode & S_IFMT) === S_IFDIR
-  const gfid = brick.storedGfid(entry)
+  const gfid = brick.readGfid(entry)
+  if (typeof gfid === 'number') return gfid
   const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.obtain(gfid)
   return { gfid, inode, directory, links: directory ? stat.nlink : stat.nlink - 1 }
 }

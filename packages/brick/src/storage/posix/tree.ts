@@ -4,7 +4,7 @@ import { type Gfid, GFID_BYTES, gfidFromBytes, NULL_GFID, writeGfid } from '@ash
 import * as sys from '@ashlar/sys'
 import { syncfsReportsErrors } from './batch-sync.ts'
 import { GFID_KEY, Handles, type OpenedBrick } from './handles.ts'
-import { evictingNameRecords, type Subject, type XattrSpace } from './xattr-space.ts'
+import { isReadError, evictingNameRecords, type Subject, type XattrSpace } from './xattr-space.ts'
 
 export class Tree {
   readonly handles: Handles
@@ -37,9 +37,16 @@ export class Tree {
     return result < 0 || syncfsReportsErrors() ? result : sys.fsyncAsync(this.handles.rootFd)
   }
 
-  /** The gfid stored with an object; NULL_GFID when it has none. */
+  /** The gfid stored with an object; NULL_GFID when it has none, or the disk fails to read it. */
   storedGfid(subject: Subject): Gfid {
+    const gfid = this.readGfid(subject)
+    return typeof gfid === 'number' ? NULL_GFID : gfid
+  }
+
+  /** Like `storedGfid`, but returns the disk's −errno. For fops that treat an object without a gfid apart. */
+  readGfid(subject: Subject): Gfid | number {
     const value = this.xattrs.get(subject, GFID_KEY)
+    if (isReadError(value)) return value
     return typeof value === 'number' || value.length < 16 ? NULL_GFID : gfidFromBytes(value)
   }
 

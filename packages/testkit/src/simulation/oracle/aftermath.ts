@@ -10,6 +10,8 @@ const ENTRY_CHANGES = new Set(['create', 'mkdir', 'symlink', 'link', 'rename', '
 const ATTRIBUTE_CHANGES = new Set(['setattr', 'setxattr', 'removexattr'])
 /** A file's dirty mark is on the disk this long after an overwrite, also on a slow disk. */
 const MARKED_AFTER_MS = 1000
+/** An idle client has released a file's eager lock by then. */
+const EAGER_LOCK_MS = 3000
 
 /** True if a difference of two replicas concerns a file that was being written when the power failed. */
 export function mayBeTorn(history: History, difference: string): boolean {
@@ -25,7 +27,11 @@ export function mayBeTorn(history: History, difference: string): boolean {
 }
 
 /** Returns the open fault that explains a finding, if there is one. */
-export function aftermathOf(history: History, finding: Finding, sets: number): string | undefined {
+export function aftermathOf(
+  history: History,
+  finding: Finding,
+  { sets, isDispersed }: { readonly sets: number; readonly isDispersed: boolean },
+): string | undefined {
   const earlier = history.calls.filter(call => call.started < finding.at && concerns(call, finding))
   const isLate = ({ fop, gfid, client, started, ended }: Call): boolean =>
     (ENTRY_CHANGES.has(fop) || (ATTRIBUTE_CHANGES.has(fop) && gfid === ROOT)) &&
@@ -61,12 +67,20 @@ export function aftermathOf(history: History, finding: Finding, sets: number): s
   )
   const isUnlinking = ({ fop, ended }: Call): boolean =>
     fop === 'unlink' && ended > finding.at - 1000
-  const isRefused = finding.guarantee === 'availability' && finding.text.includes('ENOTCONN')
+  const isRefused =
+    finding.guarantee === 'availability' &&
+    (isDispersed ? /: (ENOTCONN|EIO) / : /ENOTCONN/).test(finding.text)
   const isOfFile = ({ gfid = '' }: Call): boolean => finding.subjects.includes(gfid)
   const isHalfGone = history.calls.some(
     call => call.started < finding.at && isOfFile(call) && isUnlinking(call),
   )
   if (isDegraded && isRefused && isHalfGone) return KnownFault.HALF_DELETED
+  const diedWithLock = ({ fop, client, ended }: Call): boolean =>
+    fop === 'writev' &&
+    (history.deaths.get(client) ?? finding.at) < Math.min(finding.at, ended + EAGER_LOCK_MS)
+  const isUnreadable = finding.guarantee === 'availability' && / readv \w+: EIO /.test(finding.text)
+  if (isDispersed && isDegraded && isUnreadable && earlier.some(diedWithLock))
+    return KnownFault.UNDECIDED_STRIPE
   const isTorn = earlier.some(({ fop, errno }) => fop === 'rename' && errno === UNANSWERED)
   return finding.guarantee === 'availability' && isDegraded && isTorn
     ? KnownFault.TORN_RENAME

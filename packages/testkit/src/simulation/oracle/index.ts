@@ -4,7 +4,7 @@
  * allowances for caches and outages.
  */
 
-import { Errno, LockType, OpenFlag } from '@ashlar/core'
+import { causeOf, Errno, LockType, OpenFlag } from '@ashlar/core'
 import { EMPTY } from './cells.ts'
 import { isDeleted, MIGRATE_DATA } from './claims.ts'
 import {
@@ -35,6 +35,8 @@ export interface Terms {
   readonly redundancy: 'none' | 'replicas' | 'fragments'
   /** False for replica 2 without quorum, once clients have seen different bricks: any written value is valid. */
   readonly hasQuorum: boolean
+  /** Bitrot detection is on. */
+  readonly signsFiles?: boolean
 }
 
 export function judge(history: History, terms: Terms): Finding[] {
@@ -123,6 +125,7 @@ class Oracle {
     if (this.#mayReportEarlierWrite(call) || reportsLostLock(history, call)) return []
     if (call.fop === 'fsync' && call.errno === Errno.EIO && this.#registers.mayReportLoss(call))
       return []
+    if (this.#reportsDamage(call)) return []
     if (call.errno === Errno.EDQUOT && this.#met(call, 'limit')) return []
     const isUnlinked = open !== undefined && isDeleted(this.#view(call, {}), gfid)
     if (open === undefined || !(isUnlinked || LOST_FILE.has(call.errno)))
@@ -139,6 +142,20 @@ class Oracle {
     const moved = history.calls.some(isMigration) ? KnownFault.MIGRATED_FILE : undefined
     const known = isUnlinked ? (isCutOff ? KnownFault.DELETED_FILE : moved) : undefined
     return [{ ...findingOf(call, 'open-file', 'an open file must stay usable'), known }]
+  }
+
+  /** A failed writeback has damaged the file's only copy, and bitrot detection has noticed that. */
+  #reportsDamage({ fop, errno, gfid, started }: Call): boolean {
+    const { redundancy, signsFiles = false } = this.#terms
+    if (fop !== 'readv' || errno !== Errno.EIO || redundancy !== 'none' || !signsFiles) return false
+    return this.#history.calls.some(
+      each =>
+        each.fop === 'fsync' &&
+        each.gfid === gfid &&
+        each.ended < started &&
+        each.errno > 0 &&
+        causeOf('fsync', each.errno) === 'disk',
+    )
   }
 
   /** write-behind reports a write that an outage has failed to each descriptor that was open then. */

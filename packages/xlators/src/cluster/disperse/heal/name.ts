@@ -187,15 +187,22 @@ export class NameHealer {
     return undefined
   }
 
-  /** False only if the inode is being removed, or more bricks lack it than the redundancy covers. */
-  #mayExist({ gfid, type }: Iatt): Promise<boolean> {
+  /**
+   * False only if the inode is being removed, or more bricks lack it than the redundancy covers.
+   * With `named`, so do those on which a power failure has left only its handle.
+   */
+  #mayExist({ gfid, type }: Iatt, how?: 'named'): Promise<boolean> {
     const set = this.#set
     if (this.#removed.has(gfid)) return Promise.resolve(false)
     return set.withInode(gfid, type, async inode => {
       const replies = await set.onAll(set.up, child =>
         child.lookup(HEAL_CTX, { loc: inodeLoc(inode) }),
       )
-      return size(whose(replies, set.all, reply => !reply.ok && isGone(reply))) <= set.redundancy
+      const lacks = (reply: Reply<'lookup'>): boolean =>
+        reply.ok
+          ? how === 'named' && !reply.stat.isDirectory && reply.stat.nlink === 0
+          : isGone(reply)
+      return size(whose(replies, set.all, lacks)) <= set.redundancy
     })
   }
 
@@ -216,7 +223,8 @@ export class NameHealer {
     stat: Iatt,
   ): Promise<Failure | undefined> {
     const set = this.#set
-    if ((stat.isDirectory || stat.nlink <= 1) && (await this.#mayExist(stat))) return DEFERRED
+    if ((stat.isDirectory || stat.nlink <= 1) && (await this.#mayExist(stat, 'named')))
+      return DEFERRED
     return set.withInode(stat.gfid, stat.type, async inode => {
       const args = { loc: this.#entry(parent, name, inode), xflags: 0 }
       if (!stat.isDirectory) return this.#changed(await child.unlink(HEAL_CTX, args))

@@ -114,6 +114,11 @@ async function healJob(
     if (failure === undefined || isReplica(failure)) return waitsForAbsent(set, job.members)
     return unhealed(failure.errno, errnoText(failure.errno))
   }
+  // A prefetch does not find the replicas of a deleted file that is still open.
+  const isNameless = replicas.some(
+    each => isReplica(each) && each.stat.isRegular && each.stat.nlink === 0,
+  )
+  if (prefetched !== undefined && isNameless) return healJob(job, wanted, undefined)
   if (!sameIdentity(replicas))
     return unhealed(Errno.EIO, 'the bricks have different file types for this gfid', true)
   for (const replica of replicas) if (isReplica(replica)) job.inode.type ||= replica.stat.type

@@ -44,7 +44,7 @@ import { type RepliedChange, bestReply } from './entry-reply.ts'
 import type { EntryLocking, Lockee } from './entry-locking.ts'
 import { EntryChangelog } from './entry-changelog.ts'
 import { intoItself } from './into-itself.ts'
-import { gfidLoc } from './lock-calls.ts'
+import { deletedByMajority, gfidLoc } from './lock-calls.ts'
 import { changelogsOf } from './changelog-update.ts'
 import { judge, CONTENT_ERRORS, undecided } from './outcome.ts'
 import { isRefusal } from './refusal.ts'
@@ -443,10 +443,9 @@ export class EntryTransactions {
       const noting = unknown === NO_CHILDREN ? left : without(members, unknown)
       if (!hasPreOp && noting !== NO_CHILDREN)
         await this.#changelog.markDirty(ctx, operation, noting)
-      // After a rename that succeeded on some brick, ENOENT would wrongly imply that nothing
-      // changed, unless self-heal will undo it.
       const isHalfDone = operation.moves !== undefined && left !== NO_CHILDREN
-      if (isHalfDone && (await this.#mayLast(ctx, operation, left))) return halfDone(replies)
+      const error = isHalfDone && (await this.#partialRenameError(ctx, operation, replies, left))
+      if (error) return error
       return this.#chooseError(ctx, operation, { replies, members })
     }
     if (failed !== NO_CHILDREN) {
@@ -462,17 +461,28 @@ export class EntryTransactions {
     return bestReply(set, this.#selector, ctx, operation, { replies, done })
   }
 
-  /** False if the bricks `done` are stale for every parent, so that no heal copies their change. */
-  async #mayLast<R extends EntryFopReply>(
+  /**
+   * After a rename that succeeded on the bricks `done`, ENOENT would wrongly imply that nothing
+   * changed. It is right if each parent is deleted or stale on those bricks, because self-heal then
+   * undoes the rename. Undefined if the error of the good replicas applies.
+   */
+  async #partialRenameError<R extends EntryFopReply>(
     ctx: Ctx,
     { changes }: EntryOperation<R>,
+    replies: Run<R>['replies'],
     done: ChildMask,
-  ): Promise<boolean> {
+  ): Promise<Failure | undefined> {
+    const failures = replies.map(reply => (reply?.ok === false ? reply : undefined))
+    const deleted = deletedByMajority(this.#set, done, failures)
+    let gone: Failure | undefined
     for (const { parent } of changes) {
       const state = await this.#selector.refresh(ctx, parent)
-      if ('ok' in state || without(done, state.accused) !== NO_CHILDREN) return true
+      // A directory that only a minority still has cannot be refreshed.
+      if ('ok' in state && deleted?.errno === Errno.ESTALE) gone = deleted
+      else if ('ok' in state || without(done, state.accused) !== NO_CHILDREN)
+        return halfDone(replies)
     }
-    return false
+    return gone
   }
 
   /**
