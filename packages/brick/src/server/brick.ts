@@ -94,6 +94,20 @@ export class Brick {
     }
   }
 
+  /** Runs a rename on its source, once no crash can remove an entry of that directory any more. */
+  onOldEntry<R>(
+    session: Session,
+    pargfid: Gfid,
+    name: string,
+    run: (loc: EntryLoc) => Promise<R>,
+  ): Promise<R | Failure> {
+    const settled = this.#unsynced?.waitForEntries(session.inward(pargfid))
+    if (settled === undefined) return this.onEntry(session, pargfid, name, run)
+    return settled.then(isFree =>
+      isFree ? this.onEntry(session, pargfid, name, run) : failure(Errno.EIO),
+    )
+  }
+
   /** Runs a fop on an open file, or on its gfid when the client has none open (fd −2 or −1). */
   async onFd<R>(
     session: Session,

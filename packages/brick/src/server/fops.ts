@@ -178,7 +178,7 @@ on(P.LINK, ({ brick, session, ctx, args: { oldgfid, newpargfid, newname, xdata }
   ),
 )
 on(P.RENAME, ({ brick, session, ctx, args }) =>
-  brick.onEntry(session, args.oldpargfid, args.oldname, oldloc =>
+  brick.onOldEntry(session, args.oldpargfid, args.oldname, oldloc =>
     brick.onEntry(session, args.newpargfid, args.newname, async newloc => {
       const reply = await brick.child.rename(ctx, { oldloc, newloc, xdata: args.xdata })
       if (!reply.ok) return reply

@@ -1,5 +1,6 @@
 /** Heals that copy small files in batches, on the real bricks and under faults. */
 
+import { beginRefill } from '@ashlar/brick'
 import {
   BATCH_FILE_BYTES_MAX,
   EntrylkCommand,
@@ -11,13 +12,15 @@ import {
   SetAttr,
   SpecialPid,
 } from '@ashlar/core'
+import { controlOf } from '@ashlar/host'
+import * as sys from '@ashlar/sys/model'
 import { batchProgram, fopProgram } from '@ashlar/wire'
 import { expect, it } from 'vitest'
 import { sized } from '../long-run.ts'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
-import { differences, heldLocks, treeOf } from './stored.ts'
+import { differences, heldLocks, pendingHeals, rootOf, treeOf } from './stored.ts'
 
 const SHAPES = ['replica-3', 'arbiter', 'dispersed']
 const FILES = 6
@@ -117,6 +120,36 @@ it.each(['replica-3', 'dispersed'])(
   },
 )
 
+it('counts xattrs towards the size of a file and of a batch', async () => {
+  const { rig, cluster, volume, sent } = await started('replica-3', { fileSystem: 'xfs' })
+  for (let n = 0; n < 24; n++) {
+    await rig.finish(volume.write(`/f${n}`, 'x'))
+    for (let key = 0; key < (n === 0 ? 5 : 4); key++)
+      good(
+        await rig.finish(volume.setxattr(`/f${n}`, { [`user.${key}`]: Buffer.alloc(60_000, 1) })),
+      )
+  }
+  await rig.pass(10_000)
+  await rig.finish(cluster.replaceBrick(0))
+  await expectHealed(rig)
+  expect(sent.mknods).toBe(1)
+  expect(sent.batches).toBeGreaterThan(1)
+})
+
+it('copies no signed file that damage has emptied', async () => {
+  const volumeOptions = { 'features.bitrot': 'on' }
+  const { rig, cluster, volume } = await started('arbiter', { volumeOptions })
+  await fill(rig, volume)
+  const source = cluster.brick(0)
+  expect(treeOf(source).get('/d/f3').xattrs.has('trusted.bit-rot.signature')).toBe(true)
+  source.disk.enter()
+  sys.truncateSync(`${source.path}/d/f3`, 0)
+  await rig.finish(cluster.replaceBrick(1))
+  await rig.pass(30_000)
+  expect(pendingHeals(source)).toHaveLength(1)
+  expect(treeOf(cluster.brick(1)).get('/d/f4').content.cached.bytes().toString()).toBe(contentOf(4))
+})
+
 const POWER_CUTS = SHAPES.flatMap(shape => ['xfs', 'ext4', 'btrfs'].map(type => [shape, type]))
 
 /** Cuts the new brick's power at one system call. Returns false if the batch had ended by then. */
@@ -151,6 +184,26 @@ it.each(sized([POWER_CUTS[0], POWER_CUTS.at(-1)], POWER_CUTS))(
   120_000,
 )
 
+it('keeps the tally of a refill through a power failure', async () => {
+  const { rig, cluster } = await started('replica-3', { fileSystem: 'xfs' })
+  const brick = cluster.brick(0)
+  const tally = () => {
+    brick.disk.enter()
+    return controlOf(brick.process.graph, 'storage/posix')['refill-tally']({})
+  }
+  brick.disk.enter()
+  beginRefill(brick.path, 'job')
+  cluster.stopBrick(brick, false)
+  for (let cuts = 0; cuts < 5; cuts++) {
+    await cluster.startBrick(brick)
+    await rig.pass(2000)
+    expect(tally()).toMatchObject({ id: 'job' })
+    const { files } = brick.disk
+    files.sync(rootOf(brick).child('.glusterfs'), files.serial, false)
+    cluster.stopBrick(brick, true)
+  }
+})
+
 it.each(SHAPES)('keeps a write that a client sends during the batch on %s', async shape => {
   const { rig, cluster, volume, at } = await started(shape)
   await fill(rig, volume)
@@ -179,6 +232,26 @@ it('holds a request for a file that a crash would still remove', async () => {
   cluster.stopBrick(brick, true)
   await cluster.startBrick(0)
   expect(treeOf(brick).get('/d/f3')?.content.cached.bytes().toString()).toBe(contentOf(3))
+})
+
+it('holds a rename that would take an unsynced file out of the record', async () => {
+  const { rig, cluster, volume, at } = await started('replica-3', { fileSystem: 'xfs' })
+  await fill(rig, volume)
+  const brick = cluster.brick(0)
+  const oldloc = await rig.finish(volume.entry('/d/f3'))
+  const newloc = await rig.finish(volume.free('/d/moved'))
+  at(WRITE, () => (brick.disk.troubles.slowMs = 200))
+  await rig.finish(cluster.replaceBrick(0))
+  await cluster.timeline.run(cluster.timeline.now + 30_000, () => treeOf(brick).has('/d/f3'))
+  // The directory's lock ends with the healer.
+  cluster.stopClient(cluster.healer, true)
+  const child = rig.client(0).process.graph.xlator(cluster.childName(0))
+  good(await rig.finish(child.rename(ROOT_CTX, { oldloc, newloc })))
+  const { files } = brick.disk
+  files.sync(treeOf(brick).get('/d'), files.serial, false)
+  cluster.stopBrick(brick, true)
+  await cluster.startBrick(0)
+  expect(treeOf(brick).get('/d/moved')?.content.cached.bytes().toString()).toBe(contentOf(3))
 })
 
 it.each(['replica-3', 'dispersed'])(

@@ -13,6 +13,7 @@ import {
   LockType,
   NULL_GFID,
   SYNC_BATCHED,
+  valueBytes,
   type WholeFile,
 } from '@ashlar/core'
 import { badEntry } from '../brick.ts'
@@ -42,6 +43,7 @@ export async function readBatch(
     files.push(undefined)
     const file = await lockAndRead(request, read, name)
     files[at] = file
+    if (file !== undefined) bytes += xattrBytes(file.xattrs)
     if (file !== undefined && file.stat.size <= BATCH_FILE_BYTES_MAX) bytes += file.stat.size
     await turn()
   })
@@ -81,11 +83,13 @@ async function readLocked(
   const limit = withContent ? Math.min(sizeMax, BATCH_FILE_BYTES_MAX) : sizeMax
   if (!found.ok || found.stat.gfid !== inode.gfid || !fits(found.stat, limit)) return undefined
   const { stat, xdata: xattrs } = found
+  if (xattrBytes(xattrs) > BATCH_FILE_BYTES_MAX) return undefined
   inode.type ||= stat.type
-  if (!withContent || stat.size === 0) return { stat, xattrs, content: EMPTY }
+  if (!withContent) return { stat, xattrs, content: EMPTY }
   // A read, and not the content of the lookup: features/bitrot-stub verifies what a heal reads.
+  // An empty file is read too, because damage may have emptied it.
   const reply = await brick.onFd(session, ANONYMOUS_FD, inode.gfid, fd =>
-    brick.child.readv(ctx, { fd, size: stat.size, offset: 0, flags: 0 }),
+    brick.child.readv(ctx, { fd, size: stat.size || 1, offset: 0, flags: 0 }),
   )
   if (!reply.ok) return undefined
   const content = reply.done === undefined ? reply.data : Buffer.from(reply.data)
@@ -95,6 +99,13 @@ async function readLocked(
 
 function fits(stat: Iatt, sizeMax: number): boolean {
   return stat.isRegular && stat.nlink === 1 && stat.size <= sizeMax
+}
+
+/** XFS and btrfs store megabytes of xattrs for a file. An oversized reply would close the connection. */
+function xattrBytes(xattrs: Dict | undefined): number {
+  let bytes = 0
+  for (const [name, value] of xattrs ?? []) bytes += name.length + (valueBytes(value)?.length ?? 0)
+  return bytes
 }
 
 /** Returns an errno for each file, or 0. Every file is unlocked. */

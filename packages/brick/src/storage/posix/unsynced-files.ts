@@ -31,6 +31,11 @@ export class UnsyncedFiles {
     return this.#held.size > 0 && this.#held.has(gfid) ? this.#settled : undefined
   }
 
+  /** Like `wait`, for the files of a directory. The record would not find one that has been renamed. */
+  waitForEntries(directory: Gfid): Promise<boolean> | undefined {
+    return this.#files.some(({ parent }) => parent === directory) ? this.#settled : undefined
+  }
+
   /** At start, before any fop: removes the files that the previous process has not synced. */
   recover(): void {
     const { log } = this.#brick.self.env

@@ -1,12 +1,14 @@
 /**
  * Tally: counts what self-heal has stored on a brick that has joined its set empty. The count only
- * shows progress, so it is saved without a sync, and a crash can set it back.
+ * shows progress, so it is saved without a sync, and a crash can set it back. It is overwritten in
+ * place: after a rename, a power failure could leave the file empty.
  */
 
 import { type Ctx, type FopArgs, type Fops, type Reply, type Xlator } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import * as z from 'zod/mini'
 import type { Brick } from '../posix/brick.ts'
+import { writeDurably } from '../posix/custody.ts'
 import { StateFile } from '../state-file.ts'
 
 const tallySchema = z.object({ id: z.string(), files: z.number(), bytes: z.number() })
@@ -15,10 +17,16 @@ export type RefillTally = z.infer<typeof tallySchema>
 
 export const TALLY_FILE = new StateFile('.glusterfs/refill.json', tallySchema)
 const SAVE_MS = 5000
+/** Padded to a fixed size within one sector, so that an overwrite is atomic. */
+const FILE_BYTES = 256
 
 /** Call before the empty brick first starts. Throws. */
 export function beginRefill(root: string, id: string): void {
-  TALLY_FILE.write(root, { id, files: 0, bytes: 0 }, true)
+  writeDurably(TALLY_FILE.path(root), print({ id, files: 0, bytes: 0 }))
+}
+
+function print(tally: RefillTally): string {
+  return TALLY_FILE.print(tally).padEnd(FILE_BYTES)
 }
 
 export class Tally {
@@ -71,7 +79,8 @@ export class Tally {
   save(): void {
     const { root, self } = this.#brick
     try {
-      if (this.#tally !== undefined) TALLY_FILE.write(root, this.#tally, false)
+      if (this.#tally !== undefined)
+        sys.writeFileSync(TALLY_FILE.path(root), print(this.#tally), { flag: 'r+' })
     } catch (error) {
       const reason = (error as Error).message
       self.env.log.warning('the progress of the refill cannot be saved', { reason })

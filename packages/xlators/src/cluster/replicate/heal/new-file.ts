@@ -99,18 +99,10 @@ async function heal(
   if (plan === undefined) return undefined
   const { size } = statOf(replicas, plan.source)
   const child = set.child(plan.source)
-  const read =
-    size === 0
-      ? undefined
-      : await child.readv(job.ctx, { fd: fds.reader, size, offset: 0, flags: 0 })
-  if (read !== undefined && (!read.ok || read.data.length !== size)) return undefined
-  const activeSinks = await fill(
-    job,
-    plan,
-    replicas,
-    fds.writer,
-    read?.ok === true ? read.data : undefined,
-  )
+  // An empty file is read too: the brick then verifies its signature.
+  const read = await child.readv(job.ctx, { fd: fds.reader, size: size || 1, offset: 0, flags: 0 })
+  if (!read.ok || read.data.length !== size) return undefined
+  const activeSinks = await fill(job, plan, replicas, fds.writer, size > 0 ? read.data : undefined)
   if (activeSinks !== plan.sinks) return undefined
   for (const [kind, absent] of plan.absent) {
     const unrecorded = await blameAbsent(job, replicas, kind, { absent, on: job.members })
