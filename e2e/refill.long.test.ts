@@ -1,7 +1,7 @@
 /** The refill of a new brick: its batches, and its progress wherever an operator looks for it. */
 
 import { execFileSync } from 'node:child_process'
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { chmod, mkdir, writeFile } from 'node:fs/promises'
 import { Cluster, succeed, until } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
@@ -11,20 +11,18 @@ const WAIT_MS = 90_000
 const FILES = 40
 const FILE_BYTES = 8192
 
+const get = ({ env }, path) =>
+  succeed('curl', ['-sf', '--unix-socket', env.ASHLAR_API_SOCKET, `http://localhost${path}`])
+const refillJob = async cluster =>
+  JSON.parse(await get(cluster, '/v1/jobs')).find(({ kind }) => kind === 'refill')
+
 describe.skipIf(obstacle !== undefined)('a refill', { timeout: 300_000 }, () => {
   it.each([
     ['replica 3', FILE_BYTES],
     ['disperse 3 redundancy 1', FILE_BYTES / 2],
   ])('of %s shows its progress, also after a restart of glusterd', async (type, bytesOnBrick) => {
     await using cluster = await Cluster.start()
-    const get = path =>
-      succeed('curl', [
-        '-sf',
-        '--unix-socket',
-        cluster.env.ASHLAR_API_SOCKET,
-        `http://localhost${path}`,
-      ])
-    const job = async () => JSON.parse(await get('/v1/jobs')).find(({ kind }) => kind === 'refill')
+    const job = () => refillJob(cluster)
     const summary = (...flags) =>
       cluster.command('volume', 'heal', 'gv0', 'info', 'summary', ...flags)
     await cluster.volume('gv0', 3, {}, type.split(' '))
@@ -84,7 +82,9 @@ describe.skipIf(obstacle !== undefined)('a refill', { timeout: 300_000 }, () => 
       (await cluster.gluster('pool', 'health')).out.includes(`${bricks[1]} is being refilled`),
     )
     await until('the metrics have it', WAIT_MS, async () =>
-      new RegExp(`^ashlar_brick_refill_left_bytes.* ${bytes}$`, 'm').test(await get('/metrics')),
+      new RegExp(`^ashlar_brick_refill_left_bytes.* ${bytes}$`, 'm').test(
+        await get(cluster, '/metrics'),
+      ),
     )
 
     await cluster.command('volume', 'heal', 'gv0', 'enable')
@@ -101,5 +101,22 @@ describe.skipIf(obstacle !== undefined)('a refill', { timeout: 300_000 }, () => 
     expect(
       execFileSync('getfattr', ['-m', 'posix_acl', `${fresh}/d/0`], { encoding: 'utf8' }),
     ).toBe('')
+  })
+
+  it('ends although the brick has lost its tally', async () => {
+    await using cluster = await Cluster.start()
+    const job = () => refillJob(cluster)
+    await cluster.volume('gv0', 3, {}, ['replica', '3'])
+    await cluster.command('volume', 'heal', 'gv0', 'disable')
+    const fresh = cluster.brickPath('gv0', 4)
+    const bricks = [cluster.brickPath('gv0', 3), fresh].map(path => `${cluster.host}:${path}`)
+    await cluster.command('volume', 'replace-brick', 'gv0', ...bricks, 'commit', 'force')
+    await until('the refill is listed', WAIT_MS, job)
+    await cluster.command('volume', 'stop', 'gv0')
+    rmSync(`${fresh}/.glusterfs/refill.json`)
+    await cluster.command('volume', 'start', 'gv0')
+    await cluster.command('volume', 'heal', 'gv0', 'enable')
+    await until('the refill has ended', WAIT_MS, async () => (await job()).state === 'completed')
+    expect(await job()).toMatchObject({ bricks: [bricks[1]], secondsLeft: 0 })
   })
 })

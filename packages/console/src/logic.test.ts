@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { formatBytes, formatDuration } from './format.ts'
 import { pendingFiles, resolveTarget } from './pages/healing/pending-files.ts'
-import { percentDone } from './pages/jobs/job-progress.ts'
+import { describeRefill, percentDone } from './pages/jobs/job-progress.ts'
 import { byTopic } from './pages/options/topics.ts'
 import { serverProblems } from './pages/servers/server-problems.ts'
 import { connectedClients } from './pages/volume/connected-clients.ts'
@@ -112,4 +112,11 @@ test('the page of servers shows a lost quorum and unavailable files', () => {
   const quota = { ...down, reason: 'full', volume: 'gv0' }
   expect(serverProblems([down], [down, quorum, files, quota])).toEqual([down, quorum, files])
   expect(serverProblems([down], [])).toEqual([down])
+})
+
+test('a refill that has stalled says so', () => {
+  const done = { state: 'running', files: 2, bytes: 0, seconds: 90, secondsLeft: null } as const
+  const refill = { ...done, filesLeft: 3, bytesLeft: 0 }
+  expect(describeRefill(refill)).not.toContain('nothing')
+  expect(describeRefill({ ...refill, stalled: true })).toContain('nothing copied for a minute')
 })

@@ -70,12 +70,13 @@ function refillLines(refill: RefillProgress): string[] {
   const { filesLeft, filesPerSecond, secondsLeft } = refill
   const amount = (files: number | null, bytes: number | null): string =>
     files === null ? 'unknown' : `${files} files, ${sizeText(bytes)}`
+  const unknown = refill.stalled ? 'unknown (nothing has been copied for a minute)' : 'unknown'
   const rate = amount(filesPerSecond, refill.bytesPerSecond)
   return [
     `Refill done: ${amount(refill.files, refill.bytes)}`,
     `Refill remaining: ${amount(filesLeft, refill.bytesLeft)}`,
     `Refill rate: ${rate}${filesPerSecond === null ? '' : ' a second'}`,
-    `Refill time left: ${secondsLeft === null ? 'unknown' : clock(secondsLeft)}`,
+    `Refill time left: ${secondsLeft === null ? unknown : clock(secondsLeft)}`,
   ]
 }
 

@@ -27,7 +27,7 @@ export function describeProgress(job: JobProgress): string {
 }
 
 export function describeRefill(
-  job: Omit<JobProgress, 'scanned' | 'failures' | 'skipped' | 'problems'>,
+  job: Omit<JobProgress, 'scanned' | 'failures' | 'skipped' | 'problems'> & { stalled?: boolean },
 ): string {
   const { state, files, bytes, filesLeft, bytesLeft, seconds, secondsLeft } = job
   const done = `${count(files, 'file')} copied (${formatBytes(bytes)}) in ${formatDuration(seconds)}`
@@ -35,6 +35,7 @@ export function describeRefill(
   return [
     done,
     filesLeft !== null && `${count(filesLeft, 'file')} to go (${formatBytes(bytesLeft ?? 0)})`,
+    job.stalled === true && 'nothing copied for a minute',
     secondsLeft === null ? 'time left unknown' : `about ${formatDuration(secondsLeft)} left`,
   ]
     .filter(Boolean)

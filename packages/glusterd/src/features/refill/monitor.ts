@@ -16,7 +16,6 @@ import { type Amount, Pace } from './pace.ts'
 import { REFILL_CENSUS, type RefillReport } from './procedures.ts'
 
 export const REPLY_MS = 2000
-const STALLED_SECONDS = 60
 /** The indices of a set are not read at one instant, so one reading could miss a heal that moves on. */
 const CLEAN_READINGS = 2
 
@@ -26,8 +25,6 @@ interface Refill {
   readonly pace: Pace
   tally: RefillTally
   totals: Amount | undefined
-  /** Monotonic seconds of the last progress. */
-  movedAt: number
   cleanReadings: number
   /** Its duration, once it has ended. */
   tookSeconds: number | undefined
@@ -75,15 +72,24 @@ export class RefillMonitor {
   async #follow(volume: Volume, brick: Brick): Promise<void> {
     const { pool, portmap, bricks } = this.#context
     const id = brickId(volume, brick)
-    if (portmap.port(brick.path) === undefined) return void this.#idle.delete(id)
+    const known = this.#refills.get(id)
+    const running = known?.tookSeconds === undefined ? known : undefined
+    if (portmap.port(brick.path) === undefined) {
+      running?.pace.add(this.#now, running.tally)
+      return void this.#idle.delete(id)
+    }
     const { pid = 0 } = await bricks.state(volume, brick)
     if (this.#idle.get(id) === pid) return
     const spec = bricks.spec(volume, brick)
     const reply = await callBrick(pool.env, spec, { kind: 'refill-tally' }, REPLY_MS)
-    // A brick of an earlier release rejects the request with a message.
-    if (reply.ok ? reply.result === null : reply.message !== undefined) this.#idle.set(id, pid)
-    if (!reply.ok || reply.result === null) return
-    const refill = this.#noted(id, volume, brick, reply.result)
+    // The brick may have lost its tally, or have ended it without a reply in time. The job must end too.
+    const tally = (reply.ok ? reply.result : null) ?? running?.tally
+    if (tally === undefined) {
+      // A brick of an earlier release rejects the request with a message.
+      if (reply.ok || reply.message !== undefined) this.#idle.set(id, pid)
+      return
+    }
+    const refill = this.#noted(id, volume, brick, tally)
     await this.#readSet(refill, volume, brick, pid)
     if (refill.cleanReadings < CLEAN_READINGS) return
     const ended = await callBrick(pool.env, spec, { kind: 'refill-tally', end: true }, REPLY_MS)
@@ -91,7 +97,6 @@ export class RefillMonitor {
   }
 
   #noted(id: string, volume: Volume, { path }: Brick, tally: RefillTally): Refill {
-    const now = this.#now
     const known = this.#refills.get(id)
     const refill: Refill =
       known?.tally.id === tally.id
@@ -102,14 +107,11 @@ export class RefillMonitor {
             pace: new Pace(),
             tally,
             totals: undefined,
-            movedAt: now,
             cleanReadings: 0,
             tookSeconds: undefined,
           }
-    if (tally.files !== refill.tally.files || tally.bytes !== refill.tally.bytes)
-      refill.movedAt = now
     refill.tally = tally
-    refill.pace.add(now, tally)
+    refill.pace.add(this.#now, tally)
     this.#refills.set(id, refill)
     return refill
   }
@@ -140,7 +142,7 @@ export class RefillMonitor {
     if (totals !== undefined) refill.totals = { ...totals, bytes: holdsData ? totals.bytes : 0 }
   }
 
-  #progressOf({ tally, totals, pace, movedAt, tookSeconds }: Refill): RefillProgress {
+  #progressOf({ tally, totals, pace, tookSeconds }: Refill): RefillProgress {
     const { id, files, bytes } = tally
     const hasEnded = tookSeconds !== undefined
     const target = hasEnded ? tally : totals
@@ -148,7 +150,7 @@ export class RefillMonitor {
       files: Math.max(0, target.files - files),
       bytes: Math.max(0, target.bytes - bytes),
     }
-    const stalled = !hasEnded && this.#now - movedAt >= STALLED_SECONDS
+    const stalled = !hasEnded && pace.isStalled(this.#now)
     const estimate = left === undefined || stalled ? undefined : pace.secondsFor(left)
     const rate = hasEnded ? undefined : pace.rate
     const wall = this.#context.pool.env.clock.wall().sec

@@ -44,3 +44,16 @@ it('has no estimate at first, nor after a crash has set the count back', () => {
   pace.add(8, { files: 5, bytes: 0 })
   expect(pace.secondsFor(left)).toBeUndefined()
 })
+
+it('reports a stall, and leaves it out of later estimates', () => {
+  const pace = after(64 * KIB, [1, 1, 1])
+  const stalled = []
+  for (let seconds = 8; seconds <= 300; seconds += 2) {
+    pace.add(seconds, { files: 6000, bytes: 0 })
+    if (pace.isStalled(seconds)) stalled.push(seconds)
+  }
+  expect([stalled[0], pace.rate]).toEqual([66, { files: 0, bytes: 0 }])
+  for (const n of [1, 2, 3]) pace.add(300 + 2 * n, { files: 6000 + 2000 * n, bytes: 0 })
+  expect(pace.isStalled(306)).toBe(false)
+  expect(pace.secondsFor({ files: 10_000, bytes: 0 })).toBeCloseTo(10)
+})

@@ -14,6 +14,7 @@ interface Sample extends Amount {
 
 const SAMPLES_MAX = 300
 const RATE_SECONDS = 60
+const STALLED_SECONDS = 60
 /** An estimate needs this many intervals. */
 const INTERVALS_MIN = 3
 /** The bytes that may take as long as one file. Seek times and slow networks mark the two ends. */
@@ -25,14 +26,27 @@ const SPREAD_MAX = 4
 
 export class Pace {
   #samples: Sample[] = []
+  /** The time of the last progress, or of the first sample. */
+  #movedAt = Number.POSITIVE_INFINITY
 
-  /** `seconds` is monotonic. A brick that has crashed reports less than before, and starts afresh. */
+  /**
+   * `seconds` is monotonic. The samples start afresh after a stall, and after a crash of the brick,
+   * which then reports less than before.
+   */
   add(seconds: number, { files, bytes }: Amount): void {
     const last = this.#samples.at(-1)
     if (last !== undefined && (files < last.files || bytes < last.bytes)) this.#samples = []
+    if (files !== last?.files || bytes !== last.bytes) {
+      if (this.isStalled(seconds)) this.#samples = this.#samples.slice(-1)
+      this.#movedAt = seconds
+    }
     // The wait for the first file says nothing about the pace.
     if (files === 0) this.#samples = []
     this.#samples = [...this.#samples.slice(1 - SAMPLES_MAX), { seconds, files, bytes }]
+  }
+
+  isStalled(seconds: number): boolean {
+    return seconds - this.#movedAt >= STALLED_SECONDS
   }
 
   /** A second, over the last minute. Undefined before the second sample. */
