@@ -12,6 +12,9 @@ const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
 // As commits e88d98c0, 6a1399bd (0.2.0) and e107f69d (0.3.0) served them. Never regenerate them.
 const DOCUMENTS = ['openapi-2.json.gz', 'openapi-4.json.gz', 'openapi-5.json.gz']
 const PROSE = new Set(['summary', 'description'])
+/** These now take more forms. shares/admitted.test.ts checks that they include those of 0.3.0. */
+const WIDENED =
+  /\/shares\S* post requestBody .* (hosts items anyOf|(users items|name allOf\[]) pattern)/
 
 /** The facts of a document, one line each, with references resolved. */
 function factsOf(document: Json): Set<string> {
@@ -50,7 +53,7 @@ describe('the HTTP API', () => {
     const released = gunzipSync(readFileSync(new URL(`fixtures/${name}`, import.meta.url)))
     const before = factsOf(JSON.parse(released.toString()))
     expect(before.size).toBeGreaterThan(5_000)
-    expect([...before].filter(fact => !now.has(fact))).toEqual([])
+    expect([...before].filter(fact => !now.has(fact) && !WIDENED.test(fact))).toEqual([])
 
     // A member can become required only within an object that the release did not have.
     const places = new Set([...before].map(fact => fact.replace(/ type = object$/, '')))

@@ -1,3 +1,4 @@
+import { shareName } from '@ashlar/contract'
 import { expect, test } from 'vitest'
 import { parseHosts, parseUsers, unknownUserNotices } from './admitted.ts'
 
@@ -58,4 +59,17 @@ test('only unknown users and groups cause a notice', async () => {
     expect.stringMatching(/user 'root bin'.*commas/),
     expect.stringContaining("group '@no-such'"),
   ])
+})
+
+test('the hosts, users and names that 0.3.0 accepted keep their meaning', async () => {
+  const hosts = ['192.0.2.1', '0.0.0.0/0', '192.0.2.9/32', 'FD00::1', '::1', '::/0', 'fd00::1/128']
+  expect((await parseHosts(hosts, resolve)).hosts).toEqual(hosts)
+
+  let texts = ['']
+  for (let length = 0; length < 5; length++)
+    texts = ['', ...texts.flatMap(text => 'a1_.-@\\ $'.split('').map(last => text + last))]
+  const users = texts.filter(text => /^@?([\w.-]+\\)?\w([\w. -]*[\w$])?$/.test(text))
+  expect(users.flatMap(user => parseUsers([user]))).toEqual(users)
+  const names = [...texts, 'n'.repeat(80)].filter(text => /^\w[\w.-]{0,79}$/.test(text))
+  expect(names.map(name => shareName.parse(name))).toEqual(names)
 })
