@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { longOnly, sized } from '../long-run.ts'
 import { simulateGeoReplication } from './geo/session.ts'
 import { MUTANTS, mutatedSource } from './mutants/list.ts'
+import { SURVIVORS } from './mutants/survivors.ts'
 import { KnownFault } from './oracle/known-faults.ts'
 import { SHAPE_NAMES } from './shapes.ts'
 import { simulate } from './simulate.ts'
@@ -45,3 +46,10 @@ it('tolerates no fault that lacks a strict expected failure', () => {
     [],
   )
 })
+
+it.each(Object.entries(SURVIVORS))(
+  'passes the directed test of the mutant %s',
+  async (_, holds) => {
+    expect(await holds()).toBe(true)
+  },
+)

@@ -1,6 +1,7 @@
 /**
  * The mutants: small changes of the product, each of which removes one safeguard. Random seeds must find
- * every one. When a change of the product makes a row stale, point it at the safeguard's new place.
+ * every one but those of survivors.ts. When a change of the product makes a row stale, point it at the
+ * safeguard's new place.
  */
 
 export interface Mutant {
@@ -95,7 +96,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['unlock-overtakes-writes', '.locked = true\n    await this.#settled(args.fd.inode)\n    return this.#child.lk(', '\n    return this.#child.lk('],
   ],
   [`${CACHES}/md-cache/index.ts`]: [
-    ['rename-reply-hides-a-write', 'inode.fdCount > 0', 'false'],
+    ['rename-reply-hides-a-write', 'reply, ticket)\n    this.#distrustIfOpen(reply)\n    return reply\n  }\n\n  // Extended', 'reply, Infinity)\n    return reply\n  }\n\n  // Extended'],
     ['lock-keeps-attributes', 'this.#cache.locked(args.fd.inode)', 'void 0'],
   ],
   [`${CACHES}/md-cache/attribute-cache.ts`]: [

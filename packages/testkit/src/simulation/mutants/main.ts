@@ -11,11 +11,12 @@ import { simulate } from '../simulate.ts'
 import { PACKAGES, sourceHash } from '../sources.ts'
 import { type Mutant, MUTANTS, mutatedSource, QUICK_MUTANTS } from './list.ts'
 import type { Failed } from './search.ts'
+import { CAUGHT, SURVIVORS } from './survivors.ts'
 
 const USAGE = `Usage: npm run mutants -- [--from N] [--seconds N] [--share N] [NAME …]
 
 Removes one safeguard of the product at a time, and runs random seeds until one fails.
-Fails if a mutant survives, or no longer applies.
+Fails if a mutant survives, or no longer applies. An expected survivor must fail its directed test.
 
   NAME         these mutants only
   --share N    N of the quickly found mutants, chosen by the hash of the simulated source
@@ -49,10 +50,13 @@ async function main(): Promise<number> {
   const unknown = names.find(name => !MUTANTS.some(each => each.name === name))
   if (unknown !== undefined) throw new Error(`there is no mutant ${unknown}; --help lists them`)
   const chosen = values.share === undefined ? named(names) : shareOf(Number(values.share))
-  let found = 0
+  let [found, caught] = [0, 0]
   for (const mutant of chosen) {
     const failed = await search(mutant, values.from, Number(values.seconds))
-    if (typeof failed === 'string') say(`${mutant.name}: FAILED: ${failed}`)
+    if (failed === CAUGHT) {
+      caught += 1
+      say(`${mutant.name}: survives the seeds, and only its directed test catches it`)
+    } else if (typeof failed === 'string') say(`${mutant.name}: FAILED: ${failed}`)
     else {
       found += 1
       say(
@@ -61,7 +65,7 @@ async function main(): Promise<number> {
     }
   }
   say(`${found} of ${chosen.length} mutants found`)
-  return found === chosen.length ? 0 : 1
+  return found + caught === chosen.length ? 0 : 1
 }
 
 /** All of them, if there are no names. */
@@ -76,7 +80,11 @@ function shareOf(count: number): Mutant[] {
 }
 
 /** Returns the first seed that fails only with the mutant, or the reason why there is none. */
-async function search(mutant: Mutant, from: string, seconds: number): Promise<Failed | string> {
+async function search(
+  mutant: Mutant,
+  from: string,
+  seconds: number,
+): Promise<Failed | typeof CAUGHT | string> {
   const path = join(PACKAGES, mutant.file)
   const contents = mutatedSource(mutant, readFileSync(path, 'utf8'))
   if (contents === undefined) return `it no longer applies to ${mutant.file}`
@@ -102,6 +110,7 @@ async function search(mutant: Mutant, from: string, seconds: number): Promise<Fa
       say(`seed ${failed.seed} fails without a mutant too`)
     }
     const [status] = await exited
+    if (mutant.name in SURVIVORS) return status === CAUGHT ? CAUGHT : 'its directed test misses it'
     return status === 0 ? `it has survived for ${seconds} s` : 'its search has crashed or hung'
   } finally {
     rmSync(directory, { recursive: true })

@@ -7,6 +7,7 @@ import { writeSync } from 'node:fs'
 import { type Scenario, scenarioOf } from '../scenario.ts'
 import { simulate } from '../simulate.ts'
 import type { CommandName, Course, FaultName, OperationName } from '../vocabulary.ts'
+import { CAUGHT, SURVIVORS } from './survivors.ts'
 
 export interface Failed {
   readonly seed: number
@@ -43,7 +44,6 @@ const favours =
 const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/not-sync|unsynced|power/, strikes('power', 'server')],
   [/does-not-sync|not-synced/, follows('blackout', 'aftershock')],
-  [/gives-attributes/, ({ healsLate, habits }) => healsLate && habits.includes('phased')],
   [/-batch| batch-/, follows('mid-heal')],
   [/-batch| batch-/, favours('archive')],
   [/torn-batch/, ({ isAged }) => isAged],
@@ -69,8 +69,6 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/under-a-lock/, favours('append')],
   [/entrylks/, favours('create', 'rename', 'mkdir')],
   [/not-located/, favours('unlink', 'replace')],
-  [/gives-attributes/, favours('rename', 'link', 'replace')],
-  [/gives-attributes/, favours('write', 'truncate')],
   [/arbiter-size/, ({ plan }) => 'performance.cache-invalidation' in plan.volumeOptions],
   [/medium-error|failed-fsync/, strikes('failed-sync')],
   [/failed-write/, strikes('bad-sectors', 'full')],
@@ -105,6 +103,8 @@ function usedSeconds(): number {
 }
 
 const [mutant = '', from, limit] = process.argv.slice(2)
+const directed = SURVIVORS[mutant.split(' ')[1] ?? '']
+if (directed !== undefined) process.exit((await directed()) ? 0 : CAUGHT)
 const needs = NEEDS.filter(([pattern]) => pattern.test(mutant))
 for (let seed = Number(from), count = 0; usedSeconds() < Number(limit); seed++) {
   const scenario = scenarioOf(seed)

@@ -1,0 +1,71 @@
+/**
+ * The mutants that random seeds do not find in time, each with a directed test instead. The test must
+ * hold for the product (../simulate.test.ts), and must not hold for its mutant (main.ts).
+ */
+
+import { good } from '../../test-volume.ts'
+import { DirectedVolume } from '../directed.ts'
+import { makePlan } from '../plan.ts'
+import { differences, pendingHeals } from '../stored.ts'
+
+/** The exit status of a search whose directed test has caught the mutant. */
+export const CAUGHT = 3
+
+export const SURVIVORS: Readonly<Record<string, () => Promise<boolean>>> = {
+  /** A brick must miss a file's first write and no change of its directory, and reply first to a rename. */
+  async 'any-fragment-gives-attributes'() {
+    const rig = await DirectedVolume.start({
+      ...makePlan(1, { shape: 'dispersed' }),
+      ...{ clients: 1, setSize: 3, disperse: { redundancy: 1, undoLog: 'on' } },
+    })
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    cluster.stopClient(cluster.healer, true)
+    const { fd } = await rig.finish(volume.create('/0'))
+    await rig.pass(5000)
+    cluster.stopBrick(0, false)
+    good(await rig.finish(volume.writeFd(fd, 'new')))
+    await cluster.startBrick(0)
+    await rig.pass(10_000)
+    for (let count = 0; count < 16; count++) {
+      const { stat } = good(await rig.finish(volume.rename(`/${count}`, `/${count + 1}`)))
+      if (stat.size !== 3) return false
+    }
+    return true
+  },
+
+  /** A second program must write to a file while the first renames it. */
+  async 'rename-reply-hides-a-write'() {
+    const plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 1, volumeOptions: {} }
+    const rig = await DirectedVolume.start(plan)
+    const { volume } = rig.client(0)
+    await rig.finish(volume.write('/f', 'old'))
+    await rig.pass(2000)
+    const fd = await rig.finish(volume.open('/f'))
+    const places = await rig.finish(Promise.all([volume.present('/f'), volume.present('/g')]))
+    const renamed = volume.rename(...places)
+    await rig.pass(0.01)
+    good(await rig.finish(volume.writeFd(fd, 'longer')))
+    good(await rig.finish(renamed))
+    return good(await rig.finish(volume.top.fstat(volume.ctx, { fd }))).stat.size === 6
+  },
+
+  /** The power must fail just after a heal of data alone. */
+  async 'data-heal-does-not-sync'() {
+    const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'replica-3' }), clients: 1 })
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    await rig.finish(volume.write('/f', 'o'.repeat(8192)))
+    const fd = await rig.finish(volume.open('/f'))
+    await rig.pass(5000)
+    cluster.stopBrick(2, false)
+    good(await rig.finish(volume.writeFd(fd, 'n'.repeat(8192))))
+    await rig.pass(5000)
+    await cluster.startBrick(2)
+    const isHealed = (): boolean => cluster.bricks.every(each => pendingHeals(each).length === 0)
+    await cluster.timeline.run(cluster.timeline.now + 90_000, isHealed)
+    const hasHealed = isHealed()
+    cluster.stopBrick(2, true)
+    return hasHealed && !differences(cluster).some(each => each.includes('differs in data'))
+  },
+}
