@@ -39,15 +39,20 @@ export const SURVIVORS: Readonly<Record<string, () => Promise<boolean>>> = {
     const plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 1, volumeOptions: {} }
     const rig = await DirectedVolume.start(plan)
     const { volume } = rig.client(0)
-    await rig.finish(volume.write('/f', 'old'))
-    await rig.pass(2000)
-    const fd = await rig.finish(volume.open('/f'))
-    const places = await rig.finish(Promise.all([volume.present('/f'), volume.present('/g')]))
-    const renamed = volume.rename(...places)
-    await rig.pass(0.01)
-    good(await rig.finish(volume.writeFd(fd, 'longer')))
-    good(await rig.finish(renamed))
-    return good(await rig.finish(volume.top.fstat(volume.ctx, { fd }))).stat.size === 6
+    for (let ms = 0; ms < 3; ms += 0.2) {
+      const [from, to] = [`/f${ms}`, `/g${ms}`]
+      await rig.finish(volume.write(from, 'old'))
+      await rig.pass(2000)
+      const fd = await rig.finish(volume.open(from))
+      const places = await rig.finish(Promise.all([volume.present(from), volume.present(to)]))
+      const renamed = volume.rename(...places)
+      await rig.pass(ms)
+      good(await rig.finish(volume.writeFd(fd, 'longer')))
+      good(await rig.finish(renamed))
+      const { stat } = good(await rig.finish(volume.top.fstat(volume.ctx, { fd })))
+      if (stat.size !== 6) return false
+    }
+    return true
   },
 
   /** The power must fail just after a heal of data alone. */
