@@ -136,14 +136,14 @@ it('counts xattrs towards the size of a file and of a batch', async () => {
   expect(sent.batches).toBeGreaterThan(1)
 })
 
-it('copies no signed file that damage has emptied', async () => {
+it.each([0, 4 * 1024 ** 2])('copies no signed file that is now a hole of %i bytes', async size => {
   const volumeOptions = { 'features.bitrot': 'on' }
   const { rig, cluster, volume } = await started('arbiter', { volumeOptions })
   await fill(rig, volume)
   const source = cluster.brick(0)
   expect(treeOf(source).get('/d/f3').xattrs.has('trusted.bit-rot.signature')).toBe(true)
   source.disk.enter()
-  sys.truncateSync(`${source.path}/d/f3`, 0)
+  for (const length of [0, size]) sys.truncateSync(`${source.path}/d/f3`, length)
   await rig.finish(cluster.replaceBrick(1))
   await rig.pass(30_000)
   expect(pendingHeals(source)).toHaveLength(1)

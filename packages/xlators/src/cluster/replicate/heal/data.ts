@@ -235,9 +235,6 @@ class DataHeal {
   /** Locks each window, unless the whole file is `locked`. */
   async #windows(source: Iatt, window: number, locked: boolean): Promise<Unhealed | undefined> {
     const copy = this.#copy as DataCopy
-    // Only a read makes the brick verify the signature, and damage may have emptied the file.
-    const unread = source.size === 0 ? await copy.window(0, 1) : undefined
-    if (unread !== undefined) return this.#unreadable(copy.source, unread)
     for await (const extent of copy.extents(source, window)) {
       const { kind, offset, length } = extent
       if (copy.activeSinks === NO_CHILDREN) break
