@@ -24,7 +24,7 @@ import { differences, heldLocks, pendingHeals, rootOf, treeOf } from './stored.t
 
 const SHAPES = ['replica-3', 'arbiter', 'dispersed']
 const FILES = 6
-const { MKNOD } = fopProgram.procedures
+const { MKNOD, READ } = fopProgram.procedures
 const { WRITE, RELEASE } = batchProgram.procedures
 
 /** The program and procedure of each RPC record. */
@@ -329,4 +329,29 @@ it('finds a file while most replicas are new, and a heal has locked its name', a
   await rig.pass(500)
   good(await rig.finish(entrylk(EntrylkCommand.UNLOCK)))
   expect(errnoOf(await rig.finish(found))).toBe(0)
+})
+
+it("undoes no client's change of the times while it heals a file's data", async () => {
+  const { rig, cluster, volume } = await started('replica-3')
+  await rig.finish(volume.write('/f', 'old'))
+  const fd = await rig.finish(volume.open('/f'))
+  await rig.pass(3000)
+  cluster.stopBrick(2, false)
+  good(await rig.finish(volume.writeFd(fd, 'newer')))
+  await rig.pass(3000)
+  const { timeline } = cluster
+  let isReading = false
+  cluster.network.filter = (_from, _to, bytes) => {
+    const isRead = ([program, procedure]) => program === fopProgram.number && procedure === READ.num
+    if (isReading || ![...callsIn(bytes)].some(isRead)) return true
+    isReading = true
+    cluster.healer.pausedUntil = timeline.now + 2000
+    return true
+  }
+  await cluster.startBrick(2)
+  expect(await timeline.run(timeline.now + 10_000, () => isReading)).toBe(true)
+  await rig.pass(1000)
+  good(await rig.finish(volume.setattr('/f', SetAttr.MTIME, { mtime: 1000 })))
+  await rig.pass(10_000)
+  expect(differences(cluster)).toEqual([])
 })

@@ -23,6 +23,7 @@ import {
   countersOf,
   has,
   indices,
+  METADATA_START,
   NO_CHILDREN,
   only,
   pendingOf,
@@ -75,7 +76,8 @@ class DataHeal {
   readonly #locks: HealLocks
   /** The lock in the self-heal domain, which excludes other heals of the file throughout. */
   readonly #guard: Lock
-  readonly #whole: Lock
+  /** The data, and the metadata: a client must not change the times that the sinks will get. */
+  readonly #whole: readonly Lock[]
   readonly #choice: SourceChoice
   #copy: DataCopy | undefined
   /** The sinks whose data has been set aside. */
@@ -88,7 +90,7 @@ class DataHeal {
     this.#choice = new SourceChoice(job)
     this.#locks = new HealLocks(job)
     this.#guard = rangeLock(job, job.healDomain, 0n, 0n)
-    this.#whole = rangeLock(job, job.domain, 0n, 0n)
+    this.#whole = [0n, METADATA_START].map(start => rangeLock(job, job.domain, start, 0n))
   }
 
   async end(): Promise<void> {
@@ -98,13 +100,16 @@ class DataHeal {
 
   /** Each repetition adds a brick to one of three masks, so their number is bounded. */
   async run(resolution: Resolution | undefined): Promise<Outcome> {
-    const whole = { lock: this.#whole }
-    let outcome = await this.#attempt([{ lock: this.#guard, tieBreaker: true }, whole], resolution)
+    const whole = this.#whole.map(lock => ({ lock }))
+    let outcome = await this.#attempt(
+      [{ lock: this.#guard, tieBreaker: true }, ...whole],
+      resolution,
+    )
     while (outcome === 'again') {
       this.#copy?.close()
       this.#copy = undefined
-      await this.#locks.release([this.#whole])
-      outcome = await this.#attempt([whole], resolution)
+      await this.#locks.release(this.#whole)
+      outcome = await this.#attempt(whole, resolution)
     }
     return outcome
   }
@@ -125,7 +130,7 @@ class DataHeal {
     const absent = absentToBlame(set, replicas, ChangeKind.DATA, plan.sinks)
     if (typeof absent !== 'number') return absent
     if (this.#choice.needsVerifying(replicas, plan)) {
-      await this.#locks.release([this.#whole])
+      await this.#locks.release(this.#whole)
       const errno = await this.#choice.verify(plan.source)
       return errno === undefined ? 'again' : this.#unreadable(plan.source, errno)
     }
@@ -197,10 +202,11 @@ class DataHeal {
     const window = BLOCK_BYTES * set.options['data-self-heal-window-size']
     await copy.resize(source.size, this.#cut)
     const keepsLock = source.size <= window
-    if (!keepsLock) await this.#locks.release([this.#whole])
+    if (!keepsLock) await this.#locks.release(this.#whole)
     const problem = await this.#windows(source, window, keepsLock)
     if (problem !== undefined || keepsLock) return problem ?? source
-    const again = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
+    const whole = this.#whole.map(lock => ({ lock }))
+    const again = await this.#locks.take(whole, [lookupStep(this.#job)])
     if ('ok' in again) return lockFailed(again.errno)
     const now = again.map(replies => parseReplica(set, replies[0]))
     for (const used of copy.usedSources) {
@@ -285,7 +291,7 @@ class DataHeal {
         has(bricks, index) ? [undoStep(set, inode, undone, index)] : []
     const failed =
       (await this.#locks.finish([], undoOn(outvoted))) ??
-      (await this.#locks.finish([this.#whole, this.#guard], undoOn(without(set.all, outvoted))))
+      (await this.#locks.finish([...this.#whole, this.#guard], undoOn(without(set.all, outvoted))))
     if (healed !== plan.sinks) return this.#sinkFailed()
     for (const [index, why] of lost)
       return unhealed(why, `${this.#job.brick(index)} cannot sync it: ${errnoText(why)}`)
