@@ -15,13 +15,15 @@ import { moveRequest } from './move-brick.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { KnownFault } from './oracle/known-faults.ts'
 import { makePlan, type Plan } from './plan.ts'
-import { differences, rootOf } from './stored.ts'
+import { differences, pendingHeals, rootOf } from './stored.ts'
 
 /** Longer than a ping timeout, a reconnect and a sweep of the self-heal daemon. */
 const SETTLE_MS = 90_000
 const [OLD, NEW] = ['o'.repeat(8 * SECTOR_BYTES), 'n'.repeat(8 * SECTOR_BYTES)]
 /** GFS3_OP_RENAME. */
 const RENAME = 8
+/** GFS3_OP_UNLINK. */
+const UNLINK = 5
 const BRICKS = [0, 1, 2]
 const REPLICATED: Plan = {
   ...makePlan(1, { shape: 'replica-3' }),
@@ -395,4 +397,44 @@ knownFault(KnownFault.UNDECIDED_STRIPE, OLD, async () => {
   cluster.stopBrick(1, false)
   await rig.pass(4000)
   return rig.finish(rig.client(1).volume.read('/f').catch(String))
+})
+
+knownFault(KnownFault.LONE_ARBITER, [], async () => {
+  const pending = []
+  for (let seed = 1; seed <= 8 && pending.length === 0; seed++) {
+    const rig = await DirectedVolume.start({ ...REPLICATED, arbiter: true, clients: 1, seed })
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    await rig.pass(10_000)
+    const { fd } = await rig.finish(volume.create('/f'))
+    good(await rig.finish(volume.writeFd(fd, OLD)))
+    await rig.pass(300)
+    // Only the brick that fails first keeps the file.
+    cluster.brick(1).disk.files.syncAll()
+    cluster.stopBrick(1, false)
+    await rig.pass(100)
+    cluster.stopBrick(0, true)
+    for (const index of [1, 0]) await cluster.startBrick(index)
+    await rig.pass(SETTLE_MS)
+    pending.push(...cluster.bricks.flatMap(pendingHeals))
+  }
+  return pending
+})
+
+knownFault(KnownFault.HALF_DELETED_STRIPE, Errno.ESTALE, async () => {
+  const stripe = { count: 2, coalesce: true }
+  const { rig, clients } = await twoClients({ ...REPLICATED, sets: 2, stripe })
+  const [deleting, other] = clients
+  const { network, timeline, bricks } = rig.cluster
+  await rig.finish(other.volume.write('/g', OLD))
+  await rig.pass(3000)
+  const loc = await rig.finish(other.volume.loc('/g'))
+  // The unlink is late on one brick.
+  network.filter = (from, to, bytes) =>
+    to !== 'brick-0' || from !== deleting.name || bytes.readUInt32BE(24) !== UNLINK
+  void deleting.volume.unlink('/g')
+  const isGone = brick => !rootOf(brick).entries.has('g')
+  await timeline.run(timeline.now + 1000, () => bricks.filter(isGone).length === 2)
+  expect(bricks.filter(isGone)).toHaveLength(2)
+  return errnoOf(await rig.finish(other.volume.top.truncate(other.volume.ctx, { loc, offset: 1 })))
 })

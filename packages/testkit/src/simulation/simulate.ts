@@ -1,10 +1,9 @@
 /** One simulation: the rounds of a scenario, a reading of the whole volume, and the oracle's verdict. */
 
 import { createHash } from 'node:crypto'
-import { aftermathOf, mayBeTorn } from './oracle/aftermath.ts'
+import { aftermathOf, causeOfDifference } from './oracle/aftermath.ts'
 import type { Finding, History } from './oracle/history.ts'
 import { judge, lostFiles } from './oracle/index.ts'
-import { KnownFault } from './oracle/known-faults.ts'
 import { Round } from './round.ts'
 import { scenarioOf, scenarioText } from './scenario.ts'
 import type { Shape } from './shapes.ts'
@@ -66,9 +65,7 @@ class Run {
       }),
     ].map(finding => ({
       ...finding,
-      known:
-        finding.known ??
-        aftermathOf(history, finding, { sets, isDispersed: disperse !== undefined }),
+      known: finding.known ?? aftermathOf(history, finding, { ...scenario.plan, sets }),
     }))
     const unknown = findings.filter(({ known }) => known === undefined).sort((a, b) => a.at - b.at)
     const lines = history.lines.map(lineText)
@@ -131,10 +128,8 @@ class Run {
       const infos = await Promise.all(cluster.healers.map(healer => healer.info()))
       if (infos.flat().some(({ entries }) => !('ok' in entries) && entries.length > 0)) return
     }
-    for (const text of differences) {
-      const isTorn = cluster.plan.disperse === undefined && mayBeTorn(history, text)
-      this.#report('convergence', text, isTorn ? KnownFault.BLACKOUT : undefined)
-    }
+    for (const text of differences)
+      this.#report('convergence', text, causeOfDifference(history, text, cluster.plan))
   }
 
   #report(guarantee: Finding['guarantee'], text: string, known?: string): void {

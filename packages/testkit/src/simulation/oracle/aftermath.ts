@@ -1,5 +1,6 @@
 /** Assigns findings to the open faults of known-faults.ts that an earlier call has set off. */
 
+import type { Plan } from '../plan.ts'
 import { ROOT } from './claims.ts'
 import { type Call, callText, type Finding, type History, UNANSWERED } from './history.ts'
 import { CACHE_MS } from './index.ts'
@@ -13,8 +14,23 @@ const MARKED_AFTER_MS = 1000
 /** An idle client has released a file's eager lock by then. */
 const EAGER_LOCK_MS = 3000
 
+/** Returns the open fault that explains what the heals have left, if there is one. */
+export function causeOfDifference(
+  history: History,
+  difference: string,
+  { arbiter, disperse }: Plan,
+): string | undefined {
+  if (disperse !== undefined) return undefined
+  if (mayBeTorn(history, difference)) return KnownFault.BLACKOUT
+  const gfid = /([\da-f]{8}) is in the heal index$/.exec(difference)?.[1]
+  const isLostTwice = ({ started }: Call): boolean =>
+    history.powerFailures.filter(at => at > started && at < started + DURABLE_AFTER_MS).length > 1
+  const writes = history.calls.filter(call => call.fop === 'writev' && call.gfid === gfid)
+  return arbiter && writes.some(isLostTwice) ? KnownFault.LONE_ARBITER : undefined
+}
+
 /** True if a difference of two replicas concerns a file that was being written when the power failed. */
-export function mayBeTorn(history: History, difference: string): boolean {
+function mayBeTorn(history: History, difference: string): boolean {
   if (!/differs in (data|mtime)/.test(difference)) return false
   const registers = new Registers(history, false)
   return history.powerFailures.some(
@@ -30,8 +46,9 @@ export function mayBeTorn(history: History, difference: string): boolean {
 export function aftermathOf(
   history: History,
   finding: Finding,
-  { sets, isDispersed }: { readonly sets: number; readonly isDispersed: boolean },
+  { sets, disperse, stripe }: Plan,
 ): string | undefined {
+  const isDispersed = disperse !== undefined
   const earlier = history.calls.filter(call => call.started < finding.at && concerns(call, finding))
   const isLate = ({ fop, gfid, client, started, ended }: Call): boolean =>
     (ENTRY_CHANGES.has(fop) || (ATTRIBUTE_CHANGES.has(fop) && gfid === ROOT)) &&
@@ -75,6 +92,16 @@ export function aftermathOf(
     call => call.started < finding.at && isOfFile(call) && isUnlinking(call),
   )
   if (isDegraded && isRefused && isHalfGone) return KnownFault.HALF_DELETED
+  const isUnlinked = ({ fop, started, ended }: Call): boolean =>
+    fop === 'unlink' && started < finding.at && ended > finding.at
+  const isEio = finding.guarantee === 'availability' && finding.text.includes(': EIO ')
+  const namesOfFile = history.calls.flatMap(({ writes }) =>
+    [...writes].flatMap(([entry, gfid]) => (finding.subjects.includes(gfid) ? entry : [])),
+  )
+  const losesName = (call: Call): boolean =>
+    isUnlinked(call) && namesOfFile.some(entry => call.writes.has(entry))
+  if (stripe !== undefined && isEio && history.calls.some(losesName))
+    return KnownFault.HALF_DELETED_STRIPE
   const diedWithLock = ({ fop, client, ended }: Call): boolean =>
     fop === 'writev' &&
     (history.deaths.get(client) ?? finding.at) < Math.min(finding.at, ended + EAGER_LOCK_MS)

@@ -21,4 +21,7 @@ export const KnownFault = {
   STALE_VICTIM: "a client that removes a name through a stale entry keeps its file's link count",
   UNDECIDED_STRIPE:
     'a stripe fails while a brick is down, if its writer has died between two sessions',
+  LONE_ARBITER:
+    'a new file is never healed if both data bricks of an arbiter set fail before its sync',
+  HALF_DELETED_STRIPE: 'a call on a striped file that is being deleted gets EIO',
 } as const
