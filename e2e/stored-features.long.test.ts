@@ -30,6 +30,8 @@ const skipped = diskPoolSkipReason() !== undefined
 
 describe.skipIf(skipped).each(RELEASES)('the state of release %s', (_release, format) => {
   const archive = fileURLToPath(new URL(`fixtures/format-${format}.tar.xz`, import.meta.url))
+  /** Only the state of 0.2.0 needs a new count of quota, and a comparison by geo-replication. */
+  const migrates = format < 5
   let pool: TestPool
   let server: TestServer
   /** The release's own replies, by route. */
@@ -50,7 +52,9 @@ describe.skipIf(skipped).each(RELEASES)('the state of release %s', (_release, fo
   const damagedPaths = async () =>
     (await scrubs()).map(({ damaged }) => damaged.map(({ path }) => path).toSorted())
   const comparisons = async () =>
-    (await server.sh("grep -rh 'comparing the volumes' /var/log/glusterfs")).trim().split('\n')
+    (await server.sh("grep -rh 'comparing the volumes' /var/log/glusterfs || [ $? = 1 ]")).match(
+      /.+/g,
+    ) ?? []
 
   function expectBlocks(path: string, blocks: readonly number[]) {
     const expected = Buffer.alloc(3 * BLOCK_BYTES + 'block 3\n'.length)
@@ -140,16 +144,18 @@ describe.skipIf(skipped).each(RELEASES)('the state of release %s', (_release, fo
     await expect(server.sh('cat /mnt/gv0/signed/marked')).rejects.toThrow('Input/output error')
   })
 
-  test('geo-replication compares the volumes once, and sends the changes but no rot', async () => {
+  test('geo-replication compares the volumes only if needed, and sends the changes but no rot', async () => {
     const sessions = async () => (await server.get<GeoOverview>('/geo-replication')).sessions
-    // The comparison reads every file, so the bricks verify the stored signatures.
-    await eventually(() => server.sh('cat /data/xfs/gv0/signed/rots-once')).toBe(
-      'signed/rots-once\n',
-    )
-    await eventually(damagedPaths).toEqual(
-      DISKS.map(() => ['/signed/marked', '/signed/rots-everywhere']),
-    )
-    await eventually(sessions).toMatchObject([{ status: 'Active', failureCount: 2 }])
+    if (migrates) {
+      // The comparison reads every file, so the bricks verify the stored signatures.
+      await eventually(() => server.sh('cat /data/xfs/gv0/signed/rots-once')).toBe(
+        'signed/rots-once\n',
+      )
+      await eventually(damagedPaths).toEqual(
+        DISKS.map(() => ['/signed/marked', '/signed/rots-everywhere']),
+      )
+      await eventually(sessions).toMatchObject([{ status: 'Active', failureCount: 2 }])
+    }
     await server.mount('mirror', { at: '/mnt/mirror' })
     expect(await server.sh('cat /mnt/mirror/signed/rots-{once,everywhere}')).toBe(
       'signed/rots-once\nsigned/rots-everywhere\n',
@@ -167,16 +173,20 @@ describe.skipIf(skipped).each(RELEASES)('the state of release %s', (_release, fo
     )
     expectBlocks('/mnt/mirror/sharded', [0, 1, 2, 3])
     await expect(server.sh('mkdir /mnt/mirror/new')).rejects.toThrow('Read-only file system')
-    expect(await comparisons()).toEqual([expect.stringContaining('an earlier release')])
+    expect(await comparisons()).toEqual(
+      migrates ? [expect.stringContaining('an earlier release')] : [],
+    )
   })
 
-  test('quota counts again, since the release omitted reserved space, and enforces its limits', async () => {
+  test('quota counts again only if the release omitted reserved space, and enforces its limits', async () => {
     const quota = () => server.get<QuotaView>('/volumes/gv0/quota')
     const expected = structuredClone(replies['/volumes/gv0/quota']) as QuotaView
     const [bytes] = expected.directories
     expect(bytes).toMatchObject({ path: '/bytes', usedBytes: 516 * 1024 })
-    bytes.usedBytes = 576 * 1024
-    bytes.limits.bytes.available = (1024 - 576) * 1024
+    if (migrates) {
+      bytes.usedBytes = 576 * 1024
+      bytes.limits.bytes.available = (1024 - 576) * 1024
+    }
     await eventually(quota).toMatchObject(expected)
     await expect(server.sh('touch /mnt/gv0/objects/3')).rejects.toThrow('quota exceeded')
     const write = (name: string, blocks: number) =>
@@ -207,6 +217,9 @@ describe.skipIf(skipped).each(RELEASES)('the state of release %s', (_release, fo
     // The command fails while a scrub runs, and the resume starts one if that is due.
     await until('a scrub starts', WAIT_MS, () => server.gluster('volume bitrot gv0 scrub ondemand'))
     await eventually(damagedPaths).toEqual(DISKS.map(() => ['/signed/intact']))
+    await eventually(() => server.sh('cat /data/xfs/gv0/signed/rots-once')).toBe(
+      'signed/rots-once\n',
+    )
     // A file that fails a foreign signature would stay readable.
     await expect(server.sh('cat /mnt/gv0/signed/intact')).rejects.toThrow('Input/output error')
     expect(await server.sh('cat /mnt/gv0/signed/rots-once')).toBe('signed/rots-once\n')
@@ -249,6 +262,6 @@ describe.skipIf(skipped).each(RELEASES)('the state of release %s', (_release, fo
     await eventually(() => server.get('/volumes/gv0/quota')).toMatchObject(
       replies['/volumes/gv0/quota'] as object,
     )
-    await eventually(async () => (await comparisons()).length).toBeGreaterThan(1)
+    await eventually(async () => (await comparisons()).length).toBeGreaterThan(migrates ? 1 : 0)
   })
 })
