@@ -39,6 +39,9 @@ async function start(plan: Plan) {
   const fds = await rig.finish(
     Promise.all([HOLDER, RIVAL].map(who => rig.client(who).volume.open('/f'))),
   )
+  // Otherwise the holder's next fsync would report that write as lost after a power failure.
+  const writer = rig.client(HOLDER).volume
+  good(await rig.finish(writer.top.fsync(writer.ctx, { fd: fds[HOLDER], datasync: false })))
   const request = (
     who,
     type,
