@@ -89,6 +89,22 @@ describe.skipIf(obstacle !== undefined)('a lock', { timeout: 120_000 }, () => {
     expect(await flockAsync(rival.fd, LOCK_EX | LOCK_NB)).toBe(0)
   })
 
+  test('stays with its holder when a brick without redundancy moves', async () => {
+    const bricks = [1, 2].map(n => `${cluster.host}:${cluster.brickPath('gv0', n)}`)
+    await cluster.volume('gv0', 1, OPTIONS)
+    await using holder = await fs.open(`${(await cluster.mount('gv0')).path}/image`, 'w+')
+    await using rival = await fs.open(`${(await cluster.mount('gv0')).path}/image`, 'r+')
+    expect(await flockAsync(holder.fd, LOCK_EX)).toBe(0)
+    const granted = flockAsync(rival.fd, LOCK_EX)
+    await cluster.command('--wait', 'volume', 'replace-brick', 'gv0', ...bricks, 'start', 'force')
+    await cluster.command('volume', 'replace-brick', 'gv0', ...bricks, 'commit')
+    await holder.write('held')
+    await holder.sync()
+    expect(await Promise.race([granted, Promise.resolve('waiting')])).toBe('waiting')
+    expect(await flockAsync(holder.fd, LOCK_UN)).toBe(0)
+    expect(await granted).toBe(0)
+  })
+
   test.each([
     ['distributed', 2, []],
     ['replicated', 6, ['replica', '3']],

@@ -30,6 +30,8 @@ export interface Hooks {
   locks?: LockDrain
   /** Set by features/locks: the clients that hold or await locks of replicate or disperse. */
   lockHolders?: () => ReadonlyMap<string, LockWaiter>
+  /** Set by features/locks. */
+  hasPosixLocks?: () => boolean
   /** Set with the storage. */
   disk?: DiskControl
   /** Set by features/bitrot-stub: puts a file that fails its signature into quarantine. */

@@ -14,6 +14,11 @@ export const LOCK_INFO = 'trusted.glusterfs.lockinfo'
  * Their caller has retried or cancelled them, and would never release a lock that they obtained.
  */
 export const ONLY_GRANTED = extensionKey('only-granted', OF_OWN_LOCKS)
+/**
+ * On a request for a lock: the client's previous graph has just confirmed that it holds the lock. A
+ * brick grants it even while it waits for earlier holders, as the destination of a move does.
+ */
+export const LOCK_CARRIED = extensionKey('lock-carried', OF_OWN_LOCKS)
 
 /** End of a range that goes to the end of the file. */
 const END = (1n << 63n) - 1n

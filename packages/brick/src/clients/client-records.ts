@@ -11,6 +11,8 @@ import { GrantHistory, type LockedRange } from './grant-history.ts'
 const GRACE_MS = 10_000
 /** A power failure closes no connection, and a client can need 20 s to find that out. */
 const GRACE_AFTER_POWER_FAILURE_MS = 30_000
+/** For so long after the seal of a move, the destination is certainly still in its grace period. */
+const SEAL_HOLDS_MS = GRACE_MS - 2000
 /** Beyond this, the client that left first is forgotten. */
 const AWAY_MAX = 1024
 
@@ -46,6 +48,7 @@ export class ClientRecords {
   #grace: { readonly over: Promise<void>; readonly end: () => void } | undefined
   #graceTimer: Timer | undefined
   #stopped = false
+  #sealedAt: number | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -79,6 +82,24 @@ export class ClientRecords {
 
   get stopped(): boolean {
     return this.#stopped
+  }
+
+  /** A move copies these records to its destination, which would not learn of any later grant. */
+  seal(): void {
+    this.#sealedAt ??= this.#clock.monotonic()
+  }
+
+  unseal(): void {
+    this.#sealedAt = undefined
+  }
+
+  get sealed(): boolean {
+    return this.#sealedAt !== undefined
+  }
+
+  /** True if the destination of a move may by now have granted a lock that a client holds here. */
+  get superseded(): boolean {
+    return this.#clock.monotonic() - (this.#sealedAt ?? Number.POSITIVE_INFINITY) > SEAL_HOLDS_MS
   }
 
   /** Resolves when the grace period ends; undefined outside it. */

@@ -57,6 +57,10 @@ export class Gate {
     return this.throttleMs > 0 || this.#held !== undefined || this.#destination !== undefined
   }
 
+  get isForwarding(): boolean {
+    return this.#destination !== undefined
+  }
+
   /** Returns the fops of `posix` behind this gate. */
   wrap(posix: Xlator): Xlator {
     const fops: Record<string, AnyFop> = {}

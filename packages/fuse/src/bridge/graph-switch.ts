@@ -16,6 +16,7 @@ import {
   Fd,
   type Graph,
   inodeLoc,
+  LOCK_CARRIED,
   LOCK_INFO,
   LockCommand,
   ONLY_GRANTED,
@@ -152,7 +153,9 @@ async function reopenWithLocks(
   if ('ok' in fd) return fd.errno === Errno.ENOTCONN ? failure(Errno.ENOLCK) : fd
   const info = old === undefined ? undefined : await readLockInfo(old, file)
   if (Buffer.isBuffer(info)) await moveLocks(state, fd, info)
-  const problem = info !== undefined && 'ok' in info ? info : await requestLocks(state, file, fd)
+  const xdata = Buffer.isBuffer(info) ? new Dict().setInt(LOCK_CARRIED, 1) : undefined
+  const problem =
+    info !== undefined && 'ok' in info ? info : await requestLocks(state, file, fd, xdata)
   if (problem === undefined) return fd
   fd.unref()
   return problem.errno === Errno.ENOTCONN ? failure(Errno.ENOLCK) : problem
@@ -246,11 +249,12 @@ export async function requestLocks(
   state: BridgeState,
   file: OpenFile,
   fd: Fd,
+  xdata?: Dict,
 ): Promise<Failure | undefined> {
   const { top } = state.graph
   for (const flock of file.locks.locks()) {
     const ctx = { ...ROOT_CTX, pid: flock.pid, lkOwner: flock.lkOwner }
-    const reply = await top.lk(ctx, { fd, command: LockCommand.SETLK, flock })
+    const reply = await top.lk(ctx, { fd, command: LockCommand.SETLK, flock, xdata })
     if (reply.ok) continue
     state.env.log.warning('a lock was lost', {
       path: fd.inode.path(),

@@ -45,6 +45,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { canonicalDomain, LOCK_TRANSFER_DOMAIN, METADATA_START } from '@ashlar/formats'
+import type { ClientRecords } from '../../clients/client-records.ts'
 import { BrickServices } from '../../services.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
 import { ClientLocks } from './client-locks.ts'
@@ -132,9 +133,12 @@ class Locks implements Xlator {
   /** When each lock's holder was last notified of contention. A reacquired lock starts afresh. */
   readonly #notified = new WeakMap<Holder, number>()
   readonly #drain: Drain
+  readonly #records: ClientRecords
   readonly #posix: PosixRequests
 
-  constructor(self: Self, { hooks, clients }: BrickServices) {
+  constructor(self: Self, services: BrickServices) {
+    const { hooks, clients } = services
+    this.#records = clients
     this.#self = self
     this.#child = self.child
     this.#key = self.contextKey<InodeLocks>()
@@ -154,10 +158,12 @@ class Locks implements Xlator {
       clients: this.#clients,
       obtain: inode => this.#obtain(inode),
       settle: locks => this.#settle(locks),
+      isForwarding: () => services.storage?.gate.isForwarding === true,
       requestTransfer: (inode, client) =>
         self.notify(contentionEvent(inode, { client, domain: LOCK_TRANSFER_DOMAIN }, undefined)),
     })
     hooks.locks = this.#drain
+    hooks.hasPosixLocks = () => [...this.#locked].some(({ posix }) => posix.granted.length > 0)
     hooks.lockHolders = () => lockHolders(this.#locked)
   }
 
@@ -330,6 +336,7 @@ class Locks implements Xlator {
 
   #lockInfo(fd: Fd): Reply<'fgetxattr'> {
     const held = this.#key.get(fd.inode)?.posix.through(fd.serial) === true
+    if (held && this.#records.superseded) return failure(Errno.ENOTCONN)
     return { ok: true, dict: held ? printLockInfo(this.#brick, fd.serial) : new Dict() }
   }
 

@@ -10,6 +10,7 @@ import {
   type Flock,
   type FopArgs,
   type Inode,
+  LOCK_CARRIED,
   LockCommand,
   LockType,
   type Reply,
@@ -40,6 +41,8 @@ export interface PosixRequestsDeps {
   /** `settle` must follow before the next await. */
   readonly obtain: (inode: Inode) => InodeLocks
   readonly settle: (locks: InodeLocks) => void
+  /** True once the brick has moved, and passes its fops on. */
+  readonly isForwarding: () => boolean
   /** Asks a client to copy its locks to the destination of a migration. */
   readonly requestTransfer: (inode: Inode, client: string) => void
 }
@@ -87,12 +90,13 @@ export class PosixRequests {
     const { records } = this.#deps
     const unbroken =
       xdata?.has(LOCK_RECLAIM) === true && records.isUnbroken(ctx.client, fd.inode.gfid, lock)
-    if (records.grace !== undefined && !unbroken) {
-      if (claimant !== undefined) return failure(Errno.EAGAIN, new Dict().setInt(LOCK_GRACE, 1))
+    if (records.grace !== undefined && !unbroken && xdata?.has(LOCK_CARRIED) !== true) {
+      if (claimant !== undefined) return notYet()
       await records.grace
       if (ctx.signal?.aborted === true) return failure(Errno.ENOTCONN)
     }
     if (xdata?.has(LOCK_RECLAIM) === true) return this.#reclaim(fd, lock, echo, unbroken)
+    if (records.sealed) return this.#refusalOfSealed(lock)
     const refused =
       destination === undefined
         ? await this.#acquire(fd, lock, command === LockCommand.SETLKW)
@@ -100,11 +104,24 @@ export class PosixRequests {
     if (refused !== undefined) return refused
     if (records.stopped) return failure(Errno.ENOTCONN)
     // A migration counts as a grant: it leaves the locks of an absent client behind.
-    const errno = (await records.granted(ctx.client, fd.inode.gfid, lock)) ?? 0
+    // A claimant does not rely on the grant of a request that has waited: it asks again.
+    const errno =
+      records.sealed && claimant === undefined
+        ? Errno.ENOTCONN
+        : ((await records.granted(ctx.client, fd.inode.gfid, lock)) ?? 0)
     if (errno === 0) return { ok: true, flock: echo }
     // A claimant undoes the request itself. An unlock would also release what it had before an upgrade.
     if (claimant === undefined) this.#change(fd.inode, ({ posix }) => posix.unlock(lock))
     return failure(errno)
+  }
+
+  /**
+   * A set goes on without a sealed brick. A lone brick that forwards must give a final answer, because
+   * a mount does not switch to the new brick while a request that does not block is in progress.
+   */
+  #refusalOfSealed({ claimant }: PosixLock): Failure {
+    if (claimant === undefined) return failure(Errno.ENOTCONN)
+    return this.#deps.isForwarding() ? failure(Errno.EAGAIN) : notYet()
   }
 
   #change<R>(inode: Inode, change: (locks: InodeLocks) => R): R {
@@ -171,6 +188,10 @@ export class PosixRequests {
       this.#deps.requestTransfer(inode, client)
     return uncopied?.length === 0 ? undefined : failure(Errno.EAGAIN)
   }
+}
+
+function notYet(): Failure {
+  return failure(Errno.EAGAIN, new Dict().setInt(LOCK_GRACE, 1))
 }
 
 /** The range of a flock; undefined when it begins before the file. */

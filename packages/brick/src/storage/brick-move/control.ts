@@ -90,6 +90,7 @@ export class MoveControl {
     if (source === undefined && action === 'end') return
     if (source === undefined || action === 'end') {
       this.stop()
+      this.#storage.clients.unseal()
       this.#gate.open()
       if (action !== 'end') this.#source = new Source(this.#storage, request)
     } else if (newer) source.resume()

@@ -117,6 +117,7 @@ export class Source {
         while (this.#gate.changing > 0) await delay(this.#clock, 1)
         await session.drain()
         if (!force) requireAllFiles(session)
+        this.#storage.clients.seal()
         await session.seal(this.#storage.clients)
         if (this.#session !== session) return
         assert(this.#gate.changing === 0, 'a fop changes the source of a sealed move')
@@ -144,11 +145,15 @@ export class Source {
     this.#connection.close()
     this.#connection = new Connection(this.#brick.self, this.#request)
     await waitFor(() => this.#connection.up)
+    const { clients, hooks } = this.#storage
     gate.forwardedAt = this.#clock.monotonic()
-    gate.open(this.#connection.client)
-    await waitFor(
-      () => gate.forwarding === 0 && this.#clock.monotonic() - gate.forwardedAt > QUIET_MS,
-    )
+    const isQuiet = (): boolean =>
+      gate.forwarding === 0 && this.#clock.monotonic() - gate.forwardedAt > QUIET_MS
+    // A client that holds a lock here must not write beside one that has got it from the destination.
+    const isUnsafe = (): boolean => clients.superseded && hooks.hasPosixLocks?.() === true
+    if (!isUnsafe()) gate.open(this.#connection.client)
+    await waitFor(() => isQuiet() || isUnsafe())
+    await gate.close()
   }
 
   async #catchUp(session: Session): Promise<void> {
@@ -263,6 +268,7 @@ export class Source {
     this.#state = state
     this.#error = error
     this.#session = undefined
+    this.#storage.clients.unseal()
     this.#gate.open()
   }
 }

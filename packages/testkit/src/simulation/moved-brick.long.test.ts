@@ -1,0 +1,87 @@
+/** POSIX locks while a brick without redundancy moves, and its clients switch at different times. */
+
+import { Dict, Errno, LOCK_CARRIED, LOCK_INFO, LockCommand, LockType } from '@ashlar/core'
+import { changed } from '@ashlar/glusterd/volumes'
+import { controlOf } from '@ashlar/host'
+import { expect, test } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { moveRequest } from './move-brick.ts'
+import { makePlan } from './plan.ts'
+
+/** The client `early` switches at the commit, and `late` stays on the old brick. */
+async function start() {
+  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 1, clients: 2, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const [early, late] = [rig.client(0), rig.client(1)]
+  await rig.finish(early.volume.write('/f', 'old'))
+  const lock = async ({ volume }, xdata?: Dict) => {
+    const { top, ctx } = volume
+    const { lkOwner } = ctx
+    const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner }
+    const fd = await volume.open('/f')
+    const reply = await top.lk(ctx, { fd, command: LockCommand.SETLK, flock, xdata })
+    return { fd, errno: errnoOf(reply) }
+  }
+  const commit = async () => {
+    const successor = cluster.newBrick(cluster.childName(0))
+    const next = changed(cluster.definition, { bricks: [successor] })
+    const [source, destination] = [cluster.brick(0), cluster.brickOf(successor)]
+    const request = ({ process }, action) =>
+      controlOf(process.graph, 'storage/posix').move(moveRequest(cluster, destination, action))
+    await cluster.startBrick(destination, next)
+    await rig.finish(request(destination, 'receive'))
+    await rig.finish(request(source, 'copy'))
+    await rig.pass(2000)
+    expect((await rig.finish(request(source, 'seal'))).state).toBe('sealed')
+    cluster.stopBrick(destination, false)
+    await cluster.startBrick(destination, next)
+    source.isForwarding = true
+    void request(source, 'forward')
+    cluster.publish(next)
+    await rig.finish(cluster.update(early))
+    await rig.pass(200)
+  }
+  return { rig, early, late, lock, commit }
+}
+
+test('the old brick grants no lock after the commit', async () => {
+  const { rig, early, late, lock, commit } = await start()
+  await commit()
+  expect((await rig.finish(lock(early))).errno).toBe(0)
+  expect((await rig.finish(lock(late))).errno).toBe(Errno.EAGAIN)
+})
+
+test('a holder that stays on the old brick cannot write once the new one grants its lock', async () => {
+  const { rig, early, late, lock, commit } = await start()
+  const { fd } = await rig.finish(lock(late))
+  const { top, ctx } = late.volume
+  await commit()
+  let rival: number | undefined
+  void lock(early).then(({ errno }) => (rival = errno))
+  const outcomes = []
+  // Its writes keep the old brick forwarding.
+  for (let isLast = false; !isLast; await rig.pass(500)) {
+    isLast = rival !== undefined
+    await rig.finish(late.volume.writeFd(fd, 'new'))
+    outcomes.push((await rig.finish(top.fsync(ctx, { fd, datasync: false }))).ok)
+  }
+  expect([outcomes[0], rival, outcomes.at(-1)]).toEqual([true, 0, false])
+  expect((await rig.finish(top.fgetxattr(ctx, { fd, name: LOCK_INFO }))).ok).toBe(false)
+})
+
+test('a holder that switches carries its lock past a rival that has asked first', async () => {
+  const { rig, early, late, lock, commit } = await start()
+  const { fd } = await rig.finish(lock(late))
+  const { top, ctx } = late.volume
+  await commit()
+  const rival = lock(early)
+  await rig.pass(500)
+  good(await rig.finish(top.fgetxattr(ctx, { fd, name: LOCK_INFO })))
+  await rig.finish(rig.cluster.update(late))
+  const began = rig.cluster.timeline.now
+  expect((await rig.finish(lock(late, new Dict().setInt(LOCK_CARRIED, 1)))).errno).toBe(0)
+  expect(rig.cluster.timeline.now - began).toBeLessThan(1000)
+  expect((await rig.finish(rival)).errno).toBe(Errno.EAGAIN)
+})
