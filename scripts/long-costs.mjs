@@ -29,6 +29,7 @@ export const LONG_COSTS = {
   'e2e/glusterfind.long.test.ts': 40,
   'e2e/integrity.long.test.ts': { 'is repaired or reported': 90, rest: 60 },
   'e2e/kernel-cache.long.test.ts': { 'every change is seen': 130, 'changes are seen': 100, rest: 90 },
+  'e2e/kernels.long.test.ts': 'it downloads kernels, and emulates a machine for longer than a share lasts',
   'e2e/growing.long.test.ts': 110,
   'e2e/known-issues.long.test.ts': 15,
   'e2e/kubernetes.long.test.ts': '.ci/run does not install Kubernetes',
@@ -95,7 +96,7 @@ export const LONG_COSTS = {
   'e2e/secure.long.test.ts': 130,
   'e2e/server-identity.long.test.ts': 110,
   'e2e/shapes.long.test.ts': 25,
-  'e2e/short-upgrade.long.test.ts': 60,
+  'e2e/short-upgrade.long.test.ts': 90,
   'e2e/snapshot-crashes.long.test.ts': { 'during create$': 140, 'during delete': 80, 'during restore': 120, 'during clone': 120, rest: 115 },
   'e2e/snapshot-directory.long.test.ts': 70,
   'e2e/snapshot-heal.long.test.ts': { 'outlive all': 200, 'being written': 70, rest: 150 },
@@ -127,6 +128,7 @@ export const LONG_COSTS = {
   'interop/shard.long.test.ts': { 'goes from GlusterFS': 50, rest: 90 },
   'packages/testkit/src/simulation/found-faults.long.test.ts': 45,
   'packages/testkit/src/simulation/known-issues.long.test.ts': 25,
+  'packages/testkit/src/simulation/moved-brick.long.test.ts': 10,
   'packages/testkit/src/simulation/posix-locks.long.test.ts': 25,
 }
 

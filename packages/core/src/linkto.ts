@@ -24,8 +24,8 @@ export const MIGRATE_DOMAIN = 'dht.file.migrate'
 /** The mode bits that rebalance adds to a file while it copies it. */
 export const COPYING_BITS = 0o3000
 /**
- * Setattr xdata: fail with EBUSY if the file has a linkto xattr and a mode that the value names. A
- * chmod would erase that mode, and another client's write would not notice the migration.
+ * Setattr xdata: fail with EBUSY if the file has a linkto xattr, and with `STUB` only if it also has a
+ * stub's mode. A chmod would erase the marks of a migration, or be overwritten by them.
  */
 export const KEEP_MARKS = extensionKey(
   'keep-marks',
@@ -39,10 +39,9 @@ export function hasLinktoMode({ mode }: { readonly mode: number }): boolean {
   return (mode & S_IFMT) === S_IFREG && (mode & PERMISSION_BITS) === LINKTO_MODE
 }
 
-/** True if `KEEP_MARKS` in `xdata` names the mode of `stat`. The caller checks the xattr. */
+/** True if `KEEP_MARKS` in `xdata` applies to a file like `stat`. The caller checks the xattr. */
 export function keepsMarks(xdata: Dict | undefined, stat: { readonly mode: number }): boolean {
   const kept = xdata?.getNumber(KEEP_MARKS)
   if (kept === undefined) return false
-  const copying = (stat.mode & (S_IFMT | COPYING_BITS)) === (S_IFREG | COPYING_BITS)
-  return hasLinktoMode(stat) || (copying && kept === KeepMarks.STUB_OR_COPYING)
+  return kept === KeepMarks.STUB_OR_COPYING ? (stat.mode & S_IFMT) === S_IFREG : hasLinktoMode(stat)
 }

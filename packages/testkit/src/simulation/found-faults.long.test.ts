@@ -552,3 +552,31 @@ it('migrates the xattrs to every replica of a set on which one has the earlier c
   await rig.pass()
   expect(differences(cluster)).toEqual([])
 })
+
+it.each(['before', 'after'])(
+  'keeps a chmod that comes just %s the first step of marking a file for migration',
+  async when => {
+    const { rig, cluster, one, other } = await twoClients('distribute', { sets: 2 })
+    const { timeline, bricks } = cluster
+    await rig.finish(one.write('/f', 'old'))
+    const source = bricks.findIndex(brick => rootOf(brick).entries.has('f'))
+    const file = rootOf(bricks[source]).child('f')
+    let name = 'f'
+    for (let count = 0; !rootOf(bricks[1 - source]).entries.has(name); count++)
+      good(await rig.finish(one.rename(`/${name}`, `/${(name = `g${count}`)}`)))
+    await rig.finish(other.lookup(`/${name}`))
+    const copy = rootOf(bricks[1 - source]).child(name)
+    const migration = one.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') })
+    const isDue = () =>
+      when === 'after'
+        ? file.xattrs.has('trusted.ashlar.migration.mode')
+        : copy.content.cached.size > 0
+    expect(await timeline.run(timeline.now + 10_000, isDue)).toBe(true)
+    rig.client(0).pausedUntil = timeline.now + 200
+    good(await rig.finish(other.setattr(`/${name}`, SetAttr.MODE, { mode: 0o600 })))
+    const isUndone = () => file.links > 0 && (file.mode & 0o777) === 0o644
+    expect(await timeline.run(timeline.now + 10_000, isUndone)).toBe(false)
+    await rig.finish(migration)
+    expect((await rig.finish(other.stat(`/${name}`))).mode & 0o7777).toBe(0o600)
+  },
+)

@@ -4,14 +4,11 @@
  */
 
 import { Errno, LockCommand, LockType, OpenFlag, SetAttr } from '@ashlar/core'
-import { changed } from '@ashlar/glusterd/volumes'
-import { controlOf } from '@ashlar/host'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { DirectedVolume } from './directed.ts'
-import { moveRequest } from './move-brick.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { KnownFault } from './oracle/known-faults.ts'
 import { makePlan, type Plan } from './plan.ts'
@@ -293,46 +290,6 @@ async function opensHalfDeleted(plan: Plan) {
   return isAnswered
 }
 
-knownFault(KnownFault.MOVED_BRICK, [0, Errno.EAGAIN], async () => {
-  const { rig, clients } = await twoClients({ ...DISTRIBUTED, sets: 1 })
-  const { cluster } = rig
-  const successor = cluster.newBrick(cluster.childName(0))
-  const next = changed(cluster.definition, { bricks: [successor] })
-  const [source, destination] = [cluster.brick(0), cluster.brickOf(successor)]
-  const request = async ({ process }, action) => {
-    await rig.pass(2000)
-    const control = controlOf(process.graph, 'storage/posix')
-    return rig.finish(control.move(moveRequest(cluster, destination, action)))
-  }
-  await cluster.startBrick(destination, next)
-  await request(destination, 'receive')
-  await request(source, 'copy')
-  expect((await request(source, 'seal')).state).toBe('sealed')
-  cluster.stopBrick(destination, false)
-  await cluster.startBrick(destination, next)
-  source.isForwarding = true
-  void controlOf(source.process.graph, 'storage/posix').move(
-    moveRequest(cluster, destination, 'forward'),
-  )
-  cluster.publish(next)
-  await rig.finish(cluster.update(clients[0]))
-  const errnos = []
-  for (const { volume } of clients) {
-    const { top, ctx } = volume
-    const flock = {
-      type: LockType.WRLCK,
-      whence: 0,
-      start: 0n,
-      len: 0n,
-      pid: 1,
-      lkOwner: ctx.lkOwner,
-    }
-    const fd = await rig.finish(volume.open('/f'))
-    errnos.push(errnoOf(await rig.finish(top.lk(ctx, { fd, command: LockCommand.SETLK, flock }))))
-  }
-  return errnos
-})
-
 knownFault(KnownFault.ROOT_MODE, 0o40700, async () => {
   const { rig, clients } = await twoClients(DISTRIBUTED)
   const [one, other] = clients.map(({ volume }) => volume)
@@ -345,26 +302,6 @@ knownFault(KnownFault.ROOT_MODE, 0o40700, async () => {
   const stale = other.graph.xlator('gv0-client-0')
   good(await rig.finish(stale.mkdir(ctx, { ...request, xdata: other.fresh() })))
   return (await rig.finish(other.stat('/'))).mode
-})
-
-knownFault(KnownFault.MARKED_MODE, 0o600, async () => {
-  const { rig, clients } = await twoClients(DISTRIBUTED)
-  const { timeline, bricks } = rig.cluster
-  const [one, other] = clients.map(({ volume }) => volume)
-  const source = bricks.findIndex(brick => rootOf(brick).entries.has('f'))
-  const file = rootOf(bricks[source]).child('f')
-  let name = 'f'
-  for (let count = 0; !rootOf(bricks[1 - source]).entries.has(name); count++)
-    good(await rig.finish(one.rename(`/${name}`, `/${(name = `g${count}`)}`)))
-  await rig.finish(other.lookup(`/${name}`))
-  const reaches = async condition =>
-    expect(await timeline.run(timeline.now + SETTLE_MS, condition)).toBe(true)
-  void one.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') })
-  await reaches(() => file.xattrs.has('trusted.ashlar.migration.mode'))
-  clients[0].pausedUntil = timeline.now + 200
-  good(await rig.finish(other.setattr(`/${name}`, SetAttr.MODE, { mode: 0o600 })))
-  await reaches(() => (file.mode & 0o1000) !== 0)
-  return file.mode & 0o777
 })
 
 knownFault(KnownFault.STALE_VICTIM, 1, async () => {

@@ -89,9 +89,7 @@ class Move {
       await cluster.startBrick(this.#destination, this.#next)
       source.isForwarding = isAlone
       const forwarded = isAlone && this.#request(source, 'forward')
-      const endForwarding = isAlone ? stage.history.disturb('forwarding') : undefined
       await Promise.all([publish(stage, this.#next, undefined), forwarded])
-      endForwarding?.()
       cluster.stopBrick(source, false)
     }
     source.isOffline = false

@@ -2,7 +2,7 @@
 
 import type { Plan } from '../plan.ts'
 import { ROOT } from './claims.ts'
-import { type Call, callText, type Finding, type History, UNANSWERED } from './history.ts'
+import { type Call, type Finding, type History, UNANSWERED } from './history.ts'
 import { CACHE_MS } from './index.ts'
 import { KnownFault } from './known-faults.ts'
 import { DURABLE_AFTER_MS, Registers } from './registers.ts'
@@ -65,9 +65,6 @@ export function aftermathOf(
     / 0+1 (mode|owner) is /.test(finding.text)
   )
     return KnownFault.ROOT_MODE
-  const isForwarded = history.during('', finding.at, finding.at, 'forwarding').length > 0
-  if (finding.guarantee === 'one-holder' && isForwarded) return KnownFault.MOVED_BRICK
-  if (isUndoneByMarks(history, finding, earlier)) return KnownFault.MARKED_MODE
   if (followsStaleRemoval(history, finding)) return KnownFault.STALE_VICTIM
   // The first write of a rename is its source.
   const hasReturned = ({ fop, gfid, writes }: Call): boolean =>
@@ -112,19 +109,6 @@ export function aftermathOf(
   return finding.guarantee === 'availability' && isDegraded && isTorn
     ? KnownFault.TORN_RENAME
     : undefined
-}
-
-/** A file has an old mode during the migration that was running at its chmod. */
-function isUndoneByMarks(history: History, finding: Finding, earlier: readonly Call[]): boolean {
-  if (finding.guarantee !== 'attributes' || !finding.text.includes(' mode is ')) return false
-  const migrations = history.during('', finding.at - CACHE_MS, finding.at, 'migration')
-  return earlier.some(
-    call =>
-      call.fop === 'setattr' &&
-      finding.text.includes(`after [${callText(call)}]`) &&
-      call.ended > finding.at - 2 * CACHE_MS &&
-      migrations.some(({ from }) => from < call.ended),
-  )
 }
 
 /** The finding's client has just removed a name that another client had just given to the file. */

@@ -82,16 +82,8 @@ export interface Disturbance {
    * - `dead-holder`: a client has vanished, and may hold a lock that only its connection's end releases.
    * - `migration`: a listing may omit or repeat a file.
    * - `limit`: a call may fail with EDQUOT.
-   * - `forwarding`: a moved brick forwards fops to its successor.
    */
-  readonly kind:
-    | 'fault'
-    | 'outage'
-    | 'old-graph'
-    | 'dead-holder'
-    | 'migration'
-    | 'limit'
-    | 'forwarding'
+  readonly kind: 'fault' | 'outage' | 'old-graph' | 'dead-holder' | 'migration' | 'limit'
   /** Undefined if it affects all clients. */
   readonly client: string | undefined
   readonly from: number

@@ -221,6 +221,9 @@ async function mark(move: Move, stat: Iatt): Promise<Iatt> {
     late ? record : record.merge(linkto),
     fenceXdata(ReadFence.OWN_READS),
   )
+  // From here on Ashlar's bricks refuse a chmod. The marks would overwrite an earlier one.
+  const now = await must('stat', source.stat(move.ctx, { loc: inodeLoc(move.inode) }))
+  if (now.stat.mode !== stat.mode) throw new MigrationError('retry', 'its mode changed')
   const marked = withPermissions(stat, permissions | COPYING_BITS)
   const before = await setAttributes(move, source, marked, SetAttr.MODE)
   // Replicate repeats a setattr after lock contention, so `before` can already have the marks.
