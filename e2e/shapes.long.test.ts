@@ -11,28 +11,33 @@ const ROUNDS = 150
 /** Fields of a line that V8 logs of a new hidden class: where the code is that made it, and what it added. */
 const [KIND, LINE, COLUMN, ADDED] = [1, 6, 7, 9]
 
-/** Properties that were added to make a hidden class of its own in every round, with line and column. */
-async function addedAlways(log: string): Promise<string[]> {
-  const counts = new Map<string, number>()
-  for await (const line of createInterface({ input: createReadStream(log) })) {
-    const fields = line.split(',')
-    if (fields[0] !== 'map' || fields[KIND] !== 'Transition') continue
-    const place = `${fields[ADDED]} at ${fields[LINE]}:${fields[COLUMN]}`
-    counts.set(place, (counts.get(place) ?? 0) + 1)
-  }
-  expect(counts.size, 'V8 has logged hidden classes').toBeGreaterThan(100)
-  return [...counts].filter(([, count]) => count >= ROUNDS).map(([place]) => place)
-}
-
-test('operations make no new hidden classes', { timeout: 120_000 }, async () => {
+/** How often each property was added to make a new hidden class, by its line and column. */
+async function additionsIn(rounds: number): Promise<Map<string, number>> {
   const directory = mkdtempSync(join(tmpdir(), 'ashlar-shapes-'))
+  const counts = new Map<string, number>()
   try {
     const log = join(directory, 'v8.log')
     const program = join(import.meta.dirname, 'shapes.mjs')
     const flags = ['--log-maps', '--no-logfile-per-isolate', `--logfile=${log}`]
-    await succeed(process.execPath, [...flags, program, String(ROUNDS)])
-    expect(await addedAlways(log)).toEqual([])
+    await succeed(process.execPath, [...flags, program, String(rounds)])
+    for await (const line of createInterface({ input: createReadStream(log) })) {
+      const fields = line.split(',')
+      if (fields[0] !== 'map' || fields[KIND] !== 'Transition') continue
+      const place = `${fields[ADDED]} at ${fields[LINE]}:${fields[COLUMN]}`
+      counts.set(place, (counts.get(place) ?? 0) + 1)
+    }
   } finally {
     rmSync(directory, { recursive: true })
   }
+  expect(counts.size, 'V8 has logged hidden classes').toBeGreaterThan(100)
+  return counts
+}
+
+test('operations make no new hidden classes', { timeout: 120_000 }, async () => {
+  // Node 24 makes one for each module that it loads.
+  const atStart = await additionsIn(0)
+  const inEveryRound = [...(await additionsIn(ROUNDS))].filter(
+    ([place, count]) => count - (atStart.get(place) ?? 0) >= ROUNDS,
+  )
+  expect(inEveryRound).toEqual([])
 })
