@@ -8,6 +8,7 @@
  */
 
 import { assert, Errno } from '@ashlar/core'
+import { isSetDomain } from '@ashlar/formats'
 import type { ClientLocks } from './client-locks.ts'
 import {
   type Contention,
@@ -75,9 +76,11 @@ export class LockDomain<L extends DomainHolder> {
       if (this.#waiting.some(waiting => waiting.lock.owner === lock.owner)) this.#grantWaiting()
       return 0
     }
+    // A client tries all bricks, and then waits on each in turn. Its attempt starts the timeout for an
+    // unreachable holder on all of them. The holder of a set's lock would give it up needlessly.
+    if (blocker !== undefined && (wait || !isSetDomain(blocker.domain))) contention(blocker)
     if (!wait) return Errno.EAGAIN
     this.#clients.change(lock, 1)
-    if (blocker !== undefined) contention(blocker)
     return new Promise(settle => {
       this.#waiting.push({ lock, settle, contention })
     })
