@@ -23,7 +23,7 @@ import {
   type StatReply,
   type Subvolume,
 } from '@ashlar/core'
-import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
+import { asDirectory, hasSameAccess, mergeDirectoryStats } from './directory-stats.ts'
 import { lookupXdata } from './directory-view.ts'
 import { newLayout, writeLayout } from './heal.ts'
 import { COMMIT_HASH_INVALID, type Layout, NO_LAYOUT, printRange, type Range } from './layout.ts'
@@ -33,6 +33,7 @@ import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto, makeLinkto } from './linkto.ts'
 import { namespaceLocks } from './locks.ts'
 import { confirmCommitHash, mayBeMisplaced, refreshLayout, refuseMisplaced } from './lookup.ts'
+import { markAhead } from './root-changes.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc, worstFailure } from './volume.ts'
 
 const PREOP_KEY = 'glusterfs.preop.parent.key'
@@ -343,13 +344,12 @@ export async function changeDirectory(
   if (leader === undefined) return failure(Errno.ENOTCONN)
   const first = await call(leader)
   if (!first.ok) return first
-  const others = await Promise.all(
-    volume
-      .upChildren()
-      .filter(child => child !== leader)
-      .map(child => call(child)),
-  )
+  const followers = volume.upChildren().filter(child => child !== leader)
+  const others = await Promise.all(followers.map(child => call(child)))
   const changed = [first, ...others.filter((reply): reply is ChangeReply => reply.ok)]
+  const isPartial = changed.length < volume.children.length
+  if (loc.inode.isRoot && isPartial && !hasSameAccess(first.prestat, first.poststat))
+    await markAhead(volume, ctx, [leader, ...followers.filter((_, index) => others[index]?.ok)])
   return {
     ok: true,
     prestat: mergeDirectoryStats(

@@ -46,3 +46,8 @@ export function mergeDirectoryStats(stats: readonly Iatt[], leading?: Iatt): Iat
 function later(sec: number, nsec: number, thanSec: number, thanNsec: number): boolean {
   return sec > thanSec || (sec === thanSec && nsec > thanNsec)
 }
+
+/** True if owner, group and mode are equal. */
+export function hasSameAccess(one: Iatt, other: Iatt): boolean {
+  return one.uid === other.uid && one.gid === other.gid && one.mode === other.mode
+}

@@ -22,6 +22,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
+import { hasSameAccess } from './directory-stats.ts'
 import { type DirectoryView, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
 import {
   COMMIT_HASH_INVALID,
@@ -37,6 +38,7 @@ import { allInPlace, wantsAudit } from './layout-audit.ts'
 import { isLockMisplaced } from './layout-check.ts'
 import { layoutWriteLocks, namespaceLocks } from './locks.ts'
 import { moveDirectoryOn } from './moved-directory.ts'
+import { clearMarks, subvolumesAhead } from './root-changes.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc, ownTimesOnly } from './volume.ts'
 
 const PERMISSION_BITS = 0o7777
@@ -127,10 +129,7 @@ async function assignMds(
 function attributesDiffer(view: DirectoryView): boolean {
   const stats = view.stats.filter((stat): stat is Iatt => stat !== undefined)
   const first = stats[0]
-  return (
-    first !== undefined &&
-    stats.some(stat => stat.uid !== first.uid || stat.gid !== first.gid || stat.mode !== first.mode)
-  )
+  return first !== undefined && stats.some(stat => !hasSameAccess(stat, first))
 }
 
 /**
@@ -165,11 +164,11 @@ async function healOwnerAndMode(
   loc: Loc,
   view: DirectoryView,
 ): Promise<void> {
-  const leading = healSourceStat(volume, view)
+  const ahead = view.gfid === ROOT_GFID ? await subvolumesAhead(volume, ctx) : []
+  const leading = view.stats[ahead[0]?.index ?? -1] ?? healSourceStat(volume, view)
   await Promise.all(
     view.stats.map(async (stat, index) => {
-      if (stat === undefined || stat === leading) return
-      if (stat.uid === leading.uid && stat.gid === leading.gid && stat.mode === leading.mode) return
+      if (stat === undefined || hasSameAccess(stat, leading)) return
       const child = volume.children[index] as Subvolume
       const reply = await child.setattr(ctx, ownerAndMode(loc, view.gfid, leading).args)
       if (!reply.ok) return
@@ -178,6 +177,8 @@ async function healOwnerAndMode(
       stat.mode = leading.mode
     }),
   )
+  if (!view.stats.includes(undefined) && !attributesDiffer(view))
+    await clearMarks(volume, ctx, ahead)
 }
 
 /** The step that gives a directory the owner, the mode and the `more` attributes of `stat`. */

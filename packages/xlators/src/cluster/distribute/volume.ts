@@ -278,7 +278,6 @@ export function ownTimesOnly({ self }: Distribution): OpTime {
   return { flags, ...self.env.clock.wall() }
 }
 
-/** By name ENOENT, by gfid ESTALE. */
 /**
  * Selects the error to return. Any other errno ranks above ENOTCONN, which ranks above ENOENT
  * because a subvolume that is down may have the entry. ENOENT ranks above ESTALE because it shows
