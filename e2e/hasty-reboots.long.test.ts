@@ -25,7 +25,7 @@ async function bootUntilOnline(server: TestServer) {
   )
 }
 
-/** Only then can a shutdown learn which heals need the server. */
+/** A wait of 2 s would otherwise be spent on the daemon's connections. */
 async function daemonConnected(server: TestServer) {
   await until('the daemon reaches all bricks', WAIT_MS, async () => {
     const log = await server.sh('cat /var/log/glusterfs/glustershd.log')
@@ -89,7 +89,6 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('hasty reboots', { timeout: 
     const reading = client.sh(read, { timeoutMs: WAIT_MS })
     await bootUntilOnline(two)
     await reading
-    await daemonConnected(two)
 
     await one.sh('rm -r /data/filler; sync -f /data')
     await stopProcesses(two)

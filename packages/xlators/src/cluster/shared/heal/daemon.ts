@@ -5,7 +5,7 @@
  * xlators/cluster/afr/src/afr-self-heald.c.
  */
 
-import { inodeLoc, onBug, type Timer } from '@ashlar/core'
+import { delay, inodeLoc, onBug, type Timer } from '@ashlar/core'
 import { indices, NO_CHILDREN, only } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { FailoverRules } from '../failover/index.ts'
@@ -30,6 +30,9 @@ const WATCH_MS = 5_000
 const DIRTY_WATCHES = 2
 /** Polls between two sweeps while a brick is down, when every change adds to the indices. */
 const DEGRADED_WATCHES = 12
+/** For so long after its start, a brick that the daemon has not reached may well be up. */
+const CONNECTING_MS = 10_000
+const CONNECTING_POLL_MS = 100
 const NODE_UUID = 'trusted.glusterfs.node-uuid'
 
 type Crawl = { -readonly [K in keyof CrawlStatistics]: CrawlStatistics[K] }
@@ -81,6 +84,7 @@ export class HealDaemon {
   #watches = 0
   #retryMs = RETRY_FIRST_MS
   #stopped = true
+  #startedAt = 0
   #indexWanted = false
   #fullWanted = false
   #working: Promise<void> | undefined
@@ -102,6 +106,7 @@ export class HealDaemon {
 
   start(): void {
     this.#stopped = false
+    this.#startedAt = this.#set.env.clock.monotonic()
     this.#arm()
     this.#armWatch()
   }
@@ -132,6 +137,14 @@ export class HealDaemon {
   }
 
   async soleSources(rules: FailoverRules, limitMs: number): Promise<SoleSources> {
+    const set = this.#set
+    const { clock } = set.env
+    const isConnecting = (): boolean =>
+      set.up !== set.all && clock.monotonic() - this.#startedAt < CONNECTING_MS
+    for (const deadline = clock.monotonic() + limitMs; isConnecting(); ) {
+      if (clock.monotonic() >= deadline) return { count: 0, isComplete: false, canHeal: true }
+      await delay(clock, CONNECTING_POLL_MS)
+    }
     const own = (await this.#ownBricks()).reduce((mask, index) => mask | only(index), NO_CHILDREN)
     const found = await countSoleSources(this.#set, rules, own, limitMs)
     if ((found.count > 0 || !found.isComplete) && !this.working) this.sweep()
