@@ -71,6 +71,12 @@ async function start(plan: Plan) {
       )
       return waiter
     },
+    reportedType: async who => {
+      const { top, ctx } = rig.client(who).volume
+      const { lkOwner } = ctx
+      const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner }
+      return good(await top.lk(ctx, { fd: fds[who], command: LockCommand.GETLK, flock })).flock.type
+    },
     /** Writes and syncs. */
     write: async (who, text) => {
       const { volume } = rig.client(who)
@@ -244,6 +250,18 @@ describe.each([...PLANS, ['one brick', LONE] as [string, Plan]])('on %s', (_, pl
     expect(await lock(RIVAL, 'WRLCK')).toBe(Errno.EAGAIN)
   })
 
+  test('F_GETLK waits for the holders after a restart of all bricks', async () => {
+    const { rig, link, lock, restart, reportedType } = await start(plan)
+    expect(await lock(HOLDER, 'WRLCK')).toBe(0)
+    link('cut')
+    await restart(false)
+    await rig.pass(4000)
+    const reported = reportedType(RIVAL)
+    await rig.pass(1000)
+    link('good')
+    expect(await rig.finish(reported)).toBe(LockType.WRLCK)
+  })
+
   test.each([false, true])(
     'a lock survives a restart of all bricks, which the rival reaches first (power failure: %s)',
     async power => {
@@ -252,7 +270,7 @@ describe.each([...PLANS, ['one brick', LONE] as [string, Plan]])('on %s', (_, pl
       link('cut')
       await restart(power)
       // After a power failure, only a call makes the rival reconnect.
-      await lock(RIVAL, 'WRLCK', { command: 'GETLK' })
+      void request(RIVAL, 'WRLCK', { command: 'GETLK' })
       await rig.pass(4000)
       const rival = request(RIVAL, 'WRLCK')
       await rig.pass(1000)
@@ -446,3 +464,15 @@ test('a lock is lost if its file migrates while the holder is cut off', async ()
   expect(await set.write(HOLDER, 'bad')).toBe(Errno.EIO)
   expect(await rig.finish(volume.read(name))).toBe('new')
 })
+
+test.each(PLANS)(
+  'F_GETLK ignores a lock whose unlock has missed one brick of %s',
+  async (_, plan) => {
+    const { rig, link, lock, reportedType } = await start(plan)
+    expect(await lock(HOLDER, 'WRLCK')).toBe(0)
+    expect(await rig.finish(reportedType(RIVAL))).toBe(LockType.WRLCK)
+    link('cut', [0])
+    expect(await lock(HOLDER, 'UNLCK')).toBe(0)
+    expect(await rig.finish(reportedType(RIVAL))).toBe(LockType.UNLCK)
+  },
+)

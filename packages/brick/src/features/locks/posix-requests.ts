@@ -73,11 +73,14 @@ export class PosixRequests {
       claimant,
     }
     const echo: Flock = { ...flock, lkOwner: ctx.lkOwner }
+    const { records } = this.#deps
     if (command === LockCommand.GETLK) {
+      if (claimant !== undefined && records.grace !== undefined) return notYet()
       const held = this.#query(args, lock)
+      const found = held ? describe(held) : { ...echo, type: LockType.UNLCK }
       // A GlusterFS client reopens a file on a reconnected brick only if the reply echoes the
       // xdata of its lock query (`pl_lk`, posix.c; `afr_is_reopen_allowed`, afr-open.c).
-      return { ok: true, flock: held ? describe(held) : { ...echo, type: LockType.UNLCK }, xdata }
+      return { ok: true, flock: found, xdata: claimant === undefined ? xdata : naming(held) }
     }
     if (command !== LockCommand.SETLK && command !== LockCommand.SETLKW)
       return failure(Errno.EOPNOTSUPP)
@@ -87,7 +90,6 @@ export class PosixRequests {
       if (destination === undefined) this.#unlock(ctx, args, lock)
       return { ok: true, flock: echo }
     }
-    const { records } = this.#deps
     const unbroken =
       xdata?.has(LOCK_RECLAIM) === true && records.isUnbroken(ctx.client, fd.inode.gfid, lock)
     if (records.grace !== undefined && !unbroken && xdata?.has(LOCK_CARRIED) !== true) {
@@ -161,12 +163,7 @@ export class PosixRequests {
     const holder = this.#change(fd.inode, ({ posix }) =>
       errno === Errno.EAGAIN && lock.claimant !== undefined ? posix.conflict(lock) : undefined,
     )
-    if (errno === 0) return undefined
-    const claimant = holder?.claimant
-    return failure(
-      errno,
-      claimant === undefined ? undefined : new Dict().setString(LOCK_CLAIMANT, claimant),
-    )
+    return errno === 0 ? undefined : failure(errno, naming(holder))
   }
 
   #reclaim(fd: Fd, lock: PosixLock, flock: Flock, unbroken: boolean): Reply<'lk'> {
@@ -188,6 +185,11 @@ export class PosixRequests {
       this.#deps.requestTransfer(inode, client)
     return uncopied?.length === 0 ? undefined : failure(Errno.EAGAIN)
   }
+}
+
+function naming(holder: PosixLock | undefined): Dict | undefined {
+  const claimant = holder?.claimant
+  return claimant === undefined ? undefined : new Dict().setString(LOCK_CLAIMANT, claimant)
 }
 
 function notYet(): Failure {

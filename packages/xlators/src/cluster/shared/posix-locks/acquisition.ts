@@ -22,9 +22,9 @@ import { rollBack, sendAsOwner, withClaimant } from './requests.ts'
 
 /** A blocked request also asks the whole set so often: the holder's unlock may not reach its brick. */
 const BLOCKED_POLL_MS = 2000
-const UNREADY_POLL_MS = 100
+export const UNREADY_POLL_MS = 100
 /** A request fails with ENOTCONN if the bricks that it needs are not ready for so long. */
-const UNREADY_MS_MAX = 60_000
+export const UNREADY_MS_MAX = 60_000
 /** A request that has blocked outlasts an outage of this length, as a standby must outlast a restart. */
 const OUTAGE_MS_MAX = 600_000
 

@@ -5,6 +5,7 @@ import {
   delay,
   Errno,
   type Failure,
+  failure,
   type Flock,
   type FopArgs,
   LockCommand,
@@ -80,6 +81,25 @@ export async function attempt(
     return { kind: 'granted', reply: replies[first(granted)] as Reply<'lk'> }
   }
   return { kind: 'later' }
+}
+
+/** F_GETLK: reports a holder if a request would be refused. Undefined if bricks that are needed are not ready. */
+export async function query(
+  bricks: LockBricks,
+  ctx: Ctx,
+  args: FopArgs['lk'],
+): Promise<Reply<'lk'> | undefined> {
+  const answers = await bricks.onAll(bricks.connected, index => bricks.child(index).lk(ctx, args))
+  const replies = answers.map(reply =>
+    reply?.ok === true && reply.flock.type !== LockType.UNLCK
+      ? failure(Errno.EAGAIN, reply.xdata)
+      : reply,
+  )
+  const free = succeeded(replies)
+  if (wins(bricks, replies, free)) return answers[first(free)]
+  const outcome = refusal(bricks, replies, bricks.connected, args.flock)
+  if (outcome.kind === 'taken') return answers[outcome.brick]
+  return outcome.kind === 'failed' ? outcome.reply : undefined
 }
 
 /** Asks all bricks. If simultaneous requests split them, the one that has the first brick asks again. */

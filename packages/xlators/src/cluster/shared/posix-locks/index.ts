@@ -13,11 +13,13 @@ import {
   type Reply,
 } from '@ashlar/core'
 import { first, indices, NO_CHILDREN } from '@ashlar/formats'
-import { failuresIn, succeeded, worstOf } from '../replies.ts'
-import { Acquisition } from './acquisition.ts'
+import { failuresIn, NO_QUORUM, succeeded, worstOf } from '../replies.ts'
+import { Acquisition, UNREADY_MS_MAX, UNREADY_POLL_MS } from './acquisition.ts'
+import { query } from './attempt.ts'
 import { LockBricks, type LockSet } from './lock-bricks.ts'
 import { LockedFile } from './locked-file.ts'
 import { confirm, needsConfirmation, place } from './repair.ts'
+import { withClaimant } from './requests.ts'
 
 /** While a connected brick lacks a lock, the delay before the next repair doubles from the first to the last. */
 const RETRY_FIRST_MS = 5
@@ -55,7 +57,8 @@ export class PosixLocks {
   }
 
   lk(ctx: Ctx, given: FopArgs['lk']): Promise<Reply<'lk'>> {
-    if (given.command === LockCommand.GETLK) return this.#holderOf(ctx, given)
+    if (given.command === LockCommand.GETLK)
+      return given.xdata === undefined ? this.#holderOf(ctx, given) : this.#askAll(ctx, given)
     const { start, len } = given.flock
     const range = len < 0n ? { start: start + len, len: -len } : { start, len }
     if (range.start < 0n) return Promise.resolve(failure(Errno.EINVAL))
@@ -116,8 +119,21 @@ export class PosixLocks {
     this.#settle(fd.inode, file)
   }
 
-  /** F_GETLK. A brick that was down when the conflicting lock was taken does not report it. */
-  async #holderOf(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
+  /** A program's F_GETLK. */
+  async #holderOf(ctx: Ctx, given: FopArgs['lk']): Promise<Reply<'lk'>> {
+    const bricks = this.#bricks
+    const { clock } = bricks.set.self.env
+    const xdata = withClaimant(bricks, { ...given.flock, lkOwner: ctx.lkOwner })
+    for (const deadline = clock.monotonic() + UNREADY_MS_MAX; ; ) {
+      const reply = await query(bricks, ctx, { ...given, xdata })
+      if (reply !== undefined) return reply
+      if (bricks.stopped || clock.monotonic() > deadline) return NO_QUORUM
+      await bricks.change(UNREADY_POLL_MS)
+    }
+  }
+
+  /** A query of a migration, which any one brick can answer. */
+  async #askAll(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     const bricks = this.#bricks
     const replies = await bricks.onAll(bricks.connected, index => bricks.child(index).lk(ctx, args))
     const told = replies.filter(reply => reply?.ok === true)
