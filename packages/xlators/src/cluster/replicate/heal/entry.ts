@@ -38,6 +38,7 @@ import { HealLocks, type Lock, nameLock } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { planFor } from './name-lookup.ts'
 import { type EntrySource, entrySource, type NameAction } from './name-plan.ts'
+import { needsOf } from './needs.ts'
 import { absentToBlame, lacksSource } from './partial.ts'
 import { NameWorker } from './recreate.ts'
 import { ctimeOf, greatest } from './split-brain.ts'
@@ -94,7 +95,7 @@ class EntryHeal {
     const missing = this.#obstacle(replicas)
     if (missing !== undefined) return missing
     // Another daemon has healed the directory since the caller's lookup.
-    if (replicas.every(hasNoEntryCounters)) return CLEAN
+    if (replicas.every(isReplica) && !needsOf(this.#set, replicas).entry) return CLEAN
     this.#worker.begin(replicas)
     const at = this.#sourceOf(replicas)
     const absent = absentToBlame(this.#set, replicas, ChangeKind.ENTRY, at.sinks)
@@ -285,13 +286,6 @@ class EntryHeal {
     const { loc } = this.#job
     return [{ fop: 'setattr', args: { loc, stat: statOf(replicas, from), valid: TIMES } }]
   }
-}
-
-/** On a directory, the data counters request a full entry heal. */
-function hasNoEntryCounters(replica: Replicas[number]): boolean {
-  if (!isReplica(replica)) return false
-  const { dirty, pending } = replica.log
-  return [dirty, ...pending].every(each => !each[ChangeKind.ENTRY] && !each[ChangeKind.DATA])
 }
 
 /** True if a brick's entry counters are unchanged. */

@@ -34,9 +34,9 @@ import {
   lookupReplicasOfAll,
   present,
 } from './replicas.ts'
-import { type Needs, needsOf } from './inode.ts'
 import { HealJob } from './job.ts'
 import { requestLockCounts, isBeingHealed, isInTransaction } from './lock-counts.ts'
+import { type Needs, needsOf } from './needs.ts'
 import { pathOf } from './paths.ts'
 
 /** Files that are looked up together, and the number of such groups in flight. */

@@ -5,7 +5,7 @@
  */
 
 import { Errno, errnoText, type Gfid } from '@ashlar/core'
-import { ChangeKind, type ChildMask, has, size } from '@ashlar/formats'
+import { size } from '@ashlar/formats'
 import type { ReplicaSet } from '../replica-set.ts'
 import { anonymousDirectoryOf } from './anonymous-inode.ts'
 import { resetChangelog } from './clear-index.ts'
@@ -13,7 +13,6 @@ import {
   type Replicas,
   isAbsent,
   isReplica,
-  logsOf,
   lookupReplicas,
   present,
   sameIdentity,
@@ -22,49 +21,16 @@ import { healData } from './data.ts'
 import { healEntries } from './entry.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { requestLockCounts, isInTransaction } from './lock-counts.ts'
-import { requestXattrs, attributesDiffer, healMetadata } from './metadata.ts'
+import { requestXattrs, healMetadata } from './metadata.ts'
+import { type Needs, needsOf } from './needs.ts'
 import { healNewFile, maybeNewFile } from './new-file.ts'
 import { canHealAmong, waitsForAbsent } from './partial.ts'
-
-/** The kinds of heal that an inode needs. */
-export interface Needs {
-  readonly data: boolean
-  readonly metadata: boolean
-  readonly entry: boolean
-}
 
 /** `gone`: no brick has the inode. `busy`: a transaction is in flight, and nothing is pending. */
 export type InodeOutcome = Outcome | { readonly kind: 'gone' } | { readonly kind: 'busy' }
 
-/** Derives from the replicas the heals that `members` need. */
-export function needsOf(set: ReplicaSet, replicas: Replicas, members: ChildMask = set.all): Needs {
-  const logs = logsOf(replicas)
-  const marked = (kind: ChangeKind): boolean =>
-    logs.some(
-      log =>
-        log !== undefined &&
-        (log.dirty[kind] !== 0 ||
-          log.pending.some((counters, index) => has(members, index) && counters[kind] !== 0)),
-    )
-  const found = replicas.filter(isReplica)
-  const directory = found.some(replica => replica.stat.isDirectory)
-  const regular = found.some(replica => replica.stat.isRegular)
-  return {
-    data: !directory && (marked(ChangeKind.DATA) || (regular && sizesDiffer(set, replicas))),
-    metadata: marked(ChangeKind.METADATA) || attributesDiffer(replicas, present(replicas)),
-    entry: directory && (marked(ChangeKind.ENTRY) || marked(ChangeKind.DATA)),
-  }
-}
-
 function isAny({ data, metadata, entry }: Needs): boolean {
   return data || metadata || entry
-}
-
-function sizesDiffer(set: ReplicaSet, replicas: Replicas): boolean {
-  const sizes = replicas.flatMap((replica, index) =>
-    isReplica(replica) && index !== set.arbiter ? [replica.stat.size] : [],
-  )
-  return new Set(sizes).size > 1
 }
 
 /** The self-heal daemon runs all kinds of heal. */
