@@ -12,6 +12,8 @@ import {
   Iatt,
   inodeLoc,
   LINKTO_KEY,
+  LockCommand,
+  LockType,
   OpenFlag,
   S_IFDIR,
   SetAttr,
@@ -580,3 +582,32 @@ it.each(['before', 'after'])(
     expect((await rig.finish(other.stat(`/${name}`))).mode & 0o7777).toBe(0o600)
   },
 )
+
+it('releases the lock of a vanished client on all replicas within the same 10 s', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  const lock = async (volume, command) => {
+    const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'a' }
+    const request = { loc: await volume.loc('/'), domain: 'gv0-shard', command, flock }
+    return volume.top.inodelk(volume.ctx, request)
+  }
+  good(await rig.finish(lock(one, LockCommand.SETLK)))
+  cluster.stopClient(rig.client(0), false)
+  const began = cluster.timeline.now
+  good(await rig.finish(lock(other, LockCommand.SETLKW)))
+  expect(cluster.timeline.now - began).toBeLessThan(15_000)
+})
+
+it("keeps the root's new mode although a subvolume that has missed it changes later", async () => {
+  const { rig, cluster, one, other } = await twoClients('distribute', { sets: 2 })
+  const request = { loc: await rig.finish(other.free('/d')), mode: 0o755, umask: 0 }
+  cluster.network.set('client-0', 'brick-0', 'cut')
+  await rig.pass(100)
+  good(await rig.finish(one.setattr('/', SetAttr.MODE, { mode: 0o700 })))
+  await rig.pass(100)
+  const ctx = { ...other.ctx, time: rig.client(1).process.env.clock.wall() }
+  const stale = other.graph.xlator('gv0-client-0')
+  good(await rig.finish(stale.mkdir(ctx, { ...request, xdata: other.fresh() })))
+  expect((await rig.finish(other.stat('/'))).mode).toBe(0o40700)
+  expect(cluster.bricks.map(brick => rootOf(brick).mode)).toEqual([0o40700, 0o40700])
+  expect(cluster.bricks.some(brick => rootOf(brick).xattrs.has('trusted.ashlar.ahead'))).toBe(false)
+})

@@ -3,7 +3,7 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
-import { Errno, LockCommand, LockType, OpenFlag, SetAttr } from '@ashlar/core'
+import { Errno, OpenFlag } from '@ashlar/core'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -196,6 +196,28 @@ knownFault(KnownFault.RETURNED_FILE, [], async () => {
   return lost
 })
 
+knownFault(KnownFault.REPLACED_DIRECTORY, [], async () => {
+  const lost = []
+  for (const target of ['a', 'b', 'c', 'd']) {
+    const { rig, clients } = await twoClients(DISTRIBUTED)
+    const { timeline, bricks } = rig.cluster
+    const { volume } = clients[0]
+    for (const name of ['old', target]) good(await rig.finish(volume.mkdir(`/${name}`)))
+    const renaming = volume.rename('/old', `/${target}`)
+    const unrenamed = () => bricks.filter(brick => rootOf(brick).entries.has('old'))
+    await timeline.run(timeline.now + SETTLE_MS, () => unrenamed().length === 1)
+    const [last] = unrenamed()
+    await timeline.run(timeline.now + SETTLE_MS, () => unrenamed().length === 0)
+    rig.cluster.stopBrick(last, false)
+    await rig.finish(renaming)
+    await rig.cluster.startBrick(last)
+    await rig.pass()
+    await rig.finish(clients[1].volume.lookup('/old'))
+    if (!(await rig.finish(clients[1].volume.lookup(`/${target}`))).ok) lost.push(target)
+  }
+  return lost
+})
+
 knownFault(KnownFault.TORN_RENAME, 0, async () => {
   const volumeOptions = { ...REPLICATED.volumeOptions, 'cluster.absent-brick-timeout': '5' }
   const { rig, clients } = await twoClients({ ...REPLICATED, volumeOptions })
@@ -231,21 +253,6 @@ test('self-heal completes a deletion on disperse that a crash interrupts while a
   await startBricks(BRICKS)
   expect(differences()).toEqual([])
   expect(BRICKS.filter(hasFile)).toEqual([])
-})
-
-knownFault(KnownFault.DEAD_HOLDER, true, async () => {
-  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'replica-3' }), clients: 2 })
-  const { cluster } = rig
-  const lock = async ({ volume }, command) => {
-    const flock = { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'a' }
-    const request = { loc: await volume.loc('/'), domain: 'gv0-shard', command, flock }
-    return volume.top.inodelk(volume.ctx, request)
-  }
-  await rig.finish(lock(rig.client(0), LockCommand.SETLK))
-  cluster.stopClient(rig.client(0), false)
-  const began = cluster.timeline.now
-  await rig.finish(lock(rig.client(1), LockCommand.SETLKW))
-  return cluster.timeline.now - began < 15_000
 })
 
 knownFault(KnownFault.MIGRATED_FILE, [], async () => {
@@ -289,20 +296,6 @@ async function opensHalfDeleted(plan: Plan) {
   await rig.pass(15_000)
   return isAnswered
 }
-
-knownFault(KnownFault.ROOT_MODE, 0o40700, async () => {
-  const { rig, clients } = await twoClients(DISTRIBUTED)
-  const [one, other] = clients.map(({ volume }) => volume)
-  const request = { loc: await rig.finish(other.free('/d')), mode: 0o755, umask: 0 }
-  rig.cluster.network.set('client-0', 'brick-0', 'cut')
-  await rig.pass(100)
-  good(await rig.finish(one.setattr('/', SetAttr.MODE, { mode: 0o700 })))
-  await rig.pass(100)
-  const ctx = { ...other.ctx, time: clients[1].process.env.clock.wall() }
-  const stale = other.graph.xlator('gv0-client-0')
-  good(await rig.finish(stale.mkdir(ctx, { ...request, xdata: other.fresh() })))
-  return (await rig.finish(other.stat('/'))).mode
-})
 
 knownFault(KnownFault.STALE_VICTIM, 1, async () => {
   const plan = { ...DISTRIBUTED, sets: 1, volumeOptions: {}, notifications: false }

@@ -54,17 +54,6 @@ export function aftermathOf(
     (ENTRY_CHANGES.has(fop) || (ATTRIBUTE_CHANGES.has(fop) && gfid === ROOT)) &&
     history.during(client, started, ended, 'old-graph').length > 0
   if (earlier.some(isLate)) return KnownFault.LATE_CLIENT
-  const missesSubvolume = ({ fop, gfid, client, started, ended }: Call): boolean =>
-    fop === 'setattr' &&
-    gfid === ROOT &&
-    history.during(client, started, ended, 'outage').length > 0
-  if (
-    sets > 1 &&
-    finding.guarantee === 'attributes' &&
-    earlier.some(missesSubvolume) &&
-    / 0+1 (mode|owner) is /.test(finding.text)
-  )
-    return KnownFault.ROOT_MODE
   if (followsStaleRemoval(history, finding)) return KnownFault.STALE_VICTIM
   // The first write of a rename is its source.
   const hasReturned = ({ fop, gfid, writes }: Call): boolean =>
@@ -76,6 +65,14 @@ export function aftermathOf(
     history.powerFailures.some(at => at > call.started && at < call.started + DURABLE_AFTER_MS)
   if (sets > 1 && finding.guarantee === 'entries' && earlier.some(mayBeUndone))
     return KnownFault.RETURNED_FILE
+  // The last write of a rename is its target.
+  const hasLostTarget = ({ fop, gfid, errno, writes }: Call): boolean =>
+    fop === 'rename' &&
+    errno !== 0 &&
+    finding.subjects.includes([...writes.keys()].at(-1) as string) &&
+    history.calls.some(call => call.fop === 'mkdir' && call.gfid === gfid)
+  const isAbsent = finding.guarantee === 'entries' && finding.text.endsWith('not -')
+  if (sets > 1 && isAbsent && earlier.some(hasLostTarget)) return KnownFault.REPLACED_DIRECTORY
   const isDegraded = history.disturbances.some(
     ({ kind, from, to }) => kind === 'fault' && from < finding.at && to > finding.at,
   )

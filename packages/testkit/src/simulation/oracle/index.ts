@@ -16,7 +16,7 @@ import {
   UNANSWERED,
 } from './history.ts'
 import { KnownFault } from './known-faults.ts'
-import { DEAD_HOLDER_MS, judgeLocks, mayMeetGrace, reportsLostLock } from './locks.ts'
+import { judgeLocks, mayMeetGrace, reportsLostLock } from './locks.ts'
 import { Registers, View } from './registers.ts'
 
 /** A client sees another client's changes within a second. */
@@ -25,6 +25,8 @@ export const CACHE_MS = 1000
 const BLAME_MS = 1100
 /** No call waits longer while the volume has quorum: a ping timeout of the plan, twice, and a margin. */
 const WAIT_MS_MAX = 15_000
+/** The locks of shard and distribute add 10 s if their holder has vanished. */
+const DEAD_HOLDER_WAIT_MS_MAX = WAIT_MS_MAX + 10_000
 /** These wait for the writes that write-behind holds. */
 const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync', 'seek'])
 const REPORTERS = new Set(['writev', 'fsync', 'flush'])
@@ -95,11 +97,9 @@ class Oracle {
     if (this.#met(call, 'outage', 'old-graph')) return found
     if (call.errno !== 0 && call.claims.length === 0) found.push(...this.#failed(call))
     const waitedMs = call.ended - call.started
-    if (waitedMs > WAIT_MS_MAX && call.lock?.waits !== true && !mayMeetGrace(this.#history, call)) {
-      const isKnown = this.#met(call, 'dead-holder') && waitedMs <= DEAD_HOLDER_MS
-      const known = isKnown ? KnownFault.DEAD_HOLDER : undefined
-      found.push({ ...findingOf(call, 'availability', 'it has waited too long'), known })
-    }
+    const limitMs = this.#met(call, 'dead-holder') ? DEAD_HOLDER_WAIT_MS_MAX : WAIT_MS_MAX
+    if (waitedMs > limitMs && call.lock?.waits !== true && !mayMeetGrace(this.#history, call))
+      found.push(findingOf(call, 'availability', 'it has waited too long'))
     return found
   }
 

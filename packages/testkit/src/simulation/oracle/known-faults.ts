@@ -11,11 +11,10 @@ export const KnownFault = {
   LATE_CLIENT:
     'a client that has not learnt of add-brick changes directories only on the old subvolumes',
   RETURNED_FILE: 'a power failure leaves an entry that its hashed subvolume lacks',
-  DEAD_HOLDER: "a vanished client's locks block others for longer than 10 s",
+  REPLACED_DIRECTORY: 'a failed rename of a directory removes the empty one that it was to replace',
   HALF_DELETED: 'a call on a file that is being deleted gets ENOTCONN or EIO while a brick is down',
   MIGRATED_FILE: 'an open file is lost if another client migrates and then deletes it',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
-  ROOT_MODE: "a subvolume that has missed a change of the root's owner or mode can undo it",
   STALE_VICTIM: "a client that removes a name through a stale entry keeps its file's link count",
   UNDECIDED_STRIPE:
     'a stripe fails while a brick is down, if its writer has died between two sessions',
