@@ -7,7 +7,7 @@ test.skipIf(tortureSkipReason() !== undefined)(
   'seed 2: a server of a dispersed volume on btrfs loses power',
   { timeout: 900_000 },
   async () => {
-    const { schedule, failure } = await torture({ seed: 2, rounds: 2 })
+    const { schedule, failure } = await torture({ seed: 2, type: 'disperse-2+1', rounds: 2 })
     expect(failure, [...schedule, failure].join('\n')).toBeUndefined()
   },
 )

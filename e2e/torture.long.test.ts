@@ -24,6 +24,9 @@ describe.skipIf(tortureSkipReason() !== undefined)(
     test('btrfs: a snapshot is taken and restored', () =>
       expectPromisesKept({ ...plain, fileSystem: 'btrfs', steps: ['restore'] }))
 
-    test.each([12, 104])('seed %i', seed => expectPromisesKept({ seed, rounds: 2 }))
+    test.each([
+      [12, 'replica-3'],
+      [104, 'disperse-2+1'],
+    ])('seed %i on %s', (seed, type) => expectPromisesKept({ seed, type, rounds: 2 }))
   },
 )

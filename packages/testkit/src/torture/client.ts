@@ -1,6 +1,7 @@
 /** Client: a machine with kernel mounts, and the agent that makes calls on them. */
 
 import type { ChildProcessWithoutNullStreams } from 'node:child_process'
+import { once } from 'node:events'
 import { appendFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -26,6 +27,8 @@ export class Client {
   readonly host: TestServer
   /** `MOUNT` has the option `recover`. */
   readonly recovers: boolean
+  /** The machine is one of the volume's servers. */
+  readonly isServer: boolean
   /** Set by a fault under which this client's calls may fail. It ends with the next `start`. */
   mayFail = false
   /** Counts the starts, each of which closes all files. */
@@ -35,8 +38,13 @@ export class Client {
   #agent: ChildProcessWithoutNullStreams | undefined
   #serial = 0
 
-  constructor(host: TestServer, historyFile: string, recovers: boolean) {
+  constructor(
+    host: TestServer,
+    historyFile: string,
+    { recovers, isServer }: Pick<Client, 'recovers' | 'isServer'>,
+  ) {
     this.recovers = recovers
+    this.isServer = isServer
     this.host = host
     this.#historyFile = historyFile
   }
@@ -44,8 +52,8 @@ export class Client {
   /** Boots or reboots the machine, and mounts the site's volume. */
   async start(site: Site): Promise<void> {
     this.starts += 1
-    await this.host.powerOff()
-    await this.host.powerOn()
+    await this.stop()
+    if (!this.isServer) await this.host.powerOn()
     // Each workload can block a thread.
     const agent = this.host.machine.spawn('env', ['UV_THREADPOOL_SIZE=16', process.execPath, AGENT])
     this.#agent = agent
@@ -63,6 +71,16 @@ export class Client {
     })
     await this.#mount(site, site.volume, MOUNT)
     this.mayFail = false
+  }
+
+  /** Ends the client's programs and its mount. */
+  async stop(): Promise<void> {
+    const agent = this.#agent
+    if (!this.isServer) return this.host.powerOff()
+    if (agent === undefined) return
+    agent.stdin.end()
+    await within('the agent exits', CALL_MS_MAX, once(agent, 'close'))
+    await this.host.sh(`umount ${MOUNT}`)
   }
 
   async call<Name extends keyof Calls>(

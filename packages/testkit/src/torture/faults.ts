@@ -31,6 +31,7 @@ const NOTICE_MS_MAX = 40_000
 const REBOOT_WORK_MS = 3000
 
 const isRedundant = ({ site }: Rig): boolean => site.type.isRedundant
+const hasQuorum = ({ site }: Rig): boolean => site.type.lacksQuorum !== true
 const boot = ({ rig }: Scene): Promise<void> => rig.bootAll()
 
 /** pkill runs in the server's own pid namespace. */
@@ -90,14 +91,16 @@ export const FAULTS = {
     weight: 2,
     async begin({ rig, site }) {
       rig.expectLoss()
-      await rig.pool.pullPlug(...[...site.servers, ...rig.hosts].filter(each => each.isOn))
+      await rig.pool.pullPlug(
+        ...[...new Set([...site.servers, ...rig.hosts])].filter(each => each.isOn),
+      )
     },
     end: boot,
   },
   'power-client': {
     weight: 1,
     async begin({ rig, random }) {
-      const client = random.pick(rig.clients)
+      const client = random.pick(rig.outsiders)
       rig.expectLoss([client])
       await rig.pool.pullPlug(client.host)
     },
@@ -136,7 +139,7 @@ export const FAULTS = {
   /** All servers reboot in turn, and the next one waits only until the bricks are online. */
   'hasty-reboots': {
     weight: 2,
-    applies: isRedundant,
+    applies: rig => isRedundant(rig) && hasQuorum(rig) && !rig.options.mountsOnServer,
     async begin({ rig, site }) {
       for (const victim of site.servers) {
         site.outages.push({ victim, at: performance.now() })
@@ -160,10 +163,13 @@ export const FAULTS = {
   },
   'partition-inbound': partition('input', () => 'iifname eth0'),
   'partition-outbound': partition('output', () => 'oifname eth0'),
-  'partition-client': partition(
-    'input',
-    ({ rig, random }) => `ip saddr ${random.pick(rig.hosts).address}`,
-  ),
+  'partition-client': {
+    ...partition(
+      'input',
+      ({ rig, random }) => `ip saddr ${random.pick(rig.outsiders).host.address}`,
+    ),
+    applies: hasQuorum,
+  },
   'kill-bricks': {
     needsProgress: true,
     weight: 2,

@@ -20,6 +20,8 @@ export interface Operation {
 }
 
 const SNAPSHOTS_MAX = 2
+/** A rebalance has migrated files by then. */
+const LATE_SECONDS = 8
 const SCHEDULED_MS_MAX = 120_000
 /** More than the 64 KiB of names that Linux can list. */
 const LONG_XATTR_NAMES = numbers(280).map(n => `user.${n}`.padEnd(250, 'x'))
@@ -59,30 +61,50 @@ async function addSet({ site }: Scene): Promise<void> {
   await site.gluster(`volume add-brick VOL ${site.newSets(1)} force`)
 }
 
+/** Runs a command that changes the volume's bricks. */
+type Change = (command: () => Promise<unknown>) => Promise<unknown>
+
+async function grow(scene: Scene, change: Change = command => command()): Promise<void> {
+  await change(() => addSet(scene))
+  await scene.site.gluster('--wait volume rebalance VOL start force')
+}
+
+async function shrink(scene: Scene, change: Change = command => command()): Promise<void> {
+  const { rig, site, random } = scene
+  if ((await site.sets()).length === 1) await addSet(scene)
+  await deleteSnapshots(scene)
+  const names = random.pick(await site.sets()).map(brick => brick.name)
+  const command = `volume remove-brick VOL ${names.join(' ')}`
+  rig.options.log(command)
+  await site.gluster(`--wait ${command} start`)
+  await change(() => site.gluster(`${command} commit`))
+}
+
+/** One mount learns of the change some seconds after the other. Its calls may fail, but must not do harm. */
+async function withLateVolfile(scene: Scene): Promise<void> {
+  const { rig, random } = scene
+  const late = random.pick(rig.outsiders)
+  const chain = 'type filter hook input priority 0; tcp sport 24007 drop'
+  let informed: Promise<unknown> | undefined
+  await random.pick([grow, shrink])(scene, async command => {
+    rig.options.log(`${late.host.name} gets no volfile`)
+    rig.expectLoss([late])
+    await late.host.sh(`nft 'table ip late { chain late { ${chain}; }; }'`)
+    await command()
+    informed = late.host.sh(`sleep ${LATE_SECONDS}; nft delete table ip late`)
+    informed.catch(() => undefined)
+  })
+  await informed
+}
+
 export const OPERATIONS = {
-  grow: {
-    weight: 3,
-    async run(scene) {
-      await addSet(scene)
-      await scene.site.gluster('--wait volume rebalance VOL start force')
-    },
-  },
+  grow: { weight: 3, run: scene => grow(scene) },
+  'late-volfile': { weight: 2, run: withLateVolfile },
   handover: {
     weight: 2,
     run: ({ rig }) => Promise.all(rig.hosts.map(host => host.sh('ashlar remount --all'))),
   },
-  shrink: {
-    weight: 2,
-    async run(scene) {
-      const { site } = scene
-      const [set = [], ...others] = await site.sets()
-      if (others.length === 0) await addSet(scene)
-      await deleteSnapshots(scene)
-      const command = `volume remove-brick VOL ${set.map(brick => brick.name).join(' ')}`
-      await site.gluster(`--wait ${command} start`)
-      await site.gluster(`${command} commit`)
-    },
-  },
+  shrink: { weight: 2, run: scene => shrink(scene) },
   move: {
     weight: 2,
     async run(scene) {
@@ -133,7 +155,7 @@ export const OPERATIONS = {
       const { rig, site } = scene
       const { name, expected } = await someSnapshot(scene)
       await rig.load.stop()
-      await Promise.all(rig.hosts.map(host => host.powerOff()))
+      await Promise.all(rig.clients.map(client => client.stop()))
       await site.gluster('volume stop VOL force')
       await site.gluster(`snapshot restore ${name}`)
       await site.gluster('volume start VOL')

@@ -34,7 +34,7 @@ export class Residents {
   expect(name: string): void {
     this.#isWorn ||= DROP_A_COPY.has(name)
     // A file without a name is not migrated, so it is lost with its set.
-    if (name === 'shrink') this.#content = undefined
+    if (name === 'shrink' || name === 'late-volfile') this.#content = undefined
   }
 
   /** The standby must still wait, and the service's calls must succeed. */

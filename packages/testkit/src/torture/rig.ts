@@ -29,6 +29,8 @@ export interface RigOptions {
   readonly allows: (name: string) => boolean
   /** Replaces the seed's choice of features and options. */
   readonly features: readonly string[] | undefined
+  /** The second client is the last server, which then fails only together with the others. */
+  readonly mountsOnServer: boolean
   /** Adds a line to the printed schedule. */
   readonly log: (line: string) => void
 }
@@ -66,9 +68,11 @@ export class Rig {
       type,
     )
     const historyFile = join(options.directory, 'history.log')
-    this.clients = CLIENT_MACHINES.map(
-      (n, index) => new Client(pool.server(n, { fileSystem: undefined }), historyFile, index > 0),
-    )
+    this.clients = CLIENT_MACHINES.map((n, index) => {
+      const isServer = options.mountsOnServer && index > 0
+      const host = isServer ? this.site.servers.at(-1) : pool.server(n, { fileSystem: undefined })
+      return new Client(host as TestServer, historyFile, { recovers: index > 0, isServer })
+    })
     this.residents = new Residents(this.clients)
   }
 
@@ -79,6 +83,11 @@ export class Rig {
 
   get hosts(): TestServer[] {
     return this.clients.map(client => client.host)
+  }
+
+  /** The clients that have a machine of their own. */
+  get outsiders(): Client[] {
+    return this.clients.filter(client => !client.isServer)
   }
 
   uniqueName(prefix: string): string {

@@ -1,6 +1,7 @@
 /** A round: the clients work through a fault or an operation, a power failure may follow, and the checks run. */
 
 import { setTimeout as pause } from 'node:timers/promises'
+import type { TestServer } from '../cluster/test-pool.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { runChecks } from './checks.ts'
 import { type Fault, FAULTS } from './faults.ts'
@@ -143,16 +144,21 @@ export async function verify(rig: Rig): Promise<void> {
   rig.history.reset(exactly(rig.verified.facts))
 }
 
-export function sceneOf(rig: Rig, stream: string): Scene {
+export function sceneOf(rig: Rig, stream: string, servers: readonly TestServer[]): Scene {
   const random = new SeededRandom(rig.options.seed, stream)
-  const victim = random.pick(rig.site.servers)
+  const victim = random.pick(servers.filter(server => !rig.hosts.includes(server)))
   rig.options.log(`-- ${stream}, against ${victim.name}`)
   return { rig, site: rig.site, victim, random }
 }
 
+async function serversWithBricks({ site }: Rig): Promise<TestServer[]> {
+  const bricks = await site.bricks()
+  return site.servers.filter(server => bricks.some(brick => brick.server === server))
+}
+
 /** One fault or operation under all workloads, without a further power failure. */
 export async function playStep(rig: Rig, number: number, name: string): Promise<void> {
-  const scene = sceneOf(rig, `round ${number}`)
+  const scene = sceneOf(rig, `round ${number}`, await serversWithBricks(rig))
   const steps: Record<string, Fault | Operation> = { ...FAULTS, ...OPERATIONS }
   const step = steps[name]
   if (step === undefined || step.applies?.(rig) === false)
@@ -173,7 +179,7 @@ export async function playStep(rig: Rig, number: number, name: string): Promise<
 
 export async function playRound(rig: Rig, number: number): Promise<void> {
   const stream = `round ${number}`
-  const scene = sceneOf(rig, stream)
+  const scene = sceneOf(rig, stream, await serversWithBricks(rig))
   const { random, site } = scene
   const isQuiet = random.chance(0.55)
   const shock = random.weighted({ never: 5, immediately: 2, afterHeal: 3 })

@@ -25,7 +25,7 @@ const FILE_SYSTEMS = ['xfs', 'ext4', 'btrfs'] as const
 export const INGREDIENTS: Readonly<Record<string, readonly string[]>> = {
   'file systems': FILE_SYSTEMS,
   'volume types': Object.keys(VOLUME_TYPES),
-  features: [...Object.keys(FEATURES), 'multiplex'],
+  features: [...Object.keys(FEATURES), 'multiplex', 'server-mount'],
   workloads: Object.keys(WORKLOADS),
   faults: Object.keys(FAULTS),
   operations: Object.keys(OPERATIONS),
@@ -62,7 +62,7 @@ export function tortureSkipReason(): string | undefined {
 
 async function prepare(rig: Rig, mayLosePower: boolean): Promise<void> {
   const { site, observer } = rig
-  const scene = sceneOf(rig, 'set-up')
+  const scene = sceneOf(rig, 'set-up', site.servers)
   await createVolume(site, rig)
   if (mayLosePower && scene.random.chance(0.15)) {
     await aftershock(scene, 'set-up')
@@ -123,7 +123,11 @@ export async function torture(options: TortureOptions): Promise<TortureOutcome> 
   log(`== seed ${seed}: ${typeName} on ${fileSystem}`)
   await using pool = await TestPool.create({ fileSystem, programs })
   const directory = mkdtempSync(join(tmpdir(), `ashlar-torture-${seed}-`))
-  const rig = new Rig(pool, type, { seed, directory, allows, features, log })
+  const mountsOnServer =
+    allows('server-mount') &&
+    (features?.includes('server-mount') ?? new SeededRandom(seed, 'server-mount').chance(0.3))
+  if (mountsOnServer) log('the second mount is on a server')
+  const rig = new Rig(pool, type, { seed, directory, allows, features, mountsOnServer, log })
   const play = async (): Promise<void> => {
     await prepare(rig, steps === undefined)
     for (let round = 1; round <= rounds; round++) {

@@ -14,6 +14,8 @@ export interface VolumeType {
   readonly sets: number
   /** Whether the volume survives the loss of one server of three. */
   readonly isRedundant: boolean
+  /** One brick is a quorum, so bricks that fail in turn or for one client only cause a split-brain. */
+  readonly lacksQuorum?: true
   /** Of a dispersed volume: the fragments that a read needs. */
   readonly dataCount?: number
 }
@@ -22,9 +24,11 @@ export interface VolumeType {
 export const VOLUME_TYPES = {
   'replica-3': { words: 'replica 3', setSize: 3, sets: 1, isRedundant: true },
   'replica-2x3': { words: 'replica 3', setSize: 3, sets: 2, isRedundant: true },
+  'replica-2': { words: 'replica 2', setSize: 2, sets: 1, isRedundant: true, lacksQuorum: true },
   'arbiter': { words: 'replica 3 arbiter 1', setSize: 3, sets: 1, isRedundant: true },
   'disperse-2+1': { words: 'disperse 3 redundancy 1', setSize: 3, sets: 1, isRedundant: true, dataCount: 2 },
   'disperse-4+2': { words: 'disperse 6 redundancy 2', setSize: 6, sets: 1, isRedundant: true, dataCount: 4 },
+  'disperse-2x3': { words: 'disperse 3 redundancy 1', setSize: 3, sets: 2, isRedundant: true, dataCount: 2 },
   'distribute': { words: '', setSize: 1, sets: 3, isRedundant: false },
   'stripe': { words: 'stripe 3', setSize: 3, sets: 1, isRedundant: false },
 } as const satisfies Record<string, VolumeType>

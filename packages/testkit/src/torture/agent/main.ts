@@ -19,3 +19,5 @@ async function serve(line: string): Promise<object> {
 process.umask(0o022)
 for await (const line of createInterface(process.stdin))
   void serve(line).then(reply => process.stdout.write(`${JSON.stringify(reply)}\n`))
+// An exit would wait for the threads that are blocked on a lock.
+process.kill(process.pid, 'SIGKILL')
