@@ -37,6 +37,8 @@ export class Gate {
   throttleMs = 0
   /** Changes that storage/posix has begun and not finished. */
   changing = 0
+  /** All changes that it has begun. */
+  changes = 0
   /** Forwarded fops that have no reply yet, and when the last one arrived (monotonic). */
   forwarding = 0
   forwardedAt = 0
@@ -137,6 +139,7 @@ export class Gate {
       ? journal.begin(itemsOf(this.#brick, fop, args), ctx.priority)
       : undefined
     this.changing += 1
+    this.changes += 1
     try {
       return await inner(ctx, args)
     } finally {

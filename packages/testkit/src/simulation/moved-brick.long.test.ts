@@ -1,4 +1,4 @@
-/** POSIX locks while a brick without redundancy moves, and its clients switch at different times. */
+/** The commit of a brick move without redundancy, after which clients switch at different times. */
 
 import { Dict, Errno, LOCK_CARRIED, LOCK_INFO, LockCommand, LockType } from '@ashlar/core'
 import { changed } from '@ashlar/glusterd/volumes'
@@ -10,8 +10,8 @@ import { moveRequest } from './move-brick.ts'
 import { makePlan } from './plan.ts'
 
 /** The client `early` switches at the commit, and `late` stays on the old brick. */
-async function start() {
-  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 1, clients: 2, volumeOptions: {} }
+async function start(volumeOptions = {}) {
+  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 1, clients: 2, volumeOptions }
   const rig = await DirectedVolume.start(plan)
   const { cluster } = rig
   const [early, late] = [rig.client(0), rig.client(1)]
@@ -24,7 +24,8 @@ async function start() {
     const reply = await top.lk(ctx, { fd, command: LockCommand.SETLK, flock, xdata })
     return { fd, errno: errnoOf(reply) }
   }
-  const commit = async () => {
+  /** `whileSealing` runs when the source has copied everything, and waits for the destination. */
+  const commit = async (whileSealing = () => {}) => {
     const successor = cluster.newBrick(cluster.childName(0))
     const next = changed(cluster.definition, { bricks: [successor] })
     const [source, destination] = [cluster.brick(0), cluster.brickOf(successor)]
@@ -34,6 +35,12 @@ async function start() {
     await rig.finish(request(destination, 'receive'))
     await rig.finish(request(source, 'copy'))
     await rig.pass(2000)
+    cluster.network.filter = (_from, _to, bytes) => {
+      if (!bytes.includes('"name":"seal"')) return true
+      destination.pausedUntil = cluster.timeline.now + 200
+      whileSealing()
+      return true
+    }
     expect((await rig.finish(request(source, 'seal'))).state).toBe('sealed')
     cluster.stopBrick(destination, false)
     await cluster.startBrick(destination, next)
@@ -84,4 +91,13 @@ test('a holder that switches carries its lock past a rival that has asked first'
   expect((await rig.finish(lock(late, new Dict().setInt(LOCK_CARRIED, 1)))).errno).toBe(0)
   expect(rig.cluster.timeline.now - began).toBeLessThan(1000)
   expect((await rig.finish(rival)).errno).toBe(Errno.EAGAIN)
+})
+
+test('a file whose signature has waited for its close is closed during the seal', async () => {
+  const { rig, early, late, commit } = await start({ 'features.bitrot': 'on' })
+  const fd = await rig.finish(late.volume.open('/f'))
+  good(await rig.finish(late.volume.writeFd(fd, 'new')))
+  await rig.pass(300_000)
+  await commit(() => fd.unref())
+  expect(await rig.finish(early.volume.read('/f'))).toBe('new')
 })

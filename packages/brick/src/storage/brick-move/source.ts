@@ -115,13 +115,14 @@ export class Source {
       await this.#within(session, DRAIN_MS_MAX, async () => {
         this.#gate.hold()
         while (this.#gate.changing > 0) await delay(this.#clock, 1)
+        const { changes } = this.#gate
         await session.drain()
         if (!force) requireAllFiles(session)
         this.#storage.clients.seal()
         await session.seal(this.#storage.clients)
         if (this.#session !== session) return
-        assert(this.#gate.changing === 0, 'a fop changes the source of a sealed move')
-        assert(session.drained, 'a move is sealed with changes that are not copied')
+        // The journal may have new records of bitrot detection. The destination's next scrub repeats that work.
+        assert(this.#gate.changes === changes, 'a fop has changed the source of a sealed move')
         this.#state = 'sealed'
       })
     } catch (error) {
