@@ -19,6 +19,9 @@ export const GFID_KEY = 'trusted.gfid'
 
 const TARGET = /^\.\.\/\.\.\/[0-9a-f]{2}\/[0-9a-f]{2}\/([0-9a-f-]{36})\/(.+)$/s
 
+/** The handle that a directory is about to get. A failed rename leaves it for the next one to replace. */
+const STAGED_HANDLE = '.glusterfs/unlink/.handle'
+
 /** The target of a directory's handle: its parent, and its name there. */
 export interface DirectoryHandle {
   readonly parent: Gfid
@@ -150,6 +153,29 @@ export class Handles {
       result = sys.symlinkat(target, sys.AT_FDCWD, path)
     }
     return result
+  }
+
+  /**
+   * Call before a directory is renamed: on a full disk it would lose its handle, and with that all fops on
+   * its entries. `replaceByStaged` needs no space. 0 or −errno.
+   */
+  stageDirectory(parent: Gfid, name: string): number {
+    const staged = `${this.root}/${STAGED_HANDLE}`
+    const result = sys.symlinkat(targetOf(parent, name), sys.AT_FDCWD, staged)
+    if (result !== -Errno.EEXIST) return result
+    const removed = sys.unlinkat(sys.AT_FDCWD, staged)
+    return removed < 0 ? removed : sys.symlinkat(targetOf(parent, name), sys.AT_FDCWD, staged)
+  }
+
+  /** 0 or −errno. */
+  replaceByStaged(gfid: Gfid): number {
+    const replace = (): number =>
+      sys.renameat2(sys.AT_FDCWD, `${this.root}/${STAGED_HANDLE}`, sys.AT_FDCWD, this.path(gfid))
+    this.dropDirectory(gfid)
+    const result = replace()
+    if (result !== -Errno.ENOENT) return result
+    this.#makeHome(gfid)
+    return replace()
   }
 
   /** Creates the handle of a non-directory. An existing handle of the same inode is accepted. */

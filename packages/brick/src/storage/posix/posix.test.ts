@@ -390,7 +390,7 @@ describe('creating', () => {
     const { gfid } = await volume.stat('/old')
     await volume.write('/old/f', 'x')
     const killed = volume
-    const left = vi.spyOn(Handles.prototype, 'linkDirectory').mockReturnValueOnce(0)
+    const left = vi.spyOn(Handles.prototype, 'replaceByStaged').mockReturnValueOnce(0)
     good(await killed.rename('/old', '/new'))
     left.mockRestore()
     expect(readlinkSync(handle(gfid))).toMatch(/\/old$/)

@@ -82,7 +82,11 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
   // Two links of one file: rename(2) succeeds without doing anything.
   const same = target !== undefined && target.gfid === gfid
   const last = !same && target?.inode !== undefined && !target.directory && target.links === 1
-  if (directory && !same) brick.changing.note(gfid, to)
+  if (directory && !same) {
+    const staged = brick.handles.stageDirectory(to.parent, to.name)
+    if (staged < 0) return failure(-staged)
+    brick.changing.note(gfid, to)
+  }
   const renamed = exclusive
     ? renameExclusively(from, to)
     : sys.renameat2(from.directoryFd, from.name, to.directoryFd, to.name)
@@ -91,7 +95,8 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
   if (!same) {
     if (target !== undefined) settleTarget(brick, ctx, to, target, last)
     if (directory) {
-      brick.handles.linkDirectory(gfid, to.parent, to.name)
+      const replaced = brick.handles.replaceByStaged(gfid)
+      if (replaced < 0) return failure(-replaced)
     } else {
       eraseName(brick, to, from)
       recordName(brick, to, { parent: to.parent, name: to.name, links })
