@@ -79,6 +79,8 @@ const modelFs: Plugin = {
 const env = { NODE_EXTRA_CA_CERTS: '' }
 // Unit tests start no daemons, and many wait for timers.
 const unitWorkers = Math.min(availableParallelism() + 2, 8)
+// A long file runs a whole pool, and has timeouts that more load would break.
+const LONG_WORKERS = 2
 
 /** Starts the slow interop files before the e2e files, so that none of them runs alone at the end. */
 class InteropFirst extends BaseSequencer {
@@ -181,6 +183,7 @@ export default defineConfig({
           exclude: [`${SIMULATOR}/**`],
           // Loading the sources once for each file would triple the time of a mere listing.
           isolate: process.env['ASHLAR_LISTING'] !== '1',
+          maxWorkers: LONG_WORKERS,
           testTimeout: 180_000,
           hookTimeout: 180_000,
           sequence: { groupOrder: 2 },
@@ -193,6 +196,7 @@ export default defineConfig({
           name: 'long-simulation',
           include: [`${SIMULATOR}/${LONG}`],
           execArgv,
+          maxWorkers: LONG_WORKERS,
           testTimeout: 180_000,
           hookTimeout: 180_000,
           sequence: { groupOrder: 2 },

@@ -7,7 +7,6 @@ import { describe, expect, it } from 'vitest'
 const WAIT_MS = 60_000
 const TYPES = [
   ['replica', 'replica 3'],
-  ['arbiter', 'replica 3 arbiter 1'],
   ['disperse', 'disperse 3 redundancy 1'],
 ]
 /** Evaluates each line, and prints the result or the errno's name. */

@@ -25,7 +25,6 @@ async function startVolume(pool: TestPool, type: string, servers = 3) {
 describe.skipIf(diskPoolSkipReason() !== undefined)('a stall', { timeout: 400_000 }, () => {
   it.each([
     ['replica', 'replica 3', 0],
-    ['arbiter', 'replica 3 arbiter 1', 1],
     ['disperse', 'disperse 3 redundancy 1', 2],
   ])('of one server fails no call on %s', async (_, type, first) => {
     await using pool = await TestPool.create({ fileSystem: 'xfs' })

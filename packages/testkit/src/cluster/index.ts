@@ -1,7 +1,6 @@
 /** Runners of real processes, for end-to-end and interop tests. */
 
 export * from './api-pool.ts'
-export * from './branch.ts'
 export * from './cluster.ts'
 export * from './csi-driver.ts'
 export * from './machine.ts'

@@ -2,7 +2,6 @@
 
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { mounts } from '@ashlar/sys'
-import type { Branch } from './branch.ts'
 import { isAlive, pidIn, run, signal, succeed } from './processes.ts'
 import { until } from './until.ts'
 
@@ -12,8 +11,6 @@ export interface MountOptions {
   /** Further words for glusterfs(8). */
   readonly words?: readonly string[]
   readonly readOnly?: boolean
-  /** The client is in this network, and in the one of this machine otherwise. */
-  readonly branch?: Branch
 }
 
 export interface MountDeps extends MountOptions {
@@ -45,13 +42,11 @@ export class Mount {
   }
 
   async start(): Promise<void> {
-    const { program, env, host, port, volume, words = [], readOnly = false, branch } = this.#parts
-    const before = branch === undefined ? [] : [`--net=/run/netns/${branch.name}`, program]
+    const { program, env, host, port, volume, words = [], readOnly = false } = this.#parts
     mkdirSync(this.path, { recursive: true })
     await succeed(
-      branch === undefined ? program : 'nsenter',
+      program,
       [
-        ...before,
         `--volfile-server=${host}`,
         `--volfile-server-port=${port}`,
         `--volfile-id=${volume}`,
