@@ -142,7 +142,8 @@ END
       'for n in $(seq 60); do gluster volume set gv0 user.note $n$(printf %0120000d 0); done'
     await expect(one.sh(fill)).rejects.toThrow('etcd is out of space')
     expect(await two.status()).toMatchObject({ quorum: false })
-    expect(await problemCodes(two)).toEqual(['POOL_STORE_FULL'])
+    // Health comes from a survey that can be a few seconds old.
+    await expect.poll(() => problemCodes(two), { timeout: 30_000 }).toEqual(['POOL_STORE_FULL'])
   })
 
   test('is found under a second name when its first one is gone, also by etcd', async () => {
