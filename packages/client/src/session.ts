@@ -12,6 +12,7 @@ import {
   GfidSource,
   type Graph,
   haltOnAssertion,
+  NextGraph,
 } from '@ashlar/core'
 import { FsError } from './errors.ts'
 import type { OpenFile } from './open-file.ts'
@@ -38,6 +39,7 @@ export class Session {
   readonly ctx: Ctx
   readonly umask: number
   readonly files = new Set<OpenFile>()
+  readonly nextGraph: NextGraph
   readonly #gfids: GfidSource
   #current: GraphUse
   #switching: Promise<void> | undefined
@@ -48,6 +50,7 @@ export class Session {
     this.env = options.env
     this.ctx = options.ctx
     this.umask = options.umask
+    this.nextGraph = new NextGraph(options.env, () => this.graph)
     this.#gfids = new GfidSource(options.env.random)
     this.#current = { graph: options.graph, running: 0, whenIdle: undefined }
   }
@@ -110,6 +113,7 @@ export class Session {
   async #move(next: Graph): Promise<void> {
     for (const file of this.files) await file.moveTo(next)
     this.#current = { graph: next, running: 0, whenIdle: undefined }
+    this.nextGraph.switched()
   }
 
   /** xdata with the gfid for a new object, which the client chooses. */

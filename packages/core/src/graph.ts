@@ -105,6 +105,7 @@ export class Graph {
       leaves,
       brickCount: leaves.length - options.volfile.nodes.filter(isSnapdClient).length,
       watchedLeaves: new Map(),
+      outgrownLeaves: new Set(),
       volumeId: volumeIdOf(options.volfile) ?? options.volumeId,
       process: options.process,
       definition: type => definitionOf(options, { type, name: type }),

@@ -197,6 +197,8 @@ export interface GraphInfo {
   readonly brickCount: number
   /** The leaves whose bricks currently send change notifications, with their `BrickRules`. */
   readonly watchedLeaves: Map<string, number>
+  /** The leaves whose bricks know of subvolumes that this graph lacks. */
+  readonly outgrownLeaves: Set<string>
   /** The volume's UUID, from the volfile's `debug/io-stats`; undefined when it names none. */
   readonly volumeId: string | undefined
   /** Facts of the process that translators report: its uuid, name, host, volfile id, subdirectory mount. */

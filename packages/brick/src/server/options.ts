@@ -3,6 +3,7 @@
 import { defineOptions } from '@ashlar/core'
 import {
   brickGenerationOptions,
+  growthOptions,
   healGenerationOptions,
   keepaliveOptions,
   tlsOptions,
@@ -22,6 +23,7 @@ export const serverOptions = defineOptions({
   ...tlsOptions,
   ...healGenerationOptions,
   ...brickGenerationOptions,
+  ...growthOptions,
   'read-write-clients': {
     kind: 'string',
     doc: 'Fingerprints of the certificates that may use a secure volume, separated by commas.',

@@ -17,10 +17,12 @@ import {
 } from '@ashlar/core'
 import {
   ANNOUNCED_GENERATION,
+  ANNOUNCED_GROWTH,
   BEHIND,
   BRICK_GENERATION,
   CLIENT_NOTICE,
   ClientNotice,
+  GROWTH,
   HEAL_GENERATION,
   isOutdatedHealer,
   keepaliveOf,
@@ -64,7 +66,7 @@ import {
   type ServerControl,
 } from './serving.ts'
 import type { Session } from './session.ts'
-import { sendUpcall } from './upcalls.ts'
+import { announceGrowth, sendUpcall } from './upcalls.ts'
 
 const H = handshakeProgram.procedures
 const IN_FLIGHT_DEFAULT = 256
@@ -101,6 +103,8 @@ export class Server implements Xlator {
   #rulesVersion = 0
   readonly #callers: Callers
   readonly #fence: Fence
+  /** As the clients know it. */
+  #growth: number
   readonly #liveness: Liveness
   readonly #diskQueue: DiskQueue | undefined
   readonly #calls: Calls
@@ -122,6 +126,7 @@ export class Server implements Xlator {
     )
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)
+    this.#growth = self.options[GROWTH]
     this.#fence = new Fence(
       self.env.clock,
       () => self.options[BRICK_GENERATION],
@@ -191,7 +196,11 @@ export class Server implements Xlator {
     this.#rulesVersion += 1
     this.#dropCleartext()
     this.#fence.enforce()
+    const growth = this.#self.options[GROWTH]
+    const hasGrown = growth !== this.#growth
+    this.#growth = growth
     for (const client of this.#clients.values()) {
+      if (hasGrown) announceGrowth(client.session, growth)
       this.#dropOutdatedHealer(client)
       this.#checkCertificate(client)
     }
@@ -426,6 +435,7 @@ export class Server implements Xlator {
     const reply = setvolumeReply(graph.process.uuid, graph.volumeId)
     if (result.session.isAshlar) reply.setString(CAPABILITIES_KEY, CAPABILITY_NAMES.join())
     if (this.#behind.has(result.brick.child.name)) reply.setInt(BEHIND, 1)
+    if (token !== undefined && this.#growth > 0) reply.setUint(ANNOUNCED_GROWTH, this.#growth)
     if (this.#lastCacheLoss !== undefined) reply.setString(LAST_CACHE_LOSS, this.#lastCacheLoss)
     if (token !== undefined) reply.setInt(KEEPS_STATE, Math.ceil(this.#retention.timeoutMs / 1000))
     call.reply({ ret: 0, errno: 0, dict: reply })

@@ -16,7 +16,7 @@ import {
   NULL_GFID,
   WATCH_KEY,
 } from '@ashlar/core'
-import { isSetDomain } from '@ashlar/formats'
+import { ANNOUNCED_GROWTH, isSetDomain } from '@ashlar/formats'
 import { callbackProgram, UPCALL_CACHE_INVALIDATION } from '@ashlar/wire'
 import type { Session } from './session.ts'
 
@@ -91,6 +91,12 @@ export function sendUpcall(session: Session, event: GraphEvent): void {
 /** A disconnect would also release the applications' locks, so it is only for locks that no fence takes. */
 function shortenTimeout({ connection, failoverMs }: Session, domain: string): void {
   if (failoverMs === 0 || !isSetDomain(domain)) connection.awaited()
+}
+
+/** Only clients with a token know this callback. */
+export function announceGrowth(session: Session, growth: number): void {
+  if (session.token !== undefined)
+    sendBare(session, NULL_GFID, new Dict().setUint(ANNOUNCED_GROWTH, growth))
 }
 
 /** Sends an extension as a cache invalidation without flags or attributes. */

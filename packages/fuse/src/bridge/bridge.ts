@@ -7,7 +7,7 @@
  * on the new graph.
  */
 
-import { delay, type Env, Errno, type Graph, type GraphEvent, onBug } from '@ashlar/core'
+import { delay, type Env, Errno, type Graph, type GraphEvent, NextGraph, onBug } from '@ashlar/core'
 import type { FuseDevice } from '../device.ts'
 import { MountError } from '../mount.ts'
 import { Init, Init2, Opcode, OUT_HEADER_BYTES } from '../protocol/constants.ts'
@@ -21,7 +21,7 @@ import type { SavedMount } from './succession/saved-mount.ts'
 import { ConnectionGuard } from './connection-guard.ts'
 import { moveToGraph } from './graph-switch.ts'
 import { OpenFileCheck } from './open-file-check.ts'
-import { CHANGING, HANDLERS } from './handlers.ts'
+import { CHANGING, HANDLERS, POSTPONABLE } from './handlers.ts'
 import { allowsLongCaching, type BridgeOptions, completeOptions } from './options.ts'
 import { raiseReadAhead } from './read-ahead.ts'
 import { Request } from './request.ts'
@@ -56,6 +56,7 @@ export class FuseBridge {
   readonly #linger: Linger
   readonly #openFiles: OpenFileCheck
   readonly #allowsLongCaching: boolean
+  readonly #nextGraph: NextGraph
   #current: GraphUse
   /** Blocked lock requests that have moved to another graph, by unique id. */
   readonly #carried = new Map<number, GraphUse>()
@@ -86,6 +87,7 @@ export class FuseBridge {
     this.#virtual = new VirtualNodes(this.#state)
     this.#state.virtualLookup = (request, name) => this.#virtual.lookupInRoot(request, name)
     this.#current = { graph, running: 0, whenIdle: undefined }
+    this.#nextGraph = new NextGraph(this.#state.env, () => this.#current.graph)
     this.ready = new Promise(resolve => {
       this.#markReady = resolve
     })
@@ -103,7 +105,11 @@ export class FuseBridge {
 
   /** Stops reading requests, for a handover. Throws MountError during a graph switch or another handover. */
   depart(): Departure {
-    if (this.#held !== undefined || this.#state.handover !== undefined)
+    if (
+      this.#held !== undefined ||
+      this.#state.handover !== undefined ||
+      this.#nextGraph.hasWaiters
+    )
       throw new MountError('the mount is changing; try again')
     return new Departure(this.#state, this.#virtual)
   }
@@ -207,6 +213,7 @@ export class FuseBridge {
     const held = this.#held ?? []
     this.#held = undefined
     for (const message of held) this.#receive(message, message.length, true)
+    this.#nextGraph.switched()
   }
 
   /**
@@ -287,6 +294,7 @@ export class FuseBridge {
       return this.#state.device.replyError(request.unique, Errno.EIO)
     const use = this.#current
     if (CHANGING.has(request.opcode)) this.#state.changed(request.nodeid)
+    const message = POSTPONABLE.has(request.opcode) ? request.message() : undefined
     const running =
       request.nodeid >= FIRST_VIRTUAL_NODEID && this.#virtual.serves(request)
         ? this.#virtual.handle(request)
@@ -294,12 +302,27 @@ export class FuseBridge {
     if (running === undefined) return
     use.running += 1
     return running.then(
-      () => this.#done(request, use),
+      () => {
+        this.#done(request, use)
+        if (message !== undefined && this.#state.postponed.delete(request.unique))
+          void this.#repeat(message, use.graph)
+      },
       (error: unknown) => {
         this.#crashed(request, error)
         this.#done(request, use)
       },
     )
+  }
+
+  /** Runs a request again when `graph` has been replaced. */
+  async #repeat(message: Buffer, graph: Graph): Promise<void> {
+    const request = new Request(message, message.length, 0)
+    this.#requestLedger?.putRequest(request)
+    // A handover that has begun takes only blocked lock requests along.
+    const isReplaced = this.#state.handover === undefined && (await this.#nextGraph.after(graph))
+    this.#requestLedger?.dropRequest(request.unique)
+    if (isReplaced) this.#receive(message, message.length, true)
+    else this.#state.device.replyError(request.unique, Errno.ENOTCONN)
   }
 
   #done({ opcode, unique, nodeid }: Request, begun: GraphUse): void {

@@ -20,6 +20,7 @@ import {
   type Inode,
   inodeLoc,
   type Loc,
+  needsNextGraph,
   NULL_GFID,
   onBug,
   type Reply,
@@ -88,6 +89,8 @@ export class BridgeState {
   readonly gfids: GfidSource
   /** By the unique number of the request. */
   readonly waiting = new Map<number, Waiting>()
+  /** The requests that have ended without a reply, and are repeated on the next graph. */
+  readonly postponed = new Set<number>()
   readonly lateGrants = new LateGrants(bug => onBug(this.env, 'the undo of a lock')(bug))
   readonly entryTimeout: Timeout
   readonly attributeTimeout: Timeout
@@ -235,7 +238,8 @@ export class BridgeState {
   }
 
   fail(request: Request, problem: Failure): void {
-    this.device.replyError(request.unique, sane(problem.errno))
+    if (needsNextGraph(problem)) this.postponed.add(request.unique)
+    else this.device.replyError(request.unique, sane(problem.errno))
   }
 
   /**

@@ -7,6 +7,7 @@ import {
   type Brick,
   changed,
   distributeCount,
+  grown,
   healVolfile,
   inSets,
   leafCount,
@@ -96,7 +97,7 @@ async function addSubvolume(stage: Stage): Promise<void> {
   const added = Array.from({ length: leafCount(current) }, (_, n) =>
     cluster.newBrick(`${current.name}-client-${nextId + n}`),
   )
-  const next = changed(current, { bricks: [...current.bricks, ...added] })
+  const next = grown(changed(current, { bricks: [...current.bricks, ...added] }))
   stage.note(`add-brick ${namesOf(added)}`)
   for (const brick of added) await cluster.startBrick(cluster.brickOf(brick), next)
   await publish(stage, next, 'old-graph')

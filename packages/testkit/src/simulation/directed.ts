@@ -1,6 +1,6 @@
 /** A simulated volume for a directed test, which chooses every fault and call itself. */
 
-import { changed, leafCount } from '@ashlar/glusterd/volumes'
+import { changed, grown, leafCount } from '@ashlar/glusterd/volumes'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
 import type { Plan } from './plan.ts'
 
@@ -48,7 +48,7 @@ export class DirectedVolume {
     const added = Array.from({ length: leafCount(cluster.definition) }, (_, index) =>
       cluster.newBrick(`gv0-client-${bricks.length + index}`),
     )
-    cluster.publish(changed(cluster.definition, { bricks: [...bricks, ...added] }))
+    cluster.publish(grown(changed(cluster.definition, { bricks: [...bricks, ...added] })))
     for (const brick of cluster.bricks) await cluster.startBrick(brick)
     for (const client of informed) await this.finish(cluster.update(client))
   }

@@ -14,6 +14,7 @@ import {
   LINKTO_KEY,
   LockCommand,
   LockType,
+  needsNextGraph,
   OpenFlag,
   S_IFDIR,
   SetAttr,
@@ -610,4 +611,27 @@ it("keeps the root's new mode although a subvolume that has missed it changes la
   expect((await rig.finish(other.stat('/'))).mode).toBe(0o40700)
   expect(cluster.bricks.map(brick => rootOf(brick).mode)).toEqual([0o40700, 0o40700])
   expect(cluster.bricks.some(brick => rootOf(brick).xattrs.has('trusted.ashlar.ahead'))).toBe(false)
+})
+
+it('refuses to remove or rename a directory for a client that has not learnt of add-brick', async () => {
+  const { rig, other: late } = await twoClients('replica-3')
+  good(await rig.finish(late.mkdir('/d')))
+  await rig.addSubvolume([rig.client(0)])
+  const early = rig.client(0).volume
+  good(await rig.finish(early.lookup('/d')))
+  const replies = [await rig.finish(late.rmdir('/d')), await rig.finish(late.rename('/d', '/e'))]
+  expect(replies.map(reply => !reply.ok && needsNextGraph(reply))).toEqual([true, true])
+  await rig.finish(rig.cluster.update(rig.client(1)))
+  good(await rig.finish(rig.client(1).volume.rmdir('/d')))
+  await rig.pass(2000)
+  expect(errnoOf(await rig.finish(early.lookup('/d')))).toBe(Errno.ENOENT)
+})
+
+it('keeps a directory usable whose rename meets a full disk', async () => {
+  const { rig, cluster, one, other } = await twoClients('distribute', { sets: 1 })
+  good(await rig.finish(one.mkdir('/old')))
+  await rig.finish(one.write('/old/f', 'kept'))
+  cluster.brick(0).disk.troubles.full = true
+  expect(errnoOf(await rig.finish(one.rename('/old', '/new')))).toBe(Errno.ENOSPC)
+  expect(await rig.finish(other.read('/old/f'))).toBe('kept')
 })

@@ -163,16 +163,6 @@ knownFault(KnownFault.LINK_COUNT, 2, async () => {
   return good(await rig.finish(top.fstat(ctx, { fd: fds[1] }))).stat.nlink
 })
 
-knownFault(KnownFault.LATE_CLIENT, false, async () => {
-  const { rig, clients } = await twoClients()
-  const [early, late] = clients
-  good(await rig.finish(late.volume.mkdir('/d')))
-  await rig.addSubvolume([early])
-  good(await rig.finish(early.volume.lookup('/d')))
-  good(await rig.finish(late.volume.rmdir('/d')))
-  return (await rig.finish(early.volume.lookup('/d'))).ok
-})
-
 const DISTRIBUTED: Plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, fileSystem: 'xfs' }
 
 knownFault(KnownFault.RETURNED_FILE, [], async () => {

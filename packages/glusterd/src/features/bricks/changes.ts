@@ -12,7 +12,7 @@ import {
   type VolumeView,
 } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
-import { withReset } from '../../model/volume/brick-versions.ts'
+import { grown, withReset } from '../../model/volume/brick-versions.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
@@ -186,7 +186,7 @@ export class BrickChanges {
     const directories = replicas ? undefined : new NewDirectories(context, current)
     const { volume, applied } = await runOperation(context, {
       current,
-      pending,
+      pending: replicas ? pending : grown(pending),
       force,
       replicas,
       hook,

@@ -3,7 +3,7 @@
  */
 
 import { parseBoolean } from '@ashlar/core'
-import { brickGeneration } from '../volume/brick-versions.ts'
+import { brickGeneration, growth } from '../volume/brick-versions.ts'
 import { isArbiter, type Brick, translatorPrefix, type Volume } from '../volume/volume.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setBrickLogFile, setIoStats } from './io-stats.ts'
@@ -86,6 +86,7 @@ export function brickVolfile(volume: Volume, index: number, place: BrickPlace): 
   setServer(server, volume, brick.path)
   const generation = brickGeneration(volume)
   if (generation > 0) server.set('brick-generation', generation)
+  if (growth(volume) > 0) server.set('growth', growth(volume))
   graph.applyTable(options)
   return graph.print()
 }

@@ -3,7 +3,7 @@
  * translators, then performance translators as the volume's options say.
  */
 
-import { brickGeneration } from '../volume/brick-versions.ts'
+import { brickGeneration, growth } from '../volume/brick-versions.ts'
 import { inSets } from '../volume/topology.ts'
 import {
   isStriped,
@@ -167,11 +167,12 @@ export function sendGids(graph: GraphDraft): void {
 }
 
 export function addClients(graph: GraphDraft, volume: Volume, trust: Trust): void {
-  const generation = brickGeneration(volume)
+  const [generation, grownAt] = [brickGeneration(volume), growth(volume)]
   for (const brick of volume.bricks) {
     const target = { name: brick.id, host: brick.hostname, subvolume: brick.path, trust }
     const client = addClient(graph, volume, target)
     if (generation > 0) client.set('brick-generation', generation)
+    if (grownAt > 0) client.set('growth', grownAt)
   }
 }
 

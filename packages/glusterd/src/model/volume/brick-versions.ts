@@ -1,5 +1,5 @@
 /**
- * The versions of a volume at which its bricks were exchanged. They are extra lines of the bricks'
+ * The versions of a volume at which its bricks were exchanged or added. They are extra lines of the bricks'
  * files, which every release of Ashlar preserves. GlusterFS drops them, and they then count as 0.
  */
 
@@ -7,6 +7,7 @@ import type { Brick, Volume } from './volume.ts'
 
 const RESET = 'ashlar-reset'
 const GENERATION = 'ashlar-brick-generation'
+const GROWTH = 'ashlar-growth'
 
 /** A directory whose record is older has not been part of the volume since that `reset-brick`. */
 export function lastReset(brick: Brick): number {
@@ -29,6 +30,17 @@ export function withBrickGeneration(volume: Volume, generation: number): Volume 
     ...volume,
     bricks: volume.bricks.map(brick => withVersion(brick, GENERATION, generation)),
   }
+}
+
+/** A client whose volfile has a lower number lacks subvolumes. */
+export function growth({ bricks }: Volume): number {
+  return bricks.reduce((highest, brick) => Math.max(highest, versionIn(brick, GROWTH)), 0)
+}
+
+/** For the version of a volume that has new subvolumes. */
+export function grown(volume: Volume): Volume {
+  const number = Math.max(volume.version, growth(volume) + 1)
+  return { ...volume, bricks: volume.bricks.map(brick => withVersion(brick, GROWTH, number)) }
 }
 
 function versionIn({ extra }: Brick, key: string): number {

@@ -1,14 +1,11 @@
 /** Assigns findings to the open faults of known-faults.ts that an earlier call has set off. */
 
 import type { Plan } from '../plan.ts'
-import { ROOT } from './claims.ts'
 import { type Call, type Finding, type History, UNANSWERED } from './history.ts'
 import { CACHE_MS } from './index.ts'
 import { KnownFault } from './known-faults.ts'
 import { DURABLE_AFTER_MS, Registers } from './registers.ts'
 
-const ENTRY_CHANGES = new Set(['create', 'mkdir', 'symlink', 'link', 'rename', 'rmdir'])
-const ATTRIBUTE_CHANGES = new Set(['setattr', 'setxattr', 'removexattr'])
 /** A file's dirty mark is on the disk this long after an overwrite, also on a slow disk. */
 const MARKED_AFTER_MS = 1000
 /** An idle client has released a file's eager lock by then. */
@@ -50,10 +47,6 @@ export function aftermathOf(
 ): string | undefined {
   const isDispersed = disperse !== undefined
   const earlier = history.calls.filter(call => call.started < finding.at && concerns(call, finding))
-  const isLate = ({ fop, gfid, client, started, ended }: Call): boolean =>
-    (ENTRY_CHANGES.has(fop) || (ATTRIBUTE_CHANGES.has(fop) && gfid === ROOT)) &&
-    history.during(client, started, ended, 'old-graph').length > 0
-  if (earlier.some(isLate)) return KnownFault.LATE_CLIENT
   if (followsStaleRemoval(history, finding)) return KnownFault.STALE_VICTIM
   // The first write of a rename is its source.
   const hasReturned = ({ fop, gfid, writes }: Call): boolean =>

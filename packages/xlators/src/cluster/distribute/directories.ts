@@ -347,7 +347,7 @@ export async function changeDirectory(
   const followers = volume.upChildren().filter(child => child !== leader)
   const others = await Promise.all(followers.map(child => call(child)))
   const changed = [first, ...others.filter((reply): reply is ChangeReply => reply.ok)]
-  const isPartial = changed.length < volume.children.length
+  const isPartial = changed.length < volume.children.length || volume.isOutgrown
   if (loc.inode.isRoot && isPartial && !hasSameAccess(first.prestat, first.poststat))
     await markAhead(volume, ctx, [leader, ...followers.filter((_, index) => others[index]?.ok)])
   return {

@@ -19,6 +19,7 @@ import {
   layered,
   LOCK_INFO,
   MODIFYING_FOPS,
+  refusedUntilNextGraph,
   type Reply,
   ROOT_CTX,
   runSteps,
@@ -115,10 +116,13 @@ class Distribute implements Xlator {
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
+    if (this.#volume.isOutgrown) return Promise.resolve(refusedUntilNextGraph())
     return rmdir(this.#volume, ctx, args)
   }
 
   rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
+    if (this.#volume.isOutgrown && args.oldloc.inode.isDirectory)
+      return Promise.resolve(refusedUntilNextGraph())
     return rename(this.#volume, ctx, args)
   }
 

@@ -159,6 +159,11 @@ export class Distribution {
     return this.children.find(child => child.name === name)
   }
 
+  /** The volume has subvolumes that this graph lacks, and that may have its directories. */
+  get isOutgrown(): boolean {
+    return this.self.graph.outgrownLeaves.size > 0
+  }
+
   upChildren(): Subvolume[] {
     return this.children.filter((_, i) => this.childUp[i])
   }

@@ -17,6 +17,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { ANNOUNCED_GROWTH } from '@ashlar/formats'
 import { callbackProgram, type Reader } from '@ashlar/wire'
 import { batchLink } from './batches.ts'
 import { eventOf } from './callbacks.ts'
@@ -88,7 +89,12 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     peer.liveness.callback(procedure, reader)
     const event = eventOf(procedure, reader)
     if (event === undefined) return
-    if (event.kind === 'child-up') peer.childUp()
+    const growth =
+      event.kind === 'cache-invalidation'
+        ? event.change.xdata?.getNumber(ANNOUNCED_GROWTH)
+        : undefined
+    if (growth !== undefined) peer.hasGrowth(growth)
+    else if (event.kind === 'child-up') peer.childUp()
     else if (event.kind === 'child-down') peer.childDown()
     else self.notify(event)
     if (event.kind === 'watches-lost') subscription.renew()

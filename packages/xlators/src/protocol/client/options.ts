@@ -3,6 +3,7 @@
 import { defineOptions } from '@ashlar/core'
 import {
   brickGenerationOptions,
+  growthOptions,
   healGenerationOptions,
   keepaliveOptions,
   tlsOptions,
@@ -25,6 +26,7 @@ export const clientOptions = defineOptions({
   ...tlsOptions,
   ...healGenerationOptions,
   ...brickGenerationOptions,
+  ...growthOptions,
   // Off by default: the ping timeout detects a dead brick sooner.
   'transport.tcp-user-timeout': { ...keepaliveOptions['transport.tcp-user-timeout'], default: '0' },
   'ping-timeout': {

@@ -25,8 +25,10 @@ import {
 } from '@ashlar/core'
 import {
   ANNOUNCED_GENERATION,
+  ANNOUNCED_GROWTH,
   BEHIND,
   BRICK_GENERATION,
+  GROWTH,
   keepaliveOf,
   OUTDATED_CLIENT,
   tlsOf,
@@ -194,6 +196,13 @@ export class Peer {
   }
 
   /** Reports a new volfile without reconnecting, which would drop the locks and fail the fops in flight. */
+  /** Call with the number that the brick has announced. */
+  hasGrowth(growth: number): void {
+    const { graph, name, options } = this.#self
+    if (growth > options[GROWTH]) graph.outgrownLeaves.add(name)
+    else graph.outgrownLeaves.delete(name)
+  }
+
   #sendGeneration(): void {
     const generation = this.#self.options[BRICK_GENERATION]
     if (!this.#admitted || !this.#capabilities.compounds || generation === this.#sentGeneration)
@@ -403,6 +412,7 @@ export class Peer {
     this.#batches = serves(batchProgram)
     this.state.admitted(answer.dict)
     this.cache.admitted(answer.dict)
+    this.hasGrowth(answer.dict?.getNumber(ANNOUNCED_GROWTH) ?? 0)
     const childUp = answer.dict?.getNumber('child_up') ?? 1
     this.#behind = answer.dict?.has(BEHIND) === true
     if (serves(livenessProgram)) {

@@ -1,0 +1,61 @@
+/** NextGraph: lets the calls that only a newer graph can run wait for the switch to it. */
+
+import { Dict } from './dict.ts'
+import { delay, type Env } from './env.ts'
+import { Errno } from './errno.ts'
+import { type Failure, failure } from './fops.ts'
+import type { Graph } from './graph.ts'
+
+/** In the xdata of a failure: nothing was changed, and the volume has a newer volfile. */
+const NEEDS_NEXT_GRAPH = 'needs-next-graph'
+/** Calls fail once a graph has made them wait for so long. */
+const WAIT_MS_MAX = 30_000
+/** So often a waiting call makes the process ask another server for the volfile. */
+const REMINDER_MS = 2000
+
+export function refusedUntilNextGraph(): Failure {
+  return failure(Errno.ENOTCONN, new Dict().setInt(NEEDS_NEXT_GRAPH, 1))
+}
+
+export function needsNextGraph({ xdata }: Failure): boolean {
+  return xdata?.has(NEEDS_NEXT_GRAPH) === true
+}
+
+export class NextGraph {
+  readonly #env: Env
+  readonly #current: () => Graph
+  readonly #deadlines = new WeakMap<Graph, number>()
+  readonly #waiters = new Set<() => void>()
+
+  constructor(env: Env, current: () => Graph) {
+    this.#env = env
+    this.#current = current
+  }
+
+  get hasWaiters(): boolean {
+    return this.#waiters.size > 0
+  }
+
+  /** Resolves to true when `graph` has been replaced, and to false at its deadline. */
+  async after(graph: Graph): Promise<boolean> {
+    const { clock, log } = this.#env
+    const deadline = this.#deadlines.get(graph) ?? clock.monotonic() + WAIT_MS_MAX
+    this.#deadlines.set(graph, deadline)
+    let wake = (): void => {}
+    const switched = new Promise<void>(resolve => (wake = resolve))
+    this.#waiters.add(wake)
+    while (this.#current() === graph && clock.monotonic() < deadline) {
+      await Promise.race([switched, delay(clock, REMINDER_MS)])
+      if (this.#current() === graph) graph.info.process.volfileOutdated?.()
+    }
+    this.#waiters.delete(wake)
+    if (this.#current() !== graph) return true
+    log.warning('a directory cannot be renamed or removed until glusterd sends the new volfile')
+    return false
+  }
+
+  /** Call after a switch. */
+  switched(): void {
+    for (const wake of this.#waiters) wake()
+  }
+}
