@@ -36,7 +36,11 @@ export const theme = createTheme({
       defaultProps: { centered: true, padding: 'lg', closeButtonProps: { 'aria-label': 'Close' } },
       styles: { title: { fontSize: '1.05rem', fontWeight: 620, overflowWrap: 'anywhere' } },
     },
-    Notification: { defaultProps: { closeButtonProps: { 'aria-label': 'Dismiss' } } },
+    Notification: {
+      defaultProps: { closeButtonProps: { 'aria-label': 'Dismiss' } },
+      // Below a title, the default grey has too little contrast.
+      styles: { description: { color: 'var(--mantine-color-text)' } },
+    },
     Table: { defaultProps: { verticalSpacing: 'sm', horizontalSpacing: 'lg' } },
   },
 })
