@@ -1,7 +1,15 @@
 /** Calls that need an absent brick wait for it. The shape `reboots` tries whole workloads. */
 
 import { Volume } from '@ashlar/client'
-import { EntrylkCommand, EntrylkType, Errno, LockCommand, LockType, OpenFlag } from '@ashlar/core'
+import {
+  EntrylkCommand,
+  EntrylkType,
+  Errno,
+  LockCommand,
+  LockType,
+  OpenFlag,
+  S_IFREG,
+} from '@ashlar/core'
 import { ChangeKind, countersOf, encodeCounters } from '@ashlar/formats'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -233,4 +241,19 @@ it('fails at once in a split-brain that the absent brick cannot decide', async (
   )
   expect(errnoOf(reply)).toBe(Errno.EIO)
   expect(ms).toBeLessThan(500)
+})
+
+it('holds a read of a file that is known only by its gfid, and that one brick which is up lacks', async () => {
+  const { rig, cluster, fd } = await start(REPLICA)
+  const { volume } = await cluster.addClient()
+  await rig.pass(2000)
+  await rig.finish(cluster.shutDown(cluster.brick(1)))
+  const { inodes } = volume.graph
+  const inode = inodes.ref(inodes.link(inodes.create(), { gfid: fd.inode.gfid, type: S_IFREG }))
+  const anonymous = volume.graph.anonymousFd(inode, OpenFlag.RDONLY)
+  const replicate = volume.graph.xlator('gv0-replicate-0')
+  const reading = replicate.readv(volume.ctx, { fd: anonymous, offset: 0, size: 10, flags: 0 })
+  await rig.pass(5000)
+  await cluster.startBrick(1)
+  expect(good(await rig.finish(reading)).data.toString()).toBe('x')
 })

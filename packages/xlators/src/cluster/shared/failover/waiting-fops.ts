@@ -181,10 +181,12 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
   function reading(fop: FopName, call: AnyFop): AnyFop {
     const run = ({ ctx, args }: Attempt): Promise<AnyReply> => call(ctx, args)
     return repeating(run, (reply, attempt) => {
-      if (!reply.ok) {
-        const isSuspect = reply.errno === Errno.ENOTCONN || reply.errno === Errno.EIO
-        return isSuspect && isDueToAbsence(fop, 'read', attempt)
-      }
+      // Only an EIO can also mean damage.
+      if (!reply.ok)
+        return (
+          reply.errno === Errno.ENOTCONN ||
+          (reply.errno === Errno.EIO && isDueToAbsence(fop, 'read', attempt))
+        )
       // A lookup succeeds with stale attributes, so that a damaged file can be deleted.
       return (
         fop === 'lookup' &&
