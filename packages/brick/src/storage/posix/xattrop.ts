@@ -6,6 +6,7 @@
 import {
   type Ctx,
   Dict,
+  type DictValue,
   Errno,
   failure,
   type FopArgs,
@@ -35,7 +36,7 @@ function operate(
   const object = brick.object(inode)
   if (typeof object === 'number') return failure(-object)
   const reply = new Dict()
-  for (const [key, value] of dict) {
+  for (const [key, value] of dict.size > 1 ? inSafeOrder(dict) : dict) {
     const operand = valueBytes(value)
     if (operand === undefined) return failure(Errno.EINVAL)
     const found = brick.xattrs.get(object.path, key)
@@ -55,6 +56,21 @@ function operate(
     dict: reply,
     xdata: answerAfterChange(brick, xdata, { inode, gfid: inode.gfid, subject: object.path, stat }),
   }
+}
+
+/** A dirty mark is lowered last, so that it outlasts an xattrop that an error or a kill interrupts. */
+function inSafeOrder(dict: Dict): Iterable<readonly [string, DictValue]> {
+  const entries = [...dict]
+  const at = entries.findIndex(
+    ([key, value]) => key.endsWith('.dirty') && lowersCounter(valueBytes(value)),
+  )
+  if (at >= 0) entries.push(...entries.splice(at, 1))
+  return entries
+}
+
+/** Counters have 4 or 8 bytes, and are far too small to reach their sign bit. */
+function lowersCounter(operand: Buffer | undefined): boolean {
+  return operand?.some((byte, at) => at % 4 === 0 && byte >= 0x80) === true
 }
 
 /** The value to store, if any, and the value to return; −errno for an invalid operation. Pure. */
