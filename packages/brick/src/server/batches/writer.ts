@@ -112,16 +112,26 @@ export class BatchWriter {
     return isAbsence(object) ? 0 : -object
   }
 
-  async #createAll(files: readonly NewFile[]): Promise<Gfid[]> {
+  async #createAll(files: readonly NewFile[]): Promise<Gfid[] | number> {
     const { clock } = this.#storage.self.env
     const deadline = clock.monotonic() + CREATE_MS_MAX
     const turn = takingTurns(clock)
     for (const [n, file] of files.entries()) {
       if (clock.monotonic() > deadline && files[n - 1]?.request === file.request) continue
       file.errno = await create(file)
+      // No heal would remove a file that has data but no gfid. A failed round is retried until it is gone.
+      if (this.#hasRemains(file)) return -file.errno
       await turn()
     }
     return files.filter(({ errno }) => errno === 0).map(({ gfid }) => gfid)
+  }
+
+  /** True if the file's creation has failed, and the disk may have refused its removal too. */
+  #hasRemains({ errno, parent, name }: NewFile): boolean {
+    if (errno === 0 || errno === Errno.EEXIST) return false
+    const { handles, stat } = this.#storage
+    const directoryFd = handles.directory(parent)
+    return !isAbsence(directoryFd < 0 ? directoryFd : sys.statat(directoryFd, name, stat))
   }
 }
 

@@ -56,13 +56,13 @@ export class UnsyncedFiles {
   }
 
   /**
-   * Records the files, calls `create`, and syncs those that it returns. 0, or −errno if none of them
+   * Records the files, calls `create`, and syncs those that it returns in place of an −errno. 0, or −errno if none of them
    * is left. `remove` is then called first, so that the translators above learn of it. One call at a
    * time, after `idle` has returned true.
    */
   async create(
     files: readonly RecordedFile[],
-    steps: { create(): Promise<readonly Gfid[]>; remove(): Promise<void> },
+    steps: { create(): Promise<readonly Gfid[] | number>; remove(): Promise<void> },
   ): Promise<number> {
     let settle = (_isFree: boolean): void => {}
     this.#hold(files)
@@ -92,7 +92,8 @@ export class UnsyncedFiles {
     for (const { gfid } of files) this.#held.add(gfid)
   }
 
-  async #sync(gfids: readonly Gfid[]): Promise<number> {
+  async #sync(gfids: readonly Gfid[] | number): Promise<number> {
+    if (typeof gfids === 'number') return gfids
     const { syncs, handles } = this.#brick
     if (this.#stopped) return -Errno.ENOTCONN
     const flushes = gfids.map(gfid => syncs.file(() => flushPath(handles.path(gfid))))
