@@ -7,7 +7,16 @@
  * reaches any entry in one step, and works at any depth.
  */
 
-import { decodeName, Errno, type Gfid, gfidText, parseGfid, ROOT_GFID } from '@ashlar/core'
+import {
+  decodeName,
+  Errno,
+  type Gfid,
+  gfidText,
+  parseGfid,
+  ROOT_GFID,
+  S_IFDIR,
+  S_IFMT,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { DirectoryCache } from './directory-cache.ts'
 import type { XattrSpace } from './xattr-space.ts'
@@ -176,6 +185,12 @@ export class Handles {
     if (result !== -Errno.ENOENT) return result
     this.#makeHome(gfid)
     return replace()
+  }
+
+  /** One link means no handle: the file was copied here with its xattrs, or a power failure has lost it. Updates `stat`. */
+  repairFile(gfid: Gfid, entry: { directoryFd: number; name: string }, stat: sys.Stat): void {
+    if (stat.nlink !== 1 || (stat.mode & S_IFMT) === S_IFDIR) return
+    if (this.linkFile(gfid, entry.directoryFd, entry.name) === 0) stat.nlink = 2
   }
 
   /** Creates the handle of a non-directory. An existing handle of the same inode is accepted. */

@@ -228,6 +228,7 @@ export class Listing {
     const gfid = brick.storedGfid(place)
     // An entry without a gfid needs a lookup, which assigns one.
     if (gfid === NULL_GFID) return { stat: EMPTY_IATT, ...entry }
+    brick.handles.repairFile(gfid, place, brick.stat)
     const stat: Iatt = brick.iattOf(gfid, place)
     const inode = brick.self.inodes.find(gfid)
     // GlusterFS's features/shard cannot read a file whose entry came without a dict.

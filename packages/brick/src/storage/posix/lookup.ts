@@ -64,11 +64,7 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     }
   }
   const directory = (brick.stat.mode & S_IFMT) === S_IFDIR
-  if (gfid !== NULL_GFID && !directory && brick.stat.nlink === 1) {
-    // One link means no handle: the file was copied here with its xattrs, or the handle was lost.
-    const linked = brick.handles.linkFile(gfid, entry.directoryFd, entry.name)
-    if (linked === 0) brick.stat.nlink = 2
-  }
+  if (gfid !== NULL_GFID) brick.handles.repairFile(gfid, entry, brick.stat)
   if (gfid !== NULL_GFID && directory) brick.handles.repairDirectory(gfid, entry.parent, entry.name)
   const stat =
     gfid === NULL_GFID ? brick.iattOf(gfid, entry) : attributes(brick, gfid, entry, directory)
