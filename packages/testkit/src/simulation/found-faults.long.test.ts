@@ -635,3 +635,67 @@ it('keeps a directory usable whose rename meets a full disk', async () => {
   expect(errnoOf(await rig.finish(one.rename('/old', '/new')))).toBe(Errno.ENOSPC)
   expect(await rig.finish(other.read('/old/f'))).toBe('kept')
 })
+
+it('heals a file that a failing disk has let a batch neither finish nor remove', async () => {
+  const { rig, cluster, one } = await twoClients('dispersed', { fileSystem: 'xfs' })
+  cluster.stopBrick(0, false)
+  await rig.pass(5000)
+  await rig.finish(one.write('/f', 'new'))
+  await rig.pass(5000)
+  const brick = cluster.brick(0)
+  const hasData = () =>
+    rootOf(brick).entries.has('f') && rootOf(brick).child('f').content.cached.size > 0
+  // The file's chown fails, and then its unlink.
+  let failures = 2
+  brick.disk.troubles.errors = {
+    accesses: ['change'],
+    errno: Errno.EIO,
+    get chance() {
+      return Number(hasData() && failures-- > 0)
+    },
+  }
+  await cluster.startBrick(0)
+  await rig.pass()
+  expect(failures).toBeLessThanOrEqual(0)
+  expect(differences(cluster)).toEqual([])
+})
+
+it('keeps the dirty mark on a brick whose disk fails halfway through a post-op', async () => {
+  const { rig, cluster, one } = await twoClients('dispersed', { fileSystem: 'xfs' })
+  const brick = cluster.brick(0)
+  const [dirty, version] = ['trusted.ec.dirty', 'trusted.ec.version']
+  const add = async (counters: Record<string, bigint>) => {
+    const dict = new Dict()
+    for (const [key, by] of Object.entries(counters)) {
+      const operand = Buffer.alloc(16)
+      operand.writeBigInt64BE(by)
+      dict.setBytes(key, operand)
+    }
+    const args = { loc: await one.loc('/'), op: Xattrop.ADD_ARRAY64, dict }
+    return one.graph.xlator('gv0-client-0').xattrop(one.ctx, args)
+  }
+  good(await rig.finish(add({ [dirty]: 1n })))
+  const state = () => [dirty, version].map(key => rootOf(brick).xattrs.get(key)?.toString('hex'))
+  const before = state()
+  brick.disk.troubles.errors = {
+    accesses: ['change'],
+    errno: Errno.EIO,
+    get chance() {
+      return Number(state().join() !== before.join())
+    },
+  }
+  expect(errnoOf(await rig.finish(add({ [dirty]: -1n, [version]: 1n })))).toBe(Errno.EIO)
+  expect(state()[0]).toBe(before[0])
+})
+
+it('restores the lost handle of a file when a heal lists its directory', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  const text = gfidText((await rig.finish(one.write('/f', ''))).gfid)
+  await rig.pass(5000)
+  const handle = `.glusterfs/${text.slice(0, 2)}/${text.slice(2, 4)}/${text}`
+  expect(unlinkat(AT_FDCWD, `${cluster.brick(2).path}/${handle}`)).toBe(0)
+  const fd = one.graph.anonymousFd(one.graph.inodes.root, 0)
+  const request = { fd, offset: 0n, size: 65_536 }
+  good(await rig.finish(one.graph.xlator('gv0-client-2').readdirp(one.ctx, request)))
+  expect(differences(cluster)).toEqual([])
+})

@@ -17,6 +17,7 @@ export function causeOfDifference(
   difference: string,
   { arbiter, disperse }: Plan,
 ): string | undefined {
+  if (hasLostItsTimes(history, difference)) return KnownFault.BLACKOUT
   if (disperse !== undefined) return undefined
   if (mayBeTorn(history, difference)) return KnownFault.BLACKOUT
   const gfid = /([\da-f]{8}) is in the heal index$/.exec(difference)?.[1]
@@ -24,6 +25,18 @@ export function causeOfDifference(
     history.powerFailures.filter(at => at > started && at < started + DURABLE_AFTER_MS).length > 1
   const writes = history.calls.filter(call => call.fop === 'writev' && call.gfid === gfid)
   return arbiter && writes.some(isLostTwice) ? KnownFault.LONE_ARBITER : undefined
+}
+
+/** The file was created just before a power failure. */
+function hasLostItsTimes({ calls, powerFailures }: History, difference: string): boolean {
+  const isJustBefore = ({ started }: Call): boolean =>
+    powerFailures.some(at => at > started && at < started + MARKED_AFTER_MS)
+  return (
+    difference.includes(' differs in mtime') &&
+    calls.some(
+      call => call.fop === 'create' && difference.includes(call.gfid ?? '?') && isJustBefore(call),
+    )
+  )
 }
 
 /** True if a difference of two replicas concerns a file that was being written when the power failed. */
@@ -69,6 +82,8 @@ export function aftermathOf(
   const isDegraded = history.disturbances.some(
     ({ kind, from, to }) => kind === 'fault' && from < finding.at && to > finding.at,
   )
+  if (isDispersed && finding.guarantee === 'availability' && followsRacingLink(history, finding))
+    return KnownFault.RACING_LINK
   const isUnlinking = ({ fop, ended }: Call): boolean =>
     fop === 'unlink' && ended > finding.at - 1000
   const isRefused =
@@ -99,6 +114,24 @@ export function aftermathOf(
   return finding.guarantee === 'availability' && isDegraded && isTorn
     ? KnownFault.TORN_RENAME
     : undefined
+}
+
+/** The finding falls into a fault that began before a heal could follow such a race. */
+function followsRacingLink({ calls, disturbances }: History, { at }: Finding): boolean {
+  const faults = disturbances.filter(
+    ({ kind, from, to }) => kind === 'fault' && from < at && to > at,
+  )
+  const isRaced = (link: Call): boolean =>
+    calls.some(
+      ({ fop, gfid, started, ended }) =>
+        fop === 'unlink' && gfid === link.gfid && started < link.ended && ended > link.started,
+    )
+  return calls.some(
+    call =>
+      call.fop === 'link' &&
+      faults.some(({ from }) => call.started < from && call.ended > from - EAGER_LOCK_MS) &&
+      isRaced(call),
+  )
 }
 
 /** The finding's client has just removed a name that another client had just given to the file. */
