@@ -18,9 +18,12 @@ import {
   OpenFlag,
   S_IFDIR,
   SetAttr,
+  SpecialPid,
   Xattrop,
 } from '@ashlar/core'
+import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { AT_FDCWD, lsetxattr, unlinkat, writeFileSync } from '@ashlar/sys/model'
+import { rebalancerOf } from '@ashlar/xlators'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { withOptions } from './definition.ts'
@@ -698,4 +701,34 @@ it('restores the lost handle of a file when a heal lists its directory', async (
   const request = { fd, offset: 0n, size: 65_536 }
   good(await rig.finish(one.graph.xlator('gv0-client-2').readdirp(one.ctx, request)))
   expect(differences(cluster)).toEqual([])
+})
+
+it('reports no file as missing while a subvolume that the rebalance has not finished is down', async () => {
+  const volumeOptions = { 'cluster.lookup-optimize': 'on' }
+  const { rig, cluster, one } = await twoClients('distribute', { sets: 1, volumeOptions })
+  const paths = 'abcdefgh'.split('').map(name => `/d/${name}`)
+  good(await rig.finish(one.mkdir('/d')))
+  for (const path of paths) await rig.finish(one.write(path, 'old'))
+  await rig.addSubvolume(cluster.clients)
+  const rebalance = async (subvolume: number) => {
+    const volfile = rebalanceVolfile(cluster.definition)
+    const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+    await rig.pass(1000)
+    const shares = [{ subvolume, part: 0, parts: 1 }]
+    const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
+    await rig.finish(rebalancerOf(process.graph, job).run())
+  }
+  await rebalance(1)
+  cluster.stopBrick(0, false)
+  const { volume } = await cluster.addClient()
+  await rig.pass(5000)
+  for (const path of paths)
+    expect(errnoOf(await rig.finish(volume.lookup(path)))).toBe(Errno.ENOTCONN)
+
+  await cluster.startBrick(0)
+  await rebalance(0)
+  const layouts = cluster.bricks.map(brick =>
+    rootOf(brick).child('d').xattrs.get('trusted.glusterfs.dht'),
+  )
+  expect(layouts.map(layout => layout.readUInt32BE())).toEqual([7, 7])
 })

@@ -1,7 +1,8 @@
 /**
  * The layouts that rebalance writes. A lookup trusts the hashed subvolume only if all ranges of the
- * directory carry the volume's commit hash. A job therefore first gives the volume a new hash, and
- * writes it into a range only when that subvolume's files are all reachable by their hashes.
+ * directory carry the volume's commit hash, and it cannot see the ranges of subvolumes that are down.
+ * A job therefore first gives the volume a new hash, and writes it into a directory's ranges only when
+ * its files on all subvolumes are reachable by their hashes.
  * Facts: xlators/cluster/dht/src/dht-selfheal.c, dht-rebalance.c.
  */
 
@@ -63,19 +64,37 @@ export function awaitClients(volume: Distribution): Promise<void> {
   return delay(volume.self.env.clock, 1.5 * COMMIT_HASH_MS_MAX)
 }
 
-/** Records that the files of `child` fit the layout `scanned`, unless that has changed since. */
+/** In a range: the files of this subvolume fit the layout, but those of another may not. */
+function settledMark({ volumeCommitHash }: Distribution): number {
+  return Math.max(COMMIT_HASH_INVALID + 1, (volumeCommitHash ^ 0x8000_0000) >>> 0)
+}
+
+/**
+ * Records that the files of `child` fit the layout `scanned`, unless that has changed since. The last
+ * subvolume to be recorded gives all ranges the volume's commit hash.
+ */
 export async function settleLayout(
   volume: Distribution,
   ctx: Ctx,
   directory: Inode,
   { child, scanned }: { readonly child: Subvolume; readonly scanned: Layout },
 ): Promise<void> {
-  const hash = volume.volumeCommitHash
+  const [hash, mark] = [volume.volumeCommitHash, settledMark(volume)]
   if (scanned.ranges[child.index]?.commitHash === hash) return
   await underLayoutLock(volume, ctx, directory, [child], async current => {
-    const settled = current.withCommitHash(hash)
-    if (!settled.equals(scanned.withCommitHash(hash))) return
-    await write(volume, ctx, directory, settled, [child])
+    const marked = current.withCommitHash(mark)
+    const isDone = current.ranges[child.index]?.commitHash === hash
+    if (!isDone && marked.equals(scanned.withCommitHash(mark)))
+      await write(volume, ctx, directory, marked, [child])
+  })
+  const isSettled = ({ ranges }: Layout): boolean =>
+    ranges.every(({ state, commitHash }) => state === 0 && [hash, mark].includes(commitHash))
+  // Read after the write, so that of two servers at least one sees both marks.
+  const view = await lookupAgain(volume, ctx, inodeLoc(directory), directory)
+  if (view === undefined || !isSettled(view.layout)) return
+  await underLayoutLock(volume, ctx, directory, volume.children, async current => {
+    if (isSettled(current))
+      await write(volume, ctx, directory, current.withCommitHash(hash), volume.children)
   })
 }
 
@@ -90,8 +109,9 @@ export function fixedLayout(volume: Distribution, directory: Inode, current: Lay
     weights: options['weighted-rebalance'] ? weights : weights.map(() => 1),
     startHash: volume.names.hash(seed),
     spread: options['directory-layout-spread'] ?? volume.children.length,
-    commitHash:
-      current.commitHash === volume.volumeCommitHash ? COMMIT_HASH_INVALID : current.commitHash,
+    commitHash: [volume.volumeCommitHash, settledMark(volume)].includes(current.commitHash)
+      ? COMMIT_HASH_INVALID
+      : current.commitHash,
   }
   const planned = planLayout(plan)
   const size = ({ start, stop }: Range): number => stop - start
