@@ -2,6 +2,7 @@
 
 import { Volume } from '@ashlar/client'
 import {
+  ANONYMOUS_INODE_PREFIX,
   Dict,
   EntrylkCommand,
   EntrylkType,
@@ -22,7 +23,7 @@ import {
   Xattrop,
 } from '@ashlar/core'
 import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
-import { AT_FDCWD, lsetxattr, unlinkat, writeFileSync } from '@ashlar/sys/model'
+import { AT_FDCWD, lsetxattr, mkdirSync, unlinkat, writeFileSync } from '@ashlar/sys/model'
 import { rebalancerOf } from '@ashlar/xlators'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -731,4 +732,18 @@ it('reports no file as missing while a subvolume that the rebalance has not fini
     rootOf(brick).child('d').xattrs.get('trusted.glusterfs.dht'),
   )
   expect(layouts.map(layout => layout.readUInt32BE())).toEqual([7, 7])
+})
+
+it('heals a rename although a power failure has left the anonymous directory without a gfid', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3', { options: {} })
+  good(await rig.finish(one.mkdir('/d')))
+  await rig.finish(one.write('/f', 'old'))
+  mkdirSync(`${cluster.brick(1).path}/${ANONYMOUS_INODE_PREFIX}-${cluster.definition.id}`)
+  await rig.pass(10_000)
+  cluster.stopBrick(1, false)
+  good(await rig.finish(one.rename('/f', '/d/f')))
+  await rig.pass(5000)
+  await cluster.startBrick(1)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
 })

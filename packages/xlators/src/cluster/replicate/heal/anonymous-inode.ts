@@ -130,8 +130,16 @@ export class AnonymousInodeDirectory {
     const { inodes } = this.#set.self
     const loc = entryLoc(inodes.root, this.#name, inodes.create())
     const xdata = new Dict().setGfid('gfid-req', this.#directory.gfid)
-    const reply = await child.mkdir(this.#ctx, { loc, mode: MODE, umask: 0, xdata })
-    return reply.ok || reply.errno === Errno.EEXIST ? undefined : reply
+    const make = async (): Promise<Failure | undefined> => {
+      const reply = await child.mkdir(this.#ctx, { loc, mode: MODE, umask: 0, xdata })
+      return reply.ok ? undefined : reply
+    }
+    const failed = await make()
+    if (failed?.errno !== Errno.EEXIST) return failed
+    // After a power failure, only a lookup by name restores its handle, or removes it if it has no gfid.
+    const found = await child.lookup(this.#ctx, { loc, xdata })
+    if (found.ok) return undefined
+    return found.errno === Errno.ENOENT ? make() : found
   }
 
   async #move(
