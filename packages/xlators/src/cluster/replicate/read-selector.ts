@@ -316,11 +316,24 @@ export class ReadSelector {
       set.hasQuorum(answered) ||
       (set.hasQuorum(answered | lacking) && (await this.#isNewTo(ctx, inode, lacking, found)))
     if (isKnown) return this.cache(inode, generation, found, began)
+    if (await this.#wasDeleted(ctx, inode, without(lacking, found.accused)))
+      return failure(Errno.ESTALE)
     // A removal does not lock the inode, and reaches the bricks at different times.
     const pauseMs = REMOVAL_PAUSES_MS[attempt]
     if (pauseMs === undefined || without(lacking, found.accused) === NO_CHILDREN) return NO_QUORUM
     await delay(set.env.clock, pauseMs)
     return this.#refresh(ctx, inode, use, attempt + 1)
+  }
+
+  /** True if a quorum lacks the inode although it has all entries of a directory that had it. */
+  async #wasDeleted(ctx: Ctx, inode: Inode, lacking: ChildMask): Promise<boolean> {
+    const set = this.#set
+    if (!set.hasQuorum(lacking)) return false
+    for (const { parent } of inode.dentries) {
+      const state = await this.state(ctx, parent)
+      if (!('ok' in state) && set.hasQuorum(lacking & state.metadata & ~state.accused)) return true
+    }
+    return false
   }
 
   /**
