@@ -29,7 +29,7 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
-import { hideMarks, markedPhase } from '@ashlar/formats'
+import { hideMarks, markedPhase, type MigrationPhase } from '@ashlar/formats'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'
 import { isLinkto } from './linkto.ts'
@@ -180,7 +180,7 @@ class Attempt<F extends FopName> {
     const phase = markedPhase(stat)
     if (phase === undefined) return reply
     const destination = await destinationOf(volume, ctx, fop, child, phase)
-    if (destination === undefined) return stat.nlink === 0 ? this.#deleted(reply) : reply
+    if (destination === undefined) return stat.nlink === 0 ? this.#deleted(reply, phase) : reply
     if ('ok' in destination) return destination
     return phase === 'moved' ? this.#moved(reply, destination) : this.#copying(reply, destination)
   }
@@ -200,9 +200,9 @@ class Attempt<F extends FopName> {
   }
 
   /** A file that was deleted during its migration keeps the marks, and no lookup finds it. */
-  async #deleted(reply: Reply<F>): Promise<Reply<F>> {
+  async #deleted(reply: Reply<F>, phase: MigrationPhase): Promise<Reply<F>> {
     const { fd } = this.#fop
-    if (fd === undefined) return reply
+    if (fd === undefined) return phase === 'moved' ? failure(Errno.ESTALE) : reply
     const name = this.#volume.linktoKey
     const linkto = await this.#child.fgetxattr(internalCtx(this.#ctx), { fd, name })
     return linkto.ok ? withoutMarks(reply) : reply
