@@ -747,3 +747,61 @@ it('heals a rename although a power failure has left the anonymous directory wit
   await rig.pass()
   expect(differences(cluster)).toEqual([])
 })
+
+it('fails with ESTALE on a deleted file that only a stale replica still has', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3', { volumeOptions: {} })
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(5000)
+  const loc = await rig.finish(one.loc('/f'))
+  cluster.stopBrick(2, false)
+  good(await rig.finish(other.unlink('/f')))
+  await cluster.startBrick(2)
+  await rig.pass(10_000)
+  const replicate = one.graph.xlator('gv0-replicate-0')
+  expect(errnoOf(await rig.finish(replicate.stat(one.ctx, { loc })))).toBe(Errno.ESTALE)
+})
+
+it.each([0, 1, 2])(
+  "shows a directory's new mode while its MDS is down, although subvolume %i has missed it",
+  async stale => {
+    const { rig, cluster, one } = await twoClients('distribute', { sets: 3 })
+    const isMds = (index: number, name: string) =>
+      rootOf(cluster.brick(index)).child(name).xattrs.has('trusted.glusterfs.dht.mds')
+    let name = ''
+    for (let count = 0; name === '' || isMds(stale, name); count++)
+      good(await rig.finish(one.mkdir(`/${(name = `d${count}`)}`)))
+    await rig.pass(2000)
+    cluster.stopBrick(stale, false)
+    await rig.pass(100)
+    good(await rig.finish(one.setattr(`/${name}`, SetAttr.MODE, { mode: 0o700 })))
+    cluster.stopBrick(
+      [0, 1, 2].find(index => isMds(index, name)),
+      false,
+    )
+    await cluster.startBrick(stale)
+    const { volume } = await cluster.addClient()
+    await rig.pass(5000)
+    expect((await rig.finish(volume.stat(`/${name}`))).mode).toBe(0o40700)
+  },
+)
+
+it("shows no migration's stub as the attributes of a deleted file", async () => {
+  const { rig, cluster, one, other } = await twoClients('distribute', {
+    sets: 2,
+    volumeOptions: {},
+  })
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  good(await rig.finish(one.writeFd(fd, 'new')))
+  await rig.pass(2000)
+  const target = cluster.bricks.find(brick => !rootOf(brick).entries.has('f'))
+  let name = 'f'
+  for (let count = 0; !rootOf(target).entries.has(name); count++)
+    good(await rig.finish(other.rename(`/${name}`, `/${(name = `g${count}`)}`)))
+  good(await rig.finish(other.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') })))
+  good(await rig.finish(other.unlink(`/${name}`)))
+  await rig.pass(2000)
+  const reply = await rig.finish(one.top.stat(one.ctx, { loc: inodeLoc(fd.inode) }))
+  expect(errnoOf(reply)).toBe(Errno.ESTALE)
+})

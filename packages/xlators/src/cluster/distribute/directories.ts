@@ -20,10 +20,11 @@ import {
   type Loc,
   NAMES_LEASE,
   type Reply,
+  ROOT_GFID,
   type StatReply,
   type Subvolume,
 } from '@ashlar/core'
-import { asDirectory, hasSameAccess, mergeDirectoryStats } from './directory-stats.ts'
+import { asDirectory, hasSameAccess, lastChanged, mergeDirectoryStats } from './directory-stats.ts'
 import { lookupXdata } from './directory-view.ts'
 import { newLayout, writeLayout } from './heal.ts'
 import { COMMIT_HASH_INVALID, type Layout, NO_LAYOUT, printRange, type Range } from './layout.ts'
@@ -321,12 +322,11 @@ export async function statDirectory(
   if (first === undefined)
     return worstFailure(replies.filter((reply): reply is Failure => !reply.ok))
   const leading = mds === undefined ? undefined : replies[children.indexOf(mds)]
+  const found = stats.map(reply => reply.stat)
+  const fallback = first.stat.gfid === ROOT_GFID ? undefined : lastChanged(found)
   return {
     ok: true,
-    stat: mergeDirectoryStats(
-      stats.map(reply => reply.stat),
-      leading?.ok === true ? leading.stat : undefined,
-    ),
+    stat: mergeDirectoryStats(found, leading?.ok === true ? leading.stat : fallback),
     xdata: first.xdata,
   }
 }

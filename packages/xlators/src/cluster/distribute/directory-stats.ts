@@ -43,6 +43,17 @@ export function mergeDirectoryStats(stats: readonly Iatt[], leading?: Iatt): Iat
   return asDirectory(merged)
 }
 
+/** While the MDS is down, the subvolume that has changed last is the likeliest to have the current owner and mode. */
+export function lastChanged(stats: readonly Iatt[]): Iatt | undefined {
+  return stats.reduce<Iatt | undefined>(
+    (last, stat) =>
+      last === undefined || later(stat.ctime, stat.ctimeNsec, last.ctime, last.ctimeNsec)
+        ? stat
+        : last,
+    undefined,
+  )
+}
+
 function later(sec: number, nsec: number, thanSec: number, thanNsec: number): boolean {
   return sec > thanSec || (sec === thanSec && nsec > thanNsec)
 }

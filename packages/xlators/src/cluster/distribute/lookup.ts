@@ -38,7 +38,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { hideMarks, markedPhase } from '@ashlar/formats'
-import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
+import { asDirectory, lastChanged, mergeDirectoryStats } from './directory-stats.ts'
 import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
 import { finishReplacing, healDirectory } from './heal.ts'
 import { printRange } from './layout.ts'
@@ -408,7 +408,8 @@ async function mergeDirectory(
   await healNewSubdirectories(volume, ctx, layout, view)
 
   const stats = view.stats.filter((stat): stat is Iatt => stat !== undefined)
-  const leading = view.mds === undefined ? undefined : view.stats[view.mds.index]
+  const fallback = args.loc.inode.isRoot ? undefined : lastChanged(stats)
+  const leading = view.stats[view.mds?.index ?? -1] ?? fallback
   const source = (view.mds === undefined ? undefined : replyOf(answers, view.mds)) ?? first
   return visible(volume, {
     ok: true,
