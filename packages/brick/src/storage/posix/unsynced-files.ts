@@ -56,9 +56,9 @@ export class UnsyncedFiles {
   }
 
   /**
-   * Records the files, calls `create`, and syncs those that it returns in place of an −errno. 0, or −errno if none of them
-   * is left. `remove` is then called first, so that the translators above learn of it. One call at a
-   * time, after `idle` has returned true.
+   * Records the files, calls `create`, and syncs the files that it made. Returns 0, or −errno if
+   * none of them is left. `remove` is then called first, so that the translators above learn of it.
+   * One call at a time, after `idle` has returned true.
    */
   async create(
     files: readonly RecordedFile[],

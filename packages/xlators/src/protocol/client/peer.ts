@@ -195,7 +195,6 @@ export class Peer {
     return `${options['remote-host']}:${options['remote-subvolume']}`
   }
 
-  /** Reports a new volfile without reconnecting, which would drop the locks and fail the fops in flight. */
   /** Call with the number that the brick has announced. */
   hasGrowth(growth: number): void {
     const { graph, name, options } = this.#self
@@ -203,6 +202,7 @@ export class Peer {
     else graph.outgrownLeaves.delete(name)
   }
 
+  /** Reports a new volfile without reconnecting, which would drop the locks and fail the fops in flight. */
   #sendGeneration(): void {
     const generation = this.#self.options[BRICK_GENERATION]
     if (!this.#admitted || !this.#capabilities.compounds || generation === this.#sentGeneration)
