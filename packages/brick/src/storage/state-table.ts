@@ -80,7 +80,6 @@ export const STATE_XATTRS: Readonly<Record<string, Fates>> = {
   'trusted.worm_file': MIRRORED,
   'trusted.start_time': MIRRORED,
   'trusted.reten_state': MIRRORED,
-  'trusted.ashlar.ahead': MIRRORED,
   'trusted.ashlar.creator': MIRRORED,
   'trusted.ashlar.migration.*': MIRRORED,
   'trusted.ashlar.geo-replication': MIRRORED,

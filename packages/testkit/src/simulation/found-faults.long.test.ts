@@ -602,19 +602,40 @@ it('releases the lock of a vanished client on all replicas within the same 10 s'
   expect(cluster.timeline.now - began).toBeLessThan(15_000)
 })
 
-it("keeps the root's new mode although a subvolume that has missed it changes later", async () => {
-  const { rig, cluster, one, other } = await twoClients('distribute', { sets: 2 })
-  const request = { loc: await rig.finish(other.free('/d')), mode: 0o755, umask: 0 }
-  cluster.network.set('client-0', 'brick-0', 'cut')
+it.each([0, 1])(
+  "undoes no change of the root's mode that has succeeded while subvolume %i was down",
+  async absent => {
+    const { rig, cluster, one, other } = await twoClients('distribute', { sets: 2 })
+    const request = { loc: await rig.finish(other.free('/d')), mode: 0o755, umask: 0 }
+    await rig.finish(one.stat('/'))
+    cluster.network.set('client-0', `brick-${absent}`, 'cut')
+    await rig.pass(100)
+    const changed = await rig.finish(one.setattr('/', SetAttr.MODE, { mode: 0o700 }))
+    expect(changed.ok || changed.errno).toBe(absent === 0 ? Errno.ENOTCONN : true)
+    await rig.pass(100)
+    // The subvolume that has missed the change gets the later ctime.
+    const ctx = { ...other.ctx, time: rig.client(1).process.env.clock.wall() }
+    const stale = other.graph.xlator(`gv0-client-${absent}`)
+    good(await rig.finish(stale.mkdir(ctx, { ...request, xdata: other.fresh() })))
+    const mode = changed.ok ? 0o40700 : 0o40755
+    expect((await rig.finish(other.stat('/'))).mode).toBe(mode)
+    expect(cluster.bricks.map(brick => rootOf(brick).mode)).toEqual([mode, mode])
+  },
+)
+
+it("keeps the root's mode and owner when its subvolumes miss one change each", async () => {
+  const { rig, cluster, one } = await twoClients('distribute', { sets: 2 })
+  await rig.finish(one.stat('/'))
+  cluster.stopBrick(1, false)
   await rig.pass(100)
   good(await rig.finish(one.setattr('/', SetAttr.MODE, { mode: 0o700 })))
-  await rig.pass(100)
-  const ctx = { ...other.ctx, time: rig.client(1).process.env.clock.wall() }
-  const stale = other.graph.xlator('gv0-client-0')
-  good(await rig.finish(stale.mkdir(ctx, { ...request, xdata: other.fresh() })))
-  expect((await rig.finish(other.stat('/'))).mode).toBe(0o40700)
-  expect(cluster.bricks.map(brick => rootOf(brick).mode)).toEqual([0o40700, 0o40700])
-  expect(cluster.bricks.some(brick => rootOf(brick).xattrs.has('trusted.ashlar.ahead'))).toBe(false)
+  cluster.stopBrick(0, false)
+  await cluster.startBrick(1)
+  await rig.pass(5000)
+  const chown = await rig.finish(one.setattr('/', SetAttr.UID, { uid: 7 }))
+  await cluster.startBrick(0)
+  await rig.pass(5000)
+  expect(await rig.finish(one.stat('/'))).toMatchObject({ mode: 0o40700, uid: chown.ok ? 7 : 0 })
 })
 
 it('refuses to remove or rename a directory for a client that has not learnt of add-brick', async () => {

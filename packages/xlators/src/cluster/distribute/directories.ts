@@ -14,28 +14,35 @@ import {
   type Failure,
   type FopArgs,
   type Gfid,
+  type Inode,
   inodeLoc,
   internalFop,
   jointNamesLease,
   type Loc,
   NAMES_LEASE,
   type Reply,
-  ROOT_GFID,
   type StatReply,
   type Subvolume,
 } from '@ashlar/core'
-import { asDirectory, hasSameAccess, lastChanged, mergeDirectoryStats } from './directory-stats.ts'
+import { leadingStat, reachableLeader } from './directory-leader.ts'
+import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { lookupXdata } from './directory-view.ts'
 import { newLayout, writeLayout } from './heal.ts'
 import { COMMIT_HASH_INVALID, type Layout, NO_LAYOUT, printRange, type Range } from './layout.ts'
-import { isFailure, leaderOf, locate } from './locate.ts'
+import { isFailure, locate } from './locate.ts'
 import { acquire, type Work } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto, makeLinkto } from './linkto.ts'
 import { namespaceLocks } from './locks.ts'
 import { confirmCommitHash, mayBeMisplaced, refreshLayout, refuseMisplaced } from './lookup.ts'
-import { markAhead } from './root-changes.ts'
-import { type Distribution, internalCtx, namelessLoc, newInodeLoc, worstFailure } from './volume.ts'
+import {
+  type Distribution,
+  type InodeState,
+  internalCtx,
+  namelessLoc,
+  newInodeLoc,
+  worstFailure,
+} from './volume.ts'
 
 const PREOP_KEY = 'glusterfs.preop.parent.key'
 const PREOP_FAILED = 'glusterfs.preop.check.failed'
@@ -312,26 +319,31 @@ function tidy(reply: EntryReply): EntryReply {
 /** Merges the directory's attributes from all subvolumes that are up. */
 export async function statDirectory(
   volume: Distribution,
+  { isRoot }: Inode,
+  state: InodeState,
   call: (child: Subvolume) => Promise<Reply<'stat'>>,
-  mds: Subvolume | undefined,
 ): Promise<Reply<'stat'>> {
   const children = volume.upChildren()
   const replies = await Promise.all(children.map(child => call(child)))
-  const stats = replies.filter((reply): reply is StatReply => reply.ok)
-  const first = stats[0]
+  const found = replies.filter((reply): reply is StatReply => reply.ok)
+  const first = found[0]
   if (first === undefined)
     return worstFailure(replies.filter((reply): reply is Failure => !reply.ok))
-  const leading = mds === undefined ? undefined : replies[children.indexOf(mds)]
-  const found = stats.map(reply => reply.stat)
-  const fallback = first.stat.gfid === ROOT_GFID ? undefined : lastChanged(found)
+  const stats = volume.children.map(child => {
+    const reply = replies[children.indexOf(child)]
+    return reply?.ok === true ? reply.stat : undefined
+  })
   return {
     ok: true,
-    stat: mergeDirectoryStats(found, leading?.ok === true ? leading.stat : fallback),
+    stat: mergeDirectoryStats(
+      found.map(reply => reply.stat),
+      leadingStat(volume, isRoot, state, stats),
+    ),
     xdata: first.xdata,
   }
 }
 
-/** Changes a directory's attributes on its MDS subvolume first, then on the others. */
+/** Changes a directory's attributes on its leader first, then on the others. */
 export async function changeDirectory(
   volume: Distribution,
   ctx: Ctx,
@@ -340,16 +352,13 @@ export async function changeDirectory(
 ): Promise<Reply<'setattr'>> {
   const state = await locate(volume, ctx, loc.inode)
   if (isFailure(state)) return state
-  const leader = leaderOf(volume, loc.inode, state)
+  const leader = reachableLeader(volume, loc.inode, state)
   if (leader === undefined) return failure(Errno.ENOTCONN)
   const first = await call(leader)
   if (!first.ok) return first
   const followers = volume.upChildren().filter(child => child !== leader)
   const others = await Promise.all(followers.map(child => call(child)))
   const changed = [first, ...others.filter((reply): reply is ChangeReply => reply.ok)]
-  const isPartial = changed.length < volume.children.length || volume.isOutgrown
-  if (loc.inode.isRoot && isPartial && !hasSameAccess(first.prestat, first.poststat))
-    await markAhead(volume, ctx, [leader, ...followers.filter((_, index) => others[index]?.ok)])
   return {
     ok: true,
     prestat: mergeDirectoryStats(

@@ -43,15 +43,15 @@ export function mergeDirectoryStats(stats: readonly Iatt[], leading?: Iatt): Iat
   return asDirectory(merged)
 }
 
-/** While the MDS is down, the subvolume that has changed last is the likeliest to have the current owner and mode. */
-export function lastChanged(stats: readonly Iatt[]): Iatt | undefined {
-  return stats.reduce<Iatt | undefined>(
-    (last, stat) =>
-      last === undefined || later(stat.ctime, stat.ctimeNsec, last.ctime, last.ctimeNsec)
-        ? stat
-        : last,
-    undefined,
-  )
+/** Returns the attributes with the latest ctime. */
+export function lastChanged(stats: readonly (Iatt | undefined)[]): Iatt | undefined {
+  let last: Iatt | undefined
+  for (const stat of stats) {
+    if (stat === undefined) continue
+    if (last === undefined || later(stat.ctime, stat.ctimeNsec, last.ctime, last.ctimeNsec))
+      last = stat
+  }
+  return last
 }
 
 function later(sec: number, nsec: number, thanSec: number, thanNsec: number): boolean {

@@ -22,6 +22,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
+import { leaderOf, leadingStat } from './directory-leader.ts'
 import { hasSameAccess } from './directory-stats.ts'
 import { type DirectoryView, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
 import {
@@ -38,7 +39,6 @@ import { allInPlace, wantsAudit } from './layout-audit.ts'
 import { isLockMisplaced } from './layout-check.ts'
 import { layoutWriteLocks, namespaceLocks } from './locks.ts'
 import { moveDirectoryOn } from './moved-directory.ts'
-import { clearMarks, subvolumesAhead } from './root-changes.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc, ownTimesOnly } from './volume.ts'
 
 const PERMISSION_BITS = 0o7777
@@ -99,7 +99,7 @@ async function fillRoot(
   loc: Loc,
   view: DirectoryView,
 ): Promise<void> {
-  const from = view.mds ?? healSource(volume, view)
+  const from = view.mds ?? (leaderOf(volume, true, view) as Subvolume)
   const to = volume.children.filter(
     child => child !== from && view.layout.ranges[child.index]?.state === NO_LAYOUT,
   )
@@ -132,30 +132,8 @@ function attributesDiffer(view: DirectoryView): boolean {
   return first !== undefined && stats.some(stat => !hasSameAccess(stat, first))
 }
 
-/**
- * The source for a heal of owner and mode: the MDS, else the subvolume with the latest ctime. The
- * root always uses the latter, because GlusterFS's clients assign it an MDS for xattrs only. A root
- * without a layout is on a new brick, has arbitrary attributes, and is never the source. If no
- * subvolume has a layout, the volume had one brick, the first.
- */
-function healSource(volume: Distribution, view: DirectoryView): Subvolume {
-  const marked = view.gfid === ROOT_GFID ? undefined : view.mds
-  if (marked !== undefined && view.stats[marked.index] !== undefined) return marked
-  const present = volume.children.filter(child => view.stats[child.index] !== undefined)
-  const used = present.filter(child => view.layout.ranges[child.index]?.state === 0)
-  const stat = (child: Subvolume): Iatt => view.stats[child.index] as Iatt
-  return used.reduce(
-    (newest, child) => (changedAfter(stat(child), stat(newest)) ? child : newest),
-    used[0] ?? (present[0] as Subvolume),
-  )
-}
-
-function changedAfter(one: Iatt, other: Iatt): boolean {
-  return one.ctime > other.ctime || (one.ctime === other.ctime && one.ctimeNsec > other.ctimeNsec)
-}
-
 function healSourceStat(volume: Distribution, view: DirectoryView): Iatt {
-  return view.stats[healSource(volume, view).index] as Iatt
+  return leadingStat(volume, view.gfid === ROOT_GFID, view, view.stats) as Iatt
 }
 
 async function healOwnerAndMode(
@@ -164,8 +142,7 @@ async function healOwnerAndMode(
   loc: Loc,
   view: DirectoryView,
 ): Promise<void> {
-  const ahead = view.gfid === ROOT_GFID ? await subvolumesAhead(volume, ctx) : []
-  const leading = view.stats[ahead[0]?.index ?? -1] ?? healSourceStat(volume, view)
+  const leading = healSourceStat(volume, view)
   await Promise.all(
     view.stats.map(async (stat, index) => {
       if (stat === undefined || hasSameAccess(stat, leading)) return
@@ -177,8 +154,6 @@ async function healOwnerAndMode(
       stat.mode = leading.mode
     }),
   )
-  if (!view.stats.includes(undefined) && !attributesDiffer(view))
-    await clearMarks(volume, ctx, ahead)
 }
 
 /** The step that gives a directory the owner, the mode and the `more` attributes of `stat`. */

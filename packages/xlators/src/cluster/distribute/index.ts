@@ -143,7 +143,7 @@ class Distribute implements Xlator {
     if (isFailure(state)) return state
     if (state.cached !== undefined)
       return this.#onFile<'stat'>(ctx, args.loc.inode, child => child.stat(ctx, args))
-    return statDirectory(this.#volume, child => child.stat(ctx, args), state.mds)
+    return statDirectory(this.#volume, args.loc.inode, state, child => child.stat(ctx, args))
   }
 
   async fstat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
@@ -151,7 +151,7 @@ class Distribute implements Xlator {
     if (isFailure(state)) return state
     if (state.cached !== undefined)
       return this.#onFd<'fstat'>(ctx, args.fd, child => child.fstat(ctx, args))
-    return statDirectory(this.#volume, child => child.fstat(ctx, args), state.mds)
+    return statDirectory(this.#volume, args.fd.inode, state, child => child.fstat(ctx, args))
   }
 
   async setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {

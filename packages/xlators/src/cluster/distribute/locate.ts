@@ -3,16 +3,7 @@
  * none cached.
  */
 
-import {
-  type Ctx,
-  Errno,
-  failure,
-  type Failure,
-  type Inode,
-  inodeLoc,
-  isGone,
-  type Subvolume,
-} from '@ashlar/core'
+import { type Ctx, Errno, failure, type Failure, type Inode, inodeLoc, isGone } from '@ashlar/core'
 import { lookup } from './lookup.ts'
 import { type Distribution, internalCtx, type InodeState, namelessLoc } from './volume.ts'
 
@@ -50,20 +41,4 @@ function isFromOutage(volume: Distribution, inode: Inode, state: InodeState): bo
 
 export function isFailure(state: InodeState | Failure): state is Failure {
   return 'ok' in state
-}
-
-/**
- * The subvolume on which a directory's owner, mode and xattrs are changed first: its MDS. Returns
- * undefined while that is down, because a later heal from it would undo the change. For the root
- * any subvolume will do, since the latest ctime decides its owner and mode.
- */
-export function leaderOf(
-  volume: Distribution,
-  directory: Inode,
-  { mds }: InodeState,
-): Subvolume | undefined {
-  if (directory.isRoot) return volume.firstUp()
-  if (mds !== undefined) return volume.childUp[mds.index] === true ? mds : undefined
-  // A subvolume that is down may be the MDS.
-  return volume.childUp.includes(false) ? undefined : volume.firstUp()
 }

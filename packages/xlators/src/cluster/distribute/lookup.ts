@@ -35,10 +35,12 @@ import {
   needsCertainAbsence,
   NULL_GFID,
   type Reply,
+  ROOT_GFID,
   type Subvolume,
 } from '@ashlar/core'
 import { hideMarks, markedPhase } from '@ashlar/formats'
-import { asDirectory, lastChanged, mergeDirectoryStats } from './directory-stats.ts'
+import { leadingStat } from './directory-leader.ts'
+import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
 import { finishReplacing, healDirectory } from './heal.ts'
 import { printRange } from './layout.ts'
@@ -408,8 +410,7 @@ async function mergeDirectory(
   await healNewSubdirectories(volume, ctx, layout, view)
 
   const stats = view.stats.filter((stat): stat is Iatt => stat !== undefined)
-  const fallback = args.loc.inode.isRoot ? undefined : lastChanged(stats)
-  const leading = view.stats[view.mds?.index ?? -1] ?? fallback
+  const leading = leadingStat(volume, view.gfid === ROOT_GFID, view, view.stats)
   const source = (view.mds === undefined ? undefined : replyOf(answers, view.mds)) ?? first
   return visible(volume, {
     ok: true,

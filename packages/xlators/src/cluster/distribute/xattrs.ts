@@ -21,8 +21,9 @@ import {
   xattrRules,
 } from '@ashlar/core'
 import { REAL_FILENAME } from '@ashlar/formats'
+import { reachableLeader } from './directory-leader.ts'
 import { count } from './heal-xattrs.ts'
-import { isFailure, leaderOf, locate } from './locate.ts'
+import { isFailure, locate } from './locate.ts'
 import { onFile } from './migration.ts'
 import { type Distribution, internalCtx, worstFailure } from './volume.ts'
 
@@ -70,7 +71,7 @@ async function change(
   if (!keys.some(key => xattrRules(key).healedFromMds)) return onAllSubvolumes(volume, call)
   // The root has no MDS counter that could record a missed change.
   if (loc.inode.isRoot && volume.childUp.includes(false)) return failure(Errno.ENOTCONN)
-  if (leaderOf(volume, loc.inode, state) === undefined) return failure(Errno.ENOTCONN)
+  if (reachableLeader(volume, loc.inode, state) === undefined) return failure(Errno.ENOTCONN)
   if (state.mds === undefined) return onAllSubvolumes(volume, call)
   return changeThroughMds(volume, ctx, loc, state.mds, call)
 }
