@@ -84,9 +84,9 @@ export function brickVolfile(volume: Volume, index: number, place: BrickPlace): 
   setBrickLogFile(stats, options, brick)
   const server = graph.over('protocol/server', `${name}-server`)
   setServer(server, volume, brick.path)
-  const generation = brickGeneration(volume)
+  const [generation, grownAt] = [brickGeneration(volume), growth(volume)]
   if (generation > 0) server.set('brick-generation', generation)
-  if (growth(volume) > 0) server.set('growth', growth(volume))
+  if (grownAt > 0) server.set('growth', grownAt)
   graph.applyTable(options)
   return graph.print()
 }

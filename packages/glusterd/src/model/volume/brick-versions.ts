@@ -19,28 +19,31 @@ export function withReset(brick: Brick, version: number): Brick {
 }
 
 /** Bricks reject a client whose volfile has a lower number. */
-export function brickGeneration({ bricks }: Volume): number {
-  return bricks.reduce((highest, brick) => Math.max(highest, versionIn(brick, GENERATION)), 0)
+export function brickGeneration(volume: Volume): number {
+  return highest(volume, GENERATION)
 }
 
-/** Every brick carries the number, so that it survives the removal of any. */
 export function withBrickGeneration(volume: Volume, generation: number): Volume {
-  if (generation === 0) return volume
-  return {
-    ...volume,
-    bricks: volume.bricks.map(brick => withVersion(brick, GENERATION, generation)),
-  }
+  return generation === 0 ? volume : onAllBricks(volume, GENERATION, generation)
 }
 
 /** A client whose volfile has a lower number lacks subvolumes. */
-export function growth({ bricks }: Volume): number {
-  return bricks.reduce((highest, brick) => Math.max(highest, versionIn(brick, GROWTH)), 0)
+export function growth(volume: Volume): number {
+  return highest(volume, GROWTH)
 }
 
 /** For the version of a volume that has new subvolumes. */
 export function grown(volume: Volume): Volume {
-  const number = Math.max(volume.version, growth(volume) + 1)
-  return { ...volume, bricks: volume.bricks.map(brick => withVersion(brick, GROWTH, number)) }
+  return onAllBricks(volume, GROWTH, Math.max(volume.version, growth(volume) + 1))
+}
+
+function highest({ bricks }: Volume, key: string): number {
+  return bricks.reduce((found, brick) => Math.max(found, versionIn(brick, key)), 0)
+}
+
+/** Every brick carries the number, so that it survives the removal of any. */
+function onAllBricks(volume: Volume, key: string, version: number): Volume {
+  return { ...volume, bricks: volume.bricks.map(brick => withVersion(brick, key, version)) }
 }
 
 function versionIn({ extra }: Brick, key: string): number {
