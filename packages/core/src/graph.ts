@@ -16,6 +16,7 @@ import { Fd } from './fd.ts'
 import { type Ctx, failure, FOP_NAMES, type FopName, type PlainFop, type Reply } from './fops.ts'
 import { gfidText } from './gfid.ts'
 import { type Inode, InodeTable } from './inode.ts'
+import { LostWrites } from './lost-writes.ts'
 import { type OptionSchema, parseOptions } from './options.ts'
 import { healSubdirectory } from './subdirectory-heal.ts'
 import { sameTopology, type Volfile, VolfileError, type VolfileNode } from './volfile.ts'
@@ -42,6 +43,8 @@ export interface GraphOptions {
   readonly volumeId?: string | undefined
   /** Maximum number of unreferenced inodes in the table. */
   readonly lruLimit?: number
+  /** Shared by the graphs that succeed each other in a process. */
+  readonly lostWrites?: LostWrites
   /** Receives the events that reach the top of the graph. */
   readonly onEvent?: (event: GraphEvent) => void
 }
@@ -106,6 +109,7 @@ export class Graph {
       brickCount: leaves.length - options.volfile.nodes.filter(isSnapdClient).length,
       watchedLeaves: new Map(),
       outgrownLeaves: new Set(),
+      lostWrites: options.lostWrites ?? new LostWrites(),
       volumeId: volumeIdOf(options.volfile) ?? options.volumeId,
       process: options.process,
       definition: type => definitionOf(options, { type, name: type }),

@@ -1,6 +1,7 @@
 /** How a client learns, and reports, that a power failure has undone writes. xlators/src/cluster/shared/unsynced-writes.ts has the rule. */
 
 import { Errno } from './errno.ts'
+import type { Fd } from './fd.ts'
 import { type Failure, failure, type Fops } from './fops.ts'
 import type { Gfid } from './gfid.ts'
 import type { Inode } from './inode.ts'
@@ -23,10 +24,89 @@ export interface CacheLink {
   attach(watcher: CacheWatcher): void
 }
 
-export type CachingBrick = Pick<Fops, 'fsync'> & { readonly cacheLink?: CacheLink | undefined }
+export type CachingBrick = Pick<Fops, 'fsync'> & {
+  readonly name: string
+  readonly cacheLink?: CacheLink | undefined
+}
 
 /** The reply of a sync that has succeeded, but without an earlier write. Compare it by identity. */
 export const WRITES_LOST: Failure = Object.freeze(failure(Errno.EIO))
+
+/** A set of bricks in one graph, as the keeper of the writes that it has acknowledged but not synced. */
+export interface WriteKeeper {
+  readonly graph: number
+  readonly leaves: readonly string[]
+  hasUnsynced(gfid: Gfid): boolean
+  /** Syncs its bricks, and records the loss of the file's writes, or of all, that this does not cover. */
+  settle(gfid?: Gfid): Promise<void>
+}
+
+/** The most files whose loss a process remembers. */
+const UNREPORTED_MAX = 50_000
+
+/** The losses that a process has yet to report. They belong to no set or graph, because a file outlives both. */
+export class LostWrites {
+  readonly #keepers = new Set<WriteKeeper>()
+  /** Oldest first. */
+  readonly #unreported = new Set<Gfid>()
+  #isUnreportedToMount = false
+
+  register(keeper: WriteKeeper): void {
+    this.#keepers.add(keeper)
+  }
+
+  /** Returns false if the file's loss is known already. */
+  record(gfid: Gfid): boolean {
+    const isNew = !this.#unreported.has(gfid)
+    this.#isUnreportedToMount = true
+    this.#unreported.add(gfid)
+    for (const oldest of this.#unreported) {
+      if (this.#unreported.size <= UNREPORTED_MAX) break
+      this.#unreported.delete(oldest)
+    }
+    return isNew
+  }
+
+  /** Call after an fsync has succeeded. Returns true if it must fail nevertheless. */
+  report(fd: Fd): boolean {
+    if (this.#unreported.delete(fd.inode.gfid)) flagLostWrites(fd.inode)
+    else if (!fd.writesLost) return false
+    fd.writesLost = false
+    return true
+  }
+
+  /** Like `report`, for a sync of the mount. */
+  reportToMount(): boolean {
+    const isLost = this.#isUnreportedToMount
+    this.#isUnreportedToMount = false
+    return isLost
+  }
+
+  /**
+   * Settles the writes that the file has left outside `leaves` of `graph`, where it has just been
+   * synced: before a migration or a graph switch. Returns undefined if there are none.
+   */
+  settleElsewhere(
+    gfid: Gfid,
+    graph: number,
+    leaves: readonly string[],
+  ): Promise<unknown> | undefined {
+    let settling: Promise<void>[] | undefined
+    for (const keeper of this.#keepers) {
+      if (!keeper.hasUnsynced(gfid)) continue
+      if (keeper.graph === graph && keeper.leaves.every(leaf => leaves.includes(leaf))) continue
+      settling = [...(settling ?? []), keeper.settle(gfid)]
+    }
+    return settling && Promise.all(settling)
+  }
+
+  /** Call before an old graph stops. No later sync could learn the fate of its writes. */
+  async retire(graph: number): Promise<void> {
+    const retiring = [...this.#keepers].filter(keeper => keeper.graph === graph)
+    await Promise.all(retiring.map(keeper => keeper.settle()))
+    for (const keeper of retiring) this.#keepers.delete(keeper)
+  }
+}
 
 /** Makes the next fsync through each open descriptor of the file fail. */
 export function flagLostWrites(inode: Inode): void {

@@ -8,5 +8,13 @@ export const SYNC_BATCHED = 'batch-fsync'
 export const SYNC_WHOLE_BRICK = extensionKey('sync-brick', crossing('each brick flushes itself'))
 /** With `SYNC_WHOLE_BRICK`: a program syncs the mount, and is to learn of lost writes. Bricks ignore it. */
 export const SYNC_MOUNT = extensionKey('sync-mount', crossing('each set reports its own losses'))
+/**
+ * With `SYNC_WHOLE_BRICK` in an fsyncdir: the brick tells its clients of the sync. A client could not
+ * otherwise know that its writes had survived until their files migrated, once the brick is removed.
+ */
+export const SYNC_ANNOUNCED = extensionKey(
+  'sync-announced',
+  crossing('each brick announces its own'),
+)
 /** From replicate: the changelog keys of the bricks that miss this sync, separated by spaces. */
 export const SYNC_WITHOUT = extensionKey('sync-without', OF_CHANGELOG)

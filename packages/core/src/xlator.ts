@@ -19,7 +19,7 @@ import type { Graph } from './graph.ts'
 import type { Iatt } from './iatt.ts'
 import type { Inode, InodeTable } from './inode.ts'
 import type { LockLink } from './lock-guard.ts'
-import type { CacheLink } from './lost-writes.ts'
+import type { CacheLink, LostWrites } from './lost-writes.ts'
 import type { OptionSchema, OptionValues } from './options.ts'
 
 /** The upcall for a change by another client (rpc/xdr/src/glusterfs3-xdr.x). */
@@ -199,6 +199,7 @@ export interface GraphInfo {
   readonly watchedLeaves: Map<string, number>
   /** The leaves whose bricks know of subvolumes that this graph lacks. */
   readonly outgrownLeaves: Set<string>
+  readonly lostWrites: LostWrites
   /** The volume's UUID, from the volfile's `debug/io-stats`; undefined when it names none. */
   readonly volumeId: string | undefined
   /** Facts of the process that translators report: its uuid, name, host, volfile id, subdirectory mount. */

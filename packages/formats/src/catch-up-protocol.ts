@@ -10,6 +10,9 @@ import type { Dict } from '@ashlar/core'
 export const BEHIND = 'ashlar-behind'
 /** In the reply to SETVOLUME: identifies the last loss of the brick's cache. Empty if it has had none. */
 export const LAST_CACHE_LOSS = 'ashlar-last-cache-loss'
+/** In two cache invalidations, with the same number: a sync of the whole brick begins, and has succeeded. */
+export const SYNC_BEGUN = 'ashlar-sync-begun'
+export const SYNC_DONE = 'ashlar-sync-done'
 
 export const CatchUpCall = {
   /** Returns `BEHIND`, `START`, `COMPARED` and `OUTLIVED`. */

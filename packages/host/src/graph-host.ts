@@ -12,6 +12,7 @@ import {
   type GraphEvent,
   haltOnAssertion,
   type Log,
+  LostWrites,
   Mutex,
   parseVolfile,
   type ProcessInfo,
@@ -44,6 +45,7 @@ export class GraphHost {
   #stopped = false
   #ids = 0
   #rejection: string | undefined
+  readonly #lostWrites = new LostWrites()
   readonly #applying = new Mutex()
 
   constructor(options: GraphHostOptions) {
@@ -147,6 +149,7 @@ export class GraphHost {
     try {
       await next.start()
       await onSwitch(next, old)
+      await this.#lostWrites.retire(old.id)
       if (this.#stopped) return
       this.#graph = next
     } finally {
@@ -164,6 +167,7 @@ export class GraphHost {
       env,
       process,
       id: this.#ids++,
+      lostWrites: this.#lostWrites,
       ...(lruLimit === undefined ? {} : { lruLimit }),
       onEvent: event => onEvent?.(event, graph),
     })

@@ -9,9 +9,12 @@ import {
   type Failure,
   type Inode,
   onBug,
+  SYNC_ANNOUNCED,
+  SYNC_WHOLE_BRICK,
   WATCH_RULES_KEY,
   type XlatorSelf,
 } from '@ashlar/core'
+import { SYNC_BEGUN, SYNC_DONE } from '@ashlar/formats'
 import { type IncomingCall, NOT_CONNECTED, type ServedProgram } from '@ashlar/transport'
 import {
   AcceptStatus,
@@ -35,6 +38,7 @@ import type { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
 import { isFailure, structureOf } from './replies.ts'
 import type { Session } from './session.ts'
+import { announce } from './upcalls.ts'
 
 const P = fopProgram.procedures
 /**
@@ -70,6 +74,7 @@ export interface CallsDeps {
   /** Undefined for a snapshot. */
   readonly batches: Batches | undefined
   readonly throttle: Throttle
+  readonly clients: () => Iterable<Client>
 }
 
 export class Calls {
@@ -80,8 +85,10 @@ export class Calls {
   readonly #diskQueue: DiskQueue | undefined
   readonly #batches: Batches | undefined
   readonly #throttle: Throttle
+  readonly #clients: () => Iterable<Client>
+  #announcedSyncs = 0
 
-  constructor({ self, callers, liveness, diskQueue, batches, throttle }: CallsDeps) {
+  constructor({ self, callers, liveness, diskQueue, batches, throttle, clients }: CallsDeps) {
     this.activity = new Activity(self.env.clock)
     this.#self = self
     this.#callers = callers
@@ -89,6 +96,7 @@ export class Calls {
     this.#diskQueue = diskQueue
     this.#batches = batches
     this.#throttle = throttle
+    this.#clients = clients
   }
 
   programs(): ServedProgram[] {
@@ -144,7 +152,22 @@ export class Calls {
       this.#run(call, session, false, ctx => this.#throttle.turn(length).then(() => run(ctx)))
     } else if (call.row === P.IPC) {
       this.#run(call, session, false, ctx => run(ctx).then(reply => this.#withRules(reply)))
+    } else if (call.row === P.FSYNCDIR && isAnnounced(call)) {
+      this.#run(call, session, false, ctx => this.#announcing(brick, () => run(ctx)))
     } else this.#run(call, session, BLOCKING.has(call.row), run)
+  }
+
+  /** The sync covers the writes that were acknowledged before the first callback. */
+  async #announcing(brick: Brick, sync: () => Promise<object>): Promise<object> {
+    const number = ++this.#announcedSyncs
+    const tell = (key: string): void => {
+      for (const client of this.#clients())
+        if (client.brick === brick) announce(client.session, key, number)
+    }
+    tell(SYNC_BEGUN)
+    const reply = await sync()
+    if (!isFailure(reply)) tell(SYNC_DONE)
+    return reply
   }
 
   /** Adds this translator's rule to the reply to a subscription (core/change-watch.ts). */
@@ -274,6 +297,11 @@ export class Calls {
     onBug(this.#self.env, `the fop ${call.row.name}`)(bug)
     call.reply(structureOf(call.row, failure(Errno.EIO)))
   }
+}
+
+function isAnnounced({ args }: IncomingCall): boolean {
+  const { xdata } = args as { xdata?: Dict }
+  return xdata?.has(SYNC_ANNOUNCED) === true && xdata.has(SYNC_WHOLE_BRICK)
 }
 
 /** Calls `run`, turning a synchronous exception into a rejection. */

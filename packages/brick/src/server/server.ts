@@ -66,7 +66,7 @@ import {
   type ServerControl,
 } from './serving.ts'
 import type { Session } from './session.ts'
-import { announceGrowth, sendUpcall } from './upcalls.ts'
+import { announce, sendUpcall } from './upcalls.ts'
 
 const H = handshakeProgram.procedures
 const IN_FLIGHT_DEFAULT = 256
@@ -138,6 +138,7 @@ export class Server implements Xlator {
       liveness: this.#liveness,
       diskQueue: this.#diskQueue,
       batches: storage && new Batches(storage),
+      clients: () => this.#clients.values(),
       throttle,
     })
     this.#defaultLruLimit = self.inodes.lruLimit
@@ -200,7 +201,7 @@ export class Server implements Xlator {
     const hasGrown = growth !== this.#growth
     this.#growth = growth
     for (const client of this.#clients.values()) {
-      if (hasGrown) announceGrowth(client.session, growth)
+      if (hasGrown) announce(client.session, ANNOUNCED_GROWTH, growth)
       this.#dropOutdatedHealer(client)
       this.#checkCertificate(client)
     }

@@ -16,7 +16,7 @@ import {
   NULL_GFID,
   WATCH_KEY,
 } from '@ashlar/core'
-import { ANNOUNCED_GROWTH, isSetDomain } from '@ashlar/formats'
+import { isSetDomain } from '@ashlar/formats'
 import { callbackProgram, UPCALL_CACHE_INVALIDATION } from '@ashlar/wire'
 import type { Session } from './session.ts'
 
@@ -93,10 +93,9 @@ function shortenTimeout({ connection, failoverMs }: Session, domain: string): vo
   if (failoverMs === 0 || !isSetDomain(domain)) connection.awaited()
 }
 
-/** Only clients with a token know this callback. */
-export function announceGrowth(session: Session, growth: number): void {
-  if (session.token !== undefined)
-    sendBare(session, NULL_GFID, new Dict().setUint(ANNOUNCED_GROWTH, growth))
+/** Sends a number that concerns the whole brick. Only clients with a token know this callback. */
+export function announce(session: Session, key: string, value: number): void {
+  if (session.token !== undefined) sendBare(session, NULL_GFID, new Dict().setUint(key, value))
 }
 
 /** Sends an extension as a cache invalidation without flags or attributes. */

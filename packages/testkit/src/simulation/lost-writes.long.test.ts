@@ -1,10 +1,21 @@
 /** A sync fails if a power failure has undone an earlier write of its client, and only then. */
 
-import { Dict, Errno, type Failure, OpenFlag, SYNC_MOUNT, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import {
+  Dict,
+  Errno,
+  type Failure,
+  OpenFlag,
+  SpecialPid,
+  SYNC_MOUNT,
+  SYNC_WHOLE_BRICK,
+} from '@ashlar/core'
+import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
+import { rootOf } from './stored.ts'
 
 const REPLICA: Plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 1, options: {} }
 const DISPERSE: Plan = {
@@ -217,4 +228,83 @@ it('reports the lost blocks of a sharded file once to each descriptor', async ()
   await restart(true)
   const errnos = [await fsync(), await fsync(), await fsync(other), await fsync(other)]
   expect(errnos).toEqual([EIO, 0, EIO, 0])
+})
+
+describe('a file that has left its brick or graph', () => {
+  const TWO: Plan = { ...LONE, sets: 2 }
+
+  async function startOnTwo() {
+    const all = await start(TWO)
+    const { rig, cluster, fd, other } = all
+    const source = cluster.bricks.findIndex(brick => rootOf(brick).entries.has('f'))
+    const close = () => [fd, other].forEach(each => each.unref())
+    const drain = async () => {
+      const { definition } = cluster
+      const bricks = definition.bricks.map((each, at) => ({
+        ...each,
+        decommissioned: at === source,
+      }))
+      const volfile = rebalanceVolfile(changed(definition, { bricks }))
+      const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+      await rig.pass(1000)
+      const shares = [{ subvolume: source, part: 0, parts: 1 }]
+      const job = { kind: 'remove-brick', force: true, commitHash: 7, shares } as const
+      await rig.finish(rebalancerOf(process.graph, job).run())
+      expect(rootOf(cluster.brick(source)).entries.has('f')).toBe(false)
+    }
+    return { ...all, source, close, drain }
+  }
+
+  it('fails if the brick is drained and removed before the client has reconnected', async () => {
+    const { cluster, source, fsync, write, drain } = await startOnTwo()
+    await write()
+    cluster.network.set('client-0', `brick-${source}`, 'cut')
+    cluster.stopBrick(source, true)
+    await cluster.startBrick(source)
+    await drain()
+    cluster.stopBrick(source, false)
+    expect([await fsync(), await fsync()]).toEqual([EIO, 0])
+  })
+
+  it('succeeds if the brick is drained and removed without a power failure', async () => {
+    const { rig, cluster, source, fsync, write, drain, read } = await startOnTwo()
+    await write()
+    await drain()
+    await rig.pass(100)
+    cluster.stopBrick(source, false)
+    await rig.pass(100)
+    expect([await fsync(), await read()]).toEqual([0, DATA])
+  })
+
+  it('fails if the closed file has migrated after the loss', async () => {
+    const { open, close, fsync, write, restart, drain } = await startOnTwo()
+    await write()
+    close()
+    await restart(true)
+    await drain()
+    const reopened = await open()
+    expect([await fsync(reopened), await fsync(reopened)]).toEqual([EIO, 0])
+  })
+
+  it.each([
+    { power: 'before', errno: EIO },
+    { power: 'after', errno: 0 },
+  ])('answers for a closed file if power fails $power a graph switch', async ({ power, errno }) => {
+    const { rig, cluster, close, write, restart } = await startOnTwo()
+    await write()
+    close()
+    if (power === 'before') await restart(true)
+    await rig.addSubvolume(cluster.clients)
+    if (power === 'after') {
+      for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+      for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    }
+    const { volume } = rig.client(0)
+    await rig.finish(volume.lookup('/'))
+    await rig.pass(8000)
+    const fd = await rig.finish(volume.open('/f', OpenFlag.RDWR))
+    const reply = await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false }))
+    expect(reply.ok ? 0 : reply.errno).toBe(errno)
+    if (reply.ok) expect(await rig.finish(volume.read('/f'))).toBe(DATA)
+  })
 })

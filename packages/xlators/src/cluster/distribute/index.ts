@@ -43,7 +43,7 @@ import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
 import { rename } from './rename.ts'
 import { statfs } from './statfs.ts'
-import { fsyncdir } from './sync.ts'
+import { fsync, fsyncdir } from './sync.ts'
 import { Distribution, type Self, worstFailure } from './volume.ts'
 import { fremovexattr, fsetxattr, readXattrs, removexattr, setxattr } from './xattrs.ts'
 
@@ -268,7 +268,7 @@ class Distribute implements Xlator {
   }
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
-    return file.changeData(this.#volume, ctx, 'fsync', args)
+    return fsync(this.#volume, ctx, args)
   }
 
   ftruncate(ctx: Ctx, args: FopArgs['ftruncate']): Promise<Reply<'ftruncate'>> {

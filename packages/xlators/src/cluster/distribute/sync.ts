@@ -1,4 +1,4 @@
-/** Makes entries durable: for the caller's fsyncdir, and between the steps of a rename or link. */
+/** Makes files and entries durable: for the caller, and between the steps of a rename or link. */
 
 import {
   type Ctx,
@@ -9,9 +9,28 @@ import {
   type Reply,
   type Subvolume,
   SYNC_WHOLE_BRICK,
+  WRITES_LOST,
 } from '@ashlar/core'
 import { syncEntries } from '../../barriers.ts'
+import { changeData } from './file-fops.ts'
 import { type Distribution, internalCtx, worstFailure } from './volume.ts'
+
+/** Also answers for the writes that the file had on another subvolume, or in an earlier graph. */
+export async function fsync(
+  volume: Distribution,
+  ctx: Ctx,
+  args: FopArgs['fsync'],
+): Promise<Reply<'fsync'>> {
+  const reply = await changeData(volume, ctx, 'fsync', args)
+  if (!reply.ok) return reply
+  const { inode } = args.fd
+  const { id, leaves, lostWrites } = volume.self.graph
+  const synced = volume.single ? leaves : (volume.states.get(inode)?.cached?.leaves ?? [])
+  const settling = lostWrites.settleElsewhere(inode.gfid, id, synced)
+  if (settling === undefined) return reply
+  await settling
+  return lostWrites.report(args.fd) ? WRITES_LOST : reply
+}
 
 /** Fails if any subvolume that is up and has the directory fails: its entries may be lost. */
 export async function fsyncdir(

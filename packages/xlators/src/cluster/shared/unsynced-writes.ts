@@ -7,6 +7,9 @@
  * restore it, or when a sync succeeds without enough of them. As with a failed writeback on Linux, each
  * open descriptor then gets EIO from one fsync, and so does the next sync of the mount. If no descriptor
  * has reported the loss yet, one that is opened later does.
+ *
+ * The file's next sync can go to another set or graph. This one then syncs its bricks, and takes the
+ * writes for lost if that fails: a brick may have lost power before the file migrated.
  */
 
 import {
@@ -18,12 +21,14 @@ import {
   type FopArgs,
   type Gfid,
   gfidText,
+  type LostWrites,
   onBug,
   type Reply,
   ROOT_CTX,
   SYNC_BATCHED,
   SYNC_MOUNT,
   SYNC_WHOLE_BRICK,
+  type WriteKeeper,
   WRITES_LOST,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -46,7 +51,7 @@ export const UNSYNCED_FILES_MAX = 50_000
 const SWEEP_MS = 60_000
 
 export interface HolderRules {
-  readonly self: Pick<XlatorSelf, 'env' | 'inodes' | 'anonymousFd'>
+  readonly self: Pick<XlatorSelf, 'env' | 'graph' | 'inodes' | 'anonymousFd'>
   readonly children: readonly CachingBrick[]
   /** All but an arbiter. */
   readonly dataBricks: ChildMask
@@ -70,17 +75,21 @@ interface Writes {
   at: number
 }
 
-export class UnsyncedWrites {
+export class UnsyncedWrites implements WriteKeeper {
+  readonly graph: number
+  readonly leaves: readonly string[]
   readonly #set: HolderRules
   readonly #files = new Map<Gfid, Writes[]>()
-  /** The files whose loss no fsync has reported, oldest first. At most `UNSYNCED_FILES_MAX`. */
-  readonly #unreported = new Set<Gfid>()
-  #isUnreportedToMount = false
+  readonly #lost: LostWrites
   #serial = 0
   #sweptAt = 0
 
   constructor(set: HolderRules) {
     this.#set = set
+    this.graph = set.self.graph.id
+    this.leaves = set.children.map(({ name }) => name)
+    this.#lost = set.self.graph.lostWrites
+    this.#lost.register(this)
     set.children.forEach(({ cacheLink }, index) =>
       cacheLink?.attach({
         syncing: gfid => this.#syncing(index, gfid),
@@ -121,10 +130,7 @@ export class UnsyncedWrites {
       const undecided = await this.#judge(inode.gfid, serial, isCurrent)
       if (undecided !== undefined) return undecided
     }
-    if (this.#unreported.delete(inode.gfid)) flagLostWrites(inode)
-    else if (!fd.writesLost) return reply
-    fd.writesLost = false
-    return WRITES_LOST
+    return this.#lost.report(fd) ? WRITES_LOST : reply
   }
 
   /** Like `fsync`. Only a sync of the mount reports a loss: a translator's barrier would hide it. */
@@ -140,9 +146,27 @@ export class UnsyncedWrites {
       const undecided = await this.#judge(gfid, serial, isCurrent)
       if (undecided !== undefined) return undecided
     }
-    if (!this.#isUnreportedToMount) return reply
-    this.#isUnreportedToMount = false
-    return WRITES_LOST
+    return this.#lost.reportToMount() ? WRITES_LOST : reply
+  }
+
+  hasUnsynced(gfid: Gfid): boolean {
+    return this.#files.has(gfid)
+  }
+
+  async settle(gfid?: Gfid): Promise<void> {
+    if (this.#files.size === 0) return
+    const serial = this.#serial
+    const connected = this.#connected
+    await Promise.all(
+      this.#set.children.map(async (_, index) => has(connected, index) && this.#syncBrick(index)),
+    )
+    this.#dropWrittenBack()
+    for (const file of gfid === undefined ? this.#files.keys() : [gfid])
+      for (const writes of this.#files.get(file) ?? []) {
+        if (writes.serial > serial) continue
+        if (!writes.isReduced && this.#set.canRestore(writes.synced)) this.#remove(file, writes)
+        else this.#lose(file, writes)
+      }
   }
 
   /**
@@ -209,19 +233,13 @@ export class UnsyncedWrites {
   #lose(gfid: Gfid, writes: Writes): void {
     if (!this.#remove(gfid, writes)) return
     const { env, inodes } = this.#set.self
-    if (!this.#unreported.has(gfid))
+    if (this.#lost.record(gfid))
       env.log.warning('a power failure may have undone writes that were not synced', {
         gfid: gfidText(gfid),
       })
     // The descriptors are flagged now, because the file may migrate before their next fsync.
     const inode = inodes.find(gfid)
     if (inode !== undefined) flagLostWrites(inode)
-    this.#isUnreportedToMount = true
-    this.#unreported.add(gfid)
-    for (const oldest of this.#unreported) {
-      if (this.#unreported.size <= UNSYNCED_FILES_MAX) break
-      this.#unreported.delete(oldest)
-    }
   }
 
   /** Returns false if they had been removed before. */

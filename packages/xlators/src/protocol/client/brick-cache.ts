@@ -17,6 +17,8 @@ export class BrickCache implements CacheLink {
   repliedAt = Number.NEGATIVE_INFINITY
   #watcher: CacheWatcher | undefined
   #lastLoss = ''
+  /** The latest sync that the brick has announced on this connection. */
+  #announced: { readonly number: number; readonly synced: (() => void) | undefined } | undefined
 
   attach(watcher: CacheWatcher): void {
     this.#watcher = watcher
@@ -30,7 +32,16 @@ export class BrickCache implements CacheLink {
       this.#lastLoss = loss
       this.#watcher?.lost()
     }
+    this.#announced = undefined
     this.isConnected = true
+  }
+
+  syncBegun(number: number): void {
+    this.#announced = { number, synced: this.#watcher?.syncing(undefined) }
+  }
+
+  syncDone(number: number): void {
+    if (this.#announced?.number === number) this.#announced.synced?.()
   }
 
   /** Returns the syncs of `plain`, observed. Only a brick that echoes the key has synced everything. */

@@ -4,16 +4,27 @@
 
 import type { GraphEvent } from '@ashlar/core'
 import { decodeName, NAMES_LEASE, NULL_GFID, parseGfid, WATCH_KEY } from '@ashlar/core'
+import { ANNOUNCED_GROWTH, SYNC_BEGUN, SYNC_DONE } from '@ashlar/formats'
 import { callbackProgram, type Reader } from '@ashlar/wire'
 
 const C = callbackProgram.procedures
 
+const ANNOUNCED = [ANNOUNCED_GROWTH, SYNC_BEGUN, SYNC_DONE] as const
+
+/** A number that concerns the whole brick. It ends in protocol/client. */
+export interface Announcement {
+  readonly kind: (typeof ANNOUNCED)[number]
+  readonly value: number
+}
+
 /** Undefined for a callback that has no event. Throws WireError. */
-export function eventOf(procedure: number, reader: Reader): GraphEvent | undefined {
+export function eventOf(procedure: number, reader: Reader): GraphEvent | Announcement | undefined {
   switch (procedure) {
     case C.CACHE_INVALIDATION.num: {
       const upcall = C.CACHE_INVALIDATION.request.decode(reader)
       const gfid = parseGfid(upcall.gfid) ?? NULL_GFID
+      const kind = ANNOUNCED.find(key => upcall.xdata?.has(key))
+      if (kind !== undefined) return { kind, value: upcall.xdata?.getNumber(kind) ?? 0 }
       const lease = upcall.xdata?.getString(NAMES_LEASE)
       if (lease !== undefined) return { kind: 'names-recall', gfid, lease }
       const entry = upcall.xdata?.getBytes(WATCH_KEY)

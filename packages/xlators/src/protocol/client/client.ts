@@ -17,7 +17,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { ANNOUNCED_GROWTH } from '@ashlar/formats'
+import { ANNOUNCED_GROWTH, SYNC_BEGUN, SYNC_DONE } from '@ashlar/formats'
 import { callbackProgram, type Reader } from '@ashlar/wire'
 import { batchLink } from './batches.ts'
 import { eventOf } from './callbacks.ts'
@@ -89,14 +89,20 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     peer.liveness.callback(procedure, reader)
     const event = eventOf(procedure, reader)
     if (event === undefined) return
-    const growth =
-      event.kind === 'cache-invalidation'
-        ? event.change.xdata?.getNumber(ANNOUNCED_GROWTH)
-        : undefined
-    if (growth !== undefined) peer.hasGrowth(growth)
-    else if (event.kind === 'child-up') peer.childUp()
-    else if (event.kind === 'child-down') peer.childDown()
-    else self.notify(event)
+    switch (event.kind) {
+      case ANNOUNCED_GROWTH:
+        return peer.hasGrowth(event.value)
+      case SYNC_BEGUN:
+        return peer.cache.syncBegun(event.value)
+      case SYNC_DONE:
+        return peer.cache.syncDone(event.value)
+      case 'child-up':
+        return peer.childUp()
+      case 'child-down':
+        return peer.childDown()
+      default:
+        self.notify(event)
+    }
     if (event.kind === 'watches-lost') subscription.renew()
     if (event.kind === 'names-recall') returnLease(event.lease)
   }

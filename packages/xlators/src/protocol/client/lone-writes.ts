@@ -22,7 +22,7 @@ const BRICK = only(0)
 
 /** Returns fops that record their writes and judge their syncs, unless a set has attached itself. */
 export function withLoneWrites(
-  self: Pick<XlatorSelf, 'env' | 'inodes' | 'anonymousFd'>,
+  self: Pick<XlatorSelf, 'name' | 'env' | 'graph' | 'inodes' | 'anonymousFd'>,
   { cache, state }: Peer,
   plain: PlainFops,
 ): PlainFops {
@@ -30,7 +30,7 @@ export function withLoneWrites(
   const isAny = (members: ChildMask): boolean => members !== NO_CHILDREN
   const unsynced = new UnsyncedWrites({
     self,
-    children: [{ fsync, cacheLink: cache }],
+    children: [{ name: self.name, fsync, cacheLink: cache }],
     dataBricks: BRICK,
     hasQuorum: isAny,
     canRestore: isAny,

@@ -10,11 +10,14 @@ import {
   Crawler,
   type CrawlPath,
   type Ctx,
+  Dict,
   type Inode,
   inodeLoc,
   type LazyPath,
   ROOT_CTX,
   SpecialPid,
+  type Subvolume,
+  SYNC_ANNOUNCED,
   type Visit,
 } from '@ashlar/core'
 import { lookup } from '../lookup.ts'
@@ -207,11 +210,20 @@ export class Rebalancer {
   async #sync(): Promise<void> {
     const volume = this.#volume
     const root = inodeLoc(volume.self.inodes.root)
-    const staying = volume.children.filter(({ name }) => !volume.decommissioned.has(name))
+    const isLeaving = ({ name }: Subvolume): boolean => volume.decommissioned.has(name)
+    const sync = (child: Subvolume): Promise<void> =>
+      syncBricks({ volume, ctx: REBALANCE_CTX }, child, root, new Dict().setInt(SYNC_ANNOUNCED, 1))
     const synced = await this.#retrier.run(() =>
-      together(staying.map(child => syncBricks({ volume, ctx: REBALANCE_CTX }, child, root))),
+      together(volume.children.filter(child => !isLeaving(child)).map(sync)),
     )
     if (synced instanceof MigrationError) throw new JobEnded(`cannot finish: ${synced.message}`)
+    // A failing disk must not prevent its own removal. Clients then report their unsynced writes as lost.
+    for (const child of volume.children.filter(isLeaving))
+      await sync(child).catch((error: unknown) => {
+        if (!(error instanceof MigrationError)) throw error
+        const details = { subvolume: child.name, reason: error.message }
+        volume.self.env.log.warning('cannot sync a drained subvolume', details)
+      })
   }
 
   #crawlAfter(after: CrawlPath | null): Crawler<Open> {

@@ -85,9 +85,10 @@ export async function syncBricks(
   { volume, ctx }: Pick<Move, 'volume' | 'ctx'>,
   on: Subvolume,
   loc: Loc,
+  xdata = new Dict(),
 ): Promise<void> {
   const fd = volume.self.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: ctx.pid })
-  const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, 1)
+  xdata.setInt(SYNC_WHOLE_BRICK, 1)
   try {
     await must('opendir', on.opendir(ctx, { loc, fd }))
     await must('fsyncdir', on.fsyncdir(ctx, { fd: fd.bind(), datasync: false, xdata }))
