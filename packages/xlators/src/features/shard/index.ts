@@ -37,6 +37,7 @@ import {
   S_IFREG,
   SetAttr,
   type Subvolume,
+  takesLock,
   UNLINK_GFID,
   WatchFlags,
   type Xlator,
@@ -266,6 +267,12 @@ class Shard implements Xlator {
     void file?.lock.release()
     const reply = await this.#child.flush(ctx, args)
     return failed === undefined || isGone(failed) ? reply : failed
+  }
+
+  lk: Fops['lk'] = async (ctx, args) => {
+    const reply = await this.#child.lk(ctx, args)
+    if (reply.ok && takesLock(args)) this.#files.cached(args.fd.inode)?.lockGranted()
+    return reply
   }
 
   release(fd: Fd): void {

@@ -148,6 +148,12 @@ export class ShardedFile {
     this.#expiresAt = 0
   }
 
+  /** A program that takes a lock must see the last holder's changes, which a reply in flight may lack. */
+  lockGranted(): void {
+    this.#baseTicket = this.#deps.tickets.next()
+    this.expire()
+  }
+
   /** Caches the reply to a request that was sent with `ticket`, unless something newer is cached. */
   learn(ticket: number, base: Iatt, xattrs: ShardXattrs): void {
     if (ticket >= this.#baseTicket) {
