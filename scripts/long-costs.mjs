@@ -134,6 +134,7 @@ export const LONG_COSTS = {
   'packages/testkit/src/simulation/posix-locks.long.test.ts': IN_EVERY_RUN,
   'packages/testkit/src/simulation/reboots.long.test.ts': IN_EVERY_RUN,
   'packages/testkit/src/simulation/refill.long.test.ts': IN_EVERY_RUN,
+  'packages/testkit/src/simulation/stale-replies.long.test.ts': IN_EVERY_RUN,
   'packages/testkit/src/simulation/write-hole.long.test.ts': IN_EVERY_RUN,
 }
 

@@ -188,7 +188,10 @@ async function lookupAll(deps: LookupDeps, ctx: Ctx, args: FopArgs['lookup']): P
     child => child.lookup(ctx, request),
     some => isAgreed({ replies: some }) && selector.suffice(some),
   )
-  return { generation, began, asked, replies }
+  // The quorum can be lost while the lookup is in flight, and the remaining bricks may all be stale.
+  const lost = whose(replies, asked, reply => !reply.ok && reply.errno === Errno.ENOTCONN)
+  const isValid = set.hasQuorum(without(asked, lost))
+  return { generation, began, asked, replies: isValid ? replies : replies.map(() => NO_QUORUM) }
 }
 
 /**
