@@ -38,6 +38,7 @@ import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX, untouched } from '../../shared/heal/context.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { GFIDLESS_LOOKUP, removeEmpty } from '../../shared/heal/gfidless.ts'
+import { identityOf } from '../../shared/heal/identity.ts'
 import { isWithin, namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { succeeded, whose } from '../../shared/replies.ts'
 import { groupReplies, type Replies } from '../combine.ts'
@@ -144,7 +145,7 @@ export class NameHealer {
   /** Decides by the entries alone, without the state of their fragments. */
   async #elect(lock: InodeLock, replies: Replies<LookupReply>): Promise<ChildMask | undefined> {
     const set = this.#set
-    const groups = groupReplies(replies, lock.present, ({ stat }) => stat.gfid)
+    const groups = groupReplies(replies, lock.present, ({ stat }) => identityOf(stat))
     const exists = (group: ChildMask): boolean => replies[first(group)]?.ok === true
     const [largest = NO_CHILDREN] = groups
     if (set.hasQuorum(largest)) {
@@ -200,7 +201,8 @@ export class NameHealer {
       )
       const lacks = (reply: Reply<'lookup'>): boolean =>
         reply.ok
-          ? how === 'named' && !reply.stat.isDirectory && reply.stat.nlink === 0
+          ? reply.stat.type !== type ||
+            (how === 'named' && !reply.stat.isDirectory && reply.stat.nlink === 0)
           : isGone(reply)
       return size(whose(replies, set.all, lacks)) <= set.redundancy
     })

@@ -16,6 +16,7 @@ import {
   without,
 } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
+import { identityOf } from '../../shared/heal/identity.ts'
 import type { Direction } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { brickNames, type Replicas, type Replica, isAbsent, isReplica, statOf } from './replicas.ts'
@@ -94,10 +95,7 @@ export function planName(
  */
 function quorumOf(set: ReplicaSet, replicas: Replicas, holders: ChildMask): ChildMask {
   if (set.quorum === 0) return NO_CHILDREN
-  const identity = (index: number): string => {
-    const { gfid, type } = statOf(replicas, index)
-    return `${gfid} ${type}`
-  }
+  const identity = (index: number): string => identityOf(statOf(replicas, index))
   const alike = indices(holders).map(index =>
     where(replicas.length, other => has(holders, other) && identity(other) === identity(index)),
   )
@@ -142,7 +140,7 @@ function towards(replicas: Replicas, from: number, targets: ChildMask): NameActi
   return indices(without(targets, only(from))).flatMap((on): NameAction[] => {
     const replica = replicas[on]
     if (!isReplica(replica)) return [{ kind: 'create', on, from }]
-    const same = replica.stat.gfid === wanted.gfid && replica.stat.type === wanted.type
+    const same = identityOf(replica.stat) === identityOf(wanted)
     return same ? [] : [{ kind: 'replace', on, from }]
   })
 }

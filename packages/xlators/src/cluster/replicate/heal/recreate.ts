@@ -132,7 +132,9 @@ export class NameWorker {
     const alike = stat.isDirectory ? holdersOf(replicas, stat.gfid) : NO_CHILDREN
     // If another brick has the inode, it was renamed, and this brick will need it.
     const elsewhere = await copiesElsewhere(removal, stat.gfid, alike)
-    if (elsewhere.length > 0) {
+    // A migration replaces a linkto file with a special file of the same gfid, or the reverse.
+    const isReplaced = elsewhere.some(each => isReplica(each) && each.stat.type !== stat.type)
+    if (elsewhere.length > 0 && !isReplaced) {
       const entry = { parent: directory.gfid, name }
       const duplicate =
         stat.isDirectory && (await this.#holding(stat, inode => isDuplicate(removal, inode, entry)))

@@ -6,9 +6,10 @@
 
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import { type Ctx, type Failure, type Gfid, type Inode, NULL_GFID, type Page } from '@ashlar/core'
+import { type Ctx, type Failure, type Inode, NULL_GFID, type Page } from '@ashlar/core'
 import type { ChildSet } from '../child-set.ts'
 import { readDirectory } from './directory-reader.ts'
+import { identityOf } from './identity.ts'
 
 /** Entries of one brick that are held in memory. */
 export const HELD_NAMES_MAX = 16_384
@@ -35,7 +36,7 @@ function bucketOf(name: string): number {
 /** One brick's entries: by name until there are too many, and as sums from then on. */
 class Entries {
   readonly brick: number
-  readonly held = new Map<string, Gfid>()
+  readonly held = new Map<string, string | undefined>()
   sums: BigUint64Array | undefined
   readonly #salt: () => string
 
@@ -45,15 +46,19 @@ class Entries {
   }
 
   add(page: Page): void {
-    for (const { name, stat } of page) this.held.set(name, stat?.gfid ?? NULL_GFID)
+    for (const { name, stat } of page)
+      this.held.set(
+        name,
+        stat === undefined || stat.gfid === NULL_GFID ? undefined : identityOf(stat),
+      )
     if (this.sums !== undefined || this.held.size > HELD_NAMES_MAX) this.fold()
   }
 
   /** Moves the held entries into the sums. One without a gfid matches that of no other brick. */
   fold(): BigUint64Array {
     const sums = (this.sums ??= new BigUint64Array(BUCKETS))
-    for (const [name, gfid] of this.held) {
-      const text = `${this.#salt()}${name}/${gfid === NULL_GFID ? this.brick : gfid}`
+    for (const [name, identity] of this.held) {
+      const text = `${this.#salt()}${name}/${identity ?? this.brick}`
       const digest = createHash('sha256').update(text, 'utf16le').digest()
       const bucket = bucketOf(name)
       sums[bucket] = (sums[bucket] as bigint) + digest.readBigUInt64LE()
@@ -120,7 +125,7 @@ export async function eachDifferingName(
 
 function differingIn(listings: readonly Entries[]): string[] {
   return [...new Set(listings.flatMap(({ held }) => [...held.keys()]))].filter(name => {
-    const gfid = listings[0]?.held.get(name) ?? NULL_GFID
-    return gfid === NULL_GFID || listings.some(({ held }) => held.get(name) !== gfid)
+    const identity = listings[0]?.held.get(name)
+    return identity === undefined || listings.some(({ held }) => held.get(name) !== identity)
   })
 }
