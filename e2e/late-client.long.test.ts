@@ -25,7 +25,7 @@ test.skipIf(poolSkipReason() !== undefined)(
     await server.gluster('volume create gv0 server1:/data/old force')
     await server.gluster('volume start gv0')
     await client.mount('gv0')
-    await client.sh('mkdir -p /mnt/{a,b,c,d,sub}; touch /mnt/file')
+    await client.sh('mkdir -p /mnt/{a,b,c,d,sub}; touch /mnt/sub/file')
     const program = client.machine.succeed(
       process.execPath,
       ['--input-type=module', '-e', PROGRAM],
@@ -38,7 +38,7 @@ test.skipIf(poolSkipReason() !== undefined)(
     await server.gluster('volume add-brick gv0 server1:/data/new force')
     expect(await server.sh('ls /data/new')).toBe('a\nb\nc\nd\nsub\n')
 
-    await client.sh('mv /mnt/file /mnt/renamed')
+    await client.sh('mv /mnt/sub/file /mnt/sub/renamed')
     const calls = client.sh('touch /run/go; mv /mnt/a /mnt/a2; rmdir /mnt/b')
     await until('the mount waits', 20_000, () =>
       client.sh('grep -q request_wait_answer /proc/$(pgrep -x mv)/wchan').then(() => true),
@@ -46,6 +46,33 @@ test.skipIf(poolSkipReason() !== undefined)(
     await client.sh('nft delete table ip late')
     await Promise.all([calls, program])
     expect(await server.sh('ls /data/new')).toBe('a2\nc2\nsub\n')
-    expect(await server.sh('ls /data/old')).toBe('a2\nc2\nrenamed\nsub\n')
+    expect(await server.sh('ls /data/old')).toBe('a2\nc2\nsub\n')
+  },
+)
+
+test.skipIf(poolSkipReason() !== undefined)(
+  'a late mount waits for the files that have migrated',
+  async () => {
+    await using pool = await TestPool.create()
+    const [server, client] = [pool.server(1), pool.server(2)]
+    await Promise.all([server.boot(), client.powerOn()])
+    await server.gluster('volume create gv0 server1:/data/old force')
+    await server.gluster('volume start gv0')
+    await client.mount('gv0')
+    await client.sh('mkdir /mnt/d; for i in $(seq 20); do echo old > /mnt/d/$i; done')
+    await client.sh(CUT)
+    await server.gluster('volume add-brick gv0 server1:/data/new force')
+    await server.gluster('--wait volume rebalance gv0 start force')
+    expect(await server.sh('ls /data/new/d')).not.toBe('')
+
+    const appends = client.sh('echo new | tee -a $(seq -f /mnt/d/%g 20) > /dev/null')
+    await until('the mount waits', 20_000, () =>
+      client
+        .sh('for i in 1 2 3; do grep -q request_wait_answer /proc/$(pgrep -x tee)/wchan; done')
+        .then(() => true),
+    )
+    await client.sh('nft delete table ip late')
+    await appends
+    expect(await server.sh('cat /data/{old,new}/d/*')).toBe('old\nnew\n'.repeat(20))
   },
 )

@@ -7,6 +7,7 @@ import {
   poolSkipReason,
   releaseObstacle,
   TestPool,
+  type TestServer,
 } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { damagedFiles, startWriter } from './writer.ts'
@@ -35,6 +36,7 @@ describe.skipIf((noHistory ?? poolSkipReason()) !== undefined)('a pool of the la
       server.programs = BIN
       await server.startGlusterd()
       await server.settled(3, 3)
+      if (server === one) await growWithEarlierVolfiles(one)
     }
     expect((await one.attempt('pool health')).out).toContain('other code')
     const restart = await one.sh('gluster --wait pool restart', { timeoutMs: 300_000 })
@@ -49,3 +51,15 @@ describe.skipIf((noHistory ?? poolSkipReason()) !== undefined)('a pool of the la
     for (const server of servers) expect(damagedFiles(server, 'data/gv0', names)).toEqual([])
   })
 })
+
+/** The mount gets its volfiles from a server that has not been upgraded, and must not wait for a newer one. */
+async function growWithEarlierVolfiles(upgraded: TestServer): Promise<void> {
+  await upgraded.sh(`gluster volume create gv1 server1:/data/first force
+    gluster volume start gv1
+    gluster volume add-brick gv1 server1:/data/second force`)
+  await upgraded.sh('mkdir /run/gv1; glusterfs -s server2 --volfile-id gv1 /run/gv1')
+  await upgraded.sh('mkdir /run/gv1/d; rmdir /run/gv1/d; umount /run/gv1')
+  await upgraded.sh(
+    'gluster --mode=script volume stop gv1; gluster --mode=script volume delete gv1',
+  )
+}

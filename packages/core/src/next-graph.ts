@@ -36,7 +36,7 @@ export class NextGraph {
     return this.#waiters.size > 0
   }
 
-  /** Resolves to true when `graph` has been replaced, and to false at its deadline. */
+  /** Resolves to true when `graph` has been replaced or is current again, and to false at its deadline. */
   async after(graph: Graph): Promise<boolean> {
     const { clock, log } = this.#env
     const deadline = this.#deadlines.get(graph) ?? clock.monotonic() + WAIT_MS_MAX
@@ -44,13 +44,18 @@ export class NextGraph {
     let wake = (): void => {}
     const switched = new Promise<void>(resolve => (wake = resolve))
     this.#waiters.add(wake)
-    while (this.#current() === graph && clock.monotonic() < deadline) {
+    const isOutgrown = (): boolean =>
+      this.#current() === graph && graph.info.outgrownLeaves.size > 0
+    while (isOutgrown() && clock.monotonic() < deadline) {
       await Promise.race([switched, delay(clock, REMINDER_MS)])
-      if (this.#current() === graph) graph.info.process.volfileOutdated?.()
+      if (isOutgrown()) graph.info.process.volfileOutdated?.()
     }
     this.#waiters.delete(wake)
-    if (this.#current() !== graph) return true
-    log.warning('a directory cannot be renamed or removed until glusterd sends the new volfile')
+    if (!isOutgrown()) {
+      this.#deadlines.delete(graph)
+      return true
+    }
+    log.warning('a call fails because glusterd has not sent the volfile of an add-brick')
     return false
   }
 

@@ -1,6 +1,6 @@
 /**
  * The growth of a volume is its version at the last add-brick that gave it subvolumes. A client with a lower
- * number would rename or remove a directory on the old subvolumes alone, and it would come back.
+ * number would rename or remove a directory on the old subvolumes alone, and miss files that have migrated.
  */
 
 import { defineOptions } from '@ashlar/core'
@@ -14,6 +14,6 @@ export const growthOptions = defineOptions({
     kind: 'int',
     default: '0',
     min: 0,
-    doc: "A client whose number is lower than a brick's renames and removes no directory.",
+    doc: "A client whose number is lower than a brick's makes no call that needs the new subvolumes.",
   },
 })

@@ -21,8 +21,9 @@ import type { SavedMount } from './succession/saved-mount.ts'
 import { ConnectionGuard } from './connection-guard.ts'
 import { moveToGraph } from './graph-switch.ts'
 import { OpenFileCheck } from './open-file-check.ts'
-import { CHANGING, HANDLERS, POSTPONABLE } from './handlers.ts'
+import { CHANGING, HANDLERS } from './handlers.ts'
 import { allowsLongCaching, type BridgeOptions, completeOptions } from './options.ts'
+import { isPostponable } from './postponable.ts'
 import { raiseReadAhead } from './read-ahead.ts'
 import { Request } from './request.ts'
 import { canResend, negotiate, type Session } from './session.ts'
@@ -294,7 +295,8 @@ export class FuseBridge {
       return this.#state.device.replyError(request.unique, Errno.EIO)
     const use = this.#current
     if (CHANGING.has(request.opcode)) this.#state.changed(request.nodeid)
-    const message = POSTPONABLE.has(request.opcode) ? request.message() : undefined
+    request.isPostponable = isPostponable(request.opcode, use.graph)
+    const message = request.isPostponable ? request.message() : undefined
     const running =
       request.nodeid >= FIRST_VIRTUAL_NODEID && this.#virtual.serves(request)
         ? this.#virtual.handle(request)

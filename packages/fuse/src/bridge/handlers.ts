@@ -104,13 +104,6 @@ function index(): (Handler | undefined)[] {
   return handlers
 }
 
-/** Operations that a graph can refuse because the volume has grown. */
-export const POSTPONABLE: ReadonlySet<number> = new Set([
-  Opcode.RMDIR,
-  Opcode.RENAME,
-  Opcode.RENAME2,
-])
-
 /** Operations that change names, attributes or data; OPEN does when it truncates. */
 export const CHANGING: ReadonlySet<number> = new Set([
   Opcode.SETATTR,

@@ -23,6 +23,8 @@ export class Request {
   readonly copied: boolean
   /** By the monotonic clock. */
   readonly receivedAt: number
+  /** The bridge has kept a copy, and can repeat the request on the next graph. */
+  isPostponable = false
   #at = IN_HEADER_BYTES
 
   constructor(buffer: Buffer, length: number, receivedAt: number, copied = false) {

@@ -238,7 +238,7 @@ export class BridgeState {
   }
 
   fail(request: Request, problem: Failure): void {
-    if (needsNextGraph(problem)) this.postponed.add(request.unique)
+    if (request.isPostponable && needsNextGraph(problem)) this.postponed.add(request.unique)
     else this.device.replyError(request.unique, sane(problem.errno))
   }
 

@@ -15,7 +15,6 @@ import {
   LINKTO_KEY,
   LockCommand,
   LockType,
-  needsNextGraph,
   OpenFlag,
   S_IFDIR,
   SetAttr,
@@ -638,20 +637,6 @@ it("keeps the root's mode and owner when its subvolumes miss one change each", a
   expect(await rig.finish(one.stat('/'))).toMatchObject({ mode: 0o40700, uid: chown.ok ? 7 : 0 })
 })
 
-it('refuses to remove or rename a directory for a client that has not learnt of add-brick', async () => {
-  const { rig, other: late } = await twoClients('replica-3')
-  good(await rig.finish(late.mkdir('/d')))
-  await rig.addSubvolume([rig.client(0)])
-  const early = rig.client(0).volume
-  good(await rig.finish(early.lookup('/d')))
-  const replies = [await rig.finish(late.rmdir('/d')), await rig.finish(late.rename('/d', '/e'))]
-  expect(replies.map(reply => !reply.ok && needsNextGraph(reply))).toEqual([true, true])
-  await rig.finish(rig.cluster.update(rig.client(1)))
-  good(await rig.finish(rig.client(1).volume.rmdir('/d')))
-  await rig.pass(2000)
-  expect(errnoOf(await rig.finish(early.lookup('/d')))).toBe(Errno.ENOENT)
-})
-
 it('keeps a directory usable whose rename meets a full disk', async () => {
   const { rig, cluster, one, other } = await twoClients('distribute', { sets: 1 })
   good(await rig.finish(one.mkdir('/old')))
@@ -826,3 +811,31 @@ it("shows no migration's stub as the attributes of a deleted file", async () => 
   const reply = await rig.finish(one.top.stat(one.ctx, { loc: inodeLoc(fd.inode) }))
   expect(errnoOf(reply)).toBe(Errno.ESTALE)
 })
+
+it.each(['replica-3', 'dispersed'])(
+  'heals a symbolic link that has migrated while a brick had its linkto file: %s',
+  async shape => {
+    const { rig, cluster, one } = await twoClients(shape, {
+      sets: 2,
+      setSize: 3,
+      volumeOptions: {},
+    })
+    good(await rig.finish(one.symlink('/s', 'target')))
+    const target = rootOf(cluster.brick(0)).entries.has('s') ? 3 : 0
+    let name = 's'
+    for (let count = 0; !rootOf(cluster.brick(target)).entries.has(name); count++)
+      good(await rig.finish(one.rename(`/${name}`, `/${(name = `s${count}`)}`)))
+    await rig.pass(5000)
+    cluster.stopBrick(target + 2, false)
+    const volfile = rebalanceVolfile(cluster.definition)
+    const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+    await rig.pass(5000)
+    const shares = [0, 1].map(subvolume => ({ subvolume, part: 0, parts: 1 }))
+    const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
+    await rig.finish(rebalancerOf(process.graph, job).run())
+    expect(rootOf(cluster.brick(3 - target)).entries.has(name)).toBe(false)
+    await cluster.startBrick(target + 2)
+    await rig.pass()
+    expect(differences(cluster)).toEqual([])
+  },
+)

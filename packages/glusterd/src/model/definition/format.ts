@@ -18,6 +18,8 @@ export const Format = {
   SHARE_SWITCHES: 6,
   /** Adds the destinations of alerts, and the least severity of a webhook. */
   ALERTS: 6,
+  /** Servers write a volume's growth into its volfiles. The stored state does not need this format. */
+  GROWTH: 6,
 } as const
 
 /** The newest format that this release reads. */

@@ -54,6 +54,8 @@ export async function healDirectory(
   if (anomalies.down > 0 || anomalies.misc > 0) return view
   const uneven = attributesDiffer(view)
   const broken = anomalies.holes > 0 || anomalies.overlaps > 0
+  // A hole may be the range of a subvolume that this graph lacks.
+  if (anomalies.holes > 0 && volume.isOutgrown) return view
   const audited = !broken && wantsAudit(volume, loc.inode, view.layout)
   const unmarked = view.mds === undefined && loc.name !== '' && !loc.inode.isRoot
   // A new brick's root has neither a layout nor the xattrs of the others.

@@ -19,7 +19,6 @@ import {
   layered,
   LOCK_INFO,
   MODIFYING_FOPS,
-  refusedUntilNextGraph,
   type Reply,
   ROOT_CTX,
   runSteps,
@@ -38,6 +37,7 @@ import { LockTransfers } from './lock-transfers.ts'
 import { lookup, refreshLayout } from './lookup.ts'
 import { onFile } from './migration.ts'
 import { distributeOptions } from './options.ts'
+import { whileOutgrown } from './outgrown.ts'
 import { MIGRATE_DATA, RequestedMigrations } from './rebalance/requested.ts'
 import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
@@ -63,7 +63,9 @@ class Distribute implements Xlator {
     this.#transfers = new LockTransfers(this.#volume)
     this.#reported = self.children.map(() => false)
     this.distribution = this.#volume
-    this.top = layered<Xlator>(this, inner => this.#countingChanges(inner))
+    this.top = layered<Xlator>(this, whileOutgrown(this.#volume), inner =>
+      this.#countingChanges(inner),
+    )
   }
 
   /** Counts modifying fops, which invalidate prefetched listing pages. */
@@ -116,13 +118,10 @@ class Distribute implements Xlator {
   }
 
   rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    if (this.#volume.isOutgrown) return Promise.resolve(refusedUntilNextGraph())
     return rmdir(this.#volume, ctx, args)
   }
 
   rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    if (this.#volume.isOutgrown && args.oldloc.inode.isDirectory)
-      return Promise.resolve(refusedUntilNextGraph())
     return rename(this.#volume, ctx, args)
   }
 

@@ -33,8 +33,9 @@ export interface AttributeChange {
 }
 
 /** True if every brick is connected, and has reported that owner and mode alone decide a setattr. */
-export function bricksArePredictable({ watchedLeaves, brickCount }: GraphInfo): boolean {
-  if (watchedLeaves.size !== brickCount) return false
+export function bricksArePredictable(graph: GraphInfo): boolean {
+  const { watchedLeaves, brickCount, outgrownLeaves } = graph
+  if (watchedLeaves.size !== brickCount || outgrownLeaves.size > 0) return false
   for (const rules of watchedLeaves.values())
     if ((rules & (BrickRules.IDENTITY | BrickRules.SETATTR)) !== 0) return false
   return true

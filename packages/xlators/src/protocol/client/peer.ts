@@ -104,6 +104,8 @@ export class Peer {
   #ready = false
   #capabilities: Capabilities = NO_CAPABILITIES
   #batches = false
+  /** As the brick has last announced it. */
+  #growth = 0
   #admitted = false
   #behind = false
   #announced: 'up' | 'down' | undefined
@@ -187,6 +189,8 @@ export class Peer {
       this.#later('the brick has been replaced')
     }
     this.liveness.reconfigure()
+    // A remove-brick can have undone the add-brick, so that no new graph follows.
+    this.hasGrowth(this.#growth)
     this.#sendGeneration()
   }
 
@@ -198,6 +202,7 @@ export class Peer {
   /** Call with the number that the brick has announced. */
   hasGrowth(growth: number): void {
     const { graph, name, options } = this.#self
+    this.#growth = growth
     if (growth > options[GROWTH]) graph.outgrownLeaves.add(name)
     else graph.outgrownLeaves.delete(name)
   }

@@ -1,0 +1,87 @@
+/** A client that has not received the volfile of an add-brick. */
+
+import { Volume } from '@ashlar/client'
+import { Errno, needsNextGraph, SpecialPid } from '@ashlar/core'
+import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { rebalancerOf } from '@ashlar/xlators'
+import { describe, expect, it } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan } from './plan.ts'
+import { rootOf } from './stored.ts'
+
+const NAMES = 'abcdefghijkl'.split('')
+const isRefused = reply => !reply.ok && needsNextGraph(reply)
+
+async function grow(shape: string, sets = 1) {
+  const plan = { ...makePlan(1, { shape }), sets, clients: 2, options: {}, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const late = rig.client(1)
+  const library = new Volume({ session: late.process.session, disconnect: async () => {} })
+  for (const path of ['/d', '/empty']) good(await rig.finish(late.volume.mkdir(path)))
+  for (const name of NAMES) await rig.finish(late.volume.write(`/d/${name}`, 'old'))
+  await rig.addSubvolume([rig.client(0)])
+  const rebalance = async () => {
+    const volfile = rebalanceVolfile(cluster.definition)
+    const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+    await rig.pass(1000)
+    const shares = cluster.sets.map((_, subvolume) => ({ subvolume, part: 0, parts: 1 }))
+    const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
+    await rig.finish(rebalancerOf(process.graph, job).run())
+    await rig.pass(5000)
+  }
+  return { rig, cluster, late, library, rebalance }
+}
+
+it('removes and renames no directory, but creates files in a directory of the old subvolumes', async () => {
+  const { rig, cluster, late } = await grow('replica-3')
+  const early = rig.client(0).volume
+  good(await rig.finish(early.lookup('/empty')))
+  expect(isRefused(await rig.finish(late.volume.rmdir('/empty')))).toBe(true)
+  expect(isRefused(await rig.finish(late.volume.rename('/empty', '/e')))).toBe(true)
+  await rig.finish(late.volume.write('/d/new', 'new'))
+  await rig.finish(cluster.update(late))
+  good(await rig.finish(late.volume.rmdir('/empty')))
+  await rig.pass(2000)
+  expect(errnoOf(await rig.finish(early.lookup('/empty')))).toBe(Errno.ENOENT)
+})
+
+it('removes a directory once a remove-brick has undone the add-brick', async () => {
+  const { rig, cluster, late, library } = await grow('distribute')
+  const removal = library.rmdir('/empty')
+  await rig.pass(1000)
+  cluster.publish(changed(cluster.definition, { bricks: cluster.definition.bricks.slice(0, 1) }))
+  await rig.finish(cluster.update(late))
+  await rig.finish(removal)
+  expect(rootOf(cluster.brick(0)).entries.has('empty')).toBe(false)
+})
+
+describe.each([1, 2])('after the rebalance of %i subvolumes', sets => {
+  it('waits, and then finds and appends to every file', async () => {
+    const { rig, cluster, late, library, rebalance } = await grow('distribute', sets)
+    await rebalance()
+    const listing = library.readdir('/d')
+    const appends = Promise.all(NAMES.map(name => library.appendFile(`/d/${name}`, ' new')))
+    await rig.pass(5000)
+    await rig.finish(cluster.update(late))
+    await rig.finish(appends)
+    expect((await rig.finish(listing)).toSorted()).toEqual(NAMES)
+    await rig.pass(2000)
+    for (const name of NAMES)
+      expect(await rig.finish(rig.client(0).volume.read(`/d/${name}`))).toBe('old new')
+  })
+
+  it('fails with ENOTCONN after 30 s, and leaves the layout alone', async () => {
+    const { rig, cluster, library, rebalance } = await grow('distribute', sets)
+    await rebalance()
+    const directories = cluster.bricks.map(brick => rootOf(brick).child('d'))
+    const layouts = () => directories.map(each => each.xattrs.get('trusted.glusterfs.dht'))
+    const before = layouts()
+    const [moved] = directories.at(-1).entries.keys()
+    await expect(rig.finish(library.stat(`/d/${moved}`))).rejects.toMatchObject({
+      code: 'ENOTCONN',
+    })
+    expect(layouts()).toEqual(before)
+  })
+})

@@ -1,0 +1,103 @@
+/**
+ * What a client must not do while the volume has subvolumes that its graph lacks. Such a call is
+ * refused before it changes anything, and mounts and the library repeat it on the next graph.
+ */
+
+import {
+  type Ctx,
+  Errno,
+  type Failure,
+  type FopArgs,
+  type FopName,
+  type Inode,
+  type Layer,
+  type Loc,
+  refusedUntilNextGraph,
+  type Reply,
+  wrapFops,
+} from '@ashlar/core'
+import { viewDirectory } from './directory-view.ts'
+import { rangeLookup } from './layout-check.ts'
+import { type Distribution, internalCtx } from './volume.ts'
+
+/** These are checked before they run. */
+const GUARDED: readonly FopName[] = [
+  'opendir',
+  'create',
+  'mknod',
+  'symlink',
+  'mkdir',
+  'link',
+  'unlink',
+  'rmdir',
+  'rename',
+]
+
+type EntryArgs = Partial<Record<'loc' | 'oldloc' | 'newloc', Loc>>
+
+export function whileOutgrown(volume: Distribution): Layer {
+  return inner => ({
+    ...wrapFops<EntryArgs>(inner, GUARDED, (call, fop) => (ctx, args) => {
+      if (!volume.isOutgrown) return call(ctx, args)
+      return refusal(volume, ctx, fop, args).then(refused => refused ?? call(ctx, args))
+    }),
+    ...wrapFops<FopArgs['lookup']>(inner, ['lookup'], call => async (ctx, args) => {
+      const reply = await call(ctx, args)
+      const isMissing = !reply.ok && reply.errno === Errno.ENOENT
+      return isMissing && volume.isOutgrown ? checked(volume, ctx, args.loc.parent, reply) : reply
+    }),
+    ...wrapFops<FopArgs['readdir']>(inner, ['readdir', 'readdirp'], call => async (ctx, args) => {
+      const reply = await call(ctx, args)
+      return reply.ok && volume.isOutgrown ? checked(volume, ctx, args.fd.inode, reply) : reply
+    }),
+  })
+}
+
+async function refusal(
+  volume: Distribution,
+  ctx: Ctx,
+  fop: FopName,
+  { loc, oldloc, newloc }: EntryArgs,
+): Promise<Failure | undefined> {
+  // The directory would come back from the new subvolumes.
+  if (fop === 'rmdir' || (fop === 'rename' && oldloc?.inode.isDirectory === true))
+    return refusedUntilNextGraph()
+  const directories =
+    fop === 'opendir' ? [loc?.inode] : [loc?.parent, oldloc?.parent, newloc?.parent]
+  for (const directory of directories)
+    if (await reachesBeyond(volume, ctx, directory)) return refusedUntilNextGraph()
+  return undefined
+}
+
+/** Returns `reply`, unless entries of the directory may be missing from it. */
+async function checked(
+  volume: Distribution,
+  ctx: Ctx,
+  directory: Inode | undefined,
+  reply: Reply<FopName>,
+): Promise<Reply<FopName>> {
+  return (await reachesBeyond(volume, ctx, directory)) ? refusedUntilNextGraph() : reply
+}
+
+/** True if an unknown subvolume may have files of the directory: its range is a hole to this graph. */
+async function reachesBeyond(
+  volume: Distribution,
+  ctx: Ctx,
+  directory: Inode | undefined,
+): Promise<boolean> {
+  if (directory === undefined) return false
+  const { args } = rangeLookup(volume, directory)
+  const answers = await Promise.all(
+    volume.children.map(async child => ({
+      child,
+      reply: await child.lookup(internalCtx(ctx), args),
+    })),
+  )
+  const { holes, noLayout, missing } = viewDirectory(
+    volume,
+    answers,
+    directory.gfid,
+  ).layout.anomalies()
+  // The root of a volume with one subvolume has no layout, and a removed directory has none.
+  return holes > 0 && noLayout + missing < volume.children.length
+}
