@@ -100,10 +100,10 @@ export class Registers {
   }
 
   /** True if a power failure has come between a change of the file and its sync, in this call's client. */
-  mayReportLoss({ observer, gfid, ended }: Call): boolean {
+  mayReportLoss({ client, gfid, ended }: Call): boolean {
     return this.#fates.some(
       ({ call, synced }) =>
-        call.observer === observer &&
+        call.client === client &&
         call.gfid === gfid &&
         DATA_FOPS.has(call.fop) &&
         this.history.powerFailures.some(at => at > call.started && at < Math.min(synced, ended)),
