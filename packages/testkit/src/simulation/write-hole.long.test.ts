@@ -1,6 +1,6 @@
 /** Blackouts under a writer on a dispersed volume with default options, judged byte by byte. */
 
-import { Dict, type Fd, OpenFlag, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import { Dict, Errno, type Fd, OpenFlag, SYNC_WHOLE_BRICK } from '@ashlar/core'
 import { fopProgram } from '@ashlar/wire'
 import { expect, it, vi } from 'vitest'
 import { sized } from '../long-run.ts'
@@ -214,3 +214,33 @@ it.each([2, 7])(
     expect(writer.fault(good(await reread(rig)).data)).toBeUndefined()
   },
 )
+
+it('tears no stripe if one brick is down and another cannot begin its log', async () => {
+  const plan: Plan = {
+    ...makePlan(1, { shape: 'dispersed' }),
+    ...{ sets: 1, setSize: 3, clients: 1, options: {} },
+    volumeOptions: { 'performance.write-behind': 'off' },
+    disperse: { redundancy: 1, undoLog: 'sync' },
+  }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  const [before, after] = ['a', 'b'].map(start => start.padEnd(1024, 'a'))
+  await rig.finish(volume.write('/f', before))
+  await rig.pass(5000)
+  cluster.stopBrick(2, false)
+  const fd = await rig.finish(volume.open('/f'))
+  const { troubles } = cluster.brick(1).disk
+  troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+  const first = volume.writeFd(fd, before)
+  await rig.pass(100)
+  troubles.errors = { accesses: ['write'], errno: Errno.EIO, chance: 1 }
+  const second = volume.writeFd(fd, 'b')
+  await rig.pass(100)
+  troubles.errors = undefined
+  await cluster.startBrick(2)
+  await rig.finish(Promise.all([first, second]))
+  await rig.pass()
+  expect([before, after]).toContain(await rig.finish(volume.read('/f')))
+  expect(differences(cluster)).toEqual([])
+})

@@ -55,6 +55,7 @@ const ZEROS = Buffer.alloc(RECORD_BYTES_MAX)
 const EMPTY = Buffer.alloc(0)
 /** The logs of deleted files are looked for this often. No heal would end them. */
 const SWEEP_MS = 60_000
+const NO_SPACE: ReadonlySet<Errno> = new Set([Errno.ENOSPC, Errno.EDQUOT])
 
 export interface UndoLogDeps {
   readonly self: Pick<XlatorSelf, 'env' | 'inodes' | 'anonymousFd'>
@@ -297,7 +298,11 @@ class UndoLog {
     if (opens && !logs.files.has(inode.gfid)) {
       const size = reply.xdata?.getNumber(FRAGMENT_BYTES_KEY)
       const logged = begins && left === undefined ? session : NO_SESSION
-      this.#report('write', await this.#begin(inode, logged, size, appends))
+      const failed = await this.#begin(inode, logged, size, appends)
+      this.#report('write', failed)
+      // The client must leave out a brick whose changes it could not undo. A full one must still allow a truncate.
+      if (failed !== undefined && logged !== NO_SESSION && !NO_SPACE.has(failed.errno))
+        return failed
     }
     if (request === undefined || mode === 'off') return reply
 
