@@ -173,8 +173,25 @@ class WriteBehind implements Xlator {
 
   readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
     const { fd, offset, size } = args
-    const writes = this.#queues.get(fd.inode)?.settle(offset, offset + size)
+    const queue = this.#queues.get(fd.inode)
+    if (queue?.hasWriteFrom(offset + size) === true) return this.#readBeforeWrite(ctx, args, queue)
+    const writes = queue?.settle(offset, offset + size)
     return writes?.then(() => this.#child.readv(ctx, args)) ?? this.#child.readv(ctx, args)
+  }
+
+  /** A pending write further on may extend the file. The read then gets a hole instead of the end. */
+  async #readBeforeWrite(
+    ctx: Ctx,
+    args: FopArgs['readv'],
+    queue: WriteQueue,
+  ): Promise<Reply<'readv'>> {
+    const { offset, size } = args
+    await queue.settle(offset, offset + size)
+    const reply = await this.#child.readv(ctx, args)
+    if (!reply.ok || (reply.data.length === size && !reply.eof)) return reply
+    reply.done?.()
+    await queue.settle(offset, TO_END)
+    return this.#child.readv(ctx, args)
   }
 
   /** A name that is not in the inode table can lead to a file with pending writes, as a hard link does. */

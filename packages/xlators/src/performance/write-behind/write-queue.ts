@@ -247,6 +247,11 @@ export class WriteQueue {
     return reply
   }
 
+  hasWriteFrom(offset: number): boolean {
+    for (const write of this.#writes) if (write.conflicts(offset, TO_END)) return true
+    return false
+  }
+
   /**
    * Waits for the queued writes that overlap [start, end). Returns undefined if there are none, so
    * that the caller can continue synchronously.
