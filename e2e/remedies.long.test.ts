@@ -79,7 +79,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)(
     test('finishes a reset-brick', async () => {
       await one.gluster('volume reset-brick gv0 server2:/data/other start')
       await two.sh('rm -r /data/other')
-      await operator.follow(/is missing|reset-brick/, { label: 'For a new disk at the same path' })
+      await operator.follow(/is missing/, { label: 'For a new disk at the same path' })
     })
 
     test('heals although self-heal was disabled', async () => {
