@@ -1,10 +1,13 @@
 /** Replies that must not come from a stale replica or cache. */
 
-import { Errno, LockCommand, LockType, SetAttr } from '@ashlar/core'
+import { Errno, LockCommand, LockType, SetAttr, SpecialPid } from '@ashlar/core'
+import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { rebalancerOf } from '@ashlar/xlators'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
+import { rootOf } from './stored.ts'
 
 async function twoClients(shape: string, wishes = {}) {
   const plan = { ...makePlan(1, { shape }), clients: 2, options: {}, volumeOptions: {}, ...wishes }
@@ -39,3 +42,42 @@ it("shows a sharded file's new mode to the next holder of its lock", async () =>
   const synced = good(await rig.finish(other.top.fsync(other.ctx, { fd, datasync: false })))
   expect(synced.poststat.mode).toBe(0o100600)
 })
+
+it('reads a hole in front of a write that write-behind has acknowledged', async () => {
+  const { rig, one } = await twoClients('dispersed')
+  const { fd } = await rig.finish(one.create('/f'))
+  await rig.pass(5000)
+  good(await one.top.writev(one.ctx, { fd, data: Buffer.from('x'), offset: 8192, flags: 0 }))
+  const read = one.top.readv(one.ctx, { fd, offset: 0, size: 100, flags: 0 })
+  expect(good(await rig.finish(read)).data).toEqual(Buffer.alloc(100))
+})
+
+it.each(['unlink', 'rename', 'replacement'])(
+  'shows no symbolic link after its %s, although an interrupted migration has left two',
+  async change => {
+    const { rig, cluster, one, other } = await twoClients('distribute', { sets: 2 })
+    const has = (index: number, name: string) => rootOf(cluster.brick(index)).child(name)?.isSymlink
+    good(await rig.finish(one.symlink('/s', 'target')))
+    await rig.finish(one.write('/f', 'file'))
+    const source = has(0, 's') ? 0 : 1
+    let name = 's'
+    for (let count = 0; !rootOf(cluster.brick(1 - source)).entries.has(name); count++)
+      good(await rig.finish(one.rename(`/${name}`, `/${(name = `s${count}`)}`)))
+    const volfile = rebalanceVolfile(cluster.definition)
+    const daemon = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+    await rig.pass(1000)
+    const shares = [{ subvolume: source, part: 0, parts: 1 }]
+    const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
+    void rebalancerOf(daemon.process.graph, job).run()
+    await cluster.timeline.run(cluster.timeline.now + 60_000, () => has(1 - source, name) === true)
+    cluster.stopClient(daemon, true)
+    await rig.pass(5000)
+    expect([has(0, name), has(1, name)]).toEqual([true, true])
+
+    const path = `/${name}`
+    if (change === 'unlink') good(await rig.finish(other.unlink(path)))
+    if (change === 'rename') good(await rig.finish(other.rename(path, '/renamed')))
+    if (change === 'replacement') good(await rig.finish(other.rename('/f', path)))
+    expect([has(0, name), has(1, name)]).not.toContain(true)
+  },
+)

@@ -15,6 +15,7 @@ import {
   type Loc,
   NULL_GFID,
   type Reply,
+  S_IFREG,
   type Subvolume,
   UNLINK_GFID,
   UNLINK_LAST,
@@ -47,7 +48,8 @@ export async function unlink(
     const reply = isFailure(state)
       ? failure(Errno.ENOENT)
       : await unlinkFrom(volume, ctx, { ...args, loc }, state.cached)
-    if (reply.ok && !isFailure(state)) await unlinkCopy(volume, ctx, loc, state.cached, reply.xdata)
+    if (reply.ok && !isFailure(state) && (wasCopying(reply.xdata) || mayHaveCopy(volume, loc)))
+      await unlinkCopies(volume, ctx, loc, state.cached)
     const missed = reply.ok ? hasTakenLinkto(reply.xdata) : reply.errno === Errno.ENOENT
     if (!missed || look === ATTEMPTS_MAX) return tidyParents(reply)
     // The file may have migrated since its lookup, or another file may have the name now.
@@ -135,22 +137,34 @@ async function leadsTo(ctx: Ctx, on: Subvolume, loc: Loc): Promise<boolean> {
   return there.ok ? there.stat.gfid === loc.gfid : !isGone(there)
 }
 
-/** If the file was migrating, its copy on the destination would bring the name back. */
-async function unlinkCopy(
+function wasCopying(xdata: Dict | undefined): boolean {
+  const removed = xdata?.getIatt(RETURN_REMOVED_IATT)
+  return removed !== undefined && markedPhase(removed) === 'copying'
+}
+
+/** A special file has no migration marks, so any can have a copy until rebalance has settled its directory. */
+export function mayHaveCopy(volume: Distribution, { inode, parent }: Loc): boolean {
+  const { volumeCommitHash, states } = volume
+  if (volumeCommitHash === 0 || !inode.linked || inode.type === S_IFREG) return false
+  return parent === undefined || states.get(parent)?.layout?.commitHash !== volumeCommitHash
+}
+
+/** Removes the name from a migrating file's copy outside `cached`, which would bring it back. */
+export async function unlinkCopies(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
-  source: Subvolume | undefined,
-  replyXdata: Dict | undefined,
+  cached: Subvolume | undefined,
 ): Promise<void> {
-  const removed = replyXdata?.getIatt(RETURN_REMOVED_IATT)
-  if (removed === undefined || markedPhase(removed) !== 'copying') return
   const xdata = new Dict().setGfid(UNLINK_GFID, loc.gfid)
   const unlinkOn = async (child: Subvolume): Promise<void> => {
-    if (await leadsTo(ctx, child, loc))
-      await child.unlink(internalCtx(ctx), { loc, xflags: 0, xdata })
+    const there = await child.lookup(internalCtx(ctx), { loc: newInodeLoc(loc) })
+    if (there.ok ? there.stat.gfid !== loc.gfid : isGone(there)) return
+    // The linkto file of a special file is no copy.
+    if (there.ok && loc.inode.linked && there.stat.type !== loc.inode.type) return
+    await child.unlink(internalCtx(ctx), { loc, xflags: 0, xdata })
   }
-  await Promise.all(volume.children.filter(child => child !== source).map(unlinkOn))
+  await Promise.all(volume.children.filter(child => child !== cached).map(unlinkOn))
 }
 
 /** A GlusterFS brick also removes a linkto file, and can only report that afterwards. */

@@ -32,6 +32,7 @@ import {
 } from './rename-check.ts'
 import { renameDirectory } from './rename-directory.ts'
 import { tidy } from './directory-rename.ts'
+import { mayHaveCopy, unlinkCopies } from './remove-file.ts'
 import { renameLocked } from './rename-steps.ts'
 import type { Distribution } from './volume.ts'
 
@@ -134,11 +135,11 @@ async function renameFile(
       // The linkto file is stale: no other client can be creating it under this entry lock.
       if (settled.free !== true) await removeStaleLinkto(ctx, args.newloc, places.targetHashed)
       // From here on, each step fails if another client has created the target.
-      return await renameLocked(volume, ctx, args, { ...settled, free: true }, locks)
+      return await renameWithCopies(volume, ctx, args, { ...settled, free: true }, locks)
     }
     if ('same' in settled) return unchanged(settled.same)
     if (settled.targetGfid === undefined || settled.targetGfid === newloc.inode.gfid)
-      return await renameLocked(volume, ctx, args, settled, locks)
+      return await renameWithCopies(volume, ctx, args, settled, locks)
   } finally {
     await release()
   }
@@ -154,4 +155,17 @@ async function renameFile(
   } finally {
     table.unref(inode)
   }
+}
+
+/** Also removes what a migration has copied of the source and of the replaced file. */
+async function renameWithCopies(
+  ...parameters: Parameters<typeof renameLocked>
+): Promise<Reply<'rename'>> {
+  const [volume, ctx, { oldloc, newloc }, { sourceCached, targetCached }] = parameters
+  // The target's copy could be in the way of the source's new link.
+  if (targetCached !== undefined && mayHaveCopy(volume, newloc))
+    await unlinkCopies(volume, ctx, newloc, targetCached)
+  const reply = await renameLocked(...parameters)
+  if (reply.ok && mayHaveCopy(volume, oldloc)) await unlinkCopies(volume, ctx, oldloc, sourceCached)
+  return reply
 }
