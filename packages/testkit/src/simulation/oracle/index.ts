@@ -139,7 +139,10 @@ class Oracle {
       each.text.includes(MIGRATE_DATA) &&
       each.ended > open.at &&
       each.started < call.ended
-    const moved = history.calls.some(isMigration) ? KnownFault.MIGRATED_FILE : undefined
+    const mayHaveMoved =
+      history.calls.some(isMigration) ||
+      history.during(client, open.at, call.ended, 'migration').length > 0
+    const moved = mayHaveMoved ? KnownFault.MIGRATED_FILE : undefined
     const known = isUnlinked ? (isCutOff ? KnownFault.DELETED_FILE : moved) : undefined
     return [{ ...findingOf(call, 'open-file', 'an open file must stay usable'), known }]
   }
