@@ -169,6 +169,9 @@ function merge(
   const majority = open ? NO_CHILDREN : quorumOf(set, replicas, holders)
   if (majority !== NO_CHILDREN) return towards(replicas, first(majority), all)
   if (all !== set.all) return waitsForAbsent(set, all)
+  // Any of them will do: distribute replaces a linkto file that does not lead to its file.
+  if (resolution === undefined && found.every(({ stat }) => hasLinktoMode(stat) && stat.size === 0))
+    return towards(replicas, from, all)
   // Size and time cannot decide between different file types: the user must name a source brick.
   if (!sameType && resolution?.policy !== 'source-brick') {
     const reason = `split-brain: ${brickNames(set, holders)} have different file types under that name`

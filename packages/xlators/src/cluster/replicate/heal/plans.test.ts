@@ -415,6 +415,17 @@ describe('planName', () => {
     )
   })
   // A brick died in a rename over a file, while another one was away: each of the three had its own.
+  it('takes differing linkto files for no split-brain', () => {
+    const disputed = { source: -1, sources: 0, sinks: 0b111, disputed: true }
+    const linktos = replicas({ gfid: 'old' }, 'absent', { gfid: 'late' })
+    for (const index of [0, 2])
+      Object.assign((linktos[index] as { stat: Iatt }).stat, { mode: S_IFREG | 0o1000, size: 0 })
+    expect(planName(setOf(3, {}), disputed, linktos)).toEqual([
+      { kind: 'create', on: 1, from: 0 },
+      { kind: 'replace', on: 2, from: 0 },
+    ])
+  })
+
   it('completes a half-failed rename when no two bricks agree', () => {
     const strict = setOf(3, { 'quorum-type': 'auto' })
     const unaccused = { source: -1, sources: 0b110, sinks: 0b111 }
