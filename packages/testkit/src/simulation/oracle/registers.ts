@@ -99,15 +99,20 @@ export class Registers {
     return this.#fates.filter(({ sure, lost }) => sure && lost === NEVER).map(({ call }) => call)
   }
 
-  /** True if a power failure has come between a change of the file and its sync, in this call's client. */
-  mayReportLoss({ client, gfid, ended }: Call): boolean {
-    return this.#fates.some(
-      ({ call, synced }) =>
-        call.client === client &&
-        call.gfid === gfid &&
-        DATA_FOPS.has(call.fop) &&
-        this.history.powerFailures.some(at => at > call.started && at < Math.min(synced, ended)),
-    )
+  /**
+   * True if a power failure has come between a change of the file and its sync, in this call's client. So it
+   * may have if the client has lost its bricks, and the file has meanwhile left its graph or subvolume.
+   */
+  mayReportLoss({ client, observer, gfid, ended }: Call): boolean {
+    const { history } = this
+    return this.#fates.some(({ call, synced }) => {
+      if (call.client !== client || call.gfid !== gfid || !DATA_FOPS.has(call.fop)) return false
+      const until = Math.min(synced, ended)
+      if (history.powerFailures.some(at => at > call.started && at < until)) return true
+      const meets = (kind: 'outage' | 'migration'): boolean =>
+        history.during(client, call.started, until, kind).length > 0
+      return meets('outage') && (call.observer !== observer || meets('migration'))
+    })
   }
 
   /** The changes of data that may have reached the bricks in a period. */
