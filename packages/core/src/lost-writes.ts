@@ -20,6 +20,10 @@ export interface CacheLink {
   readonly reportsLoss: boolean
   /** The monotonic time of the brick's last successful reply. */
   readonly repliedAt: number
+  /** Names the brick's last loss, as of this link's last connection. Undefined before the first. */
+  readonly lastLoss: string | undefined
+  /** Continues an earlier graph's link. Returns false if the brick has lost its cache since that link knew it. */
+  continueFrom(earlier: CacheLink): boolean
   /** Replaces the watcher. Without this call, the link keeps the writes itself, as a set of one. */
   attach(watcher: CacheWatcher): void
 }
@@ -37,8 +41,10 @@ export interface WriteKeeper {
   readonly graph: number
   readonly leaves: readonly string[]
   hasUnsynced(gfid: Gfid): boolean
-  /** Syncs its bricks, and records the loss of the file's writes, or of all, that this does not cover. */
-  settle(gfid?: Gfid): Promise<void>
+  /** Syncs its bricks, and records the loss of the file's writes that this does not cover. */
+  settle(gfid: Gfid): Promise<void>
+  /** Settles all writes, but leaves those that it cannot decide to `heir`, the same set in the next graph. */
+  retire(heir: WriteKeeper | undefined): Promise<void>
 }
 
 /** The most files whose loss a process remembers. */
@@ -100,10 +106,18 @@ export class LostWrites {
     return settling && Promise.all(settling)
   }
 
-  /** Call before an old graph stops. No later sync could learn the fate of its writes. */
-  async retire(graph: number): Promise<void> {
-    const retiring = [...this.#keepers].filter(keeper => keeper.graph === graph)
-    await Promise.all(retiring.map(keeper => keeper.settle()))
+  /** Call before an old graph stops, when the next one serves all calls. */
+  async retire(graph: number, next: number): Promise<void> {
+    const ofGraph = (id: number): WriteKeeper[] =>
+      [...this.#keepers].filter(keeper => keeper.graph === id)
+    const [retiring, heirs] = [ofGraph(graph), ofGraph(next)]
+    await Promise.all(
+      retiring.map(keeper => {
+        // A set registers after its bricks, and replaces each one's own keeper.
+        const heir = heirs.findLast(({ leaves }) => leaves.includes(keeper.leaves[0] ?? ''))
+        return keeper.retire(heir?.leaves.join() === keeper.leaves.join() ? heir : undefined)
+      }),
+    )
     for (const keeper of retiring) this.#keepers.delete(keeper)
   }
 }

@@ -149,7 +149,7 @@ export class GraphHost {
     try {
       await next.start()
       await onSwitch(next, old)
-      await this.#lostWrites.retire(old.id)
+      await this.#lostWrites.retire(old.id, next.id)
       if (this.#stopped) return
       this.#graph = next
     } finally {

@@ -307,4 +307,28 @@ describe('a file that has left its brick or graph', () => {
     expect(reply.ok ? 0 : reply.errno).toBe(errno)
     if (reply.ok) expect(await rig.finish(volume.read('/f'))).toBe(DATA)
   })
+
+  it.each([
+    { fault: 'is killed', isPower: false, errno: 0 },
+    { fault: 'loses power', isPower: true, errno: EIO },
+  ])(
+    'answers for a brick that $fault, and is down at a graph switch',
+    async ({ isPower, errno }) => {
+      const { rig, cluster, source, fsync, close, write, restart } = await startOnTwo()
+      // The new graph must not take an earlier power failure for a new one.
+      await fsync()
+      await restart(true)
+      await write()
+      close()
+      cluster.stopBrick(source, isPower)
+      await rig.addSubvolume(cluster.clients)
+      await rig.pass(60_000)
+      await cluster.startBrick(source)
+      await rig.pass(8000)
+      const { volume } = rig.client(0)
+      const fd = await rig.finish(volume.open('/f', OpenFlag.RDWR))
+      const reply = await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false }))
+      expect(reply.ok ? 0 : reply.errno).toBe(errno)
+    },
+  )
 })

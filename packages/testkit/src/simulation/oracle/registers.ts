@@ -101,9 +101,9 @@ export class Registers {
 
   /**
    * True if a power failure has come between a change of the file and its sync, in this call's client. So it
-   * may have if the client has lost its bricks, and the file has meanwhile left its graph or subvolume.
+   * may have if the client has lost its bricks, and the file has meanwhile left its subvolume.
    */
-  mayReportLoss({ client, observer, gfid, ended }: Call): boolean {
+  mayReportLoss({ client, gfid, ended }: Call): boolean {
     const { history } = this
     return this.#fates.some(({ call, synced }) => {
       if (call.client !== client || call.gfid !== gfid || !DATA_FOPS.has(call.fop)) return false
@@ -111,7 +111,7 @@ export class Registers {
       if (history.powerFailures.some(at => at > call.started && at < until)) return true
       const meets = (kind: 'outage' | 'migration'): boolean =>
         history.during(client, call.started, until, kind).length > 0
-      return meets('outage') && (call.observer !== observer || meets('migration'))
+      return meets('outage') && meets('migration')
     })
   }
 

@@ -8,8 +8,9 @@
  * open descriptor then gets EIO from one fsync, and so does the next sync of the mount. If no descriptor
  * has reported the loss yet, one that is opened later does.
  *
- * The file's next sync can go to another set or graph. This one then syncs its bricks, and takes the
- * writes for lost if that fails: a brick may have lost power before the file migrated.
+ * The file's next sync can go to another set. This one then syncs its bricks, and takes the writes for
+ * lost if that fails: a brick may have lost power before the file migrated. A graph switch does the same,
+ * except that a set with the same bricks in the next graph inherits the writes that are still undecided.
  */
 
 import {
@@ -153,20 +154,47 @@ export class UnsyncedWrites implements WriteKeeper {
     return this.#files.has(gfid)
   }
 
-  async settle(gfid?: Gfid): Promise<void> {
-    if (this.#files.size === 0) return
+  async settle(gfid: Gfid): Promise<void> {
+    for (const [, writes] of await this.#syncAndList(gfid)) this.#lose(gfid, writes)
+  }
+
+  async retire(heir: WriteKeeper | undefined): Promise<void> {
+    for (const [gfid, writes] of await this.#syncAndList())
+      if (heir instanceof UnsyncedWrites && heir.#inherit(this, gfid, writes))
+        this.#remove(gfid, writes)
+      else this.#lose(gfid, writes)
+  }
+
+  /** Syncs the connected bricks. Returns the earlier writes, to one file or to all, that may still be lost. */
+  async #syncAndList(gfid?: Gfid): Promise<[Gfid, Writes][]> {
+    if (this.#files.size === 0) return []
     const serial = this.#serial
     const connected = this.#connected
     await Promise.all(
       this.#set.children.map(async (_, index) => has(connected, index) && this.#syncBrick(index)),
     )
     this.#dropWrittenBack()
+    const undecided: [Gfid, Writes][] = []
     for (const file of gfid === undefined ? this.#files.keys() : [gfid])
       for (const writes of this.#files.get(file) ?? []) {
         if (writes.serial > serial) continue
         if (!writes.isReduced && this.#set.canRestore(writes.synced)) this.#remove(file, writes)
-        else this.#lose(file, writes)
+        else undecided.push([file, writes])
       }
+    return undecided
+  }
+
+  /** Returns false if a holder has lost its cache without the knowledge of `earlier`. */
+  #inherit(earlier: UnsyncedWrites, gfid: Gfid, writes: Writes): boolean {
+    const isIntact = this.#set.children.every(({ cacheLink }, index) => {
+      const before = earlier.#set.children[index]?.cacheLink
+      if (!has(writes.holders, index)) return true
+      return before !== undefined && cacheLink?.continueFrom(before) === true
+    })
+    // They precede every sync of this graph, including one in flight.
+    if (isIntact)
+      this.#files.set(gfid, [...(this.#files.get(gfid) ?? []), { ...writes, serial: 0 }])
+    return isIntact
   }
 
   /**

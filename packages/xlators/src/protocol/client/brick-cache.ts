@@ -15,8 +15,8 @@ export class BrickCache implements CacheLink {
   isConnected = false
   reportsLoss = false
   repliedAt = Number.NEGATIVE_INFINITY
+  lastLoss: string | undefined
   #watcher: CacheWatcher | undefined
-  #lastLoss = ''
   /** The latest sync that the brick has announced on this connection. */
   #announced: { readonly number: number; readonly synced: (() => void) | undefined } | undefined
 
@@ -24,12 +24,18 @@ export class BrickCache implements CacheLink {
     this.#watcher = watcher
   }
 
+  continueFrom(earlier: CacheLink): boolean {
+    this.lastLoss ??= earlier.lastLoss
+    return this.lastLoss === earlier.lastLoss
+  }
+
   /** `reply` is that of SETVOLUME. A brick that has been moved or restored has had no loss yet. */
   admitted(reply: Dict | undefined): void {
     const loss = reply?.getString(LAST_CACHE_LOSS)
     this.reportsLoss = loss !== undefined
-    if (loss !== undefined && loss !== '' && loss !== this.#lastLoss) {
-      this.#lastLoss = loss
+    this.lastLoss ??= ''
+    if (loss !== undefined && loss !== '' && loss !== this.lastLoss) {
+      this.lastLoss = loss
       this.#watcher?.lost()
     }
     this.#announced = undefined
