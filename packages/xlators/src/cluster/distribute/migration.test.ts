@@ -329,6 +329,20 @@ it.each([0o3755, 0o1000])('a mode of %i that a user has set is not a migration',
   expect([data.toString(), stat.mode & 0o7777]).toEqual(['ab23456789', mode])
 })
 
+it('rename hides the marks that an interrupted migration has left, but not the bits of a user', async () => {
+  const { client, direct, first, second } = await setUp()
+  const renamedMode = async (from: string, to: string) =>
+    good(await client.rename(from, to)).stat.mode & 0o7777
+  good(await client.setattr('/f', SetAttr.MODE, { mode: 0o3644 }))
+  const linkto = new Dict().setString(LINKTO_KEY, `gv0-client-${second}`)
+  expect(await renamedMode('/f', '/g')).toBe(0o3644)
+  const source = direct[first]!
+  good(
+    await source.top.setxattr(source.ctx, { loc: await source.loc('/g'), dict: linkto, flags: 0 }),
+  )
+  expect(await renamedMode('/g', '/f')).toBe(0o644)
+})
+
 it.each(['stub', 'unlinked'])('rename finds a file that has migrated: %s', async stage => {
   const { client, migrator } = await setUp()
   const { inode } = await client.loc('/f')

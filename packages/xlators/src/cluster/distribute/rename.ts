@@ -10,17 +10,20 @@ import {
   failure,
   type FopArgs,
   type Inode,
+  inodeLoc,
   isExclusive,
   isGone,
+  type RenameReply,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
+import { markedPhase } from '@ashlar/formats'
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { removeStaleLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks, namespaceOrder } from './locks.ts'
-import { refreshLayout } from './lookup.ts'
+import { lookup, refreshLayout } from './lookup.ts'
 import { releaseWithTimeout } from './lock-timeout.ts'
 import {
   type Places,
@@ -55,7 +58,8 @@ export async function rename(
   if (source.cached === undefined) return renameDirectory(volume, ctx, args)
   for (let cached = source.cached, attempt = 0; ; attempt++) {
     const reply = await placeAndRename(volume, ctx, args, cached)
-    if (reply.ok || reply.xdata?.has(STALE_PLACES) !== true) return reply
+    if (reply.ok) return withTrueMode(volume, ctx, oldloc.inode, reply)
+    if (reply.xdata?.has(STALE_PLACES) !== true) return reply
     if (attempt === RELOCATIONS_MAX) return failure(reply.errno)
     volume.states.set(oldloc.inode, undefined)
     volume.listed.forget(oldloc.inode.gfid)
@@ -67,6 +71,19 @@ export async function rename(
     const directories = [...new Set([oldloc.parent, newloc.parent])] as Inode[]
     await Promise.all(directories.map(directory => refreshLayout(volume, ctx, directory)))
   }
+}
+
+/** An interrupted migration leaves its marks in the mode. Only a lookup can tell them from a user's bits. */
+async function withTrueMode(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  reply: RenameReply,
+): Promise<RenameReply> {
+  if (markedPhase(reply.stat) !== 'copying') return reply
+  const found = await lookup(volume, ctx, { loc: inodeLoc(inode) })
+  if (found.ok) reply.stat.mode = found.stat.mode
+  return reply
 }
 
 async function placeAndRename(
