@@ -106,7 +106,9 @@ function describe(inode: ModelInode | undefined, role: Role): Record<string, str
     ...Object.fromEntries(shared.map(([name, value]) => [name, value.toString('hex')])),
     ...(isRegular && { links: String(inode.links) }),
     ...(hasData && holdsData(inode) && { mtime: mtimeOf(inode) }),
-    ...(hasData && !role.isFragment && { data: digestOf(inode.content.cached.bytes()) }),
+    ...(hasData &&
+      holdsData(inode) &&
+      !role.isFragment && { data: digestOf(inode.content.cached.bytes()) }),
   }
 }
 
