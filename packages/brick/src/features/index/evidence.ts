@@ -57,6 +57,8 @@ export interface EvidenceDeps {
   readonly roleOf: (key: string) => CounterRole
   /** Syncs the pending and the dirty index, or the granular index of `directory`. 0 or −errno. */
   readonly syncIndex: (directory?: Inode) => Promise<number>
+  /** Syncs the list of directories with unsynced names, if it has grown. */
+  readonly syncNames: () => Promise<number> | undefined
 }
 
 /** How long overwritten data can be in the cache while the file's dirty mark is not on the disk. */
@@ -178,6 +180,10 @@ export class Evidence {
     call: (args: FopArgs['fsync']) => Promise<R>,
   ): Promise<R | Failure> {
     const { inode } = args.fd
+    // On btrfs this sync stores a new name alone, and another brick that loses it would go unnoticed.
+    const listing = this.#deps.syncNames()
+    const listed = listing === undefined ? 0 : await listing
+    if (listed < 0) return failure(-listed)
     for (const peer of peersIn(args.xdata, SYNC_WITHOUT))
       if (this.#history.missed(peer)) this.#lists.changes += 1
     const counters = this.#counters.get(inode)

@@ -49,6 +49,10 @@ export class IndexStore {
   /** The kinds of index that should list each gfid, but do not yet. */
   readonly #refused = new Map<Gfid, number>()
   #retry: Timer | undefined
+  readonly #names: LinkDirectory
+  /** Counts the additions to `unsynced`, and how many of them a sync has covered. */
+  #namesAdded = 0
+  #namesSynced = 0
   #pendingCount: number
   #dirtyCount: number
 
@@ -81,7 +85,15 @@ export class IndexStore {
     for (const { path } of [this.pending, this.dirty, this.entryChanges])
       sys.mkdirat(sys.AT_FDCWD, path, mode)
     this.changing = gfidList(directory('recently-changed'))
-    this.unsynced = gfidList(directory('unsynced-names'))
+    this.#names = directory('unsynced-names')
+    const names = gfidList(this.#names)
+    this.unsynced = {
+      ...names,
+      add: gfid => {
+        names.add(gfid)
+        this.#namesAdded += 1
+      },
+    }
     this.torn = gfidList(directory('torn'))
     this.#indexed = options.indexed
     this.#random = random
@@ -108,6 +120,16 @@ export class IndexStore {
   sync(directory?: Inode): Promise<number> {
     if (directory === undefined) return syncPaths([this.pending.path, this.dirty.path])
     return syncPaths([`${this.entryChanges.path}/${gfidText(directory.gfid)}`])
+  }
+
+  /** Syncs `unsynced`. Returns undefined if it has gained no entry since its last sync. */
+  syncNames(): Promise<number> | undefined {
+    const added = this.#namesAdded
+    if (added === this.#namesSynced) return undefined
+    return syncPaths([this.#names.path]).then(result => {
+      if (result === 0) this.#namesSynced = Math.max(this.#namesSynced, added)
+      return result
+    })
   }
 
   /** Adds the inode to the indices of these kinds. */

@@ -177,6 +177,7 @@ class Index implements Xlator {
       isHealed: () => this.#store.pendingCount <= this.#held.size,
       roleOf: key => this.#watch.roleOf(key),
       syncIndex: directory => this.#store.sync(directory),
+      syncNames: () => this.#store.syncNames(),
     }
     this.#top = layered<Xlator>(
       this,

@@ -5,7 +5,7 @@ import { Evidence, type EvidenceDeps } from './evidence.ts'
 import { History, type HistoryMedium } from './history.ts'
 import { type BehindFlag, Standing } from './standing.ts'
 
-export interface PowerSafetyDeps extends Pick<EvidenceDeps, 'roleOf' | 'syncIndex'> {
+export interface PowerSafetyDeps extends Pick<EvidenceDeps, 'roleOf' | 'syncIndex' | 'syncNames'> {
   readonly self: Omit<XlatorSelf, 'options'>
   readonly medium: HistoryMedium
   readonly flag: BehindFlag
