@@ -23,6 +23,7 @@ import {
   type LookupReply,
   NULL_GFID,
   type Reply,
+  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import {
   type ChildMask,
@@ -204,9 +205,16 @@ function isReplaced({ loc }: FopArgs['lookup'], { asked, replies }: Round): bool
   return size(stale) > size(succeeded(replies))
 }
 
-/** True if most bricks have deleted the file, and a power failure has left only its handle on the others. */
-function isOrphan(set: ReplicaSet, { loc }: FopArgs['lookup'], { asked, replies }: Round): boolean {
-  if (loc.name !== '') return false
+/**
+ * True if most bricks have deleted the file, and a power failure has left only its handle on the others. A caller
+ * that asks for deleted files must see it: it may be open on the one brick that has not restarted since.
+ */
+function isOrphan(
+  set: ReplicaSet,
+  { loc, xdata }: FopArgs['lookup'],
+  { asked, replies }: Round,
+): boolean {
+  if (loc.name !== '' || xdata?.has(UNLINKED_LOOKUP) === true) return false
   const nameless = whose(replies, asked, reply => reply.ok && reply.stat.nlink === 0)
   if (nameless === NO_CHILDREN || nameless !== succeeded(replies)) return false
   return 2 * size(whose(replies, asked, reply => !reply.ok && isGone(reply))) > set.count

@@ -1,0 +1,51 @@
+/** After restarts and power failures, one brick of a set can have what the others have lost. */
+
+import { expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan, type Plan } from './plan.ts'
+import { differences, treeOf } from './stored.ts'
+
+const REPLICA: Plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 2, options: {} }
+
+it.each([13, 21])('heals a name that btrfs has stored with its file alone, seed %i', async seed => {
+  const rig = await DirectedVolume.start({ ...REPLICA, seed, arbiter: true, fileSystem: 'btrfs' })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  await rig.finish(volume.mkdir('/d'))
+  await rig.pass(130_000)
+  for (const { disk } of cluster.bricks) disk.files.syncAll()
+  // The client syncs the written file by itself, but not on the arbiter.
+  await rig.finish(volume.write('/d/f', 'old'))
+  good(await rig.finish(volume.writeFd(await rig.finish(volume.open('/d/f')), 'new', 3)))
+  await rig.pass(4000)
+  cluster.stopClient(rig.client(0), true)
+  for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+  for (const brick of cluster.bricks) await cluster.startBrick(brick)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+it('keeps the shards of a deleted file that only one brick still has open', async () => {
+  const volumeOptions = { 'features.shard': 'on' }
+  const rig = await DirectedVolume.start({ ...REPLICA, volumeOptions })
+  const { cluster } = rig
+  const [reader, remover] = [rig.client(0).volume, rig.client(1).volume]
+  const offset = 640 * cluster.plan.blockBytes
+  await rig.finish(reader.write('/f', 'old'))
+  const fd = await rig.finish(reader.open('/f'))
+  good(await rig.finish(reader.writeFd(fd, 'end', offset)))
+  await rig.pass(5000)
+  // Nothing heals the deleted file onto the bricks that restart.
+  cluster.hosts.kill(cluster.healer, true)
+  good(await rig.finish(remover.unlink('/f')))
+  for (const index of [1, 2]) {
+    cluster.brick(index).disk.files.syncAll()
+    cluster.stopBrick(index, true)
+    await cluster.startBrick(index)
+    await rig.pass(10_000)
+  }
+  await rig.pass(60_000)
+  const blocks = brick => [...treeOf(brick).keys()].filter(path => path.endsWith('.640'))
+  expect(cluster.bricks.map(brick => blocks(brick).length)).toEqual([1, 1, 1])
+})
