@@ -19,10 +19,14 @@ export const SHARD_FILE_SIZE_KEY = `${SHARD_XATTR_PREFIX}file-size`
 export const BLOCK_SIZE_BYTES = 8
 export const FILE_SIZE_BYTES = 32
 const SECTORS_OFFSET = 16
+/** GlusterFS keeps this number, and does not use it. */
+const REACH_OFFSET = 8
 
 export interface ShardSize {
   readonly size: number
   readonly sectors: number
+  /** The end of a write that may have created blocks beyond those of `size`. */
+  readonly reach?: number
 }
 
 export interface ShardXattrs extends ShardSize {
@@ -57,12 +61,15 @@ export function decodeShardXattrs(dict: Dict | undefined): ShardXattrs | undefin
     Math.min(Number.MAX_SAFE_INTEGER, Math.max(0, Number(bytes.readBigInt64BE(offset))))
   const blockSize = number(block, 0)
   if (blockSize === 0) return undefined
-  return { blockSize, size: number(file, 0), sectors: number(file, SECTORS_OFFSET) }
+  const xattrs = { blockSize, size: number(file, 0), sectors: number(file, SECTORS_OFFSET) }
+  const reach = number(file, REACH_OFFSET)
+  return reach === 0 ? xattrs : { ...xattrs, reach }
 }
 
-export function encodeFileSize({ size, sectors }: ShardSize): Buffer {
+export function encodeFileSize({ size, sectors, reach = 0 }: ShardSize): Buffer {
   const bytes = Buffer.alloc(FILE_SIZE_BYTES)
   bytes.writeBigInt64BE(BigInt(size))
+  bytes.writeBigInt64BE(BigInt(reach), REACH_OFFSET)
   bytes.writeBigInt64BE(BigInt(sectors), SECTORS_OFFSET)
   return bytes
 }

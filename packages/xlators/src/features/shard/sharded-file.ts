@@ -22,6 +22,7 @@ import {
 } from '@ashlar/core'
 import {
   BLOCK_SIZE_BYTES,
+  blockCount,
   decodeShardXattrs,
   encodeFileSize,
   FILE_SIZE_BYTES,
@@ -105,6 +106,10 @@ export class ShardedFile {
   syncedResizes = 0
   /** As last read from the base file or stored on it. */
   size = 0
+  /** The end of a write that may have created blocks beyond those of the size, or 0. */
+  reach = 0
+  /** Stores and syncs the reach that this client has last raised. */
+  reaching: Promise<Failure | undefined> | undefined
   /** The attributes of the base file. */
   base = new Iatt()
   readonly #deps: FileDeps
@@ -166,6 +171,7 @@ export class ShardedFile {
     // Another client may not have synced the size that covers this client's writes.
     if (xattrs.size !== this.size) this.resizes += 1
     this.size = xattrs.size
+    this.reach = xattrs.reach ?? 0
     this.#sectors = xattrs.sectors
   }
 
@@ -208,6 +214,16 @@ export class ShardedFile {
   /** Needs the lock. */
   resize(caller: Caller, size: number): Promise<Failure | undefined> {
     return this.#stores.run(() => this.#store(caller, size))
+  }
+
+  /** Stores `reach`. Needs the lock. */
+  storeReach(caller: Caller): Promise<Failure | undefined> {
+    return this.#stores.run(() => this.#store(caller, this.size))
+  }
+
+  /** True if a file that ends at `end` has more blocks than one of `size` bytes. */
+  addsBlocks(end: number, size = this.size): boolean {
+    return blockCount(end, this.blockSize) > blockCount(size, this.blockSize)
   }
 
   allocated(sectors: number): void {
@@ -278,7 +294,8 @@ export class ShardedFile {
     const { self, tickets } = this.#deps
     const added = this.#addedSectors
     const sectors = size === 0 ? 0 : this.sectors
-    const dict = new Dict().setBytes(SHARD_FILE_SIZE_KEY, encodeFileSize({ size, sectors }))
+    const reach = this.addsBlocks(this.reach, size) ? this.reach : 0
+    const dict = new Dict().setBytes(SHARD_FILE_SIZE_KEY, encodeFileSize({ size, sectors, reach }))
     const reply = await (fd === undefined
       ? self.child.setxattr(asRoot(ctx), { loc: inodeLoc(this.inode), dict, flags: 0 })
       : self.child.fsetxattr(asRoot(ctx), { fd, dict, flags: 0 }))

@@ -113,11 +113,11 @@ export function truncate(io: WriteIo, size: number): Promise<Reply<'truncate'>> 
     if (!reply.ok) return reply
     file.allocated(reply.poststat.blocks - reply.prestat.blocks)
     noteChange(io, 0, reply)
-    const cutsBlocks = size < file.size && file.size > file.blockSize
+    const changesBlocks = size < file.size ? file.size > file.blockSize : file.addsBlocks(size)
     const failed =
       (size < file.size ? await cut(io, size, file.size) : await coverUnlinked(io, size)) ??
       (await file.resize(io, size)) ??
-      (cutsBlocks ? await syncSize(io) : undefined)
+      (changesBlocks ? await syncSize(io) : undefined)
     return failed ?? changeReply(io, prestat)
   }
   return file.gate.run(true, () => file.locked(io, resize))
@@ -169,7 +169,10 @@ export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fs
   })
 }
 
-/** If a power failure brought the old size back, the data that was cut off would read as zeros. */
+/**
+ * If a power failure brought the old size back, the data that was cut off would read as zeros, and
+ * nothing would lead to the blocks beyond it.
+ */
 async function syncSize(io: Io): Promise<Failure | undefined> {
   const fd = io.fd?.ref() ?? io.self.anonymousFd(io.file.inode, OpenFlag.RDWR)
   const reply = await syncBase({ ...io, ctx: asRoot(io.ctx) }, { fd, datasync: false })
@@ -215,7 +218,7 @@ async function fill(
       }
     }
     const write = async (): Promise<Failure | undefined> =>
-      (await fillPieces(io, start, length, call)).failed
+      (await announceBlocks(io, end)) ?? (await fillPieces(io, start, length, call)).failed
     const failed =
       (await (end > file.size ? file.growth.run(start, file.size, write) : write())) ??
       (await file.grow(io, end))
@@ -245,6 +248,17 @@ async function fill(
   } finally {
     file.growth.leave()
   }
+}
+
+/** Before a write creates blocks beyond the size, it stores its end, so that `cut` finds them after a crash. */
+async function announceBlocks(io: FdIo, end: number): Promise<Failure | undefined> {
+  const { file } = io
+  if (!file.addsBlocks(end)) return undefined
+  if (file.addsBlocks(end, file.reach)) {
+    file.reach = end
+    file.reaching = file.storeReach(io).then(failed => failed ?? syncSize(io))
+  }
+  return file.reaching
 }
 
 /** `lengthened`: a block may have become longer. */
@@ -283,10 +297,19 @@ function withinSize(
 }
 
 /**
- * Removes the bytes from `size` on, up to the end of the block that holds `end`. It also runs before a
- * file grows, because GlusterFS's truncate or a crashed writer can leave bytes beyond the size.
+ * Removes the bytes from `size` on, up to the end of the block that holds `end` or the file's reach. It also runs
+ * before a file grows, because GlusterFS's truncate or a crashed writer can leave bytes beyond the size.
  */
 async function cut(io: WriteIo, size: number, end: number): Promise<Failure | undefined> {
+  const { file } = io
+  const failed = await removeBytes(io, size, Math.max(end, file.reach))
+  // The next holder of the lock tries again.
+  if (failed !== undefined) void file.lock.release()
+  else file.reach = 0
+  return failed
+}
+
+async function removeBytes(io: WriteIo, size: number, end: number): Promise<Failure | undefined> {
   const { file, blocks, self } = io
   const ctx = asRoot(io.ctx)
   const base = file.inode.gfid
@@ -325,8 +348,7 @@ async function coverUnlinked(
   size: number,
 ): Promise<Failure | undefined> {
   const { blockSize } = file
-  if (file.base.nlink > 0 || blockCount(size, blockSize) <= blockCount(file.size, blockSize))
-    return undefined
+  if (file.base.nlink > 0 || !file.addsBlocks(size)) return undefined
   return removals.mark(asRoot(ctx), file.inode.gfid, { blockSize, size, sectors: 0 })
 }
 

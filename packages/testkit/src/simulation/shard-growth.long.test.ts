@@ -1,0 +1,58 @@
+/** A sharded file that grows shows zeros where an interrupted write has left a block. */
+
+import { OpenFlag } from '@ashlar/core'
+import { expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan } from './plan.ts'
+import { rootOf } from './stored.ts'
+
+const PLAN = {
+  ...makePlan(1, { shape: 'replica-3' }),
+  clients: 2,
+  options: {},
+  volumeOptions: { 'features.shard': 'on', 'performance.write-behind': 'off' },
+}
+
+it.each([
+  { fault: 'a crash', growth: 'truncate' },
+  { fault: 'a crash', growth: 'write' },
+  ...[1, 2, 3].map(seed => ({ fault: 'a blackout', growth: 'truncate', seed })),
+])(
+  'removes the block after $fault, before a $growth covers it',
+  async ({ fault, growth, seed = 1 }) => {
+    const rig = await DirectedVolume.start({ ...PLAN, seed, fileSystem: 'btrfs' })
+    const { cluster } = rig
+    const [writer, { volume }] = [rig.client(0), rig.client(1)]
+    const offset = 640 * cluster.plan.blockBytes
+    await rig.finish(writer.volume.write('/f', 'old'))
+    await rig.pass(130_000)
+    for (const { disk } of cluster.bricks) disk.files.syncAll()
+    const writtenBlocks = () =>
+      cluster.bricks.flatMap(brick => {
+        const shards = rootOf(brick).child('.shard')
+        return [...(shards?.entries.keys() ?? [])]
+          .map(name => shards.child(name))
+          .filter(block => block.isRegular && block.content.cached.bytes().includes('n'))
+      })
+    const open = await rig.finish(writer.volume.open('/f', OpenFlag.RDWR | OpenFlag.DSYNC))
+    void writer.volume.writeFd(open, 'n', offset)
+    const isWritten = () => writtenBlocks().length === cluster.bricks.length
+    expect(await cluster.timeline.run(cluster.timeline.now + 1000, isWritten)).toBe(true)
+    cluster.stopClient(writer, true)
+    if (fault === 'a blackout') {
+      await rig.pass(50)
+      for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+      for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    }
+    await rig.pass()
+    expect((await rig.finish(volume.stat('/f'))).size).toBe(3)
+
+    const { top, ctx } = volume
+    const fd = await rig.finish(volume.open('/f'))
+    if (growth === 'write') good(await rig.finish(volume.writeFd(fd, 'e', offset + 1)))
+    else good(await rig.finish(top.ftruncate(ctx, { fd, offset: offset + 1 })))
+    const reply = await rig.finish(top.readv(ctx, { fd, offset, size: 1, flags: 0 }))
+    expect([...good(reply).data]).toEqual([0])
+  },
+)
