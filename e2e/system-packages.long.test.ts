@@ -132,7 +132,7 @@ describe.skipIf(skipped)('system packages', { timeout: STEP_MS_MAX }, () => {
       apt-get install -y /ashlar.deb
       etcd --version
       systemctl is-enabled etcd >&3 || true`
-    const enter = ['-pfm', '--mount-proc', 'chroot', root, 'bash', '-ec', script]
+    const enter = ['-pfm', `--mount-proc=${root}/proc`, 'chroot', root, 'bash', '-ec', script]
     expect(await succeed('unshare', enter, { timeoutMs: STEP_MS_MAX })).toBe('enabled\ndisabled\n')
   })
 

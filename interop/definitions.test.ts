@@ -63,11 +63,12 @@ done`)
 /** Where GlusterFS only says that it failed, ours may say why. */
 const UNEXPLAINED = /operation failed\n/i
 
-/** Identities are the volume's own. */
+/** Identities are the volume's own, and only Ashlar records when the volume last grew. */
 function plain(text: string): string {
   return text
     .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, 'UUID')
     .replace(/^brick-fsid=.*$/gm, 'brick-fsid')
+    .replace(/^(?:ashlar-growth=| +option growth )\d+\n/gm, '')
 }
 
 describe.skipIf(obstacle !== undefined)('the same commands', () => {

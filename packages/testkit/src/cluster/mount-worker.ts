@@ -18,6 +18,8 @@ export async function killMountWorker(host: TestServer, mountpoint: string): Pro
   await host.sh(`kill -KILL ${pid}`)
   await until('the mount has a new worker', RECOVERY_MS_MAX, async () => {
     await host.sh(`stat -f ${mountpoint}`)
-    return (await mountWorker(host, mountpoint)) !== pid
+    // A new worker serves calls just before it registers.
+    const next = await mountWorker(host, mountpoint)
+    return next > 1 && next !== pid
   })
 }
