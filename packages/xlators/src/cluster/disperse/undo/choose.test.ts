@@ -11,23 +11,17 @@ function chunksOf(letter: string): Buffer[] {
   return chunks
 }
 
-/** Every brick has logged a write over "a" that is not intact. Four fragments decode to "x". */
-function chosen(erases: boolean): string | undefined {
-  const current = chunksOf('x').with(4, chunksOf('y')[4])
-  const witnesses = chunksOf('a').map((previous, index) => ({
-    current: current[index],
-    writes: [{ number: 1, intact: false, previous }],
+it('undoes a write whose record too few bricks have kept, even if their fragments happen to agree', () => {
+  // Only two logs have the write that followed "b", and four fragments decode to "x" by chance.
+  const [a, b, x] = ['a', 'b', 'x'].map(chunksOf)
+  const witnesses = x.with(4, b[4]).map((current, index) => ({
+    current,
+    writes: [
+      { number: 1, intact: index < 2 || index === 4, previous: a[index] },
+      ...(index < 2 ? [{ number: 2, intact: false, previous: b[index] }] : []),
+    ],
     complete: true,
     gaps: true,
-    erases,
   }))
-  return new StripeChooser(codec).choose(witnesses)?.toString('latin1', 0, 1)
-}
-
-it('undoes a write that too few bricks have kept, even if their fragments happen to agree', () => {
-  expect(chosen(false)).toBe('a')
-})
-
-it('keeps a write whose checksum a later truncate has spoiled', () => {
-  expect(chosen(true)).toBe('x')
+  expect(new StripeChooser(codec).choose(witnesses)?.toString('latin1', 0, 1)).toBe('b')
 })

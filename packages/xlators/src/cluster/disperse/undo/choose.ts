@@ -24,8 +24,6 @@ export interface Witness {
   readonly complete: boolean
   /** Except that a power failure may have taken the records after the first one since a sync. */
   readonly gaps: boolean
-  /** It has logged a truncate, discard or zerofill, so a write that arrived need not be intact. */
-  readonly erases: boolean
 }
 
 /** By brick; undefined for a brick that is not good. */
@@ -62,8 +60,8 @@ export class StripeChooser {
         number === 0 || writes.some(each => each.number === number && (each.intact || !intact))
       // A write is acknowledged only after every brick that lacks it has been outdated.
       if (!complete.every(each => each.gaps || has(each, false))) continue
-      // Too few bricks have kept it. Their chunks mix several states, and similar data can agree by chance.
-      const lacking = complete.filter(each => !has(each, !each.erases))
+      // Too few bricks have kept its record. Their chunks mix several states, and similar data can agree by chance.
+      const lacking = complete.filter(each => !has(each, false))
       if (witnesses.length - lacking.length < this.#codec.dataCount) continue
       const chunks = witnesses.map(each => {
         const next = each?.complete ? each.writes.find(write => write.number > number) : undefined

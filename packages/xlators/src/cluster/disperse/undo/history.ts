@@ -52,7 +52,6 @@ export class History {
   /** The changes up to this number are on every good brick. */
   readonly expired: number
   readonly #complete: readonly boolean[]
-  readonly #erases: readonly boolean[]
   readonly #withGaps: ChildMask
   /** By the chunk's offset in a fragment, then by brick. */
   readonly #writes = new Map<number, ChunkWrite[][]>()
@@ -63,9 +62,6 @@ export class History {
     const numbered = logs.find(log => log && log.session !== NO_SESSION && log.records.length > 0)
     const session = numbered?.session ?? NO_SESSION
     this.#complete = logs.map(log => session !== NO_SESSION && log?.session === session)
-    this.#erases = logs.map(
-      log => log?.records.some(({ kind }) => kind !== RecordKind.WRITE) === true,
-    )
     const own = logs.filter((_, index) => this.#complete[index]) as UndoPage[]
     const expired = Math.max(0, ...own.map(log => log.expired))
     this.expired = expired
@@ -97,8 +93,7 @@ export class History {
   witness(index: number, offset: number, current: Buffer | undefined): Witness {
     const writes = this.#writes.get(offset)?.[index] ?? []
     const gaps = has(this.#withGaps, index)
-    const erases = this.#erases[index] === true
-    return { current, writes, complete: this.#complete[index] === true, gaps, erases }
+    return { current, writes, complete: this.#complete[index] === true, gaps }
   }
 
   #addIntent(record: UndoRecord): void {
