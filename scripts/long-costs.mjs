@@ -136,7 +136,9 @@ export const LONG_COSTS = {
   'packages/testkit/src/simulation/posix-locks.long.test.ts': IN_EVERY_RUN,
   'packages/testkit/src/simulation/reboots.long.test.ts': IN_EVERY_RUN,
   'packages/testkit/src/simulation/refill.long.test.ts': IN_EVERY_RUN,
+  'packages/testkit/src/simulation/shard-growth.long.test.ts': IN_EVERY_RUN,
   'packages/testkit/src/simulation/stale-replies.long.test.ts': IN_EVERY_RUN,
+  'packages/testkit/src/simulation/uneven-bricks.long.test.ts': IN_EVERY_RUN,
   'packages/testkit/src/simulation/write-hole.long.test.ts': IN_EVERY_RUN,
 }
 
