@@ -1,132 +1,120 @@
-/** The runner of simulations, one seed after the other: `npm run simulate`. */
+/** The command that runs simulations: `npm run simulate`. */
 
+import { randomInt } from 'node:crypto'
+import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { startCoverage } from './coverage.ts'
-import { SHAPE_NAMES } from './shapes.ts'
-import type { Simulation } from './simulate.ts'
-import { sourceHash } from './sources.ts'
+import { EXPECTED_FAILURES, GATE } from './gate.ts'
+import { ALL_SHAPES, type AnyShape, type Job, outcomeOf, simulateJob } from './runner/job.ts'
+import { Report } from './runner/report.ts'
+import { runJobs } from './runner/workers.ts'
 
-/** Failing seeds that are printed with their problems, and with an excerpt of their history. */
-const REPORTS_MAX = 100
-const EXCERPTS_MAX = 1
-const PROBLEMS_MAX = 2
-const ALL_SHAPES = [...SHAPE_NAMES, 'geo-replication'] as const
-type AnyShape = (typeof ALL_SHAPES)[number]
+const JOBS_MAX = 256
+/** A random source uses only 32 bits of its seed. */
+const FRESH_SEED_MAX = 2 ** 31
 
-const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--seconds N] [--shape SHAPE] [--coverage]
+const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--seconds N] [--shape SHAPE] [--jobs N] [--coverage]
+       npm run simulate -- --gate [--jobs N] [--coverage]
        npm run simulate -- --seed N [--shape SHAPE]
 
-Runs seeds one after the other; prints those that fail, and how to run them again.
+Runs seeds on every core; prints those that fail, and how to run them again.
 
-  --from N       the first seed; 'source' is a hash of the simulated source [1]
+  --from N       the first seed [a random one]
   --seeds N      how many [100, or no limit with --seconds]
   --seconds N    starts no seed after this time
-  --coverage     prints the share of lines that ran, and the functions that no seed has called
+  --gate         the seeds that CI runs
+  --jobs N       processes, from 1 to ${JOBS_MAX} [one for each core]
+  --coverage     uses one core; prints the share of lines that ran, and the functions that no seed has called
   --seed N       this one only, with its history
   --shape SHAPE  ${ALL_SHAPES.join(', ')} [by the seed]
 `
 
-function wordsOf(words: readonly string[]) {
-  return parseArgs({
-    args: [...words],
+function optionsOf(args: string[]) {
+  const { values } = parseArgs({
+    args,
     options: {
       help: { type: 'boolean' },
       coverage: { type: 'boolean' },
+      gate: { type: 'boolean' },
       seed: { type: 'string' },
-      from: { type: 'string', default: '1' },
+      from: { type: 'string' },
       seeds: { type: 'string' },
       seconds: { type: 'string' },
+      jobs: { type: 'string' },
       shape: { type: 'string' },
     },
-  }).values
+  })
+  const number = (key: 'seed' | 'from' | 'seeds' | 'seconds' | 'jobs'): number | undefined => {
+    const text = values[key]
+    if (text !== undefined && !/^\d{1,15}$/.test(text)) throw new Error(`--${key} takes a number`)
+    return text === undefined ? undefined : Number(text)
+  }
+  const shape = ALL_SHAPES.find(each => each === values.shape)
+  if (values.shape !== undefined && shape === undefined)
+    throw new Error(`there is no shape ${values.shape}`)
+  const chosen = (['seed', 'from', 'seeds', 'seconds', 'shape'] as const).find(key => key in values)
+  if (values.gate === true && chosen !== undefined)
+    throw new Error(`--gate has its own seeds, and takes no --${chosen}`)
+  const jobs = number('jobs') ?? Math.min(JOBS_MAX, availableParallelism())
+  if (jobs < 1 || jobs > JOBS_MAX) throw new Error(`--jobs takes a number from 1 to ${JOBS_MAX}`)
+  const seconds = number('seconds')
+  const count = number('seeds') ?? (seconds === undefined ? 100 : Number.POSITIVE_INFINITY)
+  if (count === 0 || seconds === 0) throw new Error('a run needs at least one seed and one second')
+  const from = number('from') ?? randomInt(FRESH_SEED_MAX)
+  return { ...values, seed: number('seed'), from, count, seconds, jobs, shape }
 }
 
 async function main(): Promise<number> {
-  let values: ReturnType<typeof wordsOf>
+  let options: ReturnType<typeof optionsOf>
   try {
-    values = wordsOf(process.argv.slice(2))
+    options = optionsOf(process.argv.slice(2))
   } catch (error) {
     say(`${(error as Error).message}\n\n${USAGE}`)
     return 2
   }
-  if (values.help === true) {
+  const { seed, from, count, seconds, shape } = options
+  if (options.help === true) {
     say(USAGE)
     return 0
   }
-  const shape = ALL_SHAPES.find(each => each === values.shape)
-  if (values.shape !== undefined && shape === undefined) {
-    say(`shapes: ${ALL_SHAPES.join(' ')}`)
-    return 2
-  }
-  if (values.from === 'source') values.from = String(sourceHash())
-  const wrong = (['seed', 'from', 'seeds', 'seconds'] as const).find(key => {
-    const text = values[key]
-    return text !== undefined && !/^\d{1,15}$/.test(text)
-  })
-  if (wrong !== undefined) {
-    say(`--${wrong} takes a number`)
-    return 2
-  }
-  if (values.seed !== undefined) return one(Number(values.seed), shape)
-  const seconds = Number(values.seconds ?? Number.POSITIVE_INFINITY)
-  const count = Number(
-    values.seeds ?? (values.seconds === undefined ? 100 : Number.POSITIVE_INFINITY),
-  )
-  const report = values.coverage === true ? await startCoverage() : undefined
-  const status = await many({ from: Number(values.from), count, seconds }, shape)
-  for (const line of (await report?.()) ?? []) say(line)
-  return status
+  if (seed !== undefined) return one({ seed, shape })
+  const isGate = options.gate === true
+  if (!isGate) say(`seeds from ${from}`)
+  const jobs = isGate ? GATE.values() : range(from, count, seconds, shape)
+  const report = new Report(say, isGate ? EXPECTED_FAILURES : [])
+  if (options.coverage === true) {
+    const coverage = await startCoverage()
+    for (const job of jobs) report.add(await outcomeOf(job))
+    for (const line of await coverage()) say(line)
+  } else await runJobs(jobs, options.jobs, outcome => report.add(outcome))
+  return report.finish(process.uptime()) ? 0 : 1
 }
 
-/** Imports the product only now, so that a measurement of coverage can begin first. */
-async function run(seed: number, shape: AnyShape | undefined): Promise<Simulation> {
-  if (shape !== 'geo-replication') return (await import('./simulate.ts')).simulate(seed, { shape })
-  return (await import('./geo/session.ts')).simulateGeoReplication(seed)
+function* range(
+  from: number,
+  count: number,
+  seconds = Number.POSITIVE_INFINITY,
+  shape?: AnyShape,
+): Generator<Job> {
+  const endsAt = process.uptime() + seconds
+  for (let seed = from; seed < from + count && process.uptime() < endsAt; seed++)
+    yield { seed, shape }
 }
 
-async function one(seed: number, shape: AnyShape | undefined): Promise<number> {
-  const { description, lines, problems, knownFaults, digest } = await run(seed, shape)
-  for (const line of [`seed ${seed}: ${description}`, ...lines, ...problems]) say(line)
+async function one(job: Job): Promise<number> {
+  const { description, lines, problems, knownFaults, digest } = await simulateJob(job)
+  for (const line of [`seed ${job.seed}: ${description}`, ...lines, ...problems]) say(line)
   for (const fault of knownFaults) say(`known issue: ${fault}`)
-  say(`seed ${seed}: ${problems.length === 0 ? 'all is well' : `${problems.length} problems`}`)
+  say(`seed ${job.seed}: ${problems.length === 0 ? 'all is well' : `${problems.length} problems`}`)
   say(`digest ${digest}`)
   return problems.length === 0 ? 0 : 1
-}
-
-interface Range {
-  readonly from: number
-  readonly count: number
-  readonly seconds: number
-}
-
-async function many({ from, count, seconds }: Range, shape: AnyShape | undefined): Promise<number> {
-  const total = { seeds: 0, failed: 0, operations: 0, migrated: 0, events: 0 }
-  const known = new Map<string, number[]>()
-  const began = process.uptime()
-  for (; total.seeds < count && process.uptime() - began < seconds; total.seeds++) {
-    const seed = from + total.seeds
-    const result = await run(seed, shape)
-    for (const key of ['operations', 'migrated', 'events'] as const) total[key] += result[key]
-    for (const fault of result.knownFaults) known.set(fault, [...(known.get(fault) ?? []), seed])
-    if (result.problems.length === 0 || ++total.failed > REPORTS_MAX) continue
-    say(`seed ${seed} (${result.description}):`)
-    if (total.failed <= EXCERPTS_MAX) for (const line of result.excerpt) say(line)
-    for (const problem of result.problems.slice(0, PROBLEMS_MAX)) say(`  ${problem}`)
-    say(
-      `  again: npm run simulate -- --seed ${seed}${shape === undefined ? '' : ` --shape ${shape}`}`,
-    )
-  }
-  for (const [fault, seeds] of known)
-    say(`known issue in ${seeds.length} seeds, such as ${seeds[0]}: ${fault}`)
-  say(
-    `${total.seeds} seeds from ${from}: ${total.failed} failed; ${total.operations} operations, ` +
-      `${total.migrated} migrations, ${total.events} events, ${(process.uptime() - began).toFixed(1)} s`,
-  )
-  return total.failed === 0 ? 0 : 1
 }
 
 function say(text: string): void {
   process.stdout.write(`${text}\n`)
 }
 
-process.exitCode = await main()
+process.exitCode = await main().catch((error: Error) => {
+  say(error.message)
+  return 1
+})

@@ -9,6 +9,10 @@ import { differences } from './stored.ts'
 import type { CommandName, Course, FaultName } from './vocabulary.ts'
 
 const OPERATIONS_MAX = 110
+/** Those that open files and leave unsynced data, before a round's first fault. */
+const OPENING_OPERATIONS = 6
+/** Those that hurry when a fault has struck. */
+const STRUCK_OPERATIONS = 20
 /** The longest duration of a fault: none that a client notices, one within its timeouts, or beyond them. */
 const DURATIONS_MS = [30, 1000, 4000, 9000]
 /** For calls that wait for a dead client's lock. */
@@ -51,9 +55,9 @@ export class Round {
       stage.cluster.stopClient(stage.cluster.healer, true)
     }
     const isCalm = this.#course === 'calm'
-    pace.allow(isCalm ? 2 * OPERATIONS_MAX : OPERATIONS_MAX)
-    pace.hurry(isCalm ? 1.5 * OPERATIONS_MAX : 20)
-    await stage.sleep(rng.between(50, 1500))
+    pace.allow(isCalm ? 1.3 * OPERATIONS_MAX : OPERATIONS_MAX)
+    pace.hurry(isCalm ? OPERATIONS_MAX : OPENING_OPERATIONS)
+    await stage.sleep(rng.between(50, rng.pick([200, 1500])))
     const command = scenario.commands.length === 0 ? undefined : rng.pick(scenario.commands)
     const [epilogue] = await Promise.all([command && this.#command(command), this.#faults()])
     if (this.#course === 'aftershock') await this.#aftershock()
@@ -164,7 +168,7 @@ export class Round {
     await stage.sleep(0)
     // Without further calls, nothing covers up what the fault has done to the last ones.
     if (rng.chance(0.25)) stage.pace.rest(ms)
-    else stage.pace.hurry(10)
+    else stage.pace.hurry(STRUCK_OPERATIONS)
     await stage.sleep(ms)
     stage.note(`${name} ends`)
     stage.focus.phase += 1

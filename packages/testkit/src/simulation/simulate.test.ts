@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { longOnly, sized } from '../long-run.ts'
+import { PACKAGES } from './bundle.ts'
 import { simulateGeoReplication } from './geo/session.ts'
 import { MUTANTS, mutatedSource } from './mutants/list.ts'
 import { SURVIVORS } from './mutants/survivors.ts'
 import { KnownFault } from './oracle/known-faults.ts'
 import { SHAPE_NAMES } from './shapes.ts'
 import { simulate } from './simulate.ts'
-import { PACKAGES } from './sources.ts'
 
 /** On a loaded machine. */
 const timeout = 180_000

@@ -30,6 +30,8 @@ export interface Simulation {
   /** Of the history: two runs of a seed have the same. */
   readonly digest: string
   readonly operations: number
+  /** The operations that ran during a fault or a command, or before the heal after it had ended. */
+  readonly disturbed: number
   readonly events: number
   /** Files that rebalance has moved. */
   readonly migrated: number
@@ -77,6 +79,7 @@ class Run {
       excerpt: unknown[0] === undefined ? [] : excerptOf(history, unknown[0]),
       digest: createHash('sha256').update(lines.join('\n')).digest('hex'),
       operations: history.calls.length,
+      disturbed: history.calls.filter(call => history.isDisturbed(call)).length,
       events: cluster.timeline.count,
       migrated,
     }

@@ -93,6 +93,7 @@ class GeoRun {
       excerpt: this.#lines.filter(line => line.includes(' --- ')),
       digest: createHash('sha256').update(this.#lines.join('\n')).digest('hex'),
       operations: this.#operations,
+      disturbed: 0,
       events: timeline.count,
       migrated: this.#migrated,
     }

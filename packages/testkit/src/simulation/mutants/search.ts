@@ -1,13 +1,23 @@
 /**
  * Runs seeds until one fails. main.ts bundles this program with a mutant, and reads a line from it for
- * each failure. Arguments: the mutant's file and name, the first seed, and the seconds of processor time.
+ * each failure. The argument is a `Search`, as JSON.
  */
 
 import { writeSync } from 'node:fs'
+import type { Guarantee } from '../oracle/history.ts'
 import { type Scenario, scenarioOf } from '../scenario.ts'
 import { simulate } from '../simulate.ts'
 import type { CommandName, Course, FaultName, OperationName } from '../vocabulary.ts'
 import { CAUGHT, SURVIVORS } from './survivors.ts'
+
+export interface Search {
+  readonly file: string
+  readonly name: string
+  readonly from: number
+  /** It ends after this many seeds, or after these seconds of processor time. */
+  readonly seeds: number
+  readonly seconds: number
+}
 
 export interface Failed {
   readonly seed: number
@@ -61,12 +71,12 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/failed-fsync|medium-error/, follows('one-brick')],
   [/posix-locks|client-records| (un)?lock-/, favours('lock')],
   [
-    /locks|client-records| (un)?lock-|under-a-lock|not-located|arbiter|renamed-set/,
+    /locks|client-records| (un)?lock-|under-a-lock|not-located|arbiter|renamed-set|append-uses/,
     ({ plan }) => plan.clients > 1,
   ],
   [/vouches|not-told/, strikes('isolation')],
   [/under-a-lock|read-fence/, strikes('cut', 'silence', 'one-way')],
-  [/under-a-lock/, favours('append')],
+  [/under-a-lock|append-uses/, favours('append')],
   [/entrylks/, favours('create', 'rename', 'mkdir')],
   [/not-located/, favours('unlink', 'replace')],
   [/arbiter-size/, ({ plan }) => 'performance.cache-invalidation' in plan.volumeOptions],
@@ -97,20 +107,43 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   ],
 ]
 
+const DATA: readonly Guarantee[] = ['data', 'size']
+const CONTENT: readonly Guarantee[] = [...DATA, 'entries', 'convergence']
+
+/**
+ * The guarantees that each safeguard keeps. A seed that breaks only others has not found the mutant.
+ * The first pattern that matches the mutant's file and name applies.
+ */
+const HARMS: readonly (readonly [RegExp, readonly Guarantee[]])[] = [
+  [/ (shared-locks-conflict|refused-request)/, ['free-lock']],
+  [/deadlock/, ['availability', 'free-lock']],
+  [/posix-locks|client-records|grant-history/, ['one-holder']],
+  [/open-file|not-located/, ['open-file']],
+  [/ (removal-keeps|entrylks|no-blame-for-an-entry)/, ['entries', 'errno', 'links', 'convergence']],
+  [/ (change-keeps|no-blame-for-metadata|any-fragment)/, [...CONTENT, 'attributes']],
+  [/performance\//, DATA],
+  // A destroyed stripe, or a file without a good replica, cannot be read.
+  [/disperse|undo-log|fragment|stripe\/|renamed-set/, [...CONTENT, 'availability']],
+  [/./, CONTENT],
+]
+
 function usedSeconds(): number {
   const { user, system } = process.cpuUsage()
   return (user + system) / 1e6
 }
 
-const [mutant = '', from, limit] = process.argv.slice(2)
-const directed = SURVIVORS[mutant.split(' ')[1] ?? '']
+const { file, name, from, seeds, seconds } = JSON.parse(process.argv[2] ?? '') as Search
+const directed = SURVIVORS[name]
 if (directed !== undefined) process.exit((await directed()) ? 0 : CAUGHT)
-const needs = NEEDS.filter(([pattern]) => pattern.test(mutant))
-for (let seed = Number(from), count = 0; usedSeconds() < Number(limit); seed++) {
+const applies = ([pattern]: readonly [RegExp, unknown]): boolean => pattern.test(`${file} ${name}`)
+const needs = NEEDS.filter(applies)
+const harms = HARMS.find(applies)?.[1] ?? []
+for (let seed = from, count = 0; count < seeds && usedSeconds() < seconds; seed++) {
   const scenario = scenarioOf(seed)
   if (!needs.every(([, isMet]) => isMet(scenario))) continue
   count += 1
-  const [problem] = (await simulate(seed)).problems
+  const { problems } = await simulate(seed)
+  const problem = problems.find(each => harms.some(harm => each.startsWith(`${harm}:`)))
   if (problem !== undefined)
     writeSync(
       1,

@@ -144,6 +144,10 @@ export class History {
     return (afterMs = 0) => (disturbance.to = this.now() + afterMs)
   }
 
+  isDisturbed({ started, ended }: Call): boolean {
+    return this.disturbances.some(({ from, to }) => from <= ended && to >= started)
+  }
+
   /** The disturbances of these kinds that a client has met in a period. */
   during(client: string, from: number, to: number, ...kinds: Disturbance['kind'][]): Disturbance[] {
     return this.disturbances.filter(

@@ -1,0 +1,18 @@
+/**
+ * The seeds that CI runs. They are always the same, so a change alters a seed's history only if it alters
+ * the behaviour of code that this seed executes. No seed leaves the range because it fails.
+ */
+
+import type { Job } from './runner/job.ts'
+import type { ExpectedFailure } from './runner/report.ts'
+
+const SEEDS = 100
+
+export const GATE: readonly Job[] = Array.from({ length: SEEDS }, (_, n) => ({ seed: 1 + n }))
+
+/**
+ * The seeds of the gate that fail for an open fault. The gate also fails if one of them passes, or fails
+ * in another way. A change can move a history away from its fault, so each fault needs a strict test in
+ * known-issues.long.test.ts too.
+ */
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = []

@@ -1,0 +1,31 @@
+import { expect, it } from 'vitest'
+import { Report } from './report.ts'
+
+const EXPECTED = [{ seed: 1, problem: /^errno: .* rmdir /, cause: 'an open fault' }]
+
+function passes(outcomes, expected = []) {
+  const report = new Report(() => {}, expected)
+  for (const [index, outcome] of outcomes.entries())
+    report.add({ seed: index + 1, problems: [], knownFaults: [], excerpt: [], ...outcome })
+  return report.finish(0)
+}
+
+it('fails for any problem that is not listed', () => {
+  expect(passes([{}, {}])).toBe(true)
+  expect(passes([{}, { problems: ['errno: client-0 rmdir p'] }])).toBe(false)
+})
+
+it('lets a listed seed fail only in the listed way, and does not let it pass', () => {
+  const listed = 'errno: client-0 rmdir p'
+  expect(passes([{ problems: [listed] }], EXPECTED)).toBe(true)
+  expect(passes([{ problems: [listed, 'data: client-0 readv'] }], EXPECTED)).toBe(false)
+  expect(passes([{}], EXPECTED)).toBe(false)
+  expect(passes([{ problems: [listed] }, { problems: [listed] }], EXPECTED)).toBe(false)
+})
+
+it('fails if too many seeds meet a known issue', () => {
+  const withKnown = count =>
+    Array.from({ length: 100 }, (_, n) => ({ knownFaults: n < count ? ['old'] : [] }))
+  expect(passes(withKnown(8))).toBe(true)
+  expect(passes(withKnown(9))).toBe(false)
+})
