@@ -3,14 +3,17 @@
  * their `create`, from the bottom up.
  */
 
-import { assert, type Env, type Gfid } from '@ashlar/core'
+import { assert, type Env, type Gfid, type Inode, type XlatorSelf } from '@ashlar/core'
 import { ClientRecords } from './clients/client-records.ts'
 import { Gate } from './storage/gate.ts'
 import { Journal } from './storage/journal/journal.ts'
+import { LockedNames } from './storage/locked-names.ts'
 import type { Brick } from './storage/posix/brick.ts'
 import { ClientFiles } from './storage/posix/client-files.ts'
 import type { DiskControl } from './storage/posix/disk/control.ts'
 import { Throttle } from './throttle.ts'
+
+export type { LockedNames }
 
 export interface LocalStorage {
   /** The tree. Its `syncs` makes every syncfs call, so that none hides an error from another. */
@@ -71,6 +74,14 @@ export class BrickServices {
   /** Undefined for a snapshot, which never changes, and in a graph without storage/posix. */
   get storage(): LocalStorage | undefined {
     return this.#storage
+  }
+
+  /** For features/locks. Undefined without storage. */
+  lockedNames(
+    self: Omit<XlatorSelf, 'options'>,
+    lockedFiles: () => readonly Inode[],
+  ): LockedNames | undefined {
+    return this.#storage && new LockedNames(self, this.#storage.brick, lockedFiles)
   }
 
   /** If a volfile has several storage/posix, each translator gets the last one before it. */

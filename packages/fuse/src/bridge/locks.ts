@@ -1,12 +1,16 @@
 /** POSIX locks and flock, including blocking requests and their cancellation. */
 
 import {
+  type Ctx,
   Errno,
   failure,
   type Flock,
+  type FopArgs,
+  type Graph,
   LockCommand,
   LockType,
   type Reply,
+  syncLockedPath,
   undoOfGrant,
 } from '@ashlar/core'
 import { LK_FLOCK, OUT_HEADER_BYTES } from '../protocol/constants.ts'
@@ -82,16 +86,34 @@ async function setNonBlocking(
   if (flock.type !== LockType.UNLCK) file.node.locked = true
   const ctx = state.callers.ctx(request, flock.lkOwner)
   const fd = file.fd.ref()
-  const { top } = state.graph
+  const { graph } = state
   const running = state.lateGrants.begin(fd.inode, flock)
   if (running.turn !== undefined) await running.turn
-  const reply = await top.lk(ctx, { fd, command: LockCommand.SETLK, flock })
+  const reply = await requestLock(state, graph, ctx, { fd, command: LockCommand.SETLK, flock })
   fd.unref()
   // An unlock that reaches no brick holds too: the graph no longer restores the lock.
   if (reply.ok || flock.type === LockType.UNLCK) state.files.granted(file, flock)
   running.end()
   if (!reply.ok) return state.failInode(request, reply)
   await replyGranted(state, request, wanted)
+}
+
+/** The lock holds even if its path cannot be synced on another subvolume. The next request tries that again. */
+async function requestLock(
+  state: BridgeState,
+  graph: Graph,
+  ctx: Ctx,
+  args: FopArgs['lk'],
+): Promise<Reply<'lk'>> {
+  const reply = await graph.top.lk(ctx, args)
+  const { inode } = args.fd
+  const failed = reply.ok ? await syncLockedPath(graph, inode, reply.xdata) : undefined
+  if (failed !== undefined)
+    state.env.log.error('the directories of a locked file cannot be synced', {
+      path: inode.path(),
+      errno: failed.errno,
+    })
+  return reply
 }
 
 /**
@@ -179,7 +201,7 @@ async function waitForLock(
   const ctx = state.callers.ctx(request, flock.lkOwner, signal)
   const fd = file.fd.ref()
   const send = (): Promise<Reply<'lk'>> =>
-    graph.top.lk(ctx, { fd, command: LockCommand.SETLKW, flock })
+    requestLock(state, graph, ctx, { fd, command: LockCommand.SETLKW, flock })
   const granted = turn === undefined ? send() : turn.then(send)
   const cancelled = new Promise<undefined>(resolve => {
     if (signal.aborted) resolve(undefined)

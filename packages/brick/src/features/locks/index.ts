@@ -46,7 +46,7 @@ import {
 } from '@ashlar/core'
 import { canonicalDomain, LOCK_TRANSFER_DOMAIN, METADATA_START } from '@ashlar/formats'
 import type { ClientRecords } from '../../clients/client-records.ts'
-import { BrickServices } from '../../services.ts'
+import { BrickServices, type LockedNames } from '../../services.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
 import { ClientLocks } from './client-locks.ts'
 import { addCounts, requestsCounts, withoutCounts } from './counts.ts'
@@ -135,6 +135,8 @@ class Locks implements Xlator {
   readonly #drain: Drain
   readonly #records: ClientRecords
   readonly #posix: PosixRequests
+  /** Undefined for a snapshot. */
+  readonly #names: LockedNames | undefined
 
   constructor(self: Self, services: BrickServices) {
     const { hooks, clients } = services
@@ -153,7 +155,11 @@ class Locks implements Xlator {
       },
       recall: (inode, lock) => self.notify(contentionEvent(inode, lock, undefined)),
     })
+    const lockedFiles = (): Inode[] =>
+      [...this.#locked].filter(({ posix }) => posix.granted.length > 0).map(({ inode }) => inode)
+    this.#names = services.lockedNames(self, lockedFiles)
     this.#posix = new PosixRequests({
+      names: this.#names,
       records: clients,
       clients: this.#clients,
       obtain: inode => this.#obtain(inode),
@@ -421,6 +427,11 @@ class Locks implements Xlator {
     return dumpLocks(this.#locked)
   }
 
+  /** The layer of fops that create names. */
+  naming(inner: Xlator): Xlator {
+    return this.#names?.recording(inner) ?? {}
+  }
+
   /** The layer of fops that return the lock counts which their xdata requests. */
   counting(): Xlator {
     return wrapFops(this.#child, COUNTING, child => this.#count(child))
@@ -567,6 +578,10 @@ export const locks = defineXlator({
   services: BrickServices,
   create: (self, services) => {
     const core = new Locks(self, services)
-    return layered(core, () => core.counting())
+    return layered(
+      core,
+      () => core.counting(),
+      inner => core.naming(inner),
+    )
   },
 })

@@ -11,6 +11,7 @@ import {
   type FopArgs,
   type Inode,
   LOCK_CARRIED,
+  LOCK_IN_NEW_DIRECTORY,
   LockCommand,
   LockType,
   type Reply,
@@ -27,6 +28,7 @@ import {
   LOCK_UNBROKEN,
 } from '@ashlar/formats'
 import type { ClientRecords } from '../../clients/client-records.ts'
+import type { LockedNames } from '../../services.ts'
 import type { ClientLocks } from './client-locks.ts'
 import type { InodeLocks } from './inode-locks.ts'
 import type { PosixLock } from './posix-locks.ts'
@@ -41,6 +43,7 @@ export interface PosixRequestsDeps {
   /** `settle` must follow before the next await. */
   readonly obtain: (inode: Inode) => InodeLocks
   readonly settle: (locks: InodeLocks) => void
+  readonly names: LockedNames | undefined
   /** True once the brick has moved, and passes its fops on. */
   readonly isForwarding: () => boolean
   /** Asks a client to copy its locks to the destination of a migration. */
@@ -108,13 +111,22 @@ export class PosixRequests {
     // A migration counts as a grant: it leaves the locks of an absent client behind.
     // A claimant does not rely on the grant of a request that has waited: it asks again.
     const errno =
-      records.sealed && claimant === undefined
-        ? Errno.ENOTCONN
-        : ((await records.granted(ctx.client, fd.inode.gfid, lock)) ?? 0)
-    if (errno === 0) return { ok: true, flock: echo }
+      records.sealed && claimant === undefined ? Errno.ENOTCONN : await this.#store(fd.inode, lock)
+    if (errno === 0) {
+      const isNew = this.#deps.names?.isInNewDirectory(fd.inode) === true
+      const extra = isNew ? new Dict().setInt(LOCK_IN_NEW_DIRECTORY, 1) : undefined
+      return { ok: true, flock: echo, xdata: extra }
+    }
     // A claimant undoes the request itself. An unlock would also release what it had before an upgrade.
     if (claimant === undefined) this.#change(fd.inode, ({ posix }) => posix.unlock(lock))
     return failure(errno)
+  }
+
+  /** Makes a grant outlast a power failure. The client must not learn of it before. */
+  async #store(inode: Inode, lock: PosixLock): Promise<Errno> {
+    const recorded = this.#deps.records.granted(lock.client, inode.gfid, lock)
+    const named = this.#deps.names?.sync(inode)
+    return ((await recorded) ?? 0) || ((await named) ?? 0)
   }
 
   /**
