@@ -146,7 +146,7 @@ export class ClientRecords {
     else this.#markAway(token)
   }
 
-  /** True if no lock that conflicts with `lock` has been granted while the client was away. */
+  /** True if no lock that conflicts with `lock` has been granted, or found free, while the client was away. */
   isUnbroken(client: string, gfid: Gfid, lock: LockedRange): boolean {
     const since = this.#away.get(this.#tokens.get(client) ?? '')
     return since !== undefined && !this.#history.mayConflict(since, gfid, lock)
@@ -162,10 +162,15 @@ export class ClientRecords {
 
   /** Records a new lock. The client must not learn of it before the result has resolved to 0. */
   granted(client: string, gfid: Gfid, lock: LockedRange): Promise<Errno> | undefined {
+    this.#markHolder(this.#tokens.get(client) ?? '')
+    return this.foundFree(gfid, lock)
+  }
+
+  /** Like `granted`, for a program's query that has met no conflicting lock. */
+  foundFree(gfid: Gfid, lock: LockedRange): Promise<Errno> | undefined {
     if (this.#away.size > 0) this.#history.add(gfid, lock)
     for (const token of this.#storedAway) this.#store?.set(token, undefined)
     this.#storedAway.clear()
-    this.#markHolder(this.#tokens.get(client) ?? '')
     return this.#store?.sync()
   }
 

@@ -26,6 +26,7 @@ import {
   LOCK_MOVED,
   LOCK_RECLAIM,
   LOCK_UNBROKEN,
+  UNBROKEN_BY_QUERIES,
 } from '@ashlar/formats'
 import type { ClientRecords } from '../../clients/client-records.ts'
 import type { LockedNames } from '../../services.ts'
@@ -36,6 +37,11 @@ import { RANGE_END } from './range-locks.ts'
 import { holderOf } from './waiting.ts'
 
 const CLAIMANT_LENGTH_MAX = 128
+/**
+ * A GlusterFS client reopens a file on a reconnected brick only if the reply to its lock query echoes this
+ * key (`pl_lk`, posix.c; `afr_is_reopen_allowed`, afr-open.c).
+ */
+const REOPEN_QUERY = 'fd-reopen-status'
 
 export interface PosixRequestsDeps {
   readonly records: ClientRecords
@@ -77,14 +83,7 @@ export class PosixRequests {
     }
     const echo: Flock = { ...flock, lkOwner: ctx.lkOwner }
     const { records } = this.#deps
-    if (command === LockCommand.GETLK) {
-      if (claimant !== undefined && records.grace !== undefined) return notYet()
-      const held = this.#query(args, lock)
-      const found = held ? describe(held) : { ...echo, type: LockType.UNLCK }
-      // A GlusterFS client reopens a file on a reconnected brick only if the reply echoes the
-      // xdata of its lock query (`pl_lk`, posix.c; `afr_is_reopen_allowed`, afr-open.c).
-      return { ok: true, flock: found, xdata: claimant === undefined ? xdata : naming(held) }
-    }
+    if (command === LockCommand.GETLK) return this.#getlk(ctx, args, lock)
     if (command !== LockCommand.SETLK && command !== LockCommand.SETLKW)
       return failure(Errno.EOPNOTSUPP)
     const destination = ctx.pid < 0 ? xdata?.getString(LOCK_FREEZE) : undefined
@@ -120,6 +119,36 @@ export class PosixRequests {
     // A claimant undoes the request itself. An unlock would also release what it had before an upgrade.
     if (claimant === undefined) this.#change(fd.inode, ({ posix }) => posix.unlock(lock))
     return failure(errno)
+  }
+
+  /**
+   * A program may act on the reply "free" as on a grant: QEMU takes only shared locks, and queries for its
+   * rivals'. That reply therefore breaks the claim of an absent holder, as a grant does.
+   */
+  async #getlk(ctx: Ctx, args: FopArgs['lk'], lock: PosixLock): Promise<Reply<'lk'>> {
+    const { records } = this.#deps
+    const { fd, flock, xdata } = args
+    const { claimant } = lock
+    // A client with a token names the claimant of each program's query. Its other queries are its own.
+    const isOfProgram =
+      claimant !== undefined ||
+      (records.tokenOf(ctx.client) === undefined &&
+        ctx.pid >= 0 &&
+        lock.movable !== true &&
+        xdata?.has(REOPEN_QUERY) !== true)
+    if (isOfProgram && records.grace !== undefined) {
+      if (claimant !== undefined) return notYet()
+      await records.grace
+    }
+    const held = this.#query(args, lock)
+    if (isOfProgram && held === undefined) {
+      if (records.stopped) return failure(Errno.ENOTCONN)
+      if (records.sealed) return this.#refusalOfSealed(lock)
+      const errno = (await records.foundFree(fd.inode.gfid, lock)) ?? 0
+      if (errno !== 0) return failure(errno)
+    }
+    const found = held ? describe(held) : { ...flock, lkOwner: ctx.lkOwner, type: LockType.UNLCK }
+    return { ok: true, flock: found, xdata: claimant === undefined ? xdata : naming(held) }
   }
 
   /** Makes a grant outlast a power failure. The client must not learn of it before. */
@@ -186,7 +215,8 @@ export class PosixRequests {
       this.#change(fd.inode, ({ posix }) => posix.reclaim(lock, isEarlier))
     if (typeof outcome === 'number') return failure(outcome)
     records.reclaimed(lock.client)
-    const xdata = unbroken || outcome.wasKept ? new Dict().setInt(LOCK_UNBROKEN, 1) : undefined
+    const isUnbroken = unbroken || outcome.wasKept
+    const xdata = isUnbroken ? new Dict().setInt(LOCK_UNBROKEN, UNBROKEN_BY_QUERIES) : undefined
     return { ok: true, flock, xdata }
   }
 

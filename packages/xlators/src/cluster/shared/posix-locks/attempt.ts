@@ -89,7 +89,9 @@ export async function query(
   ctx: Ctx,
   args: FopArgs['lk'],
 ): Promise<Reply<'lk'> | undefined> {
-  const answers = await bricks.onAll(bricks.connected, index => bricks.child(index).lk(ctx, args))
+  // A brick would count the query against those of this client's locks that it has yet to reclaim.
+  const asked = without(bricks.connected, bricks.recovering)
+  const answers = await bricks.onAll(asked, index => bricks.child(index).lk(ctx, args))
   const replies = answers.map(reply =>
     reply?.ok === true && reply.flock.type !== LockType.UNLCK
       ? failure(Errno.EAGAIN, reply.xdata)

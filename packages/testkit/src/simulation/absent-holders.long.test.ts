@@ -1,0 +1,98 @@
+/** What a brick concludes about a client that is away, and what it remembers for that client. */
+
+import { Errno, LockCommand, LockType } from '@ashlar/core'
+import { describe, expect, test } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan, type Plan } from './plan.ts'
+
+const REPLICA = { ...makePlan(1, { shape: 'replica-3' }), clients: 2, options: {}, timeouts: {} }
+const LONE = { ...REPLICA, setSize: 1 }
+const PLANS = Object.entries({
+  'one brick': LONE,
+  distribute: { ...LONE, sets: 2 },
+  stripe: { ...LONE, sets: 2, stripe: { count: 2, coalesce: true } },
+  'replica 3': REPLICA,
+  arbiter: { ...REPLICA, arbiter: true },
+  shard: { ...REPLICA, volumeOptions: { ...REPLICA.volumeOptions, 'features.shard': 'on' } },
+  disperse: { ...REPLICA, shape: 'dispersed', disperse: { redundancy: 1, undoLog: 'sync' } },
+})
+const [HOLDER, RIVAL] = [0, 1]
+/** Longer than `server.tcp-user-timeout`. */
+const LONG_MS = 60_000
+
+/** Two clients that have both opened `/f`. */
+async function start(plan) {
+  const rig = await DirectedVolume.start(plan as Plan)
+  const { cluster } = rig
+  await rig.finish(rig.client(HOLDER).volume.write('/f', 'old'))
+  await rig.pass(2000)
+  const fds = await rig.finish(Promise.all(cluster.clients.map(({ volume }) => volume.open('/f'))))
+  const lk = async (who, command, type, start) => {
+    const { top, ctx } = rig.client(who).volume
+    const flock = { type, whence: 0, start, len: 1n, pid: 1, lkOwner: ctx.lkOwner }
+    return good(await rig.finish(top.lk(ctx, { fd: fds[who], command, flock }))).flock.type
+  }
+  const write = async who => {
+    const { volume } = rig.client(who)
+    const written = await rig.finish(volume.writeFd(fds[who], 'new'))
+    const synced = volume.top.fsync(volume.ctx, { fd: fds[who], datasync: false })
+    return errnoOf(written) || errnoOf(await rig.finish(synced))
+  }
+  expect(await write(HOLDER)).toBe(0)
+  return {
+    ...{ rig, cluster, fds, write },
+    share: (who, start = 100n) => lk(who, LockCommand.SETLK, LockType.RDLCK, start),
+    query: (who, start = 100n, type = LockType.WRLCK) => lk(who, LockCommand.GETLK, type, start),
+    link: (state, bricks = cluster.bricks) => {
+      for (const { name } of bricks) cluster.network.set(rig.client(HOLDER).name, name, state)
+    },
+    restart: async power => {
+      for (const brick of cluster.bricks) cluster.stopBrick(brick, power)
+      for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    },
+  }
+}
+
+describe.each(PLANS)('on %s, a shared lock of a client that is cut off', (_, plan) => {
+  test.each(['no restart', 'a restart', 'a blackout'])(
+    'is lost once a query has found its range free, with %s afterwards',
+    async after => {
+      const { rig, share, query, link, write, restart } = await start(plan)
+      await share(HOLDER)
+      await share(RIVAL)
+      expect(await query(RIVAL)).toBe(LockType.RDLCK)
+      link('cut')
+      await rig.pass(LONG_MS)
+      expect(await query(RIVAL)).toBe(LockType.UNLCK)
+      if (after !== 'no restart') await restart(after === 'a blackout')
+      link('good')
+      await rig.pass(40_000)
+      expect([await write(HOLDER), await write(RIVAL)]).toEqual([Errno.EIO, 0])
+    },
+  )
+
+  test('is lost to a query that has waited for the grace period', async () => {
+    const { rig, share, query, link, write, restart } = await start(plan)
+    await share(HOLDER)
+    link('cut')
+    await restart(false)
+    await rig.pass(4000)
+    expect(await query(RIVAL)).toBe(LockType.UNLCK)
+    link('good')
+    await rig.pass(20_000)
+    expect(await write(HOLDER)).toBe(Errno.EIO)
+  })
+
+  test('survives queries that it would not have changed', async () => {
+    const { rig, share, query, link, write } = await start(plan)
+    await share(HOLDER)
+    link('cut')
+    await rig.pass(LONG_MS)
+    await query(RIVAL, 200n)
+    await query(RIVAL, 100n, LockType.RDLCK)
+    link('good')
+    await rig.pass(8000)
+    expect(await write(HOLDER)).toBe(0)
+  })
+})
