@@ -18,18 +18,20 @@ import type { FilesShare } from './fd-table.ts'
 import type { ServerOptions } from './options.ts'
 import type { Session } from './session.ts'
 
-/** A reset without notice usually means that the process has died. Otherwise it reconnects within this time. */
-const AFTER_RESET_MS = 2000
+/** A close or reset without notice usually means that the process has died. Otherwise it reconnects within this time. */
+const UNANNOUNCED_MS = 2000
 
 interface Kept extends Client {
   readonly fds: readonly Fd[]
   readonly timers: Timer[]
 }
 
-/** True if the client's process has ended, or has no use for its state. */
-export function hasLeftForGood({ token, notice, connection }: Session): boolean {
-  if (token === undefined || notice === ClientNotice.LEAVING) return true
-  return notice !== ClientNotice.RETURNING && connection.ending === 'closed-by-peer'
+/**
+ * True if the client has no use for its state. A closed connection does not show that: the notice
+ * RETURNING is discarded with the writes behind which it waits in a full socket.
+ */
+export function hasLeftForGood({ token, notice }: Session): boolean {
+  return token === undefined || notice === ClientNotice.LEAVING
 }
 
 export class Retention {
@@ -117,6 +119,6 @@ export class Retention {
 /** How long the locks stay, so that they end `timeoutMs` after the brick has last heard of the client. */
 function locksMs({ notice, connection }: Session, timeoutMs: number): number {
   if (connection.ending === 'timed-out') return Math.max(0, timeoutMs - connection.timeoutMs)
-  const mayBeDead = connection.ending === 'reset' && notice !== ClientNotice.RETURNING
-  return mayBeDead ? Math.min(AFTER_RESET_MS, timeoutMs) : timeoutMs
+  const mayBeDead = connection.ending !== 'closed-here' && notice !== ClientNotice.RETURNING
+  return mayBeDead ? Math.min(UNANNOUNCED_MS, timeoutMs) : timeoutMs
 }

@@ -1,6 +1,8 @@
 /** What a brick concludes about a client that is away, and what it remembers for that client. */
 
 import { Errno, LockCommand, LockType } from '@ashlar/core'
+import { CLIENT_NOTICE } from '@ashlar/formats'
+import { readdirSync } from '@ashlar/sys/model'
 import { describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -94,5 +96,56 @@ describe.each(PLANS)('on %s, a shared lock of a client that is cut off', (_, pla
     link('good')
     await rig.pass(8000)
     expect(await write(HOLDER)).toBe(0)
+  })
+})
+
+describe('a client whose notice is lost with its connection', () => {
+  const deletedOn = ({ disk, path }) => {
+    disk.enter()
+    return readdirSync(`${path}/.glusterfs/unlink`).filter(name => /^[0-9a-f]{8}-/.test(name))
+  }
+
+  /** Only the holder has `/f` open, and it is deleted. */
+  async function startWithDeleted(plan) {
+    const set = await start(plan)
+    set.fds[RIVAL].unref()
+    good(await set.rig.finish(set.rig.client(HOLDER).volume.unlink('/f')))
+    await set.rig.pass(2000)
+    return set
+  }
+
+  // As when the notice is queued behind writes in a full socket.
+  const loseNotices = ({ network }) => {
+    network.filter = (_host, _to, bytes) => !bytes.includes(CLIENT_NOTICE)
+  }
+
+  test.each(PLANS.filter(([, plan]) => plan.setSize > 1))(
+    'keeps its deleted file on a brick that it has dropped, on %s',
+    async (_, plan) => {
+      const { rig, cluster, link, write } = await startWithDeleted(plan)
+      const stalled = cluster.brick(0)
+      loseNotices(cluster)
+      link('silent', [stalled])
+      expect(await write(HOLDER)).toBe(0)
+      cluster.network.filter = undefined
+      link('good')
+      await rig.pass(LONG_MS)
+      expect(cluster.bricks.map(brick => deletedOn(brick).length)).toEqual([1, 1, 1])
+    },
+  )
+
+  test('and that has ended loses its locks after 2 s, and its files after the timeout', async () => {
+    const { rig, cluster, share, query, fds } = await start(LONE)
+    await share(HOLDER)
+    loseNotices(cluster)
+    good(await rig.finish(rig.client(HOLDER).volume.unlink('/f')))
+    await rig.finish(rig.client(HOLDER).process.stop())
+    await rig.pass(2100)
+    expect(await query(RIVAL)).toBe(LockType.UNLCK)
+    fds[RIVAL].unref()
+    await rig.pass(30_000)
+    expect(deletedOn(cluster.brick(0))).toHaveLength(1)
+    await rig.pass(12_000)
+    expect(deletedOn(cluster.brick(0))).toEqual([])
   })
 })
