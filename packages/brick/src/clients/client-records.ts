@@ -13,8 +13,11 @@ const GRACE_MS = 10_000
 const GRACE_AFTER_POWER_FAILURE_MS = 30_000
 /** For so long after the seal of a move, the destination is certainly still in its grace period. */
 const SEAL_HOLDS_MS = GRACE_MS - 2000
-/** Beyond this, the client that left first is forgotten. */
-const AWAY_MAX = 1024
+/**
+ * As many as a brick has connections, of holders and of idle clients each. Beyond this, the client of that kind
+ * that left first is forgotten, and the brick vouches for none of its locks.
+ */
+export const AWAY_MAX = 16_384
 
 /** `holder`: the client has had a lock since it last recovered. */
 export type StoredClient = 'idle' | 'holder'
@@ -41,6 +44,8 @@ export class ClientRecords {
   readonly #present = new Map<string, StoredClient>()
   /** The others, each with the serial number of the last grant before it left. */
   readonly #away = new Map<string, number>()
+  /** The same by their last state, in the order in which they left. */
+  readonly #awayAs = { idle: new Set<string>(), holder: new Set<string>() }
   readonly #storedAway = new Set<string>()
   readonly #reclaiming = new Set<string>()
   /** The holders for which the grace period lasts. */
@@ -58,7 +63,7 @@ export class ClientRecords {
   open(store: ClientStore): void {
     this.#store = store
     for (const [token, state] of store.found) {
-      this.#markAway(token)
+      this.#markAway(token, state)
       if (state === 'holder') this.#awaited.add(token)
     }
     if (this.#awaited.size === 0) return
@@ -141,9 +146,11 @@ export class ClientRecords {
 
   left(token: string, { forGood }: { forGood: boolean }): void {
     this.#reclaiming.delete(token)
-    if (this.#stopped || !this.#present.delete(token)) return
+    const state = this.#present.get(token)
+    if (this.#stopped || state === undefined) return
+    this.#present.delete(token)
     if (forGood) this.#store?.set(token, undefined)
-    else this.#markAway(token)
+    else this.#markAway(token, state)
   }
 
   /** True if no lock that conflicts with `lock` has been granted, or found free, while the client was away. */
@@ -183,17 +190,20 @@ export class ClientRecords {
     this.#store?.set(token, state)
   }
 
-  #markAway(token: string): void {
+  #markAway(token: string, state: StoredClient): void {
     this.#away.set(token, this.#history.serial)
     this.#storedAway.add(token)
-    if (this.#away.size <= AWAY_MAX) return
-    const oldest = this.#away.keys().next().value as string
+    const peers = this.#awayAs[state].add(token)
+    if (peers.size <= AWAY_MAX) return
+    const oldest = peers.values().next().value as string
     this.#endAbsence(oldest)
     this.#store?.set(oldest, undefined)
   }
 
   #endAbsence(token: string): void {
     this.#away.delete(token)
+    this.#awayAs.idle.delete(token)
+    this.#awayAs.holder.delete(token)
     this.#storedAway.delete(token)
     if (this.#away.size === 0) this.#history.clear()
   }
