@@ -6,6 +6,7 @@
 import {
   DEFAULT_KEEPALIVE,
   type Fd,
+  type Gfid,
   onBug,
   ROOT_CTX,
   type Timer,
@@ -21,8 +22,16 @@ import type { Session } from './session.ts'
 /** A close or reset without notice usually means that the process has died. Otherwise it reconnects within this time. */
 const UNANNOUNCED_MS = 2000
 
+export interface Shares {
+  readonly open: FilesShare
+  /** For the files of all disconnected clients. */
+  readonly retained: FilesShare
+}
+
 interface Kept extends Client {
   readonly fds: readonly Fd[]
+  /** How many of them count as open, because the other share was full. */
+  readonly excess: number
   readonly timers: Timer[]
 }
 
@@ -37,14 +46,20 @@ export function hasLeftForGood({ token, notice }: Session): boolean {
 export class Retention {
   readonly #self: XlatorSelf<ServerOptions>
   readonly #records: ClientRecords
-  readonly #share: FilesShare
+  readonly #shares: Shares
+  readonly #isDeleted: (gfid: Gfid) => boolean
   readonly #kept = new Set<Kept>()
 
-  /** `share` limits the files of all disconnected clients. A client whose files do not fit loses them. */
-  constructor(self: XlatorSelf<ServerOptions>, records: ClientRecords, share: FilesShare) {
+  constructor(
+    self: XlatorSelf<ServerOptions>,
+    records: ClientRecords,
+    shares: Shares,
+    isDeleted: (gfid: Gfid) => boolean,
+  ) {
     this.#self = self
     this.#records = records
-    this.#share = share
+    this.#shares = shares
+    this.#isDeleted = isDeleted
   }
 
   get timeoutMs(): number {
@@ -57,27 +72,38 @@ export class Retention {
   take(client: Client): void {
     const { session } = client
     const all = session.fds.clear()
-    const files = all.filter(({ inode }) => !inode.isDirectory)
-    const keeps =
-      !hasLeftForGood(session) && !this.#records.stopped && files.length <= this.#share.left
-    if (!keeps || files.length === 0) {
+    const keeps = !hasLeftForGood(session) && !this.#records.stopped
+    const files = keeps ? this.#select(all.filter(({ inode }) => !inode.isDirectory)) : []
+    if (files.length === 0) {
       this.#close(client, all)
       this.#records.forget(session.client)
       return
     }
     const { clock } = this.#self.env
     const { timeoutMs } = this
-    const kept: Kept = { ...client, fds: files, timers: [] }
+    const { open, retained } = this.#shares
+    const excess = Math.max(0, files.length - retained.left)
+    const kept: Kept = { ...client, fds: files, excess, timers: [] }
     kept.timers.push(
       clock.after(locksMs(session, timeoutMs), () => this.#unlock(kept)),
       clock.after(timeoutMs, () => this.#release(kept)),
     )
     this.#kept.add(kept)
-    this.#share.take(files.length)
+    retained.take(files.length - excess)
+    open.take(excess)
+    const selected = new Set(files)
     this.#close(
       client,
-      all.filter(({ inode }) => inode.isDirectory),
+      all.filter(fd => !selected.has(fd)),
     )
+  }
+
+  /** The files that fit the share, and all deleted ones. The client can open the others again, and reclaim their locks. */
+  #select(files: Fd[]): Fd[] {
+    const { left } = this.#shares.retained
+    if (files.length <= left) return files
+    let room = left
+    return files.filter(({ inode }) => this.#isDeleted(inode.gfid) || room-- > 0)
   }
 
   /** Releases what the client's earlier connections have left. */
@@ -92,7 +118,8 @@ export class Retention {
   #release(kept: Kept): void {
     for (const timer of kept.timers) timer.cancel()
     this.#kept.delete(kept)
-    this.#share.give(kept.fds.length)
+    this.#shares.retained.give(kept.fds.length - kept.excess)
+    this.#shares.open.give(kept.excess)
     this.#close(kept, kept.fds)
     this.#records.forget(kept.session.client)
   }

@@ -31,7 +31,7 @@ import {
   OUTDATED_HEALER,
   tlsOf,
 } from '@ashlar/formats'
-import { openFilesMax } from '@ashlar/sys'
+import { existsSync, openFilesMax } from '@ashlar/sys'
 import {
   checkServerTls,
   type IncomingCall,
@@ -56,7 +56,7 @@ import { Fence } from './fence.ts'
 import { HostMatcher } from './host-matcher.ts'
 import { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
-import { hasLeftForGood, Retention } from './retention.ts'
+import { hasLeftForGood, Retention, type Shares } from './retention.ts'
 import { certificateRefusal, isReadOnly, watchCertificate } from './secure-volume.ts'
 import {
   type PendingCall,
@@ -83,7 +83,7 @@ const RETAINED_PART = 1 / 16
 const CONNECTIONS_PART = 1 / 4
 
 /** The bricks of one process have the same Network, and share its limit on open files. */
-const filesShares = new WeakMap<Network, { open: FilesShare; retained: FilesShare }>()
+const filesShares = new WeakMap<Network, Shares>()
 
 export class Server implements Xlator {
   readonly control: ServerControl = this
@@ -152,7 +152,12 @@ export class Server implements Xlator {
     }
     filesShares.set(network, shares)
     this.#files = shares.open
-    this.#retention = new Retention(self, clients, shares.retained)
+    this.#retention = new Retention(
+      self,
+      clients,
+      shares,
+      gfid => storage !== undefined && existsSync(storage.handles.unlinkedPath(gfid)),
+    )
     this.#rpc = new RpcServer({
       env: self.env,
       programs: [
