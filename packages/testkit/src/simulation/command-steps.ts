@@ -4,6 +4,7 @@ import { SpecialPid } from '@ashlar/core'
 import type { Volume } from '@ashlar/glusterd/volumes'
 import { controlOf, type XlatorControls } from '@ashlar/host'
 import type { SimulatedBrick, SimulatedClient } from './cluster.ts'
+import { watchPlacement } from './placement.ts'
 import type { Stage } from './stage.ts'
 
 /** The latest that a client gets a volfile. */
@@ -72,14 +73,20 @@ export async function publish(
   cluster.publish(next)
   stage.pace.hurry(20)
   const update = async (client: SimulatedClient): Promise<void> => {
-    const end = meanwhile && history.disturb(meanwhile, client.name)
+    const placement = meanwhile === 'old-graph' ? watchPlacement(cluster) : undefined
+    const end =
+      meanwhile && history.disturb(meanwhile, client.name, placement && { spares: placement.stays })
     let isUpdated = false
     await stage.sleep(rng.between(0, rng.chance(0.3) ? LATE_MS_MAX : 20))
     if (client.up) stage.note(`${client.name} gets the volfile`)
+    const switched = history.disturb('switch', client.name)
+    history.reopenings.push(history.now())
     if (client.up) void cluster.update(client).then(() => (isUpdated = true))
     if (!(await stage.until(() => isUpdated || !client.up, STEP_MS_MAX, 50)))
       throw new Error(`${client.name} does not switch to its new graph`)
+    placement?.end()
     end?.()
+    switched()
     // Clients with different graphs must exclude each other.
     if (meanwhile === undefined) stage.pace.hurry(20)
     else stage.pace.burst(50)

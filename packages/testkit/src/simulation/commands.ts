@@ -25,6 +25,7 @@ import { healersOf, type SimulatedBrick } from './cluster.ts'
 import { type Epilogue, publish, runDaemon } from './command-steps.ts'
 import { QUOTA_BYTES, withOptions } from './definition.ts'
 import { moveBrick } from './move-brick.ts'
+import { watchPlacement } from './placement.ts'
 import { CACHES } from './plan.ts'
 import { snapshot } from './snapshot.ts'
 import type { Stage } from './stage.ts'
@@ -152,7 +153,7 @@ async function exchange(
     bricks: current.bricks.map(each => (each === old ? successor : each)),
   })
   stage.note(`${successor.hostname} takes the place of ${old.hostname}`)
-  stage.history.disturb('fault')()
+  stage.history.reopenings.push(stage.history.now())
   victim.isOffline = true
   cluster.stopBrick(victim, false)
   await stage.sleep(stage.rng.between(0, 2000))
@@ -186,7 +187,8 @@ async function migrate(
   const { definition } = stage.cluster
   const shares = subvolumes.map(subvolume => ({ subvolume, part: 0, parts: 1 }))
   const job = { kind, force: true, commitHash: definition.version + 1, shares }
-  const end = stage.history.disturb('migration')
+  const placement = watchPlacement(stage.cluster)
+  const end = stage.history.disturb('migration', undefined, { spares: placement.stays })
   let rebalancer: Rebalancer | undefined
   for (let isOver = false; !isOver; ) {
     const checkpoint: Checkpoint | undefined = rebalancer?.checkpoint
@@ -202,6 +204,7 @@ async function migrate(
     )
     isOver = ran === true
   }
+  placement.end()
   end()
   const { state, files, failures } = (rebalancer as Rebalancer).progress
   stage.note(`the ${kind} is ${state}: ${files} files moved, ${failures} failures`)

@@ -33,6 +33,8 @@ export interface Fault {
    * - `other`: it strikes a client or daemon.
    */
   readonly effect: 'process' | 'power' | 'partial' | 'other'
+  /** Those with which the brick may fail calls. */
+  readonly errnos?: readonly Errno[]
   strike(strike: Strike): Repair
 }
 
@@ -87,15 +89,16 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
 
   full: {
     effect: 'partial',
+    errnos: [Errno.ENOSPC],
     strike({ brick: { disk } }) {
       disk.troubles.full = true
       return () => (disk.troubles.full = false)
     },
   },
 
-  'bad-sectors': { effect: 'partial', strike: strike => failDisk(strike, ['read', 'write']) },
-  'bad-inodes': { effect: 'partial', strike: strike => failDisk(strike, ['inspect', 'change']) },
-  'failed-sync': { effect: 'partial', strike: strike => failDisk(strike, ['sync']) },
+  'bad-sectors': diskFault('read', 'write'),
+  'bad-inodes': diskFault('inspect', 'change'),
+  'failed-sync': diskFault('sync'),
 
   'client-crash': {
     effect: 'other',
@@ -160,6 +163,7 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
 function stopBrick(stage: Stage, brick: SimulatedBrick, power: boolean): Repair {
   const loss = stage.cluster.stopBrick(brick, power)
   if (power) stage.note(`on ${brick.name}, ${loss}`)
+  if (power) stage.history.reopenings.push(stage.history.now())
   return () => stage.cluster.startBrick(brick)
 }
 
@@ -179,6 +183,10 @@ function pause({ stage, ms }: Strike, host: Host): Repair {
   stage.note(`${host.name} pauses`)
   host.pausedUntil = stage.cluster.timeline.now + ms
   return nothing
+}
+
+function diskFault(...accesses: Access[]): Fault {
+  return { effect: 'partial', errnos: DISK_ERRNOS, strike: strike => failDisk(strike, accesses) }
 }
 
 /** A brick exits when its disk fails two health checks, so the repair also restarts it. */

@@ -3,6 +3,7 @@
 import type { SimulatedBrick } from './cluster.ts'
 import { type Epilogue, STEP_MS_MAX } from './command-steps.ts'
 import { COMMANDS } from './commands.ts'
+import { Damage, RECONNECT_MS_MAX } from './damage.ts'
 import { FAULTS } from './faults.ts'
 import type { Stage } from './stage.ts'
 import { differences } from './stored.ts'
@@ -20,26 +21,22 @@ const IDLE_MS_MAX = 120_000
 /** Several sweeps of the self-heal daemon. */
 const HEAL_MS_MAX = 200_000
 const HEAL_POLL_MS = 1500
-/** Clients have reconnected to a brick by then, even to one that has dropped out several times. */
-const RECONNECT_MS_MAX = 70_000
 /** Most clients have reconnected by then. */
 const RECONNECT_MS = 3000
 
 const REPLACEMENTS = new Set<CommandName>(['replace-brick', 'reset-brick', 'move-brick'])
 
 export class Round {
-  /** Replica 2 without quorum has let two clients use different bricks. */
-  mayBeSplit = false
   readonly #stage: Stage
   readonly #course: Course
   /** The position, in each set, of the brick that faults strike. */
   #position: number
-  /** Ends the disturbances that last until the volume is healed. */
-  readonly #ends: (() => void)[] = []
+  readonly #damage: Damage
 
   constructor(stage: Stage, course: Course) {
     this.#stage = stage
     this.#course = course
+    this.#damage = new Damage(stage)
     const { setSize, options } = stage.scenario.plan
     // Half of a set has quorum only with the first brick.
     this.#position = setSize === 2 && 'quorum-type' in options ? 1 : stage.rng.integer(setSize)
@@ -67,7 +64,7 @@ export class Round {
     const left = await this.#settle()
     if (!epilogue || left.length > 0) return left
     await epilogue()
-    this.#ends.push(stage.history.disturb('fault'))
+    this.#damage.disturb()
     return this.#settle()
   }
 
@@ -81,7 +78,7 @@ export class Round {
       this.#course !== 'calm'
     )
       return
-    if (isExchange) this.#ends.push(stage.history.disturb('fault'))
+    if (isExchange) this.#damage.disturb()
     await stage.sleep(stage.rng.between(0, 2000))
     return COMMANDS[name](stage, this.#victim())
   }
@@ -125,15 +122,15 @@ export class Round {
   }
 
   async #replace(victim: SimulatedBrick): Promise<void> {
-    this.#ends.push(this.#stage.history.disturb('fault'))
+    this.#damage.disturb()
     await COMMANDS['replace-brick'](this.#stage, victim)
   }
 
   /** The operator waits only until the bricks are online. */
   async #reboots(): Promise<void> {
     const stage = this.#stage
-    const { rng, cluster, history, pace } = stage
-    this.#ends.push(history.disturb('fault'))
+    const { rng, cluster, pace } = stage
+    this.#damage.disturb()
     for (let count = 2 + rng.integer(3); count > 0; count--) {
       const bricks = cluster.sets.map(set => set[this.#position % set.length] as SimulatedBrick)
       this.#position += 1
@@ -162,7 +159,7 @@ export class Round {
       stage.note(
         `${name} strikes${FAULTS[name].effect === 'other' ? '' : ` ${brick.name}`} for ${Math.round(ms)} ms`,
       )
-      this.#declare(name)
+      this.#damage.strike(brick, FAULTS[name])
       return FAULTS[name].strike({ stage, brick, ms, sender })
     })
     await stage.sleep(0)
@@ -173,24 +170,9 @@ export class Round {
     stage.note(`${name} ends`)
     stage.focus.phase += 1
     await repair()
+    this.#damage.repaired()
     // No heal makes the clients hurry when they have the stale brick again.
     if (stage.scenario.healsLate) void stage.sleep(RECONNECT_MS).then(() => stage.pace.hurry(30))
-  }
-
-  /** Tells the oracle which guarantees a fault suspends. */
-  #declare(name: FaultName): void {
-    const { history, scenario } = this.#stage
-    const { setSize, options } = scenario.plan
-    const { effect } = FAULTS[name]
-    this.#ends.push(history.disturb('fault'))
-    if (effect === 'other') return
-    const isRolling = this.#course === 'rolling' || this.#course === 'overlapping'
-    const splits =
-      setSize === 2 && !('quorum-type' in options) && (isRolling || effect === 'partial')
-    this.mayBeSplit ||= splits
-    if (isRolling || setSize === 1 || splits) this.#ends.push(history.disturb('outage'))
-    if (effect === 'power' && (isRolling || setSize === 1))
-      history.powerFailures.push(history.now())
   }
 
   /** Without a synced undo log disperse has a write hole, which a power failure opens if it takes the writer too. */
@@ -219,7 +201,7 @@ export class Round {
 
   async #blackout(isImmediate = false): Promise<void> {
     const stage = this.#stage
-    const { rng, history, cluster, scenario } = stage
+    const { rng, cluster, scenario } = stage
     const power = FAULTS[this.#permitted(rng.pick(scenario.faults))].effect === 'power'
     const interrupts = this.#course === 'mid-heal'
     const aim = {
@@ -229,8 +211,7 @@ export class Round {
     }
     const strike = (): SimulatedBrick[] => {
       stage.note(power ? 'all machines lose power' : 'all processes are killed')
-      this.#ends.push(history.disturb('outage'))
-      if (power) history.powerFailures.push(history.now())
+      this.#damage.blackout(power)
       for (const client of stage.liveClients) stage.killClient(client, !power)
       for (const daemon of cluster.daemons) cluster.stopClient(daemon, !power)
       // Then no record remains of a repair whose data is still in the cache.
@@ -256,6 +237,7 @@ export class Round {
       await stage.fillClients()
     }
     await Promise.all([...bricks.map(start), startOthers()])
+    this.#damage.repaired()
   }
 
   #victim(): SimulatedBrick {
@@ -268,20 +250,15 @@ export class Round {
     const { cluster } = stage
     for (const brick of cluster.bricks) await cluster.startBrick(brick)
     await cluster.startHealer()
-    const isConnected = (): boolean =>
-      stage.liveClients.every(
-        client =>
-          !cluster.network.isHalfOpen(client.name) &&
-          cluster.bricks.every((_, index) => cluster.reaches(client, index)),
-      )
-    await stage.until(isConnected, RECONNECT_MS_MAX)
+    await stage.until(() => stage.isConnected(), RECONNECT_MS_MAX)
+    this.#damage.endOutages()
     await stage.sleep(HEAL_POLL_MS)
     await stage.until(() => differences(cluster).length === 0, HEAL_MS_MAX, HEAL_POLL_MS)
     // What a failed sync has left only in the cache must be healed too.
     if (this.#course === 'one-brick' && cluster.plan.setSize > 1)
       for (const { disk } of cluster.bricks) disk.files.evictCleanPages()
     const left = differences(cluster)
-    if (left.length === 0) for (const end of this.#ends.splice(0)) end()
+    if (left.length === 0) this.#damage.healed()
     await stage.sleep(HEAL_POLL_MS)
     return left
   }

@@ -1,20 +1,25 @@
 /** One simulation: the rounds of a scenario, a reading of the whole volume, and the oracle's verdict. */
 
 import { createHash } from 'node:crypto'
-import { aftermathOf, causeOfDifference } from './oracle/aftermath.ts'
-import type { Finding, History } from './oracle/history.ts'
+import { gfidText } from '@ashlar/core'
+import { aftermathOf, causeOfDifference, type DifferingCell } from './oracle/aftermath.ts'
+import { EMPTY } from './oracle/cells.ts'
+import type { Call, Finding, History } from './oracle/history.ts'
 import { judge, lostFiles } from './oracle/index.ts'
+import { conflicts } from './placement.ts'
 import { Round } from './round.ts'
 import { scenarioOf, scenarioText } from './scenario.ts'
 import type { Shape } from './shapes.ts'
 import { Stage } from './stage.ts'
-import { heldLocks } from './stored.ts'
+import { differences, differingData, heldLocks } from './stored.ts'
 import { readTree } from './workload.ts'
 
 /** Of simulated time. */
 const RUN_MS_MAX = 3_600_000
 /** A dead client's locks are free by then. */
 const RELEASE_MS_MAX = 90_000
+/** For the heals after the last closes, and for the next sweep of the shards that dead clients have left. */
+const REST_MS_MAX = 700_000
 const EXCERPT_LINES = 40
 
 export interface Simulation {
@@ -47,14 +52,13 @@ export function simulate(
 class Run {
   readonly #stage: Stage
   readonly #findings: Finding[] = []
-  #hasQuorum = true
 
   constructor(stage: Stage) {
     this.#stage = stage
   }
 
   async run(): Promise<Simulation> {
-    const { cluster, history, scenario, migrated } = await this.#play()
+    const { cluster, history, scenario, migrated, splitAt } = await this.#play()
     const { disperse, setSize, volumeOptions } = scenario.plan
     const redundancy = disperse ? 'fragments' : setSize > 1 ? 'replicas' : 'none'
     const sets = Math.max(scenario.plan.sets, cluster.sets.length)
@@ -62,7 +66,8 @@ class Run {
       ...this.#findings,
       ...judge(history, {
         redundancy,
-        hasQuorum: this.#hasQuorum,
+        hasQuorum: splitAt === undefined,
+        splitAt,
         signsFiles: 'features.bitrot' in volumeOptions,
       }),
     ].map(finding => ({
@@ -88,7 +93,7 @@ class Run {
   async #play(): Promise<Stage> {
     const { hosts } = this.#stage.cluster
     if (!(await hosts.run(() => this.#script(), RUN_MS_MAX)))
-      this.#report('no-bug', 'the simulation hangs')
+      this.#report('hang', 'the simulation hangs')
     for (const bug of hosts.bugs) this.#report('no-bug', bug)
     return this.#stage
   }
@@ -99,23 +104,66 @@ class Run {
     await cluster.start()
     await stage.fillClients()
     await stage.programs[0]?.populate()
-    for (const course of stage.scenario.courses) {
-      const round = new Round(stage, course)
-      const differences = await round.run()
-      this.#hasQuorum &&= !round.mayBeSplit
-      if (differences.length > 0) return this.#unhealed(differences)
+    let left: string[] = []
+    for (const [index, course] of stage.scenario.courses.entries()) {
+      // The read settles what the last round has left in doubt.
+      if (index > 0 && stage.rng.chance(0.5)) await this.#readEverything()
+      left = await new Round(stage, course).run()
+      if (left.length > 0) break
     }
+    await this.#unhealed(left)
     // The programs have released their locks. A close would cover up what remains on a brick.
     if (history.disturbances.every(({ kind }) => kind !== 'outage' && kind !== 'old-graph'))
       await this.#awaitUnlocks()
-    stage.note('the programs close their files, and a new client reads everything')
+    stage.note('the programs close their files')
     for (const program of stage.programs) await program.closeAll()
     await stage.sleep(3000)
-    const { name, process } = await stage.mount()
-    await readTree(process.session, stage.cells)
-    const found = history.calls.flatMap(({ client, gfid }) => (client === name ? (gfid ?? []) : []))
-    if (this.#hasQuorum) this.#findings.push(...lostFiles(history, new Set(found)))
+    const found = await this.#readEverything()
+    if (stage.splitAt === undefined) this.#findings.push(...lostFiles(history, found))
     await this.#awaitUnlocks()
+    if (left.length === 0) await this.#compareAtRest()
+  }
+
+  /** Returns the objects that a new client has found. */
+  async #readEverything(): Promise<Set<string>> {
+    const stage = this.#stage
+    stage.note('a new client reads everything')
+    const reader = await stage.mount()
+    await readTree(reader.process.session, stage.cells)
+    await reader.process.stop()
+    stage.cluster.stopClient(reader, true)
+    return new Set(
+      stage.history.calls.flatMap(({ client, gfid }) =>
+        client === reader.name ? (gfid ?? []) : [],
+      ),
+    )
+  }
+
+  /** Compares the bricks after the last close. A change that was interrupted may leave its subvolumes in conflict. */
+  async #compareAtRest(): Promise<void> {
+    const stage = this.#stage
+    const { cluster, history } = stage
+    const interrupted = history.calls.filter(
+      call =>
+        call.writes.size > 0 && (history.mayBeInterrupted(call) || stage.splitAt !== undefined),
+    )
+    const concerns = ({ gfid = '', writes }: Call, subjects: readonly string[]): boolean =>
+      subjects.includes(gfid) ||
+      [...writes].some(
+        ([register, value]) =>
+          subjects.includes(value) || subjects.includes(register.split('/')[1] ?? ''),
+      )
+    const unexplained = (): string[] =>
+      conflicts(cluster)
+        .filter(({ subjects }) => !interrupted.some(call => concerns(call, subjects)))
+        .map(({ text }) => text)
+    await stage.until(
+      () => differences(cluster).length + unexplained().length === 0,
+      REST_MS_MAX,
+      5000,
+    )
+    await this.#unhealed(differences(cluster))
+    for (const text of unexplained()) this.#report('convergence', text)
   }
 
   async #awaitUnlocks(): Promise<void> {
@@ -124,15 +172,41 @@ class Run {
       this.#report('convergence', `locks remain: ${heldLocks(cluster).join('; ')}`)
   }
 
-  async #unhealed(differences: readonly string[]): Promise<void> {
-    const { cluster, history } = this.#stage
-    if (!this.#hasQuorum) {
-      // The only guarantee is that `heal info` shows the split-brain.
-      const infos = await Promise.all(cluster.healers.map(healer => healer.info()))
-      if (infos.flat().some(({ entries }) => !('ok' in entries) && entries.length > 0)) return
+  async #unhealed(texts: readonly string[]): Promise<void> {
+    if (texts.length === 0) return
+    const { cluster, history, splitAt } = this.#stage
+    // Without quorum, the only guarantee is that `heal info` shows the split-brain.
+    const listed = splitAt === undefined ? [] : await this.#healInfo()
+    for (const text of texts) {
+      const path = /(?:^|: )(\/\S*) /.exec(text)?.[1] ?? ''
+      // A directory in split-brain keeps the entries below it from being healed.
+      const isOfEntry = / differs in (gfid|links)/.test(text)
+      const isListed = listed.some(
+        each =>
+          text.includes(gfidText(each.gfid)) ||
+          each.path === path ||
+          (isOfEntry && each.path !== undefined && path.startsWith(each.path.replace(/\/?$/, '/'))),
+      )
+      if (isListed) continue
+      const known = causeOfDifference(history, text, cluster.plan, this.#differingCells(path))
+      this.#report('convergence', text, known)
     }
-    for (const text of differences)
-      this.#report('convergence', text, causeOfDifference(history, text, cluster.plan))
+  }
+
+  async #healInfo() {
+    const infos = await Promise.all(this.#stage.cluster.healers.map(healer => healer.info()))
+    return infos.flat().flatMap(({ entries }) => ('ok' in entries ? [] : entries))
+  }
+
+  #differingCells(path: string): DifferingCell[] {
+    const { cluster, cells } = this.#stage
+    return differingData(cluster, path).flatMap(contents => {
+      const [one = [], other = []] = contents.map(data => cells.decode(data))
+      return Array.from(
+        { length: Math.max(one.length, other.length) },
+        (_, n): DifferingCell => [one[n] ?? EMPTY, other[n] ?? EMPTY],
+      ).filter(([left, right]) => left !== right)
+    })
   }
 
   #report(guarantee: Finding['guarantee'], text: string, known?: string): void {

@@ -24,6 +24,8 @@ export class Stage {
   readonly rng: SeededRandom
   /** Files that rebalance has moved. */
   migrated = 0
+  /** Since when replica 2 without quorum has let two clients use different bricks. */
+  splitAt: number | undefined
   readonly focus: Focus = { phase: 0 }
   readonly #programs = new Map<SimulatedClient, Program[]>()
 
@@ -50,6 +52,16 @@ export class Stage {
 
   get programs(): Program[] {
     return this.liveClients.flatMap(client => this.#programs.get(client) ?? [])
+  }
+
+  /** True if each client has a working connection to each brick. */
+  isConnected(): boolean {
+    const { cluster } = this
+    return this.liveClients.every(
+      client =>
+        !cluster.network.isHalfOpen(client.name) &&
+        cluster.bricks.every((_, index) => cluster.reaches(client, index)),
+    )
   }
 
   note(text: string): void {

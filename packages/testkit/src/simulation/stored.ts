@@ -61,6 +61,19 @@ export function differences(cluster: SimulatedCluster): string[] {
   })
 }
 
+/** For each replica that differs from the first of its set in a file's data, both contents. */
+export function differingData(cluster: SimulatedCluster, path: string): [Buffer, Buffer][] {
+  return cluster.sets.flatMap(set => {
+    const [first, ...others] = (cluster.plan.arbiter ? set.slice(0, -1) : set).flatMap(brick => {
+      const inode = treeOf(brick).get(path)
+      return inode !== undefined && holdsData(inode) ? [inode.content.cached.bytes()] : []
+    })
+    return others.flatMap(other =>
+      first?.equals(other) === false ? [[first, other] as [Buffer, Buffer]] : [],
+    )
+  })
+}
+
 /** The locks that bricks still hold, from their statedumps. */
 export function heldLocks({ bricks, definition }: SimulatedCluster): string[] {
   return bricks.flatMap(({ name, process }) => {
@@ -96,12 +109,11 @@ function compare(one: SimulatedBrick, other: SimulatedBrick, role: Role): string
 function describe(inode: ModelInode | undefined, role: Role): Record<string, string> {
   if (inode === undefined) return {}
   const { xattrs, isRegular } = inode
-  const gfid = xattrs.get('trusted.gfid')
   // A counter of zero equals a missing xattr.
   const shared = [...xattrs].filter(([name, value]) => !OWN_XATTRS.test(name) && !isZero(value))
   const hasData = isRegular && !role.isArbiter
   return {
-    gfid: gfid === undefined ? 'none' : gfidText(gfidFromBytes(gfid)),
+    gfid: gfidOf(xattrs),
     mode: `${inode.mode.toString(8)} ${inode.uid}:${inode.gid}`,
     ...Object.fromEntries(shared.map(([name, value]) => [name, value.toString('hex')])),
     ...(isRegular && { links: String(inode.links) }),
@@ -122,7 +134,7 @@ function leftovers(brick: SimulatedBrick): string[] {
     if (path.startsWith(ASIDE) && path.lastIndexOf('/') > 0) found.push(`${path} is put aside`)
     for (const [name, value] of xattrs)
       if (COUNTERS.test(name) && !isZero(value))
-        found.push(`${path} has ${name}=${value.toString('hex')}`)
+        found.push(`${path} has ${name}=${value.toString('hex')} (${gfidOf(xattrs)})`)
   }
   return found.map(text => `${brick.name}: ${text}`)
 }
@@ -151,6 +163,11 @@ function mtimeOf({ xattrs, mtime }: ModelInode): string {
   const mdata = xattrs.get(MDATA_KEY)
   if (mdata === undefined) return `${mtime.sec} s ${mtime.nsec} ns`
   return `${mdata.readBigUInt64BE(MTIME_AT)} s ${mdata.readBigUInt64BE(MTIME_AT + 8)} ns`
+}
+
+export function gfidOf(xattrs: ModelInode['xattrs']): string {
+  const gfid = xattrs.get('trusted.gfid')
+  return gfid === undefined ? 'none' : gfidText(gfidFromBytes(gfid))
 }
 
 function digestOf(data: Buffer): string {

@@ -221,11 +221,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   async fsync(): Promise<void> {
-    if (this.#rng.chance(0.1)) {
-      const { ctx } = this.#options.session
-      await using directory = await this.#volume.open(`${this.#directory()}/`, O_RDONLY)
-      return await this.#send(directory, (top, fd) => top.fsyncdir(ctx, { fd, datasync: false }))
-    }
+    if (this.#rng.chance(0.2)) return this.#syncDirectory(this.#directory())
     const handle = await this.#file()
     await (this.#rng.chance(0.5) ? handle.sync() : handle.datasync())
   }
@@ -246,6 +242,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
       await handle.close()
     }
     await this.#volume.rename(temporary, this.#pathIn(directory))
+    if (this.#does('syncing', 0.2, 0.7)) await this.#syncDirectory(directory)
   }
 
   rename(): Promise<void> {
@@ -441,6 +438,12 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   /** True with the probability `usual`, or `habitual` if the seed has the habit. */
   #does(habit: HabitName, usual: number, habitual: number): boolean {
     return this.#rng.chance(this.#options.scenario.habits.includes(habit) ? habitual : usual)
+  }
+
+  async #syncDirectory(path: string): Promise<void> {
+    const { ctx } = this.#options.session
+    await using directory = await this.#volume.open(`${path}/`, O_RDONLY)
+    await this.#send(directory, (top, fd) => top.fsyncdir(ctx, { fd, datasync: false }))
   }
 
   async #statDirectory(): Promise<void> {

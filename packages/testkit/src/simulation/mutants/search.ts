@@ -108,7 +108,7 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
 ]
 
 const DATA: readonly Guarantee[] = ['data', 'size']
-const CONTENT: readonly Guarantee[] = [...DATA, 'entries', 'convergence']
+const CONTENT: readonly Guarantee[] = [...DATA, 'lost-file', 'entries', 'convergence']
 
 /**
  * The guarantees that each safeguard keeps. A seed that breaks only others has not found the mutant.
@@ -116,7 +116,7 @@ const CONTENT: readonly Guarantee[] = [...DATA, 'entries', 'convergence']
  */
 const HARMS: readonly (readonly [RegExp, readonly Guarantee[]])[] = [
   [/ (shared-locks-conflict|refused-request)/, ['free-lock']],
-  [/deadlock/, ['availability', 'free-lock']],
+  [/deadlock/, ['hang', 'availability', 'free-lock']],
   [/posix-locks|client-records|grant-history/, ['one-holder']],
   [/open-file|not-located/, ['open-file']],
   [/ (removal-keeps|entrylks|no-blame-for-an-entry)/, ['entries', 'errno', 'links', 'convergence']],

@@ -1,157 +1,257 @@
-/** Assigns findings to the open faults of known-faults.ts that an earlier call has set off. */
+/**
+ * Assigns findings to the open faults of known-faults.ts. Each rule needs the call that sets its fault off, on
+ * the object that the finding is about. No rule takes wrong data, a lost file, a second lock holder or a hang.
+ */
 
+import { Errno } from '@ashlar/core'
 import type { Plan } from '../plan.ts'
-import { type Call, type Finding, type History, UNANSWERED } from './history.ts'
+import { EMPTY } from './cells.ts'
+import { Register, YES } from './claims.ts'
+import { type Call, DURABLE_AFTER_MS, type Finding, type History, UNANSWERED } from './history.ts'
 import { CACHE_MS } from './index.ts'
 import { KnownFault } from './known-faults.ts'
-import { DURABLE_AFTER_MS, Registers } from './registers.ts'
+import { Registers, View } from './registers.ts'
 
 /** A file's dirty mark is on the disk this long after an overwrite, also on a slow disk. */
 const MARKED_AFTER_MS = 1000
 /** An idle client has released a file's eager lock by then. */
 const EAGER_LOCK_MS = 3000
 
+/** The labels that two replicas have at the same place. */
+export type DifferingCell = readonly [string, string]
+
 /** Returns the open fault that explains what the heals have left, if there is one. */
 export function causeOfDifference(
   history: History,
   difference: string,
   { arbiter, disperse }: Plan,
+  cells: readonly DifferingCell[] = [],
 ): string | undefined {
-  if (hasLostItsTimes(history, difference)) return KnownFault.BLACKOUT
-  if (disperse !== undefined) return undefined
-  if (mayBeTorn(history, difference)) return KnownFault.BLACKOUT
-  const gfid = /([\da-f]{8}) is in the heal index$/.exec(difference)?.[1]
-  const isLostTwice = ({ started }: Call): boolean =>
-    history.powerFailures.filter(at => at > started && at < started + DURABLE_AFTER_MS).length > 1
-  const writes = history.calls.filter(call => call.fop === 'writev' && call.gfid === gfid)
-  return arbiter && writes.some(isLostTwice) ? KnownFault.LONE_ARBITER : undefined
-}
-
-/** The file was created just before a power failure. */
-function hasLostItsTimes({ calls, powerFailures }: History, difference: string): boolean {
-  const isJustBefore = ({ started }: Call): boolean =>
-    powerFailures.some(at => at > started && at < started + MARKED_AFTER_MS)
-  return (
-    difference.includes(' differs in mtime') &&
-    calls.some(
-      call => call.fop === 'create' && difference.includes(call.gfid ?? '?') && isJustBefore(call),
-    )
-  )
-}
-
-/** True if a difference of two replicas concerns a file that was being written when the power failed. */
-function mayBeTorn(history: History, difference: string): boolean {
-  if (!/differs in (data|mtime)/.test(difference)) return false
   const registers = new Registers(history, false)
-  return history.powerFailures.some(
-    at =>
-      history.during('', at - MARKED_AFTER_MS, at, 'migration').length > 0 ||
-      registers
-        .dataChanges(at - MARKED_AFTER_MS, at)
-        .some(({ gfid }) => gfid !== undefined && difference.includes(gfid)),
+  const isOfFile = ({ gfid }: Call): boolean => gfid !== undefined && difference.includes(gfid)
+  if (difference.includes(' differs in mtime')) {
+    // A sync of data does not store the times that a brick has deferred.
+    const changes = history.powerFailures.flatMap(at =>
+      registers.dataChanges(at - MARKED_AFTER_MS, at),
+    )
+    const hasLostTimes = (call: Call): boolean =>
+      isOfFile(call) && (disperse === undefined || call.fop === 'create')
+    return changes.some(hasLostTimes) ? KnownFault.BLACKOUT : undefined
+  }
+  if (disperse !== undefined) return undefined
+  if (difference.includes(' differs in data')) {
+    const torn = history.powerFailures
+      .flatMap(at => registers.dataChanges(at - MARKED_AFTER_MS, at, true))
+      .filter(isOfFile)
+    const isExplained = torn.length > 0 && cells.every(cell => isTorn(registers, torn, cell))
+    return isExplained ? KnownFault.BLACKOUT : undefined
+  }
+  const gfid = /([\da-f]{8})(?: is in the heal index|\))$/.exec(difference)?.[1]
+  const isBlame = / is in the heal index| has trusted\.afr\./.test(difference)
+  return arbiter && isBlame && isLostTwice(history, gfid) ? KnownFault.LONE_ARBITER : undefined
+}
+
+/** Two power failures have come close to the file's creation, and no call has ever synced it. */
+function isLostTwice({ calls, powerFailures }: History, gfid: string | undefined): boolean {
+  const onFile = calls.filter(call => gfid !== undefined && call.gfid === gfid)
+  const created = onFile.find(({ fop }) => fop === 'create')?.started ?? Number.NaN
+  const isSync = ({ fop, buffered, errno }: Call): boolean =>
+    errno === 0 && (fop === 'fsync' || (fop === 'writev' && !buffered))
+  return (
+    powerFailures.filter(at => Math.abs(at - created) < DURABLE_AFTER_MS).length > 1 &&
+    !onFile.some(isSync)
   )
+}
+
+/** One of the unsynced changes covers the cell, and neither replica has a value that a synced write has replaced. */
+function isTorn(registers: Registers, torn: readonly Call[], labels: DifferingCell): boolean {
+  const { history } = registers
+  const id = torn[0]?.gfid as string
+  const now = history.now()
+  const call = { ...(torn[0] as Call), observer: '', started: now, since: now, ended: now }
+  const view = new View(registers, { call, horizon: now, seesOwn: false, before: false })
+  const written = labels.filter(label => label !== EMPTY)
+  if (history.logs.has(id))
+    return written
+      .map(label => Register.record(id, label))
+      .every(record => view.mayBe(record, YES) && view.mayBe(record, EMPTY))
+  const cell = Register.cell(id, Number(written[0]?.split('@')[1]))
+  return torn.some(({ writes }) => writes.has(cell)) && labels.every(each => view.mayBe(cell, each))
+}
+
+/** A finding about a reply, with the calls before it. */
+interface Case {
+  readonly history: History
+  readonly plan: Plan
+  readonly finding: Finding
+  readonly call: Call
+  readonly earlier: readonly Call[]
+  /** The start of the faults that were not healed yet when the call ran. Undefined if there were none. */
+  readonly faultyFrom: number | undefined
+  /** The entry of which the reply is wrong. */
+  readonly entry: string | undefined
 }
 
 /** Returns the open fault that explains a finding, if there is one. */
-export function aftermathOf(
-  history: History,
-  finding: Finding,
-  { sets, disperse, stripe }: Plan,
-): string | undefined {
-  const isDispersed = disperse !== undefined
-  const earlier = history.calls.filter(call => call.started < finding.at && concerns(call, finding))
-  if (followsStaleRemoval(history, finding)) return KnownFault.STALE_VICTIM
+export function aftermathOf(history: History, finding: Finding, plan: Plan): string | undefined {
+  const { call, reason = '' } = finding
+  if (call === undefined || call.errno === UNANSWERED) return undefined
+  const faults = history.during(call.client, call.since - CACHE_MS, call.ended, 'fault', 'outage')
+  const each: Case = {
+    ...{ history, plan, finding, call },
+    earlier: history.calls.filter(({ started }) => started < call.ended),
+    faultyFrom: faults.length === 0 ? undefined : Math.min(...faults.map(({ from }) => from)),
+    entry: /^([\da-f]{8}\/\S+) is /.exec(reason)?.[1],
+  }
+  return RULES.find(([guarantee, , rule]) => guarantee === finding.guarantee && rule(each))?.[1]
+}
+
+const RULES: readonly (readonly [Finding['guarantee'], string, (each: Case) => boolean])[] = [
+  ['links', KnownFault.STALE_VICTIM, followsStaleRemoval],
+  ['links', KnownFault.LINK_COUNT, followsMissedLink],
+  ['entries', KnownFault.RETURNED_FILE, followsUndoneEntry],
+  ['entries', KnownFault.REPLACED_DIRECTORY, followsFailedReplacement],
+  ['availability', KnownFault.RACING_LINK, followsRacingLink],
+  ['availability', KnownFault.HALF_DELETED, meetsDeletionWhileDegraded],
+  ['availability', KnownFault.HALF_DELETED_STRIPE, meetsDeletionOfStripes],
+  ['availability', KnownFault.UNDECIDED_STRIPE, followsDeadWriter],
+  ['availability', KnownFault.TORN_RENAME, followsTornRename],
+  ['availability', KnownFault.LONE_ARBITER, meetsLoneArbiter],
+]
+
+/** The last write of a rename is its target. */
+function targetOf({ writes }: Call): string {
+  return [...writes.keys()].at(-1) as string
+}
+
+/** The call may have added or removed a name of one of the finding's objects. */
+function changesLinks({ history, finding: { subjects } }: Case, call: Call): boolean {
+  if (call.fop !== 'link' && call.fop !== 'unlink' && call.fop !== 'rename') return false
+  return (
+    subjects.includes(call.gfid ?? '') ||
+    history.calls.some(({ writes }) => subjects.includes(writes.get(targetOf(call)) ?? ''))
+  )
+}
+
+/** The client has just removed a name that another client had just given to the file. */
+function followsStaleRemoval({ history, finding, call }: Case): boolean {
+  const before = (time: number): Call[] =>
+    history.calls.filter(({ ended }) => ended < time && ended > time - CACHE_MS)
+  return before(call.ended).some(
+    removal =>
+      removal.client === call.client &&
+      (removal.fop === 'unlink' || removal.fop === 'rename') &&
+      before(removal.ended).some(
+        ({ client, writes }) =>
+          client !== call.client && finding.subjects.includes(writes.get(targetOf(removal)) ?? ''),
+      ),
+  )
+}
+
+function followsMissedLink(each: Case): boolean {
+  const { plan, finding, earlier, faultyFrom } = each
+  if (plan.setSize === 1 || plan.disperse !== undefined || faultyFrom === undefined) return false
+  const subjects = [finding.reason?.split(' ')[0] ?? '']
+  const ofFile = { ...each, finding: { ...finding, subjects } }
+  return earlier.some(call => call.ended > faultyFrom && changesLinks(ofFile, call))
+}
+
+/** A power failure has come before a change of this very entry was durable. */
+function followsUndoneEntry({ history, plan, finding, earlier, entry = '' }: Case): boolean {
   // The first write of a rename is its source.
   const hasReturned = ({ fop, gfid, writes }: Call): boolean =>
     fop === 'rename' &&
-    finding.subjects.includes([...writes.keys()][0] as string) &&
+    [...writes.keys()][0] === entry &&
     (finding.text.endsWith(`not ${gfid}`) || finding.text.endsWith('is listed twice'))
+  const undone = new Set(new Registers(history, true).undoneCalls())
   const mayBeUndone = (call: Call): boolean =>
+    call.writes.has(entry) &&
     (call.fop === 'unlink' || call.fop === 'mkdir' || hasReturned(call)) &&
-    history.powerFailures.some(at => at > call.started && at < call.started + DURABLE_AFTER_MS)
-  if (sets > 1 && finding.guarantee === 'entries' && earlier.some(mayBeUndone))
-    return KnownFault.RETURNED_FILE
-  // The last write of a rename is its target.
-  const hasLostTarget = ({ fop, gfid, errno, writes }: Call): boolean =>
-    fop === 'rename' &&
-    errno !== 0 &&
-    finding.subjects.includes([...writes.keys()].at(-1) as string) &&
-    history.calls.some(call => call.fop === 'mkdir' && call.gfid === gfid)
-  const isAbsent = finding.guarantee === 'entries' && finding.text.endsWith('not -')
-  if (sets > 1 && isAbsent && earlier.some(hasLostTarget)) return KnownFault.REPLACED_DIRECTORY
-  const isDegraded = history.disturbances.some(
-    ({ kind, from, to }) => kind === 'fault' && from < finding.at && to > finding.at,
-  )
-  if (isDispersed && finding.guarantee === 'availability' && followsRacingLink(history, finding))
-    return KnownFault.RACING_LINK
-  const isUnlinking = ({ fop, ended }: Call): boolean =>
-    fop === 'unlink' && ended > finding.at - 1000
-  const isRefused =
-    finding.guarantee === 'availability' &&
-    (isDispersed ? /: (ENOTCONN|EIO) / : /ENOTCONN/).test(finding.text)
-  const isOfFile = ({ gfid = '' }: Call): boolean => finding.subjects.includes(gfid)
-  const isHalfGone = history.calls.some(
-    call => call.started < finding.at && isOfFile(call) && isUnlinking(call),
-  )
-  if (isDegraded && isRefused && isHalfGone) return KnownFault.HALF_DELETED
-  const isUnlinked = ({ fop, started, ended }: Call): boolean =>
-    fop === 'unlink' && started < finding.at && ended > finding.at
-  const isEio = finding.guarantee === 'availability' && finding.text.includes(': EIO ')
-  const namesOfFile = history.calls.flatMap(({ writes }) =>
-    [...writes].flatMap(([entry, gfid]) => (finding.subjects.includes(gfid) ? entry : [])),
-  )
-  const losesName = (call: Call): boolean =>
-    isUnlinked(call) && namesOfFile.some(entry => call.writes.has(entry))
-  if (stripe !== undefined && isEio && history.calls.some(losesName))
-    return KnownFault.HALF_DELETED_STRIPE
-  const diedWithLock = ({ fop, client, ended }: Call): boolean =>
-    fop === 'writev' &&
-    (history.deaths.get(client) ?? finding.at) < Math.min(finding.at, ended + EAGER_LOCK_MS)
-  const isUnreadable = finding.guarantee === 'availability' && / readv \w+: EIO /.test(finding.text)
-  if (isDispersed && isDegraded && isUnreadable && earlier.some(diedWithLock))
-    return KnownFault.UNDECIDED_STRIPE
-  const isTorn = earlier.some(({ fop, errno }) => fop === 'rename' && errno === UNANSWERED)
-  return finding.guarantee === 'availability' && isDegraded && isTorn
-    ? KnownFault.TORN_RENAME
-    : undefined
+    undone.has(call)
+  return plan.sets > 1 && earlier.some(mayBeUndone)
 }
 
-/** The finding falls into a fault that began before a heal could follow such a race. */
-function followsRacingLink({ calls, disturbances }: History, { at }: Finding): boolean {
-  const faults = disturbances.filter(
-    ({ kind, from, to }) => kind === 'fault' && from < at && to > at,
+/** The entry's last change is a failed rename of one directory over another. */
+function followsFailedReplacement({ plan, finding, earlier, entry = '' }: Case): boolean {
+  const changes = earlier.filter(call => call !== finding.call && call.writes.has(entry))
+  const isDirectory = (id: string | undefined): boolean =>
+    earlier.some(({ fop, gfid }) => fop === 'mkdir' && gfid === id)
+  const last = changes.findLast(({ errno }) => errno === 0)
+  const hasLostTarget = (call: Call): boolean =>
+    call.fop === 'rename' &&
+    call.errno !== 0 &&
+    call.ended > (last?.started ?? 0) &&
+    targetOf(call) === entry &&
+    isDirectory(call.gfid)
+  return (
+    plan.sets > 1 &&
+    finding.text.endsWith('not -') &&
+    isDirectory(last?.writes.get(entry)) &&
+    changes.some(hasLostTarget)
   )
+}
+
+/** The call changes the directory of a link that raced with a removal just before the fault. */
+function followsRacingLink({ plan, call, earlier, faultyFrom }: Case): boolean {
+  if (plan.disperse === undefined || faultyFrom === undefined) return false
+  const directoryOf = (entry: string): string => entry.split('/')[0] as string
+  const directories = [call.gfid, ...[...call.writes.keys()].map(directoryOf)]
   const isRaced = (link: Call): boolean =>
-    calls.some(
+    earlier.some(
       ({ fop, gfid, started, ended }) =>
         fop === 'unlink' && gfid === link.gfid && started < link.ended && ended > link.started,
     )
-  return calls.some(
-    call =>
-      call.fop === 'link' &&
-      faults.some(({ from }) => call.started < from && call.ended > from - EAGER_LOCK_MS) &&
-      isRaced(call),
+  return earlier.some(
+    link =>
+      link.fop === 'link' &&
+      link.started < faultyFrom &&
+      link.ended > faultyFrom - EAGER_LOCK_MS &&
+      directories.includes(directoryOf(targetOf(link))) &&
+      isRaced(link),
   )
 }
 
-/** The finding's client has just removed a name that another client had just given to the file. */
-function followsStaleRemoval(
-  { calls }: History,
-  { guarantee, text, at, subjects }: Finding,
-): boolean {
-  if (guarantee !== 'links') return false
-  const before = (time: number): Call[] =>
-    calls.filter(({ ended }) => ended < time && ended > time - CACHE_MS)
-  return before(at).some(({ client, fop, writes, ended }) => {
-    if (!text.startsWith(`${client} `) || (fop !== 'unlink' && fop !== 'rename')) return false
-    const entry = [...writes.keys()].at(-1) as string
-    return before(ended).some(
-      other => other.client !== client && subjects.includes(other.writes.get(entry) ?? ''),
-    )
-  })
+function meetsDeletionWhileDegraded({ plan, call, earlier, faultyFrom }: Case): boolean {
+  const isRefused =
+    call.errno === Errno.ENOTCONN || (call.errno === Errno.EIO && plan.disperse !== undefined)
+  const isDeleting = ({ fop, gfid, ended }: Call): boolean =>
+    fop === 'unlink' && gfid === call.gfid && ended > call.started - CACHE_MS
+  return faultyFrom !== undefined && isRefused && earlier.some(isDeleting)
 }
 
-/** The finding names the call's object, an entry that the call has changed, or one in its directory. */
-function concerns({ gfid, writes }: Call, { subjects }: Finding): boolean {
-  return subjects.some(subject => writes.has(subject) || subject.split('/')[0] === gfid)
+function meetsDeletionOfStripes(each: Case): boolean {
+  const { plan, call, earlier } = each
+  const isDeleting = (other: Call): boolean =>
+    other.fop === 'unlink' && other.ended > call.ended && changesLinks(each, other)
+  return plan.stripe !== undefined && call.errno === Errno.EIO && earlier.some(isDeleting)
+}
+
+/** The file's writer has died with its lock during these faults, or just before them. */
+function followsDeadWriter({ history, plan, call, earlier, faultyFrom }: Case): boolean {
+  if (plan.disperse === undefined || faultyFrom === undefined) return false
+  const diedWithLock = ({ fop, gfid, client, ended }: Call): boolean => {
+    const death = history.deaths.get(client) ?? Number.POSITIVE_INFINITY
+    return (
+      fop === 'writev' &&
+      gfid === call.gfid &&
+      death > faultyFrom - EAGER_LOCK_MS &&
+      death < Math.min(call.ended, ended + EAGER_LOCK_MS)
+    )
+  }
+  return call.fop === 'readv' && call.errno === Errno.EIO && earlier.some(diedWithLock)
+}
+
+function meetsLoneArbiter({ history, plan, call }: Case): boolean {
+  return plan.arbiter && call.errno === Errno.EIO && isLostTwice(history, call.gfid)
+}
+
+/** A client has died in a rename of the call's name or object, during these faults or just before them. */
+function followsTornRename({ history, plan, finding, call, earlier, faultyFrom }: Case): boolean {
+  if (plan.setSize === 1 || plan.disperse !== undefined || faultyFrom === undefined) return false
+  const isTornRename = ({ fop, errno, client, gfid, writes }: Call): boolean =>
+    fop === 'rename' &&
+    errno === UNANSWERED &&
+    (history.deaths.get(client) ?? 0) > faultyFrom - EAGER_LOCK_MS &&
+    (gfid === call.gfid || finding.subjects.some(subject => writes.has(subject)))
+  return earlier.some(isTornRename)
 }

@@ -147,7 +147,7 @@ export function hasData(
   return { guarantee: 'data', refute }
 }
 
-/** Each append is there once. Only one that may be missing can have left a hole. */
+/** Each append is there once, in its order. Only one that may be missing can have left a hole. */
 function refuteLog(
   view: View,
   id: string,
@@ -157,6 +157,10 @@ function refuteLog(
   const present = labels.filter(label => label !== EMPTY).map(label => Register.record(id, label))
   const repeated = present.find((record, at) => present.indexOf(record) !== at)
   if (repeated !== undefined) return `${repeated} is there twice`
+  const late = present.find((record, at) =>
+    present.slice(0, at).some(earlier => view.registers.isOrdered(record, earlier)),
+  )
+  if (late !== undefined) return `${late} follows a record that was appended later`
   const missing = recordsOf(view, id).filter(record => !present.includes(record))
   const reason = [
     ...present.map(record => view.refute(record, YES)),

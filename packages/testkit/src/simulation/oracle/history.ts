@@ -5,6 +5,10 @@ import type { View } from './registers.ts'
 
 /** The errno of a call whose reply has not arrived. */
 export const UNANSWERED = -1
+/** Every file system has stored a change after 35 s, and a brick stores its times within 5 s. */
+export const DURABLE_AFTER_MS = 40_000
+/** A call's steps that follow its reply have ended by then. */
+const LAST_STEP_MS = 1000
 const NEVER = Number.POSITIVE_INFINITY
 /** Separates events of the same simulated time. */
 const TICK_MS = 1e-7
@@ -13,7 +17,7 @@ const TICK_MS = 1e-7
 // biome-ignore format: a list of names
 export type Guarantee =
   | 'data' | 'size' | 'attributes' | 'links' | 'entries' | 'errno' | 'open-file' | 'availability'
-  | 'one-holder' | 'free-lock' | 'convergence' | 'no-bug'
+  | 'lost-file' | 'one-holder' | 'free-lock' | 'hang' | 'convergence' | 'no-bug'
 
 export interface Finding {
   readonly guarantee: Guarantee
@@ -22,6 +26,9 @@ export interface Finding {
   readonly at: number
   /** The gfids and names whose history explains it. */
   readonly subjects: readonly string[]
+  /** The call whose reply is wrong, and why. */
+  readonly call?: Call
+  readonly reason?: string
   /** The open fault that explains it; see known-faults.ts. */
   readonly known?: string | undefined
 }
@@ -63,6 +70,8 @@ export interface Call {
   readonly claims: Claim[]
   /** Ends a disturbance that the call has begun. */
   finish?: () => void
+  /** A sync of the data alone. */
+  datasync?: boolean
   lock?: { readonly flock: Flock; readonly waits: boolean }
 }
 
@@ -73,17 +82,28 @@ export interface Open {
   readonly listed: Set<string>
 }
 
+/** What a disturbance leaves of the guarantees that its kind suspends. */
+export interface Extent {
+  /** Those of a failing disk, with which calls may fail too. */
+  readonly errnos?: readonly number[]
+  /** True for a file that it does not concern. */
+  readonly spares?: (id: string) => boolean
+  /** No lock may go to another owner. */
+  readonly keepsLocks?: boolean
+}
+
 /** A time of faults or commands. */
-export interface Disturbance {
+export interface Disturbance extends Extent {
   /**
    * - `fault`: the volume must go on working.
    * - `outage`: calls may fail or wait, and listings may lack the entries of a subvolume.
    * - `old-graph`: as an outage, and the client cannot find the entries of new subvolumes either.
    * - `dead-holder`: a client has vanished, and may hold a lock that only its connection's end releases.
    * - `migration`: a listing may omit or repeat a file.
+   * - `switch`: a client switches to a new graph, and its calls wait for all its open files.
    * - `limit`: a call may fail with EDQUOT.
    */
-  readonly kind: 'fault' | 'outage' | 'old-graph' | 'dead-holder' | 'migration' | 'limit'
+  readonly kind: 'fault' | 'outage' | 'old-graph' | 'dead-holder' | 'migration' | 'switch' | 'limit'
   /** Undefined if it affects all clients. */
   readonly client: string | undefined
   readonly from: number
@@ -99,6 +119,8 @@ export class History {
   /** When a snapshot was restored, and the period in which it was cut. */
   readonly restores: { readonly at: number; readonly cutFrom: number; readonly cutTo: number }[] =
     []
+  /** When a brick has lost, or a client has had to reopen, the files that have no name. */
+  readonly reopenings: number[] = []
   /** When each dead client was killed. */
   readonly deaths = new Map<string, number>()
   /** The gfids of the files that are only appended to. */
@@ -138,13 +160,28 @@ export class History {
   }
 
   /** Returns the function that ends it, `afterMs` later. */
-  disturb(kind: Disturbance['kind'], client?: string): (afterMs?: number) => void {
-    const disturbance = { kind, client, from: this.now(), to: NEVER }
+  disturb(kind: Disturbance['kind'], client?: string, extent?: Extent): (afterMs?: number) => void {
+    const disturbance = { kind, client, from: this.now(), to: NEVER, ...extent }
     this.disturbances.push(disturbance)
     return (afterMs = 0) => (disturbance.to = this.now() + afterMs)
   }
 
-  isDisturbed({ started, ended }: Call): boolean {
+  losePower(at: number): void {
+    if (!this.powerFailures.includes(at)) this.powerFailures.push(at)
+    this.powerFailures.sort((one, other) => one - other)
+  }
+
+  /** True if only some of the call's steps may have been done, or may have survived. */
+  mayBeInterrupted({ client, started, ended, errno }: Call): boolean {
+    return (
+      errno === UNANSWERED ||
+      this.during(client, started, ended + LAST_STEP_MS, 'outage', 'old-graph').length > 0 ||
+      this.powerFailures.some(at => at > started && at < ended + DURABLE_AFTER_MS) ||
+      this.restores.some(({ cutFrom, cutTo }) => started < cutTo && ended + LAST_STEP_MS > cutFrom)
+    )
+  }
+
+  isDisturbed({ started, ended }: Pick<Call, 'started' | 'ended'>): boolean {
     return this.disturbances.some(({ from, to }) => from <= ended && to >= started)
   }
 
@@ -169,5 +206,5 @@ export function callText({ client, fop, text, started, ended, errno }: Call): st
 export function findingOf(call: Call, guarantee: Guarantee, reason: string): Finding {
   const text = `${callText(call)}: ${reason}`
   const subjects = [...new Set(text.match(/\b[0-9a-f]{8}\b(\/[\w.]+)?/g))]
-  return { guarantee, text, at: call.ended, subjects }
+  return { guarantee, text, at: call.ended, subjects, call, reason }
 }

@@ -10,6 +10,8 @@ import { isDeleted, MIGRATE_DATA } from './claims.ts'
 import {
   type Call,
   type Claim,
+  type Disturbance,
+  DURABLE_AFTER_MS,
   type Finding,
   findingOf,
   type History,
@@ -17,7 +19,8 @@ import {
 } from './history.ts'
 import { KnownFault } from './known-faults.ts'
 import { judgeLocks, mayMeetGrace, reportsLostLock } from './locks.ts'
-import { Registers, View } from './registers.ts'
+import { findLostFiles } from './lost-files.ts'
+import { Registers, type Sight, View } from './registers.ts'
 
 /** A client sees another client's changes within a second. */
 export const CACHE_MS = 1000
@@ -31,43 +34,37 @@ const DEAD_HOLDER_WAIT_MS_MAX = WAIT_MS_MAX + 10_000
 const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync', 'seek'])
 const REPORTERS = new Set(['writev', 'fsync', 'flush'])
 const LOST_FILE = new Set<number>([Errno.ENOENT, Errno.ESTALE, Errno.EBADF, Errno.EBADFD])
+/** With these a call may fail during an outage, besides the errors of a failing disk. */
+const UNAVAILABLE = new Set<number>([Errno.ENOTCONN, Errno.EIO, ...LOST_FILE])
 
 /** What the volume's type adds to the guarantees, or takes from them. */
 export interface Terms {
   readonly redundancy: 'none' | 'replicas' | 'fragments'
-  /** False for replica 2 without quorum, once clients have seen different bricks: any written value is valid. */
+  /** False for replica 2 without quorum, once clients have seen different bricks: any value written since is valid. */
   readonly hasQuorum: boolean
+  /** When that began. */
+  readonly splitAt?: number | undefined
   /** Bitrot detection is on. */
   readonly signsFiles?: boolean
 }
 
 export function judge(history: History, terms: Terms): Finding[] {
   const oracle = new Oracle(history, terms)
-  const findings = history.calls.flatMap(call => oracle.judge(call))
-  findings.push(...(terms.hasQuorum ? judgeLocks(history) : []))
+  // A reply can settle a doubt for the later ones.
+  const calls = history.calls.toSorted((one, other) => Math.sign(one.ended - other.ended) || 0)
+  const findings = calls.flatMap(call => oracle.judge(call))
+  const splitAt = splitAtOf(terms)
+  findings.push(...judgeLocks(history).filter(({ at }) => at < splitAt))
   return findings
 }
 
 /** After all is healed: the durable files that are not among `found`, and that no call can have deleted. */
 export function lostFiles(history: History, found: ReadonlySet<string>): Finding[] {
-  const registers = new Registers(history, true)
-  const removals = history.calls.filter(({ fop }) => fop === 'unlink' || fop === 'rename')
-  const mayRemove = (call: Call, id: string): boolean => {
-    // The last write of a rename is its target.
-    const entry = [...call.writes.keys()].at(-1) as string
-    const sight = {
-      call,
-      horizon: call.started - CACHE_MS - BLAME_MS,
-      seesOwn: false,
-      before: true,
-    }
-    return new View(registers, sight).mayBe(entry, id)
-  }
-  return registers
-    .durableCalls()
-    .filter(({ fop, gfid = EMPTY }) => fop === 'create' && !found.has(gfid))
-    .filter(({ gfid = EMPTY }) => !removals.some(call => mayRemove(call, gfid)))
-    .map(call => ({ ...findingOf(call, 'entries', 'the file is lost'), at: history.now() }))
+  return findLostFiles(history, found, CACHE_MS + BLAME_MS)
+}
+
+function splitAtOf({ hasQuorum, splitAt = 0 }: Terms): number {
+  return hasQuorum ? Number.POSITIVE_INFINITY : splitAt
 }
 
 class Oracle {
@@ -88,13 +85,21 @@ class Oracle {
   judge(call: Call): Finding[] {
     if (call.errno === UNANSWERED) {
       const isDead = this.#history.deaths.has(call.client)
-      return isDead ? [] : [findingOf(call, 'availability', 'it hangs')]
+      return isDead ? [] : [findingOf(call, 'hang', 'it hangs')]
     }
-    const refuted = call.claims.flatMap(claim => this.#refute(call, claim) ?? [])
+    const views: View[] = []
+    const refuted = call.claims.flatMap(claim => this.#refute(call, claim, views) ?? [])
+    if (refuted.length === 0) this.#settle(call, views)
     // A wrong entry makes its file's link count wrong too.
     const hasWrongEntry = refuted.some(({ guarantee }) => guarantee === 'entries')
     const found = refuted.filter(({ guarantee }) => !hasWrongEntry || guarantee !== 'links')
-    if (this.#met(call, 'outage', 'old-graph')) return found
+    const outages = this.#outagesOf(call)
+    if (outages.length > 0) {
+      const isExpected =
+        UNAVAILABLE.has(call.errno) || outages.some(({ errnos }) => errnos?.includes(call.errno))
+      const hasFailed = call.errno !== 0 && call.claims.length === 0
+      return hasFailed && !isExpected ? [...found, ...this.#failed(call)] : found
+    }
     if (call.errno !== 0 && call.claims.length === 0) found.push(...this.#failed(call))
     const waitedMs = call.ended - call.started
     const limitMs = this.#met(call, 'dead-holder') ? DEAD_HOLDER_WAIT_MS_MAX : WAIT_MS_MAX
@@ -103,17 +108,29 @@ class Oracle {
     return found
   }
 
-  #refute(call: Call, claim: Claim): Finding | undefined {
-    if (claim.absence !== undefined && this.#met(call, 'old-graph')) return undefined
-    if (claim.absence === 'listing' && this.#met(call, 'outage')) return undefined
-    if (claim.absence === 'listing' && call.errno === 0 && this.#met(call, 'migration'))
-      return undefined
-    const reason = claim.refute(this.#view(call, claim))
-    if (reason === undefined) return undefined
-    const isUnhealed = claim.guarantee === 'links' && this.#met(call, 'fault', 'outage')
-    return {
-      ...findingOf(call, claim.guarantee, reason),
-      known: isUnhealed ? KnownFault.LINK_COUNT : undefined,
+  #refute(call: Call, claim: Claim, views: View[]): Finding | undefined {
+    const isListing = claim.absence === 'listing'
+    const hiding = [
+      ...(claim.absence === undefined ? [] : this.#meeting(call, 'old-graph')),
+      ...(isListing ? this.#meeting(call, 'outage') : []),
+      ...(isListing && call.errno === 0 ? this.#meeting(call, 'migration') : []),
+    ]
+    // The claim of a failure does not say which object is missing.
+    if (hiding.length > 0 && claim.guarantee === 'errno') return undefined
+    const mayMiss = (id: string): boolean => hiding.some(({ spares }) => spares?.(id) !== true)
+    const view = this.#view(call, claim, hiding.length > 0 ? mayMiss : undefined)
+    const reason = claim.refute(view)
+    views.push(view)
+    return reason === undefined ? undefined : findingOf(call, claim.guarantee, reason)
+  }
+
+  /** Before a heal, replicas may still disagree on a doubtful write. */
+  #settle({ ended }: Call, views: readonly View[]): void {
+    for (const { confirmed, horizon: from } of views) {
+      if (ended > splitAtOf(this.#terms) || this.#history.isDisturbed({ started: from, ended }))
+        continue
+      for (const [register, value] of confirmed)
+        this.#registers.observe(register, { value, from, to: ended })
     }
   }
 
@@ -129,11 +146,19 @@ class Oracle {
     if (call.errno === Errno.EDQUOT && this.#met(call, 'limit')) return []
     const isUnlinked = open !== undefined && isDeleted(this.#view(call, {}), gfid)
     if (open === undefined || !(isUnlinked || LOST_FILE.has(call.errno)))
-      return [findingOf(call, 'availability', 'it has failed although the volume has quorum')]
+      return [
+        findingOf(
+          call,
+          'availability',
+          this.#outagesOf(call).length > 0
+            ? 'no fault explains this errno'
+            : 'it has failed although the volume has quorum',
+        ),
+      ]
     // open-behind sends a read-only open 100 ms later.
     if (isUnlinked && !isWritable && call.errno === Errno.ESTALE) return []
-    const isCutOff =
-      history.during(client, open.at, call.ended, 'fault', 'outage', 'old-graph').length > 0
+    const isUnusable = UNAVAILABLE.has(call.errno)
+    const isCutOff = this.#mayLackDeletedFile(call, open.at)
     const isMigration = (each: Call): boolean =>
       each.gfid === gfid &&
       each.text.includes(MIGRATE_DATA) &&
@@ -143,8 +168,29 @@ class Oracle {
       history.calls.some(isMigration) ||
       history.during(client, open.at, call.ended, 'migration').length > 0
     const moved = mayHaveMoved ? KnownFault.MIGRATED_FILE : undefined
-    const known = isUnlinked ? (isCutOff ? KnownFault.DELETED_FILE : moved) : undefined
+    const known =
+      isUnlinked && isUnusable ? (isCutOff ? KnownFault.DELETED_FILE : moved) : undefined
     return [{ ...findingOf(call, 'open-file', 'an open file must stay usable'), known }]
+  }
+
+  /** A brick has lost the file or missed a change of it, or the client has had to open it again by its name. */
+  #mayLackDeletedFile({ gfid, ended }: Call, openedAt: number): boolean {
+    const history = this.#history
+    const isUnhealed = (call: Call): boolean =>
+      call.gfid === gfid &&
+      call.writes.size > 0 &&
+      call.started < ended &&
+      history
+        .during(call.client, call.started, call.ended + CACHE_MS, 'fault')
+        .some(({ to }) => to > openedAt)
+    return (
+      history.reopenings.some(
+        at =>
+          at < ended &&
+          (at > openedAt || history.during('', at, at, 'fault').some(({ to }) => to > openedAt)),
+      ) ||
+      (this.#terms.redundancy !== 'none' && history.calls.some(isUnhealed))
+    )
   }
 
   /** A failed writeback has damaged the file's only copy, and bitrot detection has noticed that. */
@@ -178,8 +224,14 @@ class Oracle {
     return history.during(client, from, ended, 'outage', 'old-graph', ...causes).length > 0
   }
 
-  #view(call: Call, { fresh = false, before = false }: Partial<Claim>): View {
-    const { redundancy, hasQuorum } = this.#terms
+  #view(
+    call: Call,
+    { fresh = false, before = false }: Partial<Claim>,
+    mayMiss?: Sight['mayMiss'],
+  ): View {
+    const { redundancy } = this.#terms
+    const splitAt = splitAtOf(this.#terms)
+    const isSplit = call.ended > splitAt
     // A client drops its caches of a file before it grants a lock on it.
     const grant = this.#grants.findLast(
       ({ observer, gfid, ended }) =>
@@ -191,14 +243,27 @@ class Oracle {
     const horizon = (fresh ? call.since : cachedAt) - (mayMissBlame ? BLAME_MS : 0)
     return new View(this.#registers, {
       call,
-      horizon: hasQuorum ? horizon : Number.NEGATIVE_INFINITY,
+      horizon: isSplit ? Math.min(horizon, splitAt - DURABLE_AFTER_MS) : horizon,
+      isSplit,
+      mayMiss,
       seesOwn: READS.has(call.fop),
       before,
     })
   }
 
   /** A reply can come from a cache that was filled during a disturbance. */
-  #met(call: Call, ...kinds: Parameters<History['during']>[3][]): boolean {
-    return this.#history.during(call.client, call.since - CACHE_MS, call.ended, ...kinds).length > 0
+  #meeting(call: Call, ...kinds: Disturbance['kind'][]): Disturbance[] {
+    return this.#history.during(call.client, call.since - CACHE_MS, call.ended, ...kinds)
+  }
+
+  #met(call: Call, ...kinds: Disturbance['kind'][]): boolean {
+    return this.#meeting(call, ...kinds).length > 0
+  }
+
+  /** An open file that is on other sets keeps working, unless it migrates or the client switches graphs. */
+  #outagesOf(call: Call): Disturbance[] {
+    const outages = this.#meeting(call, 'outage', 'old-graph')
+    if (call.open === undefined || this.#met(call, 'migration', 'switch')) return outages
+    return outages.filter(({ spares }) => spares?.(call.gfid ?? EMPTY) !== true)
   }
 }

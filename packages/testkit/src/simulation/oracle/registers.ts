@@ -5,21 +5,27 @@
  * Each is a multi-writer regular register (Lamport): a call sees a value that some call has written, and
  * none that a visible write has replaced. A failed write may or may not take effect. Of two reads during
  * a write the first may see it and the second not, because replicas are read without locks.
+ * Once the volume has healed, the first read decides which of the doubtful writes have taken effect.
  */
 
 import { Errno, OpenFlag } from '@ashlar/core'
 import { EMPTY } from './cells.ts'
-import { type Call, callText, type History, UNANSWERED } from './history.ts'
+import { type Call, callText, DURABLE_AFTER_MS, type History, UNANSWERED } from './history.ts'
 
 /** The value of an entry after a failed rename, whose source the client does not know for sure. */
 export const ANY = '*'
-/** Every file system has stored a change after 35 s, and a brick stores its times within 5 s. */
-export const DURABLE_AFTER_MS = 40_000
 /** An fsync of the file makes these durable. */
 // biome-ignore format: a list of names
 const DATA_FOPS = new Set([
   'create', 'open', 'writev', 'truncate', 'ftruncate', 'fallocate', 'discard', 'zerofill',
 ])
+/** An fsync of the file makes these durable too, but an fdatasync does not. */
+// biome-ignore format: a list of names
+const ATTRIBUTE_FOPS = new Set([
+  'setattr', 'fsetattr', 'setxattr', 'fsetxattr', 'removexattr', 'fremovexattr',
+])
+/** write-behind has sent a write by then, and during a fault by the second time. */
+const SENT_AFTER_MS = { calm: 1000, fault: 30_000 }
 const NEVER = Number.POSITIVE_INFINITY
 
 /** When a call's changes have reached the bricks, and whether they stay there. */
@@ -27,6 +33,8 @@ interface Fate {
   readonly call: Call
   /** They take effect before this time, or never. */
   settled: number
+  /** No process can still be working on them after this time, unless a fault delays it. */
+  abandoned: number
   /** They have taken effect. */
   sure: boolean
   /** A sync has covered them by this time. */
@@ -42,6 +50,13 @@ interface Write {
   readonly fate: Fate
 }
 
+/** A register had this value at some time between `from` and `to`, on a healed volume. */
+interface Observation {
+  readonly value: string
+  readonly from: number
+  readonly to: number
+}
+
 /** What one call may see. */
 export interface Sight {
   readonly call: Call
@@ -51,6 +66,10 @@ export interface Sight {
   readonly seesOwn: boolean
   /** It must not see its own. */
   readonly before: boolean
+  /** Replicas may have diverged, so that even its own client's changes can be missing. */
+  readonly isSplit?: boolean
+  /** True for the objects whose entries it may miss. */
+  readonly mayMiss?: ((id: string) => boolean) | undefined
 }
 
 export class Registers {
@@ -58,6 +77,7 @@ export class Registers {
   readonly #writes = new Map<string, Write[]>()
   readonly #byValue = new Map<string, Set<string>>()
   readonly #fates: Fate[] = []
+  readonly #observations = new Map<string, Observation[]>()
 
   /** `isLate`: a request can reach a brick after it has failed, because no lock fences it. */
   constructor(history: History, isLate: boolean) {
@@ -68,6 +88,7 @@ export class Registers {
       const fate = {
         call,
         settled,
+        abandoned: Math.min(call.ended, history.deaths.get(call.client) ?? NEVER),
         sure: call.errno === 0,
         synced: NEVER,
         lost: NEVER,
@@ -99,6 +120,22 @@ export class Registers {
     return this.#fates.filter(({ sure, lost }) => sure && lost === NEVER).map(({ call }) => call)
   }
 
+  /** The calls whose changes a power failure or a restore may have undone. */
+  undoneCalls(): Call[] {
+    return this.#fates.filter(({ lost }) => lost !== NEVER).map(({ call }) => call)
+  }
+
+  /** Later calls must see this value, or that of a later write. Call it in the order of `to`. */
+  observe(register: string, observation: Observation): void {
+    this.#observations.set(register, [...(this.#observations.get(register) ?? []), observation])
+  }
+
+  /** True if the first register's only write has taken effect before the second's began. */
+  isOrdered(first: string, second: string): boolean {
+    const [one, other] = [first, second].map(register => this.#writes.get(register)?.[0]?.fate)
+    return one !== undefined && other !== undefined && one.sure && precedes(one, other)
+  }
+
   /**
    * True if a power failure has come between a change of the file and its sync, in this call's client. So it
    * may have if the client has lost its bricks, and the file has meanwhile left its subvolume.
@@ -115,29 +152,49 @@ export class Registers {
     })
   }
 
-  /** The changes of data that may have reached the bricks in a period. */
-  dataChanges(from: number, to: number): Call[] {
+  /** The changes of data that may have reached the bricks in a period; perhaps only those that were `unsynced` at its end. */
+  dataChanges(from: number, to: number, unsynced = false): Call[] {
     return this.#fates
-      .filter(({ call, settled }) => DATA_FOPS.has(call.fop) && call.started < to && settled > from)
+      .filter(
+        ({ call, abandoned }) => DATA_FOPS.has(call.fop) && call.started < to && abandoned > from,
+      )
+      .filter(({ synced }) => !unsynced || synced > to)
       .map(({ call }) => call)
   }
 
   values(register: string, sight: Sight): Set<string> {
     const { writes, visible } = this.#seen(register, sight)
-    const values = new Set(visible.length === 0 ? [EMPTY] : [])
-    for (const { value, fate } of writes)
-      if (!visible.some(later => precedes(fate, later.fate))) values.add(value)
+    const seen = this.#lastObservation(register, sight)
+    const values = new Set(visible.length === 0 ? [seen?.value ?? EMPTY] : [])
+    const isOutdated = visible.some(({ fate }) => fate.call.started > (seen?.to ?? NEVER))
+    for (const { value, fate } of writes) {
+      if (visible.some(later => precedes(fate, later.fate))) continue
+      if (seen === undefined || fate.abandoned >= seen.from) values.add(value)
+      else if (!isOutdated) values.add(seen.value)
+    }
+    if (sight.mayMiss !== undefined && [...values].some(sight.mayMiss)) values.add(EMPTY)
     return values
+  }
+
+  /** A power failure or a restore can undo what a read has returned. */
+  #lastObservation(register: string, { call, horizon }: Sight): Observation | undefined {
+    const seen = this.#observations.get(register)?.findLast(({ to }) => to < horizon)
+    if (seen === undefined) return undefined
+    const { powerFailures, restores } = this.history
+    const losses = [...powerFailures, ...restores.map(({ at }) => at)]
+    return losses.some(at => at > seen.from && at < call.ended) ? undefined : seen
   }
 
   /** The last write that the call must see, for a message. */
   lastVisible(register: string, sight: Sight): string {
     const last = this.#seen(register, sight).visible.at(-1)
-    return last === undefined ? 'no visible write' : callText(last.fate.call)
+    const seen = this.#lastObservation(register, sight)
+    const read = seen === undefined ? '' : `, and a read of ${seen.value} at ${seen.to.toFixed(1)}`
+    return `${last === undefined ? 'no visible write' : callText(last.fate.call)}${read}`
   }
 
   #seen(register: string, sight: Sight): { writes: Write[]; visible: Write[] } {
-    const { call, horizon, seesOwn, before } = sight
+    const { call, horizon, seesOwn, before, isSplit = false } = sight
     const writes = (this.#writes.get(register) ?? []).filter(
       ({ fate }) =>
         fate.call.started < call.ended &&
@@ -151,7 +208,7 @@ export class Registers {
         fate.sure &&
         fate.lost > call.ended &&
         !fate.call.doubtful.has(register) &&
-        (fate.settled < horizon || (horizon > -NEVER && isOwn(fate.call))),
+        (fate.settled < horizon || (!isSplit && isOwn(fate.call))),
     )
     return { writes, visible }
   }
@@ -168,15 +225,28 @@ export class Registers {
       // A lock request waits for the writes too, but does not report their failure.
       const sent = following.find(each => each === flush || each.lock !== undefined)
       const failed = own.some(each => each.errno !== 0 && each.started <= (flush?.ended ?? NEVER))
-      fate.sure &&= flush !== undefined && !failed
+      const dueAt = this.#dueAt(call)
+      const isSent = dueAt < NEVER && !own.some(each => each.errno !== 0 && each.started < dueAt)
+      fate.sure &&= (flush !== undefined && !failed) || isSent
       fate.settled = sent === undefined || (isLate && !fate.sure) ? NEVER : sent.ended
+      if (isSent) fate.settled = Math.min(fate.settled, dueAt)
+      const death = this.history.deaths.get(call.client) ?? NEVER
+      fate.abandoned = Math.min(fate.settled, flush?.ended ?? NEVER, death)
     }
     const isData = DATA_FOPS.has(call.fop)
     if (call.fop === 'writev' && ((call.open?.flags ?? 0) & OpenFlag.DSYNC) !== 0)
       fate.synced = call.ended
     else if (isData)
       fate.synced = later.find(each => each.fop === 'fsync' && each.errno === 0)?.ended ?? NEVER
-    const durable = Math.min(fate.synced, fate.settled + DURABLE_AFTER_MS)
+    else if (ATTRIBUTE_FOPS.has(call.fop))
+      fate.synced =
+        later.find(each => each.fop === 'fsync' && each.errno === 0 && each.datasync !== true)
+          ?.ended ?? NEVER
+    const durable = Math.min(
+      fate.synced,
+      this.#entriesSyncedAt(call),
+      fate.settled + DURABLE_AFTER_MS,
+    )
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
     if (isData && call.fop !== 'create' && isVouchedFor(fate, onFile)) fate.lost = NEVER
     if (call.errno === UNANSWERED) fate.settled = NEVER
@@ -185,6 +255,31 @@ export class Registers {
       fate.lost = Math.min(fate.lost, at)
       if (call.started > cutTo) fate.undone = Math.min(fate.undone, at)
     }
+  }
+
+  /** When write-behind has sent a write of its own accord. Never if the write may have failed by then. */
+  #dueAt({ client, started, ended }: Call): number {
+    const { history } = this
+    const isCalm = !history.isDisturbed({ started, ended: ended + SENT_AFTER_MS.calm })
+    const dueAt = ended + SENT_AFTER_MS[isCalm ? 'calm' : 'fault']
+    const mayFail =
+      history.during(client, started, dueAt, 'outage', 'old-graph', 'limit').length > 0
+    return mayFail || (history.deaths.get(client) ?? NEVER) < dueAt ? NEVER : dueAt
+  }
+
+  /** When the client has synced each directory whose entries the call has changed. */
+  #entriesSyncedAt({ client, writes, ended }: Call): number {
+    const directories = [...writes.keys()].flatMap(register => /^(\S+)\//.exec(register)?.[1] ?? [])
+    const syncOf = (directory: string): number =>
+      this.history.calls.find(
+        each =>
+          each.fop === 'fsyncdir' &&
+          each.client === client &&
+          each.gfid === directory &&
+          each.errno === 0 &&
+          each.started > ended,
+      )?.ended ?? NEVER
+    return directories.length === 0 ? NEVER : Math.max(...directories.map(syncOf))
   }
 
   #of(register: string): Write[] {
@@ -197,6 +292,8 @@ export class Registers {
 /** The registers as one call may see them. */
 export class View {
   readonly registers: Registers
+  /** The values that claims have stated, and that can be true. */
+  readonly confirmed = new Map<string, string>()
   readonly #sight: Sight
 
   constructor(registers: Registers, sight: Sight) {
@@ -204,27 +301,37 @@ export class View {
     this.#sight = sight
   }
 
+  get horizon(): number {
+    return this.#sight.horizon
+  }
+
+  values(register: string): Set<string> {
+    return this.registers.values(register, this.#sight)
+  }
+
   mayBe(register: string, value: string): boolean {
-    const values = this.registers.values(register, this.#sight)
+    const values = this.values(register)
     return values.has(value) || (value !== EMPTY && values.has(ANY))
   }
 
   mustBe(register: string, value: string): boolean {
-    return [...this.registers.values(register, this.#sight)].every(each => each === value)
+    return [...this.values(register)].every(each => each === value)
   }
 
   /** True if the register has only one possible value. */
   isSettled(register: string): boolean {
-    return this.registers.values(register, this.#sight).size === 1
+    return this.values(register).size === 1
   }
 
   /** Returns why the register cannot have the value, or undefined. */
   refute(register: string, value: string): string | undefined {
-    return this.mayBe(register, value) ? undefined : `${this.describe(register)}, not ${value}`
+    if (!this.mayBe(register, value)) return `${this.describe(register)}, not ${value}`
+    this.confirmed.set(register, value)
+    return undefined
   }
 
   describe(register: string): string {
-    const values = [...this.registers.values(register, this.#sight)].join(' or ')
+    const values = [...this.values(register)].join(' or ')
     return `${register} is ${values} after [${this.registers.lastVisible(register, this.#sight)}]`
   }
 

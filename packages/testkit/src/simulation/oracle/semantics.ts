@@ -146,7 +146,8 @@ const xattrChange: Meaning<'setxattr' | 'fsetxattr'> = {
     for (const name of dict.keys()) {
       const value = dict.getBytes(name)?.toString() ?? EMPTY
       call.text += ` ${name}=${value}`
-      if (name === MIGRATE_DATA) call.finish = history.disturb('migration')
+      if (name === MIGRATE_DATA)
+        call.finish = history.disturb('migration', undefined, { spares: id => id !== call.gfid })
       else call.writes.set(xattrOf(context, name), value)
     }
   },
@@ -209,7 +210,13 @@ export const SEMANTICS: { readonly [F in keyof FopArgs]?: Meaning<F> } = {
   },
   opendir: {},
   flush: {},
-  fsync: { success: (context, _, { poststat }) => attributes(context, poststat) },
+  fsync: {
+    request({ call }, { datasync }) {
+      call.datasync = datasync
+      if (datasync) call.text += ' data only'
+    },
+    success: (context, _, { poststat }) => attributes(context, poststat),
+  },
 
   lookup: {
     success: (context, { loc }, { stat }) => [
