@@ -3,10 +3,17 @@
 // A row is a number, a reason why no share runs the file, or the parts of a file that is too slow for one
 // share. A part is a regular expression for test titles. `rest` is every test that no other part matches.
 
+import { readdirSync } from 'node:fs'
+
 /** No budget is likely to hold a larger part. */
 export const PART_SECONDS_MAX = 240
 
 const IN_EVERY_RUN = 'every CI run has it'
+
+const SIMULATOR = 'packages/testkit/src/simulation'
+const SIMULATIONS = readdirSync(new URL(`../${SIMULATOR}`, import.meta.url))
+  .filter(name => name.endsWith('.long.test.ts'))
+  .map(name => `${SIMULATOR}/${name}`)
 
 // biome-ignore format: one line for each file or part
 export const LONG_COSTS = {
@@ -126,20 +133,7 @@ export const LONG_COSTS = {
   'interop/quota.long.test.ts': { 'goes from GlusterFS': 60, 'has limits on type': 150, rest: 130 },
   'interop/rebalance.long.test.ts': 110,
   'interop/shard.long.test.ts': { 'goes from GlusterFS': 50, rest: 90 },
-  'packages/testkit/src/simulation/degraded.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/failover.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/found-faults.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/known-issues.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/late-client.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/lost-writes.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/moved-brick.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/posix-locks.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/reboots.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/refill.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/shard-growth.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/stale-replies.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/uneven-bricks.long.test.ts': IN_EVERY_RUN,
-  'packages/testkit/src/simulation/write-hole.long.test.ts': IN_EVERY_RUN,
+  ...Object.fromEntries(SIMULATIONS.map(file => [file, IN_EVERY_RUN])),
 }
 
 /** A quick file with `longOnly` or `longCases` tests is a part too. This is its cost unless it has a row. */
