@@ -110,6 +110,12 @@ export class ChangingFiles {
       if (change.client === client) this.#end(this.#list.inodes.obtain(gfid), change, false)
   }
 
+  /** Marks the file as dirty. Call before `clear-locks` removes its lock, or a heal would lower a counter that is not stored. */
+  lockCleared(inode: Inode): void {
+    const change = this.#changes.get(inode.gfid)
+    if (change !== undefined) this.#end(inode, change, false)
+  }
+
   has(gfid: Gfid): boolean {
     return this.#changes.has(gfid)
   }

@@ -43,6 +43,7 @@ import { ChangeKind, countersOf, decodeCounters, encodeCounters } from '@ashlar/
 import * as sys from '@ashlar/sys'
 import { BrickServices, type LocalStorage } from '../../services.ts'
 import { CHANGED_KEPT_MS, RecentChanges, UNSYNCED_KEPT_MS } from './recent-changes.ts'
+import { parseClearLocks } from '../locks/clear-locks.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
 import type { DirtyList } from './dirty-list.ts'
@@ -273,6 +274,9 @@ class Index implements Xlator {
   }
 
   getxattr(ctx: Ctx, args: FopArgs['getxattr']): Promise<Reply<'getxattr'>> {
+    const clearing = ctx.uid === 0 ? parseClearLocks(args.name) : undefined
+    if (clearing?.type === 'inode' && clearing.kinds.granted && !clearing.interrupt)
+      this.#changing.lockCleared(args.loc.inode)
     const { name } = args
     if (!name.startsWith('glusterfs.xattrop_') || !isTrusted(ctx))
       return this.#child.getxattr(ctx, args)
