@@ -261,5 +261,6 @@ function callerOf(env: Env, options: ConnectOptions): Ctx {
     signal: undefined,
     priority: 'client',
     lazy: false,
+    guard: undefined,
   }
 }

@@ -56,6 +56,8 @@ export const NO_CAPABILITIES = {
   catchUp: false,
   /** The brick lists its damaged files, and can set their data aside. */
   inspection: false,
+  /** The brick refuses a change unless the owners in `LOCK_OWNERS` hold an internal lock. */
+  checksLockOwners: false,
 }
 
 export type Capability = keyof typeof NO_CAPABILITIES

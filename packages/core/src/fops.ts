@@ -34,6 +34,7 @@ import type { Fd } from './fd.ts'
 import type { Gfid } from './gfid.ts'
 import type { Iatt } from './iatt.ts'
 import type { Loc } from './loc.ts'
+import type { Guard } from './lock-handle.ts'
 
 /**
  * The caller's identity and the request's scheduling. Every field is always present, in this order,
@@ -56,8 +57,8 @@ export interface Ctx {
   readonly priority: Priority
   /** No caller waits for the reply, so the request may be delayed and batched with the next. */
   readonly lazy: boolean
-  /** A protocol/client for whose name it returns true fails the caller's fops, except locks and unlocks. */
-  readonly hasLostLocks?: (brick: string) => boolean
+  /** The internal locks without which a change or a sync must not reach a brick (lock-handle.ts). */
+  readonly guard: Guard | undefined
 }
 
 /** A brick that serves clients throttles the reads of the other priorities. */
@@ -111,6 +112,7 @@ export const ROOT_CTX: Ctx = {
   signal: undefined,
   priority: 'client',
   lazy: false,
+  guard: undefined,
 }
 
 /** A failed fop. Failures are expected results, so they are values and not exceptions. */

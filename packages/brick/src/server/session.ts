@@ -188,6 +188,7 @@ export class Session {
       signal: this.#signal,
       priority: this.priorityOf(credential),
       lazy: false,
+      guard: undefined,
     }
   }
 

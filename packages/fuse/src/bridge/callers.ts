@@ -51,6 +51,7 @@ export class Callers {
       signal,
       priority: 'client',
       lazy: false,
+      guard: undefined,
     }
   }
 

@@ -52,6 +52,7 @@ import { ClientLocks } from './client-locks.ts'
 import { addCounts, requestsCounts, withoutCounts } from './counts.ts'
 import { Drain } from './drain.ts'
 import { dumpLocks } from './dump.ts'
+import { checkingLockOwners } from './guarded-fops.ts'
 import { lockHolders } from './holders.ts'
 import { InodeLocks } from './inode-locks.ts'
 import { parseLockInfo, printLockInfo } from './lock-info.ts'
@@ -437,6 +438,11 @@ class Locks implements Xlator {
     return wrapFops(this.#child, COUNTING, child => this.#count(child))
   }
 
+  /** The outermost layer. */
+  guarding(inner: Xlator): Xlator {
+    return checkingLockOwners(this.#clients, { ...this.#child, ...inner })
+  }
+
   #count(child: Fop<FopName>): Fop<FopName> {
     const counted = async (
       ctx: Ctx,
@@ -582,6 +588,7 @@ export const locks = defineXlator({
       core,
       () => core.counting(),
       inner => core.naming(inner),
+      inner => core.guarding(inner),
     )
   },
 })

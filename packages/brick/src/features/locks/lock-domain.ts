@@ -70,7 +70,7 @@ export class LockDomain<L extends DomainHolder> {
     if (this.count >= LOCKS_MAX) return Errno.ENOLCK
     const blocker = this.#blocker(lock)
     if (blocker === undefined && !this.#mustQueue(lock, this.#waiting)) {
-      this.#granted.push(lock)
+      this.#grant(lock)
       this.#clients.change(lock, 1)
       // The owner now holds a lock, so its blocked requests need not queue behind others.
       if (this.#waiting.some(waiting => waiting.lock.owner === lock.owner)) this.#grantWaiting()
@@ -92,7 +92,7 @@ export class LockDomain<L extends DomainHolder> {
       held => held.owner === lock.owner && this.#rules.means(lock, held),
     )
     if (at === -1) return Errno.EINVAL
-    this.#clients.change(this.#granted.splice(at, 1)[0] as L, -1)
+    this.#forget(this.#granted.splice(at, 1)[0] as L)
     this.#grantWaiting()
     return 0
   }
@@ -113,13 +113,24 @@ export class LockDomain<L extends DomainHolder> {
     const blocked = kinds.blocked ? this.#waiting.filter(({ lock }) => matches(lock)) : []
     this.#granted = this.#granted.filter(lock => !granted.includes(lock))
     this.#waiting = this.#waiting.filter(waiting => !blocked.includes(waiting))
-    for (const lock of granted) this.#clients.change(lock, -1)
+    for (const lock of granted) this.#forget(lock)
     for (const { lock, settle } of blocked) {
       this.#clients.change(lock, -1)
       settle(Errno.EAGAIN)
     }
     this.#grantWaiting()
     return { blocked: blocked.length, granted: granted.length }
+  }
+
+  #grant(lock: L): void {
+    this.#granted.push(lock)
+    this.#clients.changeInternal(lock, 1)
+  }
+
+  /** Uncounts a granted lock that has been removed. */
+  #forget(lock: L): void {
+    this.#clients.change(lock, -1)
+    this.#clients.changeInternal(lock, -1)
   }
 
   #blocker(lock: L): L | undefined {
@@ -144,7 +155,7 @@ export class LockDomain<L extends DomainHolder> {
         continue
       }
       this.#waiting.splice(i, 1)
-      this.#granted.push(lock)
+      this.#grant(lock)
       granted.add(lock)
       settle(0)
       // The owner now holds a lock, so its earlier requests need not queue any more.

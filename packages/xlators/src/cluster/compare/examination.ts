@@ -18,16 +18,10 @@ import {
   type LookupReply,
   parseGfid,
 } from '@ashlar/core'
-import {
-  type ChildMask,
-  indices,
-  type InspectionName,
-  type Inspections,
-  NO_CHILDREN,
-} from '@ashlar/formats'
+import { type ChildMask, indices, type InspectionName, type Inspections } from '@ashlar/formats'
 import type { ChildSet } from '../shared/child-set.ts'
 import { LIST_XATTRS } from '../shared/heal/attributes.ts'
-import { HEAL_CTX } from '../shared/heal/context.ts'
+import { HEAL_CTX, healLock } from '../shared/heal/context.ts'
 import { inspectBrick } from '../shared/heal/inspect-brick.ts'
 import type { Redundancy } from '../shared/heal/redundancy.ts'
 import { entrylk, inodelk } from '../shared/lock-forwarding.ts'
@@ -141,14 +135,14 @@ export class Examination {
     action: (settled: Settled) => Promise<R> | R,
   ): Promise<R | Unsettled> {
     const { set } = this
-    const ctx = { ...HEAL_CTX, lkOwner: set.nextOwner() }
-    const { losses } = set
+    const lock = healLock(set)
+    const ctx = lock.owner
     const locked = await this.#lock(ctx, inode, scope, true)
     if (!locked.ok && isGone(locked)) return 'absent'
     if (!locked.ok) throw this.interruption(locked)
     try {
       const found = await this.inspect(inode)
-      if (set.lostSince(losses) !== NO_CHILDREN) throw new Interrupted('a brick has disconnected')
+      if (!lock.isIntact) throw new Interrupted('a brick has disconnected')
       if (found === 'pending') this.pending += 1
       return typeof found === 'string' ? found : await action({ ctx, ...found })
     } finally {

@@ -14,6 +14,7 @@ import {
   inodeLoc,
   isGone,
   LockCommand,
+  type LockHandle,
   LockType,
   type Reply,
   S_IFDIR,
@@ -161,12 +162,12 @@ export class StateRequest {
  */
 export async function acquire(
   set: DisperseSet,
-  ctx: Ctx,
+  lock: LockHandle,
   inode: Inode,
   mark: Pair,
   skipsLate = false,
 ): Promise<Acquired | Failure> {
-  const { losses } = set
+  const ctx = lock.owner
   const request = new StateRequest(set, inode.type, mark)
   const read = set.xattropStep(inode, request.dict, request.xdata)
   const replies: (Reply<'xattrop'> | undefined)[] = set.children.map(() => undefined)
@@ -197,12 +198,7 @@ export async function acquire(
   }
   const enough = (grants: readonly (Reply<'inodelk'> | undefined)[]): boolean => {
     const granted = succeeded(grants)
-    if (
-      granted !== locked ||
-      failuresIn(grants).length > 0 ||
-      set.lostSince(losses) !== NO_CHILDREN
-    )
-      return false
+    if (granted !== locked || failuresIn(grants).length > 0 || !lock.isIntact) return false
     const { states, undo } = new StateRequest(set, inode.type, mark).acquired(
       locked,
       locked,
@@ -213,7 +209,12 @@ export async function acquire(
     skipped = set.all & ~granted
     return true
   }
-  const result = await lockAll(set, { waits: true, ask, enough: skipsLate ? enough : undefined })
+  const result = await lockAll(set, {
+    waits: true,
+    lock,
+    ask,
+    enough: skipsLate ? enough : undefined,
+  })
   if (!result.ok) return isGone(result) ? errorOf(set, replies) : result
 
   await set.onAll(locked, async (child, index) => {
@@ -222,7 +223,7 @@ export async function acquire(
       : child.fxattrop(ctx, read.args))
   })
   // A brick that has reconnected meanwhile may have released the lock.
-  const acquired = request.acquired(locked, locked & ~set.lostSince(losses), replies)
+  const acquired = request.acquired(locked, locked & ~set.lostBy(lock), replies)
   return skipped === NO_CHILDREN ? acquired : { ...acquired, partial: true }
 }
 

@@ -43,7 +43,7 @@ import { SYNCHRONOUS } from './undo/appending.ts'
 const FILE_BYTES_MAX = Number.MAX_SAFE_INTEGER - 16_384
 
 /** Sends a change to one brick, with the xdata that has the change's number. */
-type Send = (child: Subvolume, xdata: Dict | undefined) => Promise<ChangeReply | Failure>
+type Send = (child: Subvolume, ctx: Ctx, xdata: Dict | undefined) => Promise<ChangeReply | Failure>
 
 interface Write {
   readonly fd: Fd
@@ -152,7 +152,7 @@ export class DataFops {
         ctx,
         inode,
         args,
-        offset => (child, xdata) => child.truncate(ctx, { ...args, offset, xdata }),
+        offset => (child, guarded, xdata) => child.truncate(guarded, { ...args, offset, xdata }),
       ),
     )
   }
@@ -160,8 +160,8 @@ export class DataFops {
   ftruncate(ctx: Ctx, args: FopArgs['ftruncate']): Promise<Reply<'ftruncate'>> {
     const cut =
       (offset: number): Send =>
-      (child, xdata) =>
-        child.ftruncate(ctx, { ...args, offset, xdata })
+      (child, guarded, xdata) =>
+        child.ftruncate(guarded, { ...args, offset, xdata })
     return this.#resize(ctx, args.fd.inode, args, cut)
   }
 
@@ -172,7 +172,9 @@ export class DataFops {
     const { start, end } = this.#extent(offset, length, true)
     return this.#change(ctx, fd.inode, { from: () => Number.MAX_SAFE_INTEGER }, async lock => {
       const request = { ...args, ...this.#onBricks(start, end) }
-      const reply = await this.#apply(lock, undefined, child => child.fallocate(ctx, request))
+      const reply = await this.#apply(ctx, lock, undefined, (child, guarded) =>
+        child.fallocate(guarded, request),
+      )
       if (reply.ok && flags === 0) lock.size = Math.max(lock.size, offset + length)
       return reply
     })
@@ -202,8 +204,8 @@ export class DataFops {
       let reply: Reply<'discard'> | undefined
       if (start < stop) {
         const request = { ...args, ...this.#onBricks(start, stop) }
-        const send: Send = (child, xdata) => child[fop](ctx, { ...request, xdata })
-        reply = (await lock.checkpoint()) ?? (await this.#apply(lock, args.xdata, send))
+        const send: Send = (child, guarded, xdata) => child[fop](guarded, { ...request, xdata })
+        reply = (await lock.checkpoint()) ?? (await this.#apply(ctx, lock, args.xdata, send))
         if (reply.ok) reply = (await lock.checkpoint()) ?? reply
       }
       for (const [from, to] of edges) {
@@ -253,11 +255,12 @@ export class DataFops {
     const failed = isWhole ? await this.#transactions.endAppending() : undefined
     if (failed !== undefined) return failed
     return this.#transactions.run(ctx, args.fd.inode, Change.NONE, READ_ALL, lock =>
-      this.#flush(lock, child => child.fsyncdir(ctx, args)),
+      this.#flush(lock, child => child.fsyncdir(lock.handle.guard(ctx), args)),
     )
   }
 
-  #sync(ctx: Ctx, lock: InodeLock, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+  #sync(caller: Ctx, lock: InodeLock, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+    const ctx = lock.handle.guard(caller)
     return this.#flush(lock, child => {
       lock.appending.syncing()
       return child.fsync(ctx, args)
@@ -362,8 +365,8 @@ export class DataFops {
     const fd = set.self.anonymousFd(lock.inode, OpenFlag.RDWR)
     if (lock.oversized) {
       const args = { fd, offset: fragmentBytes(set, lock.size) }
-      const reply = await this.#apply(lock, undefined, (child, xdata) =>
-        child.ftruncate(ctx, { ...args, xdata }),
+      const reply = await this.#apply(ctx, lock, undefined, (child, guarded, xdata) =>
+        child.ftruncate(guarded, { ...args, xdata }),
       )
       if (!reply.ok) return reply
     }
@@ -390,6 +393,7 @@ export class DataFops {
     return this.#change(ctx, inode, { from: () => size }, async lock => {
       // When shrinking, this only lets the bricks check the caller's permission.
       const grown = await this.#apply(
+        ctx,
         lock,
         xdata,
         cut(fragmentBytes(set, Math.max(size, lock.size))),
@@ -407,7 +411,8 @@ export class DataFops {
       // The size is stored first: after a crash, a fragment may be too long but never too short.
       lock.size = size
       const reply =
-        (await lock.record()) ?? (await this.#apply(lock, xdata, cut(fragmentBytes(set, size))))
+        (await lock.record()) ??
+        (await this.#apply(ctx, lock, xdata, cut(fragmentBytes(set, size))))
       if (!reply.ok) lock.interrupted()
       if (!reply.ok || offset === size) return reply
       const root = { ...internalCtx(ctx, lock.ctx.lkOwner), time: ctx.time }
@@ -425,10 +430,17 @@ export class DataFops {
     })
   }
 
-  #apply(lock: InodeLock, xdata: Dict | undefined, send: Send): Promise<ChangeReply | Failure> {
+  #apply(
+    ctx: Ctx,
+    lock: InodeLock,
+    xdata: Dict | undefined,
+    send: Send,
+  ): Promise<ChangeReply | Failure> {
     lock.stripes.clear()
     return lock.undo.numbered(xdata, async tagged => {
-      const reply = await this.#transactions.apply([lock], child => send(child, tagged))
+      const reply = await this.#transactions.apply(ctx, [lock], (child, guarded) =>
+        send(child, guarded, tagged),
+      )
       if (!reply.ok && mayLoseData('writev', reply)) lock.interrupted()
       return reply
     })
@@ -467,7 +479,14 @@ export class DataFops {
 
     for (const at of lock.stripes.keys()) if (at >= start && at < stop) lock.stripes.delete(at)
     const reply = await lock.undo.numbered(xdata, tagged =>
-      this.#send(lock, { ctx, fd, offset: start, data, flags, xdata: tagged }),
+      this.#send(lock, {
+        ctx: lock.handle.guard(ctx),
+        fd,
+        offset: start,
+        data,
+        flags,
+        xdata: tagged,
+      }),
     )
     if (reply.ok && end < stop) this.#cache(lock, stop - stripeBytes, stripeAt(stop - stripeBytes))
     merged?.release?.()

@@ -5,7 +5,6 @@
  */
 
 import { Dict, type Failure, type Inode, inodeLoc } from '@ashlar/core'
-import { only } from '@ashlar/formats'
 import { Claims, rangesConflict } from '../shared/claims.ts'
 import type { Idle, IdleSweep } from '../shared/idle-sweep.ts'
 import type { DisperseSet } from './disperse-set.ts'
@@ -85,7 +84,7 @@ export class EagerLock implements Idle {
     const { lock } = this
     this.#users -= 1
     if (lock === undefined || idle === undefined || !set.hasQuorum(lock.good)) this.retiring = true
-    else if (lock.recoverable || lock.undo.recalled) this.retiring = true
+    else if (lock.recoverable || lock.undo.recalled || !lock.handle.isIntact) this.retiring = true
     if (this.retiring) return this.retire()
     if (this.#users === 0) idle?.add(this)
     const now = set.env.clock.monotonic()
@@ -103,11 +102,6 @@ export class EagerLock implements Idle {
     void this.#close(batched)
   }
 
-  disconnected(index: number): void {
-    this.lock?.drop(only(index))
-    this.retire()
-  }
-
   /** The idle timeout. The lock stays usable during the flush, which can take seconds. */
   requestRelease(): void {
     const entries = this.#entries
@@ -117,6 +111,7 @@ export class EagerLock implements Idle {
   }
 
   brickDisconnected(): void {
+    this.lock?.dropLost()
     this.retire()
   }
 

@@ -34,7 +34,7 @@ import type { DisperseSet } from './disperse-set.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
 import type { Inspector } from './inspect.ts'
 import { NewFileLock } from './new-file-lock.ts'
-import { type Call, EVERYTHING, type Transactions } from './transactions.ts'
+import { type ChangeCall, EVERYTHING, type Transactions } from './transactions.ts'
 
 /** Attempts to remove a directory that other clients keep replacing; then EBUSY. */
 const VICTIM_ATTEMPTS_MAX = 16
@@ -54,9 +54,10 @@ export class EntryFops {
   create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     const request = { ...args, xdata: withInitialState(args.xdata, this.#set.config) }
     const pending = this.#lockFor(ctx, args)
-    if (pending === undefined) return this.#make(ctx, args, child => child.create(ctx, request))
+    if (pending === undefined)
+      return this.#make(ctx, args, (child, guarded) => child.create(guarded, request))
     return this.#transactions.creating(pending, () =>
-      this.#make(ctx, args, child => pending.create(child, ctx, request)),
+      this.#make(ctx, args, (child, guarded) => pending.create(child, guarded, request)),
     )
   }
 
@@ -64,11 +65,11 @@ export class EntryFops {
     const set = this.#set
     const type = args.mode & S_IFMT
     if (type !== S_IFREG && type !== 0)
-      return this.#make(ctx, args, child => child.mknod(ctx, args))
+      return this.#make(ctx, args, (child, guarded) => child.mknod(guarded, args))
     const request = { ...args, xdata: withInitialState(args.xdata, set.config) }
     let created = 0
-    const reply = await this.#make(ctx, args, async child => {
-      const own = await child.mknod(ctx, request)
+    const reply = await this.#make(ctx, args, async (child, guarded) => {
+      const own = await child.mknod(guarded, request)
       if (own.ok) created += 1
       return own
     })
@@ -83,17 +84,17 @@ export class EntryFops {
 
   mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
     const request = { ...args, xdata: withInitialState(args.xdata) }
-    return this.#make(ctx, args, child => child.mkdir(ctx, request))
+    return this.#make(ctx, args, (child, guarded) => child.mkdir(guarded, request))
   }
 
   symlink(ctx: Ctx, args: FopArgs['symlink']): Promise<Reply<'symlink'>> {
-    return this.#make(ctx, args, child => child.symlink(ctx, args))
+    return this.#make(ctx, args, (child, guarded) => child.symlink(guarded, args))
   }
 
   link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
     return this.#naming<EntryReply>(
       ctx,
-      child => child.link(ctx, args),
+      (child, guarded) => child.link(guarded, args),
       call => this.#run(ctx, [args.newloc], call),
     )
   }
@@ -107,7 +108,8 @@ export class EntryFops {
   }
 
   #unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    const call: Call<Extract<Reply<'unlink'>, Success>> = child => child.unlink(ctx, args)
+    const call: ChangeCall<Extract<Reply<'unlink'>, Success>> = (child, guarded) =>
+      child.unlink(guarded, args)
     if (this.#bricksSpareDirectories) return this.#run(ctx, [args.loc], call)
     return this.#removeDirectory(ctx, [args.loc], args.loc, call)
   }
@@ -121,11 +123,15 @@ export class EntryFops {
       // The bricks check that the name still belongs to the locked directory, which saves a lookup.
       const xdata = (args.xdata?.clone() ?? new Dict()).setGfid(RMDIR_GFID, gfid)
       const reply = await this.#locked(ctx, [args.loc], gfid, locks =>
-        this.#transactions.apply(locks, child => child.rmdir(ctx, { ...args, xdata })),
+        this.#transactions.apply(ctx, locks, (child, guarded) =>
+          child.rmdir(guarded, { ...args, xdata }),
+        ),
       )
       if (reply.ok || reply.errno !== Errno.ESTALE) return reply
     }
-    return this.#removeDirectory(ctx, [args.loc], args.loc, child => child.rmdir(ctx, args))
+    return this.#removeDirectory(ctx, [args.loc], args.loc, (child, guarded) =>
+      child.rmdir(guarded, args),
+    )
   }
 
   async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
@@ -137,14 +143,14 @@ export class EntryFops {
       const request = args.xdata?.has(RENAME_GFID) === true ? args : renameOnly(args, inode.gfid)
       const reply = await this.#naming<RenameReply>(
         ctx,
-        child => child.rename(ctx, request),
+        (child, guarded) => child.rename(guarded, request),
         call => this.#run(ctx, entries, call),
       )
       if (reply.ok || reply.errno !== Errno.ESTALE) return reply
     }
     return this.#naming<RenameReply>(
       ctx,
-      child => child.rename(ctx, args),
+      (child, guarded) => child.rename(guarded, args),
       call => this.#removeDirectory(ctx, entries, newloc, call),
     )
   }
@@ -172,7 +178,7 @@ export class EntryFops {
   async #make(
     ctx: Ctx,
     { loc, xdata }: Pick<FopArgs['mkdir'], 'loc' | 'xdata'>,
-    call: Call<EntryReply>,
+    call: ChangeCall<EntryReply>,
   ): Promise<EntryReply | Failure> {
     // All bricks must assign the same gfid.
     if ((xdata?.getGfid('gfid-req') ?? NULL_GFID) === NULL_GFID) return failure(Errno.EINVAL)
@@ -185,12 +191,12 @@ export class EntryFops {
   /** Lets `run` send a `call` that gives an existing inode a name, and corrects its attributes. */
   async #naming<R extends StatReply>(
     ctx: Ctx,
-    call: Call<R>,
-    run: (call: Call<R>) => Promise<R | Failure>,
+    call: ChangeCall<R>,
+    run: (call: ChangeCall<R>) => Promise<R | Failure>,
   ): Promise<R | Failure> {
     const fragments: Iatt[] = []
-    const reply = await run(async (child, index) => {
-      const own = await call(child, index)
+    const reply = await run(async (child, guarded) => {
+      const own = await call(child, guarded)
       if (own.ok) fragments.push(own.stat)
       return own
     })
@@ -208,7 +214,7 @@ export class EntryFops {
     ctx: Ctx,
     entries: readonly Loc[],
     removed: Loc,
-    call: Call<R>,
+    call: ChangeCall<R>,
   ): Promise<R | Failure> {
     const { inode } = removed
     let victim = inode.linked && inode.isDirectory ? inode.gfid : undefined
@@ -220,8 +226,8 @@ export class EntryFops {
         victim = found.find((gfid, index) => gfid !== undefined && has(good, index)) ?? locked
         if (victim !== locked) return failure(Errno.EAGAIN)
         // A brick that is being healed can have another directory there, which is not locked.
-        return this.#transactions.apply<R>(locks, async (child, index) =>
-          (found[index] ?? locked) === locked ? call(child, index) : failure(Errno.ESTALE),
+        return this.#transactions.apply<R>(ctx, locks, async (child, guarded) =>
+          (found[child.index] ?? locked) === locked ? call(child, guarded) : failure(Errno.ESTALE),
         )
       })
       if (victim === locked) return reply
@@ -238,8 +244,14 @@ export class EntryFops {
     return replies.map(reply => (reply?.ok && reply.stat.isDirectory ? reply.stat.gfid : undefined))
   }
 
-  #run<R extends Success>(ctx: Ctx, entries: readonly Loc[], call: Call<R>): Promise<R | Failure> {
-    return this.#locked(ctx, entries, undefined, locks => this.#transactions.apply(locks, call))
+  #run<R extends Success>(
+    ctx: Ctx,
+    entries: readonly Loc[],
+    call: ChangeCall<R>,
+  ): Promise<R | Failure> {
+    return this.#locked(ctx, entries, undefined, locks =>
+      this.#transactions.apply(ctx, locks, call),
+    )
   }
 
   /** Runs `body` with the locks of the parents, while the `victim` directory is locked too. */

@@ -167,29 +167,35 @@ class Disperse implements HealingXlator {
 
   setattr: Fops['setattr'] = (ctx, args) =>
     this.#transactions.at(args.loc, inode =>
-      this.#metadata.setattr(ctx, inode, child => child.setattr(ctx, args)),
+      this.#metadata.setattr(ctx, inode, (child, guarded) => child.setattr(guarded, args)),
     )
   fsetattr: Fops['fsetattr'] = (ctx, args) =>
-    this.#metadata.setattr(ctx, args.fd.inode, child => child.fsetattr(ctx, args))
+    this.#metadata.setattr(ctx, args.fd.inode, (child, guarded) => child.fsetattr(guarded, args))
   setxattr: Fops['setxattr'] = (ctx, args) =>
     this.#transactions.at(args.loc, inode =>
-      this.#metadata.changeXattrs(ctx, inode, args.dict.keys(), child => child.setxattr(ctx, args)),
+      this.#metadata.changeXattrs(ctx, inode, args.dict.keys(), (child, guarded) =>
+        child.setxattr(guarded, args),
+      ),
     )
   removexattr: Fops['removexattr'] = (ctx, args) =>
     this.#transactions.at(args.loc, inode =>
-      this.#metadata.changeXattrs(ctx, inode, removed(args), child => child.removexattr(ctx, args)),
+      this.#metadata.changeXattrs(ctx, inode, removed(args), (child, guarded) =>
+        child.removexattr(guarded, args),
+      ),
     )
   fremovexattr: Fops['fremovexattr'] = (ctx, args) =>
-    this.#metadata.changeXattrs(ctx, args.fd.inode, removed(args), child =>
-      child.fremovexattr(ctx, args),
+    this.#metadata.changeXattrs(ctx, args.fd.inode, removed(args), (child, guarded) =>
+      child.fremovexattr(guarded, args),
     )
   xattrop: Fops['xattrop'] = (ctx, args) =>
     this.#transactions.at(args.loc, inode =>
-      this.#metadata.changeXattrs(ctx, inode, args.dict.keys(), child => child.xattrop(ctx, args)),
+      this.#metadata.changeXattrs(ctx, inode, args.dict.keys(), (child, guarded) =>
+        child.xattrop(guarded, args),
+      ),
     )
   fxattrop: Fops['fxattrop'] = (ctx, args) =>
-    this.#metadata.changeXattrs(ctx, args.fd.inode, args.dict.keys(), child =>
-      child.fxattrop(ctx, args),
+    this.#metadata.changeXattrs(ctx, args.fd.inode, args.dict.keys(), (child, guarded) =>
+      child.fxattrop(guarded, args),
     )
 
   inodelk: Fops['inodelk'] = (ctx, args) => forward.inodelk(this.#set, ctx, args)
@@ -207,8 +213,8 @@ class Disperse implements HealingXlator {
   fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
     const { fd, dict } = args
     if (!dict.has(LOCK_INFO))
-      return this.#metadata.changeXattrs(ctx, fd.inode, dict.keys(), each =>
-        each.fsetxattr(ctx, args),
+      return this.#metadata.changeXattrs(ctx, fd.inode, dict.keys(), (each, guarded) =>
+        each.fsetxattr(guarded, args),
       )
     return this.#locks.claim(ctx, args)
   }
@@ -337,7 +343,7 @@ class Disperse implements HealingXlator {
     this.#failover.brickDown(from.index)
     const served = set.hasQuorum(set.up)
     set.lost(from.index)
-    this.#transactions.disconnected(from.index)
+    this.#transactions.disconnected()
     this.#report(from, served, 'some-descendent-down')
   }
 

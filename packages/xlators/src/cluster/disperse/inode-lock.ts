@@ -18,6 +18,7 @@ import {
   type Failure,
   type Inode,
   isGone,
+  LockHandle,
   Mutex,
   OpenFlag,
   type Reply,
@@ -44,7 +45,6 @@ import {
   where,
   ZERO_PAIR,
 } from '@ashlar/formats'
-import type { Losses } from '../shared/child-set.ts'
 import { succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
 import { vote } from './combine.ts'
@@ -67,6 +67,7 @@ const OWN_FLUSH = new Dict().setInt(UNDO_KEY, 1)
 export class InodeLock {
   readonly ok = true
   readonly inode: Inode
+  readonly handle: LockHandle
   /** Root, with the lock's owner. */
   readonly ctx: Ctx
   /** As read when the lock was taken. */
@@ -101,7 +102,6 @@ export class InodeLock {
 
   readonly #set: DisperseSet
   readonly #locked: ChildMask
-  readonly #losses: Losses
   readonly #updates = new Mutex()
   #version: Pair
   #storedSize: number
@@ -119,18 +119,19 @@ export class InodeLock {
   /** Callers use `takeLock`, which also recovers the file. */
   static async take(
     set: DisperseSet,
-    ctx: Ctx,
+    owner: Ctx,
     inode: Inode,
     change: Change,
   ): Promise<InodeLock | Failure> {
-    const acquired = await acquire(set, ctx, inode, change, change === Change.READ)
+    const handle = new LockHandle('brick', owner)
+    const acquired = await acquire(set, handle, inode, change, change === Change.READ)
     if (!acquired.ok) return acquired
-    const lock = InodeLock.from(set, ctx, inode, change, acquired)
+    const lock = InodeLock.from(set, handle, inode, change, acquired)
     if (lock !== undefined) return lock
     const xdata = acquired.undo.ending()
     await set.onAll(acquired.locked, (child, index) => {
       const mark = acquired.states[index] === undefined ? ZERO_PAIR : change
-      return unlock(set, child, ctx, inode, { mark, xdata })
+      return unlock(set, child, handle.owner, inode, { mark, xdata })
     })
     return acquired.failure
   }
@@ -138,25 +139,26 @@ export class InodeLock {
   /** Undefined if the bricks' states have no majority. */
   static from(
     set: DisperseSet,
-    ctx: Ctx,
+    handle: LockHandle,
     inode: Inode,
     change: Change,
     acquired: Acquired,
   ): InodeLock | undefined {
     const resolved = resolveFragments(set, acquired.states)
-    return resolved && new InodeLock(set, ctx, inode, change, acquired, resolved)
+    return resolved && new InodeLock(set, handle, inode, change, acquired, resolved)
   }
 
   private constructor(
     set: DisperseSet,
-    ctx: Ctx,
+    handle: LockHandle,
     inode: Inode,
     mark: Pair,
     { locked, states, undo, partial = false }: Acquired,
     resolved: Resolved,
   ) {
     this.#set = set
-    this.ctx = ctx
+    this.handle = handle
+    this.ctx = handle.owner
     this.inode = inode
     this.states = states
     this.undo = undo
@@ -168,7 +170,6 @@ export class InodeLock {
     this.suspect = resolved.suspect
     this.untrimmed = resolved.suspect
     this.#locked = locked
-    this.#losses = set.losses
     this.#version = resolved.version
     this.#storedSize = resolved.size
     this.#mark = mark
@@ -188,11 +189,6 @@ export class InodeLock {
   /** The bricks that had the inode when the lock was taken. */
   get present(): ChildMask {
     return where(this.#set.count, index => this.states[index] !== undefined)
-  }
-
-  /** No brick has disconnected, and thereby released the lock, since it was taken. */
-  get intact(): boolean {
-    return (this.#set.lostSince(this.#losses) & this.#locked) === NO_CHILDREN
   }
 
   /** A change has been interrupted, and the next lock can recover it from the undo logs. */
@@ -215,6 +211,10 @@ export class InodeLock {
   drop(bricks: ChildMask): void {
     this.good &= ~bricks
     this.healing &= ~bricks
+  }
+
+  dropLost(): void {
+    this.drop(this.#set.lostBy(this.handle))
   }
 
   /** A change was sent to the bricks. */

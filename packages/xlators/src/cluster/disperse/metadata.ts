@@ -18,7 +18,13 @@ import { failuresIn, worstOf } from '../shared/replies.ts'
 import { type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change } from './inode-lock.ts'
-import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactions.ts'
+import {
+  type Call,
+  type ChangeCall,
+  EVERYTHING,
+  READ_ALL,
+  type Transactions,
+} from './transactions.ts'
 
 const PATHINFO: ReadonlySet<string> = new Set(['trusted.glusterfs.pathinfo', 'glusterfs.pathinfo'])
 const NODE_UUIDS = 'trusted.glusterfs.list-node-uuids'
@@ -40,10 +46,10 @@ export class MetadataFops {
     this.#transactions = transactions
   }
 
-  setattr(ctx: Ctx, inode: Inode, call: Call<ChangeReply>): Promise<Reply<'setattr'>> {
+  setattr(ctx: Ctx, inode: Inode, call: ChangeCall<ChangeReply>): Promise<Reply<'setattr'>> {
     const set = this.#set
     return this.#transactions.run(ctx, inode, Change.METADATA, EVERYTHING, async lock => {
-      const reply = await this.#transactions.apply([lock], call)
+      const reply = await this.#transactions.apply(ctx, [lock], call)
       if (!reply.ok) return reply
       const prestat = set.fileStat(reply.prestat, lock.size)
       return { ...reply, prestat, poststat: set.fileStat(reply.poststat, lock.size) }
@@ -55,11 +61,11 @@ export class MetadataFops {
     ctx: Ctx,
     inode: Inode,
     names: Iterable<string>,
-    call: Call<R>,
+    call: ChangeCall<R>,
   ): Promise<R | Failure> {
     if ([...names].some(isEcXattr)) return Promise.resolve(failure(Errno.EPERM))
     return this.#transactions.run(ctx, inode, Change.METADATA, EVERYTHING, lock =>
-      this.#transactions.apply([lock], call),
+      this.#transactions.apply(ctx, [lock], call),
     )
   }
 

@@ -13,13 +13,13 @@ import {
   type Gfid,
   type Inode,
   LOCK_OPTIONAL,
+  type LockHandle,
   type Reply,
   S_IFREG,
   type Step,
   type Subvolume,
 } from '@ashlar/core'
 import { NO_CHILDREN, only, ZERO_PAIR } from '@ashlar/formats'
-import { internalCtx } from '../shared/child-set.ts'
 import { succeeded } from '../shared/replies.ts'
 import { lockStep, StateRequest, unlock } from './acquire.ts'
 import type { DisperseSet } from './disperse-set.ts'
@@ -32,11 +32,10 @@ export class NewFileLock {
   /** A brick has reported contention. */
   contended = false
   readonly #set: DisperseSet
-  readonly #ctx: Ctx
+  readonly #lock: LockHandle
   /** Not in the inode table: the caller links its own inode, and only if the create succeeds. */
   readonly #inode: Inode
   readonly #request: StateRequest
-  readonly #generation: number
   readonly #steps: readonly Step[]
   readonly #replies: (Reply<'xattrop'> | undefined)[]
   #locked = NO_CHILDREN
@@ -44,12 +43,11 @@ export class NewFileLock {
   constructor(set: DisperseSet, caller: Ctx, gfid: Gfid) {
     this.gfid = gfid
     this.#set = set
-    this.#ctx = internalCtx(caller, set.nextOwner())
+    this.#lock = set.newLock(caller)
     this.#inode = Object.assign(set.self.inodes.create(), { gfid, type: S_IFREG })
     this.#request = new StateRequest(set, S_IFREG, Change.DATA)
-    this.#generation = set.generation
     this.#replies = set.children.map(() => undefined)
-    const ctx = this.#ctx
+    const ctx = this.#lock.owner
     const { args } = lockStep(set.name, ctx, this.#inode, 'try')
     this.#steps = [
       { fop: 'inodelk', ctx, args: { ...args, xdata: OPTIONAL } },
@@ -70,11 +68,11 @@ export class NewFileLock {
   /** Call once the file exists. Undefined if the lock cannot be kept: call `abandon` then. */
   complete(): InodeLock | undefined {
     const set = this.#set
-    if (this.contended || set.generation !== this.#generation) return undefined
+    if (this.contended || !this.#lock.isIntact) return undefined
     if (succeeded(this.#replies) !== set.all) return undefined
     const acquired = this.#request.acquired(set.all, set.all, this.#replies)
     if (acquired.undo.abandoned !== NO_CHILDREN) return undefined
-    return InodeLock.from(set, this.#ctx, this.#inode, Change.DATA, acquired)
+    return InodeLock.from(set, this.#lock, this.#inode, Change.DATA, acquired)
   }
 
   /** Removes the dirty marks and releases the lock. */
@@ -82,7 +80,7 @@ export class NewFileLock {
     const marked = { mark: Change.DATA, xdata: this.#request.ending() }
     await this.#set.onAll(this.#locked, (child, index) => {
       const parting = this.#replies[index]?.ok === true ? marked : { mark: ZERO_PAIR }
-      return unlock(this.#set, child, this.#ctx, this.#inode, parting)
+      return unlock(this.#set, child, this.#lock.owner, this.#inode, parting)
     })
   }
 }

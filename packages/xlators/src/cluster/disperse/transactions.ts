@@ -33,6 +33,8 @@ export const EVERYTHING: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exc
 export const READ_ALL: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: false }
 
 export type Call<R> = (child: Subvolume, index: number) => Promise<R | Failure>
+/** `ctx` is the caller's, with the locks that the change needs. */
+export type ChangeCall<R> = (child: Subvolume, ctx: Ctx) => Promise<R | Failure>
 
 export class Transactions {
   readonly #set: DisperseSet
@@ -131,6 +133,7 @@ export class Transactions {
       }
       const claim = await eager.claims.claim(typeof extent === 'function' ? extent(lock) : extent)
       try {
+        lock.dropLost()
         if (lock.isRemoved) eager.retire()
         if (lock.recoverable || lock.isRemoved) return undefined
         if (isZeroPair(change)) return await body(lock)
@@ -158,15 +161,17 @@ export class Transactions {
 
   /** Sends a change to the bricks that are members of all `locks`, and combines the replies. */
   async apply<R extends Success>(
+    ctx: Ctx,
     locks: readonly InodeLock[],
-    call: Call<R>,
+    call: ChangeCall<R>,
     keyOf?: (reply: R) => string,
   ): Promise<R | Failure> {
     const set = this.#set
     const good = locks.reduce((mask, lock) => mask & lock.good, set.all)
     if (!set.hasWriteQuorum(good)) return set.noQuorum
     const members = locks.reduce((mask, lock) => mask & lock.members, set.all)
-    return this.settle(locks, await set.onAll(members, call), keyOf)
+    const guarded = locks.reduce((inner, { handle }) => handle.guard(inner), ctx)
+    return this.settle(locks, await set.onAll(members, child => call(child, guarded)), keyOf)
   }
 
   /** Combines the replies to a change, and drops the bricks that deviate from the result. */
@@ -220,8 +225,8 @@ export class Transactions {
     for (const eager of this.#locks.values()) eager.retire()
   }
 
-  disconnected(index: number): void {
-    for (const eager of this.#locks.values()) eager.disconnected(index)
+  disconnected(): void {
+    for (const eager of this.#locks.values()) eager.brickDisconnected()
   }
 
   /**
@@ -262,7 +267,7 @@ export class Transactions {
     const onClosed = (): void => {
       const { lock } = eager
       this.#locks.delete(inode.gfid)
-      if (lock?.appending.active !== true || (lock.intact && !lock.recoverable)) return
+      if (lock?.appending.active !== true || (lock.handle.isIntact && !lock.recoverable)) return
       this.#abandoned.add(inode.gfid)
     }
     const eager: EagerLock = new EagerLock(

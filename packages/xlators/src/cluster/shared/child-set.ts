@@ -10,8 +10,10 @@ import {
   type Env,
   type Gfid,
   type Inode,
+  LockHandle,
   readLatin1,
   ROOT_CTX,
+  setGuardOf,
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -123,7 +125,18 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
     return this.env.clock.monotonic() - this.#lostAt < ms
   }
 
-  /** A snapshot for `lostSince`. */
+  /** The children that have lost a lock of the handle. */
+  lostBy(lock: LockHandle): ChildMask {
+    if (lock.isIntact) return NO_CHILDREN
+    return where(this.count, index => this.child(index).leaves.some(leaf => lock.isLostOn(leaf)))
+  }
+
+  /** A handle for this translator's own locks, with a new owner that acts for the user of `ctx`. */
+  newLock(ctx: Ctx): LockHandle {
+    return new LockHandle('brick', internalCtx(ctx, this.nextOwner()))
+  }
+
+  /** A snapshot for `lostSince`. Whether a lock holds is for `lostBy` to say. */
   get losses(): Losses {
     return [...this.#losses]
   }
@@ -211,5 +224,6 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
 /** The caller of a translator's own fops: root, acting for the user of `ctx`. */
 export function internalCtx(ctx: Ctx, lkOwner: string): Ctx {
   const { pid, priority, client } = ctx
-  return { ...ROOT_CTX, groups: onBehalfOf(ctx), pid, priority, client, lkOwner }
+  const guard = setGuardOf(ctx.guard)
+  return { ...ROOT_CTX, groups: onBehalfOf(ctx), pid, priority, client, lkOwner, guard }
 }

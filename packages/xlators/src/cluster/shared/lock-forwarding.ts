@@ -13,11 +13,13 @@ import {
   type Flock,
   type FopArgs,
   LockCommand,
+  type LockHandle,
   LockType,
+  ownHandle,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
-import { type ChildMask, first, indices, NO_CHILDREN, only } from '@ashlar/formats'
+import { type ChildMask, first, indices, NO_CHILDREN, only, where, without } from '@ashlar/formats'
 import type { ChildSet } from './child-set.ts'
 import { failuresIn, NO_QUORUM, succeeded, worstOf } from './replies.ts'
 
@@ -26,6 +28,8 @@ export type LockHow = 'try' | 'wait' | 'unlock'
 /** The requests for one lock on one child. */
 export interface LockRequests<R> {
   readonly waits: boolean
+  /** Undefined if the caller has none. */
+  readonly lock: LockHandle | undefined
   readonly ask: (child: Subvolume, how: LockHow) => Promise<R | Failure>
   /** See `LateReads.most`. After it has returned true, `ask` must release the locks that are granted. */
   readonly enough?: ((replies: readonly (R | Failure | undefined)[]) => boolean) | undefined
@@ -63,7 +67,7 @@ async function lockOnce<R extends { readonly ok: true }>(
   const granted = succeeded(replies)
   const failures = failuresIn(replies)
   const taken = failures.some(each => each.errno === Errno.EAGAIN)
-  if (!taken && set.hasQuorum(granted)) return replies[first(granted)] as R
+  if (!taken && keep(set, requests, granted)) return replies[first(granted)] as R
   await release(set, requests, granted)
   if (!taken) return worstOf(failures)
   if (!requests.waits) return failure(Errno.EAGAIN)
@@ -88,9 +92,25 @@ async function waitInOrder<R extends { readonly ok: true }>(
       return result
     }
   }
-  if (set.hasQuorum(held)) return reply
+  if (keep(set, requests, held)) return reply
   await release(set, requests, held)
   return reply.ok ? NO_QUORUM : reply
+}
+
+/** True if a quorum of the bricks that have granted the lock still holds it. Tells the handle of that quorum. */
+function keep<R>(set: ChildSet, { lock }: LockRequests<R>, granted: ChildMask): boolean {
+  if (lock === undefined) return set.hasQuorum(granted)
+  const held = without(granted, set.lostBy(lock))
+  if (!set.hasQuorum(held)) return false
+  if (lock.scope === 'brick') return true
+  const leavesOf = (members: ChildMask): string[] =>
+    indices(members).flatMap(index => set.child(index).leaves)
+  lock.granted({
+    bricks: leavesOf(set.all),
+    granted: leavesOf(held),
+    isMet: holds => set.hasQuorum(where(set.count, index => set.child(index).leaves.every(holds))),
+  })
+  return true
 }
 
 async function release<R>(
@@ -122,6 +142,7 @@ export function freeze(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Re
   if (flock.type === LockType.UNLCK) return unlockEverywhere(set, child => child.lk(ctx, args))
   return lockAll(set, {
     waits: false,
+    lock: undefined,
     ask: (child, how) =>
       child.lk(ctx, how === 'unlock' ? { ...args, flock: unlocking(flock) } : args),
   })
@@ -131,6 +152,7 @@ type InodeLockArgs = FopArgs['inodelk'] | FopArgs['finodelk']
 
 function inodeLock(
   set: ChildSet,
+  ctx: Ctx,
   args: InodeLockArgs,
   call: (child: Subvolume, args: { command: number; flock: Flock }) => Promise<Reply<'inodelk'>>,
 ): Promise<Reply<'inodelk'>> {
@@ -138,6 +160,7 @@ function inodeLock(
   if (flock.type === LockType.UNLCK) return unlockEverywhere(set, child => call(child, args))
   return lockAll(set, {
     waits: command === LockCommand.SETLKW,
+    lock: ownHandle(ctx),
     ask: (child, how) =>
       call(child, {
         command: how === 'wait' ? LockCommand.SETLKW : LockCommand.SETLK,
@@ -151,7 +174,7 @@ export function inodelk(
   ctx: Ctx,
   args: FopArgs['inodelk'],
 ): Promise<Reply<'inodelk'>> {
-  return inodeLock(set, args, (child, { command, flock }) =>
+  return inodeLock(set, ctx, args, (child, { command, flock }) =>
     child.inodelk(ctx, { ...args, command, flock }),
   )
 }
@@ -161,7 +184,7 @@ export function finodelk(
   ctx: Ctx,
   args: FopArgs['finodelk'],
 ): Promise<Reply<'finodelk'>> {
-  return inodeLock(set, args, (child, { command, flock }) =>
+  return inodeLock(set, ctx, args, (child, { command, flock }) =>
     child.finodelk(ctx, { ...args, command, flock }),
   )
 }
@@ -170,6 +193,7 @@ type EntryLockArgs = FopArgs['entrylk'] | FopArgs['fentrylk']
 
 function entryLock(
   set: ChildSet,
+  ctx: Ctx,
   args: EntryLockArgs,
   call: (child: Subvolume, command: number) => Promise<Reply<'entrylk'>>,
 ): Promise<Reply<'entrylk'>> {
@@ -178,6 +202,7 @@ function entryLock(
   }
   return lockAll(set, {
     waits: args.command === EntrylkCommand.LOCK,
+    lock: ownHandle(ctx),
     ask: (child, how) =>
       call(
         child,
@@ -195,7 +220,7 @@ export function entrylk(
   ctx: Ctx,
   args: FopArgs['entrylk'],
 ): Promise<Reply<'entrylk'>> {
-  return entryLock(set, args, (child, command) => child.entrylk(ctx, { ...args, command }))
+  return entryLock(set, ctx, args, (child, command) => child.entrylk(ctx, { ...args, command }))
 }
 
 export function fentrylk(
@@ -203,5 +228,5 @@ export function fentrylk(
   ctx: Ctx,
   args: FopArgs['fentrylk'],
 ): Promise<Reply<'fentrylk'>> {
-  return entryLock(set, args, (child, command) => child.fentrylk(ctx, { ...args, command }))
+  return entryLock(set, ctx, args, (child, command) => child.fentrylk(ctx, { ...args, command }))
 }

@@ -11,12 +11,16 @@ test('a brick has the capabilities that it lists, and unknown names are ignored'
   expect(capabilitiesOf(reply, () => true)).toEqual({ ...NO_CAPABILITIES, stableHandles: true })
 })
 
+/** Newer than the list itself. */
+const LISTED_ONLY = ['checksLockOwners']
+
 test('a brick without the list has the capabilities of its release', () => {
   expect(lacking(undefined, () => false)).toEqual(CAPABILITY_NAMES)
   expect(lacking(undefined, program => program !== compoundProgram2)).toEqual([
     'stepsAfterWrite',
     'checksRmdirFirst',
     'reportsSetattrRule',
+    ...LISTED_ONLY,
   ])
-  expect(lacking(undefined, () => true)).toEqual([])
+  expect(lacking(undefined, () => true)).toEqual(LISTED_ONLY)
 })

@@ -25,6 +25,7 @@ import { type Credential, fopProgram, type Procedure } from '@ashlar/wire'
 import { credentialOf } from './caller.ts'
 import type { Collected } from './compound.ts'
 import type { Cookies } from './cookies.ts'
+import { Guards, isLockRequest } from './guards.ts'
 import type { ClientOptions } from './options.ts'
 import type { Peer } from './peer.ts'
 import { type RemoteFd, RemoteFds } from './remote-fd.ts'
@@ -32,6 +33,7 @@ import { type RemoteFd, RemoteFds } from './remote-fd.ts'
 /** Internal fops that a squashing GlusterFS brick permits only with a negative pid. */
 const HOUSEKEEPING: ReadonlySet<string> = new Set(['MKNOD', 'MKDIR', 'SETATTR', 'SETXATTR'])
 
+const UNSENT: Promise<Failure> = Promise.resolve(NOT_CONNECTED)
 const LOCK_IN_DOUBT: Failure = Object.freeze(failure(Errno.EBADFD))
 
 /** What every reply of program 400 begins with. */
@@ -56,27 +58,46 @@ export class Link {
   readonly self: XlatorSelf<ClientOptions>
   /** Set while a compound's steps are collected. Calls are then added here instead of sent. */
   collecting: Collected | undefined
+  readonly #guards: Guards
 
   constructor(self: XlatorSelf<ClientOptions>, peer: Peer, cookies: Cookies) {
     this.self = self
     this.peer = peer
     this.cookies = cookies
     this.fds = new RemoteFds(self.contextKey() as ContextKey<RemoteFd>)
+    this.#guards = new Guards(this)
   }
 
   /** Calls a fop; a reply with op_ret −1 comes back as a failure. */
   call<Q, R extends Head>(row: Procedure<Q, R>, ctx: Ctx, args: Q): Promise<R | Failure> {
+    const { peer } = this
+    const isOpen = peer.ready && (!peer.liveness.fenced || passesFence(row.name, args))
+    if (ctx.guard !== undefined && isLockRequest(args)) {
+      const hold = this.#guards.locking(ctx, args, isOpen)
+      if (hold !== undefined) return this.#send(row, ctx, args, () => hold.granted(args))
+    } else if (ctx.guard !== undefined && isOpen) {
+      const admitted = this.#guards.admit(row, ctx, args)
+      return admitted === undefined ? UNSENT : this.#send(row, ctx, admitted)
+    }
+    return isOpen ? this.#send(row, ctx, args) : UNSENT
+  }
+
+  #send<Q, R extends Head>(
+    row: Procedure<Q, R>,
+    ctx: Ctx,
+    args: Q,
+    succeeded?: () => void,
+  ): Promise<R | Failure> {
     return new Promise(resolve => {
       const { peer, collecting } = this
       const answer = (reply: R | Failure): void => {
-        if ((reply as R).ret >= 0) peer.cache.repliedAt = this.self.env.clock.monotonic()
-        resolve((reply as R).ret < 0 ? this.#failed(row.name, args, reply) : reply)
+        if ((reply as R).ret >= 0) {
+          peer.cache.repliedAt = this.self.env.clock.monotonic()
+          succeeded?.()
+        }
+        resolve((reply as R).ret < 0 ? this.#failed(row.name, ctx, args, reply) : reply)
       }
-      const unlocked =
-        ctx.hasLostLocks?.(this.self.name) === true && !('domain' in (args as object))
-      if (!peer.ready || unlocked || (peer.liveness.fenced && !passesFence(row.name, args)))
-        resolve(NOT_CONNECTED)
-      else if (collecting !== undefined) collecting.add(row, ctx, args, answer)
+      if (collecting !== undefined) collecting.add(row, ctx, args, answer)
       else
         peer.rpc.ask(
           fopProgram,
@@ -90,7 +111,7 @@ export class Link {
   }
 
   /** EBADF is logged here, because write-behind may report it much later and to another fop. */
-  #failed(fop: string, args: unknown, { errno, xdata }: Head | Failure): Failure {
+  #failed(fop: string, ctx: Ctx, args: unknown, { errno, xdata }: Head | Failure): Failure {
     if (errno === Errno.EBADF) {
       const { gfid = NULL_GFID, fd } = args as { gfid?: Gfid; fd?: number }
       this.self.env.log.warning('the brick rejected an fd', {
@@ -100,7 +121,9 @@ export class Link {
         errno,
       })
     }
-    return failure(errno, xdata)
+    const failed = failure(errno, xdata)
+    // To a translator, a brick that has lost the lock is one that has disconnected.
+    return this.#guards.noteRefusal(ctx, failed) ? NOT_CONNECTED : failed
   }
 
   credential(ctx: Ctx, fop = ''): Credential {

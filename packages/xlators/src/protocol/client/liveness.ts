@@ -38,6 +38,8 @@ export class Liveness implements BrickLink {
   latencyMs = 0
   /** The brick has revoked the locks of replicate or disperse, and rejects their requests. */
   fenced = false
+  /** How often it has done so. */
+  fences = 0
   readonly #self: XlatorSelf<ClientOptions>
   readonly #rpc: RpcClient
   readonly #peer: LivenessEvents
@@ -170,6 +172,7 @@ export class Liveness implements BrickLink {
     const { clock, log } = this.#self.env
     log.warning('the brick has revoked the internal locks of this client, which was silent')
     this.fenced = true
+    this.fences += 1
     this.#set?.fenced()
     this.#peer.fenceChanged()
     clock.after(RESUME_MS, () => {

@@ -172,7 +172,7 @@ async function healWindow(
     const range = `bytes ${offset} to ${Math.min(end, lock.size) - 1}`
     return unhealed(read.errno, `${range} cannot be decoded: ${errnoText(read.errno)}`)
   }
-  if (!lock.intact) return DISCONNECTED
+  if (!lock.handle.isIntact) return DISCONNECTED
   const padding = data.subarray(lock.size - offset)
   if (padding.some(byte => byte !== 0)) {
     padding.fill(0)

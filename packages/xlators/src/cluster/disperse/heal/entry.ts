@@ -160,8 +160,7 @@ export class EntryHeal {
     const copy = async (lock: InodeLock, some: readonly string[]): Promise<number> => {
       const sinks = without(set.all, lock.good)
       if (lock.present !== set.all || sinks === NO_CHILDREN) return names.length
-      const isIntact = (): boolean => lock.intact
-      const job = { set, ctx: lock.ctx, directory, sinks, isIntact, rules: copyRules(set, sinks) }
+      const job = { set, lock: lock.handle, directory, sinks, rules: copyRules(set, sinks) }
       const done = await copyWholeFiles(job, some)
       for (const name of done.copied) copied.add(name)
       return done.tried

@@ -3,7 +3,7 @@
  * A lock in the domain `<name>:self-heal` excludes other healers, GlusterFS's included.
  */
 
-import { Errno, type Gfid, type Inode, S_IFDIR, S_IFREG } from '@ashlar/core'
+import { Errno, type Gfid, type Inode, type LockHandle, S_IFDIR, S_IFREG } from '@ashlar/core'
 import {
   type ChildMask,
   first,
@@ -15,8 +15,7 @@ import {
   where,
   ZERO_PAIR,
 } from '@ashlar/formats'
-import type { Losses } from '../../shared/child-set.ts'
-import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { HEAL_CTX, healLock } from '../../shared/heal/context.ts'
 import { setOrphanAside } from '../../shared/heal/orphans.ts'
 import { syncBricks, syncInode } from '../../shared/heal/sync.ts'
 import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
@@ -74,7 +73,8 @@ class InodeHeal {
   readonly #stopped: () => boolean
   readonly #names: NameHealer
   readonly #entries: EntryHeal
-  readonly #losses: Losses
+  /** Of the lock in the self-heal domain. */
+  readonly #guard: LockHandle
   #promoted = false
 
   constructor(set: DisperseSet, inode: Inode, { stopped }: HealRequest) {
@@ -83,7 +83,7 @@ class InodeHeal {
     this.#stopped = stopped
     this.#names = new NameHealer(set)
     this.#entries = new EntryHeal(set, inode, this.#names, stopped)
-    this.#losses = set.losses
+    this.#guard = healLock(set)
   }
 
   get progress(): boolean {
@@ -98,7 +98,7 @@ class InodeHeal {
     } else if (set.up !== set.all && stale === NO_CHILDREN) {
       return this.#incomplete(set.up)
     }
-    const ctx = { ...HEAL_CTX, lkOwner: set.nextOwner() }
+    const ctx = this.#guard.owner
     const send = (bricks: ChildMask, how: 'try' | 'unlock') => {
       const { args } = lockStep(`${set.name}:self-heal`, ctx, this.#inode, how)
       return set.onAll(bricks, child => child.inodelk(ctx, args))
@@ -181,7 +181,8 @@ class InodeHeal {
     const target = end.initial
     const advance = target.version[0] - start.initial.version[0]
     // A brick that reconnected may have lost what was written to it.
-    const steady = start.present & end.present & ~set.lostSince(this.#losses)
+    const steady =
+      start.present & end.present & ~(set.lostBy(this.#guard) | set.lostBy(start.handle))
     const current = where(set.count, index => {
       if (!has(steady, index)) return false
       if (has(end.good, index) || inode.type !== S_IFREG) return true
@@ -192,7 +193,7 @@ class InodeHeal {
     })
     const unhealedMetadata = await healMetadata(set, end, current)
     if (unhealedMetadata !== undefined) return unhealedMetadata
-    if (!end.intact) return DISCONNECTED
+    if (!end.handle.isIntact) return DISCONNECTED
     const promoted = await set.addTo(current & ~end.good, end.ctx, inode, index => ({
       version: pairDifference(target.version, now(index).version),
       healing: now(index).healing ? -1 : 0,

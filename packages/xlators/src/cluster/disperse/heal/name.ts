@@ -77,7 +77,7 @@ export class NameHealer {
     const sources = await this.#decide(lock, name, replies)
     if (sources === undefined)
       return unhealed(Errno.EIO, `the bricks do not show whether ${name} should exist`)
-    if (!lock.intact) return DISCONNECTED
+    if (!lock.handle.isIntact) return DISCONNECTED
     const source = replies[first(sources)]
     const results = await set.onAll(present & ~sources, async (child, index) => {
       const found = replies[index]

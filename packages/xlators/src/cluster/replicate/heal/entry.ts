@@ -160,14 +160,10 @@ class EntryHeal {
   }
 
   async #copy(names: readonly string[], at: EntrySource): Promise<CopiedNames> {
-    const { set, ctx, inode: directory } = this.#job
+    const { set, lock, inode: directory } = this.#job
     const rules = copyRules(this.#job, at)
     if (rules === undefined) return { tried: names.length, copied: new Set() }
-    const isIntact = (): boolean => this.#job.isIntact
-    const done = await copyWholeFiles(
-      { set, ctx, directory, sinks: at.sinks, isIntact, rules },
-      names,
-    )
+    const done = await copyWholeFiles({ set, lock, directory, sinks: at.sinks, rules }, names)
     this.#names?.done([...done.copied])
     return done
   }

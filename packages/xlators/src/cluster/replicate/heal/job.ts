@@ -3,10 +3,18 @@
  * outcomes of a heal.
  */
 
-import { type Ctx, Errno, type Fd, type Gfid, type Inode, inodeLoc, type Loc } from '@ashlar/core'
-import { type ChildMask, indices, NO_CHILDREN } from '@ashlar/formats'
-import type { Losses } from '../../shared/child-set.ts'
-import { HEAL_CTX } from '../../shared/heal/context.ts'
+import {
+  type Ctx,
+  Errno,
+  type Fd,
+  type Gfid,
+  type Inode,
+  inodeLoc,
+  type Loc,
+  type LockHandle,
+} from '@ashlar/core'
+import type { ChildMask } from '@ashlar/formats'
+import { healLock } from '../../shared/heal/context.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
 /** How a heal ended. */
@@ -38,6 +46,8 @@ export class HealJob {
   /** At the last lookup, the file was deleted on all bricks, but still open. */
   isDeleted = false
   readonly set: ReplicaSet
+  readonly lock: LockHandle
+  /** The lock's owner. A brick that has lost the heal's locks gets no further request from it. */
   readonly ctx: Ctx
   /** The lock domain that transactions use too. */
   readonly domain: string
@@ -46,7 +56,6 @@ export class HealJob {
   readonly inode: Inode
   /** The bricks that take part: all, or the quorum of a partial heal. */
   readonly members: ChildMask
-  readonly #losses: Losses
 
   /** The job holds a reference to the inode until `end`. */
   constructor(set: ReplicaSet, gfid: Gfid, type = 0, members = set.all) {
@@ -55,11 +64,8 @@ export class HealJob {
     this.members = members
     this.domain = set.name
     this.healDomain = `${set.name}:self-heal`
-    // A brick can fence this client and take it back while the heal waits for another brick.
-    this.#losses = set.losses
-    const hasLostLocks = (brick: string): boolean =>
-      indices(set.lostSince(this.#losses)).some(index => set.child(index).leaves.includes(brick))
-    this.ctx = { ...HEAL_CTX, lkOwner: set.nextOwner(), hasLostLocks }
+    this.lock = healLock(set)
+    this.ctx = this.lock.owner
     this.inode = inodes.ref(inodes.link(inodes.create(), { gfid, type }))
   }
 
@@ -69,11 +75,6 @@ export class HealJob {
 
   get isPartial(): boolean {
     return this.members !== this.set.all
-  }
-
-  /** No brick has dropped this client's locks since the job began. */
-  get isIntact(): boolean {
-    return this.set.lostSince(this.#losses) === NO_CHILDREN
   }
 
   get loc(): Loc {

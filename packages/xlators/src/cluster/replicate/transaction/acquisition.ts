@@ -8,18 +8,17 @@
  * - Its fate only worsens: reusable, ending, abandoned.
  */
 
-import { assert } from '@ashlar/core'
+import { assert, type Ctx, LockHandle } from '@ashlar/core'
 import { type ChildMask, indices, NO_CHILDREN, without } from '@ashlar/formats'
-import type { Losses } from '../../shared/child-set.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
 /** `abandoned`: the replicas may differ, so no post-op is sent, and dirty stays set for self-heal. */
 type Fate = 'reusable' | 'ending' | 'abandoned'
 
 export class Acquisition {
+  readonly lock: LockHandle
   readonly since: number
-  /** The set's generation when the disconnected bricks were last dropped, and the end of that. */
-  generation: number
+  /** The end of the last `dropLost`, and of the blame that follows it. */
   dropping: Promise<void> = Promise.resolve()
   /** Some write has not been synced. */
   isUnstable = false
@@ -27,19 +26,17 @@ export class Acquisition {
   hasImplicitPreOp = false
   readonly #set: ReplicaSet
   readonly #arrivals: number
-  #losses: Losses
   #locked: ChildMask = NO_CHILDREN
   #members: ChildMask = NO_CHILDREN
   /** By child: the amount that the post-op must subtract from dirty. */
   readonly #dirty: number[] = []
   #fate: Fate = 'reusable'
 
-  constructor(set: ReplicaSet) {
+  constructor(set: ReplicaSet, owner: Ctx) {
+    this.lock = new LockHandle('brick', owner)
     this.#set = set
     this.since = set.env.clock.monotonic()
-    this.generation = set.generation
     this.#arrivals = set.arrivals
-    this.#losses = set.losses
   }
 
   /** Bricks on which the lock is held. */
@@ -52,9 +49,14 @@ export class Acquisition {
     return this.#members
   }
 
-  /** Bricks that have disconnected since the lock request, and so have lost the lock. */
+  /** Bricks that have lost the lock. */
   get lost(): ChildMask {
-    return this.#set.lostSince(this.#losses)
+    return this.#set.lostBy(this.lock)
+  }
+
+  /** A brick has lost the lock since the last `dropLost`. */
+  get hasNewLoss(): boolean {
+    return (this.#locked & this.lost) !== NO_CHILDREN
   }
 
   get isEnding(): boolean {
@@ -77,13 +79,6 @@ export class Acquisition {
     assert(this.#locked === NO_CHILDREN, 'an eager lock is granted once')
     this.#locked = bricks
     this.#members = bricks
-  }
-
-  /** A brick that came up during the wait is not locked: the lock is reacquired after this operation. */
-  grantedAfterWait(bricks: ChildMask): void {
-    this.granted(bricks)
-    this.#losses = this.#set.losses
-    this.generation = this.#set.generation
   }
 
   /** The bricks get no further fop, and no post-op. */

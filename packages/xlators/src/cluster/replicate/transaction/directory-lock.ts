@@ -12,7 +12,7 @@
  * xlators/features/locks/src/entrylk.c is meant to, but walks a list that no lock is put on.)
  */
 
-import { assert, Backoff, type Ctx, type Inode } from '@ashlar/core'
+import { assert, Backoff, type Ctx, type Inode, LockHandle } from '@ashlar/core'
 import { type ChildMask, NO_CHILDREN } from '@ashlar/formats'
 import { Claims, type NameClaim, namesConflict } from '../../shared/claims.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -29,8 +29,9 @@ export class DirectoryLock {
   readonly #set: ReplicaSet
   readonly #inode: Inode
   readonly #ctx: Ctx
+  #lock: LockHandle
   #members: ChildMask = NO_CHILDREN
-  #generation = -1
+  #arrivals = -1
   #users = 0
   #acquiring: Promise<boolean> | undefined
   #releasing = false
@@ -44,6 +45,12 @@ export class DirectoryLock {
     this.#set = set
     this.#inode = inode
     this.#ctx = ctx
+    this.#lock = new LockHandle('brick', ctx)
+  }
+
+  /** That of the current hold. */
+  get lock(): LockHandle {
+    return this.#lock
   }
 
   /** Bricks on which it is held. */
@@ -115,8 +122,9 @@ export class DirectoryLock {
     return Promise.resolve()
   }
 
+  /** A brick that has come up must be locked too. */
   #current(): boolean {
-    return this.#generation === this.#set.generation
+    return this.#arrivals === this.#set.arrivals && this.#lock.isIntact
   }
 
   usable(): boolean {
@@ -126,17 +134,18 @@ export class DirectoryLock {
   async #acquire(): Promise<boolean> {
     if (this.held) this.#release()
     const set = this.#set
-    const generation = set.generation
+    const { arrivals } = set
+    const lock = (this.#lock = new LockHandle('brick', this.#ctx))
     this.#unwanted = false
-    const asked = await tryLockAll(set, set.up, this.#ctx, this.#request)
+    const asked = await tryLockAll(set, set.up, lock, this.#request)
     if (asked.contended !== NO_CHILDREN) {
-      if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, this.#ctx, [this.#request])
+      if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, lock, [this.#request])
       this.contended()
       return false
     }
     if (asked.granted === NO_CHILDREN) return false
     this.#members = asked.granted
-    this.#generation = generation
+    this.#arrivals = arrivals
     this.#heldSince = set.env.clock.monotonic()
     this.#releasing = false
     set.self.inodes.ref(this.#inode)
@@ -153,7 +162,7 @@ export class DirectoryLock {
     this.#members = NO_CHILDREN
     this.#releasing = false
     if (members === NO_CHILDREN) return
-    unlockAll(this.#set, members, this.#ctx, [this.#request])
+    unlockAll(this.#set, members, this.#lock, [this.#request])
     this.#set.self.inodes.unref(this.#inode)
   }
 

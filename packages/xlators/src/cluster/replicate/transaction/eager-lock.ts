@@ -79,6 +79,7 @@ export class EagerLock {
   readonly #set: ReplicaSet
   readonly #selector: ReadSelector
   readonly #inode: Inode
+  /** The lock's owner, for the blames and syncs that need no lock. */
   readonly #owner: Ctx
   readonly #ranges = new Claims<RangeClaim>(rangesConflict)
   #phase: Phase = 'free'
@@ -96,7 +97,7 @@ export class EagerLock {
     this.#selector = selector
     this.#inode = inode
     this.#owner = owner
-    this.#held = new Acquisition(set)
+    this.#held = new Acquisition(set, this.#owner)
   }
 
   /**
@@ -160,15 +161,14 @@ export class EagerLock {
    */
   async #handleDisconnects(): Promise<void> {
     const held = this.#held
-    if (held.generation !== this.#set.generation) {
-      held.generation = this.#set.generation
-      held.dropping = this.#dropDisconnected(held)
-    }
+    if (held.hasNewLoss) held.dropping = this.#dropDisconnected(held)
     await held.dropping
   }
 
   async #dropDisconnected(held: Acquisition): Promise<void> {
     const lost = held.dropLost()
+    // A brick that has lost the lock without a disconnect would otherwise miss every further write.
+    if ((lost & this.#set.up) !== NO_CHILDREN) held.end()
     if (lost === NO_CHILDREN || held.keepsDirty) return
     const recorded = await this.#blameDisconnected(lost, held.members)
     if (recorded === NO_CHILDREN) held.abandon()
@@ -185,8 +185,9 @@ export class EagerLock {
     try {
       const members = this.#held.members
       if (!this.#set.hasQuorum(members)) return NO_QUORUM
+      const guarded = this.#held.lock.guard(ctx)
       const replies = await this.#set.onAll(members, (child, index) =>
-        callStep<R>(child, ctx, operation.step(index)),
+        callStep<R>(child, guarded, operation.step(index)),
       )
       return await this.#settle(ctx, operation, members, replies)
     } finally {
@@ -227,15 +228,15 @@ export class EagerLock {
     const refused = await this.#precheck(ctx)
     if (refused !== undefined) return refused
     const members = set.up
-    const held = (this.#held = new Acquisition(set))
+    const held = (this.#held = new Acquisition(set, this.#owner))
     if (operation.once) return this.#runAfterWait(ctx, operation, members, NO_CHILDREN)
     const absent = without(set.all, members)
     // On Ashlar bricks the lock itself implies the pre-op.
     held.hasImplicitPreOp = absent === NO_CHILDREN && set.allSupport(members, 'implicitPreOp')
     const opening = held.hasImplicitPreOp
-      ? [lockStep(set.name, this.#owner, this.#request, 'try', CHANGES)]
+      ? [lockStep(set.name, held.lock.owner, this.#request, 'try', CHANGES)]
       : [
-          lockStep(set.name, this.#owner, this.#request, 'try'),
+          lockStep(set.name, held.lock.owner, this.#request, 'try'),
           this.#preOpStep(absent, absent !== NO_CHILDREN),
         ]
     const at = opening.length
@@ -262,7 +263,7 @@ export class EagerLock {
       // Contended: the fop ran without all locks. Wait for them, then repeat it on every brick.
       held.makePreOpExplicit(locks.granted)
       if (absent !== NO_CHILDREN) await this.#rollBackBlame(absent, reporters(logs))
-      unlockAll(set, locks.granted, this.#owner, [this.#request])
+      unlockAll(set, locks.granted, held.lock, [this.#request])
       const tried = whose(
         steps,
         locks.granted,
@@ -294,9 +295,9 @@ export class EagerLock {
     members: ChildMask,
     tried: ChildMask,
   ): Promise<R | Failure> {
-    const granted = await waitForAll(this.#set, members, this.#owner, [this.#request])
+    const granted = await waitForAll(this.#set, members, this.#held.lock, [this.#request])
     if (typeof granted !== 'number') return granted
-    this.#held.grantedAfterWait(granted)
+    this.#held.granted(granted)
     const reply = await this.#runWithPreOp(ctx, operation)
     if (!reply.ok && tried !== NO_CHILDREN) this.#held.abandon()
     return reply
@@ -318,7 +319,7 @@ export class EagerLock {
     const logs: (BrickChangelog | undefined)[] = []
     const ask = async (child: Subvolume, index: number): Promise<R | Failure> => {
       const steps = [this.#preOpStep(absent, true), operation.step(index)]
-      const reply = await child.compound(ctx, { steps })
+      const reply = await child.compound(this.#held.lock.guard(ctx), { steps })
       if (!reply.ok) return reply
       const preOp = reply.replies[0] as Reply<'xattrop'> | undefined
       this.#recordPreOp(index, preOp)
@@ -355,8 +356,9 @@ export class EagerLock {
       dirty: ZERO_COUNTERS,
       readsAll: true,
     }
-    const step = changelogStep(this.#set, this.#owner, update) as Step
-    await this.#set.onAll(recorded, child => callStep(child, this.#owner, step))
+    const { owner } = this.#held.lock
+    const step = changelogStep(this.#set, owner, update) as Step
+    await this.#set.onAll(recorded, child => callStep(child, owner, step))
   }
 
   #recordPreOp(index: number, reply: Reply<'xattrop'> | undefined): void {
@@ -388,7 +390,7 @@ export class EagerLock {
    * The pre-op: raises dirty and blames `absent`. With `readsAll`, it returns the whole changelog.
    */
   #preOpStep(absent: ChildMask, readsAll = false): Step {
-    return changelogStep(this.#set, this.#owner, {
+    return changelogStep(this.#set, this.#held.lock.owner, {
       ...this.#subject,
       blamed: absent,
       blame: DATA_ONCE,
@@ -571,11 +573,12 @@ export class EagerLock {
       dirty: countersOf(ChangeKind.DATA, -this.#held.dirtyOn(index)),
       ...this.#subject,
     }
+    const { owner } = this.#held.lock
     return {
-      update: clean ? changelogStep(this.#set, this.#owner, update) : undefined,
+      update: clean ? changelogStep(this.#set, owner, update) : undefined,
       unlock: lockStep(
         this.#set.name,
-        this.#owner,
+        owner,
         this.#request,
         'unlock',
         clean && this.#held.hasImplicitPreOp ? CLEAN : undefined,

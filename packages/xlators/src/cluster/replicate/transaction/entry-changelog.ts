@@ -18,6 +18,7 @@ import {
   type PlainFop,
   type Reply,
   type Step,
+  unguarded,
 } from '@ashlar/core'
 import {
   ChangeKind,
@@ -133,7 +134,7 @@ export class EntryChangelog {
    */
   async markDirty(ctx: Ctx, change: EntryChange, done: ChildMask): Promise<void> {
     const updates = parentUpdates(change, { blamed: NO_CHILDREN, dirty: 1, pending: true })
-    await this.#write(internalCtx(ctx, ctx.lkOwner), done, updates)
+    await this.#write(internalCtx(unguarded(ctx), ctx.lkOwner), done, updates)
   }
 
   #newInodeUpdates({ creates }: EntryChange, blamed: ChildMask): ChangelogUpdate[] {

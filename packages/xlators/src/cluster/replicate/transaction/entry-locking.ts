@@ -3,7 +3,14 @@
  * then locked on the bricks.
  */
 
-import { type ContextKey, type Ctx, type Failure, type Loc, ROOT_CTX } from '@ashlar/core'
+import {
+  type ContextKey,
+  type Ctx,
+  type Failure,
+  type Loc,
+  type LockHandle,
+  ROOT_CTX,
+} from '@ashlar/core'
 import { type ChildMask, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
 import type { Claim, NameClaim } from '../../shared/claims.ts'
@@ -30,6 +37,7 @@ export interface Lockee {
 export interface HeldNames {
   readonly ok: true
   readonly members: ChildMask
+  readonly locks: readonly LockHandle[]
   release(): void
 }
 
@@ -68,6 +76,7 @@ export class EntryLocking {
     return {
       ok: true,
       members: held.members,
+      locks: held.locks,
       release: () => {
         held.release()
         free(claims)
@@ -100,7 +109,7 @@ export class EntryLocking {
       for (const lock of locks) lock.leave()
       free(claims)
     }
-    return { ok: true, members, release }
+    return { ok: true, members, locks: locks.map(each => each.lock), release }
   }
 
   #lockOf(loc: Loc): DirectoryLock {
@@ -113,8 +122,8 @@ export class EntryLocking {
 
   async #onBricks(ctx: Ctx, lockees: readonly Lockee[]): Promise<HeldNames | Failure> {
     const set = this.#set
-    const owner = internalCtx(ctx, set.nextOwner())
-    const parts = await Promise.all(lockees.map(lockee => this.#tryOne(owner, lockee)))
+    const own = set.newLock(ctx)
+    const parts = await Promise.all(lockees.map(lockee => this.#tryOne(own, lockee)))
     let members = set.up
     for (const part of parts) members &= part.members
     const release = (): void => {
@@ -125,7 +134,8 @@ export class EntryLocking {
       const gone = failures
         .map(each => deletedByMajority(set, members, each))
         .find(each => each !== undefined)
-      if (members !== NO_CHILDREN && gone === undefined) return { ok: true, members, release }
+      if (members !== NO_CHILDREN && gone === undefined)
+        return { ok: true, members, locks: parts.map(part => part.lock), release }
       release()
       return gone ?? worstOf(failures.flat().filter(each => each !== undefined))
     }
@@ -134,13 +144,14 @@ export class EntryLocking {
       if (parts[i]?.whole === true) this.#lockOf(lockee.loc).requestRelease()
     }
     const requests = lockees.map(requestOf)
-    const waited = await waitForAll(set, set.up, owner, requests)
+    const waited = await waitForAll(set, set.up, own, requests)
     if (typeof waited !== 'number') return waited
-    return { ok: true, members: waited, release: () => unlockAll(set, waited, owner, requests) }
+    const unlock = (): void => unlockAll(set, waited, own, requests)
+    return { ok: true, members: waited, locks: [own], release: unlock }
   }
 
   /** Tries one lockee without blocking: under the directory's eager lock, or by its name. */
-  async #tryOne(owner: Ctx, lockee: Lockee): Promise<Part> {
+  async #tryOne(own: LockHandle, lockee: Lockee): Promise<Part> {
     const set = this.#set
     const lock = this.#lockOf(lockee.loc)
     // The eager lock is acquired only for operations on names, not to lock the directory itself.
@@ -149,6 +160,7 @@ export class EntryLocking {
         const members = lock.members
         return {
           members,
+          lock: lock.lock,
           contended: false,
           whole: true,
           failures: [],
@@ -157,14 +169,15 @@ export class EntryLocking {
       }
     }
     const request = requestOf(lockee)
-    const asked = await tryLockAll(set, set.up, owner, request)
+    const asked = await tryLockAll(set, set.up, own, request)
     return {
       members: asked.granted,
+      lock: own,
       contended: asked.contended !== NO_CHILDREN,
       whole: false,
       failures: asked.failures,
       release: () => {
-        if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, owner, [request])
+        if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, own, [request])
       },
     }
   }
@@ -182,6 +195,7 @@ function free(claims: readonly HeldClaim[]): void {
 /** The result of trying one lockee. */
 interface Part {
   readonly members: ChildMask
+  readonly lock: LockHandle
   /** Another owner holds it on some brick. */
   readonly contended: boolean
   /** It is covered by the directory's eager lock. */

@@ -15,6 +15,7 @@ import {
   type Failure,
   failure,
   type Gfid,
+  guardedBy,
   type Inode,
   type Loc,
   OpenFlag,
@@ -99,14 +100,22 @@ export class EntryTransactions {
     this.#changelog = new EntryChangelog(set)
   }
 
-  async run<R extends EntryFopReply>(ctx: Ctx, operation: EntryOperation<R>): Promise<R | Failure> {
+  async run<R extends EntryFopReply>(
+    caller: Ctx,
+    operation: EntryOperation<R>,
+  ): Promise<R | Failure> {
     const set = this.#set
     if (!set.hasQuorum(set.up)) return unsent(NO_QUORUM)
     const { lockees, step } = operation
-    const held = this.#locking.acquireEager(lockees) ?? (await this.#locking.acquire(ctx, lockees))
+    const held =
+      this.#locking.acquireEager(lockees) ?? (await this.#locking.acquire(caller, lockees))
     if (!held.ok) return unsent(held)
     try {
-      const members = held.members & set.up
+      const ctx = guardedBy(held.locks, caller)
+      const members = held.locks.reduce(
+        (left, lock) => without(left, set.lostBy(lock)),
+        held.members,
+      )
       if (!set.hasQuorum(members)) return unsent(NO_QUORUM)
       // A replica that has just missed an entry of the target would be alone to replace it.
       if (operation.moves !== undefined && operation.empties !== undefined)

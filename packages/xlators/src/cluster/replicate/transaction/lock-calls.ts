@@ -20,6 +20,7 @@ import {
   LOCK_CHANGES,
   LOCK_CLEAN,
   LockCommand,
+  type LockHandle,
   LockType,
   NULL_GFID,
   onBug,
@@ -35,7 +36,6 @@ import {
   only,
   without,
 } from '@ashlar/formats'
-import type { Losses } from '../../shared/child-set.ts'
 import type { LockHow } from '../../shared/lock-forwarding.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
@@ -120,14 +120,18 @@ export interface TryLockResult {
 export async function tryLockAll(
   set: ReplicaSet,
   members: ChildMask,
-  ctx: Ctx,
+  lock: LockHandle,
   request: LockRequest,
 ): Promise<TryLockResult> {
-  const { losses } = set
-  const replies = await set.onAll(members, child => callLock(child, set.name, ctx, request, 'try'))
+  const { owner } = lock
+  const replies = await set.onAll(members, child =>
+    callLock(child, set.name, owner, request, 'try'),
+  )
   const asked = sortReplies(replies)
   // A brick that disconnected before the last reply arrived has dropped the lock.
-  return { ...asked, granted: without(asked.granted, set.lostSince(losses)) }
+  const lost = asked.granted & set.lostBy(lock)
+  if (lost !== NO_CHILDREN) unlockAll(set, lost, lock, [request])
+  return { ...asked, granted: without(asked.granted, lost) }
 }
 
 /** Groups the replies of lock calls by result. */
@@ -148,10 +152,10 @@ export function sortReplies(replies: readonly (LockReply | undefined)[]): TryLoc
 export function unlockAll(
   set: ReplicaSet,
   members: ChildMask,
-  ctx: Ctx,
+  lock: LockHandle,
   requests: readonly LockRequest[],
 ): void {
-  const lazy: Ctx = { ...ctx, lazy: true }
+  const lazy: Ctx = { ...lock.owner, lazy: true }
   for (const index of indices(members)) {
     for (const request of requests) {
       callLock(set.child(index), set.name, lazy, request, 'unlock').catch(
@@ -170,21 +174,22 @@ export function unlockAll(
 export async function waitForAll(
   set: ReplicaSet,
   members: ChildMask,
-  ctx: Ctx,
+  lock: LockHandle,
   requests: readonly LockRequest[],
 ): Promise<ChildMask | Failure> {
   let left = members
   const failures: Failure[] = []
-  const held: { index: number; request: LockRequest; losses: Losses }[] = []
+  const held: { index: number; request: LockRequest }[] = []
   const dropLost = (): void => {
-    for (const { index, losses } of held) left &= ~(only(index) & set.lostSince(losses))
+    const lost = set.lostBy(lock)
+    for (const { index } of held) left &= ~(only(index) & lost)
   }
   for (const request of requests) {
     for (const index of indices(left)) {
       dropLost()
       if (!has(left, index)) continue
-      const reply = await callLock(set.child(index), set.name, ctx, request, 'wait')
-      if (reply.ok) held.push({ index, request, losses: set.losses })
+      const reply = await callLock(set.child(index), set.name, lock.owner, request, 'wait')
+      if (reply.ok) held.push({ index, request })
       else {
         failures[index] = reply
         left &= ~only(index)
@@ -194,11 +199,8 @@ export async function waitForAll(
   dropLost()
   const gone = deletedByMajority(set, left, failures)
   if (gone !== undefined) left = NO_CHILDREN
-  const lazy: Ctx = { ...ctx, lazy: true }
-  for (const { index, request } of held) {
-    if (has(left, index)) continue
-    callLock(set.child(index), set.name, lazy, request, 'unlock').catch(onBug(set.env, 'an unlock'))
-  }
+  for (const { index, request } of held)
+    if (!has(left, index)) unlockAll(set, only(index), lock, [request])
   return left === NO_CHILDREN
     ? (gone ?? failures.findLast(Boolean) ?? failure(Errno.ENOTCONN))
     : left

@@ -14,10 +14,12 @@ import {
   failure,
   type Inode,
   isGone,
+  type LockHandle,
   onBug,
   type PlainFop,
   type Reply,
   type Step,
+  unguarded,
 } from '@ashlar/core'
 import {
   type BrickChangelog,
@@ -33,7 +35,6 @@ import {
   without,
   ZERO_COUNTERS,
 } from '@ashlar/formats'
-import { internalCtx } from '../../shared/child-set.ts'
 import { NO_QUORUM, succeeded } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -104,31 +105,32 @@ export class MetadataTransactions {
     const set = this.#set
     const refused = await this.#precheck(ctx, operation.inode)
     if (refused !== undefined) return refused
-    const owner = internalCtx(ctx, set.nextOwner())
+    const lock = set.newLock(ctx)
+    const { owner } = lock
     const request: LockRequest = { kind: 'metadata', loc: gfidLoc(operation.inode) }
     const { up } = set
     if (operation.once) {
-      const asked = await tryLockAll(set, up, owner, request)
+      const asked = await tryLockAll(set, up, lock, request)
       if (asked.contended === NO_CHILDREN && asked.granted !== NO_CHILDREN) {
-        return this.#underLock(ctx, operation, owner, request, asked.granted)
+        return this.#underLock(ctx, operation, lock, request, asked.granted)
       }
-      if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, owner, [request])
-      return this.#underLock(ctx, operation, owner, request, await this.#wait(up, owner, request))
+      if (asked.granted !== NO_CHILDREN) unlockAll(set, asked.granted, lock, [request])
+      return this.#underLock(ctx, operation, lock, request, await this.#wait(up, lock, request))
     }
-    const lock = lockStep(set.name, owner, request, 'try')
-    const tried = await this.#send<R>(ctx, operation, owner, up, [lock])
+    const opening = [lockStep(set.name, owner, request, 'try')]
+    const tried = await this.#send<R>(ctx, operation, owner, up, opening)
     const { granted, contended } = sortReplies(tried.opening as (LockReply | undefined)[])
     if (contended === NO_CHILDREN) {
       const reply = await this.#conclude(ctx, operation, owner, tried)
-      if (granted !== NO_CHILDREN) unlockAll(set, granted, owner, [request])
+      if (granted !== NO_CHILDREN) unlockAll(set, granted, lock, [request])
       return reply
     }
     // Roll back the blame: the retry has its own pre-op, perhaps on other bricks, none of which may
     // have good metadata.
     if (tried.logs !== undefined) await this.#rollBackBlame(operation.inode, owner, tried)
-    if (granted !== NO_CHILDREN) unlockAll(set, granted, owner, [request])
-    const held = await this.#wait(up, owner, request)
-    const reply = await this.#underLock<R>(ctx, operation, owner, request, held)
+    if (granted !== NO_CHILDREN) unlockAll(set, granted, lock, [request])
+    const held = await this.#wait(up, lock, request)
+    const reply = await this.#underLock<R>(ctx, operation, lock, request, held)
     // The retry failed, but the first attempt changed some bricks: leave them to self-heal.
     const alone = succeeded(tried.replies)
     if (!reply.ok && alone !== NO_CHILDREN) await this.#markDirty(operation.inode, owner, alone)
@@ -147,7 +149,8 @@ export class MetadataTransactions {
   ): Promise<Reply<PlainFop>[]> {
     const set = this.#set
     const { inode, step } = operation
-    const owner = internalCtx(ctx, set.nextOwner())
+    const lock = set.newLock(ctx)
+    const { owner } = lock
     const request: LockRequest = { kind: 'metadata', loc: gfidLoc(inode) }
     let changes: readonly (Reply<PlainFop> | undefined)[] = []
     const followUp: FollowUp = {
@@ -155,7 +158,7 @@ export class MetadataTransactions {
       replied: replies => {
         changes = replies.map(each => each[1])
         // Held any longer, the lock could deadlock with the write's wait for the data lock.
-        unlockAll(set, succeeded(replies.map(each => each[0])), owner, [request])
+        unlockAll(set, succeeded(replies.map(each => each[0])), lock, [request])
       },
     }
     const follows =
@@ -173,8 +176,8 @@ export class MetadataTransactions {
     return repeated === undefined ? [written] : [written, repeated]
   }
 
-  #wait(members: ChildMask, owner: Ctx, request: LockRequest): Promise<ChildMask | Failure> {
-    return waitForAll(this.#set, members, owner, [request])
+  #wait(members: ChildMask, lock: LockHandle, request: LockRequest): Promise<ChildMask | Failure> {
+    return waitForAll(this.#set, members, lock, [request])
   }
 
   /**
@@ -237,7 +240,7 @@ export class MetadataTransactions {
   async #underLock<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: MetadataOperation,
-    owner: Ctx,
+    lock: LockHandle,
     request: LockRequest,
     members: ChildMask | Failure,
   ): Promise<R | Failure> {
@@ -249,10 +252,10 @@ export class MetadataTransactions {
       const refused =
         absent === NO_CHILDREN ? undefined : await this.#precheck(ctx, operation.inode, members)
       if (refused !== undefined) return refused
-      const asked = await this.#send<R>(ctx, operation, owner, members, [])
-      return await this.#conclude(ctx, operation, owner, asked)
+      const asked = await this.#send<R>(lock.guard(ctx), operation, lock.owner, members, [])
+      return await this.#conclude(ctx, operation, lock.owner, asked)
     } finally {
-      unlockAll(set, members, owner, [request])
+      unlockAll(set, members, lock, [request])
     }
   }
 
@@ -349,9 +352,11 @@ export class MetadataTransactions {
     await this.#set.onAll(reporters(logs), child => callStep(child, owner, back))
   }
 
+  /** Needs no lock. */
   async #markDirty(inode: Inode, owner: Ctx, members: ChildMask): Promise<void> {
-    const dirty = this.#changelogStep(inode, owner, NO_CHILDREN, ZERO_COUNTERS, ONCE)
-    await this.#set.onAll(members, child => callStep(child, owner, dirty))
+    const ctx = unguarded(owner)
+    const dirty = this.#changelogStep(inode, ctx, NO_CHILDREN, ZERO_COUNTERS, ONCE)
+    await this.#set.onAll(members, child => callStep(child, ctx, dirty))
   }
 
   #changelogStep(

@@ -5,6 +5,7 @@ import {
   delay,
   type Dict,
   type Gfid,
+  hasLostLock,
   inodeLoc,
   onBug,
   type Reply,
@@ -113,8 +114,9 @@ export class Failover {
     return this.#dropping | this.#stopping
   }
 
-  /** True if the caller no longer wants to wait. Its fop then runs, and fails, as it would without a wait. */
+  /** True if the caller no longer wants to wait, or has lost its lock. Its fop then runs, and fails, as it would without a wait. */
   hasGivenUp(ctx: Ctx): boolean {
+    if (hasLostLock(ctx)) return true
     return ctx.signal?.aborted === true || this.#set.self.graph.process.isKilled?.(ctx.pid) === true
   }
 

@@ -1,6 +1,7 @@
 /** The caller of self-heal's fops. */
 
-import { type Ctx, type Iatt, type OpTime, ROOT_CTX, SpecialPid } from '@ashlar/core'
+import { type Ctx, type Iatt, LockHandle, type OpTime, ROOT_CTX, SpecialPid } from '@ashlar/core'
+import type { ChildSet } from '../child-set.ts'
 
 /** An operation time that updates no timestamp: a heal copies those of the source. */
 export function untouched(like?: Iatt): OpTime {
@@ -13,4 +14,9 @@ export const HEAL_CTX: Ctx = {
   pid: SpecialPid.SELF_HEALD,
   priority: 'heal',
   time: untouched(),
+}
+
+/** A handle for the locks of one heal. */
+export function healLock(set: Pick<ChildSet, 'nextOwner'>): LockHandle {
+  return new LockHandle('brick', { ...HEAL_CTX, lkOwner: set.nextOwner() })
 }

@@ -17,6 +17,7 @@ import {
   type Gfid,
   type Inode,
   isOverallocated,
+  type LockHandle,
   Semaphore,
   type WholeFile,
 } from '@ashlar/core'
@@ -47,13 +48,11 @@ export interface CopyRules extends Pick<BatchRead, 'sizeMax' | 'xdata'> {
 
 export interface WholeFilesJob {
   readonly set: ChildSet
-  readonly ctx: Ctx
-  /** Locked on all bricks. */
+  /** Holds the directory on all bricks. A brick that loses it loses the locks of the files too. */
+  readonly lock: LockHandle
   readonly directory: Inode
   /** The bricks that lack entries of the directory. All others are its holders. */
   readonly sinks: ChildMask
-  /** False once a brick has dropped a lock that was taken since the directory's. */
-  readonly isIntact: () => boolean
   readonly rules: CopyRules
 }
 
@@ -87,7 +86,7 @@ export async function copyWholeFiles(
 ): Promise<CopiedNames> {
   const { set, rules } = job
   const holders = without(set.all, job.sinks)
-  const ctx = { ...job.ctx, lkOwner: set.nextOwner() }
+  const ctx = { ...job.lock.owner, lkOwner: set.nextOwner() }
   const { sizeMax, xdata } = rules
   const read = { directory: job.directory.gfid, names, domain: set.name, sizeMax, xdata }
   const replies = await set.onAll(holders, (_, index) =>
@@ -122,7 +121,7 @@ function isCopyOf(gfid: Gfid, file: WholeFile | undefined): boolean {
 /** Returns 0 for each file that every sink has stored, and otherwise the errno of one. */
 async function write(job: WholeFilesJob, ctx: Ctx, planned: Planned[]): Promise<number[]> {
   const { set, sinks } = job
-  if (planned.length === 0 || !job.isIntact()) return planned.map(() => Errno.ENOTCONN)
+  if (planned.length === 0 || !job.lock.isIntact) return planned.map(() => Errno.ENOTCONN)
   const replies = await set.onAll(sinks, (_, index) => {
     const files = planned.map(({ name, copy }) => ({ name, ...copy.forSink(index) }))
     return linkTo(set, index).write(ctx, { directory: job.directory.gfid, files })
@@ -141,12 +140,12 @@ async function write(job: WholeFilesJob, ctx: Ctx, planned: Planned[]): Promise<
 
 /** A counter that stays raised keeps its file in the heal index, and the next pass heals it. */
 async function release(
-  { set, rules, isIntact }: WholeFilesJob,
+  { set, rules, lock }: WholeFilesJob,
   ctx: Ctx,
   locked: readonly Copies[],
   written: readonly Planned[],
 ): Promise<void> {
-  const healed = new Map(isIntact() ? written.map(({ gfid, copy }) => [gfid, copy]) : [])
+  const healed = new Map(lock.isIntact ? written.map(({ gfid, copy }) => [gfid, copy]) : [])
   let bricks = NO_CHILDREN
   const requests = locked.map((copies, index) => {
     const gfids = copies.filter(file => file !== undefined).map(({ stat }) => stat.gfid)
