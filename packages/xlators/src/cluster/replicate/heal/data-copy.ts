@@ -39,7 +39,7 @@ export class DataCopy {
   source: number
   /** The replicas from which data was copied, the planned source first. */
   readonly usedSources: Set<number>
-  readonly #sources: ChildMask
+  #sources: ChildMask
   readonly #readXdata: Dict | undefined
   /** Each replica's size before the heal, by brick. */
   readonly #sizes: number[]
@@ -84,6 +84,11 @@ export class DataCopy {
   close(): void {
     this.#reader.unref()
     this.#writer.unref()
+  }
+
+  /** These replicas have become stale, and must not take over. */
+  dropSpares(stale: ChildMask): void {
+    this.#sources = without(this.#sources, stale)
   }
 
   fail(sink: number, errno: Errno): void {

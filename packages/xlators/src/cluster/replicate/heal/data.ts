@@ -203,22 +203,30 @@ class DataHeal {
     await copy.resize(source.size, this.#cut)
     const keepsLock = source.size <= window
     if (!keepsLock) await this.#locks.release(this.#whole)
-    const problem = await this.#windows(source, window, keepsLock)
+    const problem = await this.#windows(source, window, keepsLock ? undefined : replicas)
     if (problem !== undefined || keepsLock) return problem ?? source
-    const whole = this.#whole.map(lock => ({ lock }))
-    const again = await this.#locks.take(whole, [lookupStep(this.#job)])
-    if ('ok' in again) return lockFailed(again.errno)
-    const now = again.map(replies => parseReplica(set, replies[0]))
-    for (const used of copy.usedSources) {
-      if (!isReplica(now[used])) return this.#unreadable(used, Errno.EIO)
+    const now = await this.#lockAndLookUp(this.#whole)
+    if ('kind' in now) return now
+    for (const used of copy.usedSources)
       if (this.#hasMissed(used, replicas, now)) return this.#outdated(used)
-    }
     return statOf(now, plan.source)
+  }
+
+  /** Fails unless every replica is found, because any one may be alone to blame the source. */
+  async #lockAndLookUp(locks: readonly Lock[]): Promise<Replicas | Unhealed> {
+    const job = this.#job
+    const taken = await this.#locks.take(
+      locks.map(lock => ({ lock })),
+      [lookupStep(job)],
+    )
+    if ('ok' in taken) return lockFailed(taken.errno)
+    const replicas = taken.map(replies => parseReplica(job.set, replies[0]))
+    return missingReplica(job, replicas) ?? replicas
   }
 
   /**
    * True if the source was blamed during the heal. A client that could not reach it wrote to the
-   * sinks, and the copy may have overwritten that. The sinks stay blamed; the next heal has a
+   * sinks, and the copy would overwrite that. The sinks stay blamed; the next heal has a
    * better source.
    */
   #hasMissed(source: number, before: Replicas, now: Replicas): boolean {
@@ -238,8 +246,8 @@ class DataHeal {
     return indices(sinks).some(sink => (sizes[sink] ?? 0) > 0)
   }
 
-  /** Locks each window, unless the whole file is `locked`. */
-  async #windows(source: Iatt, window: number, locked: boolean): Promise<Unhealed | undefined> {
+  /** Locks each window, unless the whole file is locked. `before`: the replicas when that lock was released. */
+  async #windows(source: Iatt, window: number, before?: Replicas): Promise<Unhealed | undefined> {
     const copy = this.#copy as DataCopy
     for await (const extent of copy.extents(source, window)) {
       const { kind, offset, length } = extent
@@ -247,10 +255,15 @@ class DataHeal {
       if (kind === 'reserved') await copy.reserve(extent)
       if (kind !== 'data') continue
       const lock = rangeLock(this.#job, this.#job.domain, BigInt(offset), BigInt(length))
-      const taken = locked ? [] : await this.#locks.take([{ lock }])
-      if ('ok' in taken) return lockFailed(taken.errno)
+      const now = before && (await this.#lockAndLookUp([lock]))
+      if (now !== undefined && 'kind' in now) return now
+      if (before !== undefined && now !== undefined) {
+        const outdated = where(now.length, index => this.#hasMissed(index, before, now))
+        if (has(outdated, copy.source)) return this.#outdated(copy.source)
+        copy.dropSpares(outdated)
+      }
       const errno = await copy.window(offset, length)
-      if (!locked) await this.#locks.release([lock])
+      if (before !== undefined) await this.#locks.release([lock])
       if (errno !== undefined) return this.#unreadable(copy.source, errno)
     }
     return undefined
