@@ -29,6 +29,7 @@ import { markedPhase } from '@ashlar/formats'
 import { isFailure, locate } from './locate.ts'
 import { onFile } from './migration.ts'
 import { MOVABLE } from './open-files.ts'
+import { unlockOf } from './upper-locks.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** Makes the destination brick fail the migrator's later writes, which could carry older data. */
@@ -256,24 +257,19 @@ export async function lk(
   return reply
 }
 
-/**
- * An inodelk does not migrate, so its unlock goes to the subvolume that granted it. Rebalance could
- * otherwise never remove the stub, because a brick delays that until the lock is released.
- */
 export async function inodelk(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['inodelk'],
 ): Promise<Reply<'inodelk'>> {
-  const { loc, domain, command, flock } = args
-  const key = [loc.inode.gfid, domain, ctx.lkOwner, flock.start, flock.len].join()
-  const granter = volume.inodelks.get(key)
-  if (granter !== undefined && command !== LockCommand.GETLK && flock.type === LockType.UNLCK) {
-    volume.inodelks.delete(key)
-    return granter.inodelk(ctx, args)
-  }
-  const takes = command !== LockCommand.GETLK && flock.type !== LockType.UNLCK
-  const unlock = { ...args, command: LockCommand.SETLK, flock: { ...flock, type: LockType.UNLCK } }
+  const { loc, command, flock } = args
+  const { upperLocks } = volume
+  const unlocks = command !== LockCommand.GETLK && flock.type === LockType.UNLCK
+  const released = unlocks ? upperLocks.release(ctx, args) : undefined
+  if (released !== undefined) return released
+  const takes = command !== LockCommand.GETLK && !unlocks
+  const wasHeld = upperLocks.has(ctx, args)
+  const unlock = unlockOf(args)
   let asked: Subvolume | undefined
   const reply = await onFile<'inodelk'>(volume, ctx, {
     class: 'read',
@@ -283,9 +279,9 @@ export async function inodelk(
     undo: async source => takes && source.inodelk(ctx, unlock),
   })
   if (!takes || asked === undefined) return reply
-  if (reply.ok) volume.inodelks.set(key, asked)
+  if (reply.ok) upperLocks.granted(ctx, args, asked)
   // The lock may have been granted, and the probe have failed.
-  else if (granter === undefined && reply.errno !== Errno.EAGAIN) await asked.inodelk(ctx, unlock)
+  else if (!wasHeld && reply.errno !== Errno.EAGAIN) await asked.inodelk(ctx, unlock)
   return reply
 }
 

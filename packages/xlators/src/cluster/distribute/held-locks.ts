@@ -16,6 +16,7 @@ import {
   Errno,
   failure,
   type Failure,
+  LockHandle,
   MODIFYING_FOPS,
   onBug,
   type PlainFop,
@@ -39,20 +40,25 @@ export interface Work {
 export class HeldLocks {
   readonly ok = true
   readonly #env: Env
-  readonly #owner: Ctx
+  readonly #lock: LockHandle
   readonly #replies: ReadonlyMap<Work, Reply<PlainFop>>
   #held: readonly LockRequest[]
 
   constructor(
     env: Env,
-    owner: Ctx,
+    lock: LockHandle,
     held: readonly LockRequest[],
     replies: ReadonlyMap<Work, Reply<PlainFop>> = new Map(),
   ) {
     this.#env = env
-    this.#owner = owner
+    this.#lock = lock
     this.#held = held
     this.#replies = replies
+  }
+
+  /** `ctx`, for changes that must not be made once the locks are lost. */
+  guard(ctx: Ctx): Ctx {
+    return this.#lock.guard(ctx)
   }
 
   /** The subvolume of each held lock. */
@@ -77,7 +83,7 @@ export class HeldLocks {
     const here = this.#held.filter(request => request.on === on)
     if (!on.capabilities().compounds || here.length === 0)
       return callFop(on, step.fop as F, ctx, step.args as never)
-    const steps = [step, ...here.map(request => lockStep(this.#owner, request, 'unlock'))]
+    const steps = [step, ...here.map(request => lockStep(this.#lock.owner, request, 'unlock'))]
     const reply = await on.compound(ctx, { steps })
     if (!reply.ok) return reply
     const gone = new Set(here.slice(0, reply.replies.length - 1))
@@ -95,7 +101,7 @@ export class HeldLocks {
   }
 
   async #unlock(on: Subvolume, requests: readonly LockRequest[]): Promise<void> {
-    const lazy: Ctx = { ...this.#owner, lazy: true }
+    const lazy: Ctx = { ...this.#lock.owner, lazy: true }
     const steps = requests.map(request => lockStep(lazy, request, 'unlock'))
     await runEach(on, on.capabilities().compounds, lazy, steps)
   }
@@ -147,23 +153,30 @@ export async function acquire(
       !MODIFYING_FOPS.has(step.fop) || requests.every(request => request.on === on),
       'a change runs before locks on other subvolumes are held',
     )
-  const owner = { ...internalCtx(ctx, volume.transactionOwner()), pid: LOCKS_PID }
+  const lock = newLock(volume, ctx)
   const replies = new Map<Work, Reply<PlainFop>>()
   const tries = await Promise.all(
     [...bySubvolume(requests)].map(([on, group]) =>
-      tryAll(ctx, owner, on, group, { work: work.filter(each => each.on === on), replies }),
+      tryAll(ctx, lock.owner, on, group, { work: work.filter(each => each.on === on), replies }),
     ),
   )
   const held = tries.flatMap(each => each.held)
   const refused = tries.flatMap(each => each.refused)
   if (refused.length === 0) {
-    await catchUp(ctx, work, replies)
-    return new HeldLocks(volume.self.env, owner, held, replies)
+    await catchUp(lock.guard(ctx), work, replies)
+    return new HeldLocks(volume.self.env, lock, held, replies)
   }
-  new HeldLocks(volume.self.env, owner, held).release()
+  new HeldLocks(volume.self.env, lock, held).release()
   const final = refused.find(reply => reply.errno !== Errno.EAGAIN)
   if (final !== undefined) return final
-  return wait ? acquireInOrder(volume, ctx, owner, { requests, work }) : failure(Errno.EAGAIN)
+  return wait ? acquireInOrder(volume, ctx, { requests, work }) : failure(Errno.EAGAIN)
+}
+
+function newLock(volume: Distribution, ctx: Ctx): LockHandle {
+  return new LockHandle('volume', {
+    ...internalCtx(ctx, volume.transactionOwner()),
+    pid: LOCKS_PID,
+  })
 }
 
 interface Tried {
@@ -238,21 +251,21 @@ async function catchUp(
 async function acquireInOrder(
   volume: Distribution,
   ctx: Ctx,
-  owner: Ctx,
   { requests, work }: { requests: readonly LockRequest[]; work: readonly Work[] },
 ): Promise<HeldLocks | Failure> {
+  const lock = newLock(volume, ctx)
   const held: LockRequest[] = []
   for (const request of requests) {
-    const reply = await runStep(request.on, ctx, lockStep(owner, request, 'wait'))
+    const reply = await runStep(request.on, ctx, lockStep(lock.owner, request, 'wait'))
     if (reply.ok) held.push(request)
     else if (!isOptionalMiss(request, reply)) {
-      new HeldLocks(volume.self.env, owner, held).release()
+      new HeldLocks(volume.self.env, lock, held).release()
       return reply
     }
   }
   const replies = new Map<Work, Reply<PlainFop>>()
-  await catchUp(ctx, work, replies)
-  return new HeldLocks(volume.self.env, owner, held, replies)
+  await catchUp(lock.guard(ctx), work, replies)
+  return new HeldLocks(volume.self.env, lock, held, replies)
 }
 
 function bySubvolume(requests: readonly LockRequest[]): Map<Subvolume, LockRequest[]> {

@@ -38,7 +38,7 @@ export async function awaitOutcome(
     if (found.ok && isLinkto(volume, found.stat, found.xdata)) return destination
     if (found.ok)
       return lock.ok
-        ? ((await finishAbandoned(volume, ctx, { inode, source }, found)) ?? source)
+        ? ((await finishAbandoned(volume, lock.guard(ctx), { inode, source }, found)) ?? source)
         : lock
     const copy = await lookupOn(volume, ctx, inode, destination)
     if (copy.ok && copy.xdata?.has(volume.linktoKey) !== true) return destination

@@ -111,7 +111,8 @@ async function follow<F extends FopName>(
     if (lock?.ok === false) return lock
     let outcome: Outcome<F>
     try {
-      const moved = waits ? await afterMigrator(volume, ctx, inode, child) : undefined
+      const moved =
+        lock?.ok === true ? await afterMigrator(volume, lock.guard(ctx), inode, child) : undefined
       outcome = moved ?? (await new Attempt(volume, ctx, fop, child, waits).run())
     } finally {
       lock?.release()
@@ -165,7 +166,9 @@ class Attempt<F extends FopName> {
     const wasUp = volume.childUp[child.index] === true
     const usable = fd === undefined || volume.files.isUsableOn(fd, child)
     const unopened = usable ? undefined : await volume.files.reopen(ctx, fd, child)
-    const calling = unopened ?? fop.call(child, this.#locked)
+    const isGuarded = fop.class === 'change' && ctx.guard !== undefined
+    const unlocked = isGuarded ? await volume.upperLocks.extend(ctx, fop.inode, child) : undefined
+    const calling = unopened ?? unlocked ?? fop.call(child, this.#locked)
     const probing = fop.probe === 'parallel' ? probe(ctx, fop, child) : undefined
     const reply: Reply<F> = await calling
     const early = reply.ok ? undefined : this.#failed(reply, wasUp)
@@ -288,7 +291,9 @@ async function repeat<F extends FopName>(
   let { destination } = done
   for (let attempt = 0; fop.repeat !== undefined && attempt < ATTEMPTS_MAX; attempt++) {
     // The destination has no permission bits yet. Where root is squashed, its owner may still pass.
-    let repeated = await fop.repeat(destination, internalCtx(ctx), done.reply)
+    let repeated =
+      (await volume.upperLocks.extend(ctx, fop.inode, destination)) ??
+      (await fop.repeat(destination, internalCtx(ctx), done.reply))
     if (!repeated.ok && (repeated.errno === Errno.EACCES || repeated.errno === Errno.EPERM))
       repeated = await fop.repeat(destination, ctx, done.reply)
     if (repeated.ok) return undefined

@@ -100,8 +100,9 @@ async function unlinkFrom(
     const { conditionalUnlink, removesLockedFiles } = cached.capabilities()
     if (!(conditionalUnlink && removesLockedFiles) && !(await leadsTo(ctx, cached, loc)))
       return failure(Errno.ENOENT)
-    const reply = await cached.unlink(ctx, { ...args, xdata })
-    if (reply.ok) await removeLinkto(ctx, loc, hashed)
+    const guarded = locks.guard(ctx)
+    const reply = await cached.unlink(guarded, { ...args, xdata })
+    if (reply.ok) await removeLinkto(guarded, loc, hashed)
     return reply
   } finally {
     await release()

@@ -9,6 +9,7 @@
 
 import {
   type Ctx,
+  Dict,
   delay,
   type Failure,
   type FopArgs,
@@ -19,6 +20,7 @@ import {
   onBug,
   type Reply,
   type Subvolume,
+  UNLINK_GFID,
 } from '@ashlar/core'
 import { parentLoc } from './directories.ts'
 import { acquire } from './held-locks.ts'
@@ -40,6 +42,13 @@ const ATTEMPTS_MAX = 60
 export interface FailedStep {
   readonly failure: Failure
   readonly open: boolean
+}
+
+/** The unlink of a name, if it still leads to `gfid`. A delayed request can arrive after the locks are lost. */
+export function unlinkOnly(loc: Loc, gfid: Gfid | undefined, given?: Dict): FopArgs['unlink'] {
+  const xdata =
+    gfid === undefined ? given : (given?.clone() ?? new Dict()).setGfid(UNLINK_GFID, gfid)
+  return { loc, xflags: 0, xdata }
 }
 
 /**
@@ -131,6 +140,7 @@ async function tryRecovery(
     .flatMap(({ on, loc, name }) => namespaceLocks(on, loc, name))
   const locks = await acquire(volume, root, requests)
   if (!locks.ok) return false
+  const guarded = locks.guard(root)
   try {
     const look = (on: Subvolume, loc: Loc): Promise<Reply<'lookup'>> =>
       on.lookup(root, { loc: newInodeLoc(loc), xdata: lookupXdata(volume, undefined) })
@@ -151,7 +161,7 @@ async function tryRecovery(
       if (before.ok && kept) {
         const { uid, gid } = before.stat
         const way = { on: targetHashed, to: replaced.on, owner: { uid, gid } }
-        await makeLinkto(volume, root, { loc: newInodeLoc(newloc), gfid: replaced.gfid, ...way })
+        await makeLinkto(volume, guarded, { loc: newInodeLoc(newloc), gfid: replaced.gfid, ...way })
       }
       return !kept
     }
@@ -163,17 +173,19 @@ async function tryRecovery(
     // A later rename may have given the name to a third file.
     if (kept && !unchanged) {
       if (!holds(await look(leadsTo, newloc), hashed.stat.gfid)) return false
-      const gone = await replaced.on.unlink(root, { loc: newInodeLoc(newloc), xflags: 0 })
+      const gone = await replaced.on.unlink(guarded, unlinkOnly(newInodeLoc(newloc), replaced.gfid))
       if (!isDone(gone)) return false
     }
     if (leadsTo === sourceCached) return true
     if (!holds(moved, oldloc.gfid)) return !unchanged
     if (holds(old, oldloc.gfid))
-      return isDone(await sourceCached.unlink(root, { loc: newInodeLoc(newloc), xflags: 0 }))
+      return isDone(
+        await sourceCached.unlink(guarded, unlinkOnly(newInodeLoc(newloc), oldloc.gfid)),
+      )
     if (!isGone(old)) return old.ok
     const { gfid, inode } = oldloc
     const back = { oldloc: { ...newloc, gfid, inode }, newloc: newInodeLoc(oldloc) }
-    return isDone(await sourceCached.rename(root, back))
+    return isDone(await sourceCached.rename(guarded, back))
   } finally {
     locks.release()
   }

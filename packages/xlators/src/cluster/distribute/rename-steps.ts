@@ -28,13 +28,14 @@ import {
   type RenameReply,
   type Reply,
   type Subvolume,
+  unguarded,
 } from '@ashlar/core'
 import type { HeldLocks } from './held-locks.ts'
 import { makeLinkto, removeLinkto } from './linkto.ts'
 import type { Places } from './rename-check.ts'
 import { rollBackLink, rollBackRename } from './rename-undo.ts'
 import { tidy } from './directory-rename.ts'
-import { type FailedStep, failedUnlink, recoverLater } from './rename-recovery.ts'
+import { type FailedStep, failedUnlink, recoverLater, unlinkOnly } from './rename-recovery.ts'
 import { syncName } from './sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
@@ -100,7 +101,7 @@ class Rename {
       const failed = 'ok' in result ? { failure: result, open: false } : result
       const isRolledBack = !failed.open && (await rollBack?.()) === true
       await cleanUp?.(isRolledBack)
-      if (!isRolledBack) recoverLater(this.#volume, this.#ctx, this.#args, this.#places)
+      if (!isRolledBack) recoverLater(this.#volume, unguarded(this.#ctx), this.#args, this.#places)
       return failed.failure
     }
     assert(this.#reply !== undefined, 'one step of a rename provides its reply')
@@ -188,7 +189,7 @@ class Rename {
     const cleanUp = async (): Promise<unknown> =>
       prepares && removeLinkto(ctx, oldloc, targetHashed)
     const unlinkTarget = async (): Promise<boolean> =>
-      (await sourceCached.unlink(root, { loc: newloc, xflags: 0 })).ok
+      (await sourceCached.unlink(root, unlinkOnly(newloc, oldloc.gfid))).ok
     let moved: RenameReply | undefined
     const move = async (): Promise<FailedStep | undefined> => {
       const reply = await moveLinkto(volume, ctx, args, places)
@@ -197,7 +198,7 @@ class Rename {
       return undefined
     }
     const unlinkOldName = async (): Promise<FailedStep | undefined> => {
-      const removed = await sourceCached.unlink(ctx, { loc: oldloc, xflags: 0, xdata })
+      const removed = await sourceCached.unlink(ctx, unlinkOnly(oldloc, oldloc.gfid, xdata))
       const linked = this.#reply as RenameReply
       if (removed.ok) linked.stat.nlink -= 1
       const old = removed.ok && {
@@ -292,7 +293,7 @@ async function dropHidden(root: Ctx, on: Subvolume, name: Loc): Promise<boolean>
   const loc = newInodeLoc(name)
   const there = await on.lookup(root, { loc })
   if (!there.ok || there.stat.isDirectory || there.stat.nlink < 2) return false
-  return (await on.unlink(root, { loc: { ...loc, gfid: there.stat.gfid }, xflags: 0 })).ok
+  return (await on.unlink(root, unlinkOnly({ ...loc, gfid: there.stat.gfid }, there.stat.gfid))).ok
 }
 
 /**
@@ -376,6 +377,6 @@ async function dropTarget(
 ): Promise<FailedStep | undefined> {
   const targetCached = separateTarget(places)
   if (targetCached === undefined) return undefined
-  const removed = await targetCached.unlink(ctx, { loc: newloc, xflags: 0 })
+  const removed = await targetCached.unlink(ctx, unlinkOnly(newloc, places.targetGfid))
   return failedUnlink(ctx, targetCached, newloc, removed)
 }

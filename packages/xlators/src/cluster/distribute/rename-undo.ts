@@ -7,6 +7,7 @@
 import type { Ctx, Failure, FopArgs, Reply } from '@ashlar/core'
 import { makeLinkto, removeLinkto } from './linkto.ts'
 import type { Places } from './rename-check.ts'
+import { unlinkOnly } from './rename-recovery.ts'
 import { type Distribution, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
@@ -50,7 +51,7 @@ export async function rollBackLink(
     report(volume, oldloc.path, linked)
     if (!linked.ok) return false
   }
-  const unlinked = await sourceCached.unlink(root, { loc: newloc, xflags: 0 })
+  const unlinked = await sourceCached.unlink(root, unlinkOnly(newloc, oldloc.gfid))
   report(volume, newloc.path, unlinked)
   if (unlinked.ok) await restoreTargetLinkto(volume, root, newloc, places)
   return unlinked.ok

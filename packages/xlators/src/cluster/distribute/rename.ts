@@ -152,11 +152,17 @@ async function renameFile(
       // The linkto file is stale: no other client can be creating it under this entry lock.
       if (settled.free !== true) await removeStaleLinkto(ctx, args.newloc, places.targetHashed)
       // From here on, each step fails if another client has created the target.
-      return await renameWithCopies(volume, ctx, args, { ...settled, free: true }, locks)
+      return await renameWithCopies(
+        volume,
+        locks.guard(ctx),
+        args,
+        { ...settled, free: true },
+        locks,
+      )
     }
     if ('same' in settled) return unchanged(settled.same)
     if (settled.targetGfid === undefined || settled.targetGfid === newloc.inode.gfid)
-      return await renameWithCopies(volume, ctx, args, settled, locks)
+      return await renameWithCopies(volume, locks.guard(ctx), args, settled, locks)
   } finally {
     await release()
   }

@@ -30,6 +30,7 @@ import type { Layout } from './layout.ts'
 import { OpenFiles } from './open-files.ts'
 import type { distributeOptions } from './options.ts'
 import { Placements } from './placements.ts'
+import { UpperLocks } from './upper-locks.ts'
 
 /** Distribute's context of an inode. */
 export interface InodeState {
@@ -87,8 +88,7 @@ export class Distribution {
   /** Aborted when the translator stops; ends asynchronous recoveries. */
   readonly ended = new AbortController()
   #transactions = 0
-  /** The subvolume that granted each inodelk of an upper translator. */
-  readonly inodelks = new Map<string, Subvolume>()
+  readonly upperLocks = new UpperLocks()
 
   constructor(self: Self) {
     this.self = self

@@ -67,7 +67,7 @@ async function finishArrival(
   if (!lock.ok) return
   try {
     const found = await source.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
-    if (found.ok) await finishAbandoned(volume, ctx, { inode, source }, found)
+    if (found.ok) await finishAbandoned(volume, lock.guard(ctx), { inode, source }, found)
   } finally {
     lock.release()
   }
@@ -92,7 +92,12 @@ async function lockAndMigrate(
   try {
     const found = await lookupName(volume, ctx, source, name, inode)
     if (found === undefined) return undefined
-    const to = (destination: Subvolume): Move => ({ ...request, volume, ctx, destination })
+    const to = (destination: Subvolume): Move => ({
+      ...request,
+      volume,
+      ctx: locks.guard(ctx),
+      destination,
+    })
     return await migrateLocked(request, found, to)
   } finally {
     locks.release()

@@ -12,6 +12,7 @@
  */
 
 import {
+  confirmGuard,
   COPYING_BITS,
   Dict,
   type Fd,
@@ -27,6 +28,7 @@ import {
 } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
+import type { WholeInodeLock } from '../../shared/whole-inode-lock.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
 import { isLinkto, makeLinkto } from '../linkto.ts'
@@ -79,7 +81,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
   const { source, destination } = move
   const reused = await createDestination(move, names, stat)
   let committing = false
-  let allowResizes: (() => Promise<unknown>) | undefined
+  let sizeLock: WholeInodeLock | undefined
   try {
     return await withOpenCopies(move, async copy => {
       await prepareDestination(copy, stat, reused)
@@ -90,17 +92,21 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
       // A replica that has missed a write of the copy holds zeros there.
       const everywhere = fenceXdata(ReadFence.ALL_READS)
       const { poststat: there } = await sync(move, destination, copy.destinationFd, everywhere)
-      if (hasDataXattr(xattrs.source)) allowResizes = await excludeResizes(move)
+      if (hasDataXattr(xattrs.source)) sizeLock = await excludeResizes(move)
       const locked = await freezeLocks(move, copy.sourceFd)
       const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat
       if (there.nlink > names.length) await dropStaleLinks(move)
       requireUndisturbed(marked, now, names.length, there.nlink)
       move.requireStable()
       throwIfStopped(move)
+      const commit = { ...copy, ctx: sizeLock?.guard(move.ctx) ?? move.ctx }
+      // The destination cannot tell whether the source still has these locks.
+      const lost = await confirmGuard(commit.ctx)
+      if (lost !== undefined) throw stepError('confirming the locks', lost)
       committing = true
-      await setXattrs(move, destination, new Dict().setString(VERIFIED_KEY, '1'))
+      await setXattrs(commit, destination, new Dict().setString(VERIFIED_KEY, '1'))
       const original = withPermissions(now, stat.mode & PERMISSION_BITS)
-      await complete(copy, names, { stat: original, xattrs: xattrs.source })
+      await complete(commit, names, { stat: original, xattrs: xattrs.source })
       if (locked) await redirectLocks(move, copy.sourceFd)
       return now.size
     })
@@ -108,7 +114,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
     if (!committing) await rollBack(move, names).catch(() => undefined)
     throw error
   } finally {
-    await allowResizes?.()
+    await sizeLock?.release()
   }
 }
 

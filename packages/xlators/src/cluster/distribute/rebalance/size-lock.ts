@@ -3,35 +3,32 @@
  * one client could hold the lock on the source while another gets it on the destination.
  */
 
-import { inodeLoc, LockCommand, LockType, type Reply } from '@ashlar/core'
+import { inodeLoc } from '@ashlar/core'
 import { sizeDomainOf } from '@ashlar/formats'
+import { WholeInodeLock } from '../../shared/whole-inode-lock.ts'
 import { MigrationError, type Move, stepError } from './steps.ts'
 
 /** The holder may itself be waiting for the migration lock, to unlink the file. */
 const WAIT_MS_MAX = 3000
 
-/** Takes the lock on the source. Returns a function that releases it. */
+/** Takes the lock on the source. The caller releases it. */
 export async function excludeResizes({
   volume,
   ctx,
   source,
   inode,
-}: Move): Promise<() => Promise<unknown>> {
+}: Move): Promise<WholeInodeLock> {
   const { name, env } = volume.self
-  const domain = sizeDomainOf(name)
-  const inodelk = (command: number, type: number): Promise<Reply<'inodelk'>> => {
-    const flock = { type, whence: 0, start: 0n, len: 0n, pid: ctx.pid, lkOwner: ctx.lkOwner }
-    return source.inodelk(ctx, { loc: inodeLoc(inode), domain, command, flock })
-  }
-  const release = (): Promise<unknown> => inodelk(LockCommand.SETLK, LockType.UNLCK)
-  const locking = inodelk(LockCommand.SETLKW, LockType.WRLCK)
+  const owner = { ...ctx, lkOwner: volume.transactionOwner() }
+  const lock = new WholeInodeLock(owner, inodeLoc(inode), sizeDomainOf(name))
+  const locking = lock.take(source)
   const expiry = new Promise<undefined>(resolve => {
     const timer = env.clock.after(WAIT_MS_MAX, () => resolve(undefined))
     void locking.then(() => timer.cancel())
   })
   const reply = await Promise.race([locking, expiry])
-  if (reply?.ok === true) return release
+  if (reply?.ok === true) return lock
   if (reply !== undefined) throw stepError('locking the size', reply)
-  void locking.then(release)
+  void locking.then(() => lock.release())
   throw new MigrationError('retry', 'a client holds the lock on its size')
 }

@@ -17,14 +17,14 @@ import type { Distribution } from '../volume.ts'
 /** One attempt to move one file. */
 export interface Move {
   readonly volume: Distribution
-  /** The rebalance process, with a lock owner of this attempt's own. */
+  /** The rebalance process, with a lock owner of this attempt's own, guarded by its locks. */
   readonly ctx: Ctx
   readonly inode: Inode
   readonly source: Subvolume
   readonly destination: Subvolume
   /** Aborted when the job is stopped. */
   readonly signal: AbortSignal
-  /** Throws if a brick has gone down during this attempt: locks and unsynced data may be lost. */
+  /** Throws if a brick has gone down during this attempt: unsynced data may be lost. */
   readonly requireStable: () => void
   /** Reports data as it is copied, for the progress of large files. */
   readonly copied: (bytes: number) => void

@@ -1,0 +1,86 @@
+/** A rename or a migration is cut off at each of its messages, while another client takes its locks. */
+
+import { OpenFlag, SpecialPid } from '@ashlar/core'
+import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { rebalancerOf } from '@ashlar/xlators'
+import { expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { patientPlan, RELEASED_MS, setLinks, silenceAt } from './lost-locks.ts'
+import { holdsData, rootOf } from './stored.ts'
+
+async function start(volumeOptions = {}) {
+  const rig = await DirectedVolume.start({ ...patientPlan('distribute', volumeOptions), sets: 2 })
+  const { volume } = rig.client(1)
+  let count = 0
+  /** A free name that hashes to the brick. */
+  const nameOn = async (index: number): Promise<string> => {
+    const name = `n${count++}`
+    await rig.finish(volume.write(`/${name}`, ''))
+    const isThere = rootOf(rig.cluster.brick(index)).entries.has(name)
+    good(await rig.finish(volume.unlink(`/${name}`)))
+    return isThere ? `/${name}` : nameOn(index)
+  }
+  /** A file whose name hashes to brick 0, and whose data is on brick 1. */
+  const misplaced = async (content: string): Promise<string> => {
+    const [first, path] = [await nameOn(1), await nameOn(0)]
+    await rig.finish(volume.write(first, content))
+    good(await rig.finish(volume.rename(first, path)))
+    return path
+  }
+  const finalRead = async (path: string) => {
+    await rig.pass(20_000)
+    const reader = await rig.cluster.addClient()
+    await rig.pass(300)
+    return rig.finish(reader.volume.read(path)).catch(String)
+  }
+  return { rig, volume, nameOn, misplaced, finalRead }
+}
+
+async function startRebalance(rig: DirectedVolume) {
+  const volfile = rebalanceVolfile(rig.cluster.definition)
+  const daemon = await rig.cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+  await rig.pass(1000)
+  const shares = [{ subvolume: 1, part: 0, parts: 1 }]
+  const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
+  return { daemon, run: () => rebalancerOf(daemon.process.graph, job).run() }
+}
+
+it("a rename does not remove the file that has taken its target's name", async () => {
+  let nth = 1
+  for (; ; nth++) {
+    const { rig, volume, nameOn, misplaced, finalRead } = await start()
+    const [source, other, target] = [await nameOn(0), await nameOn(1), await misplaced('old')]
+    await rig.finish(volume.write(source, 'source'))
+    await rig.finish(volume.write(other, 'other'))
+    const cutOff = rig.client(0)
+    const struck = await silenceAt(rig, cutOff, nth, () => cutOff.volume.rename(source, target))
+    if (struck === undefined) break
+    good(await rig.finish(volume.unlink(target)))
+    good(await rig.finish(volume.rename(other, target)))
+    const isSourceLeft = (await rig.finish(volume.lookup(source))).ok
+    setLinks(rig, cutOff, 'good')
+    await rig.finish(struck.result.catch(() => {}))
+    expect(isSourceLeft ? ['other', 'source'] : ['other']).toContain(await finalRead(target))
+  }
+  expect(nth).toBeGreaterThan(4)
+})
+
+it('a migration that has lost its locks keeps the file that another client has renamed and written', async () => {
+  let nth = 1
+  for (; ; nth++) {
+    const { rig, volume, nameOn, misplaced, finalRead } = await start()
+    const [path, next] = [await misplaced('old'), await nameOn(1)]
+    const { daemon, run } = await startRebalance(rig)
+    const struck = await silenceAt(rig, daemon, nth, run)
+    if (struck === undefined) break
+    good(await rig.finish(volume.rename(path, next)))
+    const fd = await rig.finish(volume.open(next))
+    good(await rig.finish(volume.writeFd(fd, 'new')))
+    good(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false })))
+    setLinks(rig, daemon, 'good')
+    await rig.finish(struck.result)
+    expect([nth, await finalRead(next)]).toEqual([nth, 'new'])
+  }
+  expect(nth).toBeGreaterThan(30)
+})
