@@ -84,3 +84,31 @@ it('a migration that has lost its locks keeps the file that another client has r
   }
   expect(nth).toBeGreaterThan(30)
 })
+
+it('a size that is repeated late on the destination of a migration does not shrink a sharded file', async () => {
+  let nth = 1
+  for (; ; nth++) {
+    const { rig, volume, misplaced, finalRead } = await start({ 'features.shard': 'on' })
+    const path = await misplaced('old')
+    const isMarked = () => (rootOf(rig.cluster.brick(1)).child(path.slice(1)).mode & 0o3000) !== 0
+    const first = await startRebalance(rig)
+    void first.run()
+    expect(await rig.cluster.timeline.run(rig.cluster.timeline.now + 5000, isMarked)).toBe(true)
+    rig.cluster.stopClient(first.daemon, true)
+
+    const cutOff = rig.client(0)
+    const own = await rig.finish(cutOff.volume.open(path, OpenFlag.RDWR))
+    const fd = await rig.finish(volume.open(path, OpenFlag.RDWR))
+    const struck = await silenceAt(rig, cutOff, nth, () => cutOff.volume.writeFd(own, 'A', 3))
+    if (struck === undefined) break
+    const written = volume.writeFd(fd, 'BBB', 4)
+    await rig.pass(RELEASED_MS)
+    good(await rig.finish(written))
+    await rig.finish((await startRebalance(rig)).run())
+    expect(holdsData(rootOf(rig.cluster.brick(0)).child(path.slice(1)))).toBe(true)
+    setLinks(rig, cutOff, 'good')
+    await rig.finish(struck.result)
+    expect([nth, (await finalRead(path)).slice(4)]).toEqual([nth, 'BBB'])
+  }
+  expect(nth).toBeGreaterThan(6)
+})

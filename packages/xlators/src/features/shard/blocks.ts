@@ -4,6 +4,7 @@
  */
 
 import {
+  confirmGuard,
   type Ctx,
   Dict,
   entryLoc,
@@ -21,6 +22,7 @@ import {
   type Loc,
   OpenFlag,
   S_IFREG,
+  UNLINK_GFID,
 } from '@ashlar/core'
 import { blockName, parseBlockName, SHARD_DIRECTORY, SHARD_DIRECTORY_GFID } from '@ashlar/formats'
 import { syncEntries } from '../../barriers.ts'
@@ -147,9 +149,13 @@ export class Blocks {
     this.#evict(keyOf(base, index))
     const found = await this.#lookup(ctx, base, index)
     if (isFailure(found)) return found
+    // The next holder of the size lock may have created this block, or may do so before the unlink arrives.
+    const lost = await confirmGuard(ctx)
+    if (lost !== undefined) return lost
     const inode = hold(inodes, found.loc.inode, found.stat)
     const loc = { ...found.loc, gfid: inode.gfid, inode }
-    const reply = await child.unlink(ctx, { loc, xflags: 0 })
+    const xdata = new Dict().setGfid(UNLINK_GFID, inode.gfid)
+    const reply = await child.unlink(ctx, { loc, xflags: 0, xdata })
     inodes.unref(inode)
     return reply.ok ? found.stat : reply
   }

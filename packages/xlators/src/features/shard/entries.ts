@@ -15,7 +15,7 @@ import { type ShardXattrs, withShardXattrs } from '@ashlar/formats'
 import { asRoot, hold, isFailure } from './calls.ts'
 import type { Files } from './files.ts'
 import type { Removals } from './removals.ts'
-import { requestingXattrs } from './sharded-file.ts'
+import { type Caller, requestingXattrs } from './sharded-file.ts'
 
 /** Creates a regular file by `call`. Both xattrs must exist from the start, so they go in xdata. */
 export async function createSharded(
@@ -54,23 +54,24 @@ export async function removing<R extends { readonly ok: true }>(
   const file = valid ? files.cached(inode) : undefined
   try {
     if (file === undefined) return await call()
-    const wasHeld = file.lock.protectsSize
+    const wasHeld = file.lock.ownsSize
     let marked = false
-    const reply = await file.gate.run(true, () =>
-      file.locked({ ctx }, async () => {
-        const stale = wasHeld ? await file.refresh({ ctx }) : undefined
-        if (stale !== undefined) return stale
-        const { blockSize, size } = file
-        marked = file.base.nlink <= 1 && size > blockSize
-        const xattrs = { blockSize, size, sectors: 0 }
-        const failed = marked ? await removals.mark(asRoot(ctx), inode.gfid, xattrs) : undefined
-        const result = failed ?? (await call())
-        // The next change of the size must read the link count again.
-        file.expire()
-        void file.lock.release()
-        return result
-      }),
-    )
+    let isSent = false
+    const remove = async (holder: Caller): Promise<R | Failure> => {
+      let result: R | Failure | undefined = wasHeld ? await file.refresh(holder) : undefined
+      const { blockSize, size } = file
+      marked = result === undefined && file.base.nlink <= 1 && size > blockSize
+      const xattrs = { blockSize, size, sectors: 0 }
+      if (marked) result = await removals.mark(asRoot(holder.ctx), inode.gfid, xattrs)
+      isSent = result === undefined
+      // The removal is not guarded: a lost lock can only leak blocks, and distribute must finish its steps.
+      result ??= await call()
+      // The next change of the size must read the link count again.
+      file.expire()
+      void file.lock.release()
+      return result
+    }
+    const reply = await file.gate.run(true, () => file.locked({ ctx }, remove, () => !isSent))
     if (marked) removals.wake()
     // Another client has removed the file during the wait for its lock.
     return !reply.ok && reply.errno === Errno.ESTALE && !marked ? await call() : reply

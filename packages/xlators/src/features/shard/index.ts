@@ -282,7 +282,7 @@ class Shard implements Xlator {
 
   notify(event: GraphEvent): void {
     if (event.kind === 'inodelk-contention' && event.domain === this.#self.name) {
-      void this.#files.byGfid(event.gfid)?.lock.release()
+      void this.#files.byGfid(this.#blocks.baseOf(event.gfid) ?? event.gfid)?.lock.release()
     } else if (event.kind === 'cache-invalidation') {
       this.#self.notify({ ...event, change: this.#forBaseFile(event.change) })
     } else {

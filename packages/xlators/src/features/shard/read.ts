@@ -11,6 +11,7 @@ import {
   type ReadReply,
   type Reply,
   Seek,
+  unguarded,
 } from '@ashlar/core'
 import { piecesOf } from '@ashlar/formats'
 import type { Blocks } from './blocks.ts'
@@ -37,7 +38,10 @@ export function onBlock<R extends { readonly ok: true }>(
 ): Promise<R | Failure | undefined> {
   if (index === 0) return call(io.ctx, io.fd)
   const root = asRoot(io.ctx)
-  return io.blocks.use(root, { base: io.file.inode.gfid, index, creates }, fd => call(root, fd))
+  // Other fops share the lookup and the creation of a block, which need no lock.
+  return io.blocks.use(unguarded(root), { base: io.file.inode.gfid, index, creates }, fd =>
+    call(root, fd),
+  )
 }
 
 export async function readv(

@@ -19,12 +19,14 @@ import {
   isGone,
   listDirectory,
   type Loc,
+  LockHandle,
   type LookupReply,
   onBug,
   parseGfid,
   ROOT_CTX,
   S_IFREG,
   type Timer,
+  unguarded,
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import {
@@ -41,7 +43,7 @@ import { hold, isFailure } from './calls.ts'
 import { InternalDirectory } from './directory.ts'
 import type { Self } from './options.ts'
 import { requestingXattrs } from './sharded-file.ts'
-import { newLockOwner } from './size-lock.ts'
+import { newLockOwner } from './tenure.ts'
 
 /** A sweep that has to leave a marker is repeated after this time, doubled up to `SWEEP_MS`. */
 const RETRY_MS = 250
@@ -69,11 +71,11 @@ export class Removals {
   }
 
   /** Creates the marker of a file, or raises the size that it records. */
-  async mark(ctx: Ctx, base: Gfid, xattrs: ShardXattrs): Promise<Failure | undefined> {
+  async mark(caller: Ctx, base: Gfid, xattrs: ShardXattrs): Promise<Failure | undefined> {
     const { child, env } = this.#self
-    const directory = await this.#directory.obtain(ctx)
+    const directory = await this.#directory.obtain(unguarded(caller))
     if (isFailure(directory)) return directory
-    return this.#withName(ctx, directory, base, EntrylkCommand.LOCK, async () => {
+    return this.#withName(caller, directory, base, EntrylkCommand.LOCK, async ctx => {
       const xdata = withShardXattrs(internalFop(), xattrs).setGfid('gfid-req', env.random.uuid())
       const loc = this.#markerLoc(directory, base)
       const reply = await child.mknod(ctx, { loc, mode: S_IFREG, rdev: 0, umask: 0, xdata })
@@ -154,12 +156,12 @@ export class Removals {
   }
 
   async #delete(ctx: Ctx, directory: Inode, base: Gfid): Promise<boolean> {
-    const failed = await this.#withName(ctx, directory, base, EntrylkCommand.LOCK_NB, () =>
+    const failed = await this.#withName(ctx, directory, base, EntrylkCommand.LOCK_NB, guarded =>
       this.#withMarker(ctx, directory, base, async (loc, found) => {
         const xattrs = decodeShardXattrs(found.xdata)
         const to = xattrs ? blockCount(xattrs.size, xattrs.blockSize) : Number.POSITIVE_INFINITY
         const left = await this.#blocks.remove(ctx, { base, from: 1, to })
-        const reply = left ?? (await this.#self.child.unlink(ctx, { loc, xflags: 0 }))
+        const reply = left ?? (await this.#self.child.unlink(guarded, { loc, xflags: 0 }))
         return reply.ok ? undefined : reply
       }),
     )
@@ -195,14 +197,15 @@ export class Removals {
     directory: Inode,
     base: Gfid,
     command: number,
-    work: () => Promise<Failure | undefined>,
+    work: (guarded: Ctx) => Promise<Failure | undefined>,
   ): Promise<Failure | undefined> {
     const { child, name: domain } = this.#self
-    const owner = newLockOwner(this.#self, ctx)
+    const handle = new LockHandle('volume', newLockOwner(this.#self, ctx))
+    const { owner } = handle
     const lock = { loc: inodeLoc(directory), domain, name: gfidText(base), type: EntrylkType.WRLCK }
     const locked = await child.entrylk(owner, { command, ...lock })
     if (!locked.ok) return locked
-    const failed = await work()
+    const failed = await work(handle.guard(ctx))
     await child.entrylk(owner, { command: EntrylkCommand.UNLOCK, ...lock })
     return failed
   }

@@ -19,6 +19,7 @@ import {
   SetAttr,
   SHARD_ATTRIBUTES_MS_MAX,
   type Timer,
+  unguarded,
 } from '@ashlar/core'
 import {
   BLOCK_SIZE_BYTES,
@@ -35,7 +36,8 @@ import { asRoot } from './calls.ts'
 import { Gate } from './gate.ts'
 import { Growth } from './growth.ts'
 import type { Self } from './options.ts'
-import { SizeLock, type Tenure } from './size-lock.ts'
+import { SizeLock } from './size-lock.ts'
+import type { Tenure } from './tenure.ts'
 
 /** Longest delay before the base file gets the mtime and the allocation of writes to other blocks. */
 const SETTLE_MS = 1000
@@ -46,6 +48,9 @@ export interface Caller {
   readonly ctx: Ctx
   readonly fd?: Fd | undefined
 }
+
+/** A caller that holds the size lock, which guards its `ctx`. */
+export type Locked<C extends Caller> = C & { readonly tenure: Tenure }
 
 /** Returns `xdata` with the requests for both xattrs. */
 export function requestingXattrs(xdata: Dict | undefined): Dict {
@@ -166,7 +171,7 @@ export class ShardedFile {
       this.base = base.clone()
       this.#expiresAt = this.#deps.self.env.clock.monotonic() + SHARD_ATTRIBUTES_MS_MAX
     }
-    if (ticket < this.#sizeTicket || this.lock.protectsSize) return
+    if (ticket < this.#sizeTicket || this.lock.ownsSize) return
     this.#sizeTicket = ticket
     // Another client may not have synced the size that covers this client's writes.
     if (xattrs.size !== this.size) this.resizes += 1
@@ -196,9 +201,17 @@ export class ShardedFile {
     return stat
   }
 
-  /** Runs `work` under the size lock, with the current size. */
-  locked<R>(caller: Caller, work: (tenure: Tenure) => Promise<R | Failure>): Promise<R | Failure> {
-    return this.lock.run(caller.ctx, () => this.refresh(caller, true), work)
+  /** Runs `work` under the size lock, with the current size. It runs again if it fails because the lock was lost. */
+  locked<C extends Caller, R extends { readonly ok: true } | undefined>(
+    caller: C,
+    work: (holder: Locked<C>) => Promise<R | Failure>,
+    mayRepeat = (): boolean => true,
+  ): Promise<R | Failure> {
+    return this.lock.run(caller.ctx, {
+      load: () => this.refresh(caller, true),
+      run: tenure => work({ tenure, ...caller, ctx: tenure.lock.guard(caller.ctx) }),
+      mayRepeat,
+    })
   }
 
   /** Stores `end` as the size if that is larger. Concurrent writes share one update. Needs the lock. */
@@ -231,7 +244,8 @@ export class ShardedFile {
   }
 
   /** Records a change of data. `onBase`: the base file has taken part, and so has its time. */
-  changed(ctx: Ctx, onBase: boolean): void {
+  changed(caller: Ctx, onBase: boolean): void {
+    const ctx = unguarded(caller)
     if (!onBase || this.#change !== undefined) {
       const { sec, nsec } = ctx.time ?? this.#deps.self.env.clock.wall()
       this.#change = { ctx, time: { flags: CHANGED, sec, nsec } }
@@ -258,7 +272,7 @@ export class ShardedFile {
     const failed = await this.#settles.run(async () => {
       const untimed = await this.#storeTimes(caller)
       if (untimed !== undefined || !this.#owesSectors) return untimed
-      return this.locked(caller, () => this.#stores.run(() => this.#store(caller, this.size)))
+      return this.locked(caller, holder => this.#stores.run(() => this.#store(holder, this.size)))
     })
     if (timer !== undefined) self.inodes.unref(this.inode)
     return failed
@@ -290,7 +304,10 @@ export class ShardedFile {
 
   /** Sets the xattr instead of adding to it, so that a retry or a migration can repeat the update. */
   async #store({ ctx, fd }: Caller, size: number): Promise<Failure | undefined> {
-    assert(this.lock.protectsSize, 'the size changes only under the size lock')
+    assert(
+      this.lock.ownsSize && ctx.guard !== undefined,
+      'the size changes only under the size lock',
+    )
     const { self, tickets } = this.#deps
     const added = this.#addedSectors
     const sectors = size === 0 ? 0 : this.sectors

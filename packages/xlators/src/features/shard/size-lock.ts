@@ -3,47 +3,34 @@
  * fops of one client share it. It is held across a run of fops, and released on contention.
  */
 
-import {
-  assert,
-  type Ctx,
-  type Failure,
-  type Inode,
-  inodeLoc,
-  LockCommand,
-  LockType,
-  onBug,
-  type Reply,
-  type Timer,
-} from '@ashlar/core'
-import { asRoot } from './calls.ts'
+import { assert, type Ctx, Errno, type Failure, type Inode, onBug, type Timer } from '@ashlar/core'
 import type { Self } from './options.ts'
+import { Tenure } from './tenure.ts'
 
 /** Longest time from acquiring the lock to releasing it, in case no brick reports contention. */
 const HOLD_MS_MAX = 1000
-const OWNER_BYTES = 8
+/** Runs of one fop whose lock is lost each time. Then it fails. */
+const ATTEMPTS_MAX = 4
 
-/** One period of holding the lock. */
-export interface Tenure {
-  /** Set by the first fop that enlarges the file: the removal of bytes beyond the size. */
-  trimmed: Promise<Failure | undefined> | undefined
+export interface LockedWork<R> {
+  /** Runs first if the lock had to be acquired. */
+  readonly load: () => Promise<Failure | undefined>
+  readonly run: (tenure: Tenure) => Promise<R | Failure>
+  /** After a failure under a lock that was lost: whether `run` may be called again, under a new one. */
+  readonly mayRepeat: () => boolean
 }
 
-interface Holding extends Tenure {
-  readonly owner: Ctx
+interface Holding {
+  readonly tenure: Tenure
   acquired: Promise<Failure | undefined> | undefined
   users: number
-  granted: boolean
-  /** The size has been read under the lock. */
-  current: boolean
+  /** The monotonic time at which the size was read under the lock. */
+  loadedAt: number | undefined
   /** Admits no further user. */
   ending: boolean
   timer: Timer | undefined
   readonly released: Promise<void>
   readonly onReleased: () => void
-}
-
-export function newLockOwner(self: Self, ctx: Ctx): Ctx {
-  return { ...asRoot(ctx), lkOwner: self.env.random.bytes(OWNER_BYTES).toString('latin1') }
 }
 
 export class SizeLock {
@@ -56,25 +43,38 @@ export class SizeLock {
     this.#inode = inode
   }
 
-  /** True while no other Ashlar client can change the cached size. */
-  get protectsSize(): boolean {
-    return this.#holding?.current === true
+  /** The cached size is that of a tenure. Its fops rely on it, so only they may change it. */
+  get ownsSize(): boolean {
+    return this.#holding?.loadedAt !== undefined
   }
 
-  /** Runs `work` under the lock. `load` runs first if the lock had to be acquired. Not reentrant. */
-  async run<R>(
+  /** True while no other Ashlar client can have changed the cached size. A brick waits longer for a silent holder. */
+  get protectsSize(): boolean {
+    const holding = this.#holding
+    if (holding?.loadedAt === undefined || !holding.tenure.isIntact) return false
+    return this.#self.env.clock.monotonic() - holding.loadedAt <= HOLD_MS_MAX
+  }
+
+  /** Not reentrant. */
+  async run<R extends { readonly ok: true } | undefined>(
     ctx: Ctx,
-    load: () => Promise<Failure | undefined>,
-    work: (tenure: Tenure) => Promise<R | Failure>,
+    work: LockedWork<R>,
   ): Promise<R | Failure> {
-    while (this.#holding?.ending === true) await this.#holding.released
-    const holding = (this.#holding ??= this.#begin(ctx))
-    holding.users += 1
-    try {
-      return (await (holding.acquired ??= this.#acquire(holding, load))) ?? (await work(holding))
-    } finally {
-      holding.users -= 1
-      if (holding.ending && holding.users === 0) this.#unlock(holding)
+    for (let attempt = 1; ; attempt++) {
+      if (this.ownsSize && !this.protectsSize) void this.release()
+      while (this.#holding?.ending === true) await this.#holding.released
+      const holding = (this.#holding ??= this.#begin(ctx))
+      holding.users += 1
+      try {
+        const refused = await (holding.acquired ??= this.#acquire(holding, work))
+        const reply = refused ?? (await work.run(holding.tenure))
+        if (holding.tenure.isIntact) return reply
+        holding.ending = true
+        if (!mayBeLockLoss(reply) || attempt === ATTEMPTS_MAX || !work.mayRepeat()) return reply
+      } finally {
+        holding.users -= 1
+        if (holding.ending && holding.users === 0) this.#unlock(holding)
+      }
     }
   }
 
@@ -94,12 +94,10 @@ export class SizeLock {
     })
     this.#self.inodes.ref(this.#inode)
     return {
-      owner: newLockOwner(this.#self, ctx),
-      trimmed: undefined,
+      tenure: new Tenure(this.#self, ctx, this.#inode),
       acquired: undefined,
       users: 0,
-      granted: false,
-      current: false,
+      loadedAt: undefined,
       ending: false,
       timer: undefined,
       released,
@@ -109,25 +107,25 @@ export class SizeLock {
 
   async #acquire(
     holding: Holding,
-    load: () => Promise<Failure | undefined>,
+    { load }: Pick<LockedWork<unknown>, 'load'>,
   ): Promise<Failure | undefined> {
-    const reply = await this.#inodelk(holding, LockCommand.SETLKW, LockType.WRLCK)
-    holding.granted = reply.ok
+    const { child, env } = this.#self
+    const reply = await holding.tenure.lock.take(child)
     const failed = reply.ok ? await load() : reply
-    holding.current = failed === undefined
     if (failed !== undefined) holding.ending = true
-    else holding.timer = this.#self.env.clock.after(HOLD_MS_MAX, () => void this.release())
+    else {
+      holding.loadedAt = env.clock.monotonic()
+      holding.timer = env.clock.after(HOLD_MS_MAX, () => void this.release())
+    }
     return failed
   }
 
   #unlock(holding: Holding): void {
     assert(this.#holding === holding && holding.users === 0, 'the size lock outlasts its users')
     holding.timer?.cancel()
-    holding.current = false
-    const unlocked = holding.granted
-      ? this.#inodelk(holding, LockCommand.SETLK, LockType.UNLCK)
-      : Promise.resolve()
-    unlocked
+    holding.loadedAt = undefined
+    holding.tenure
+      .release()
       .then(() => {
         this.#holding = undefined
         this.#self.inodes.unref(this.#inode)
@@ -135,10 +133,9 @@ export class SizeLock {
       })
       .catch(onBug(this.#self.env, "releasing a sharded file's lock"))
   }
+}
 
-  #inodelk({ owner }: Holding, command: number, type: number): Promise<Reply<'inodelk'>> {
-    const flock = { type, whence: 0, start: 0n, len: 0n, pid: owner.pid, lkOwner: owner.lkOwner }
-    const { child, name: domain } = this.#self
-    return child.inodelk(owner, { loc: inodeLoc(this.#inode), domain, command, flock })
-  }
+/** Disperse reports the refusal of too many bricks as EIO. */
+function mayBeLockLoss(reply: { readonly ok: true } | Failure | undefined): boolean {
+  return reply?.ok === false && (reply.errno === Errno.ENOTCONN || reply.errno === Errno.EIO)
 }

@@ -19,6 +19,7 @@ import {
   KEEP_SIZE,
   OpenFlag,
   type Reply,
+  unguarded,
   WRITES_LOST,
 } from '@ashlar/core'
 import { blockCount, type Piece, piecesOf } from '@ashlar/formats'
@@ -27,7 +28,7 @@ import type { Allocation } from './allocation.ts'
 import { asRoot, isFailure, untilFailure } from './calls.ts'
 import { type Io, onBlock } from './read.ts'
 import type { Removals } from './removals.ts'
-import type { Tenure } from './size-lock.ts'
+import type { Locked } from './sharded-file.ts'
 
 /** Most blocks that one fop changes or syncs concurrently. */
 const PARALLEL_BLOCKS_MAX = 16
@@ -97,11 +98,12 @@ export async function discard(io: FdIo, args: FopArgs['discard']): Promise<Reply
   })
 }
 
-export function truncate(io: WriteIo, size: number): Promise<Reply<'truncate'>> {
-  const { file, self, ctx, fd } = io
-  const invalid = checkRange(io, size, 0)
+export function truncate(caller: WriteIo, size: number): Promise<Reply<'truncate'>> {
+  const { file, self, fd } = caller
+  const invalid = checkRange(caller, size, 0)
   if (invalid !== undefined) return Promise.resolve(invalid)
-  const resize = async (): Promise<Reply<'truncate'>> => {
+  const resize = async (io: Locked<WriteIo>): Promise<Reply<'truncate'>> => {
+    const { ctx } = io
     const prestat = file.attributes()
     const untrimmed = size > file.size ? await cut(io, file.size, file.size) : undefined
     if (untrimmed !== undefined) return untrimmed
@@ -120,7 +122,7 @@ export function truncate(io: WriteIo, size: number): Promise<Reply<'truncate'>> 
       (changesBlocks ? await syncSize(io) : undefined)
     return failed ?? changeReply(io, prestat)
   }
-  return file.gate.run(true, () => file.locked(io, resize))
+  return file.gate.run(true, () => file.locked(caller, resize))
 }
 
 /** For more blocks than this, a sync of the whole bricks replaces a lookup and an fsync of each. */
@@ -205,37 +207,45 @@ async function fill(
   /** The end of a range beyond the size that may have been written in part. */
   let abandoned = 0
 
-  const fillLocked = async (tenure: Tenure): Promise<ChangeReply | Failure> => {
+  /** The size may cover the append, which must therefore not run again. */
+  let mayHaveAppended = false
+
+  const fillLocked = async (holder: Locked<FdIo>): Promise<ChangeReply | Failure> => {
+    const { tenure } = holder
     const prestat = file.attributes()
     const start = offset ?? file.size
     const end = start + length
     if (end > file.size) {
       const failed =
-        (await (tenure.trimmed ??= cut(io, file.size, file.size))) ?? (await coverUnlinked(io, end))
-      if (failed !== undefined) {
-        void file.lock.release()
-        return failed
-      }
+        (await (tenure.trimmed ??= cut(holder, file.size, file.size))) ??
+        (await coverUnlinked(holder, end))
+      if (failed !== undefined) return failed
     }
+    // A write at a given offset may land at any time before it returns. An append's place is only free under the lock.
+    const send: PieceCall = (ctx, fd, piece) =>
+      offset === undefined && piece.index > 0
+        ? tenure.changeBlock(ctx, fd.inode, guarded => call(guarded, fd, piece))
+        : call(ctx, fd, piece)
     const write = async (): Promise<Failure | undefined> =>
-      (await announceBlocks(io, end)) ?? (await fillPieces(io, start, length, call)).failed
-    const failed =
-      (await (end > file.size ? file.growth.run(start, file.size, write) : write())) ??
-      (await file.grow(io, end))
-    if (failed !== undefined && end > file.size) abandoned = end
+      (await announceBlocks(holder, end)) ?? (await fillPieces(holder, start, length, send)).failed
+    let failed = await (end > file.size ? file.growth.run(start, file.size, write) : write())
+    mayHaveAppended = offset === undefined && failed === undefined && tenure.lock.isHeld
+    failed ??= await file.grow(holder, end)
+    abandoned = failed !== undefined && end > file.size ? end : 0
     return failed ?? changeReply(io, prestat)
   }
 
   const change = async (): Promise<ChangeReply | Failure> => {
-    if (offset === undefined || offset + length > file.size) return file.locked(io, fillLocked)
+    if (offset === undefined || offset + length > file.size)
+      return file.locked(io, fillLocked, () => !mayHaveAppended)
     const prestat = file.attributes()
     const { failed, lengthened } = await fillPieces(io, offset, length, call)
     if (failed !== undefined) return failed
     const isCovered = (): boolean => offset + length <= file.size
     if (isCovered() && (!lengthened || file.lock.protectsSize)) return changeReply(io, prestat)
     // Another client may have cut the block. Its truncate stores the size last, under the lock.
-    return file.locked(io, async tenure =>
-      isCovered() ? changeReply(io, prestat) : fillLocked(tenure),
+    return file.locked(io, async holder =>
+      isCovered() ? changeReply(io, prestat) : fillLocked(holder),
     )
   }
 
@@ -243,7 +253,7 @@ async function fill(
   try {
     const reply = await file.gate.run(offset === undefined, change)
     if (abandoned > 0)
-      await file.gate.run(true, () => file.locked(io, () => cut(io, file.size, abandoned)))
+      await file.gate.run(true, () => file.locked(io, holder => cut(holder, file.size, abandoned)))
     return reply
   } finally {
     file.growth.leave()
@@ -300,7 +310,7 @@ function withinSize(
  * Removes the bytes from `size` on, up to the end of the block that holds `end` or the file's reach. It also runs
  * before a file grows, because GlusterFS's truncate or a crashed writer can leave bytes beyond the size.
  */
-async function cut(io: WriteIo, size: number, end: number): Promise<Failure | undefined> {
+async function cut(io: Locked<WriteIo>, size: number, end: number): Promise<Failure | undefined> {
   const { file } = io
   const failed = await removeBytes(io, size, Math.max(end, file.reach))
   // The next holder of the lock tries again.
@@ -309,8 +319,12 @@ async function cut(io: WriteIo, size: number, end: number): Promise<Failure | un
   return failed
 }
 
-async function removeBytes(io: WriteIo, size: number, end: number): Promise<Failure | undefined> {
-  const { file, blocks, self } = io
+async function removeBytes(
+  io: Locked<WriteIo>,
+  size: number,
+  end: number,
+): Promise<Failure | undefined> {
+  const { file, blocks, self, tenure } = io
   const ctx = asRoot(io.ctx)
   const base = file.inode.gfid
   const from = blockCount(size, file.blockSize)
@@ -323,17 +337,20 @@ async function removeBytes(io: WriteIo, size: number, end: number): Promise<Fail
   const offset = size - index * file.blockSize
   if (failed !== undefined || offset === file.blockSize) return failed
   const shorten = async (fd: Fd): Promise<{ readonly ok: true } | Failure> => {
+    const busy = index > 0 ? await tenure.lockBlock(fd.inode) : undefined
+    if (busy !== undefined) return busy
     const known = index === 0 && end === size
     const found = known
       ? { ok: true as const, stat: file.base }
       : await self.child.fstat(ctx, { fd })
     if (!found.ok || found.stat.size <= offset) return found
-    const reply = await self.child.ftruncate(ctx, { fd, offset })
+    const send = (guarded: Ctx) => self.child.ftruncate(guarded, { fd, offset })
+    const reply = await (index > 0 ? tenure.changeBlock(ctx, fd.inode, send) : send(ctx))
     if (reply.ok) file.allocated(reply.poststat.blocks - reply.prestat.blocks)
     return noteChange(io, index, reply) ?? reply
   }
   if (index > 0) {
-    const reply = await blocks.use(ctx, { base, index, creates: false }, shorten)
+    const reply = await blocks.use(unguarded(ctx), { base, index, creates: false }, shorten)
     return isFailure(reply) ? reply : undefined
   }
   const fd = io.fd?.ref() ?? self.anonymousFd(file.inode, OpenFlag.RDWR)

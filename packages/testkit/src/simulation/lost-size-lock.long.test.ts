@@ -1,0 +1,89 @@
+/** A client is cut off at each message of a change, while another takes its lock, appends and syncs. */
+
+import { OpenFlag } from '@ashlar/core'
+import { describe, expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { patientPlan, RELEASED_MS, setLinks, silenceAt } from './lost-locks.ts'
+import { rootOf } from './stored.ts'
+
+const OLD = 'x'.repeat(5000)
+const OTHER = 'B'.repeat(3000)
+const SHARDED = { 'features.shard': 'on' }
+
+/** Creates files until the last block of one is on another subvolume than its base file. */
+async function splitFile(rig: DirectedVolume) {
+  const { cluster } = rig
+  for (let count = 0; ; count++) {
+    const path = `/f${count}`
+    const { gfid } = await rig.finish(rig.client(0).volume.write(path, OLD))
+    const base = cluster.bricks.filter(brick => rootOf(brick).entries.has(path.slice(1)))
+    const prefix = Buffer.from(gfid, 'latin1').toString('hex', 0, 4)
+    const isLast = name => name.startsWith(prefix) && name.endsWith('.2')
+    const hasLast = brick => [...(rootOf(brick).child('.shard')?.entries.keys() ?? [])].some(isLast)
+    if (cluster.plan.stripe !== undefined) return { path, base: cluster.sets[0] }
+    if (cluster.plan.sets === 1 || !base.some(hasLast)) return { path, base }
+  }
+}
+
+/** Returns undefined if the change has fewer messages. The links to the lock's bricks return first, or last. */
+async function race(plan, { flags, nth, locksFirst }) {
+  const rig = await DirectedVolume.start(plan)
+  const [cutOff, { volume }] = [rig.client(0), rig.client(1)]
+  const { path, base } = await splitFile(rig)
+  await rig.pass(3000)
+  const own = await rig.finish(cutOff.volume.open(path, OpenFlag.RDWR | flags))
+  const fd = await rig.finish(volume.open(path, OpenFlag.RDWR | flags))
+  const struck = await silenceAt(rig, cutOff, nth, () => cutOff.volume.writeFd(own, 'AAAA', 5000))
+  if (struck === undefined) return undefined
+  const other = volume
+    .writeFd(fd, OTHER, 5004)
+    .then(good)
+    .then(() => volume.top.fsync(volume.ctx, { fd, datasync: false }))
+  await rig.pass(RELEASED_MS)
+  const rest = rig.cluster.bricks.filter(brick => !base.includes(brick))
+  setLinks(rig, cutOff, 'good', locksFirst ? base : rest)
+  void cutOff.volume.lookup('/')
+  await rig.pass(5000)
+  setLinks(rig, cutOff, 'good')
+  good(await rig.finish(other))
+  const reply = await rig.finish(struck.result)
+  await rig.pass(6000)
+  const reader = await rig.cluster.addClient()
+  await rig.pass(300)
+  return { isWritten: reply.ok, text: await rig.finish(reader.volume.read(path)) }
+}
+
+async function sweep(plan, flags: number, check: (text: string, isWritten: boolean) => void) {
+  // The messages to the bricks of one set are sent together.
+  for (let nth = 1; ; nth += plan.setSize)
+    for (const locksFirst of plan.sets === 1 ? [true] : [true, false]) {
+      const outcome = await race(plan, { flags, nth, locksFirst })
+      if (outcome === undefined) return expect(nth).toBeGreaterThan(2 * plan.setSize)
+      check(outcome.text, outcome.isWritten)
+    }
+}
+
+/** Runs of equal bytes, as in `x5000 A4`. */
+const runsOf = (text: string) =>
+  text.replace(/(.)\1*/gs, (run, byte) => `${byte === '\0' ? '_' : byte}${run.length} `).trim()
+
+function checkAppends(text: string, isWritten: boolean) {
+  const both = ['x5000 A4 B3000', 'x5000 B3000 A4']
+  expect(isWritten ? both : [...both, 'x5000 B3000']).toContain(runsOf(text))
+}
+
+describe.each(['distribute', 'replica-3', 'two-sets', 'distributed-dispersed'] as const)(
+  'a sharded file on %s',
+  shape => {
+    const plan = patientPlan(shape, SHARDED)
+
+    it('keeps the append of the next lock holder', () => sweep(plan, OpenFlag.APPEND, checkAppends))
+
+    it('keeps the size that the next lock holder has stored', () =>
+      sweep(plan, 0, (text, isWritten) => {
+        const written = 'x5000 A4 B3000'
+        expect(isWritten ? [written] : [written, 'x5000 _4 B3000']).toContain(runsOf(text))
+      }))
+  },
+)
