@@ -87,3 +87,9 @@ describe.each(['distribute', 'replica-3', 'two-sets', 'distributed-dispersed'] a
       }))
   },
 )
+
+// With blocks of 4,096 bytes, the end of the file is on the second child.
+it.each(['stripe', 'striped'] as const)(
+  'a file on %s keeps the append of the next lock holder',
+  shape => sweep({ ...patientPlan(shape), blockBytes: 8192 }, OpenFlag.APPEND, checkAppends),
+)

@@ -171,13 +171,13 @@ function xdataFor(child: Subvolume, given: Dict | undefined): Dict {
 /** Locks the name and runs `work` with what it leads to. */
 function withName<R>(
   set: StripeSet,
-  ctx: Ctx,
+  caller: Ctx,
   loc: Loc,
-  work: (name: Name) => Promise<R | Failure> | Failure,
+  work: (guarded: Ctx, name: Name) => Promise<R | Failure> | Failure,
 ): Promise<R | Failure> {
-  return withNames(set, ctx, [loc], async () => {
+  return withNames(set, caller, [loc], async ctx => {
     const name = await inspect(set, ctx, loc)
-    return name.ok ? work(name) : name
+    return name.ok ? work(ctx, name) : name
   })
 }
 
@@ -209,12 +209,12 @@ async function createPieces(
 
 export function create(
   set: StripeSet,
-  ctx: Ctx,
+  caller: Ctx,
   args: FopArgs['create'],
 ): Promise<Reply<'create'>> {
   // On a brick, flags of 0 mean O_RDWR | O_EXCL.
   const exclusive = args.flags === 0 || (args.flags & OpenFlag.EXCL) !== 0
-  return withName(set, ctx, args.loc, name => {
+  return withName(set, caller, args.loc, (ctx, name) => {
     if (name.object !== undefined)
       return exclusive ? failure(Errno.EEXIST) : openExisting(set, ctx, args, name)
     const flags = args.flags === 0 ? 0 : args.flags | OpenFlag.EXCL
@@ -255,10 +255,14 @@ async function openExisting(
   }
 }
 
-export function mknod(set: StripeSet, ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
+export function mknod(
+  set: StripeSet,
+  caller: Ctx,
+  args: FopArgs['mknod'],
+): Promise<Reply<'mknod'>> {
   const type = args.mode & S_IFMT
-  if (type !== S_IFREG && type !== 0) return set.first.mknod(ctx, args)
-  return withName(set, ctx, args.loc, name => {
+  if (type !== S_IFREG && type !== 0) return set.first.mknod(caller, args)
+  return withName(set, caller, args.loc, (ctx, name) => {
     if (name.object !== undefined) return failure(Errno.EEXIST)
     return createPieces(set, ctx, { name, xdata: args.xdata }, (child, xdata) =>
       child.mknod(ctx, { ...args, xdata }),
@@ -266,8 +270,12 @@ export function mknod(set: StripeSet, ctx: Ctx, args: FopArgs['mknod']): Promise
   })
 }
 
-export function mkdir(set: StripeSet, ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
-  return withName(set, ctx, args.loc, async name => {
+export function mkdir(
+  set: StripeSet,
+  caller: Ctx,
+  args: FopArgs['mkdir'],
+): Promise<Reply<'mkdir'>> {
+  return withName(set, caller, args.loc, async (ctx, name) => {
     const gfid = args.xdata?.getGfid('gfid-req')
     if (gfid === undefined) return failure(Errno.EINVAL)
     if (name.object !== undefined) return failure(Errno.EEXIST)
@@ -286,14 +294,14 @@ export function mkdir(set: StripeSet, ctx: Ctx, args: FopArgs['mkdir']): Promise
 
 export async function link(
   set: StripeSet,
-  ctx: Ctx,
+  caller: Ctx,
   args: FopArgs['link'],
 ): Promise<Reply<'link'>> {
-  const file = await stripedFile(set, ctx, args.oldloc)
-  if (file === undefined) return set.first.link(ctx, args)
+  const file = await stripedFile(set, caller, args.oldloc)
+  if (file === undefined) return set.first.link(caller, args)
   if (!file.ok) return file
   const { pieces } = file
-  return withName(set, ctx, args.newloc, async name => {
+  return withName(set, caller, args.newloc, async (ctx, name) => {
     if (name.object !== undefined) return failure(Errno.EEXIST)
     const others = pieces.children.filter(child => child !== set.first)
     const replies = await addEntry(set, ctx, {
@@ -314,11 +322,11 @@ export async function link(
 /** unlink and rmdir. The first child evaluates the conditions in xdata. */
 export function remove(
   set: StripeSet,
-  ctx: Ctx,
+  caller: Ctx,
   fop: 'unlink' | 'rmdir',
   args: FopArgs['unlink'],
 ): Promise<Reply<'unlink'>> {
-  return withName(set, ctx, args.loc, async ({ object, holders }) => {
+  return withName(set, caller, args.loc, async (ctx, { object, holders }) => {
     if (object === undefined) return failure(Errno.ENOENT)
     const reply = await set.first[fop](ctx, args)
     if (!reply.ok) return reply
@@ -335,11 +343,11 @@ export function remove(
 
 export function rename(
   set: StripeSet,
-  ctx: Ctx,
+  caller: Ctx,
   args: FopArgs['rename'],
 ): Promise<Reply<'rename'>> {
   const { oldloc, newloc } = args
-  return withNames(set, ctx, [oldloc, newloc], async () => {
+  return withNames(set, caller, [oldloc, newloc], async ctx => {
     const [from, to] = await Promise.all([inspect(set, ctx, oldloc), inspect(set, ctx, newloc)])
     if (!from.ok) return from
     if (!to.ok) return to

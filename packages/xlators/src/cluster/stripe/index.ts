@@ -121,10 +121,11 @@ function metadataFops(set: StripeSet): Partial<Fops> {
     stat: (ctx, args) => inode.stat(set, ctx, args.loc, child => child.stat(ctx, args)),
     fstat: (ctx, args) =>
       inode.stat(set, ctx, pathlessLoc(args.fd.inode), child => child.fstat(ctx, args)),
-    setattr: (ctx, args) => inode.setattr(set, ctx, args, child => child.setattr(ctx, args)),
+    setattr: (ctx, args) =>
+      inode.setattr(set, ctx, args, (child, guarded) => child.setattr(guarded, args)),
     fsetattr: (ctx, args) => {
       const target = { loc: pathlessLoc(args.fd.inode), valid: args.valid }
-      return inode.setattr(set, ctx, target, child => child.fsetattr(ctx, args))
+      return inode.setattr(set, ctx, target, (child, guarded) => child.fsetattr(guarded, args))
     },
     getxattr: (ctx, args) => inode.getxattr(set, ctx, args, child => child.getxattr(ctx, args)),
     fgetxattr: (ctx, args) => {
@@ -133,20 +134,28 @@ function metadataFops(set: StripeSet): Partial<Fops> {
     },
     setxattr: async (ctx, args) => {
       const target = { loc: args.loc, keys: [...args.dict.keys()] }
-      const reply = await inode.changeXattrs(set, ctx, target, child => child.setxattr(ctx, args))
+      const reply = await inode.changeXattrs(set, ctx, target, (child, guarded) =>
+        child.setxattr(guarded, args),
+      )
       return (reply.ok && (await inode.fenceOthers(set, ctx, args))) || reply
     },
     fsetxattr: (ctx, args) => {
       const target = { loc: pathlessLoc(args.fd.inode), keys: [...args.dict.keys()] }
-      return inode.changeXattrs(set, ctx, target, child => child.fsetxattr(ctx, args))
+      return inode.changeXattrs(set, ctx, target, (child, guarded) =>
+        child.fsetxattr(guarded, args),
+      )
     },
     removexattr: (ctx, args) => {
       const target = { loc: args.loc, keys: removedKeys(args) }
-      return inode.changeXattrs(set, ctx, target, child => child.removexattr(ctx, args))
+      return inode.changeXattrs(set, ctx, target, (child, guarded) =>
+        child.removexattr(guarded, args),
+      )
     },
     fremovexattr: (ctx, args) => {
       const target = { loc: pathlessLoc(args.fd.inode), keys: removedKeys(args) }
-      return inode.changeXattrs(set, ctx, target, child => child.fremovexattr(ctx, args))
+      return inode.changeXattrs(set, ctx, target, (child, guarded) =>
+        child.fremovexattr(guarded, args),
+      )
     },
     statfs: (ctx, args) => inode.statfs(set, child => child.statfs(ctx, args)),
     ipc: (ctx, args) => inode.onAll(set, false, child => child.ipc(ctx, args)),

@@ -22,11 +22,13 @@ import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { mergeChanges, mergeStats } from './attributes.ts'
 import { explain, onPieces, stripedFile } from './fan-out.ts'
 import { toPiece } from './geometry.ts'
-import { PERMISSIONS_DOMAIN, withInode } from './locks.ts'
+import { withPermissions } from './locks.ts'
 import { isPieceXattr } from './piece-xattrs.ts'
 import { firstFailure, isAbsent, type Pieces, type StripeSet } from './stripe-set.ts'
 
 type Call<R> = (child: Subvolume) => Promise<R | Failure>
+/** `ctx` is the caller's, with the lock that the change needs. */
+type ChangeCall<R> = (child: Subvolume, ctx: Ctx) => Promise<R | Failure>
 type Done = { readonly ok: true }
 
 const PERMISSIONS = SetAttr.MODE | SetAttr.UID | SetAttr.GID
@@ -97,13 +99,14 @@ async function changeEverywhere<R extends Done>(
   set: StripeSet,
   ctx: Ctx,
   { loc, permissions }: { readonly loc: Loc; readonly permissions: boolean },
-  call: Call<R>,
+  send: ChangeCall<R>,
   merge: (file: Pieces, replies: R[]) => R,
 ): Promise<R | Failure> {
   const file = await stripedFile(set, ctx, loc)
   if (file?.ok === false) return file
   if (file !== undefined && !set.areUp(file.pieces.children)) return failure(Errno.ENOTCONN)
-  const change = async (): Promise<R | Failure> => {
+  const change = async (guarded: Ctx): Promise<R | Failure> => {
+    const call: Call<R> = child => send(child, guarded)
     const first = await call(set.first)
     if (!first.ok) return first
     if (file === undefined) {
@@ -113,14 +116,14 @@ async function changeEverywhere<R extends Done>(
     const replies = await onPieces<R>(file, child => (child === set.first ? first : call(child)))
     return 'ok' in replies ? replies : merge(file.pieces, replies)
   }
-  return permissions ? withInode(set, ctx, { loc, domain: PERMISSIONS_DOMAIN }, change) : change()
+  return permissions ? withPermissions(set, ctx, loc, change) : change(ctx)
 }
 
 export function setattr(
   set: StripeSet,
   ctx: Ctx,
   { loc, valid }: { readonly loc: Loc; readonly valid: number },
-  call: Call<ChangeReply>,
+  call: ChangeCall<ChangeReply>,
 ): Promise<ChangeReply | Failure> {
   const permissions = (valid & PERMISSIONS) !== 0
   return changeEverywhere(set, ctx, { loc, permissions }, call, mergeChanges)
@@ -147,12 +150,12 @@ export async function changeXattrs(
   set: StripeSet,
   ctx: Ctx,
   { loc, keys }: { readonly loc: Loc; readonly keys: readonly string[] },
-  call: Call<Done>,
+  call: ChangeCall<Done>,
 ): Promise<Done | Failure> {
   if (keys.some(isPieceXattr)) return failure(Errno.EPERM)
-  if (!keys.some(key => ACL_KEY.test(key))) return call(set.first)
-  const tolerant: Call<Done> = async child => {
-    const reply = await call(child)
+  if (!keys.some(key => ACL_KEY.test(key))) return call(set.first, ctx)
+  const tolerant: ChangeCall<Done> = async (child, guarded) => {
+    const reply = await call(child, guarded)
     return !reply.ok && reply.errno === Errno.ENODATA && child !== set.first ? { ok: true } : reply
   }
   const primary = (pieces: Pieces, replies: Done[]): Done => replies[pieces.primary] as Done

@@ -1,35 +1,37 @@
-/** The locks that order the steps of different clients. All are taken on the first child. */
+/** The locks that order the steps of different clients. `work` gets the caller, guarded by the lock. */
 
 import {
   type Ctx,
   EntrylkCommand,
   EntrylkType,
+  Errno,
   type Failure,
   type Loc,
-  LockCommand,
-  LockType,
+  LockHandle,
 } from '@ashlar/core'
-import type { StripeSet } from './stripe-set.ts'
+import { WholeInodeLock } from '../shared/whole-inode-lock.ts'
+import type { StripedFile } from './fan-out.ts'
+import { firstFailure, type StripeSet } from './stripe-set.ts'
 
 const ENTRY_DOMAIN = 'stripe.entry'
 /** Held from reading the size of a file until the append has been written. */
-export const APPEND_DOMAIN = 'stripe.append'
+const APPEND_DOMAIN = 'stripe.append'
 /** Held while owner, mode or ACLs change, so that all children apply changes in one order. */
-export const PERMISSIONS_DOMAIN = 'stripe.permissions'
+const PERMISSIONS_DOMAIN = 'stripe.permissions'
 
-/**
- * Runs `work` with the names of `locs` locked. They are locked in sorted order, to avoid deadlock.
- */
+type Work<R> = (guarded: Ctx) => Promise<R | Failure>
+
+/** Locks the names of `locs` on the first child, in sorted order to avoid deadlock. */
 export async function withNames<R>(
   set: StripeSet,
   ctx: Ctx,
   locs: readonly Loc[],
-  work: () => Promise<R | Failure>,
+  work: Work<R>,
 ): Promise<R | Failure> {
-  const owner = set.lockOwner(ctx)
+  const lock = new LockHandle('volume', set.lockOwner(ctx))
   const byKey = new Map(locs.map(loc => [`${loc.pargfid}${loc.name}`, loc]))
   const entrylk = ({ pargfid, name }: Loc, command: number) =>
-    set.first.entrylk(owner, {
+    set.first.entrylk(lock.owner, {
       loc: set.gfidLoc(pargfid),
       domain: ENTRY_DOMAIN,
       name,
@@ -44,29 +46,48 @@ export async function withNames<R>(
       if (!locked.ok) return locked
       held.push(loc)
     }
-    return await work()
+    return await work(lock.guard(ctx))
   } finally {
     for (const loc of held) void entrylk(loc, EntrylkCommand.UNLOCK)
   }
 }
 
-/** Runs `work` with the whole inode locked in `domain`. */
-export async function withInode<R>(
+/** Locks the inode's permissions on the first child. */
+export async function withPermissions<R>(
   set: StripeSet,
   ctx: Ctx,
-  { loc, domain }: { readonly loc: Loc; readonly domain: string },
-  work: () => Promise<R | Failure>,
+  loc: Loc,
+  work: Work<R>,
 ): Promise<R | Failure> {
-  const owner = set.lockOwner(ctx)
-  const inodelk = (command: number, type: number) => {
-    const flock = { type, whence: 0, start: 0n, len: 0n, pid: owner.pid, lkOwner: owner.lkOwner }
-    return set.first.inodelk(owner, { loc, domain, command, flock })
-  }
-  const locked = await inodelk(LockCommand.SETLKW, LockType.WRLCK)
-  if (!locked.ok) return locked
+  const lock = new WholeInodeLock(set.lockOwner(ctx), loc, PERMISSIONS_DOMAIN)
   try {
-    return await work()
+    const locked = await lock.take(set.first)
+    return locked.ok ? await work(lock.guard(ctx)) : locked
   } finally {
-    void inodelk(LockCommand.SETLK, LockType.UNLCK)
+    void lock.release()
+  }
+}
+
+/**
+ * Locks the end of the file on every piece. A child without the lock would accept a delayed append
+ * after the next holder's. On contention the locks are awaited in the order of the children.
+ */
+export async function withEnd<R>(
+  { set, ctx, loc, pieces }: StripedFile,
+  work: Work<R>,
+): Promise<R | Failure> {
+  const children = set.children.filter(child => pieces.children.includes(child))
+  let lock = new WholeInodeLock(set.lockOwner(ctx), loc, APPEND_DOMAIN)
+  try {
+    let failed = firstFailure(await Promise.all(children.map(child => lock.take(child, false))))
+    if (failed?.errno === Errno.EAGAIN) {
+      await lock.release()
+      lock = new WholeInodeLock(set.lockOwner(ctx), loc, APPEND_DOMAIN)
+      failed = undefined
+      for (const child of children) failed ??= firstFailure([await lock.take(child)])
+    }
+    return failed ?? (await work(lock.guard(ctx)))
+  } finally {
+    void lock.release()
   }
 }

@@ -17,7 +17,7 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
-import { PERMISSIONS_DOMAIN, withInode, withNames } from './locks.ts'
+import { withNames, withPermissions } from './locks.ts'
 import { asRoot, isAbsent, type StripeSet } from './stripe-set.ts'
 
 /** Every child checks permissions itself, so these xattrs are stored on all. */
@@ -38,8 +38,7 @@ export function samePermissions(one: LookupReply, other: LookupReply): boolean {
 
 /** Copies owner, mode and ACLs from the first child. A failure is left to the next lookup. */
 export async function repairPermissions(set: StripeSet, caller: Ctx, loc: Loc): Promise<void> {
-  const ctx = asRoot(caller)
-  await withInode(set, ctx, { loc, domain: PERMISSIONS_DOMAIN }, async () => {
+  await withPermissions(set, asRoot(caller), loc, async ctx => {
     const source = await set.first.lookup(ctx, { loc, xdata: ACL_REQUEST })
     if (source.ok)
       await Promise.all(set.rest.map(child => copyPermissions(ctx, child, loc, source)))
@@ -68,8 +67,7 @@ async function copyPermissions(
  * Creates the directory `loc` on the children that lack it. A failure is left to the next lookup.
  */
 export async function createDirectories(set: StripeSet, caller: Ctx, loc: Loc): Promise<void> {
-  const ctx = asRoot(caller)
-  await withNames(set, ctx, [loc], async () => {
+  await withNames(set, asRoot(caller), [loc], async ctx => {
     const source = await set.first.lookup(ctx, { loc: set.nameLoc(loc), xdata: ACL_REQUEST })
     if (!source.ok || !source.stat.isDirectory) return
     const { gfid, mode } = source.stat

@@ -122,7 +122,7 @@ export function firstFailure(replies: readonly ({ ok: true } | Failure)[]): Fail
 
 /** The caller for repairs and for the translator's own queries. */
 export function asRoot(ctx: Ctx): Ctx {
-  return { ...internalCtx(ctx, ctx.lkOwner), time: ctx.time }
+  return { ...internalCtx(ctx, ctx.lkOwner), time: ctx.time, guard: ctx.guard }
 }
 
 export function gfidOf(loc: Loc): Gfid {

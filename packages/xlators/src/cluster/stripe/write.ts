@@ -21,7 +21,7 @@ import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { hasMigrationMark, mergeStats } from './attributes.ts'
 import { onPieces, openFile, statFile, statPieces, type StripedFile } from './fan-out.ts'
 import { blocksOf, type Extent, extents, spans, toFile } from './geometry.ts'
-import { APPEND_DOMAIN, withInode } from './locks.ts'
+import { withEnd } from './locks.ts'
 import type { StripeSet } from './stripe-set.ts'
 
 /** FALLOC_FL_KEEP_SIZE, PUNCH_HOLE and ZERO_RANGE. The other modes move data between pieces. */
@@ -83,7 +83,7 @@ export async function writev(
   // The lock does not keep the order of this client's own appends.
   const { inode } = args.fd
   const run = (): Promise<Reply<'writev'>> =>
-    withInode(set, ctx, { loc: file.loc, domain: APPEND_DOMAIN }, () => append(file, args))
+    withEnd(file, guarded => append({ ...file, ctx: guarded }, args))
   const appended = set.appending.get(inode)?.then(run) ?? run()
   set.appending.set(inode, appended)
   return appended
