@@ -1,10 +1,20 @@
 /**
  * `npm run bench:undo-log`: the cost of `disperse.undo-log sync` beside `on`, on the machine's disk and
- * on a slow one. Needs root, etcd, nbdkit and nbdfuse.
+ * on a slow one. Needs root, etcd, nbdkit and nbdfuse. With `--busy 4,32,128`: only the rate at which so many
+ * files are overwritten concurrently, which fills the log. `ASHLAR_PROGRAMS` selects another build.
  */
 
 import { randomBytes, randomInt } from 'node:crypto'
-import { appendFileSync, closeSync, fsyncSync, mkdirSync, openSync, writeSync } from 'node:fs'
+import {
+  appendFileSync,
+  closeSync,
+  constants,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  writeSync,
+} from 'node:fs'
+import { open } from 'node:fs/promises'
 import { parseArgs } from 'node:util'
 import { SlowDisk, TestPool, type TestServer } from '@ashlar/testkit'
 import { writeSmallFile } from './workloads.ts'
@@ -15,6 +25,9 @@ const KIB = 1024
 const BLOCK = randomBytes(KIB * KIB)
 const OVERWRITTEN_MIB = 16
 const LOGS = 20
+const BUSY_FILE_MIB = 8
+/** Each round of `--busy` writes at least so much. */
+const BUSY_MIB = 512
 
 /** Prepares a directory, and returns one operation, and a function to call after the last. */
 type Work = (directory: string) => readonly [step: (count: number) => void, end?: () => void]
@@ -106,8 +119,50 @@ async function compare(server: TestServer, disk: string, rows: string[], rounds:
   await server.gluster(`volume stop ${disk}`)
 }
 
+/** MiB a second, with the final syncs. */
+async function overwriteFiles(root: string, files: number, passes: number): Promise<number> {
+  const start = performance.now()
+  const overwriteFile = async (_: unknown, index: number): Promise<void> => {
+    await using file = await open(`${root}/${index}`, constants.O_WRONLY | constants.O_CREAT)
+    for (let block = 0; block < passes * BUSY_FILE_MIB; block++)
+      await file.write(BLOCK, 0, BLOCK.length, (block % BUSY_FILE_MIB) * BLOCK.length)
+    await file.sync()
+  }
+  await Promise.all(Array.from({ length: files }, overwriteFile))
+  return (files * passes * BUSY_FILE_MIB * 1000) / (performance.now() - start)
+}
+
+async function fillLog(server: TestServer, counts: readonly number[], rounds: number) {
+  await server.gluster('volume create busy disperse 3 redundancy 1 server1:/data/b{1,2,3} force')
+  await server.gluster('volume start busy')
+  const root = await server.mount('busy', { at: '/mnt/busy' })
+  await overwriteFiles(root, Math.max(...counts), 1)
+  process.stdout.write('| Files | MiB a second |\n| ---: | ---: |\n')
+  for (const files of counts) {
+    const passes = Math.ceil(BUSY_MIB / (files * BUSY_FILE_MIB))
+    const rates: number[] = []
+    while (rates.length < rounds) rates.push(await overwriteFiles(root, files, passes))
+    process.stdout.write(`| ${files} | ${median(rates).toFixed(0)} |\n`)
+  }
+  await server.sh('umount /mnt/busy')
+}
+
+async function compareModes(server: TestServer, rounds: number) {
+  process.stdout.write(
+    '| Disk | Operations a second | `on` | `sync` | Ratio |\n| --- | --- | ---: | ---: | ---: |\n',
+  )
+  await server.sh('mkdir /data/fast')
+  await compare(server, 'fast', Object.keys(ROWS), rounds)
+  const slow = await SlowDisk.create(server)
+  await slow.delayWrites(WRITE_DELAY_MS)
+  const overwrites = Object.keys(ROWS).filter(row => row.startsWith('overwrite'))
+  await compare(server, 'slow', overwrites, 1)
+  await slow.unmount()
+}
+
 const { values } = parseArgs({
   options: {
+    busy: { type: 'string' },
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '1.5' },
   },
@@ -116,13 +171,5 @@ const ms = Number(values.seconds) * 1000
 await using pool = await TestPool.create()
 const server = pool.server(1)
 await server.boot()
-process.stdout.write(
-  '| Disk | Operations a second | `on` | `sync` | Ratio |\n| --- | --- | ---: | ---: | ---: |\n',
-)
-await server.sh('mkdir /data/fast')
-await compare(server, 'fast', Object.keys(ROWS), Number(values.rounds))
-const slow = await SlowDisk.create(server)
-await slow.delayWrites(WRITE_DELAY_MS)
-const overwrites = Object.keys(ROWS).filter(row => row.startsWith('overwrite'))
-await compare(server, 'slow', overwrites, 1)
-await slow.unmount()
+if (values.busy === undefined) await compareModes(server, Number(values.rounds))
+else await fillLog(server, values.busy.split(',').map(Number), Number(values.rounds))

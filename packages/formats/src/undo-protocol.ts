@@ -56,6 +56,8 @@ export const UndoFlag = {
   LOST: 1024,
   /** The abandoned log may lack a chunk's records after the first one since a sync. */
   GAPS: 2048,
+  /** In the reply to a change: the client should hold back its overwrites until it has ended its sessions. */
+  FULL: 4096,
 } as const
 
 /** Identifies a change. Numbers start at 1, and rise in the order in which changes are sent. */

@@ -72,7 +72,6 @@ export class LogFill {
     const logs = this.#logs
     // A further hard link of the file.
     if (logs.files.has(gfid)) return
-    const files = logs.files.size
     const file = logs.begin(gfid, session, false)
     if ('ok' in file) throw new Error(`cannot write the undo log: ${errnoText(file.errno)}`)
     // Only records store `expired`, which the lost source may have known alone. Recovery ignores a truncation.
@@ -85,7 +84,6 @@ export class LogFill {
       if (stored !== undefined && 'ok' in stored)
         throw new Error(`cannot write the undo log: ${errnoText(stored.errno)}`)
     }
-    if (logs.files.size !== files + 1) throw new Error('the undo log is full')
   }
 }
 

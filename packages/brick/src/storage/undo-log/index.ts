@@ -17,6 +17,7 @@ import {
   type FopArgs,
   type Fops,
   type Inode,
+  isInternal,
   OpenFlag,
   type Reply,
   ROOT_CTX,
@@ -30,7 +31,6 @@ import {
 } from '@ashlar/core'
 import {
   actionOf,
-  type ChangeTag,
   CHUNK_BYTES,
   decodeState,
   EC_DIRTY_KEY,
@@ -89,13 +89,13 @@ export function withUndoLog(storage: Xlator, deps: UndoLogDeps): LoggedStorage {
       args.xdata?.has(UNDO_KEY) === true ? log.page(args) : below.readv(ctx, args),
     writev: (ctx, args) => log.writev(ctx, args),
     discard: (ctx, args) =>
-      log.intend(DISCARD, args.fd.inode, args, () => below.discard(ctx, args)),
+      log.intend(DISCARD, ctx, args.fd.inode, args, () => below.discard(ctx, args)),
     zerofill: (ctx, args) =>
-      log.intend(ZEROFILL, args.fd.inode, args, () => below.zerofill(ctx, args)),
+      log.intend(ZEROFILL, ctx, args.fd.inode, args, () => below.zerofill(ctx, args)),
     truncate: (ctx, args) =>
-      log.intend(TRUNCATE, args.loc.inode, args, () => below.truncate(ctx, args)),
+      log.intend(TRUNCATE, ctx, args.loc.inode, args, () => below.truncate(ctx, args)),
     ftruncate: (ctx, args) =>
-      log.intend(TRUNCATE, args.fd.inode, args, () => below.ftruncate(ctx, args)),
+      log.intend(TRUNCATE, ctx, args.fd.inode, args, () => below.ftruncate(ctx, args)),
     async start() {
       await log.start()
       return storage.start?.()
@@ -196,8 +196,9 @@ class UndoLog {
     const file = this.#logs.files.get(args.fd.inode.gfid)
     if (file !== undefined) return this.#write(ctx, args, file)
     const writing = this.#below.writev(ctx, args)
-    // The file's log was evicted. The writer's next lock begins a new one.
-    return args.xdata?.has(UNDO_KEY) === true ? writing.then(recalling) : writing
+    if (args.xdata?.has(UNDO_KEY) !== true) return writing
+    // The file's log has ended, or could not begin. The writer's next lock begins a new one.
+    return writing.then(reply => flagged(reply, UndoFlag.RECALL))
   }
 
   /** After an application's sync, recovery must be able to return to the file's present content. */
@@ -224,6 +225,7 @@ class UndoLog {
   /** Logs a change that has no previous content: recovery repeats it, or ignores it. */
   intend(
     kind: number,
+    ctx: Ctx,
     inode: Inode,
     args: { readonly offset: number; readonly length?: number; readonly xdata?: Dict | undefined },
     run: () => Promise<ChangeReply | Failure>,
@@ -231,7 +233,7 @@ class UndoLog {
     const file = this.#logs.files.get(inode.gfid)
     if (file === undefined) return run()
     const change = { kind, offset: args.offset, length: args.length ?? 0, checksum: 0 }
-    return this.#logged(file, tagOf(args.xdata), [[change, EMPTY]], run)
+    return this.#logged(file, ctx, args.xdata, [[change, EMPTY]], run)
   }
 
   async page({ fd, offset }: FopArgs['readv']): Promise<Reply<'readv'>> {
@@ -403,22 +405,25 @@ class UndoLog {
       for (const release of releases) release()
       return this.#below.writev(ctx, args)
     }
-    return this.#logged(file, tagOf(args.xdata), changes, write, data.length, synchronous)
+    return this.#logged(file, ctx, args.xdata, changes, write, data.length, synchronous)
   }
 
   /** Runs a change once its records are stored. If they cannot be stored, the change fails. */
   async #logged<R extends ChangeReply & { readonly written?: number }>(
     file: FileLog,
-    tag: ChangeTag | undefined,
+    ctx: Ctx,
+    xdata: Dict | undefined,
     changes: readonly (readonly [Change, previous: Buffer])[],
     run: () => Promise<R | Failure>,
     bytes?: number,
     synchronous = false,
   ): Promise<R | Failure> {
     const logs = this.#logs
+    const tag = tagOf(xdata)
+    const author = { client: ctx.client ?? '', repairs: isInternal(ctx, xdata) }
     const records: LoggedChange[] = []
     for (const [change, previous] of changes) {
-      const record = logs.append(file, tag, change, previous)
+      const record = logs.append(file, tag, change, previous, author)
       if (record !== undefined && 'ok' in record) return record
       if (record !== undefined) records.push(record)
     }
@@ -431,7 +436,7 @@ class UndoLog {
     if (failed !== undefined) return failed
     const reply = await run()
     for (const record of records) record.intact = reply.ok && reply.written === bytes
-    return tag !== undefined && logs.isLarge(file) ? recalling(reply) : reply
+    return tag === undefined ? reply : flagged(reply, logs.pressure(file))
   }
 
   #read(fd: Fd, offset: number, size: number): Promise<Reply<'readv'>> {
@@ -457,6 +462,7 @@ class UndoLog {
       if (!reply.ok && (reply.errno === Errno.ESTALE || reply.errno === Errno.ENOENT))
         await this.#logs.end(file)
     }
+    this.#report('shorten', this.#logs.slots.shrink())
     this.#sweep = undefined
     this.#armSweep()
   }
@@ -484,7 +490,7 @@ function without(xdata: Dict | undefined): Dict | undefined {
   return rest
 }
 
-function recalling<R extends ChangeReply>(reply: R | Failure): R | Failure {
-  if (!reply.ok) return reply
-  return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(UNDO_KEY, UndoFlag.RECALL) }
+function flagged<R extends ChangeReply>(reply: R | Failure, flags: number): R | Failure {
+  if (!reply.ok || flags === 0) return reply
+  return { ...reply, xdata: (reply.xdata ?? new Dict()).setInt(UNDO_KEY, flags) }
 }

@@ -5,22 +5,44 @@
  * write therefore deletes the whole log: after a crash it is complete or absent, never partial.
  */
 
-import { assert, type Env, errnoText, type Failure, type Gfid, gfidText } from '@ashlar/core'
-import { type ChangeTag, CHUNK_BYTES, NO_SESSION, RecordKind } from '@ashlar/formats'
+import {
+  assert,
+  type Env,
+  Errno,
+  errnoText,
+  type Failure,
+  failure,
+  type Gfid,
+  gfidText,
+} from '@ashlar/core'
+import { type ChangeTag, CHUNK_BYTES, NO_SESSION, RecordKind, UndoFlag } from '@ashlar/formats'
 import type { Medium } from './medium.ts'
-import { type Entry, LOG_BYTES_MAX, type Slot, Slots } from './slots.ts'
+import { type Occupant, Shares } from './shares.ts'
+import { type Entry, LOG_BYTES_MAX, SHARED_BYTES, type Slot, Slots, spaceOf } from './slots.ts'
 
 /** Kinds of slot besides those of `RecordKind`. */
 const ANCHOR = 16
 const SYNCED_ANCHOR = 17
 const EMPTY = Buffer.alloc(0)
 
-/** Files that have a log. */
-const FILES_MAX = 16_384
+/** Files that have a log. A further session fails with ENOBUFS. */
+const FILES_MAX = 262_144
+/** A change that needs more space, in all or for its file, fails with ENOSPC. A repair has a reserve. */
+const FILE_SPACE_MAX = 128 * 1024 * 1024
+const CHANGES_SPACE_MAX = LOG_BYTES_MAX - FILE_SPACE_MAX
+/**
+ * A client without sessions cannot be held back, and never ends the log of a file that stays dirty.
+ * Beyond these limits, the one of such logs that has been idle longest is dropped.
+ */
+const UNNUMBERED_FILES_MAX = 16_384
+const UNNUMBERED_LOG_BYTES_MAX = LOG_BYTES_MAX / 2
+/** The newest writes that such a log keeps while the shared space is used up. */
+const UNNUMBERED_FILE_BYTES = 4 * 1024 * 1024
+const REPORT_MS = 60_000
 /** Above these limits for one file, its lock is recalled. Without a session, old records expire. */
-const FILE_BYTES_MAX = LOG_BYTES_MAX / 4
+const FILE_BYTES_MAX = SHARED_BYTES / 4
 const FILE_RECORDS_MAX = 8192
-/** While more than half of the log is used, a file with this much is recalled too. */
+/** While writers use more than half of the shared space, a file with this much is recalled too. */
 const CROWDED_FILE_BYTES = 256 * 1024
 /** A chunk's flushed record serves for this long, so that a power failure undoes only recent writes. */
 const SAVED_MS_MAX = 5000
@@ -33,7 +55,14 @@ export interface LoggedChange {
 
 export type Change = Pick<Entry, 'kind' | 'offset' | 'length' | 'checksum'>
 
-export class FileLog {
+/** The sender of a change. */
+export interface Author {
+  readonly client: string
+  /** The change repairs an interrupted write, which frees the file's log. */
+  readonly repairs: boolean
+}
+
+export class FileLog implements Occupant {
   readonly gfid: Gfid
   readonly synced: boolean
   /** The session of which every change is logged. A change from elsewhere resets it. */
@@ -58,6 +87,9 @@ export class FileLog {
   savedAt = 0
   /** A flush has failed, and may have dropped some of the records. */
   failure: Failure | undefined
+  space = 0
+  writer: string | undefined
+  changedAt = 0
 
   /** The serial of the newest slot. */
   get serial(): number {
@@ -80,6 +112,10 @@ export class Logs {
   readonly slots: Slots
   readonly #medium: Medium
   readonly #env: Env
+  readonly #shares: Shares
+  /** The logs that have never had a session, in the order of their last changes. */
+  readonly #unnumbered = new Set<FileLog>()
+  #reportedAt = Number.NEGATIVE_INFINITY
   /** The slots up to this serial are on the disk, or their logs have a `failure`. */
   #flushed = 0
   #lastFlush: Promise<Failure | undefined> = Promise.resolve(undefined)
@@ -89,6 +125,7 @@ export class Logs {
   constructor(medium: Medium, env: Env) {
     this.#medium = medium
     this.#env = env
+    this.#shares = new Shares(env.clock)
     this.slots = new Slots(medium, env.random)
   }
 
@@ -123,11 +160,12 @@ export class Logs {
     }
     for (const file of this.files.values()) {
       file.changes = file.changes.filter(({ slot }) => !hasExpired(file, slot))
-      this.slots.keep(file.anchor as Slot)
-      for (const { slot } of file.changes) {
+      for (const slot of [file.anchor as Slot, ...file.changes.map(change => change.slot)]) {
         this.slots.keep(slot)
+        file.space += spaceOf(slot)
         file.bytes += coveredBytes(slot)
       }
+      if (file.anchor?.session === NO_SESSION) this.#unnumbered.add(file)
     }
     return unwanted
   }
@@ -135,9 +173,12 @@ export class Logs {
   /** Starts the log of a file that has none. */
   begin(gfid: Gfid, session: number, synced: boolean): FileLog | Failure {
     assert(!this.files.has(gfid), 'a file has one log')
-    if (this.files.size >= FILES_MAX) this.#evict(this.files.values().next().value as FileLog)
+    if (this.#unnumbered.size >= UNNUMBERED_FILES_MAX && session === NO_SESSION)
+      this.#dropUnnumbered()
+    if (this.files.size >= FILES_MAX) return this.#exhausted(Errno.ENOBUFS)
     const file = new FileLog(gfid, session, synced)
     this.files.set(gfid, file)
+    if (session === NO_SESSION) this.#unnumbered.add(file)
     const failed = session === NO_SESSION ? undefined : this.#anchor(file)
     if (failed !== undefined) this.files.delete(gfid)
     return failed ?? file
@@ -156,8 +197,17 @@ export class Logs {
     tag: ChangeTag | undefined,
     change: Change,
     previous: Buffer,
+    author?: Author,
   ): LoggedChange | Failure | undefined {
+    if (this.#unnumbered.delete(file)) this.#unnumbered.add(file)
+    while (this.slots.bytes > UNNUMBERED_LOG_BYTES_MAX && this.#unnumbered.size > 0)
+      this.#dropUnnumbered()
     if (!this.isLive(file)) return undefined
+    const hasRoom =
+      author?.repairs === true
+        ? file.space < 2 * FILE_SPACE_MAX
+        : file.space < FILE_SPACE_MAX && this.slots.bytes < CHANGES_SPACE_MAX
+    if (!hasRoom) return this.#exhausted(Errno.ENOSPC)
     const failed = file.anchor === undefined ? this.#anchor(file) : undefined
     if (failed !== undefined) return failed
     const own = tag?.session === file.session && file.session !== NO_SESSION ? tag : undefined
@@ -165,9 +215,9 @@ export class Logs {
     const session = own?.session ?? NO_SESSION
     const anchor = file.anchor?.serial ?? 0
     const fields = { anchor, session, expired, number: own?.number ?? 0, ...change }
-    const slot = this.#add(file, fields, previous)
-    if (slot === undefined || 'ok' in slot) return slot
-    assert(file.anchor?.serial === anchor, 'a record has an anchor')
+    const slot = this.#add(file, fields, previous) ?? this.#exhausted(Errno.ENOSPC)
+    if ('ok' in slot) return slot
+    this.#shares.assign(file, own && author?.client)
     const logged = { slot, intact: false }
     file.changes.push(logged)
     file.bytes += coveredBytes(change)
@@ -225,10 +275,14 @@ export class Logs {
       .finally(() => (this.#beginningRun = undefined)))
   }
 
-  /** True if the writer should flush the file and release its lock, which ends the log. */
-  isLarge(file: FileLog): boolean {
-    const crowded = this.slots.bytes > LOG_BYTES_MAX / 2 && file.bytes > CROWDED_FILE_BYTES
-    return crowded || exceedsLimits(file)
+  /** The bits of `UndoFlag` that ask the writer for room. */
+  pressure(file: FileLog): number {
+    const used = this.slots.bytes
+    const shares = this.#shares
+    const isLarge =
+      exceedsLimits(file) || (file.bytes > CROWDED_FILE_BYTES && shares.isCrowded(used))
+    const isFull = file.writer !== undefined && shares.isFullFor(file.writer, used)
+    return (isLarge ? UndoFlag.RECALL : 0) | (isFull ? UndoFlag.FULL : 0)
   }
 
   /** Deletes a file's log. Resolves when a synced log cannot return after a power failure. */
@@ -257,30 +311,40 @@ export class Logs {
     const kind = file.synced ? SYNCED_ANCHOR : ANCHOR
     const { session } = file
     const fields = { anchor: 0, session, expired: 0, number: 0, kind, ...NO_RANGE }
-    const slot = this.#add(file, fields, EMPTY)
-    if (slot !== undefined && 'ok' in slot) return slot
+    const slot = this.#add(file, fields, EMPTY) ?? this.#exhausted(Errno.ENOBUFS)
+    if ('ok' in slot) return slot
     file.anchor = slot
     return undefined
   }
 
-  /** Makes room at the expense of the largest logs. Undefined if `file`'s own was deleted. */
+  /** Undefined if the log has no room. */
   #add(
     file: FileLog,
     fields: Omit<Entry, 'serial' | 'stored'>,
     content: Buffer,
   ): Slot | Failure | undefined {
-    while (this.isLive(file)) {
-      const slot = this.slots.add(file.gfid, fields, content)
-      if (slot !== undefined) return slot
-      this.#evict([...this.files.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a)))
-    }
-    return undefined
+    const slot = this.slots.add(file.gfid, fields, content)
+    if (slot !== undefined && !('ok' in slot)) this.#shares.resize(file, spaceOf(slot))
+    return slot
   }
 
-  #evict(file: FileLog): void {
+  #exhausted(errno: Errno): Failure {
+    const { clock, log } = this.#env
+    if (clock.monotonic() - this.#reportedAt >= REPORT_MS) {
+      this.#reportedAt = clock.monotonic()
+      log.error('the undo log has reached its limit, and writes fail: start all bricks and heal', {
+        files: this.files.size,
+        bytes: this.slots.bytes,
+      })
+    }
+    return failure(errno)
+  }
+
+  #dropUnnumbered(): void {
+    const file = this.#unnumbered.values().next().value as FileLog
     if (!this.#remove(file)) return
     if (file.changes.length > 0)
-      this.#env.log.warning('the undo log is full: a file loses its records', {
+      this.#env.log.warning("the undo log drops the records of a GlusterFS client's file", {
         gfid: gfidText(file.gfid),
       })
     this.#free(file)
@@ -290,6 +354,8 @@ export class Logs {
   #remove(file: FileLog): boolean {
     if (!this.isLive(file)) return false
     this.files.delete(file.gfid)
+    this.#unnumbered.delete(file)
+    this.#shares.assign(file, undefined)
     if (file.anchor !== undefined) this.#report(this.slots.erase(file.anchor))
     return file.anchor !== undefined
   }
@@ -305,6 +371,7 @@ export class Logs {
     if (!this.isLive(file)) return
     const release = (slot: Slot): void => {
       this.slots.free(slot)
+      this.#shares.resize(file, -spaceOf(slot))
       file.bytes -= coveredBytes(slot)
     }
     if (expired > file.expired) {
@@ -317,7 +384,9 @@ export class Logs {
       }
     }
     // Without numbers, only the newest writes can be in flight.
-    while (file.session === NO_SESSION && exceedsLimits(file))
+    const isCramped = this.slots.bytes > SHARED_BYTES && this.#unnumbered.has(file)
+    const bytesMax = isCramped ? UNNUMBERED_FILE_BYTES : FILE_BYTES_MAX
+    while (file.session === NO_SESSION && exceedsLimits(file, bytesMax))
       release((file.changes.shift() as LoggedChange).slot)
   }
 
@@ -333,6 +402,6 @@ function hasExpired(file: FileLog, { number }: Slot): boolean {
   return number !== 0 && number <= file.expired
 }
 
-function exceedsLimits(file: FileLog): boolean {
-  return file.bytes > FILE_BYTES_MAX || file.changes.length > FILE_RECORDS_MAX
+function exceedsLimits(file: FileLog, bytesMax = FILE_BYTES_MAX): boolean {
+  return file.bytes > bytesMax || file.changes.length > FILE_RECORDS_MAX
 }

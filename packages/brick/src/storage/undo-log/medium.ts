@@ -1,4 +1,4 @@
-/** Medium: the storage of a brick's undo log. The simulator has its own. */
+/** Medium: the storage of a brick's undo log. */
 
 import { type Failure, failure } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -20,6 +20,8 @@ export interface Medium {
   read(offset: number, length: number): Buffer | Failure
   /** Creates the log if necessary. */
   write(offset: number, parts: readonly Buffer[]): Failure | undefined
+  /** Returns the space beyond `bytes` to the file system. */
+  truncate(bytes: number): Failure | undefined
   /** Makes the log durable. */
   sync(): Promise<Failure | undefined>
   /** Makes the log and all fragments durable. */
@@ -69,6 +71,10 @@ export class FileMedium implements Medium {
       }
     }
     return undefined
+  }
+
+  truncate(bytes: number): Failure | undefined {
+    return this.#fd < 0 ? undefined : failed(sys.ftruncate(this.#fd, bytes))
   }
 
   async sync(): Promise<Failure | undefined> {

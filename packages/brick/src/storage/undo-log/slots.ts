@@ -20,7 +20,13 @@ import {
 import { decodeNumbers, encodeNumbers } from '@ashlar/formats'
 import type { Medium } from './medium.ts'
 
-export const LOG_BYTES_MAX = 64 * 1024 * 1024
+/** The space that writers share. Beyond it they are held back. */
+export const SHARED_BYTES = 64 * 1024 * 1024
+/** The rest takes the writes that were already sent, and the logs that wait for a recovery. */
+export const LOG_BYTES_MAX = 1024 * 1024 * 1024
+/** The log is loaded in pieces of this size, each with the rest of its last slot. */
+const PIECE_BYTES = 8 * 1024 * 1024
+const SLOT_BYTES_MAX = 2 * 1024 * 1024
 
 const UNIT_BYTES = 512
 const UNITS_MAX = LOG_BYTES_MAX / UNIT_BYTES
@@ -75,6 +81,10 @@ function unitsOf({ stored }: Entry): number {
   return Math.ceil((CONTENT_AT + stored) / UNIT_BYTES)
 }
 
+export function spaceOf(entry: Entry): number {
+  return unitsOf(entry) * UNIT_BYTES
+}
+
 function bootBytes(boot: string): Buffer {
   return Buffer.from(boot.padEnd(BOOT_BYTES), 'latin1')
 }
@@ -102,6 +112,8 @@ export class Slots {
   /** No unit before this one is free. */
   #lowest = 1
   #serial = 0
+  /** The file is no longer than this number of units, unless it is preallocated. */
+  #end = 0
 
   constructor(medium: Medium, random: Random) {
     this.#medium = medium
@@ -114,19 +126,9 @@ export class Slots {
     if ('ok' in head) return head
     if (head.length < UNIT_BYTES || !head.subarray(0, MAGIC.length).equals(MAGIC))
       return { slots: [], rebooted: false }
-    const bytes = this.#medium.read(0, LOG_BYTES_MAX)
-    if ('ok' in bytes) return bytes
     const secret = Buffer.from(head.subarray(MAGIC.length, BOOT_AT))
-    const slots: [Gfid, Slot][] = []
-    for (let unit = 1; unit * UNIT_BYTES + CONTENT_AT <= bytes.length; ) {
-      const at = unit * UNIT_BYTES
-      const marked = secret.compare(bytes, at, at + SECRET_BYTES) === 0
-      const slot = marked ? parseSlot(bytes.subarray(at), unit) : undefined
-      unit += slot === undefined ? 1 : unitsOf(slot)
-      if (slot === undefined) continue
-      slots.push([gfidFromBytes(bytes.subarray(at + GFID_AT, at + NUMBERS_AT)), slot])
-      this.#serial = Math.max(this.#serial, slot.serial)
-    }
+    const slots = this.#scan(secret)
+    if ('ok' in slots) return slots
     this.#secret = secret
     const boot = head.latin1Slice(BOOT_AT, BOOT_AT + BOOT_BYTES).trim()
     const rebooted = boot !== this.#medium.boot && boot !== FLUSHED
@@ -165,7 +167,8 @@ export class Slots {
 
   keep(slot: Slot): void {
     this.#units.fill(1, slot.unit, slot.unit + unitsOf(slot))
-    this.bytes += unitsOf(slot) * UNIT_BYTES
+    this.bytes += spaceOf(slot)
+    this.#end = Math.max(this.#end, slot.unit + unitsOf(slot))
   }
 
   /** Writes a slot. Undefined if the log has no room for it. */
@@ -207,11 +210,44 @@ export class Slots {
   free(slot: Slot): void {
     this.#units.fill(0, slot.unit, slot.unit + unitsOf(slot))
     this.#lowest = Math.min(this.#lowest, slot.unit)
-    this.bytes -= unitsOf(slot) * UNIT_BYTES
+    this.bytes -= spaceOf(slot)
+  }
+
+  /** Cuts off the free end of a file that has grown beyond the shared space. */
+  shrink(): Failure | undefined {
+    const shared = SHARED_BYTES / UNIT_BYTES
+    if (this.#end <= shared) return undefined
+    const end = Math.max(shared, this.#units.lastIndexOf(1) + 1)
+    if (end >= this.#end) return undefined
+    this.#end = end
+    return this.#medium.truncate(end * UNIT_BYTES)
   }
 
   get #units(): Buffer {
     return (this.#map ??= Buffer.alloc(UNITS_MAX))
+  }
+
+  /** Finds every intact slot in the file. */
+  #scan(secret: Buffer): [Gfid, Slot][] | Failure {
+    const slots: [Gfid, Slot][] = []
+    for (let unit = 1; unit < UNITS_MAX; ) {
+      const start = unit * UNIT_BYTES
+      const bytes = this.#medium.read(start, PIECE_BYTES + SLOT_BYTES_MAX)
+      if ('ok' in bytes) return bytes
+      if (bytes.length < CONTENT_AT) break
+      for (let at = 0; at < PIECE_BYTES && at + CONTENT_AT <= bytes.length; ) {
+        const marked = secret.compare(bytes, at, at + SECRET_BYTES) === 0
+        const slot = marked ? parseSlot(bytes.subarray(at), unit) : undefined
+        if (slot !== undefined) {
+          slots.push([gfidFromBytes(bytes.subarray(at + GFID_AT, at + NUMBERS_AT)), slot])
+          this.#serial = Math.max(this.#serial, slot.serial)
+        }
+        unit += slot === undefined ? 1 : unitsOf(slot)
+        at = unit * UNIT_BYTES - start
+      }
+      this.#end = unit
+    }
+    return slots
   }
 
   #find(count: number): number | undefined {

@@ -38,6 +38,7 @@ import { Change, type InodeLock } from './inode-lock.ts'
 import { readStripes, type StripeRequest, writeStripes } from './stripes.ts'
 import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactions.ts'
 import { SYNCHRONOUS } from './undo/appending.ts'
+import { WriteWindow } from './undo/write-window.ts'
 
 /** Offsets stay exact integers when rounded up to a stripe. */
 const FILE_BYTES_MAX = Number.MAX_SAFE_INTEGER - 16_384
@@ -63,14 +64,18 @@ interface Needs {
 
 /** The result of a change that must claim the whole file, and start again. */
 const AGAIN = { ok: true } as const
+/** The result of a write that has sent nothing, and must wait for room in the undo logs. */
+const HELD: Failure = { ...failure(Errno.EAGAIN) }
 
 export class DataFops {
   readonly #set: DisperseSet
   readonly #transactions: Transactions
+  readonly #window: WriteWindow
 
   constructor(set: DisperseSet, transactions: Transactions) {
     this.#set = set
     this.#transactions = transactions
+    this.#window = new WriteWindow(set.env, transactions)
   }
 
   readv(ctx: Ctx, { fd, offset, size, flags, xdata }: FopArgs['readv']): Promise<Reply<'readv'>> {
@@ -124,7 +129,7 @@ export class DataFops {
     const from = (lock: InodeLock): number => (synchronous ? SYNCHRONOUS : offsetIn(lock))
     const beginsAppending = (lock: InodeLock): boolean =>
       lock.undo.synced && lock.appending.pays(from(lock), offsetIn(lock) + data.length, lock.size)
-    return this.#change(ctx, fd.inode, { from, extent }, async (lock, isAlone) => {
+    const body = async (lock: InodeLock, isAlone: boolean): Promise<Reply<'writev'>> => {
       const offset = offsetIn(lock)
       const { members } = lock
       const write = { fd, data, offset, flags, xdata }
@@ -143,7 +148,10 @@ export class DataFops {
         if (!synced.ok) return synced
       }
       return { ...reply, written: data.length }
-    })
+    }
+    const replaced = (lock: InodeLock): number =>
+      Math.max(0, Math.min(data.length, lock.size - offsetIn(lock)))
+    return this.#windowed(ctx, fd.inode, { from, extent }, replaced, body)
   }
 
   truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {
@@ -341,6 +349,39 @@ export class DataFops {
     }
     const reply = await this.#transactions.run(ctx, inode, Change.DATA, claim, run)
     return reply === AGAIN ? this.#change(ctx, inode, { from }, body) : (reply as R | Failure)
+  }
+
+  /** A write within the `WriteWindow`. `replaced`: the bytes of the file that it overwrites. */
+  async #windowed(
+    ctx: Ctx,
+    inode: Inode,
+    needs: Needs,
+    replaced: (lock: InodeLock) => number,
+    body: (lock: InodeLock, isAlone: boolean) => Promise<Reply<'writev'>>,
+  ): Promise<Reply<'writev'>> {
+    const window = this.#window
+    const ticket = window.ticket()
+    const admitted: typeof body = async (lock, isAlone) => {
+      const { undo } = lock
+      if (undo.logging === NO_CHILDREN) return body(lock, isAlone)
+      const bytes = fragmentBytes(this.#set, replaced(lock))
+      const entered = window.enter(ticket, bytes)
+      if (entered !== true && !(await entered)) return HELD
+      try {
+        // Another write may have been interrupted meanwhile. The next lock recovers it first.
+        if (entered !== true && lock.recoverable) return HELD
+        window.writing(inode)
+        return await body(lock, isAlone)
+      } finally {
+        window.leave(bytes, undo.full)
+        undo.full = false
+      }
+    }
+    for (;;) {
+      const reply = await this.#change(ctx, inode, needs, admitted)
+      if (reply !== HELD) return reply
+      await window.hold
+    }
   }
 
   /** Fills the file's last stripe in the synced session, and writes the rest in an appending one. */

@@ -20,7 +20,7 @@ import type { ChunkWrite, Witness } from './choose.ts'
 
 const READ_LOG = new Dict().setInt(UNDO_KEY, 1)
 const ZERO_CHUNK = Buffer.alloc(CHUNK_BYTES)
-/** Several times the pages that a brick's whole log fills. */
+/** More than the pages that the largest log of a file fills. */
 const PAGES_MAX = 512
 
 /** Reads a brick's whole log of the file. */
@@ -37,7 +37,7 @@ export async function readLog(
     if (!reply.ok) return reply
     const page = decodePage(reply.data)
     if (page === undefined) break
-    // A log that was evicted between two pages has no session.
+    // A log that has ended between two pages has no session.
     if (page.records.length === 0) return { ...page, records }
     for (const record of page.records) records.push(record)
   }

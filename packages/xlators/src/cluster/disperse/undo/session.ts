@@ -42,6 +42,8 @@ export class UndoSession {
   frozen = false
   /** A brick needs room in its log. */
   recalled = false
+  /** A brick's log is full. The reader resets it. */
+  full = false
   /** See `ChangeTag`. */
   acknowledged = 0
   flushed = 0
@@ -132,5 +134,6 @@ export class UndoSession {
   /** Takes the replies to a write. */
   written(replies: Replies): void {
     this.recalled ||= (flagged(replies, UndoFlag.RECALL) & this.logging) !== NO_CHILDREN
+    this.full ||= flagged(replies, UndoFlag.FULL) !== NO_CHILDREN
   }
 }
