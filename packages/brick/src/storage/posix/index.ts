@@ -75,7 +75,7 @@ export function openPosixBrick(self: Self, throttle: Throttle): Brick {
 }
 
 export function writableStorage(self: Self, brick: Brick): LoggedStorage {
-  const medium = new FileMedium(brick.root)
+  const medium = new FileMedium(brick.root, brick.custody)
   return withUndoLog(storageOf(self, brick), {
     self,
     brick,

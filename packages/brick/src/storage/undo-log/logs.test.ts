@@ -15,6 +15,7 @@ function start() {
   const lengths: number[] = []
   const medium = {
     boot: 'boot',
+    hasCacheOf: () => true,
     read: () => Buffer.alloc(0),
     write: () => undefined,
     truncate: (bytes: number) => void lengths.push(bytes),

@@ -1,5 +1,6 @@
 /** Medium: the storage of a brick's undo log. */
 
+import { createHash } from 'node:crypto'
 import { type Failure, failure } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 
@@ -12,10 +13,13 @@ export const UNDO_LOG_NAME = 'undo-log'
 
 /** A full disk must still allow the truncation that frees space, which rewrites a stripe. */
 const PREALLOCATED_BYTES = 1024 * 1024
+const BOOT_DIGITS = 32
 
 export interface Medium {
-  /** Differs after the machine has lost its page cache. At most 36 ASCII characters. */
+  /** Differs after the brick has lost its page cache. At most 36 ASCII characters. */
   readonly boot: string
+  /** True if the page cache has survived since a log was marked with `boot`. */
+  hasCacheOf(boot: string): boolean
   /** Fewer bytes at the end, and none if the log does not exist. */
   read(offset: number, length: number): Buffer | Failure
   /** Creates the log if necessary. */
@@ -29,20 +33,36 @@ export interface Medium {
   close(): void
 }
 
+/** The part of `Custody` that is needed here. It also notices a disk that was mounted again. */
+export interface CacheLosses {
+  readonly lastStop: string
+  readonly lastLoss: string
+}
+
 function failed(result: number): Failure | undefined {
   return result < 0 ? failure(-result) : undefined
 }
 
 export class FileMedium implements Medium {
-  readonly boot = sys.bootId()
+  readonly boot: string
+  readonly #hasJustLost: boolean
   readonly #directory: string
   /** Negative until the file exists. */
   #fd: number
   #entrySynced = false
 
-  constructor(root: string) {
+  /** `custody`: of the running brick. The log of a copy is marked as flushed, and needs none. */
+  constructor(root: string, custody?: CacheLosses) {
+    const cache = `${sys.bootId()} ${custody?.lastLoss ?? ''}`
+    this.boot = createHash('sha256').update(cache).digest('hex').slice(0, BOOT_DIGITS)
+    this.#hasJustLost = custody?.lastStop === 'power-failure'
     this.#directory = `${root}/${UNDO_LOG_DIRECTORY}`
     this.#fd = this.#open(0)
+  }
+
+  hasCacheOf(boot: string): boolean {
+    // Ashlar 0.4.0 stored the boot id alone.
+    return boot === this.boot || (boot === sys.bootId() && !this.#hasJustLost)
   }
 
   read(offset: number, length: number): Buffer | Failure {

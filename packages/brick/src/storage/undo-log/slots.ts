@@ -131,9 +131,10 @@ export class Slots {
     if ('ok' in slots) return slots
     this.#secret = secret
     const boot = head.latin1Slice(BOOT_AT, BOOT_AT + BOOT_BYTES).trim()
-    const rebooted = boot !== this.#medium.boot && boot !== FLUSHED
+    const isCached = this.#medium.hasCacheOf(boot)
+    const rebooted = !isCached && boot !== FLUSHED
     const [run = 0, ...lost] = decodeNumbers(head.subarray(RUNS_AT), 1 + LOST_RUNS_MAX) ?? []
-    this.run = boot === this.#medium.boot ? run : 0
+    this.run = isCached ? run : 0
     this.lostRuns = (rebooted ? [run, ...lost] : lost).filter(Boolean).slice(0, LOST_RUNS_MAX)
     return { slots: slots.sort(([, a], [, b]) => a.serial - b.serial), rebooted }
   }
