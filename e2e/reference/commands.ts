@@ -12,6 +12,10 @@ const GLOBAL_FLAGS = [
   ['--json', 'Print the objects of the [HTTP API](api.md).'],
   ['--wait', 'Follow the job that the command starts or shows, and exit with its result.'],
   [
+    '--accept-data-loss',
+    'Replace, reset or remove a brick that is [still needed](replacing.md#a-brick-that-is-still-needed).',
+  ],
+  [
     '--remote-host=HOST',
     'For `volume info` and `volume list`: query that server’s management port.',
   ],

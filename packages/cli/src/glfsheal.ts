@@ -20,7 +20,7 @@ import { openProgramLog } from './program-log.ts'
 const USAGE = `Usage: glfsheal VOLUME [info | info-summary | split-brain-info]
        glfsheal VOLUME {bigger-file | latest-mtime} FILE
        glfsheal VOLUME source-brick HOST:BRICK [FILE]
-       glfsheal VOLUME mark-empty BRICK-ID ...
+       glfsheal VOLUME {mark-empty | sole-sources} BRICK-ID ...
        glfsheal VOLUME heal-pending
        glfsheal VOLUME create-directories OLD-SUBVOLUME-COUNT [PATH ...]
 
@@ -106,6 +106,7 @@ const VERBS: Readonly<Record<string, readonly [number, number]>> = {
   'latest-mtime': [1, 1],
   'source-brick': [1, 2],
   'mark-empty': [1, Infinity],
+  'sole-sources': [1, Infinity],
   'heal-pending': [0, 0],
   'create-directories': [1, Infinity],
 }
@@ -138,6 +139,13 @@ async function answer(session: HealSession, question: Question): Promise<number>
       const problem = await session.createDirectories(Number(first), words.slice(1))
       if (problem !== undefined) throw new Error(problem)
       return say(json ? '{}\n' : '')
+    }
+    case 'sole-sources': {
+      const found = await session.soleSources(words)
+      const bound = found.isComplete ? '' : 'at least '
+      return say(
+        json ? jsonText(found) : `Entries that need these bricks: ${bound}${found.count}\n`,
+      )
     }
     case 'heal-pending': {
       const result = await session.healPending()

@@ -18,6 +18,8 @@ export interface GlobalOptions {
   readonly timeoutSeconds: number | undefined
   /** A command that starts a job waits for it, and exits with its result. */
   readonly wait?: boolean
+  /** A brick is given up even if a heal needs it. */
+  readonly acceptDataLoss?: boolean
 }
 
 /** Options that print something and exit without running a command. */
@@ -122,6 +124,10 @@ function applyOption(
       return undefined
     case 'wait':
       options.wait = true
+      return undefined
+    case 'accept-data-loss':
+      if (value !== undefined) break
+      options.acceptDataLoss = true
       return undefined
     case 'wignore':
     case 'wignore-partition':

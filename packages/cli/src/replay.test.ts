@@ -177,6 +177,7 @@ class PretendedHealProgram implements HealProgram {
       this.marked.push(...question.bricks)
       return Promise.resolve({})
     }
+    if (question.kind === 'sole-sources') return { count: 0, isComplete: true, unreachable: [] }
     if (question.kind !== 'info') {
       const file = question.file ?? ''
       return Promise.resolve({

@@ -11,6 +11,9 @@ import { volumeView } from './volume.ts'
 export const brickPlace = z.object({ host: z.string().min(1), path: z.string().startsWith('/') })
 export type BrickPlaceView = z.infer<typeof brickPlace>
 
+/** Gives up a working brick even if the rest of its set lacks some of its data. */
+const acceptDataLoss = z.boolean().optional()
+
 /** Bricks to add: whole sets or, if `replica` is raised, further replicas for each set. */
 export const addBricksRequest = z.object({
   /** If given, it must be the volume's stripe count. */
@@ -29,6 +32,7 @@ export const removeBricksRequest = z.object({
   replica: z.number().int().min(1).optional(),
   /** GlusterFS's steps. `force` removes the bricks immediately and migrates no data. */
   step: z.enum(['start', 'stop', 'status', 'commit', 'force']),
+  acceptDataLoss,
 })
 export type RemoveBricksRequest = z.input<typeof removeBricksRequest>
 
@@ -36,8 +40,10 @@ export type RemoveBricksRequest = z.input<typeof removeBricksRequest>
 export const volumeWithJob = volumeView.extend({ job: jobView.optional() })
 export type VolumeWithJob = z.infer<typeof volumeWithJob>
 
+const brickPair = z.object({ brick: brickPlace, replacement: brickPlace })
+
 /** An empty brick takes the place of another. */
-export const replaceBrickRequest = z.object({ brick: brickPlace, replacement: brickPlace })
+export const replaceBrickRequest = brickPair.extend({ acceptDataLoss })
 export type ReplaceBrickRequest = z.input<typeof replaceBrickRequest>
 
 /** A brick is taken down (`start`), and comes back empty at the same place (`commit`). */
@@ -47,11 +53,12 @@ export const resetBrickRequest = z.object({
   /** For `commit`; the same as `brick`. */
   replacement: brickPlace.optional(),
   force: z.boolean().default(false),
+  acceptDataLoss,
 })
 export type ResetBrickRequest = z.input<typeof resetBrickRequest>
 
 /** A brick is copied to `replacement` while it is in use. `start` also resumes. */
-export const moveBrickRequest = replaceBrickRequest.extend({
+export const moveBrickRequest = brickPair.extend({
   step: z.enum(['start', 'pause', 'abort', 'status', 'commit']),
   /** With `start`: accept a mount point, or a directory on the root file system. */
   force: z.boolean().default(false),
@@ -69,14 +76,14 @@ export const BRICK_OPERATIONS = tagged('volumes', {
   removeBricks: {
     method: 'POST',
     path: '/v1/volumes/:name/bricks/remove',
-    summary: 'Drains and removes whole sets of bricks, or removes replicas.',
+    summary: 'Drains and removes whole sets of bricks, or removes replicas that no heal needs.',
     body: removeBricksRequest,
     reply: volumeWithJob,
   },
   replaceBrick: {
     method: 'POST',
     path: '/v1/volumes/:name/bricks/replace',
-    summary: 'Puts an empty brick in the place of another; it is healed.',
+    summary: 'Puts an empty brick in the place of one that no heal needs; it is healed.',
     body: replaceBrickRequest,
     reply: volumeView,
   },

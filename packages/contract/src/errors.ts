@@ -58,6 +58,11 @@ export const MANAGEMENT_ERRORS = {
   BRICK_INVALID: { httpStatus: 422, exitStatus: 1, meaning: 'A brick path cannot be used.' },
   BRICK_IN_USE: { httpStatus: 409, exitStatus: 1, meaning: 'A brick belongs to a volume.' },
   BRICK_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'The volume has no such brick.' },
+  BRICK_NEEDED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'A brick has, or may have, data that the rest of its set lacks.',
+  },
   BRICK_MISMATCH: {
     httpStatus: 409,
     exitStatus: 1,

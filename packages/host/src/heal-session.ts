@@ -22,6 +22,7 @@ export const HEAL_SESSION_PID = -7
 /** add-brick waits for both steps, and the command line for two minutes. */
 const PATHS_MS_MAX = 20_000
 const DIRECTORIES_MS_MAX = 60_000
+const SOLE_SOURCES_MS_MAX = 45_000
 
 /** Disables client-side heals, so that inspecting a file does not change it. */
 const QUIET_OPTIONS = [
@@ -92,22 +93,34 @@ export class HealSession extends ToolGraph {
 
   /** Heals what the indices of replica sets list. `unreachable` has the names of the bricks' translators. */
   async healPending(): Promise<{ unhealed: number; unreachable: string[] }> {
-    const down = (): string[] =>
-      this.#healers.flatMap(({ bricks }) =>
-        bricks.filter(({ up }) => !up).map(({ brick }) => brick),
-      )
-    const before = down()
+    const before = this.#down
     const counts = await Promise.all(this.#healers.map(async healer => healer.healPending?.() ?? 0))
     const unhealed = counts.reduce((sum, count) => sum + count, 0)
-    return { unhealed, unreachable: [...new Set([...before, ...down()])] }
+    return { unhealed, unreachable: [...new Set([...before, ...this.#down])] }
+  }
+
+  /** Counts the pending heals that would lose their source if these bricks were given up. */
+  async soleSources(
+    bricks: readonly string[],
+  ): Promise<{ count: number; isComplete: boolean; unreachable: string[] }> {
+    const before = this.#down
+    const found = await Promise.all(
+      bricks
+        .map(brick => this.#healerWith(brick))
+        .filter((healer, at, all) => all.indexOf(healer) === at)
+        .map(async healer => healer.soleSourcesAmong?.(bricks, SOLE_SOURCES_MS_MAX)),
+    )
+    return {
+      count: found.reduce((sum, each) => sum + (each?.count ?? 0), 0),
+      isComplete: found.every(each => each?.isComplete === true),
+      unreachable: [...new Set([...before, ...this.#down])],
+    }
   }
 
   /** Marks bricks (by their translators' names) as empty. The first failure, if there is one. */
   async markEmpty(bricks: readonly string[]): Promise<Failure | undefined> {
     for (const brick of bricks) {
-      const healer = this.#healers.find(each => each.bricks.some(own => own.brick === brick))
-      if (healer === undefined) throw new HealSessionError(`no set has the brick ${brick}`)
-      const failed = await healer.markEmpty(brick)
+      const failed = await this.#healerWith(brick).markEmpty(brick)
       if (failed !== undefined) return failed
     }
     return undefined
@@ -129,6 +142,19 @@ export class HealSession extends ToolGraph {
   get #healers(): Healer[] {
     const xlators = [...(this.graph?.xlators() ?? [])]
     return xlators.flatMap(({ xlator }) => healerOf(xlator) ?? [])
+  }
+
+  /** The names of the translators of the bricks that are not connected. */
+  get #down(): string[] {
+    return this.#healers.flatMap(({ bricks }) =>
+      bricks.filter(({ up }) => !up).map(({ brick }) => brick),
+    )
+  }
+
+  #healerWith(brick: string): Healer {
+    const healer = this.#healers.find(each => each.bricks.some(own => own.brick === brick))
+    if (healer === undefined) throw new HealSessionError(`no set has the brick ${brick}`)
+    return healer
   }
 
   get #bricks(): SessionBrick[] {

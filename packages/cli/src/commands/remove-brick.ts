@@ -2,7 +2,7 @@
 
 import type { RemoveBricksRequest } from '@ashlar/contract'
 import { type Command, sure, UsageError } from '../command.ts'
-import { brickOf, countOf } from './volume-bricks.ts'
+import { brickOf, countOf, withConsent } from './volume-bricks.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { chooseWord } from '../grammar.ts'
 import { cliOutput, element, type XmlElement } from '../xml.ts'
@@ -29,7 +29,7 @@ const COMMITTED =
 export const removeBrick: Command = async input => {
   const [name, ...words] = input.words
   if (name === undefined || words.length < 2) throw new UsageError('')
-  const request = parseRemoveWords(words)
+  const request = withConsent(input, parseRemoveWords(words))
   const { step } = request
   const question = { start: MIGRATION, force: NO_MIGRATION }[step as string]
   if (question !== undefined && !sure(input, question)) return 0

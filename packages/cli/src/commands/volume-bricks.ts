@@ -102,6 +102,11 @@ function replacementOf(word: string): BrickWord {
   return brickOf(word)
 }
 
+/** Adds `--accept-data-loss` to a request that gives up a brick. */
+export function withConsent<R>({ options }: CommandInput, request: R): R {
+  return options.acceptDataLoss === true ? { ...request, acceptDataLoss: true } : request
+}
+
 export const replaceBrick: Command = async input => {
   const [name, source, target, first, second, ...more] = input.words
   if (name === undefined || source === undefined || target === undefined) throw new UsageError('')
@@ -122,7 +127,7 @@ export const replaceBrick: Command = async input => {
   const message = 'replace-brick commit force operation successful'
   return change(input, {
     form: { text: problem => `volume replace-brick: failed: ${problem}`, errno: 0 },
-    call: () => input.api.call('replaceBrick', { name, body: request }),
+    call: () => input.api.call('replaceBrick', { name, body: withConsent(input, request) }),
     text: `volume replace-brick: success: ${message}`,
     xml: () => cliOutput({ ...SUCCESS, message }),
   })
@@ -144,7 +149,7 @@ export const resetBrick: Command = async input => {
   const message = `reset-brick ${verb} operation successful`
   return change(input, {
     form: { text: problem => `volume reset-brick: failed: ${problem}`, errno: 0 },
-    call: () => input.api.call('resetBrick', { name, body: request }),
+    call: () => input.api.call('resetBrick', { name, body: withConsent(input, request) }),
     text: `volume reset-brick: success: ${message}`,
     xml: () => cliOutput({ ...SUCCESS, message }),
   })

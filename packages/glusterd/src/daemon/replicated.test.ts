@@ -82,6 +82,7 @@ class Questions implements HealProgram {
   answer: unknown = {}
 
   async run(_volume: string, question: HealRequest): Promise<unknown> {
+    if (question.kind === 'sole-sources') return { count: 0, isComplete: true, unreachable: [] }
     this.asked.push(question)
     await this.during()
     return this.failing

@@ -23,6 +23,8 @@ export type HealRequest =
       readonly before: number
       readonly paths: readonly string[]
     }
+  /** Counts the pending heals that would lose their source with these bricks. */
+  | { readonly kind: 'sole-sources'; readonly bricks: readonly string[] }
   /** Makes the other replicas blame these bricks, which are empty. */
   | { readonly kind: 'mark-empty'; readonly bricks: readonly string[] }
 
@@ -102,8 +104,9 @@ function questionWords(question: HealRequest): string[] {
       return [question.kind]
     case 'create-directories':
       return [question.kind, String(question.before), ...question.paths]
+    case 'sole-sources':
     case 'mark-empty':
-      return ['mark-empty', ...question.bricks]
+      return [question.kind, ...question.bricks]
     case 'source-brick':
       return [
         'source-brick',

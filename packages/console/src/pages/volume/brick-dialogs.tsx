@@ -1,11 +1,11 @@
 /** Moving, replacing, resetting and draining a brick. */
 
 import type { InventoryBrick, InventoryVolume } from '@ashlar/contract'
-import { List, Text, TextInput } from '@mantine/core'
+import { Checkbox, List, Text, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { parsePlace } from '../../places.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
-import { useText } from '../../ui/fields.tsx'
+import { useCheck, useText } from '../../ui/fields.tsx'
 
 export function MoveBrickDialog({ brick }: { brick: InventoryBrick }) {
   const replacement = useText()
@@ -33,6 +33,7 @@ export function MoveBrickDialog({ brick }: { brick: InventoryBrick }) {
 
 export function ReplaceBrickDialog({ brick }: { brick: InventoryBrick }) {
   const replacement = useText()
+  const loss = useCheck()
   return (
     <ChangeDialog
       destructive
@@ -44,6 +45,7 @@ export function ReplaceBrickDialog({ brick }: { brick: InventoryBrick }) {
           body: {
             brick: parsePlace(brick.name),
             replacement: parsePlace(replacement.value),
+            acceptDataLoss: loss.checked,
           },
         })
       }
@@ -54,6 +56,7 @@ export function ReplaceBrickDialog({ brick }: { brick: InventoryBrick }) {
         filled the new brick.
       </Text>
       <NewBrickInput {...replacement} />
+      <LossCheckbox {...loss} />
     </ChangeDialog>
   )
 }
@@ -61,7 +64,9 @@ export function ReplaceBrickDialog({ brick }: { brick: InventoryBrick }) {
 /** The two steps of `reset-brick`: a running brick is stopped, and a stopped one gets its new disk. */
 export function ResetBrickDialog({ brick }: { brick: InventoryBrick }) {
   const step = brick.state === 'online' ? 'start' : 'commit'
-  const body = { step, brick: parsePlace(brick.name), force: true } as const
+  const loss = useCheck()
+  const place = parsePlace(brick.name)
+  const body = { step, brick: place, force: true, acceptDataLoss: loss.checked } as const
   const run = () => call('resetBrick', { name: brick.volume, body })
   return step === 'start' ? (
     <ChangeDialog
@@ -75,6 +80,7 @@ export function ResetBrickDialog({ brick }: { brick: InventoryBrick }) {
         {brick.name} stops, and its set has less redundancy. Mount the new disk at the same path,
         and then choose this action again.
       </Text>
+      <LossCheckbox {...loss} />
     </ChangeDialog>
   ) : (
     <ChangeDialog
@@ -121,6 +127,16 @@ export function DrainDialog({ volume, brick }: { volume: InventoryVolume; brick:
         ))}
       </List>
     </ChangeDialog>
+  )
+}
+
+function LossCheckbox(field: ReturnType<typeof useCheck>) {
+  return (
+    <Checkbox
+      label="Accept data loss"
+      description="Go on even if this brick has data that the rest of its set lacks."
+      {...field}
+    />
   )
 }
 

@@ -32,6 +32,7 @@ import { findBrick, placeBricks, refuseOneServer } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
 import { volumeProcesses } from '../shared/status.ts'
 import { refuseLastCopy } from '../snapshots/last-copy.ts'
+import { refuseNeededBricks } from './needed-bricks.ts'
 import { NewDirectories } from './new-directories.ts'
 import { grownShape } from './shape-change.ts'
 
@@ -60,7 +61,8 @@ export class BrickChanges {
   }
 
   /** An empty directory takes a brick's place and is healed from the others. */
-  replace(name: string, { brick, replacement }: ReplaceBrickRequest): Promise<VolumeView> {
+  replace(name: string, request: ReplaceBrickRequest): Promise<VolumeView> {
+    const { brick, replacement } = request
     return this.#context.change(async () => {
       const volume = this.#startedVolume(name)
       if (volume.kind === 'stripe') {
@@ -80,8 +82,9 @@ export class BrickChanges {
       const old = await this.#brick(volume, brick)
       await requireNoConflict(this.#context, volume, 'new-bricks', jobInProgress(name))
       await refuseLastCopy(this.#context, volume, old)
-      const request = { volume: name, firstId: 0, bricks: [replacement] }
-      const [placed] = await placeBricks(request, this.#context.pool)
+      const placement = { volume: name, firstId: 0, bricks: [replacement] }
+      const [placed] = await placeBricks(placement, this.#context.pool)
+      if (request.acceptDataLoss !== true) await refuseNeededBricks(this.#context, volume, [old])
       // It inherits the id, under which the other bricks record what it lacks.
       return this.#exchange(volume, {
         ...(placed as Brick),
@@ -100,6 +103,7 @@ export class BrickChanges {
       if (!context.pool.links.isConnected(brick.peer)) throw notConnected(brick)
       if (request.step === 'commit') await this.#checkReset(volume, brick, request)
       else await refuseLastCopy(context, volume, brick)
+      if (request.acceptDataLoss !== true) await refuseNeededBricks(context, volume, [brick])
       const down = await context.updateVolume(name, latest => ({
         ...latest,
         bricks: latest.bricks.map(each =>

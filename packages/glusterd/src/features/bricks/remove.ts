@@ -16,6 +16,7 @@ import type { CommandContext } from '../shared/command-context.ts'
 import { requireNoConflict, withJobChange } from '../shared/jobs.ts'
 import { findBrick } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
+import { refuseNeededBricks } from './needed-bricks.ts'
 import { namedBricks, shrunkVolume } from './shape-change.ts'
 
 export async function removeBricks(
@@ -62,6 +63,8 @@ async function dropBricks(
   const replaced = endsDrain
     ? [job]
     : await requireNoConflict(context, volume, 'drop-bricks', REBALANCE_IN_PROGRESS)
+  if (next.replicaCount < volume.replicaCount && request.acceptDataLoss !== true)
+    await refuseNeededBricks(context, volume, namedBricks(volume, request))
   const remedy = request.step === 'force' ? undefined : "use 'force' in place of 'commit'"
   const losses = context.vetoBricks(volume, next, remedy)
   const hook: HookCall = { operation: 'remove-brick', volume: name, words: [] }

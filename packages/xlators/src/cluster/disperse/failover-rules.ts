@@ -1,6 +1,6 @@
 /** Whether some bricks of a disperse set can serve an inode without the others. */
 
-import { requestState } from '@ashlar/formats'
+import { NO_CHILDREN, requestState } from '@ashlar/formats'
 import type { FailoverRules } from '../shared/failover/index.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { resolveReplies } from './inspect.ts'
@@ -9,6 +9,8 @@ export function failoverRules(set: DisperseSet): FailoverRules {
   return {
     xdata: requestState(),
     absenceMs: () => set.options['absent-brick-timeout'] * 1000,
+    areSources: (replies, bricks) =>
+      set.hasQuorum((resolveReplies(set, replies, set.all)?.good ?? NO_CHILDREN) & bricks),
     serves(replies, use) {
       const resolved = resolveReplies(set, replies, set.all)
       return resolved !== undefined && (use === 'read' || set.hasWriteQuorum(resolved.good))

@@ -27,6 +27,11 @@ export function failoverRules(set: ReplicaSet, selector: ReadSelector): Failover
       )
       return indices(absent).every(index => set.hasQuorum(accusersOf(kind, logs, only(index))))
     },
+    areSources(replies, bricks) {
+      const { data, metadata } = selector.interpret(replies)
+      // An arbiter has the entries of a directory, but not the data of the files below it.
+      return (data & bricks & set.dataBricks) !== NO_CHILDREN && (metadata & bricks) !== NO_CHILDREN
+    },
     serves(replies, use) {
       const { data, metadata, accused } = selector.interpret(replies)
       if (data === NO_CHILDREN || metadata === NO_CHILDREN) return false

@@ -20,6 +20,7 @@ import type {
 } from '../../shared/heal/healer.ts'
 import { IndexKind, IndexView, indexCounts } from '../../shared/heal/index-view.ts'
 import { HealMemory } from '../../shared/heal/memory.ts'
+import { countLosses } from '../../shared/heal/sole-sources.ts'
 import { syncBricks } from '../../shared/heal/sync.ts'
 import { namesOn } from '../../shared/paths-on-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
@@ -79,6 +80,10 @@ export class DisperseHealer implements Healer {
 
   async soleSources(limitMs: number): Promise<SoleSources | undefined> {
     return this.daemon?.soleSources(failoverRules(this.#set), limitMs)
+  }
+
+  soleSourcesAmong(bricks: readonly string[], limitMs: number): Promise<SoleSources> {
+    return countLosses(this.#set, failoverRules(this.#set), bricks, limitMs)
   }
 
   statistics(): readonly CrawlStatistics[] {

@@ -21,6 +21,7 @@ import type {
 import type { FailoverRules } from '../../shared/failover/index.ts'
 import { indexCounts } from '../../shared/heal/index-view.ts'
 import { HealMemory } from '../../shared/heal/memory.ts'
+import { countLosses } from '../../shared/heal/sole-sources.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { cleanAnonymousInodes } from './anonymous-inode-cleanup.ts'
 import { crawl } from './crawl.ts'
@@ -141,6 +142,10 @@ class SelfHeal implements SetHealer {
     return this.#isDaemon && this.#rules
       ? this.#daemon.soleSources(this.#rules, limitMs)
       : undefined
+  }
+
+  async soleSourcesAmong(bricks: readonly string[], ms: number): Promise<SoleSources | undefined> {
+    return this.#rules && countLosses(this.#set, this.#rules, bricks, ms)
   }
 
   healInode(gfid: Gfid): Promise<HealResult> {

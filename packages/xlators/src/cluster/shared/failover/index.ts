@@ -39,6 +39,8 @@ export interface FailoverRules {
   serves(replies: Lookups, use: Use): boolean
   /** Whether the inode is in a split-brain that the bricks without a reply could not decide. */
   isSplit?(replies: Lookups): boolean
+  /** Whether `bricks` alone could heal the inode, judged by the replies of all. */
+  areSources(replies: Lookups, bricks: ChildMask): boolean
   /** `absent-brick-timeout`. */
   absenceMs(): number
 }

@@ -102,6 +102,8 @@ export interface Healer {
   counts(): Promise<readonly (number | undefined)[]>
   /** In the self-heal daemon, before a shutdown. It also starts those heals. */
   soleSources?(limitMs: number): Promise<SoleSources | undefined>
+  /** The same for bricks that are about to be given up, by the names of their translators. */
+  soleSourcesAmong?(bricks: readonly string[], limitMs: number): Promise<SoleSources | undefined>
   /** The crawls of this process, per brick, newest last. */
   statistics(): readonly CrawlStatistics[]
   /**

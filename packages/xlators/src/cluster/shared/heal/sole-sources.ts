@@ -1,7 +1,7 @@
-/** Counts the pending heals whose inodes the rest of a set cannot serve without one server's bricks. */
+/** Counts the pending heals whose inodes the rest of a set cannot serve without some of its bricks. */
 
-import { forEachConcurrently, type Gfid, inodeLoc } from '@ashlar/core'
-import { type ChildMask, has, indices, NO_CHILDREN, without } from '@ashlar/formats'
+import { delay, forEachConcurrently, type Gfid, inodeLoc, isGone, type Reply } from '@ashlar/core'
+import { type ChildMask, has, indices, NO_CHILDREN, where, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { FailoverRules } from '../failover/index.ts'
 import { succeeded } from '../replies.ts'
@@ -12,30 +12,93 @@ import { IndexKind, IndexView } from './index-view.ts'
 const PARALLEL_LOOKUPS = 16
 /** Once a needed heal is found, the rest of the index only makes the number exact. */
 const EXACT_MS_MAX = 5000
+/** A change in flight makes the replies differ for a moment. So few entries are therefore inspected again. */
+const RECHECKED_MAX = 64
+const RECHECK_PAUSES_MS = [50, 100, 200]
 
-/** Stops after about `limitMs`. */
+type Lookups = readonly (Reply<'lookup'> | undefined)[]
+
+/** For bricks that will be down for a while. Stops after about `limitMs`. */
 export async function countSoleSources(
   set: ChildSet,
   rules: FailoverRules,
   own: ChildMask,
   limitMs: number,
 ): Promise<SoleSources> {
+  const isNeeded = inspector(set, rules, replies => {
+    if (succeeded(replies) === NO_CHILDREN || !rules.serves(replies, 'read')) return false
+    const others = replies.map((reply, index) => (has(own, index) ? undefined : reply))
+    return succeeded(others) === NO_CHILDREN || !rules.serves(others, 'read')
+  })
+  const searched = own === set.all ? NO_CHILDREN : own
+  const { needed, isComplete } = await search(set, searched, isNeeded, limitMs)
+  return { count: needed.size, isComplete, canHeal: set.hasQuorum(without(set.up, own)) }
+}
+
+/**
+ * For bricks that leave for good, with their changelogs: a stale replica that only they blame would pass
+ * for current. Their side of a split-brain counts too. Bricks that are down are not searched.
+ */
+export async function countLosses(
+  set: ChildSet,
+  rules: FailoverRules,
+  names: readonly string[],
+  limitMs: number,
+): Promise<SoleSources> {
+  const leaving = where(set.count, index => names.includes(set.child(index).name))
+  const rest = without(set.all, leaving)
+  const searched = leaving & set.up
+  const { losses } = set
+  const isNeeded = inspector(set, rules, replies => {
+    const mayHaveIt = indices(searched).some(index => {
+      const reply = replies[index]
+      return reply === undefined || reply.ok || !isGone(reply)
+    })
+    return mayHaveIt && !rules.areSources(replies, rest)
+  })
+  const { needed, isComplete } = await search(set, searched, isNeeded, limitMs)
+  for (const ms of RECHECK_PAUSES_MS) {
+    if (needed.size === 0 || needed.size > RECHECKED_MAX) break
+    await delay(set.env.clock, ms)
+    await forEachConcurrently([...needed], PARALLEL_LOOKUPS, async gfid => {
+      if (!(await isNeeded(gfid))) needed.delete(gfid)
+    })
+  }
+  return {
+    count: needed.size,
+    isComplete: isComplete && (set.lostSince(losses) & searched) === NO_CHILDREN,
+    canHeal: set.hasQuorum(set.up & rest),
+  }
+}
+
+/** Returns a function that looks an inode up on all bricks, and judges their replies. */
+function inspector(
+  set: ChildSet,
+  { xdata }: FailoverRules,
+  judge: (replies: Lookups) => boolean,
+): (gfid: Gfid) => Promise<boolean> {
+  return gfid =>
+    set.withInode(gfid, 0, async inode => {
+      const args = { loc: inodeLoc(inode), xdata }
+      return judge(await set.onAll(set.up, child => child.lookup(HEAL_CTX, args)))
+    })
+}
+
+/** Finds the needed entries in the heal indices of `bricks`. */
+async function search(
+  set: ChildSet,
+  bricks: ChildMask,
+  isNeeded: (gfid: Gfid) => Promise<boolean>,
+  limitMs: number,
+): Promise<{ needed: Set<Gfid>; isComplete: boolean }> {
   const { clock } = set.env
   const began = clock.monotonic()
   const needed = new Set<Gfid>()
   const isLate = (): boolean =>
     clock.monotonic() - began >= (needed.size > 0 ? Math.min(limitMs, EXACT_MS_MAX) : limitMs)
-  const isNeeded = (gfid: Gfid): Promise<boolean> =>
-    set.withInode(gfid, 0, async inode => {
-      const args = { loc: inodeLoc(inode), xdata: rules.xdata }
-      const replies = await set.onAll(set.up, child => child.lookup(HEAL_CTX, args))
-      if (succeeded(replies) === NO_CHILDREN || !rules.serves(replies, 'read')) return false
-      const others = replies.map((reply, index) => (has(own, index) ? undefined : reply))
-      return succeeded(others) === NO_CHILDREN || !rules.serves(others, 'read')
-    })
   const isFound = (): boolean => needed.size > 0
   let isComplete = true
-  for (const index of own === set.all ? [] : indices(own)) {
+  for (const index of indices(bricks)) {
     let isCut = false
     const failed = await new IndexView(set, index, HEAL_CTX).search(
       IndexKind.PENDING,
@@ -50,5 +113,5 @@ export async function countSoleSources(
     )
     if (failed !== undefined || isCut) isComplete = false
   }
-  return { count: needed.size, isComplete, canHeal: set.hasQuorum(without(set.up, own)) }
+  return { needed, isComplete }
 }
