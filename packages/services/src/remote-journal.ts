@@ -9,6 +9,8 @@ import {
   type Failure,
   failure,
   type Graph,
+  type Inode,
+  inodeLoc,
   ROOT_CTX,
   type Subvolume,
   type VolfileNode,
@@ -20,6 +22,8 @@ import {
   type JournalCommands,
   type JournalCursor,
   type JournalRecord,
+  TIMES_LOST_KEY,
+  UNKNOWN_LOSS,
 } from '@ashlar/formats'
 
 type Place = Pick<JournalCursor, 'journal' | 'position'>
@@ -34,6 +38,7 @@ export class RemoteJournal {
   /** `HOST:/PATH`. */
   readonly brick: string
   readonly #consumer: string
+  readonly #root: Inode
 
   /** `consumer` has the form `KIND:ID`. */
   constructor(graph: Graph, { name, options }: VolfileNode, consumer: string) {
@@ -41,6 +46,7 @@ export class RemoteJournal {
     this.name = name
     this.brick = `${options.get('remote-host')}:${options.get('remote-subvolume')}`
     this.#consumer = consumer
+    this.#root = graph.inodes.root
   }
 
   /** After ESTALE the consumer has missed changes: it must subscribe, and then read everything. */
@@ -54,6 +60,15 @@ export class RemoteJournal {
 
   incarnation(): Promise<Result<{ id: string }>> {
     return this.#call('incarnation', {}, id => ({ id }))
+  }
+
+  /** See `TIMES_LOST_KEY`. Undefined if the brick is down. GlusterFS and Ashlar 0.4.0 do not know it. */
+  async timesLostAt(): Promise<number | undefined> {
+    const args = { loc: inodeLoc(this.#root), name: TIMES_LOST_KEY }
+    const reply = await this.client.getxattr(ROOT_CTX, args)
+    if (!reply.ok) return reply.errno === Errno.ENOTCONN ? undefined : UNKNOWN_LOSS
+    const second = Number(reply.dict.getString(TIMES_LOST_KEY))
+    return Number.isSafeInteger(second) ? second : UNKNOWN_LOSS
   }
 
   unsubscribe(): Promise<Result<object>> {
@@ -93,4 +108,10 @@ export function remoteJournals(graph: Graph, consumer: string): RemoteJournal[] 
   return graph.volfile.nodes
     .filter(({ type }) => type === 'protocol/client')
     .map(node => new RemoteJournal(graph, node, consumer))
+}
+
+/** `timesLostAt` of each brick that is up. */
+export async function lostTimesOf(graph: Graph): Promise<number[]> {
+  const seconds = await Promise.all(remoteJournals(graph, '').map(each => each.timesLostAt()))
+  return seconds.filter(second => second !== undefined)
 }

@@ -88,7 +88,8 @@ export class VolumeGraphs {
     await until('all bricks are up', UP_MS, () =>
       this.bricks.every(({ id }) => client.graph.xlator(id)?.dump?.()['ready'] === true),
     )
-    good(await client.lookup('/'))
+    // After a power failure the client first compares the bricks.
+    await until('the root', UP_MS, async () => good(await client.lookup('/')))
     return client
   }
 

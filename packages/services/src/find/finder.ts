@@ -1,9 +1,11 @@
 /** The lists of `glusterfind` (README.md beside this file). They throw FindError or FopError. */
 
 import { type Clock, forEachConcurrently, gfidText, type Graph, ROOT_GFID } from '@ashlar/core'
+import { timesShowChanges, UNKNOWN_LOSS } from '@ashlar/formats'
 import { FopError, GfidVolume } from '../geo-replication/volume.ts'
 import { Failures } from '../geo-replication/worker/failures.ts'
 import { RangeMapper } from '../geo-replication/worker/layout.ts'
+import { lostTimesOf } from '../remote-journal.ts'
 import { type Cursors, FindError } from './cursors.ts'
 import { History } from './history.ts'
 import { LOOKUPS_AT_ONCE, Places } from './places.ts'
@@ -60,16 +62,24 @@ export async function listChanges(
   requireComplete(places)
 }
 
-/** Every entry as NEW; or as MODIFY those whose ctime is in a range of seconds. */
+/**
+ * Every entry as NEW; or as MODIFY those whose ctime is in a range of seconds. If a brick reports a
+ * power failure since the range began, any older file may have changed too, and is listed.
+ */
 export async function listByCrawl(
   { graph, separator, write }: Finder,
   range?: { readonly since: number; readonly end: number },
 ): Promise<void> {
   const places = new Places(new GfidVolume(graph), separator)
-  await places.crawl(async (chain, { ctime }) => {
+  const losses = range === undefined ? [] : await lostTimesOf(graph)
+  const hidesChanges = losses.some(
+    at => at !== UNKNOWN_LOSS && !timesShowChanges(range?.since ?? 0, at),
+  )
+  await places.crawl(async (chain, { ctime, isRegular }) => {
     const path = chain.map(({ name }) => name).join('/')
     if (range === undefined) await write({ tag: 'NEW', path })
-    else if (ctime >= range.since && ctime <= range.end) await write({ tag: 'MODIFY', path })
+    else if ((ctime >= range.since || (hidesChanges && isRegular)) && ctime <= range.end)
+      await write({ tag: 'MODIFY', path })
   })
   requireComplete(places)
 }

@@ -16,7 +16,7 @@ import { Destination } from '../mirror/destination.ts'
 import type { Brick } from '../posix/brick.ts'
 import { CARRIED_MARKER, unlinkedGfids } from '../posix/carried-files.ts'
 import { replaceClientFiles } from '../posix/client-files.ts'
-import { writeDurably } from '../posix/custody.ts'
+import { inheritLostTimes, writeDurably } from '../posix/custody.ts'
 import { StateFile } from '../state-file.ts'
 import { DATA_KEY, INCOMING_MARKER, moveCall } from './protocol.ts'
 
@@ -81,11 +81,13 @@ export class Receiver {
       this.#saveMarker({ ...this.#marker, checkpoint })
       return true
     },
-    seal: ({ clients = [] }) => {
+    seal: ({ clients = [], timesLostAt = 0 }) => {
       this.#session = undefined
       this.#destination.namespace.close()
       sys.rmSync(`${this.#brick.root}/${INCOMING_MARKER}`, { force: true })
-      const { root } = this.#brick
+      const { root, custody } = this.#brick
+      inheritLostTimes(root, timesLostAt)
+      custody.timesLostAt = Math.max(custody.timesLostAt, timesLostAt)
       replaceClientFiles(root, clients)
       if (unlinkedGfids(root).length > 0)
         sys.writeFileSync(`${root}/${CARRIED_MARKER}`, '', { mode: 0o600 })
@@ -106,9 +108,9 @@ export class Receiver {
     }
   }
 
-  /** After a reboot a file may have the right size and mtime but not its data: no stamp is trusted. */
+  /** After a lost cache a file may have the right size and mtime but not its data: no stamp is trusted. */
   #begin(now: number, resumes: boolean): Begun {
-    const boot = sys.bootId()
+    const boot = sys.bootId() + this.#brick.custody.lastLoss
     // There is none if an earlier session was sealed.
     const marker = markerFile.readIfUsable(this.#brick.root, this.#brick.self.env.log)
     let since = marker?.boot === boot ? (marker.since ?? 0) : 0

@@ -236,6 +236,7 @@ export class Source {
     const session = new Session({
       env: brick.self.env,
       tree: brick,
+      timesLostAt: brick.custody.timesLostAt,
       feed: new ChangeFeed(this.#storage.journal, MOVE_CONSUMER),
       throttle: brick.throttle,
       send: checked,

@@ -104,7 +104,13 @@ export interface Commands {
   sync: [Nothing, true]
   /** Makes the copy durable and ends the session. */
   /** `clients`: the connected ones, by token. They may reclaim their locks on the destination. */
-  seal: [{ readonly clients?: readonly (readonly [string, 'idle' | 'holder'])[] }, true]
+  seal: [
+    {
+      readonly clients?: readonly (readonly [string, 'idle' | 'holder'])[]
+      readonly timesLostAt?: number
+    },
+    true,
+  ]
 }
 
 export type CommandName = keyof Commands

@@ -1,6 +1,7 @@
 /** LocalMirror: a session whose destination is a directory on the source's file system. */
 
 import { type Env, type Gfid, gfidText, LOST_AND_FOUND, ROOT_GFID } from '@ashlar/core'
+import { UNKNOWN_LOSS } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../throttle.ts'
 import { gfidFrom, locate, must, openFile, statOf } from '../disk.ts'
@@ -55,6 +56,8 @@ export interface LocalMirrorDeps {
   /** For the data of the first crawl. */
   readonly throttle?: Throttle | undefined
   readonly earlier?: EarlierMirror | undefined
+  /** The source's `Custody.timesLostAt`. Without it, no file of an earlier mirror is kept. */
+  readonly timesLostAt?: number
   /** Called before each step, with the bytes that it is about to copy. Throws to end the mirror. */
   step(bytes: number): void
   /** Called before an object's attributes are read. */
@@ -93,6 +96,7 @@ export class LocalMirror {
     this.session = new Session({
       env,
       tree: source,
+      timesLostAt: deps.timesLostAt ?? UNKNOWN_LOSS,
       feed,
       throttle,
       send: this.send,

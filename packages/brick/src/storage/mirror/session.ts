@@ -19,6 +19,7 @@ import {
   type Subdirectory,
   type Visit,
 } from '@ashlar/core'
+import { timesShowChanges } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { ClientRecords } from '../../clients/client-records.ts'
 import type { Throttle } from '../../throttle.ts'
@@ -82,6 +83,8 @@ interface Pass {
 export interface SessionDeps {
   readonly env: Env
   readonly tree: Tree
+  /** The source's `Custody.timesLostAt`. */
+  readonly timesLostAt: number
   /** Undefined if the source does not change. */
   readonly feed: ChangeFeed | undefined
   readonly throttle: Throttle | undefined
@@ -137,7 +140,7 @@ export class Session {
     const { clock, log } = this.#deps.env
     const begun = await this.#send('begin', { now: clock.wall().sec, resumes: true })
     const { since, checkpoint } = typeof begun === 'number' ? { since: begun } : begun
-    this.#trustedBefore = since
+    this.#trustedBefore = timesShowChanges(since, this.#deps.timesLostAt) ? since : 0
     if (typeof begun !== 'number' && begun.takesUnlinked) this.#unlinked = new Set()
     if (typeof begun !== 'number') this.#checkpointAt = clock.monotonic() + CHECKPOINT_MS
     else if (this.#feed !== undefined) this.#feed.releasesAtOnce = true
@@ -195,7 +198,8 @@ export class Session {
   async seal(clients: ClientRecords): Promise<void> {
     await this.drain()
     if (await this.copyIndices()) await sendUndoLog(this.#tree.root, this.#send)
-    await this.#send('seal', { clients: [...clients.present] })
+    const { timesLostAt } = this.#deps
+    await this.#send('seal', { clients: [...clients.present], timesLostAt })
   }
 
   /** Replaces the destination's heal indices. Returns true if it can take an undo log. */

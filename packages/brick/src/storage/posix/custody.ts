@@ -5,12 +5,15 @@
 
 import { dirname } from 'node:path'
 import { gfidText, type Random } from '@ashlar/core'
+import { UNKNOWN_LOSS } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 
 /** In `.glusterfs/unlink`, which GlusterFS and earlier releases empty when they start a brick. */
 export const CUSTODY_FILE = '.custody'
 /** Exists while `Custody.behind` is true. */
 export const BEHIND_FILE = '.glusterfs/behind'
+/** In a copy of a brick: `Custody.timesLostAt` of its source. */
+const TIMES_LOST_FILE = '.glusterfs/times-lost'
 /** The health check's interval, and the time until every file system has committed a change. */
 const UNSYNCED_S = 120
 
@@ -19,6 +22,8 @@ export class Custody {
   readonly lastStop: 'clean' | 'crash' | 'power-failure'
   /** Differs after each power failure, like NFS's write verifier. Empty before the first. */
   readonly lastLoss: string = ''
+  /** See `TIMES_LOST_KEY`. A copy of a brick inherits it, with the times. */
+  timesLostAt: number
   readonly #home: string
   readonly #random: Random
   readonly #readOnly: boolean
@@ -42,8 +47,14 @@ export class Custody {
     if (lastCache === undefined) this.lastStop = 'clean'
     else this.lastStop = isCacheLost(lastCache, this.#cache) ? 'power-failure' : 'crash'
     this.#uncheckedSince = Number(readText(`${this.#home}/unchecked`)) || undefined
+    this.timesLostAt = Number(readText(`${root}/${TIMES_LOST_FILE}`)) || 0
     if (readOnly) return
     this.lastLoss = this.#recordLoss()
+    if (this.lastLoss !== '') {
+      const isRecorded = readText(`${this.#home}/last-loss`) === this.lastLoss
+      const lostAt = isRecorded ? mtimeOf(`${this.#home}/last-loss`) : UNKNOWN_LOSS
+      this.timesLostAt = Math.max(this.timesLostAt, lostAt)
+    }
     if (this.lastStop !== 'clean' && this.#uncheckedSince === undefined) {
       const alive = Math.max(mtimeOf(running), mtimeOf(`${this.#home}/health_check`))
       this.#uncheckedSince = alive - UNSYNCED_S
@@ -143,6 +154,11 @@ function isCacheLost(before: string, now: string): boolean {
     now.split(' '),
   ]
   return lastBoot !== boot || (lastNamespace === namespace && lastMount !== mount)
+}
+
+/** For a copy of a brick, which the caller then syncs. Throws. */
+export function inheritLostTimes(root: string, lostAt: number): void {
+  if (lostAt !== 0) writeAtomically(`${root}/${TIMES_LOST_FILE}`, String(lostAt))
 }
 
 /** Undefined if the file cannot be read. */

@@ -18,7 +18,7 @@ import {
   XattrFlag,
   xattrRules,
 } from '@ashlar/core'
-import { REAL_FILENAME } from '@ashlar/formats'
+import { REAL_FILENAME, TIMES_LOST_KEY } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Brick, ObjectPath } from './brick.ts'
 import { xattrBytes } from './create.ts'
@@ -41,6 +41,7 @@ const POSTSTAT = 'virt-gf-poststat'
 
 export function getxattr(brick: Brick, ctx: Ctx, args: FopArgs['getxattr']): Reply<'getxattr'> {
   if (args.name === GFIDS_BY_PREFIX) return gfidsByPrefix(brick, args.xdata)
+  if (args.name === TIMES_LOST_KEY) return text(args.name, String(brick.custody.timesLostAt))
   return read(brick, ctx, args.loc.inode, args.name)
 }
 

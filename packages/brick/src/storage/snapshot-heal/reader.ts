@@ -52,6 +52,8 @@ export interface Description extends Attributes, Pick<Signing, 'signed'> {
   readonly hasUndoLog: boolean
   /** Of a dirty fragment in a tree with an undo log. An earlier release omits it. */
   readonly inFlight?: InFlight
+  /** `Custody.timesLostAt` of the brick that has the snapshot. An earlier release omits it. */
+  readonly timesLostAt?: number
 }
 
 export interface ListedEntry {
@@ -116,7 +118,7 @@ export class SnapshotReader {
   }
 
   async #describe(tree: Tree, gfid: Gfid, object: Located): Promise<Description> {
-    const description = describe(tree, object)
+    const description = { timesLostAt: this.#brick.custody.timesLostAt, ...describe(tree, object) }
     if (!isRegular(object.stat.mode) || !mayBeInFlight(description)) return description
     return {
       ...description,

@@ -17,6 +17,8 @@ import {
   EC_VERSION_KEY,
   encodeDelta,
   isZero,
+  timesShowChanges,
+  UNKNOWN_LOSS,
   ZERO_PAIR,
 } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
@@ -309,7 +311,11 @@ class Rebuild {
       const other = neighbour && object && describe(neighbour.tree, object)
       const seeded = await seedFile(fill, other ? neighbour.tree : this.#live, gfid, source.size)
       const unchanged =
-        seeded && other && source.mtime < neighbour.restedBefore && isSameVersion(source, other)
+        seeded &&
+        other &&
+        source.mtime < neighbour.restedBefore &&
+        timesShowChanges(neighbour.restedBefore, source.timesLostAt ?? UNKNOWN_LOSS) &&
+        isSameVersion(source, other)
       return unchanged && !fresh.some(mayBeInFlight) ? other.signed : await fillData()
     } finally {
       sys.close(fd)

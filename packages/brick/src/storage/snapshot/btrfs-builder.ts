@@ -3,6 +3,7 @@
 import * as sys from '@ashlar/sys'
 import { must } from '../disk.ts'
 import { removeUndoLog, sealUndoLog } from '../mirror/undo-log.ts'
+import { inheritLostTimes } from '../posix/custody.ts'
 import { openTree } from '../posix/setup.ts'
 import { clearState, markSynced, syncTree } from './brick-state.ts'
 import type { Builder, BuilderDeps } from './builder.ts'
@@ -51,6 +52,7 @@ export class BtrfsBuilder implements Builder {
       if (this.#hasUndoRecords) sealUndoLog(path)
       else removeUndoLog(path)
       await markSynced(tree, brick.self.env.random)
+      inheritLostTimes(path, brick.custody.timesLostAt)
       writeRecord(path, { method: 'btrfs', since: 0 })
       await syncTree(tree)
     } finally {

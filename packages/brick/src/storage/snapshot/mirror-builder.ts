@@ -10,6 +10,7 @@ import { INDEX_KINDS } from '../mirror/commands.ts'
 import { type EarlierMirror, LocalMirror } from '../mirror/local-mirror.ts'
 import type { Omitted } from '../mirror/omissions.ts'
 import { sendUndoLog } from '../mirror/undo-log.ts'
+import { inheritLostTimes } from '../posix/custody.ts'
 import { createTree } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
 import { clearState, dropOtherFiles, markSynced, syncTree } from './brick-state.ts'
@@ -70,6 +71,7 @@ export class MirrorBuilder implements Builder {
       feed: new ChangeFeed(journal, SNAPSHOT_CONSUMER),
       throttle: this.#method === 'copy' ? brick.throttle : undefined,
       earlier,
+      timesLostAt: brick.custody.timesLostAt,
       step,
       willRead: gfid => brick.storeTimesOf(gfid),
       defer: change => this.#deferred?.add(change) === true,
@@ -122,6 +124,7 @@ export class MirrorBuilder implements Builder {
     await this.#copyDeferred()
     await this.#mirror.finish()
     await markSynced(target, this.#deps.brick.self.env.random)
+    inheritLostTimes(target.root, this.#deps.brick.custody.timesLostAt)
     writeRecord(target.root, { method: this.#method, since: this.#since })
     await syncTree(target)
   }

@@ -1,6 +1,7 @@
 /** The lists of glusterfind, replayed on a copy, for the graphs that glusterd generates. */
 
-import { type Env, Errno, failure, systemClock, systemRandom } from '@ashlar/core'
+import { Dict, type Env, Errno, failure, systemClock, systemRandom } from '@ashlar/core'
+import { TIMES_LOST_KEY } from '@ashlar/formats'
 import {
   describeTree,
   good,
@@ -230,4 +231,27 @@ test('a changed entry that cannot be looked up fails the list, and is in the nex
   await expect(texts()).rejects.toThrow('/bad cannot be examined')
   graph.top.lookup = lookup
   expect(await texts()).toEqual(['NEW bad'])
+})
+
+test('a query by time lists the older files too if a brick has lost power since', async () => {
+  const { client, graph } = await start(1)
+  good(await client.mkdir('/directory'))
+  await client.write('/old', 'data')
+  const since = systemClock.wall().sec + 10
+  const query = async () => {
+    const paths: string[] = []
+    const write = ({ path }: FindLine) => void paths.push(path)
+    await listByCrawl({ graph, clock: systemClock, separator: ':', write }, { since, end: 2 ** 40 })
+    return paths
+  }
+  expect(await query()).toEqual([])
+  const dict = new Dict().setString(TIMES_LOST_KEY, String(since + 1))
+  const brick = graph.xlator('gv0-client-0')!
+  const { getxattr } = brick
+  using _getxattr = vi
+    .spyOn(brick, 'getxattr')
+    .mockImplementation(async (ctx, args) =>
+      args.name === TIMES_LOST_KEY ? { ok: true, dict } : getxattr.call(brick, ctx, args),
+    )
+  expect(await query()).toEqual(['old'])
 })

@@ -18,6 +18,7 @@ import {
   SHARD_DIRECTORY_GFID,
   SpecialPid,
   SYNC_WHOLE_BRICK,
+  systemClock,
   systemRandom,
   UNSEALED_KEY,
 } from '@ashlar/core'
@@ -103,6 +104,15 @@ async function serve(type: Type, readOnly = false, options: Options = {}) {
       )
       await start()
     },
+    /** The first `lost` bricks lose power, and with it the times of `change`. It stops all clients. */
+    async losePower(lost: number, change: (brick: string) => void) {
+      await graphs.stopGraphs()
+      for (const [index, { path }] of graphs.bricks.entries()) {
+        change(path)
+        if (index < lost) fs.writeFileSync(`${path}/.glusterfs/running`, 'an earlier boot')
+      }
+      await start()
+    },
     /** As `remove-brick force` does. It stops all clients. */
     async removeLastBrick() {
       await graphs.stopGraphs()
@@ -134,7 +144,14 @@ async function pair(
   wishes: Partial<WorkerSettings> = {},
   options: { from?: Options; to?: Options } = {},
 ) {
-  const [source, target] = [await serve(from, false, options.from), await receive(to, options.to)]
+  return pairOf(await serve(from, false, options.from), await receive(to, options.to), wishes)
+}
+
+async function pairOf(
+  source: Awaited<ReturnType<typeof serve>>,
+  target: Awaited<ReturnType<typeof listen>>,
+  wishes: Partial<WorkerSettings> = {},
+) {
   const [primary, secondary, { env, graph }] = [
     await source.connect(),
     await target.connect(),
@@ -169,6 +186,7 @@ async function pair(
       session.worker = worker
       stop = () => (worker.stop(), running)
     },
+    stop: () => stop(),
     checkpoint() {
       settings = { ...settings, checkpoint: { id: String(++checkpoints), time: 0 } }
     },
@@ -311,6 +329,39 @@ describe('a session', { timeout: WAIT_MS }, () => {
     await session.start({ session: 'two' })
     expect(await session.sync()).toBeLessThan(12 * KiB)
     await session.expectEqual()
+  })
+
+  test.each([
+    { type: 'single', lost: 1, side: 'primary', found: true },
+    { type: 'replicated', lost: 3, side: 'primary', found: true },
+    { type: 'single', lost: 1, side: 'secondary', found: true },
+    // A quorum of journals has every change, so files with old times are not read.
+    { type: 'replicated', lost: 1, side: 'primary', found: false },
+    { type: 'single', lost: 0, side: 'secondary', found: false },
+  ] as const)('after a power failure finds data behind old times: %j', async each => {
+    const sites = { primary: await serve(each.type), secondary: await serve('single', true) }
+    let session = await pairOf(sites.primary, await listen(sites.secondary))
+    const earlier = vi.spyOn(systemClock, 'wall')
+    earlier.mockReturnValue({ sec: Math.floor(Date.now() / 1000) - 3600, nsec: 0 })
+    await write(session.primary, '/db', 0, Buffer.from('old')).finally(() => earlier.mockRestore())
+    await session.start()
+    await session.sync()
+    await session.stop()
+    await session.target.receiver.stop()
+
+    const site = sites[each.side]
+    await site.losePower(each.lost, brick => fs.writeFileSync(`${brick}/db`, 'new', { flag: 'r+' }))
+    // A new session compares the volumes, and inherits the trust in old times.
+    const wishes = { session: each.side === 'primary' ? 'one' : 'two' }
+    session = await pairOf(sites.primary, await listen(sites.secondary), wishes)
+    // The secondary remembers the id of the first checkpoint.
+    session.checkpoint()
+    await session.start()
+    await session.sync()
+    const [own, theirs] = Object.values(sites).map(({ graphs }) =>
+      fs.readFileSync(`${graphs.bricks[0].path}/db`, 'utf8'),
+    )
+    expect(own === theirs).toBe(each.found)
   })
 
   test('lists a file that fails, goes on with the others, and tries it again', async () => {

@@ -25,6 +25,7 @@ import {
 } from '@ashlar/core'
 import { WORM_KEYS } from '@ashlar/formats'
 import { syncBricks } from '@ashlar/xlators'
+import { lostTimesOf } from '../../remote-journal.ts'
 import {
   type ArgsOf,
   type CommandName,
@@ -113,6 +114,10 @@ export class Admission implements Commands {
   }
 
   async ping(): Promise<undefined> {}
+
+  async timesLostAt(): Promise<number> {
+    return Math.max(0, ...(await lostTimesOf(this.#volume.graph)))
+  }
 
   async stat(gfid: Gfid): Promise<ResultOf<'stat'>> {
     using found = await this.#find(gfid)

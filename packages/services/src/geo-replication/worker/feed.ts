@@ -1,7 +1,12 @@
 /** Feed: the journals of all bricks of the primary, as portions of changes in the volume's terms. */
 
 import { assert, Errno, type Graph, SHARD_DIRECTORY_GFID } from '@ashlar/core'
-import type { JournalCursor, JournalRecord } from '@ashlar/formats'
+import {
+  type JournalCursor,
+  type JournalRecord,
+  timesShowChanges,
+  UNKNOWN_LOSS,
+} from '@ashlar/formats'
 import { type RemoteJournal, remoteJournals } from '../../remote-journal.ts'
 import type { Changes } from './changes.ts'
 import { type BrickLayout, layoutsOf, RangeMapper } from './layout.ts'
@@ -94,6 +99,24 @@ export class Feed {
 
   get newestSerial(): number {
     return Math.max(0, ...this.serials.map(serial => serial ?? 0))
+  }
+
+  /**
+   * True if a power failure may have hidden a change from the second `since` on, both from the times
+   * and from the journals. The unbroken journals of a quorum have every change of their set.
+   */
+  async mayHideChanges(since: number): Promise<boolean> {
+    const sources = await Promise.all(
+      this.#sources.filter(isReachable).map(async ({ journal, layout, cursor }) => {
+        const hasTimes = timesShowChanges(since, (await journal.timesLostAt()) ?? UNKNOWN_LOSS)
+        return { layout, hasTimes, isWitness: hasTimes && (cursor?.note ?? null) !== null }
+      }),
+    )
+    const witnesses = (set: string): number =>
+      sources.filter(({ layout, isWitness }) => isWitness && layout.set === set).length
+    return sources.some(
+      ({ layout, hasTimes }) => !hasTimes && witnesses(layout.set) < layout.quorum,
+    )
   }
 
   /** The next records may have been replicated in part. */

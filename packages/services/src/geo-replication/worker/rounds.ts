@@ -6,7 +6,8 @@
 
 import { createHash } from 'node:crypto'
 import { assert, type Env, ROOT_GFID, STAGING_DIRECTORY } from '@ashlar/core'
-import type { GfidVolume } from '../volume.ts'
+import { timesShowChanges, UNKNOWN_LOSS } from '@ashlar/formats'
+import { FopError, type GfidVolume } from '../volume.ts'
 import { Changes } from './changes.ts'
 import { Failures, parseSubject, subjectText } from './failures.ts'
 import type { Feed } from './feed.ts'
@@ -101,6 +102,7 @@ export class Rounds {
     if (awaited || feed.missing.length < this.#missing) failures.hasten()
     this.#missing = feed.missing.length
     this.#compareIfNeeded(began)
+    if (state.comparison?.crawled === false) await this.#doubtTimes()
 
     const changes = new Changes()
     const mapper = await feed.read(changes)
@@ -190,6 +192,22 @@ export class Rounds {
     state.serial = Math.max(state.serial, newestSerial)
     const since = state.comparison?.since ?? state.syncedAt ?? now
     state.comparison = { after: null, crawled: false, since }
+  }
+
+  /** After a power failure of either volume, the comparison must read the data of every file. */
+  async #doubtTimes(): Promise<void> {
+    const { env, feed, link } = this.#deps
+    const { state } = this
+    const since = state.trustedBefore
+    if (since === 0) return
+    const secondary = await link.call('timesLostAt', undefined).catch((error: unknown) => {
+      if (!(error instanceof FopError)) throw error
+      return UNKNOWN_LOSS
+    })
+    if (timesShowChanges(since, secondary) && !(await feed.mayHideChanges(since))) return
+    env.log.info('comparing the data of all files', { reason: 'a brick may have lost power' })
+    state.trustedBefore = 0
+    if (state.comparison !== null) state.comparison.after = null
   }
 
   async #compareSlice(): Promise<void> {

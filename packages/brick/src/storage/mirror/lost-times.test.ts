@@ -1,0 +1,110 @@
+// A power failure has kept an overwrite, but not its times. The brick's clock runs ahead, so that the
+// kernel's ctime of the test's own overwrite is as old as the one that a power failure leaves.
+import * as fs from 'node:fs'
+import { systemClock } from '@ashlar/core'
+import { TIMES_LOST_KEY } from '@ashlar/formats'
+import { controlOf } from '@ashlar/host'
+import * as sys from '@ashlar/sys'
+import { good, scratchParent, SocketBrick, until } from '@ashlar/testkit'
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { INCOMING_MARKER } from '../brick-move/protocol.ts'
+import { brickStorage } from '../index.ts'
+import { takeSnapshot } from '../snapshot/coordinator.ts'
+import { deleteSnapshot } from '../snapshot/layout.ts'
+import { snapshotPath } from '../snapshot/protocol.ts'
+
+const WAIT_MS = 20_000
+const AHEAD_S = 1000
+const clock = {
+  ...systemClock,
+  wall: () => ({ sec: systemClock.wall().sec + AHEAD_S, nsec: 0 }),
+}
+let home: string
+let root: string
+let source: SocketBrick
+const bricks: SocketBrick[] = []
+
+const serve = (directory: string, options = {}) =>
+  SocketBrick.start({ layers: [[brickStorage, { directory, ...options }]], env: { clock } })
+const control = (brick: SocketBrick) => controlOf(brick.volume.graph, 'storage/posix')!
+const lostAt = async ({ volume }: SocketBrick) =>
+  Number(good(await volume.getxattr('/', TIMES_LOST_KEY)).dict.getString(TIMES_LOST_KEY))
+
+beforeEach(async () => {
+  home = fs.mkdtempSync(`${scratchParent()}/ashlar-lost-times-`)
+  root = `${home}/source`
+  fs.mkdirSync(root)
+  source = await serve(root)
+  await source.volume.write('/db', 'old')
+})
+afterEach(async () => {
+  for (const brick of [source, ...bricks.splice(0)]) await brick.stop()
+  fs.rmSync(home, { recursive: true })
+})
+
+async function overwriteAndLosePower(): Promise<void> {
+  await source.stop()
+  const stat = new sys.Stat()
+  sys.statat(sys.AT_FDCWD, `${root}/db`, stat)
+  fs.writeFileSync(`${root}/db`, 'new', { flag: 'r+' })
+  sys.utimensat(sys.AT_FDCWD, `${root}/db`, stat)
+  fs.writeFileSync(`${root}/.glusterfs/running`, 'an earlier boot')
+  fs.rmSync(`${root}/.glusterfs/journal`, { recursive: true, force: true })
+  await (await serve(root)).stop()
+  // The kernel's clock has dated the loss. It also outlasts a clean restart.
+  fs.utimesSync(`${root}/.glusterfs/last-loss`, 0, clock.wall().sec)
+  source = await serve(root)
+}
+
+test('a recycled snapshot has the data, and knows of the loss', async () => {
+  const take = async () => {
+    const id = crypto.randomUUID()
+    const bricks = [{ name: 'brick', set: 0, call: request => control(source).snapshot(request) }]
+    const plan = { clock: systemClock, id, volumeId: id, drain: false, bricks, recycle: true }
+    await takeSnapshot({ ...plan, hasQuorum: () => true })
+    return id
+  }
+  const first = await take()
+  // The record must be newer than the files, also on a file system with coarse times.
+  const changedAt = (name: string) =>
+    fs.statSync(`${snapshotPath(root, first)}/${name}`, { bigint: true }).ctimeNs
+  await until('the next tick', WAIT_MS, () => {
+    fs.chmodSync(`${snapshotPath(root, first)}/.glusterfs/snapshot.json`, 0o600)
+    return changedAt('.glusterfs/snapshot.json') > changedAt('db')
+  })
+  deleteSnapshot(root, first, { keepAsSpare: true })
+  expect(await lostAt(source)).toBe(0)
+  await overwriteAndLosePower()
+  const path = snapshotPath(root, await take())
+  expect(fs.readFileSync(`${path}/db`, 'utf8')).toBe('new')
+  bricks.push(await serve(path, { 'read-only': 'on' }))
+  expect(await lostAt(bricks[0]!)).toBe(await lostAt(source))
+})
+
+test('a resumed move has the data, and knows of the loss', async () => {
+  fs.mkdirSync(`${home}/target/.glusterfs`, { recursive: true })
+  fs.writeFileSync(`${home}/target/${INCOMING_MARKER}`, '{}')
+  const target = await serve(`${home}/target`)
+  bricks.push(target)
+  let generation = 0
+  const destination = {
+    'remote-host': '127.0.0.1',
+    'remote-port': `${target.address.port}`,
+    'remote-subvolume': '/b',
+  }
+  const request = (brick: SocketBrick, action) =>
+    control(brick).move({ action, secret: 'secret', position: [0, ++generation], destination })
+  const copy = async () => {
+    await request(source, 'copy')
+    const isComplete = async () => (await request(source, 'report')).state === 'complete'
+    await until('the copy', WAIT_MS, isComplete)
+  }
+  await request(target, 'receive')
+  await copy()
+  await overwriteAndLosePower()
+  await copy()
+  const expected = await lostAt(source)
+  await request(source, 'seal')
+  expect(fs.readFileSync(`${home}/target/db`, 'utf8')).toBe('new')
+  expect(await lostAt(target)).toBe(expected)
+})
