@@ -101,3 +101,18 @@ it('ignores the name of a brick that is no file name', () => {
   expect(history.missed('x/../../outside')).toBe(false)
   expect([...history.absent]).toEqual([])
 })
+
+it('holds the history of a long absence, however often another brick is absent', () => {
+  history.add(early)
+  healed = false
+  for (let segments = 0; segments < 2100; segments++) {
+    for (let step = 0; step < 3; step++) {
+      now += 5000
+      history.add(other)
+    }
+    history.missed('gv0-client-1')
+    history.returned('gv0-client-2')
+    history.missed('gv0-client-2')
+  }
+  expect(lists(early)).toBe(true)
+})

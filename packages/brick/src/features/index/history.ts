@@ -15,8 +15,8 @@ export const HISTORY_KEPT_MS = 120_000
 const PAUSE_MS_MAX = 5000
 const SEGMENT_MS = 15_000
 const SEGMENT_GFIDS = 4096
-/** Up to 128 MiB. Beyond that the oldest segment is dropped, with a warning. */
-const SEGMENTS_MAX = 2048
+/** Up to 128 MiB. Further ones are kept, with a warning: only the disk limits them, like the heal index. */
+const SEGMENTS_USUAL = 2048
 
 /** Prefixes of empty files: a segment that is held, and a brick that is absent. */
 const HELD = 'held.'
@@ -181,11 +181,8 @@ export class History {
     const holds = this.#absent.size > 0 || !this.#isHealed()
     for (const segment of this.#segments)
       if (segment.ended < oldest && !(segment.held && holds)) this.#drop(segment)
-    if (this.#segments.length <= SEGMENTS_MAX) return
-    this.#env.log.warning(
-      "the history of changes is full. After a power failure in this brick's set, run 'volume check'",
-    )
-    this.#drop(this.#segments[0] as Segment)
+    if (this.#segments.length % SEGMENTS_USUAL === 0)
+      this.#env.log.warning("the history of changes grows until all is healed: see 'heal info'")
   }
 
   #drop(segment: Segment): void {
