@@ -14,7 +14,7 @@ import { gfidList, QUARANTINE_DIRECTORY, SUSPECTS_DIRECTORY } from './marks.ts'
 import type { DamagedFile } from './protocol.ts'
 import type { BitrotState } from './state.ts'
 
-/** Bounds the memory. A disk with more damaged files has to be replaced. */
+/** Bounds the memory. Further marked files are recognized by their xattrs, and found again by a scrub. */
 const FILES_MAX = 100_000
 const LISTED_MAX = 100
 const REPAIRS_KEPT = 20
@@ -38,8 +38,12 @@ export class Quarantine {
   readonly #files = new Map<Gfid, Damage>()
   readonly #marked: LinkDirectory
   readonly #suspects: LinkDirectory
+  readonly #filesMax: number
+  /** Some marked files are not in `#files`. */
+  #overflowed = false
 
-  constructor(storage: LocalStorage, state: BitrotState) {
+  constructor(storage: LocalStorage, state: BitrotState, filesMax = FILES_MAX) {
+    this.#filesMax = filesMax
     this.#storage = storage
     this.#state = state
     const { root, self } = storage.brick
@@ -48,14 +52,13 @@ export class Quarantine {
     for (const marked of [false, true]) {
       for (const name of this.#list(marked).names()) {
         const gfid = parseGfid(name)
-        if (gfid === undefined || this.#files.size === FILES_MAX) continue
-        this.#files.set(gfid, { marked, confirmed: marked, reason: null, retryAt: 0 })
+        if (gfid !== undefined) this.#remember(gfid, marked, marked)
       }
     }
   }
 
   get isEmpty(): boolean {
-    return this.#files.size === 0
+    return this.#files.size === 0 && !this.#overflowed
   }
 
   has(gfid: Gfid): boolean {
@@ -178,7 +181,8 @@ export class Quarantine {
   /** Forgets a file that was deleted, or a suspect that was changed. */
   #current(gfid: Gfid): Damage | undefined {
     const damage = this.#files.get(gfid)
-    if (damage === undefined) return undefined
+    if (damage === undefined)
+      return this.#overflowed && this.#hasMark(gfid) ? this.#remember(gfid, true, true) : undefined
     const { xattrs, handles } = this.#storage.brick
     const stays = damage.marked
       ? this.#hasMark(gfid)
@@ -193,14 +197,21 @@ export class Quarantine {
   }
 
   #add(gfid: Gfid, marked: boolean, confirmed: boolean): void {
-    if (this.#files.size === FILES_MAX) return
     this.#list(marked).add(gfidText(gfid))
-    this.#files.set(gfid, { marked, confirmed, reason: null, retryAt: 0 })
+    this.#remember(gfid, marked, confirmed)
+  }
+
+  #remember(gfid: Gfid, marked: boolean, confirmed: boolean): Damage {
+    const damage = { marked, confirmed, reason: null, retryAt: 0 }
+    if (this.#files.size < this.#filesMax || this.#files.has(gfid)) this.#files.set(gfid, damage)
+    else this.#overflowed ||= marked
+    return damage
   }
 
   #forget(gfid: Gfid): void {
     const damage = this.#files.get(gfid)
-    if (damage !== undefined) this.#list(damage.marked).remove(gfidText(gfid))
+    if (damage !== undefined || this.#overflowed)
+      this.#list(damage?.marked ?? true).remove(gfidText(gfid))
     this.#files.delete(gfid)
   }
 
