@@ -8,6 +8,8 @@ import type { Dict } from '@ashlar/core'
 
 /** In the reply to SETVOLUME and `STANDING`: the brick may have lost acknowledged changes. */
 export const BEHIND = 'ashlar-behind'
+/** A virtual xattr of a brick: not 0 if its disk has refused entries of the heal index. */
+export const UNINDEXED_COUNT = 'glusterfs.xattrop_unindexed_count'
 /** In the reply to SETVOLUME: identifies the last loss of the brick's cache. Empty if it has had none. */
 export const LAST_CACHE_LOSS = 'ashlar-last-cache-loss'
 /** In two cache invalidations, with the same number: a sync of the whole brick begins, and has succeeded. */

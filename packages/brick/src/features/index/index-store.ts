@@ -48,6 +48,8 @@ export class IndexStore {
   readonly #clock: Clock
   /** The kinds of index that should list each gfid, but do not yet. */
   readonly #refused = new Map<Gfid, number>()
+  /** Refused entries that did not fit into that table. */
+  #forgotten = 0
   #retry: Timer | undefined
   readonly #names: LinkDirectory
   /** Counts the additions to `unsynced`, and how many of them a sync has covered. */
@@ -110,6 +112,11 @@ export class IndexStore {
 
   get pendingCount(): number {
     return this.#pendingCount
+  }
+
+  /** The inodes that the indices should list, but do not. */
+  get unindexedCount(): number {
+    return this.#refused.size + this.#forgotten
   }
 
   get dirtyCount(): number {
@@ -222,7 +229,12 @@ export class IndexStore {
   }
 
   #addOrDefer(inode: Inode, kind: number, directory: LinkDirectory): void {
-    if (this.#add(inode, kind, directory) !== 'refused' || this.#refused.size >= REFUSED_MAX) return
+    if (this.#add(inode, kind, directory) !== 'refused') return
+    if (this.#refused.size >= REFUSED_MAX && !this.#refused.has(inode.gfid)) {
+      if (this.#forgotten++ === 0)
+        this.#log.error("the heal index is incomplete: free space, and run 'volume heal VOL full'")
+      return
+    }
     this.#refused.set(inode.gfid, (this.#refused.get(inode.gfid) ?? 0) | kind)
     this.#state(inode).known &= ~kind
     this.#retry ??= this.#clock.after(RETRY_MS, () => this.#addRefused())

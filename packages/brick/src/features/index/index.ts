@@ -39,7 +39,13 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { ChangeKind, countersOf, decodeCounters, encodeCounters } from '@ashlar/formats'
+import {
+  ChangeKind,
+  countersOf,
+  decodeCounters,
+  encodeCounters,
+  UNINDEXED_COUNT,
+} from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { BrickServices, type LocalStorage } from '../../services.ts'
 import { CHANGED_KEPT_MS, RecentChanges, UNSYNCED_KEPT_MS } from './recent-changes.ts'
@@ -290,7 +296,8 @@ class Index implements Xlator {
     } else if (name === COUNT_NAMES.dirty) {
       const well = args.xdata?.has(WITHOUT_LOCKED) === true ? this.#changing.onlyLockedCount : 0
       dict.setUint(name, Math.max(0, this.#store.dirtyCount - well))
-    } else return this.#child.getxattr(ctx, args)
+    } else if (name === UNINDEXED_COUNT) dict.setUint(name, this.#store.unindexedCount)
+    else return this.#child.getxattr(ctx, args)
     return Promise.resolve({ ok: true, dict })
   }
 

@@ -1,7 +1,15 @@
 /** Counts the pending heals whose inodes the rest of a set cannot serve without some of its bricks. */
 
 import { delay, forEachConcurrently, type Gfid, inodeLoc, isGone, type Reply } from '@ashlar/core'
-import { type ChildMask, has, indices, NO_CHILDREN, where, without } from '@ashlar/formats'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  UNINDEXED_COUNT,
+  where,
+  without,
+} from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { FailoverRules } from '../failover/index.ts'
 import { succeeded } from '../replies.ts'
@@ -64,9 +72,14 @@ export async function countLosses(
       if (!(await isNeeded(gfid))) needed.delete(gfid)
     })
   }
+  const query = { loc: inodeLoc(set.self.inodes.root), name: UNINDEXED_COUNT }
+  // GlusterFS and earlier releases do not count them.
+  const hasUnindexed = (await set.onAll(searched, child => child.getxattr(HEAL_CTX, query))).some(
+    reply => reply?.ok === true && reply.dict.getNumber(UNINDEXED_COUNT) !== 0,
+  )
   return {
     count: needed.size,
-    isComplete: isComplete && (set.lostSince(losses) & searched) === NO_CHILDREN,
+    isComplete: isComplete && !hasUnindexed && (set.lostSince(losses) & searched) === NO_CHILDREN,
     canHeal: set.hasQuorum(set.up & rest),
   }
 }
