@@ -1,6 +1,7 @@
 /** The registry of reserved entries in the root directory of a brick or volume. */
 
 import { type Gfid, parseGfid, ROOT_GFID } from './gfid.ts'
+import type { Loc } from './loc.ts'
 
 /** Self-heal parks inodes in a directory whose name starts so. Crawls and rebalance skip it. */
 export const ANONYMOUS_INODE_PREFIX = '.glusterfs-anonymous-inode'
@@ -26,11 +27,11 @@ export function isInternalEntry(name: string): boolean {
 }
 
 /**
- * True for a directory in which ENOENT must be certain. A missing block reads as zeros, and a write
- * creates it again.
+ * True for `/.shard` and its entries, for which ENOENT must be certain. A missing block reads as zeros,
+ * a write creates it again, and a truncate leaves it behind.
  */
-export function needsCertainAbsence(directory: Gfid): boolean {
-  return directory === SHARD_DIRECTORY_GFID
+export function needsCertainAbsence({ pargfid, name }: Pick<Loc, 'pargfid' | 'name'>): boolean {
+  return pargfid === SHARD_DIRECTORY_GFID || (pargfid === ROOT_GFID && name === SHARD_DIRECTORY)
 }
 
 /** True for an entry that a brick, a translator or a service creates for itself. */

@@ -127,7 +127,7 @@ async function lookupFresh(
  * current.
  */
 function mayBeElsewhere(volume: Distribution, loc: Loc): boolean {
-  if (needsCertainAbsence(loc.pargfid)) return true
+  if (needsCertainAbsence(loc)) return true
   const options = volume.self.options
   if (options['lookup-optimize']) {
     const layout = loc.parent === undefined ? undefined : volume.states.get(loc.parent)?.layout

@@ -21,6 +21,7 @@ import {
   isInternalEntry,
   type Loc,
   type LookupReply,
+  needsCertainAbsence,
   NULL_GFID,
   type Reply,
   UNLINKED_LOOKUP,
@@ -150,6 +151,8 @@ async function lookupOne(
   if (set.self.options['lookup-all-bricks'] || args.xdata?.has(GFID_REQ) === true) return undefined
   // The root shows whether the bricks are in sync, so its lookup always goes to all.
   if (loc.inode.isRoot || !selector.inSync.holds()) return undefined
+  // Another client may have blamed the brick since the last poll.
+  if (needsCertainAbsence(loc)) return undefined
   const { generation } = set
   const known = loc.inode.linked || loc.name === '' ? loc.inode : parentLoc(set, loc).inode
   const index = selector.choose(set.dataBricks, known, ctx)
@@ -229,6 +232,8 @@ async function isParentRemoved(
 ): Promise<boolean> {
   const there = succeeded(replies)
   if (loc.name === '' || there === NO_CHILDREN || set.hasQuorum(there)) return false
+  // No client removes `/.shard`, so the bricks that lack it are new.
+  if (needsCertainAbsence(loc)) return false
   const lacking = whose(replies, asked, reply => !reply.ok && reply.errno === Errno.ESTALE)
   // The refresh succeeds if those bricks have only missed the directory's creation.
   return set.hasQuorum(lacking) && 'ok' in (await selector.refresh(ctx, parentLoc(set, loc).inode))
@@ -250,8 +255,8 @@ function isAgreed({ replies }: Pick<Round, 'replies'>): boolean {
 
 /**
  * True if ENOENT is not authoritative: every brick that returned it is blamed for the parent's
- * entries, and a brick that is down may have the entry. After ENOENT the caller might create a
- * second file of that name.
+ * entries, or is not known to be current, and a brick that is down or failing may have the entry.
+ * After ENOENT the caller might create a second file of that name.
  */
 async function isAbsenceUnproven(
   { set, selector }: LookupDeps,
@@ -263,9 +268,14 @@ async function isAbsenceUnproven(
   const answered = whose(replies, asked, isAnswer)
   // A brick that has removed the parent lacks the entry too.
   const lacking = answered | whose(replies, asked, reply => !reply.ok && isGone(reply))
-  if (answered === NO_CHILDREN || lacking === set.all) return false
-  const state = await selector.state(ctx, parentLoc(set, loc).inode)
-  return !('ok' in state) && without(lacking, state.accused) === NO_CHILDREN
+  const isCritical = needsCertainAbsence(loc)
+  if ((isCritical ? lacking : answered) === NO_CHILDREN || lacking === set.all) return false
+  if (isCritical && !set.hasQuorum(lacking)) return true
+  // Bricks that lack `/.shard` itself are as current as their root.
+  const directory = answered === NO_CHILDREN ? set.self.inodes.root : parentLoc(set, loc).inode
+  const state = await selector.state(ctx, directory)
+  if ('ok' in state) return isCritical || !(isGone(state) || set.hasQuorum(lacking))
+  return without(lacking, state.accused) === NO_CHILDREN
 }
 
 /** Settles a mismatch by a name heal, or else by the good replicas of the parent. */
@@ -287,8 +297,9 @@ async function decide(
     } else if (set.hasQuorum(without(answered, there))) {
       // New bricks can be a quorum that lacks every entry, and the lock that of their heal.
       const state = await selector.state(ctx, parent.inode)
-      if ('ok' in state || without(answered, there | state.accused) !== NO_CHILDREN)
-        return failure(Errno.ENOENT)
+      const isRemoved =
+        'ok' in state ? isGone(state) : without(answered, there | state.accused) !== NO_CHILDREN
+      if (isRemoved) return failure(Errno.ENOENT)
     }
   }
   if (answered === set.all) {

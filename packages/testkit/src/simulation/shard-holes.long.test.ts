@@ -1,0 +1,106 @@
+/** Shard takes no existing block for a hole, whichever bricks are stale, failing or still starting. */
+
+import { entryLoc, Errno, ROOT_CTX, SHARD_DIRECTORY, SHARD_DIRECTORY_GFID } from '@ashlar/core'
+import { expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { patientPlan } from './lost-locks.ts'
+import { rootOf } from './stored.ts'
+
+const BLOCKS = 8
+
+async function start(shape, changes = {}) {
+  const plan = { ...patientPlan(shape, { 'features.shard': 'on' }), ...changes }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  const { fd } = await rig.finish(volume.create('/f'))
+  const { top, ctx } = volume
+  good(await rig.finish(top.ftruncate(ctx, { fd, offset: BLOCKS * plan.blockBytes })))
+  const write = async (index: number) => {
+    good(await rig.finish(volume.writeFd(fd, 'data', index * plan.blockBytes)))
+    good(await rig.finish(top.fsync(ctx, { fd, datasync: false })))
+  }
+  /** The start of a block, or the errno. */
+  const read = async ({ volume: reader }, index: number) => {
+    const open = await rig.finish(reader.open('/f'))
+    const request = { fd: open, offset: index * plan.blockBytes, size: 4, flags: 0 }
+    const reply = await rig.finish(reader.top.readv(reader.ctx, request))
+    return reply.ok ? reply.data.toString() : reply.errno
+  }
+  const newClient = async () => {
+    const client = await cluster.addClient()
+    await rig.pass(300)
+    return client
+  }
+  const blocksOn = (index: number) =>
+    [...(rootOf(cluster.brick(index)).child(SHARD_DIRECTORY)?.entries.keys() ?? [])]
+      .filter(name => /\.\d+$/.test(name))
+      .map(name => Number(name.split('.')[1]))
+  return { rig, cluster, fd, write, read, newClient, blocksOn }
+}
+
+it.each([0, 1])('reads the blocks although subvolume %i has lost /.shard', async lacking => {
+  const { rig, cluster, write, read, newClient, blocksOn } = await start('distribute', { sets: 2 })
+  for (let index = 1; index < BLOCKS; index++) await write(index)
+  // As after a power failure that has undone the mkdir on that brick alone.
+  const { graph } = rig.client(0).process
+  const brick = graph.xlator(cluster.childName(lacking))
+  const loc = entryLoc(graph.inodes.root, SHARD_DIRECTORY, graph.inodes.create())
+  const { stat } = good(await rig.finish(brick.lookup(ROOT_CTX, { loc })))
+  const directory = graph.inodes.find(stat.gfid)
+  for (const name of rootOf(cluster.brick(lacking)).child(SHARD_DIRECTORY).entries.keys()) {
+    const block = entryLoc(directory, name, graph.inodes.create())
+    good(await rig.finish(brick.unlink(ROOT_CTX, { loc: block, xflags: 0 })))
+  }
+  good(await rig.finish(brick.rmdir(ROOT_CTX, { loc, xflags: 0 })))
+
+  const reader = await newClient()
+  expect(blocksOn(1 - lacking)).not.toEqual([])
+  for (const index of blocksOn(1 - lacking)) expect(await read(reader, index)).toBe('data')
+})
+
+it.each([0, 1, 2])('a truncate removes a block that replica %i has just missed', async stale => {
+  const { rig, cluster, write, read, newClient } = await start('replica-3')
+  await write(1)
+  const { volume } = rig.client(1)
+  const fd = await rig.finish(volume.open('/f'))
+  cluster.network.set(rig.client(0).name, cluster.brick(stale).name, 'cut')
+  await rig.pass(10_000)
+  // The second client has just found the replicas in sync.
+  for (let count = 0; count < 3; count++) await read(rig.client(1), 1)
+  await write(2)
+  for (const offset of [0, BLOCKS * cluster.plan.blockBytes])
+    good(await rig.finish(volume.top.ftruncate(volume.ctx, { fd, offset })))
+  await rig.pass(2000)
+  expect(await read(await newClient(), 2)).toBe('\0\0\0\0')
+})
+
+it('fails a read while only a stale replica can look the block up', async () => {
+  const { rig, cluster, write, read, newClient } = await start('replica-3')
+  await write(1)
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(0, false)
+  await write(2)
+  await cluster.startBrick(0)
+  const reader = await newClient()
+  expect(await read(reader, 1)).toBe('data')
+  const fd = await rig.finish(reader.volume.open('/f'))
+  await rig.pass(2000)
+  const serves = (index: number) => reader.process.graph.xlator(cluster.childName(index))
+  expect(serves(0).isConnected()).toBe(true)
+  // The current replicas fail each request that names a block or its directory.
+  cluster.network.filter = (from, to, bytes) => {
+    const { troubles } = cluster.bricks.find(({ name }) => name === to)?.disk ?? {}
+    if (from === reader.name && to !== 'brick-0' && troubles !== undefined) {
+      const isHit = bytes.includes(Buffer.from(SHARD_DIRECTORY_GFID, 'latin1'))
+      troubles.errors = isHit
+        ? { accesses: ['inspect'], errno: Errno.ENOMEM, chance: 1 }
+        : undefined
+    }
+    return true
+  }
+  const request = { fd, offset: 2 * cluster.plan.blockBytes, size: 4, flags: 0 }
+  const reply = await rig.finish(reader.volume.top.readv(reader.volume.ctx, request))
+  expect(reply.ok ? reply.data.toString() : 'an error').not.toBe('\0\0\0\0')
+})
