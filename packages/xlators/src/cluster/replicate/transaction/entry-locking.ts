@@ -63,11 +63,13 @@ export class EntryLocking {
   /** Takes the locks of all `lockees`, or none. */
   async acquire(ctx: Ctx, lockees: readonly Lockee[]): Promise<HeldNames | Failure> {
     const sorted = sortedOnce(lockees)
-    const claims: HeldClaim[] = []
-    for (const { loc, name } of sorted) {
-      const lock = this.#lockOf(loc)
-      claims.push({ lock, claim: await lock.names.claim(name) })
-    }
+    // All claims queue in one tick. A claim of the whole directory between two of them would deadlock.
+    const claims: readonly HeldClaim[] = await Promise.all(
+      sorted.map(({ loc, name }) => {
+        const lock = this.#lockOf(loc)
+        return lock.names.claim(name).then(claim => ({ lock, claim }))
+      }),
+    )
     const held = await this.#onBricks(ctx, sorted)
     if (!held.ok) {
       free(claims)
