@@ -5,6 +5,7 @@
 
 import {
   type Ctx,
+  Dict,
   Errno,
   failure,
   type Failure,
@@ -13,6 +14,7 @@ import {
   isOutcomeUnknown,
   type RenameReply,
   type Reply,
+  RMDIR_GFID,
   type Subvolume,
 } from '@ashlar/core'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
@@ -75,7 +77,8 @@ export class DirectoryRename {
 
   /**
    * Creates the directory on subvolumes that lacked it; the next lookup heals its layout. Returns
-   * the merged reply, with the attributes of `leading`.
+   * the merged reply, with the attributes of `leading`, the new name's hashed subvolume. No lookup
+   * would find a directory that is missing there, so the rename is then rolled back.
    */
   async finish(leading: Subvolume): Promise<Reply<'rename'>> {
     const replies = [...this.#renamed.values()]
@@ -83,7 +86,18 @@ export class DirectoryRename {
     if (first === undefined) return failure(Errno.ENOENT)
     const loc = { ...this.#args.newloc, gfid: first.stat.gfid }
     const root = internalCtx(this.#ctx)
-    await Promise.all(this.#missing.map(child => createDirectoryOn(root, child, loc, first.stat)))
+    if (this.#missing.includes(leading)) {
+      const created = await createDirectoryOn(root, leading, loc, first.stat)
+      if (!created.ok) {
+        // It exists if only its attributes could not be set.
+        const xdata = new Dict().setGfid(RMDIR_GFID, loc.gfid)
+        await leading.rmdir(root, { loc, xflags: 0, xdata })
+        await this.#rollBack()
+        return created
+      }
+    }
+    const others = this.#missing.filter(child => child !== leading)
+    await Promise.all(others.map(child => createDirectoryOn(root, child, loc, first.stat)))
     const stats = replies.map(reply => reply.stat)
     return tidy({ ...first, stat: mergeDirectoryStats(stats, first.stat) })
   }
