@@ -99,6 +99,12 @@ export class Evidence {
       this.#history.add(args.loc.inode.gfid)
   }
 
+  /** A power failure can keep a new entry without its times, and no lock may follow that would list it. */
+  creating(ctx: Ctx, { xdata }: Pick<FopArgs['mknod'], 'xdata'>): void {
+    const gfid = xdata?.getGfid('gfid-req')
+    if (gfid !== undefined && !isHealer(ctx)) this.#history.add(gfid)
+  }
+
   /** Call after an xattrop has added `added`, with the result `stored`. */
   counted(ctx: Ctx, inode: Inode, added: Dict, stored: Dict): void {
     const healer = isHealer(ctx)

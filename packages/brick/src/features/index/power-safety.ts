@@ -19,7 +19,10 @@ export function powerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
   const history = new History(self.env, deps.medium, deps.isHealed)
   const evidence = new Evidence({ ...deps, history })
   const standing = new Standing(self, deps.flag, history)
-  const { inodelk, finodelk, entrylk, xattrop, fxattrop } = { ...self.child, ...index }
+  const { create, mknod, symlink, inodelk, finodelk, entrylk, xattrop, fxattrop } = {
+    ...self.child,
+    ...index,
+  }
   return {
     start() {
       standing.start()
@@ -33,6 +36,18 @@ export function powerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
     clientGone(client) {
       standing.clientGone(client)
       index.clientGone?.(client)
+    },
+    create(ctx, args) {
+      evidence.creating(ctx, args)
+      return create(ctx, args)
+    },
+    mknod(ctx, args) {
+      evidence.creating(ctx, args)
+      return mknod(ctx, args)
+    },
+    symlink(ctx, args) {
+      evidence.creating(ctx, args)
+      return symlink(ctx, args)
     },
     inodelk(ctx, args) {
       evidence.lockingInode(ctx, args)
