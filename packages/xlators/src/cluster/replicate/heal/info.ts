@@ -31,6 +31,7 @@ import {
   directionOf,
   isAbsent,
   isReplica,
+  lookupReplicas,
   lookupReplicasOfAll,
   present,
 } from './replicas.ts'
@@ -117,7 +118,13 @@ async function entriesFor(
   try {
     const all = await lookupReplicasOfAll(set, jobs, requestLockCounts)
     return await Promise.all(
-      jobs.map((job, k) => entryOf(job, all[k] as Replicas, { memory, paths })),
+      jobs.map(async (job, k) => {
+        const named = all[k] as Replicas
+        // Only a second lookup finds a file that is deleted, but open.
+        const isNameless = present(named) === NO_CHILDREN
+        const replicas = isNameless ? await lookupReplicas(job, requestLockCounts(job)) : named
+        return entryOf(job, replicas, { memory, paths })
+      }),
     )
   } finally {
     for (const job of jobs) job.end()
