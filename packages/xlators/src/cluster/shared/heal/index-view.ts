@@ -117,7 +117,8 @@ export class IndexView {
   /**
    * Like `each`, for a caller that concludes from finding nothing that nothing is pending. The heal of a listed
    * directory can end before the caller inspects it, and add its entries behind the listing. So unless `isFound`,
-   * the index is read again while it has new directories. `page` gets each entry once.
+   * the index is read again while it has new directories. `page` gets each entry once. Fails with EAGAIN
+   * if that does not end.
    */
   async search(
     kind: IndexKind,
@@ -134,8 +135,9 @@ export class IndexView {
         hasDirectory ||= fresh.some(entry => entry.directory)
         return (goesOn = await page(fresh))
       })
-      const isDone = !goesOn || !hasDirectory || isFound() || passes === PASSES_MAX
+      const isDone = !goesOn || !hasDirectory || isFound()
       if (failed !== undefined || isDone) return failed
+      if (passes === PASSES_MAX) return failure(Errno.EAGAIN)
     }
   }
 

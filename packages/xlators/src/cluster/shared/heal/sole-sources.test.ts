@@ -24,6 +24,20 @@ function count(entries: readonly boolean[], limitMs: number, failed?: ReturnType
   return countSoleSources(set as unknown as ChildSet, {} as FailoverRules, 0b001, limitMs)
 }
 
+test('does not count an index as read while new directories keep appearing in it', async () => {
+  let listed = 0
+  vi.spyOn(IndexView.prototype, 'each').mockImplementation(async (_, page) => {
+    await page([{ gfid: `${listed++}` as Gfid, directory: true }])
+    return undefined
+  })
+  const set = {
+    ...{ all: 0b111, up: 0b111, env: { clock: { monotonic: () => 0 } } },
+    ...{ child: () => ({}), hasQuorum: () => true, withInode: async () => false },
+  }
+  const found = await countSoleSources(set as unknown as ChildSet, {} as FailoverRules, 0b001, 1)
+  expect(found).toMatchObject({ count: 0, isComplete: false })
+})
+
 const MANY = Array.from({ length: 30 }, () => false)
 
 test.each([
