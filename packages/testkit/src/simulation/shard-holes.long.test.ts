@@ -1,6 +1,7 @@
 /** Shard takes no existing block for a hole, whichever bricks are stale, failing or still starting. */
 
 import { entryLoc, Errno, ROOT_CTX, SHARD_DIRECTORY, SHARD_DIRECTORY_GFID } from '@ashlar/core'
+import { encodeCounters } from '@ashlar/formats'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -104,3 +105,38 @@ it('fails a read while only a stale replica can look the block up', async () => 
   const reply = await rig.finish(reader.volume.top.readv(reader.volume.ctx, request))
   expect(reply.ok ? reply.data.toString() : 'an error').not.toBe('\0\0\0\0')
 })
+
+it.each(['up', 'down'])(
+  'reads no hole while only one replica is not new, and that is %s',
+  async state => {
+    const { rig, cluster, write, read, newClient, blocksOn } = await start('two-sets', {
+      arbiter: false,
+    })
+    for (let index = 1; index < BLOCKS; index++) await write(index)
+    await rig.pass(5000)
+    const reader = await newClient()
+    const set = rootOf(cluster.brick(0)).entries.has('f') ? 3 : 0
+    const [near] = blocksOn(3 - set)
+    expect(await read(reader, near)).toBe('data')
+    const blocks = blocksOn(set)
+    for (const index of [set + 1, set + 2]) cluster.stopBrick(index, false)
+    await rig.pass(3000)
+    for (const index of [set + 1, set + 2]) {
+      await rig.finish(cluster.replaceBrick(index))
+      // As glusterd marks an empty brick.
+      const blame = encodeCounters([1, 1, 1])
+      rootOf(cluster.brick(index)).xattrs.set(`trusted.afr.${cluster.childName(index)}`, blame)
+    }
+    cluster.stopClient(cluster.healer, true)
+    await rig.pass(10_000)
+    if (state === 'down') {
+      cluster.stopBrick(set, false)
+      cluster.timeline.after(20_000, () => void cluster.startBrick(set))
+    }
+    expect(blocks).not.toEqual([])
+    for (const index of blocks) expect(await read(reader, index)).not.toBe('\0\0\0\0')
+    await cluster.startHealer()
+    await rig.pass()
+    for (const index of blocks) expect(await read(reader, index)).toBe('data')
+  },
+)
