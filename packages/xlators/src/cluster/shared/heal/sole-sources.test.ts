@@ -38,6 +38,24 @@ test('does not count an index as read while new directories keep appearing in it
   expect(found).toMatchObject({ count: 0, isComplete: false })
 })
 
+test('counts a file on replica 2 whose other replica only this brick blames', async () => {
+  vi.spyOn(IndexView.prototype, 'each').mockImplementation(async (_, page) => {
+    await page([{ gfid: 'file' as Gfid, directory: false }])
+    return undefined
+  })
+  const set = {
+    ...{ all: 0b11, up: 0b11, env: { clock: { monotonic: () => 0 } } },
+    ...{ child: () => ({}), hasQuorum: () => true },
+    withInode: (_gfid, _type, action) => action({ gfid: 'file', path: () => '' }),
+    onAll: async () => [{ ok: true }, { ok: true }],
+  }
+  const rules = { serves: () => true, areSources: (_, bricks) => bricks === 0b01 }
+  const counts = [0b01, 0b10].map(own =>
+    countSoleSources(set as unknown as ChildSet, rules as unknown as FailoverRules, own, 1000),
+  )
+  expect(await Promise.all(counts)).toMatchObject([{ count: 1 }, { count: 0 }])
+})
+
 const MANY = Array.from({ length: 30 }, () => false)
 
 test.each([

@@ -36,7 +36,9 @@ export async function countSoleSources(
   const isNeeded = inspector(set, rules, replies => {
     if (succeeded(replies) === NO_CHILDREN || !rules.serves(replies, 'read')) return false
     const others = replies.map((reply, index) => (has(own, index) ? undefined : reply))
-    return succeeded(others) === NO_CHILDREN || !rules.serves(others, 'read')
+    if (succeeded(others) === NO_CHILDREN || !rules.serves(others, 'read')) return true
+    // Without a quorum, a stale replica serves once the only brick that blames it is down.
+    return set.hasQuorum(own) && !rules.areSources(replies, without(set.all, own))
   })
   const searched = own === set.all ? NO_CHILDREN : own
   const { needed, isComplete } = await search(set, searched, isNeeded, limitMs)
