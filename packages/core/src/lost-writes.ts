@@ -5,6 +5,7 @@ import type { Fd } from './fd.ts'
 import { type Failure, failure, type Fops } from './fops.ts'
 import type { Gfid } from './gfid.ts'
 import type { Inode } from './inode.ts'
+import { UnreportedErrors } from './unreported-errors.ts'
 
 export interface CacheWatcher {
   /** A sync of a file, or of the whole brick, is being sent. Call the result if it succeeds. */
@@ -47,14 +48,10 @@ export interface WriteKeeper {
   retire(heir: WriteKeeper | undefined): Promise<void>
 }
 
-/** The most files whose loss a process remembers. */
-const UNREPORTED_MAX = 50_000
-
 /** The losses that a process has yet to report. They belong to no set or graph, because a file outlives both. */
 export class LostWrites {
   readonly #keepers = new Set<WriteKeeper>()
-  /** Oldest first. */
-  readonly #unreported = new Set<Gfid>()
+  readonly #undone = new UnreportedErrors()
   #isUnreportedToMount = false
 
   register(keeper: WriteKeeper): void {
@@ -63,20 +60,18 @@ export class LostWrites {
 
   /** Returns false if the file's loss is known already. */
   record(gfid: Gfid): boolean {
-    const isNew = !this.#unreported.has(gfid)
+    const isNew = this.#undone.get(gfid) === undefined
     this.#isUnreportedToMount = true
-    this.#unreported.add(gfid)
-    for (const oldest of this.#unreported) {
-      if (this.#unreported.size <= UNREPORTED_MAX) break
-      this.#unreported.delete(oldest)
-    }
+    this.#undone.add(gfid, WRITES_LOST)
     return isNew
   }
 
   /** Call after an fsync has succeeded. Returns true if it must fail nevertheless. */
   report(fd: Fd): boolean {
-    if (this.#unreported.delete(fd.inode.gfid)) flagLostWrites(fd.inode)
+    const { inode } = fd
+    if (this.#undone.get(inode.gfid) !== undefined) flagLostWrites(inode)
     else if (!fd.writesLost) return false
+    this.#undone.delete(inode.gfid)
     fd.writesLost = false
     return true
   }
