@@ -37,8 +37,6 @@ export class OpenFile {
   /** The reopen in flight, shared by concurrent callers. */
   #reopening: Promise<Failure | undefined> | undefined
   #lost = false
-  /** A write error from before a graph switch. The next sync or close reports it. */
-  #writeError: Failure | undefined
   #closed = false
   #written = false
 
@@ -139,8 +137,10 @@ export class OpenFile {
   /** Makes written data durable. Returns the failure, including an earlier write error. */
   async sync(datasync: boolean): Promise<Failure | undefined> {
     const { ctx } = this.session
-    const reply = await this.use((graph, fd) => graph.top.fsync(ctx, { fd, datasync }))
-    return this.#saved(reply)
+    return this.use(async (graph, fd) => {
+      const reply = await graph.top.fsync(ctx, { fd, datasync })
+      return graph.info.lostWrites.reportFailure(fd) ?? (reply.ok ? undefined : reply)
+    })
   }
 
   /** Closes the file, flushing first if it was written. Returns the failure of the flush. */
@@ -149,7 +149,7 @@ export class OpenFile {
     let problem: Failure | undefined
     if (this.#written && !this.#lost) {
       const reply = await this.use((graph, fd) => graph.top.flush(this.session.ctx, { fd }))
-      problem = this.#saved(reply)
+      problem = this.#fd.writeError ?? (reply.ok ? undefined : reply)
     }
     if (this.#closed) return problem
     this.#closed = true
@@ -165,17 +165,14 @@ export class OpenFile {
       const xdata = new Dict().setInt('last-fsync', 1)
       // A close does not wait for the switch unless the file was written.
       const args = { fd: this.#fd.ref(), datasync: false, xdata }
-      const reply = await this.session.graph.top.fsync(this.session.ctx, args)
+      const { top, info } = this.#graph
+      const failed = await info.lostWrites.syncInternally(args.fd, () =>
+        top.fsync(this.session.ctx, args),
+      )
+      if (failed !== undefined && this.#written) info.lostWrites.recordFailure(args.fd, failed)
       args.fd.unref()
-      if (!reply.ok && this.#written) this.#writeError ??= reply
     }
     await this.#openOn(next)
-  }
-
-  #saved(reply: { readonly ok: true } | Failure): Failure | undefined {
-    const earlier = this.#writeError
-    this.#writeError = undefined
-    return reply.ok ? earlier : reply
   }
 
   #reopenOnce(graph: Graph): Promise<Failure | undefined> {
@@ -195,7 +192,7 @@ export class OpenFile {
     }
     if (!('ok' in fd)) {
       this.#graph = graph
-      this.#fd = fd
+      this.#fd = fd.inheritErrors(old)
       old.unref()
       return undefined
     }

@@ -4,6 +4,7 @@
  */
 
 import { assert } from './assert.ts'
+import type { Failure } from './fops.ts'
 import type { Inode } from './inode.ts'
 import type { LockGuard } from './lock-guard.ts'
 
@@ -32,6 +33,8 @@ export class Fd {
   lockLost = false
   /** A power failure has undone writes to the file. The next fsync fails, and clears this. */
   writesLost = false
+  /** An acknowledged write to the file has failed. Each close fails until an fsync has, which clears this. */
+  writeError: Failure | undefined = undefined
   #references = 1
   #onRelease: ((fd: Fd) => void) | undefined
 
@@ -61,6 +64,13 @@ export class Fd {
   moveTo(inode: Inode): this {
     assert(!this.#inode.fds.has(this), 'an fd that is bound changes its inode')
     this.#inode = inode
+    return this
+  }
+
+  /** Takes over the errors that `earlier`, the same descriptor on the previous graph, has yet to report. */
+  inheritErrors(earlier: Pick<Fd, 'writesLost' | 'writeError'>): this {
+    this.writesLost ||= earlier.writesLost
+    this.writeError ??= earlier.writeError
     return this
   }
 

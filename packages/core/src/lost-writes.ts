@@ -1,11 +1,18 @@
-/** How a client learns, and reports, that a power failure has undone writes. xlators/src/cluster/shared/unsynced-writes.ts has the rule. */
+/**
+ * How a client reports acknowledged writes that have failed later, or that a power failure has undone
+ * (xlators/src/cluster/shared/unsynced-writes.ts finds those). The rule is Linux's for a failed writeback:
+ *
+ * - Each descriptor that is open gets the error from its next fsync.
+ * - Until one has, so does each descriptor that is opened later.
+ * - Only a program's own fsync consumes an error. A write or a close may report it too.
+ */
 
 import { Errno } from './errno.ts'
 import type { Fd } from './fd.ts'
-import { type Failure, failure, type Fops } from './fops.ts'
+import { type Failure, failure, type Fops, type Reply } from './fops.ts'
 import type { Gfid } from './gfid.ts'
 import type { Inode } from './inode.ts'
-import { UnreportedErrors } from './unreported-errors.ts'
+import { type SavedErrors, UnreportedErrors } from './unreported-errors.ts'
 
 export interface CacheWatcher {
   /** A sync of a file, or of the whole brick, is being sent. Call the result if it succeeds. */
@@ -48,10 +55,15 @@ export interface WriteKeeper {
   retire(heir: WriteKeeper | undefined): Promise<void>
 }
 
+export type SavedLosses = Readonly<Record<'undone' | 'failed', SavedErrors>>
+
 /** The losses that a process has yet to report. They belong to no set or graph, because a file outlives both. */
 export class LostWrites {
   readonly #keepers = new Set<WriteKeeper>()
   readonly #undone = new UnreportedErrors()
+  readonly #failed = new UnreportedErrors()
+  /** The number of internal syncs in progress. */
+  readonly #internalSyncs = new WeakMap<Fd, number>()
   #isUnreportedToMount = false
 
   register(keeper: WriteKeeper): void {
@@ -71,9 +83,65 @@ export class LostWrites {
     const { inode } = fd
     if (this.#undone.get(inode.gfid) !== undefined) flagLostWrites(inode)
     else if (!fd.writesLost) return false
+    if (this.#internalSyncs.has(fd)) return true
     this.#undone.delete(inode.gfid)
     fd.writesLost = false
     return true
+  }
+
+  /** A write that was acknowledged through `fd` has failed, or a sync that no program waits for. */
+  recordFailure(fd: Fd, error: Failure): void {
+    this.#isUnreportedToMount = true
+    this.#failed.add(fd.inode.gfid, error)
+    for (const each of [fd, ...fd.inode.fds]) each.writeError = error
+  }
+
+  /** Call at the end of an fsync, whatever its result. Returns the error with which it must fail. */
+  reportFailure(fd: Fd): Failure | undefined {
+    const { inode } = fd
+    const unreported = this.#failed.get(inode.gfid)
+    if (unreported !== undefined)
+      for (const each of [fd, ...inode.fds]) each.writeError = unreported
+    const error = fd.writeError
+    if (error === undefined || this.#internalSyncs.has(fd)) return error
+    this.#failed.delete(inode.gfid)
+    fd.writeError = undefined
+    return error
+  }
+
+  /** True if a descriptor that is opened now would get an error. */
+  isUnreported(gfid: Gfid): boolean {
+    return (this.#undone.get(gfid) ?? this.#failed.get(gfid)) !== undefined
+  }
+
+  /**
+   * Runs an fsync through `fd` that no program has asked for. An earlier error stays for the program's own
+   * fsync, and the result is then undefined, as after a success. Returns any other failure.
+   */
+  async syncInternally(fd: Fd, sync: () => Promise<Reply<'fsync'>>): Promise<Failure | undefined> {
+    const syncs = this.#internalSyncs
+    syncs.set(fd, (syncs.get(fd) ?? 0) + 1)
+    const reply = await sync().finally(() => {
+      const left = (syncs.get(fd) ?? 1) - 1
+      if (left === 0) syncs.delete(fd)
+      else syncs.set(fd, left)
+    })
+    if (reply.ok || reply === fd.writeError) return undefined
+    if (reply !== WRITES_LOST) return reply
+    // The loss was that of a shard, which has been synced through an fd of its own.
+    if (!fd.writesLost) this.record(fd.inode.gfid)
+    fd.writesLost = true
+    return undefined
+  }
+
+  save(): SavedLosses {
+    return { undone: this.#undone.save(), failed: this.#failed.save() }
+  }
+
+  /** Takes over the losses of the mount's previous process. */
+  restore({ undone, failed }: SavedLosses): void {
+    this.#undone.restore(undone)
+    this.#failed.restore(failed)
   }
 
   /** Like `report`, for a sync of the mount. */

@@ -205,8 +205,8 @@ function markLossReported({ nodes }: BridgeState, { opcode, nodeid }: Request): 
 }
 
 /**
- * Replies to a flush or fsync, including any write error from before a graph switch or a crash. As on
- * a local disk, an fsync also reports the lost writes of another descriptor that has not seen the error.
+ * Replies to a flush or fsync, including any write error from before a graph switch or a crash. Only an
+ * fsync consumes the error (core/lost-writes.ts): a child's close of its copy of the descriptor must not.
  */
 function replyWithWriteError(
   state: BridgeState,
@@ -214,12 +214,14 @@ function replyWithWriteError(
   file: OpenFile,
   reply: { ok: true } | Failure,
 ): void {
-  const { node, writeError } = file
-  const lost = file.damaged || (node.lostWrites && request.opcode === Opcode.FSYNC)
-  const errno = lost ? Errno.EIO : reply.ok ? writeError : reply.errno
+  const { node, fd } = file
+  const isSync = request.opcode === Opcode.FSYNC
+  const lost = file.damaged || (node.lostWrites && isSync)
+  const closing = isWritable(fd) ? fd.writeError : undefined
+  const earlier = isSync ? state.graph.info.lostWrites.reportFailure(fd) : closing
+  const errno = lost ? Errno.EIO : (earlier?.errno ?? (reply.ok ? undefined : reply.errno))
   if (errno === undefined) return state.ok(request)
   state.failInode(request, failure(errno))
-  file.writeError = undefined
   state.files.record(file)
   if (lost) markLossReported(state, request)
 }
@@ -232,6 +234,13 @@ export async function release(state: BridgeState, request: Request): Promise<voi
     await unlockAll(state, request, file, lockOwner)
   if (file !== undefined && file.acknowledged > file.flushed)
     await flushMapped(state, request, file)
+  // The ledger must keep the error for the next descriptor, in case this process crashes.
+  if (
+    file !== undefined &&
+    state.files.ledger !== undefined &&
+    state.graph.info.lostWrites.isUnreported(file.node.gfid)
+  )
+    markLostWrites(state, file.node)
   state.files.remove(fh)
   state.ok(request)
 }
@@ -243,9 +252,12 @@ async function flushMapped(state: BridgeState, request: Request, file: OpenFile)
   const fd = file.fd.ref()
   const reply = await state.graph.top.flush(state.callers.ctx(request), { fd })
   fd.unref()
-  if (reply.ok) return
-  file.node.lostWrites = true
-  state.nodes.record(file.node)
+  if (!reply.ok) markLostWrites(state, file.node)
+}
+
+function markLostWrites({ nodes }: BridgeState, node: Node): void {
+  node.lostWrites = true
+  nodes.record(node)
 }
 
 export async function fsync(state: BridgeState, request: Request): Promise<void> {

@@ -17,9 +17,7 @@ export interface OpenFile {
   /** The caller of the open: under root-squash only this user can reopen the file. */
   readonly opener: Ctx
   reopenState: ReopenState
-  /** A write error from before a graph switch, until an fsync or close has reported it. */
-  writeError: Errno | undefined
-  /** The bridge's own fsync. It may take a write error, so the program's fsync and close wait for it. */
+  /** The bridge's own fsync. It may record a write error, so the program's fsync and close wait for it. */
   syncing: Promise<unknown> | undefined
   /** Something was written through it since it was last flushed. */
   dirty: boolean
@@ -38,6 +36,11 @@ export interface OpenFile {
 
 export function isWritable({ flags }: { readonly flags: number }): boolean {
   return (flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
+}
+
+/** The error that the file's next fsync will report. */
+export function pendingError({ fd }: OpenFile): Errno | undefined {
+  return fd.writeError?.errno ?? (fd.writesLost ? Errno.EIO : undefined)
 }
 
 export class FileTable {
@@ -61,7 +64,6 @@ export class FileTable {
       fd,
       opener,
       reopenState: 'open',
-      writeError: undefined,
       syncing: undefined,
       dirty: false,
       acknowledged: 0,

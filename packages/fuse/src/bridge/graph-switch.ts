@@ -24,7 +24,7 @@ import {
   type Reply,
   ROOT_CTX,
 } from '@ashlar/core'
-import { isWritable, type OpenFile } from './files.ts'
+import { isWritable, type OpenFile, pendingError } from './files.ts'
 import { leafOrder } from './listing-offsets.ts'
 import type { BridgeState } from './state.ts'
 
@@ -84,11 +84,15 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
 }
 
 /** Stands in for a file that is not open on the graph, until the kernel releases the handle. */
-export function placeholderFd(graph: Graph, { flags, pid }: Pick<Fd, 'flags' | 'pid'>): Fd {
-  return new Fd({ inode: graph.inodes.root, flags, pid, anonymous: true })
+export function placeholderFd(
+  graph: Graph,
+  before: Pick<Fd, 'flags' | 'pid' | 'writesLost' | 'writeError'>,
+): Fd {
+  const { flags, pid } = before
+  return new Fd({ inode: graph.inodes.root, flags, pid, anonymous: true }).inheritErrors(before)
 }
 
-/** Syncs a file's writes through `old`, the graph that it is open on. Its next fsync or close reports a failure. */
+/** Syncs a file's writes through `old`, the graph that it is open on. A failure counts as that of a write. */
 export async function flushWrites(state: BridgeState, old: Graph, file: OpenFile): Promise<void> {
   const syncing = Promise.all([file.syncing, sync(state, old, file)])
   file.syncing = syncing
@@ -100,11 +104,14 @@ async function sync(state: BridgeState, old: Graph, file: OpenFile): Promise<voi
   const { fd, acknowledged, dirty } = file
   if (fd.inode.isDirectory || !(isWritable(fd) || dirty)) return
   const xdata = new Dict().setInt('last-fsync', 1)
-  const reply = await old.top.fsync(ROOT_CTX, { fd: fd.ref(), datasync: false, xdata })
+  const { lostWrites } = old.info
+  const args = { fd: fd.ref(), datasync: false, xdata }
+  const failed = await lostWrites.syncInternally(fd, () => old.top.fsync(ROOT_CTX, args))
+  if (failed !== undefined && (dirty || failed.errno !== Errno.ENOTCONN))
+    lostWrites.recordFailure(fd, failed)
   fd.unref()
-  if (reply.ok) return state.files.markFlushed(file, acknowledged)
-  if (dirty || reply.errno !== Errno.ENOTCONN) file.writeError ??= reply.errno
-  state.files.record(file)
+  if (pendingError(file) !== undefined) state.files.record(file)
+  else if (failed === undefined) state.files.markFlushed(file, acknowledged)
 }
 
 /** Records that a file could not be reopened on the current graph. */
@@ -195,7 +202,7 @@ async function reopenByGfid(state: BridgeState, file: OpenFile): Promise<Fd | Fa
     fd.unref()
     return reply
   }
-  return fd.bind()
+  return fd.bind().inheritErrors(before)
 }
 
 /**

@@ -10,6 +10,7 @@ import {
   SYNC_MOUNT,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
+import { pendingError } from './files.ts'
 import { flushWrites } from './graph-switch.ts'
 import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
@@ -18,7 +19,7 @@ const PARALLEL_SYNCS = 16
 
 /**
  * Syncs the open files, whose writes may still be cached, and then the bricks, for the closed files
- * and the entries. A file keeps its error for its next fsync or close, because sync(2) discards it.
+ * and the entries. A file keeps its error for its next fsync, because sync(2) discards it.
  */
 export async function syncfs(state: BridgeState, request: Request): Promise<void> {
   const { graph } = state
@@ -31,7 +32,7 @@ export async function syncfs(state: BridgeState, request: Request): Promise<void
   const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, 1).setInt(SYNC_MOUNT, 1)
   const reply = await graph.top.fsyncdir(ROOT_CTX, { fd, datasync: false, xdata })
   fd.unref()
-  const errnos = files.map(({ damaged, writeError }) => (damaged ? Errno.EIO : writeError))
+  const errnos = files.map(file => (file.damaged ? Errno.EIO : pendingError(file)))
   const errno = errnos.find(each => each !== undefined) ?? (reply.ok ? undefined : reply.errno)
   if (errno === undefined) state.ok(request)
   else state.failInode(request, failure(errno))

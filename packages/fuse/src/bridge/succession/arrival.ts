@@ -54,6 +54,7 @@ export class Arrival {
       if (removed.has(node.id)) state.markRemoved(node, undefined)
     }
     for (const file of saved.files) this.#restoreFile(file)
+    if (saved.losses !== undefined) state.graph.info.lostWrites.restore(saved.losses)
     if (saved.leaves !== undefined && !isDeepStrictEqual(saved.leaves, leafOrder(state.graph)))
       for (const file of state.files)
         if (file.node.inode.isDirectory) file.listedOn ??= saved.leaves
@@ -151,14 +152,14 @@ export class Arrival {
     const node = nodes.get(nodeid)
     // A crash has lost the reply to its open, or its release, and the kernel has forgotten the node since.
     if (node === undefined) return
-    const fd = placeholderFd(graph, { flags, pid: opener.pid })
+    const writeError = rest.writeError === undefined ? undefined : failure(rest.writeError)
+    const fd = placeholderFd(graph, { flags, pid: opener.pid, writeError, writesLost: false })
     // The ledger has no groups.
     const groups = opener.groups.length > 0 ? opener.groups : callers.groupsOf(opener)
     const file = files.add(node, fd, { ...ROOT_CTX, ...opener, groups }, handle)
     file.reopenState = rest.reopenState
     file.listedOn = rest.listedOn
     file.damaged = rest.damaged
-    file.writeError = rest.writeError
     for (const lock of locks)
       files.granted(file, { ...lock, start: BigInt(lock.start), len: BigInt(lock.len) })
   }

@@ -1,7 +1,7 @@
 /** Departure: the predecessor's side of one handover. It ends with `cancel` or `commit`. */
 
 import { Errno, failure, forEachConcurrently, ROOT_CTX } from '@ashlar/core'
-import type { OpenFile } from '../files.ts'
+import { type OpenFile, pendingError } from '../files.ts'
 import {
   dependsOnLocks,
   flushWrites,
@@ -56,6 +56,7 @@ export class Departure {
       nodes: nodes.map(node => state.nodes.save(node)),
       nextNodeid: state.nodes.nextId,
       files: Array.from(state.files, saveFile),
+      losses: state.graph.info.lostWrites.save(),
       leaves: leafOrder(state.graph),
       nextHandle: state.files.nextHandle,
       names: directories.map(node => [
@@ -146,7 +147,7 @@ export class Departure {
 }
 
 function saveFile(file: OpenFile): SavedFile {
-  const { handle, reopenState, damaged, writeError } = file
+  const { handle, reopenState, damaged } = file
   const { pid, uid, gid, groups } = file.opener
   const locks = reopenState === 'lost' ? [] : file.locks.locks()
   return {
@@ -156,7 +157,7 @@ function saveFile(file: OpenFile): SavedFile {
     opener: { pid, uid, gid, groups },
     reopenState,
     damaged,
-    writeError,
+    writeError: pendingError(file),
     listedOn: file.listedOn,
     locks: locks.map(lock => ({ ...lock, start: String(lock.start), len: String(lock.len) })),
   }

@@ -7,7 +7,7 @@
 
 import type { Gfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { isWritable, type OpenFile } from '../files.ts'
+import { isWritable, type OpenFile, pendingError } from '../files.ts'
 import { Request } from '../request.ts'
 import type { Session } from '../session.ts'
 import { MountError } from '../../mount.ts'
@@ -227,7 +227,9 @@ function readNode(view: DataView, at: number, id: number): SavedNode {
 function writeFile(view: DataView, at: number, file: OpenFile): void {
   const lost = file.reopenState === 'lost'
   const marks =
-    (file.acknowledged > file.flushed || file.writeError !== undefined ? FileMark.UNFLUSHED : 0) |
+    (file.acknowledged > file.flushed || pendingError(file) !== undefined
+      ? FileMark.UNFLUSHED
+      : 0) |
     (file.locks.size > 0 && !lost ? FileMark.HOLDS_LOCKS : 0) |
     (file.damaged ? FileMark.DAMAGED : 0) |
     (file.listedOn === undefined ? 0 : FileMark.OLD_OFFSET) |

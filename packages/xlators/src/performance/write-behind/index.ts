@@ -1,8 +1,8 @@
 /**
  * performance/write-behind: acknowledges writes before the bricks have them, keeps several in
  * flight, and merges small ones. A later fop that could observe a pending write waits for it. The
- * error of an acknowledged write is reported by the next write, fsync or flush of every fd that was
- * open at the time. The first writes to a new file are held back, with changes of its attributes
+ * error of an acknowledged write stays until an fsync has reported it (core/lost-writes.ts). Until then,
+ * the next write and each flush of every fd that was open report it too. The first writes to a new file are held back, with changes of its attributes
  * (`new-file.ts`), so that one request carries them all. Source: xlators/performance/write-behind/src/write-behind.c.
  */
 
@@ -54,6 +54,8 @@ class WriteBehind implements Xlator {
   /** The files whose queues are holding, with the timers that end it. */
   readonly #holding = new Map<Inode, Timer>()
   readonly #policy: { -readonly [K in keyof Policy]: Policy[K] }
+  /** The fds whose next write reports their `writeError`. */
+  readonly #refusing = new WeakSet<Fd>()
   readonly #busy = new Set<WriteQueue>()
   /** Counts the queues' transitions between busy and idle, to detect writes during a lookup or readdirp. */
   #changes = 0
@@ -126,8 +128,7 @@ class WriteBehind implements Xlator {
     if (fd.lockLost) return LOCK_LOST
     if (data.length === 0) return this.#child.writev(ctx, args)
     const queue = this.#queueOf(fd.inode)
-    const error = queue.takeError(fd)
-    if (error !== undefined) return error
+    if (fd.writeError !== undefined && this.#refusing.delete(fd)) return fd.writeError
     const early = this.#mayAcknowledgeEarly(fd.flags | flags)
     const append = isAppend(args)
     const file = this.#newFile(fd.inode)
@@ -146,26 +147,24 @@ class WriteBehind implements Xlator {
     if (queue?.locked === true || !this.#self.options['flush-behind']) {
       if (writes !== undefined) await writes
       const reply = await this.#child.flush(ctx, args)
-      return queue?.takeError(args.fd) ?? reply
+      return args.fd.writeError ?? reply
     }
     // Without locks the flush orders nothing, so it is sent asynchronously, ahead of the data.
     this.#flushBehind(writes === undefined ? { ...ctx, lazy: true } : ctx, args)
     if (writes !== undefined) await writes
-    return queue?.takeError(args.fd) ?? { ok: true }
+    return args.fd.writeError ?? { ok: true }
   }
 
   async fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
-    const queue = this.#queues.get(args.fd.inode)
     const writes = this.#settled(args.fd.inode)
     if (writes !== undefined) await writes
     const reply = await this.#child.fsync(ctx, args)
-    return queue?.takeError(args.fd) ?? reply
+    return this.#self.graph.lostWrites.reportFailure(args.fd) ?? reply
   }
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
     const queue = this.#queues.get(args.loc.inode)
     if (queue === undefined) return this.#child.open(ctx, args)
-    queue.opened(args.fd)
     const truncates = (args.flags & OpenFlag.TRUNC) !== 0
     if (truncates || queue.changesAttributes) await this.#settled(args.loc.inode)
     return this.#child.open(ctx, args)
@@ -356,9 +355,12 @@ class WriteBehind implements Xlator {
     return made
   }
 
-  readonly #failed = ({ inode }: Fd, { errno }: Failure): void => {
+  readonly #failed = (fd: Fd, error: Failure): void => {
+    const { env, graph } = this.#self
     const message = 'an acknowledged write has failed; the next write, fsync or close reports it'
-    this.#self.env.log.warning(message, { path: inode.path(), errno })
+    env.log.warning(message, { path: fd.inode.path(), errno: error.errno })
+    graph.lostWrites.recordFailure(fd, error)
+    for (const each of [fd, ...fd.inode.fds]) this.#refusing.add(each)
   }
 
   readonly #activity = (queue: WriteQueue, busy: boolean): void => {

@@ -191,36 +191,56 @@ describe('write-behind', () => {
     expect(await now(flushed)).toEqual({ ok: true })
   })
 
-  test('an error is reported once at flush', async () => {
+  const syncs = async (on = fd): Promise<boolean> => {
+    const synced = fsync(on)
+    await settled()
+    await world.waiting('fsync').answer({ ok: true, prestat: after, poststat: after })
+    return (await synced).ok
+  }
+  const open = (): Fd =>
+    world.graph.openFd(world.file('f'), { flags: OpenFlag.RDWR, pid: 1 }).bind()
+
+  test('an error is reported at each flush, until an fsync has reported it', async () => {
     await write(0, 'abc')
     const flushed = flush()
     await settled()
     await world.waiting('writev').answer(failure(Errno.ENOSPC))
     expect(await flushed).toMatchObject({ ok: false, errno: Errno.ENOSPC })
+    expect(await flush()).toMatchObject({ ok: false, errno: Errno.ENOSPC })
+    expect([await syncs(), await syncs()]).toEqual([false, true])
     expect(await flush()).toEqual({ ok: true })
   })
 
-  test('an error is reported at fsync of every fd that was open, and of none opened later', async () => {
+  test('an error outlasts its fd and its inode, and fails the fsync of a later fd, but not its flush', async () => {
+    await write(0, 'abc')
+    await world.waiting('writev').answer(failure(Errno.ENOSPC))
+    const { inode } = fd
+    fd.unref()
+    world.graph.inodes.forget(inode, inode.nlookup)
+    fd = open()
+    expect(fd.inode).not.toBe(inode)
+    expect(await flush()).toEqual({ ok: true })
+    expect([await syncs(), await syncs()]).toEqual([false, true])
+  })
+
+  test('an internal sync leaves the error to the program', async () => {
+    await write(0, 'abc')
+    await world.waiting('writev').answer(failure(Errno.ENOSPC))
+    const internal = world.graph.info.lostWrites.syncInternally(fd, () => fsync())
+    await settled()
+    await world.waiting('fsync').answer({ ok: true, prestat: after, poststat: after })
+    expect(await internal).toBeUndefined()
+    expect([await syncs(open()), await syncs(), await syncs()]).toEqual([false, false, true])
+  })
+
+  test('an error is reported at fsync of every fd that is opened before its first report', async () => {
     const other = world.graph.openFd(fd.inode, { flags: OpenFlag.RDWR, pid: 1 }).bind()
     await write(0, 'abc')
     await world.waiting('writev').answer(failure(Errno.EDQUOT))
-    const later = world.graph.openFd(fd.inode, { flags: OpenFlag.RDWR, pid: 1 })
-    const loc = {
-      ...{ gfid: fd.inode.gfid, inode: fd.inode, name: '', path: '' },
-      ...{ pargfid: fd.inode.gfid, parent: undefined },
-    }
-    void world.graph.top.open(ROOT_CTX, { loc, fd: later, flags: OpenFlag.RDWR })
-    for (const [on, ok] of [
-      [fd, false],
-      [other, false],
-      [later, true],
-      [fd, true],
-    ] as const) {
-      const synced = fsync(on)
-      await settled()
-      await world.waiting('fsync').answer({ ok: true, prestat: after, poststat: after })
-      expect((await synced).ok).toBe(ok)
-    }
+    const later = open()
+    for (const on of [fd, other, later])
+      expect([await syncs(on), await syncs(on)]).toEqual([false, true])
+    expect(await syncs(open())).toBe(true)
   })
 
   test('an error is reported at the next write, and then writing continues', async () => {
@@ -228,6 +248,8 @@ describe('write-behind', () => {
     await world.waiting('writev').answer(failure(Errno.ENOSPC))
     expect(await write(3, 'def')).toMatchObject({ ok: false, errno: Errno.ENOSPC })
     expect(await write(3, 'def')).toMatchObject({ ok: true })
+    await world.waiting('writev').answer(wrote(3))
+    expect(await syncs()).toBe(false)
   })
 
   test('the remainder of a short write is sent again', async () => {

@@ -160,11 +160,6 @@ export class WriteQueue {
   #inFlight = 0
   /** Bytes acknowledged but not yet written. */
   #acknowledged = 0
-  /** The last error of an acknowledged write, and the number of such errors. */
-  #error: Failure | undefined
-  #errors = 0
-  /** The error count last reported to each fd. */
-  readonly #reported = new WeakMap<Fd, number>()
   /** The translator's transition count when the queue last became idle. */
   idleSince = 0
   /** A lock has been requested on the inode. */
@@ -270,20 +265,6 @@ export class WriteQueue {
       }
       this.#sendReady()
     })
-  }
-
-  /** Returns the error of an earlier write, once per fd. */
-  takeError(fd: Fd): Failure | undefined {
-    if (this.#errors === 0) return undefined
-    const reported = this.#reported.get(fd) ?? 0
-    if (reported === this.#errors) return undefined
-    this.#reported.set(fd, this.#errors)
-    return this.#error
-  }
-
-  /** Exempts a newly opened fd from earlier errors. */
-  opened(fd: Fd): void {
-    if (this.#errors > 0) this.#reported.set(fd, this.#errors)
   }
 
   /**
@@ -402,11 +383,7 @@ export class WriteQueue {
       assert(write.early, 'a synchronous write was acknowledged before it was done')
       assert(this.#acknowledged >= write.size, 'the count of acknowledged bytes is wrong')
       this.#acknowledged -= write.size
-      if (!reply.ok) {
-        this.#error = reply
-        this.#errors += 1
-        this.#failed(write.fd, reply)
-      }
+      if (!reply.ok) this.#failed(write.fd, reply)
     } else {
       write.answer = undefined
       answer(reply)

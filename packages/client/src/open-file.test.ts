@@ -1,0 +1,40 @@
+import { Errno, offlineNetwork, ROOT_CTX, silentLog, systemClock, systemRandom } from '@ashlar/core'
+import { memoryGraph, MemoryStore } from '@ashlar/testkit'
+import { expect, test } from 'vitest'
+import { Session, Volume } from './index.ts'
+
+const env = { clock: systemClock, random: systemRandom(), log: silentLog, network: offlineNetwork }
+
+function start() {
+  const store = new MemoryStore(env)
+  const failing = new Map()
+  const graph = memoryGraph(store, { env, failing })
+  const session = new Session({ graph, env, ctx: ROOT_CTX, umask: 0o022 })
+  const next = memoryGraph(store, { env, id: 1 })
+  // As the graphs of one process do.
+  Object.assign(next.info, { lostWrites: graph.info.lostWrites })
+  return {
+    volume: new Volume({ session, disconnect: async () => {} }),
+    session,
+    graph,
+    next,
+    failing,
+  }
+}
+
+const outcome = call =>
+  call.then(
+    () => 'ok',
+    ({ code }) => code,
+  )
+
+test('a write error from a graph switch stays until a sync has reported it', async () => {
+  const { volume, session, next, failing } = start()
+  const handle = await volume.open('/f', 'w')
+  await handle.write('lost')
+  failing.set('fsync', Errno.ENOSPC)
+  await session.switchTo(next)
+  expect(await outcome(handle.close())).toBe('ENOSPC')
+  const later = await volume.open('/f', 'r')
+  expect([await outcome(later.sync()), await outcome(later.sync())]).toEqual(['ENOSPC', 'ok'])
+})
