@@ -3,8 +3,8 @@
  * into a FUSE reply.
  *
  * Requests run concurrently, and each gets exactly one reply. During a graph switch new requests
- * are queued and running ones finish on the old graph, except blocked lock requests, which restart
- * on the new graph.
+ * are queued and running ones finish on the old graph, except lock requests, which restart on the
+ * new graph.
  */
 
 import { delay, type Env, Errno, type Graph, type GraphEvent, NextGraph, onBug } from '@ashlar/core'

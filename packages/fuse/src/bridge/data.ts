@@ -41,6 +41,7 @@ import {
 } from '../protocol/table.ts'
 import { dropPrivileges } from './attributes.ts'
 import { isWritable, type OpenFile } from './files.ts'
+import { onCurrentGraph } from './graph-switch.ts'
 import { unlockAll } from './locks.ts'
 import type { Node } from './nodes.ts'
 import { graphOpenFlags, graphWriteFlags, kernelOpenFlags } from './open-flags.ts'
@@ -181,9 +182,13 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   if (!file.dirty && !file.node.locked && acknowledged === file.flushed)
     return replyWithWriteError(state, request, file, { ok: true })
   file.dirty = false
-  const fd = file.fd.ref()
-  const reply = await state.graph.top.flush(state.callers.ctx(request, lockOwner), { fd })
-  fd.unref()
+  const ctx = state.callers.ctx(request, lockOwner)
+  const reply = await onCurrentGraph(state, file, ({ top }, fd) => {
+    // No later graph may request the owner's locks again.
+    state.files.closed(file.node, lockOwner)
+    return top.flush(ctx, { fd })
+  })
+  // A request of another thread may have been granted just before the flush.
   state.files.closed(file.node, lockOwner)
   if (file.syncing !== undefined) await file.syncing
   if (reply.ok) state.files.markFlushed(file, acknowledged)

@@ -6,9 +6,17 @@ import { existsSync, mkdtempSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { Errno, offlineNetwork, silentLog, systemClock, systemRandom } from '@ashlar/core'
-import { memoryGraph, MemoryStore, skipReason } from '@ashlar/testkit'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import {
+  Errno,
+  LockCommand,
+  LockType,
+  offlineNetwork,
+  silentLog,
+  systemClock,
+  systemRandom,
+} from '@ashlar/core'
+import { memoryGraph, MemoryStore, settled, skipReason, until } from '@ashlar/testkit'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FuseBridge, mountFuse } from '../index.ts'
 
 const obstacle = existsSync('/dev/fuse') ? undefined : 'no /dev/fuse'
@@ -24,8 +32,10 @@ for line in sys.stdin:
 `
 
 async function mounted() {
+  let skippedMs = 0
+  const clock = { ...systemClock, monotonic: () => systemClock.monotonic() + skippedMs }
   const env = {
-    clock: systemClock,
+    clock,
     random: systemRandom(),
     log: silentLog,
     network: offlineNetwork,
@@ -59,6 +69,27 @@ async function mounted() {
     const graph = memoryGraph(store, { env })
     return { graph, arrival: new FuseBridge({ device, graph, env, inherits: true }).arrive(saved) }
   }
+  /** Runs a line whose `fop` stays on the first graph for longer than a switch waits. Returns the new graph's calls. */
+  const acrossSwitch = async (line, fop, watched = fop) => {
+    const next = nextGraph()
+    const calls = vi.spyOn(next.top, watched).mock.calls
+    const call = first.top[fop]
+    let resume
+    vi.spyOn(first.top, fop as 'lk').mockImplementationOnce(async (...args) => {
+      await new Promise(resolve => (resume = resolve))
+      return call(...args)
+    })
+    const result = run(line)
+    await until('the request', 10_000, () => resume !== undefined)
+    const switched = bridge.switchGraph(next)
+    skippedMs += 11_000
+    await until('the switch', 10_000, () => bridge.graph === next)
+    await settled()
+    resume()
+    expect(await result).toBe('ok')
+    await switched
+    return calls.map(([, args]) => args)
+  }
   onTestFinished(async () => {
     program.stdin.end()
     await once(program, 'exit')
@@ -66,7 +97,7 @@ async function mounted() {
     await bridge.closed
     rmdirSync(mountpoint)
   })
-  return { store, bridge, first, failing, nextGraph, run, handOver }
+  return { store, bridge, first, failing, nextGraph, run, handOver, acrossSwitch }
 }
 
 describe.skipIf(obstacle !== undefined)('a write that has failed at a graph switch', () => {
@@ -99,5 +130,43 @@ describe.skipIf(obstacle !== undefined)('a write that has failed at a graph swit
     await run('os.close(fd)')
     const { graph } = await handOver()
     expect(graph.info.lostWrites.isUnreported(store.root.entries.get('f').file.gfid)).toBe(true)
+  })
+})
+
+describe.skipIf(obstacle !== undefined)('a request that outlasts a graph switch', () => {
+  const OPEN = 'fd = os.open(path, os.O_RDWR | os.O_CREAT)'
+  const { GETLK, SETLK } = LockCommand
+  const { UNLCK, WRLCK } = LockType
+  const requests = calls => calls.map(({ command, flock }) => [command, flock.type])
+
+  test.each(['flock', 'lockf'])('gets its lock of %s on the new graph', async call => {
+    const { run, acrossSwitch, first } = await mounted()
+    await run(OPEN)
+    const calls = await acrossSwitch(`fcntl.${call}(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)`, 'lk')
+    expect(requests(calls)).toEqual([[SETLK, WRLCK]])
+    expect(vi.mocked(first.top.lk).mock.lastCall[1].flock.type).toBe(UNLCK)
+  })
+
+  test('sends its query to the new graph', async () => {
+    const { run, acrossSwitch } = await mounted()
+    await run(OPEN)
+    const calls = await acrossSwitch('os.lockf(fd, os.F_TEST, 0)', 'lk')
+    expect(calls.map(({ command }) => command)).toEqual([GETLK])
+  })
+
+  test.each(['flock', 'lockf'])(
+    'leaves no lock of %s on the new graph after an unlock',
+    async call => {
+      const { run, acrossSwitch } = await mounted()
+      await run(`${OPEN}; fcntl.${call}(fd, fcntl.LOCK_EX)`)
+      const calls = await acrossSwitch(`fcntl.${call}(fd, fcntl.LOCK_UN)`, 'lk')
+      expect(requests(calls)).toEqual([[SETLK, UNLCK]])
+    },
+  )
+
+  test('leaves none after the close of another descriptor', async () => {
+    const { run, acrossSwitch } = await mounted()
+    await run(`${OPEN}; fcntl.lockf(fd, fcntl.LOCK_EX)`)
+    expect(await acrossSwitch('os.close(os.dup(fd))', 'flush', 'lk')).toEqual([])
   })
 })

@@ -83,6 +83,31 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
   return left
 }
 
+/**
+ * Sends a request that concerns locks. A switch does not wait for it for ever, and on the previous graph it
+ * neither finds nor changes the locks that have moved. It is then undone there, and sent again.
+ */
+export async function onCurrentGraph<R>(
+  state: BridgeState,
+  file: OpenFile,
+  send: (graph: Graph, fd: Fd) => Promise<R>,
+  undo?: (graph: Graph, fd: Fd, reply: R) => Promise<unknown> | undefined,
+): Promise<R | Failure> {
+  for (;;) {
+    const { graph } = state
+    const fd = file.fd.ref()
+    const reply = await send(graph, fd)
+    const isCurrent = graph === state.graph
+    if (!isCurrent) {
+      await state.moved
+      await undo?.(graph, fd, reply)
+    }
+    fd.unref()
+    if (isCurrent) return reply
+    if (file.reopenState !== 'open') return failure(state.files.errorOf(file.handle))
+  }
+}
+
 /** Stands in for a file that is not open on the graph, until the kernel releases the handle. */
 export function placeholderFd(
   graph: Graph,

@@ -4,6 +4,7 @@ import {
   type Ctx,
   Errno,
   failure,
+  type Fd,
   type Flock,
   type FopArgs,
   type Graph,
@@ -16,6 +17,7 @@ import {
 import { LK_FLOCK, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { INTERRUPT_IN, LK_IN, LK_OUT } from '../protocol/table.ts'
 import type { OpenFile } from './files.ts'
+import { onCurrentGraph } from './graph-switch.ts'
 import type { RunningRequest } from './late-grants.ts'
 import type { Request } from './request.ts'
 import type { BridgeState, Waiting } from './state.ts'
@@ -54,9 +56,9 @@ export async function getlk(state: BridgeState, request: Request): Promise<void>
   if (wanted === undefined) return
   const { file, flock } = wanted
   const ctx = state.callers.ctx(request, flock.lkOwner)
-  const fd = file.fd.ref()
-  const reply = await state.graph.top.lk(ctx, { fd, command: LockCommand.GETLK, flock })
-  fd.unref()
+  const reply = await onCurrentGraph(state, file, ({ top }, fd) =>
+    top.lk(ctx, { fd, command: LockCommand.GETLK, flock }),
+  )
   if (!reply.ok) {
     state.failInode(request, reply)
     return
@@ -83,17 +85,26 @@ async function setNonBlocking(
   wanted: LockRequest,
 ): Promise<void> {
   const { file, flock } = wanted
-  if (flock.type !== LockType.UNLCK) file.node.locked = true
+  const unlocks = flock.type === LockType.UNLCK
+  if (!unlocks) file.node.locked = true
   const ctx = state.callers.ctx(request, flock.lkOwner)
-  const fd = file.fd.ref()
-  const { graph } = state
-  const running = state.lateGrants.begin(fd.inode, flock)
-  if (running.turn !== undefined) await running.turn
-  const reply = await requestLock(state, graph, ctx, { fd, command: LockCommand.SETLK, flock })
-  fd.unref()
-  // An unlock that reaches no brick holds too: the graph no longer restores the lock.
-  if (reply.ok || flock.type === LockType.UNLCK) state.files.granted(file, flock)
-  running.end()
+  const command = LockCommand.SETLK
+  const send = async (graph: Graph, fd: Fd): Promise<Reply<'lk'>> => {
+    const running = state.lateGrants.begin(fd.inode, flock)
+    if (running.turn !== undefined) await running.turn
+    // An unlock holds even if it reaches no brick, and no later graph may request the lock again.
+    if (unlocks) state.files.granted(file, flock)
+    const reply = await requestLock(state, graph, ctx, { fd, command, flock })
+    if (reply.ok && graph === state.graph) state.files.granted(file, flock)
+    running.end()
+    return reply
+  }
+  // To the bricks, the previous graph is a rival.
+  const reply = await onCurrentGraph(state, file, send, ({ top }, fd, { ok }) =>
+    ok && !unlocks
+      ? top.lk(ctx, { fd, command, flock: { ...flock, type: LockType.UNLCK } })
+      : undefined,
+  )
   if (!reply.ok) return state.failInode(request, reply)
   await replyGranted(state, request, wanted)
 }
@@ -244,8 +255,8 @@ export async function unlockAll(
 ): Promise<void> {
   const flock = { type: LockType.UNLCK, whence: 0, start: 0n, len: 0n, pid: request.pid, lkOwner }
   const ctx = state.callers.ctx(request, lkOwner)
-  const fd = file.fd.ref()
-  await state.graph.top.lk(ctx, { fd, command: LockCommand.SETLK, flock })
-  fd.unref()
   state.files.granted(file, flock)
+  await onCurrentGraph(state, file, ({ top }, fd) =>
+    top.lk(ctx, { fd, command: LockCommand.SETLK, flock }),
+  )
 }
