@@ -218,9 +218,8 @@ export class FuseBridge {
   }
 
   /**
-   * Waits for running requests: an open in flight would complete on the old graph and miss the
-   * migration. Blocked lock requests are not awaited. An open that takes longer than `DRAIN_MS` (on
-   * a hung brick) may lose its file.
+   * Waits for running requests: one that takes longer than `DRAIN_MS` must move
+   * its own file or lock to the new graph. Blocked lock requests are not awaited.
    */
   async #quiet(use: GraphUse): Promise<boolean> {
     const state = this.#state

@@ -41,7 +41,7 @@ import {
 } from '../protocol/table.ts'
 import { dropPrivileges } from './attributes.ts'
 import { isWritable, type OpenFile } from './files.ts'
-import { onCurrentGraph } from './graph-switch.ts'
+import { addLateFile, onCurrentGraph } from './graph-switch.ts'
 import { unlockAll } from './locks.ts'
 import type { Node } from './nodes.ts'
 import { graphOpenFlags, graphWriteFlags, kernelOpenFlags } from './open-flags.ts'
@@ -84,7 +84,10 @@ export async function open(state: BridgeState, request: Request): Promise<void> 
     return
   }
   if ((mapped & OpenFlag.ACCMODE) === OpenFlag.RDONLY) node.cache.opened(ctx.uid)
-  const file = state.files.add(node, fd.bind(), ctx)
+  const file =
+    graph === state.graph
+      ? state.files.add(node, fd.bind(), ctx)
+      : await addLateFile(state, node, fd, ctx)
   OPEN_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, {
     fh: file.handle,
     openFlags: kernelOpenFlags(state, node, fd),

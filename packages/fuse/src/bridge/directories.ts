@@ -26,6 +26,7 @@ import {
 import { DirectoryStream, type BatchSource } from './directory-stream.ts'
 import { DIRENT_BYTES, padded } from './dirent-layout.ts'
 import type { OpenFile } from './files.ts'
+import { addLateFile } from './graph-switch.ts'
 import { translateOffset } from './listing-offsets.ts'
 import type { Node } from './nodes.ts'
 import type { Request } from './request.ts'
@@ -51,7 +52,10 @@ export async function opendir(state: BridgeState, request: Request): Promise<voi
     state.failInode(request, reply)
     return
   }
-  const file = state.files.add(node, fd.bind(), ctx)
+  const file =
+    graph === state.graph
+      ? state.files.add(node, fd.bind(), ctx)
+      : await addLateFile(state, node, fd, ctx)
   node.cache.opened(ctx.uid)
   const out = { fh: file.handle, openFlags: state.cache.grantListing(request, node), backingId: 0 }
   OPEN_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, out)

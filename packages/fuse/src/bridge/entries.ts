@@ -26,6 +26,7 @@ import {
   RENAME2_IN,
   RENAME_IN,
 } from '../protocol/table.ts'
+import { addLateFile } from './graph-switch.ts'
 import { graphOpenFlags, kernelOpenFlags } from './open-flags.ts'
 import type { Request } from './request.ts'
 import { type BridgeState, bypassingCaches } from './state.ts'
@@ -163,9 +164,10 @@ export async function create(state: BridgeState, request: Request): Promise<void
     state.fail(request, failure(Errno.EIO))
     return
   }
-  if (fd.inode !== node.inode) fd.moveTo(node.inode)
-  fd.bind()
-  const file = state.files.add(node, fd, ctx)
+  const file =
+    graph === state.graph
+      ? state.files.add(node, fd.moveTo(node.inode).bind(), ctx)
+      : await addLateFile(state, node, fd, ctx)
   node.creator = file.handle
   const { scratch } = state.device
   state.writeEntry(scratch, OUT_HEADER_BYTES, request, { name, node, stat: reply.stat })

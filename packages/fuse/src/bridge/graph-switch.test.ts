@@ -147,6 +147,16 @@ describe.skipIf(obstacle !== undefined)('a request that outlasts a graph switch'
     expect(vi.mocked(first.top.lk).mock.lastCall[1].flock.type).toBe(UNLCK)
   })
 
+  test.each([
+    ['create', 'pass', OPEN],
+    ['open', `${OPEN}; os.close(fd)`, 'fd = os.open(path, os.O_RDWR)'],
+  ])('has the file of its %s opened on the new graph', async (fop, before, line) => {
+    const { run, acrossSwitch } = await mounted()
+    await run(before)
+    expect(await acrossSwitch(line, fop, 'open')).toHaveLength(1)
+    expect(await run('fcntl.flock(fd, fcntl.LOCK_EX); os.write(fd, b"x"); os.fsync(fd)')).toBe('ok')
+  })
+
   test('sends its query to the new graph', async () => {
     const { run, acrossSwitch } = await mounted()
     await run(OPEN)

@@ -26,6 +26,7 @@ import {
 } from '@ashlar/core'
 import { isWritable, type OpenFile, pendingError } from './files.ts'
 import { leafOrder } from './listing-offsets.ts'
+import type { Node } from './nodes.ts'
 import type { BridgeState } from './state.ts'
 
 /** Flags that would change a file that is opened again. */
@@ -106,6 +107,24 @@ export async function onCurrentGraph<R>(
     if (isCurrent) return reply
     if (file.reopenState !== 'open') return failure(state.files.errorOf(file.handle))
   }
+}
+
+/** Adds a file whose open has outlasted a switch. `fd` is of the previous graph, and is released. */
+export async function addLateFile(
+  state: BridgeState,
+  node: Node,
+  fd: Fd,
+  opener: Ctx,
+): Promise<OpenFile> {
+  await state.moved
+  const moved = await reopen(state, { node, fd, opener })
+  const file = state.files.add(node, 'ok' in moved ? placeholderFd(state.graph, fd) : moved, opener)
+  fd.unref()
+  if ('ok' in moved) {
+    settle(state, file, moved)
+    void reopenDisconnected(state, state.graph)
+  }
+  return file
 }
 
 /** Stands in for a file that is not open on the graph, until the kernel releases the handle. */
@@ -198,7 +217,9 @@ export function dependsOnLocks({ locks, fd }: OpenFile): boolean {
   return locks.size > 0 || fd.lockLost
 }
 
-export async function reopen(state: BridgeState, file: OpenFile): Promise<Fd | Failure> {
+type Opened = Pick<OpenFile, 'node' | 'fd' | 'opener'>
+
+export async function reopen(state: BridgeState, file: Opened): Promise<Fd | Failure> {
   const { graph } = state
   const path = file.node.inode.path()
   const fd = await reopenByGfid(state, file)
@@ -206,7 +227,7 @@ export async function reopen(state: BridgeState, file: OpenFile): Promise<Fd | F
   return isMissing && (await lookUpPath(graph, path)) ? reopenByGfid(state, file) : fd
 }
 
-async function reopenByGfid(state: BridgeState, file: OpenFile): Promise<Fd | Failure> {
+async function reopenByGfid(state: BridgeState, file: Opened): Promise<Fd | Failure> {
   const { graph } = state
   const before = file.fd
   if (state.removedDirectories.has(file.node)) return graph.anonymousFd(graph.inodes.root, 0)
