@@ -1,6 +1,6 @@
 import { Errno, offlineNetwork, ROOT_CTX, silentLog, systemClock, systemRandom } from '@ashlar/core'
-import { memoryGraph, MemoryStore } from '@ashlar/testkit'
-import { expect, test } from 'vitest'
+import { memoryGraph, MemoryStore, settled } from '@ashlar/testkit'
+import { expect, test, vi } from 'vitest'
 import { Session, Volume } from './index.ts'
 
 const env = { clock: systemClock, random: systemRandom(), log: silentLog, network: offlineNetwork }
@@ -37,4 +37,21 @@ test('a write error from a graph switch stays until a sync has reported it', asy
   expect(await outcome(handle.close())).toBe('ENOSPC')
   const later = await volume.open('/f', 'r')
   expect([await outcome(later.sync()), await outcome(later.sync())]).toEqual(['ENOSPC', 'ok'])
+})
+
+test('a write that outlasts a graph switch is synced on the old graph', async () => {
+  const { volume, session, graph, next, failing } = start()
+  const handle = await volume.open('/f', 'w')
+  const { writev } = graph.top
+  let resume
+  const paused = new Promise(resolve => (resume = resolve))
+  vi.spyOn(graph.top, 'writev').mockImplementation((...args) => paused.then(() => writev(...args)))
+  const written = handle.write('late')
+  await settled()
+  const switched = session.switchTo(next)
+  await settled()
+  failing.set('fsync', Errno.ENOSPC)
+  resume()
+  await Promise.all([written, switched])
+  expect(await outcome(handle.sync())).toBe('ENOSPC')
 })

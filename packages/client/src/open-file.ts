@@ -13,6 +13,7 @@ import {
   inodeLoc,
   OpenFlag,
   type Reply,
+  syncLateWrite,
 } from '@ashlar/core'
 import { isWritable } from './flags.ts'
 import { linkInode } from './path-walk.ts'
@@ -125,6 +126,7 @@ export class OpenFile {
         return done
       }
       const count = await inPieces(bytes.length, piece, append ? 1 : PIECES_MAX)
+      if (this.session.isLeaving(graph)) await syncLateWrite(graph, ctx, fd)
       if (append && typeof count === 'number') this.appendedTo = base + count
       return count
     })

@@ -63,6 +63,11 @@ export class Session {
     return this.#closed
   }
 
+  /** True for the graph of a running call, if its files may have been moved to the next one. */
+  isLeaving(graph: Graph): boolean {
+    return this.#switching !== undefined || graph !== this.graph
+  }
+
   /** Runs `work` on the current graph, which is not stopped meanwhile. Calls must not nest. */
   async run<T>(work: (graph: Graph) => Promise<T>): Promise<T> {
     while (this.#switching !== undefined) await this.#switching

@@ -9,8 +9,9 @@
 
 import { Errno } from './errno.ts'
 import type { Fd } from './fd.ts'
-import { type Failure, failure, type Fops, type Reply } from './fops.ts'
+import { type Ctx, type Failure, failure, type Fops, type Reply } from './fops.ts'
 import type { Gfid } from './gfid.ts'
+import type { Graph } from './graph.ts'
 import type { Inode } from './inode.ts'
 import { type SavedErrors, UnreportedErrors } from './unreported-errors.ts'
 
@@ -183,6 +184,14 @@ export class LostWrites {
     )
     for (const keeper of retiring) this.#keepers.delete(keeper)
   }
+}
+
+/** Call after a write that has outlasted the switch from `old`. No fsync of the next graph would wait for it. */
+export async function syncLateWrite(old: Graph, ctx: Ctx, fd: Fd): Promise<void> {
+  const { lostWrites } = old.info
+  const sync = (): Promise<Reply<'fsync'>> => old.top.fsync(ctx, { fd, datasync: false })
+  const failed = await lostWrites.syncInternally(fd, sync)
+  if (failed !== undefined) lostWrites.recordFailure(fd, failed)
 }
 
 /** Makes the next fsync through each open descriptor of the file fail. */

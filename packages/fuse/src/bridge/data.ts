@@ -11,6 +11,7 @@ import {
   LOCK_LOST,
   lockVerdict,
   OpenFlag,
+  syncLateWrite,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import {
@@ -133,11 +134,13 @@ export async function write(state: BridgeState, request: Request): Promise<void>
   }
   file.dirty = true
   const fd = file.fd.ref()
-  const { top } = state.graph
+  const { graph } = state
+  const { top } = graph
   const mapped = graphWriteFlags(state, fd, flags, (writeFlags & WRITE_CACHE) !== 0)
   let refused: Failure | undefined
   for (const locker of lockers) if (locker !== file) refused ??= await lockVerdict(ctx, locker.fd)
   const reply = refused ?? (await top.writev(ctx, { fd, data, offset, flags: mapped, loan }))
+  if (reply.ok && graph !== state.graph) await syncLateWrite(graph, ctx, fd)
   fd.unref()
   if (!reply.ok) {
     state.failInode(request, reply)

@@ -157,6 +157,17 @@ describe.skipIf(obstacle !== undefined)('a request that outlasts a graph switch'
     expect(await run('fcntl.flock(fd, fcntl.LOCK_EX); os.write(fd, b"x"); os.fsync(fd)')).toBe('ok')
   })
 
+  test('has its write synced on the old graph, whose error the next fsync reports', async () => {
+    const { run, acrossSwitch, first, failing } = await mounted()
+    await run(OPEN)
+    const { fsync } = first.top
+    vi.spyOn(first.top, 'fsync').mockImplementationOnce((...args) =>
+      fsync(...args).finally(() => failing.set('fsync', Errno.ENOSPC)),
+    )
+    await acrossSwitch('os.write(fd, b"late")', 'writev')
+    expect(await run('os.fsync(fd)')).toBe('ENOSPC')
+  })
+
   test('sends its query to the new graph', async () => {
     const { run, acrossSwitch } = await mounted()
     await run(OPEN)
