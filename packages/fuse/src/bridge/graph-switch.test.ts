@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import {
   Errno,
+  LOCK_CARRIED,
   LockCommand,
   LockType,
   offlineNetwork,
@@ -189,5 +190,20 @@ describe.skipIf(obstacle !== undefined)('a request that outlasts a graph switch'
     const { run, acrossSwitch } = await mounted()
     await run(`${OPEN}; fcntl.lockf(fd, fcntl.LOCK_EX)`)
     expect(await acrossSwitch('os.close(os.dup(fd))', 'flush', 'lk')).toEqual([])
+  })
+})
+
+describe.skipIf(obstacle !== undefined)('a handover', () => {
+  test.each([
+    ['has confirmed', 'AAAAAA==', true],
+    ['could not confirm', '', false],
+  ])('marks a lock that its predecessor %s as carried, or not', async (_, info, isCarried) => {
+    const { run, handOver } = await mounted()
+    await run('fd = os.open(path, os.O_RDWR | os.O_CREAT); fcntl.flock(fd, fcntl.LOCK_EX)')
+    const { graph, arrival } = await handOver()
+    const { calls } = vi.spyOn(graph.top, 'lk').mock
+    await arrival.reopenFiles()
+    expect(await arrival.claimLocks([[arrival.saved.files[0].handle, info]])).toEqual([])
+    expect(calls.map(([, { xdata }]) => xdata?.has(LOCK_CARRIED) === true)).toEqual([isCarried])
   })
 })

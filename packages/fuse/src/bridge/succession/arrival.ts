@@ -2,11 +2,13 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import {
+  Dict,
   Errno,
   failure,
   type Failure,
   forEachConcurrently,
   InodeTable,
+  LOCK_CARRIED,
   LockType,
   ROOT_CTX,
   S_IFMT,
@@ -114,7 +116,11 @@ export class Arrival {
       if (value !== '') await moveLocks(state, file.fd, Buffer.from(value, 'base64'))
       return undefined
     })
-    await step(file => requestLocks(state, file, file.fd))
+    // A brick in its grace period would make the whole mount wait.
+    const carried = new Dict().setInt(LOCK_CARRIED, 1)
+    await step(file =>
+      requestLocks(state, file, file.fd, info.get(file.handle) === '' ? undefined : carried),
+    )
     // Their locks end with the predecessor, and a rival may hold them before the bricks are back.
     for (const file of files.filter(({ reopenState }) => reopenState === 'disconnected')) {
       settle(state, file, failure(Errno.ENOLCK))
