@@ -6,7 +6,7 @@
  *   - Any brick that is down is awaited for `absent-brick-timeout`, while the rest of its set has quorum.
  */
 
-import type { BrickLink, Timer } from '@ashlar/core'
+import type { BrickLink, ProcessInfo, Timer } from '@ashlar/core'
 import { type ChildMask, has, indices, NO_CHILDREN, only, where, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 
@@ -33,6 +33,9 @@ interface Absence {
   missing: Timer | undefined
 }
 
+/** Those of all graphs of a process that have not stopped. */
+const running = new WeakMap<ProcessInfo, Set<Absences>>()
+
 export class Absences {
   /** Counts the bricks that have come back while they were awaited. */
   returns = 0
@@ -42,13 +45,19 @@ export class Absences {
   readonly #timeoutMs: () => number
   readonly #absences: readonly Absence[]
   readonly #waiting = new Set<() => void>()
+  readonly #ofProcess: Set<Absences>
   #down: ChildMask = NO_CHILDREN
+  /** The bricks that have been up in this graph. */
+  #seen: ChildMask = NO_CHILDREN
   #grace: Timer | undefined
   #stopped = false
 
   constructor(set: ChildSet, timeoutMs: () => number) {
     this.#set = set
     this.#timeoutMs = timeoutMs
+    const { process } = set.self.graph
+    this.#ofProcess = (running.get(process) ?? new Set()).add(this)
+    running.set(process, this.#ofProcess)
     this.#absences = set.children.map(() => ({
       drops: 0,
       droppedAt: 0,
@@ -109,8 +118,9 @@ export class Absences {
     const losesQuorum = set.hasQuorum(set.up) && !set.hasQuorum(without(set.up, only(index)))
     if (losesQuorum && indices(this.#missing).some(i => now - this.#of(i).downAt >= WHILE_MS))
       this.#beginGrace()
+    this.#of(index).downAt =
+      (has(this.#seen, index) ? undefined : this.#earlierDownAt(index)) ?? now
     this.#down |= only(index)
-    this.#of(index).downAt = now
     this.#miss(index)
     this.#update()
   }
@@ -119,6 +129,7 @@ export class Absences {
   brickUp(index: number): void {
     if (this.#set.awaited !== NO_CHILDREN) this.returns += 1
     this.#down = without(this.#down, only(index))
+    this.#seen |= only(index)
     this.#miss(index)
     this.#end(only(index))
   }
@@ -143,9 +154,19 @@ export class Absences {
 
   stop(): void {
     this.#stopped = true
+    this.#ofProcess.delete(this)
     this.#grace?.cancel()
     for (const index of indices(this.#down)) this.#miss(index)
     this.#end(this.#set.all)
+  }
+
+  /** When the brick went down for the previous graph. Each switch would otherwise start the wait again. */
+  #earlierDownAt(index: number): number | undefined {
+    const { name } = this.#set.child(index)
+    for (const other of this.#ofProcess)
+      for (const at of indices(other.#down))
+        if (other.#set.child(at).name === name) return other.#of(at).downAt
+    return undefined
   }
 
   get #missing(): ChildMask {
