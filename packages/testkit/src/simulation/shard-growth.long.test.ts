@@ -56,3 +56,28 @@ it.each([
     expect([...good(reply).data]).toEqual([0])
   },
 )
+
+const blockNames = ({ cluster }: DirectedVolume) =>
+  [...(rootOf(cluster.brick(0)).child('.shard')?.entries.keys() ?? [])].filter(name =>
+    /\.\d+$/.test(name),
+  )
+
+it('deletes the blocks of an interrupted fallocate with their file', async () => {
+  const rig = await DirectedVolume.start(PLAN)
+  const { cluster } = rig
+  const writer = rig.client(0)
+  const { fd } = await rig.finish(writer.volume.create('/f'))
+  const length = 100 * cluster.plan.blockBytes
+  void writer.volume.top.fallocate(writer.volume.ctx, { fd, flags: 0, offset: 0, length })
+  const isHalfDone = () => blockNames(rig).length >= 20
+  expect(await cluster.timeline.run(cluster.timeline.now + 5000, isHalfDone)).toBe(true)
+  cluster.stopClient(writer, true)
+  await rig.pass(20_000)
+
+  const { volume } = rig.client(1)
+  expect((await rig.finish(volume.stat('/f'))).size).toBe(0)
+  good(await rig.finish(volume.unlink('/f')))
+  // The bricks keep the file open for the writer until its absence has lasted too long.
+  await rig.pass(700_000)
+  expect(blockNames(rig)).toEqual([])
+})

@@ -59,7 +59,7 @@ export async function removing<R extends { readonly ok: true }>(
     let isSent = false
     const remove = async (holder: Caller): Promise<R | Failure> => {
       let result: R | Failure | undefined = wasHeld ? await file.refresh(holder) : undefined
-      const { blockSize, size } = file
+      const { blockSize, extent: size } = file
       marked = result === undefined && file.base.nlink <= 1 && size > blockSize
       const xattrs = { blockSize, size, sectors: 0 }
       if (marked) result = await removals.mark(asRoot(holder.ctx), inode.gfid, xattrs)

@@ -277,7 +277,7 @@ class Shard implements Xlator {
 
   release(fd: Fd): void {
     const file = this.#files.cached(fd.inode)
-    if (file?.base.nlink === 0 && file.size > file.blockSize) this.#removals.wake()
+    if (file?.base.nlink === 0 && file.extent > file.blockSize) this.#removals.wake()
   }
 
   notify(event: GraphEvent): void {

@@ -145,6 +145,11 @@ export class ShardedFile {
     return Math.max(0, this.#sectors + this.#addedSectors)
   }
 
+  /** No block lies beyond this. */
+  get extent(): number {
+    return Math.max(this.size, this.reach)
+  }
+
   /** The size has changed since the last fsync. */
   get resized(): boolean {
     return this.resizes > this.syncedResizes
