@@ -138,39 +138,6 @@ async function twoClients(plan = REPLICATED) {
   return { rig, clients, fds }
 }
 
-knownFault(
-  'a sharded file that grows shows the bytes of a failed write within a stale size',
-  '',
-  async () => {
-    const volumeOptions = { 'features.shard': 'on' }
-    const { rig, clients, fds } = await twoClients({ ...REPLICATED, volumeOptions })
-    const { cluster } = rig
-    const offset = 10 * cluster.plan.blockBytes * 64
-    const hasBlock = () =>
-      [...(rootOf(cluster.brick(0)).child('.shard')?.entries.keys() ?? [])].some(name => {
-        const block = rootOf(cluster.brick(0)).child('.shard').child(name)
-        return block.isRegular && block.content.cached.bytes().includes('n')
-      })
-    const resize = (index: number, size: number) => {
-      const { top, ctx } = clients[index].volume
-      return rig.finish(top.ftruncate(ctx, { fd: fds[index], offset: size }))
-    }
-    good(await resize(0, offset + 1))
-    good(await resize(1, OLD.length))
-    void clients[0].volume.writeFd(fds[0], 'n', offset)
-    expect(await cluster.timeline.run(cluster.timeline.now + 1000, hasBlock)).toBe(true)
-    cluster.stopClient(clients[0], true)
-    await rig.pass()
-    const { volume } = clients[1]
-    expect((await rig.finish(volume.stat('/f'))).size).toBe(OLD.length)
-    good(await resize(1, offset + 1))
-    const read = volume.top.readv(volume.ctx, { fd: fds[1], offset, size: 1, flags: 0 })
-    return good(await rig.finish(read))
-      .data.toString()
-      .replaceAll('\0', '')
-  },
-)
-
 knownFault(KnownFault.DELETED_FILE, 0, async () => {
   const { rig, clients, fds } = await twoClients()
   good(await rig.finish(clients[1].volume.unlink('/f')))

@@ -81,3 +81,30 @@ it('deletes the blocks of an interrupted fallocate with their file', async () =>
   await rig.pass(700_000)
   expect(blockNames(rig)).toEqual([])
 })
+
+it('shows no bytes of an interrupted write within a size that another client has cut', async () => {
+  const rig = await DirectedVolume.start(PLAN)
+  const { cluster } = rig
+  const [writer, other] = [rig.client(0), rig.client(1)]
+  const offset = 640 * cluster.plan.blockBytes
+  await rig.finish(writer.volume.write('/f', 'old'))
+  const written = await rig.finish(writer.volume.open('/f'))
+  const fd = await rig.finish(other.volume.open('/f'))
+  const { top, ctx } = other.volume
+  const grown = { fd: written, offset: offset + 1 }
+  good(await rig.finish(writer.volume.top.ftruncate(writer.volume.ctx, grown)))
+  good(await rig.finish(top.ftruncate(ctx, { fd, offset: 3 })))
+
+  void writer.volume.writeFd(written, 'n', offset)
+  const shards = () => rootOf(cluster.brick(0)).child('.shard')
+  const isWritten = () =>
+    blockNames(rig).some(name => shards().child(name).content.cached.bytes().includes('n'))
+  expect(await cluster.timeline.run(cluster.timeline.now + 1000, isWritten)).toBe(true)
+  cluster.stopClient(writer, true)
+  await rig.pass()
+  expect((await rig.finish(other.volume.stat('/f'))).size).toBe(3)
+
+  good(await rig.finish(top.ftruncate(ctx, { fd, offset: offset + 1 })))
+  const reply = await rig.finish(top.readv(ctx, { fd, offset, size: 1, flags: 0 }))
+  expect([...good(reply).data]).toEqual([0])
+})

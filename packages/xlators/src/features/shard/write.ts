@@ -32,6 +32,8 @@ import type { Locked } from './sharded-file.ts'
 
 /** Most blocks that one fop changes or syncs concurrently. */
 const PARALLEL_BLOCKS_MAX = 16
+/** A longer fallocate or zerofill takes the size lock at once, instead of first listing its missing blocks. */
+const UNLOCKED_BLOCKS_MAX = 1024
 
 export interface WriteIo extends Io {
   readonly allocation: Allocation
@@ -76,7 +78,8 @@ export async function fallocate(io: FdIo, args: FopArgs['fallocate']): Promise<R
     // Truncation and removal find only the blocks that the size covers.
     if (args.offset + args.length > blockCount(file.size, file.blockSize) * file.blockSize)
       return failure(Errno.EOPNOTSUPP)
-    return (await fillPieces(io, args.offset, args.length, allocate)).failed
+    const pieces = piecesOf(args.offset, args.length, file.blockSize)
+    return (await fillPieces(io, pieces, allocate)).failed
   })
 }
 
@@ -227,7 +230,8 @@ async function fill(
         ? tenure.changeBlock(ctx, fd.inode, guarded => call(guarded, fd, piece))
         : call(ctx, fd, piece)
     const write = async (): Promise<Failure | undefined> =>
-      (await announceBlocks(holder, end)) ?? (await fillPieces(holder, start, length, send)).failed
+      (await announceBlocks(holder, end)) ??
+      (await fillPieces(holder, piecesOf(start, length, file.blockSize), send)).failed
     let failed = await (end > file.size ? file.growth.run(start, file.size, write) : write())
     mayHaveAppended = offset === undefined && failed === undefined && tenure.lock.isHeld
     failed ??= await file.grow(holder, end)
@@ -236,12 +240,21 @@ async function fill(
   }
 
   const change = async (): Promise<ChangeReply | Failure> => {
-    if (offset === undefined || offset + length > file.size)
+    const isLong = length > UNLOCKED_BLOCKS_MAX * file.blockSize
+    if (offset === undefined || offset + length > file.size || isLong)
       return file.locked(io, fillLocked, () => !mayHaveAppended)
     const prestat = file.attributes()
-    const { failed, lengthened } = await fillPieces(io, offset, length, call)
+    const pieces = piecesOf(offset, length, file.blockSize)
+    const { failed, lengthened, missing } = await fillPieces(io, pieces, call, false)
     if (failed !== undefined) return failed
     const isCovered = (): boolean => offset + length <= file.size
+    if (missing.length > 0) {
+      // The cached size may be stale, and nothing would lead to a new block beyond the real one.
+      const reply = await file.locked(io, async holder =>
+        isCovered() ? (await fillPieces(holder, missing, call)).failed : fillLocked(holder),
+      )
+      if (reply !== undefined) return reply
+    }
     if (isCovered() && (!lengthened || file.lock.protectsSize)) return changeReply(io, prestat)
     // Another client may have cut the block. Its truncate stores the size last, under the lock.
     return file.locked(io, async holder =>
@@ -271,25 +284,27 @@ async function announceBlocks(io: FdIo, end: number): Promise<Failure | undefine
   return file.reaching
 }
 
-/** `lengthened`: a block may have become longer. */
+/** `lengthened`: a block may be, or become, longer. `missing`: the pieces that were left out for lack of their blocks. */
 async function fillPieces(
   io: FdIo,
-  offset: number,
-  length: number,
+  pieces: Iterable<Piece>,
   call: PieceCall,
-): Promise<{ failed: Failure | undefined; lengthened: boolean }> {
+  creates = true,
+): Promise<{ failed: Failure | undefined; lengthened: boolean; missing: Piece[] }> {
   const { file, allocation } = io
   let lengthened = false
+  const missing: Piece[] = []
   const report = (sectors: number): void => file.allocated(sectors)
-  const pieces = piecesOf(offset, length, file.blockSize)
   const failed = await untilFailure(pieces, PARALLEL_BLOCKS_MAX, async piece => {
-    const reply = await onBlock(io, piece.index, true, (ctx, fd) =>
+    const reply = await onBlock(io, piece.index, creates, (ctx, fd) =>
       allocation.count(fd.inode, () => call(ctx, fd, piece), report),
     )
-    lengthened ||= reply?.ok === true && reply.prestat.size < piece.offset + piece.length
+    if (reply === undefined) missing.push(piece)
+    lengthened ||=
+      reply === undefined || (reply.ok && reply.prestat.size < piece.offset + piece.length)
     return noteChange(io, piece.index, reply)
   })
-  return { failed, lengthened }
+  return { failed, lengthened, missing }
 }
 
 /** Runs a change that keeps the size, after reading the size. */
