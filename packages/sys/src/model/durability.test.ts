@@ -28,6 +28,30 @@ const sectors = () => [0, 512].map(at => sys.readFileSync('/m/old', 'latin1')[at
 const overwrite = (flush = false) =>
   sys.writeFileSync('/m/old', 'n'.repeat(1024), { flag: 'r+', flush })
 
+it.each([
+  ['ext4', true, 'old'],
+  ['xfs', true, 'old'],
+  ['btrfs', true, 'new'],
+  ['ext4', false, 'new'],
+])(
+  'on %s, with only its data synced: %s, an overwrite has the %s times',
+  async (type, dataOnly, times) => {
+    const change = async ({ files }, timeline) => {
+      await timeline.run(2000)
+      overwrite()
+      files.sync(files.root.child('old'), files.serial, dataOnly)
+    }
+    const inspect = () => {
+      const { mtime, ctime, btime } = sys.Machine.named('m').files.root.child('old')
+      return [
+        sectors(),
+        ...[mtime, ctime].map(({ sec }) => (sec === btime.sec ? 'old' : 'new')),
+      ].join()
+    }
+    expect(await outcomes(type, change, inspect)).toEqual([`nn,${times},${times}`])
+  },
+)
+
 describe.each(sys.FILE_SYSTEMS)('%s', type => {
   it('keeps a prefix of the unsynced entries', async () => {
     const change = () => ['/m/p/a', '/m/q/b'].map(path => sys.mkdirSync(path))

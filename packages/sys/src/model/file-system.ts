@@ -7,6 +7,7 @@ import { type Clock, S_IFDIR } from '@ashlar/core'
 import { type Attributes, type ModelEntry, ModelInode } from './inode.ts'
 import { type Change, type Dice, type FileSystemType, Journal } from './journal.ts'
 import type { Edit } from './pages.ts'
+import { Stamps } from './stamps.ts'
 
 /** The longest interval between two commits, by default. */
 const COMMIT_MS = { xfs: 30_000, ext4: 5000, btrfs: 30_000 } as const
@@ -28,6 +29,7 @@ export class FileSystem {
   serial = 0
   readonly #clock: Clock
   readonly #journal: Journal
+  readonly #stamps = new Stamps()
   readonly #dirty = new Set<ModelInode>()
   /** The time of each change, by serial. */
   readonly #times: number[] = [Number.NEGATIVE_INFINITY]
@@ -58,13 +60,15 @@ export class FileSystem {
       [before?.inode ?? [], after?.inode ?? []].flat(),
     )
     const now = this.#clock.wall()
+    const inodes = [...parents, ...objects]
+    for (const inode of inodes) this.#stamps.prepare(inode)
     for (const parent of parents) parent.mtime = parent.ctime = now
     for (const object of objects) object.ctime = now
-    this.#journal.add(
+    const change = this.#journal.add(
       {
         apply: () => steps.forEach(({ slot, after }) => put(slot, after)),
         undo: () => steps.forEach(({ slot, before }) => put(slot, before)),
-        inodes: [...parents, ...objects].map(({ ino }) => ino),
+        inodes: inodes.map(({ ino }) => ino),
         writes: [
           ...steps.map(({ slot }) => `${slot.parent.ino}/${slot.name}`),
           ...steps.flatMap(({ slot, after }) => (after ? [] : `removals ${slot.parent.ino}`)),
@@ -79,6 +83,7 @@ export class FileSystem {
       },
       this.#next(),
     )
+    for (const inode of inodes) this.#stamps.add(inode, change)
   }
 
   setAttributes(inode: ModelInode, after: Partial<Attributes>): void {
@@ -104,8 +109,11 @@ export class FileSystem {
       edit.kind === 'write' &&
       inode.content.cached.covers(edit.offset, edit.data.length)
     const change = inPlace ? undefined : this.#changeAllocation(inode)
-    inode.content.edit(edit, this.#next(), change)
+    const serial = this.#next()
+    inode.content.edit(edit, serial, change)
+    this.#stamps.prepare(inode)
     inode.mtime = inode.ctime = this.#clock.wall()
+    this.#stamps.add(inode, change ?? { serial, durable: false }, inPlace)
     this.#dirty.add(inode)
   }
 
@@ -115,6 +123,7 @@ export class FileSystem {
     const allocates = this.#dirty.has(inode) && inode.content.writeBack(serial)
     const upTo = allocates && this.type !== 'btrfs' ? this.#changeAllocation(inode).serial : serial
     this.#journal.sync(inode.ino, upTo, dataOnly)
+    if (!dataOnly) this.#stamps.sync(inode, serial)
   }
 
   /** syncfs. */
@@ -140,6 +149,7 @@ export class FileSystem {
     this.#writeBack(serialAt(WRITEBACK_MS))
     this.#journal.commit(serialAt(COMMIT_MS[this.type]))
     const undone = this.#journal.losePower(dice)
+    this.#stamps.losePower(this.#journal.committed)
     const dirty = [...this.#dirty].filter(({ content }) => content.isDirty).length
     for (const { content } of this.#dirty) content.losePower(dice)
     this.#dirty.clear()
@@ -157,10 +167,13 @@ export class FileSystem {
 
   #changeInode(inode: ModelInode, apply: () => void, undo: () => void, forData = false): Change {
     const { ino } = inode
+    this.#stamps.prepare(inode)
     if (!forData) inode.ctime = this.#clock.wall()
     const writes = [`${forData ? 'allocation' : 'attributes'} ${ino}`]
     const effect = { apply, undo, inodes: [ino], writes, needs: [], forData }
-    return this.#journal.add(effect, this.#next())
+    const change = this.#journal.add(effect, this.#next())
+    this.#stamps.add(inode, change)
+    return change
   }
 
   #next(): number {

@@ -37,6 +37,8 @@ export interface Change {
 }
 
 export class Journal {
+  /** All changes up to this serial are durable. */
+  committed = 0
   readonly #type: FileSystemType
   /** Oldest first. The first is never durable. */
   #changes: Change[] = []
@@ -55,6 +57,7 @@ export class Journal {
 
   /** Makes all changes up to `serial` durable. */
   commit(serial: number): void {
+    this.committed = Math.max(this.committed, serial)
     for (const change of this.#changes) change.durable ||= change.serial <= serial
     this.#trim()
   }

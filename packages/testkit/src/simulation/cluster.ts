@@ -133,7 +133,8 @@ export class SimulatedCluster {
 
   /** Whether a client has its connection to a brick. */
   reaches(client: SimulatedClient, index: number): boolean {
-    return client.process.graph.xlator(this.childName(index))?.dump?.()['ready'] === true
+    const child = this.definition.bricks[index]?.id ?? ''
+    return client.process.graph.xlator(child)?.dump?.()['ready'] === true
   }
 
   /** Prepares a directory on a new host, for a definition that is yet to be published. */

@@ -27,7 +27,7 @@ import { QUOTA_BYTES, withOptions } from './definition.ts'
 import { moveBrick } from './move-brick.ts'
 import { watchPlacement } from './placement.ts'
 import { CACHES } from './plan.ts'
-import { snapshot } from './snapshot.ts'
+import { scheduledSnapshot, snapshot } from './snapshot.ts'
 import type { Stage } from './stage.ts'
 import { holdsData, treeOf } from './stored.ts'
 import type { CommandName } from './vocabulary.ts'
@@ -66,6 +66,7 @@ export const COMMANDS: Readonly<Record<CommandName, Command>> = {
 
   'move-brick': moveBrick,
   snapshot,
+  'scheduled-snapshot': scheduledSnapshot,
 
   async 'heal-full'(stage) {
     stage.note('heal full, and heal info')

@@ -6,12 +6,15 @@ import type { SimulatedBrick, SimulatedClient } from './cluster.ts'
 import type { Host } from './hosts.ts'
 import type { LinkState } from './network.ts'
 import type { Stage } from './stage.ts'
+import { differences } from './stored.ts'
 import type { FaultName } from './vocabulary.ts'
 
 /** The errnos by which Linux reports a medium, checksum or transport error. */
 const DISK_ERRNOS = [Errno.EIO, Errno.ENODATA, Errno.EUCLEAN, Errno.EBADMSG, Errno.ETIMEDOUT]
 /** A paused client needs this long to notice its closed connections, and to reconnect. */
 const RECOVERY_MS = 10_000
+/** TCP delivers no message that is later than this: the brick has closed the connection by then. */
+const LATE_MS_MAX = 19_000
 
 export interface Strike {
   readonly stage: Stage
@@ -120,6 +123,8 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
       const client = chosen(stage, stage.liveClients, sender)
       if (client === undefined) return nothing
       stage.history.disturb('outage', client.name)(ms + RECOVERY_MS)
+      // Its kernel keeps its connections, and so its locks.
+      stage.history.disturb('paused-holder')(ms)
       return pause(strike, client)
     },
   },
@@ -138,6 +143,50 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
       history.disturb('outage', client.name)(ms + RECOVERY_MS)
       setLinks('cut')
       return () => setLinks('good')
+    },
+  },
+
+  /** A client's links to all bricks fall silent. Those to one set return first. */
+  partition: {
+    effect: 'other',
+    strike({ stage, sender, ms }) {
+      const { cluster, history, rng } = stage
+      const client = chosen(stage, stage.liveClients, sender)
+      if (client === undefined) return nothing
+      const setLinks = (bricks: readonly SimulatedBrick[], state: LinkState): void =>
+        bricks.forEach(({ name }) => cluster.network.set(client.name, name, state))
+      const { bricks, sets } = cluster
+      stage.note(`${client.name} falls silent`)
+      history.disturb('outage', client.name)(ms + RECOVERY_MS)
+      // Its locks outlive their use, as those of a dead client do.
+      history.disturb('dead-holder')(ms + RECOVERY_MS)
+      setLinks(bricks, 'silent')
+      void stage.sleep(rng.between(ms / 2, ms)).then(() => {
+        setLinks(rng.pick(sets), 'good')
+        stage.pace.burst(6)
+      })
+      return () => setLinks(bricks, 'good')
+    },
+  },
+
+  /** One connection stalls. Its messages arrive when the sender has reconnected, and the heal has ended. */
+  'late-message': {
+    effect: 'partial',
+    strike({ stage, brick, sender }) {
+      const { cluster } = stage
+      const host = chosen(stage, [...stage.liveClients, ...liveDaemons(stage)], sender)
+      if (host === undefined) return nothing
+      const release = cluster.network.hold(host.name, brick.name)
+      const isHealed = (): boolean =>
+        cluster.network.isHalfOpen(brick.name) &&
+        cluster.reaches(host, cluster.bricks.indexOf(brick)) &&
+        differences(cluster).length === 0
+      stage.note(`this affects ${host.name}`)
+      const released = stage.until(isHealed, LATE_MS_MAX).then(() => {
+        stage.note('the late messages arrive')
+        release()
+      })
+      return () => released
     },
   },
 

@@ -6,9 +6,10 @@
 import type { Job } from './runner/job.ts'
 import type { ExpectedFailure } from './runner/report.ts'
 
-const SEEDS = 100
+const seeds = (count: number, shape?: Job['shape']): Job[] =>
+  Array.from({ length: count }, (_, n) => ({ seed: 1 + n, shape }))
 
-export const GATE: readonly Job[] = Array.from({ length: SEEDS }, (_, n) => ({ seed: 1 + n }))
+export const GATE: readonly Job[] = [...seeds(96), ...seeds(4, 'geo-replication')]
 
 /**
  * The seeds of the gate that fail for an open fault. The gate also fails if one of them passes, or fails

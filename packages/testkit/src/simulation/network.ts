@@ -7,6 +7,9 @@
  * - A silent link buffers everything, and delivers it on recovery over the connections that are
  *   still open. An end whose peer has closed learns of that then, or from its keepalive.
  * - A link can be silent in one direction. It then makes no new connections either.
+ * - A held connection is silent, while new ones on its link work.
+ * - With `bufferBytes`, the kernels take only so much that the peer has not read. The process keeps the rest, and
+ *   its close or death discards that.
  */
 
 import {
@@ -40,7 +43,9 @@ class End implements Stream {
   readonly host: string
   peer!: End
   handler!: StreamHandler
-  queued = 0
+  /** The chunks that the kernel has not taken yet. As in Node, they are not copied. */
+  readonly unsent: Buffer[] = []
+  isHeld = false
   /** The data in flight to this end, in order; `undefined` is the end of the stream. */
   readonly arriving: { at: number; bytes: Buffer | undefined; reason: string }[] = []
   closed = false
@@ -57,9 +62,13 @@ class End implements Stream {
     this.remote = remote
   }
 
+  get queued(): number {
+    return this.unsent.reduce((sum, { length }) => sum + length, 0)
+  }
+
   write(chunks: readonly Buffer[]): void {
     if (this.closed || this.ended) return
-    this.#network.send(this, Buffer.concat(chunks))
+    this.#network.send(this, chunks)
   }
 
   pause(): void {
@@ -95,6 +104,8 @@ export class SimulatedNetwork {
   /** By link: the one end that receives nothing, if the link is silent in one direction. */
   readonly #deaf = new Map<string, string | undefined>()
   readonly delays: Delays = { low: 0.05, high: 0.6 }
+  /** Of the two kernels together, for one direction of a connection. */
+  bufferBytes = Number.POSITIVE_INFINITY
   /** Sees each transmission first. If it returns false, the bytes never leave their host. */
   filter: ((host: string, to: string, bytes: Buffer) => boolean) | undefined
   #ports = 1
@@ -144,6 +155,18 @@ export class SimulatedNetwork {
     }
   }
 
+  /** Holds up the open connections between two hosts. Returns the function that lets their data arrive. */
+  hold(one: string, other: string): () => void {
+    const ends = [...this.#ends].filter(
+      ({ host, peer }) => linkName(host, peer.host) === linkName(one, other),
+    )
+    for (const end of ends) end.isHeld = true
+    return () => {
+      for (const end of ends) end.isHeld = false
+      for (const end of ends) this.deliver(end)
+    }
+  }
+
   /**
    * A host has died. With `told`, its kernel resets its connections after the data in flight.
    * Without, the machine is gone and its peers receive nothing.
@@ -163,23 +186,41 @@ export class SimulatedNetwork {
     }
   }
 
-  send(from: End, bytes: Buffer): void {
+  send(from: End, chunks: readonly Buffer[]): void {
     const { peer } = from
+    const bytes = Buffer.concat(chunks)
     // The filter may kill the sender.
     if (this.filter?.(from.host, peer.host, bytes) === false || from.closed) return
+    const isQueued = from.unsent.length > 0 || bytes.length > this.#roomOf(from)
+    from.unsent.push(...(isQueued ? chunks : [bytes]))
+    this.#transmit(from)
+    if (this.#isSilent(from)) this.probe(from)
+    // A rebooted machine does not know the connection, and resets it.
+    else if (peer.closed && this.#alive(peer.host)) this.#reset(from, 'read ECONNRESET')
+  }
+
+  #roomOf({ peer }: End): number {
+    return peer.arriving.reduce((room, { bytes }) => room - (bytes?.length ?? 0), this.bufferBytes)
+  }
+
+  /** The kernel takes as much as it has room for. */
+  #transmit(from: End): void {
+    const { peer, unsent } = from
+    if (from.closed || unsent.length === 0) return
+    const isWhole = unsent.length === 1 && this.bufferBytes === Number.POSITIVE_INFINITY
+    const bytes = isWhole ? (unsent.pop() as Buffer) : take(unsent, this.#roomOf(from))
     if (bytes.length > 0) {
       // A record may come in pieces.
       const cut = this.#rng.chance(0.03) ? this.#rng.integer(bytes.length) : 0
       if (cut > 0) this.#queue(peer, bytes.subarray(0, cut), '')
       this.#queue(peer, bytes.subarray(cut), '')
     }
-    // As Node does after a write that the kernel has taken whole.
+    // As Node does when the kernel has taken all of a write.
     process.nextTick(() => {
-      if (!from.closed && this.#alive(from.host)) from.handler.drained()
+      if (from.closed || unsent.length > 0 || !this.#alive(from.host)) return
+      if (!isWhole) this.#enter(from.host)
+      from.handler.drained()
     })
-    if (this.state(from.host, peer.host) === 'silent') this.probe(from)
-    // A rebooted machine does not know the connection, and resets it.
-    else if (peer.closed && this.#alive(peer.host)) this.#reset(from, 'read ECONNRESET')
   }
 
   /** Ends a connection from one side: the other hears of it after all that was sent. */
@@ -208,6 +249,7 @@ export class SimulatedNetwork {
         return
       }
       end.arriving.shift()
+      if (end.peer.unsent.length > 0) this.#timeline.after(0, () => this.#transmit(end.peer))
       this.#enter(end.host)
       if (next.bytes === undefined) {
         end.closed = true
@@ -218,7 +260,12 @@ export class SimulatedNetwork {
     }
   }
 
-  #isDeaf({ host, peer }: End): boolean {
+  #isSilent({ host, peer, isHeld }: End): boolean {
+    return isHeld || this.state(host, peer.host) === 'silent'
+  }
+
+  #isDeaf({ host, peer, isHeld }: End): boolean {
+    if (isHeld) return true
     if (this.state(host, peer.host) !== 'silent') return false
     return (this.#deaf.get(linkName(host, peer.host)) ?? host) === host
   }
@@ -251,8 +298,7 @@ export class SimulatedNetwork {
     this.#timeline.after(timeoutMs, () => {
       if (end.timeoutMs > timeoutMs) return
       const peerGone = !this.#alive(end.peer.host) || end.peer.closed
-      if (peerGone || this.state(end.host, end.peer.host) === 'silent')
-        this.#reset(end, 'read ETIMEDOUT')
+      if (peerGone || this.#isSilent(end)) this.#reset(end, 'read ETIMEDOUT')
     })
   }
 
@@ -305,6 +351,18 @@ export class SimulatedNetwork {
 
 function linkName(one: string, other: string): string {
   return one < other ? `${one} ${other}` : `${other} ${one}`
+}
+
+/** Removes up to `count` bytes from the front of the chunks, and returns a copy of them. */
+function take(chunks: Buffer[], count: number): Buffer {
+  const taken: Buffer[] = []
+  for (let left = count; chunks.length > 0 && left > 0; ) {
+    const chunk = chunks.shift() as Buffer
+    if (chunk.length > left) chunks.unshift(chunk.subarray(left))
+    taken.push(chunk.subarray(0, left))
+    left -= chunk.length
+  }
+  return Buffer.concat(taken)
 }
 
 /** Gives bytes to a handler, where it wants to have them. */

@@ -14,10 +14,13 @@ const OPERATIONS_MAX = 110
 const OPENING_OPERATIONS = 6
 /** Those that hurry when a fault has struck. */
 const STRUCK_OPERATIONS = 20
-/** The longest duration of a fault: none that a client notices, one within its timeouts, or beyond them. */
-const DURATIONS_MS = [30, 1000, 4000, 9000]
+/** Bricks keep the files of a client that has been away for less. */
+const RETAINED_MS = 40_000
+const SHORT_MS_MAX = 9000
+/** Of the faults of one round together, but for short ones. */
+const FAULTS_MS_MAX = 700_000
 /** For calls that wait for a dead client's lock. */
-const IDLE_MS_MAX = 120_000
+const IDLE_MS_MAX = 200_000
 /** Several sweeps of the self-heal daemon. */
 const HEAL_MS_MAX = 200_000
 const HEAL_POLL_MS = 1500
@@ -32,6 +35,7 @@ export class Round {
   /** The position, in each set, of the brick that faults strike. */
   #position: number
   readonly #damage: Damage
+  #leftMs = FAULTS_MS_MAX
 
   constructor(stage: Stage, course: Course) {
     this.#stage = stage
@@ -90,6 +94,7 @@ export class Round {
     if (this.#course === 'overlapping') return this.#overlap()
     if (this.#course === 'aftershock') return this.#strike('kill', false)
     if (this.#course === 'mid-heal') return this.#interruptHeal()
+    if (this.#course === 'double-loss') return this.#loseTwice()
     if (this.#course === 'reboots') return this.#reboots()
     const count = this.#course === 'rolling' ? 2 + rng.integer(3) : 1 + rng.integer(3)
     for (let number = 0; number < count; number++) {
@@ -104,6 +109,37 @@ export class Round {
     const first = this.#strike(rng.pick(scenario.faults), false)
     this.#position += 1 + rng.integer(Math.max(1, scenario.plan.setSize - 1))
     await Promise.all([first, this.#strike(rng.pick(scenario.faults), true)])
+  }
+
+  /** The second loss must not undo what the recovery from the first has promised. */
+  async #loseTwice(): Promise<void> {
+    const { rng, pace, moments } = this.#stage
+    const first = rng.pick(['blackout', 'power', 'failed-sync'] as const)
+    await (first === 'blackout' ? this.#blackout(false, 'power') : this.#strike(first, false))
+    pace.burst(STRUCK_OPERATIONS)
+    if (rng.chance(0.4)) await moments.daemonAtWork()
+    this.#position += rng.integer(2)
+    await (rng.chance(0.7) ? this.#blackout(false, 'power') : this.#strike('power', true))
+  }
+
+  /** A round has one fault of the longest kind at most. */
+  #duration(): number {
+    const { rng, scenario } = this.#stage
+    const mostMs = rng.pick(scenario.durationsMs.filter(ms => ms <= this.#leftMs))
+    const ms = rng.between(mostMs > SHORT_MS_MAX ? mostMs / 2 : 1, mostMs)
+    this.#leftMs = Math.max(this.#leftMs - ms, Math.min(...scenario.durationsMs))
+    return ms
+  }
+
+  /** Programs that have used up their operations get more before a long fault ends. */
+  async #outlast(ms: number): Promise<void> {
+    const stage = this.#stage
+    if (ms <= SHORT_MS_MAX) return stage.sleep(ms)
+    const before = stage.rng.between(0, SHORT_MS_MAX)
+    await stage.sleep(ms - before)
+    stage.pace.burst(STRUCK_OPERATIONS / 2)
+    await stage.sleep(before)
+    stage.pace.burst(STRUCK_OPERATIONS)
   }
 
   async #interruptHeal(): Promise<void> {
@@ -150,7 +186,7 @@ export class Round {
     const { rng } = stage
     const name = this.#permitted(wanted)
     const brick = this.#victim()
-    const ms = rng.between(1, rng.pick(DURATIONS_MS))
+    const ms = this.#duration()
     const isBusy = isHealing || stage.scenario.commands.length > 0
     const losesPower = FAULTS[name].effect === 'power'
     const interrupts = isHealing && this.#course === 'mid-heal'
@@ -166,7 +202,8 @@ export class Round {
     // Without further calls, nothing covers up what the fault has done to the last ones.
     if (rng.chance(0.25)) stage.pace.rest(ms)
     else stage.pace.hurry(STRUCK_OPERATIONS)
-    await stage.sleep(ms)
+    if (ms > RETAINED_MS) stage.history.reopenings.push(stage.history.now())
+    await this.#outlast(ms)
     stage.note(`${name} ends`)
     stage.focus.phase += 1
     await repair()
@@ -179,7 +216,12 @@ export class Round {
   #permitted(name: FaultName): FaultName {
     const { setSize, options } = this.#stage.scenario.plan
     // A client that returns to one brick first would use it alone.
-    if (name === 'isolation' && setSize === 2 && !('quorum-type' in options)) return 'client-crash'
+    if (
+      (name === 'isolation' || name === 'partition') &&
+      setSize === 2 &&
+      !('quorum-type' in options)
+    )
+      return 'client-crash'
     const hasWriteHole = this.#stage.scenario.plan.disperse?.undoLog === 'on'
     const isAlone =
       name === 'power' &&
@@ -199,10 +241,10 @@ export class Round {
     pace.allow(OPERATIONS_MAX / 4)
   }
 
-  async #blackout(isImmediate = false): Promise<void> {
+  async #blackout(isImmediate = false, wanted?: FaultName): Promise<void> {
     const stage = this.#stage
     const { rng, cluster, scenario } = stage
-    const power = FAULTS[this.#permitted(rng.pick(scenario.faults))].effect === 'power'
+    const power = FAULTS[this.#permitted(wanted ?? rng.pick(scenario.faults))].effect === 'power'
     const interrupts = this.#course === 'mid-heal'
     const aim = {
       isBusy: interrupts || scenario.commands.length > 0,
@@ -210,9 +252,10 @@ export class Round {
       interrupts,
     }
     const strike = (): SimulatedBrick[] => {
-      stage.note(power ? 'all machines lose power' : 'all processes are killed')
+      stage.note(power ? 'all servers lose power' : "all the servers' processes are killed")
       this.#damage.blackout(power)
-      for (const client of stage.liveClients) stage.killClient(client, !power)
+      if (!scenario.sparesClients)
+        for (const client of stage.liveClients) stage.killClient(client, !power)
       for (const daemon of cluster.daemons) cluster.stopClient(daemon, !power)
       // Then no record remains of a repair whose data is still in the cache.
       if (power && rng.chance(0.4))
@@ -226,6 +269,12 @@ export class Round {
     // Further writes would cover up what the blackout has done to the last ones.
     if (rng.chance(0.4)) stage.pace.allow(0)
     const spanMs = rng.pick([100, 3000])
+    if (scenario.sparesClients) {
+      const ms = this.#duration()
+      if (ms > RETAINED_MS) stage.history.reopenings.push(stage.history.now())
+      await this.#outlast(ms)
+      stage.pace.burst(STRUCK_OPERATIONS)
+    }
     const start = async (brick: SimulatedBrick): Promise<void> => {
       await stage.sleep(rng.between(1, spanMs))
       stage.note(`${brick.name} starts`)

@@ -32,6 +32,12 @@ export interface Scenario {
   readonly healsLate: boolean
   /** The first files are older than the bricks' histories of changes, so no catch-up compares them. */
   readonly isAged: boolean
+  /** The longest durations of a fault, of which each fault takes one. */
+  readonly durationsMs: readonly number[]
+  /** A blackout leaves the clients running. */
+  readonly sparesClients: boolean
+  /** What a connection holds of data that its peer has not read. */
+  readonly socketBytes: number
   /** The unit of the workload's writes. */
   readonly cellBytes: number
   /** Where the workload works; '' is the root. */
@@ -45,6 +51,13 @@ const SMALL_CELL_BYTES = 256
 const LARGE_CELL_BYTES = 16 * 1024
 const CELLS_PER_BLOCK = 8
 const HABIT_SHARE = 0.45
+/** None that a client notices, one within its timeouts, or beyond them. */
+const SHORT_MS = [30, 1000, 4000, 9000]
+/** Beyond the brick's timeouts for a silent client, and the grace periods. */
+const MEDIUM_MS = [9000, 20_000, 20_000]
+/** Beyond the ping timeout, the retention of a client's files, and the wait for an absent brick. */
+const LONG_MS = [20_000, 70_000, 150_000, 700_000]
+const SOCKET_BYTES = [512, 4096, 65_536]
 
 const FEATURES = [
   { 'features.shard': 'on' },
@@ -71,20 +84,34 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
           overlapping: 1,
           blackout: 1,
           'mid-heal': 1,
+          'double-loss': 1,
         })
       : rng.pick(row.courses)
   const courses = Array.from({ length: rng.pick([1, 1, 2]) }, course)
   const faults = row.faults ?? few([...FAULT_NAMES, 'kill', 'power'] as const, 3)
   // A power failure can tear a cell that is larger than a sector.
-  const tears = faults.includes('power') || faults.includes('server')
+  const tears =
+    faults.includes('power') || faults.includes('server') || courses.includes('double-loss')
   const cellBytes = !tears && rng.chance(0.08) ? LARGE_CELL_BYTES : SMALL_CELL_BYTES
   const commands = row.commands ?? (rng.chance(0.35) ? few(COMMAND_NAMES, 2) : [])
+  // A command's daemons poll, which makes a long outage expensive.
+  const length =
+    row.outages ?? rng.weighted({ short: 8, medium: 1, long: commands.length === 0 ? 1.5 : 0 })
+  const hasDefaultPing = length !== 'short' && rng.chance(0.6)
   return {
+    durationsMs: { short: SHORT_MS, medium: MEDIUM_MS, long: LONG_MS }[length],
+    sparesClients: rng.chance(0.5),
+    socketBytes: rng.chance(0.35) ? rng.pick(SOCKET_BYTES) : Number.POSITIVE_INFINITY,
     plan: {
       ...bare,
+      timeouts: { ...bare.timeouts, ...(hasDefaultPing && { 'ping-timeout': '42' }) },
       clients: row.clients ?? bare.clients,
       blockBytes: CELLS_PER_BLOCK * cellBytes,
-      volumeOptions: { ...(rng.chance(0.25) && bare.volumeOptions), ...someOf(rng, FEATURES) },
+      volumeOptions: {
+        ...(rng.chance(0.25) && bare.volumeOptions),
+        ...someOf(rng, FEATURES),
+        ...row.volumeOptions,
+      },
       notifications: rng.chance(0.6),
       quota: rng.chance(0.15),
     },
@@ -98,7 +125,7 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
         courses.includes('one-brick') &&
         rng.chance(0.4)),
     operations: row.operations ?? few(OPERATION_NAMES, 5),
-    habits: HABIT_NAMES.filter(() => rng.chance(HABIT_SHARE)),
+    habits: HABIT_NAMES.filter(name => rng.chance(HABIT_SHARE) || row.habits?.includes(name)),
     cellBytes,
     directories: rng.pick([[''], ['', '/p'], ['', '/p', '/q'], ['/p', '/p/r', '/q/r']]),
     names: ['a', 'b', 'c', 'd'].slice(0, 1 + rng.integer(4)),
@@ -110,5 +137,10 @@ export function scenarioText(scenario: Scenario): string {
   const { plan, courses, faults, commands, operations, habits } = scenario
   const lists = Object.entries({ rounds: courses, faults, commands, operations, habits })
   const texts = lists.map(([title, names]) => `${title}: ${names.join(' ') || 'none'}`)
-  return [`${planText(plan)}${scenario.isAged ? ', aged' : ''}`, ...texts].join('; ')
+  const traits = [
+    scenario.isAged && 'aged',
+    Number.isFinite(scenario.socketBytes) && `sockets of ${scenario.socketBytes} bytes`,
+    `faults of up to ${Math.max(...scenario.durationsMs) / 1000} s`,
+  ]
+  return [[planText(plan), ...traits.filter(Boolean)].join(', '), ...texts].join('; ')
 }

@@ -1,7 +1,7 @@
 /** The shapes of `--shape`: the volumes that a seed chooses among, and the faults that it favours. */
 
 import { SeededRandom } from '../seeded-random.ts'
-import type { CommandName, Course, FaultName, OperationName } from './vocabulary.ts'
+import type { CommandName, Course, FaultName, HabitName, OperationName } from './vocabulary.ts'
 
 export interface Layout {
   readonly setSize: number
@@ -26,6 +26,9 @@ export interface ShapeRow {
   readonly operations?: readonly OperationName[]
   readonly clients?: number
   readonly healsLate?: boolean
+  readonly habits?: readonly HabitName[]
+  readonly outages?: 'medium' | 'long'
+  readonly volumeOptions?: Readonly<Record<string, string>>
 }
 
 const REPLICA_3 = { setSize: 3 }
@@ -62,7 +65,10 @@ export const SHAPES = {
   dispersed: { weight: 8, layouts: DISPERSE },
   'distributed-dispersed': { weight: 2, layouts: twice([DISPERSE_3]) },
   busy: { weight: 8, layouts: [...DISTRIBUTE, ...THREE], courses: ['calm'], commands: [], clients: 2, operations: ['write', 'truncate', 'read', 'stat', 'lock', 'rename', 'unlink', 'create'] },
-  locks: { weight: 6, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick', 'one-brick'], commands: [], clients: 3, faults: ['isolation', 'isolation', 'kill', 'cut'], operations: ['lock'] },
+  locks: { weight: 6, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick', 'one-brick'], commands: [], clients: 3, faults: ['isolation', 'isolation', 'partition', 'kill', 'cut'], operations: ['lock'] },
+  'locks-blackout': { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['blackout'], commands: [], clients: 3, faults: ['power', 'power', 'kill'], operations: ['lock', 'create'], habits: ['holding'] },
+  'cut-off': { weight: 3, layouts: [...DISTRIBUTE, ...STRIPES, ...twice([REPLICA_3])], courses: ['one-brick'], commands: [], clients: 2, faults: ['partition'], outages: 'medium', operations: ['append', 'write', 'truncate'], volumeOptions: { 'features.shard': 'on' } },
+  stalls: { weight: 2, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'overlapping'], commands: [], faults: ['pause', 'late-message'], outages: 'medium', operations: ['write', 'unlink', 'replace'] },
   crowd: { weight: 1, layouts: [REPLICA_3], clients: 5, faults: ['kill'], operations: ['create', 'rename', 'mkdir'] },
   replaced: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['replace-brick'] },
   returned: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['reset-brick'] },
@@ -70,6 +76,7 @@ export const SHAPES = {
   reboots: { weight: 2, layouts: [...THREE, DISPERSE_3, DISPERSE_3, ...twice([REPLICA_3, DISPERSE_3])], courses: ['reboots'], faults: ['stop'], commands: [] },
   blackout: { weight: 1, layouts: THREE, courses: ['blackout'], faults: ['kill'], commands: [] },
   'power-cut': { weight: 2, layouts: [...THREE, ...DISTRIBUTE, ...STRIPES], courses: ['blackout'], faults: ['power'] },
+  'double-loss': { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['double-loss'], faults: ['power'], commands: [], operations: [...WRITING, 'append', 'replace'] },
   relapse: { weight: 3, layouts: THREE, courses: ['aftershock', 'aftershock', 'rolling'], faults: ['power'], commands: [] },
   refill: { weight: 3, layouts: [...THREE, DISPERSE_3], courses: ['mid-heal'], faults: ['power', 'power', 'power', 'kill'], commands: [], operations: ['archive'] },
   'bad-disk': { weight: 2, layouts: [...THREE, DISPERSE_3], courses: ['one-brick'], faults: ['full', 'bad-inodes'], commands: [], operations: ['create', 'unlink', 'rename', 'mkdir', 'link'] },
@@ -81,6 +88,8 @@ export const SHAPES = {
   'dispersed-power': { weight: 2, layouts: DISPERSE.map(set => ({ ...set, undoLog: 'sync' as const })), courses: ['blackout', 'one-brick'], faults: ['power', 'server'], operations: [...WRITING, 'create', 'append'] },
   snapshots: { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick'], commands: ['snapshot'] },
   moved: { weight: 1, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick'], commands: ['move-brick'] },
+  recycled: { weight: 1, layouts: [...DISTRIBUTE, REPLICA_3], courses: ['blackout'], faults: ['power'], commands: ['scheduled-snapshot'], operations: ['overwrite'], habits: ['narrow'] },
+  'moved-power': { weight: 1, layouts: DISTRIBUTE, courses: ['one-brick'], faults: ['power'], commands: ['move-brick'], operations: ['overwrite'], habits: ['narrow'] },
   renames: { weight: 5, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['kill', 'cut', 'full', 'client-crash'], operations: ['rename', 'link', 'mkdir', 'migrate'] },
   'busy-migration': { weight: 6, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['daemon-crash', 'slow', 'kill', 'power'], commands: ['remove-brick'], operations: [...WRITING, 'lock', 'link', 'setxattr'] },
   migration: { weight: 3, layouts: [...twice([REPLICA_3, DISPERSE_3]), ...DISTRIBUTE], commands: ['add-brick', 'remove-brick'] },

@@ -10,12 +10,13 @@ import { conflicts } from './placement.ts'
 import { Round } from './round.ts'
 import { scenarioOf, scenarioText } from './scenario.ts'
 import type { Shape } from './shapes.ts'
+import { keepSpareTree } from './snapshot.ts'
 import { Stage } from './stage.ts'
 import { differences, differingData, heldLocks } from './stored.ts'
 import { readTree } from './workload.ts'
 
 /** Of simulated time. */
-const RUN_MS_MAX = 3_600_000
+const RUN_MS_MAX = 2 * 3_600_000
 /** A dead client's locks are free by then. */
 const RELEASE_MS_MAX = 90_000
 /** For the heals after the last closes, and for the next sweep of the shards that dead clients have left. */
@@ -104,6 +105,7 @@ class Run {
     await cluster.start()
     await stage.fillClients()
     await stage.programs[0]?.populate()
+    if (stage.scenario.commands.includes('scheduled-snapshot')) await keepSpareTree(stage)
     let left: string[] = []
     for (const [index, course] of stage.scenario.courses.entries()) {
       // The read settles what the last round has left in doubt.

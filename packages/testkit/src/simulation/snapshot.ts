@@ -1,6 +1,7 @@
 /** `snapshot create` during a round's faults, and `snapshot restore` after them. */
 
 import {
+  deleteSnapshot,
   emptyBrick,
   markForEmptyBricks,
   restoreSnapshot,
@@ -12,6 +13,9 @@ import { blameOf, type Brick, isArbiter, isAvailable, setWidth } from '@ashlar/g
 import type { SimulatedBrick } from './cluster.ts'
 import { callBrick, type Epilogue, STEP_MS_MAX } from './command-steps.ts'
 import type { Stage } from './stage.ts'
+
+/** The mirror trusts a file's times only if they are some seconds older than its tree. */
+const AGE_MS = 5000
 
 interface Snapshot {
   readonly id: string
@@ -27,7 +31,27 @@ export async function snapshot(stage: Stage): Promise<Epilogue | undefined> {
   return taken && (() => restore(stage, taken))
 }
 
-async function create(stage: Stage): Promise<Snapshot | undefined> {
+/** A schedule keeps the tree of an expired snapshot. Call it before the first round. */
+export async function keepSpareTree(stage: Stage): Promise<void> {
+  await stage.sleep(AGE_MS)
+  const taken = await create(stage)
+  if (taken === undefined) throw new Error('a snapshot has failed without a fault')
+  for (const { disk, path } of stage.cluster.bricks) {
+    disk.enter()
+    deleteSnapshot(path, taken.id, { keepAsSpare: true })
+    disk.files.syncAll()
+  }
+}
+
+/** After the round's faults, the mirror updates the spare tree. The restore shows whether it has missed a change. */
+export async function scheduledSnapshot(stage: Stage): Promise<Epilogue> {
+  return async () => {
+    const taken = await create(stage, true)
+    if (taken !== undefined) await restore(stage, taken)
+  }
+}
+
+async function create(stage: Stage, recycle = false): Promise<Snapshot | undefined> {
   const { cluster, history, rng } = stage
   const { definition, timeline } = cluster
   const id = gfidText(rng.uuid())
@@ -48,7 +72,7 @@ async function create(stage: Stage): Promise<Snapshot | undefined> {
   }))
   stage.note('snapshot create')
   const outcome = await takeSnapshot({
-    ...{ clock: timeline.clock(() => true), id, volumeId: id, bricks },
+    ...{ clock: timeline.clock(() => true), id, volumeId: id, bricks, recycle },
     drain: definition.kind === 'disperse',
     hasQuorum: (set, present) =>
       present.some(({ hasData }) => hasData) &&

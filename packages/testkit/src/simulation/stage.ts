@@ -42,6 +42,8 @@ export class Stage {
         topOf: client => recorder(this.history, this.cells, client),
       },
     )
+    this.cluster.network.bufferBytes = scenario.socketBytes
+    this.history.pingMs = 1000 * Number(scenario.plan.timeouts['ping-timeout'])
     this.pace = new Pace(this.cluster.timeline, new SeededRandom(seed, 'pace'))
     this.moments = new Moments(this.cluster, this.rng, this.pace)
   }

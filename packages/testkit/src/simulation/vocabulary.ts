@@ -6,6 +6,7 @@ export const OPERATION_NAMES = [
   'create', 'write', 'read', 'append', 'truncate', 'fsync', 'close', 'replace', 'rename', 'link',
   'unlink', 'mkdir', 'rmdir', 'chmod', 'setxattr', 'getxattr', 'stat', 'list', 'lock',
   'chown', 'removexattr', 'symlink', 'readlink', 'allocate', 'seek', 'statfs', 'migrate', 'archive',
+  'overwrite',
 ] as const
 export type OperationName = (typeof OPERATION_NAMES)[number]
 
@@ -25,6 +26,8 @@ export const HABIT_NAMES = [
   'syncing',
   /** They take shared locks, and wait to upgrade them. */
   'upgrading',
+  /** They take shared locks, query for rivals, and write if there are none, as QEMU does. */
+  'querying',
   /** They hold locks for seconds. */
   'holding',
   /** They favour one operation at a time, and another after each fault's start and end. */
@@ -37,7 +40,7 @@ export type HabitName = (typeof HABIT_NAMES)[number]
 export const FAULT_NAMES = [
   'kill', 'stop', 'power', 'server', 'cut', 'silence', 'one-way', 'pause', 'slow', 'hung-disk', 'full',
   'bad-sectors', 'failed-sync', 'client-crash', 'client-pause', 'daemon-crash', 'daemon-pause',
-  'bad-inodes', 'isolation',
+  'bad-inodes', 'isolation', 'partition', 'late-message',
 ] as const
 export type FaultName = (typeof FAULT_NAMES)[number]
 
@@ -45,7 +48,7 @@ export type FaultName = (typeof FAULT_NAMES)[number]
 // biome-ignore format: a list of names
 export const COMMAND_NAMES = [
   'set-option', 'add-brick', 'remove-brick', 'replace-brick', 'reset-brick', 'move-brick', 'snapshot',
-  'limit-usage', 'heal-full',
+  'limit-usage', 'heal-full', 'scheduled-snapshot',
 ] as const
 export type CommandName = (typeof COMMAND_NAMES)[number]
 
@@ -56,8 +59,9 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  * - `rolling`: they strike different bricks in turn, before the heals have finished.
  * - `overlapping`: they strike different bricks at the same time.
  * - `reboots`: the servers reboot in turn, before the heals have finished. Calls may wait, but none may fail.
- * - `blackout`: one strikes all bricks and clients at the same moment.
+ * - `blackout`: one strikes all bricks at the same moment, and perhaps the clients.
  * - `aftershock`: a blackout follows a kill, as soon as the heal has ended.
+ * - `double-loss`: a power failure or a failed sync, and soon afterwards another power failure.
  * - `mid-heal`: a fault interrupts the heal after a kill or a `replace-brick`. It strikes the same brick, or all machines.
  */
 export type Course =
@@ -68,4 +72,5 @@ export type Course =
   | 'reboots'
   | 'blackout'
   | 'aftershock'
+  | 'double-loss'
   | 'mid-heal'

@@ -16,6 +16,7 @@ import {
   KEEP_SIZE,
   LockCommand,
   LockType,
+  type Reply,
   Seek,
   SetAttr,
   type Timer,
@@ -46,7 +47,7 @@ const OPEN_MAX = 3
 const ARCHIVED_MAX = 8
 /** More than any file has. */
 const READ_CELLS = 60
-const LONG_HOLD_MS = 8000
+const HOLD_MS_MAX = 20_000
 /** Longer than the programs make each other wait for a lock. */
 const OLD_GRAPH_MS = 50_000
 /** More than a brick's history keeps, in the longest steps that it counts (features/index/history.ts). */
@@ -70,10 +71,14 @@ const USUAL: Partial<Record<OperationName, number>> = {
   statfs: 0.3,
   migrate: 0.3,
   archive: 0.5,
+  overwrite: 0,
 }
 const FAVOURED = { usual: 12, narrow: 50 }
 /** Files that no operation changes. Migrations and heals must keep them intact all the same. */
 const ARCHIVES = ['/old.1', '/old.2', '/old.3']
+
+/** Files that only `overwrite` changes. */
+const TABLES = Array.from({ length: 12 }, (_, n) => `/table.${n}`)
 
 /** What all programs share. */
 export interface Focus {
@@ -128,7 +133,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
 
   /** Creates the directories and some synced files, so that the first operations have something to work on. */
   async populate(): Promise<void> {
-    const { directories, names, commands, isAged } = this.#options.scenario
+    const { directories, names, commands, operations, isAged } = this.#options.scenario
     const parents = DIRECTORIES.flat().filter(path =>
       directories.some(each => each.startsWith(path)),
     )
@@ -138,6 +143,11 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     for (const path of [...some, ...(commands.length > 0 || isAged ? ARCHIVES : [])]) {
       await using handle = await this.#volume.open(path, O_RDWR | O_CREAT)
       if (this.#rng.chance(0.7)) await this.#writeTo(handle)
+      await handle.sync()
+    }
+    for (const path of operations.includes('overwrite') ? TABLES : []) {
+      await using handle = await this.#volume.open(path, O_RDWR | O_CREAT)
+      await this.#writeTo(handle, 0)
       await handle.sync()
     }
     if (isAged) await this.#age()
@@ -176,6 +186,13 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     const handle = await this.#file()
     await this.#writeTo(handle)
     if (this.#does('syncing', 0, 0.6)) await handle.datasync()
+  }
+
+  /** As a database does it. The first bytes of an old file are replaced in place, and only the data is synced. */
+  async overwrite(): Promise<void> {
+    await using handle = await this.#volume.open(this.#rng.pick(TABLES), O_RDWR)
+    await handle.write(this.#options.cells.encode(this.#label(), 0, 1), 0, undefined, 0)
+    await handle.datasync()
   }
 
   async read(): Promise<void> {
@@ -344,13 +361,14 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   /**
-   * Locks a range, reads it, perhaps upgrades the lock, and writes under an exclusive one. The library has
+   * Locks a range, reads it, perhaps upgrades the lock or queries for rivals, and writes if it has none. The library has
    * no locks, so this sends fops. They all go to one graph, even if the client switches to the next.
    */
   async lock(): Promise<void> {
-    const { session, cells } = this.#options
+    const { session, cells, scenario } = this.#options
     const [rng, handle, lkOwner] = [this.#rng, await this.#file(), this.#label()]
     const ctx = { ...session.ctx, lkOwner }
+    const longHoldMs = Math.min(Math.max(...scenario.durationsMs), HOLD_MS_MAX)
     const [first, count] = rng.pick([
       [0, CELLS_MAX],
       [0, 4],
@@ -361,7 +379,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
       .find(({ serial }) => serial === handle.fd)
       ?.use(async (graph, fd) => {
         const { top } = graph
-        const request = async (type: number, waits: boolean): Promise<number> => {
+        const send = (type: number, command: number): Promise<Reply<'lk'>> => {
           const flock = {
             type,
             whence: 0,
@@ -370,13 +388,18 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
             pid: 1,
             lkOwner,
           }
-          const command = waits ? LockCommand.SETLKW : LockCommand.SETLK
-          const reply = await this.#whileOn(graph, signal =>
-            top.lk({ ...ctx, signal }, { fd, command, flock }),
-          )
+          return this.#whileOn(graph, signal => top.lk({ ...ctx, signal }, { fd, command, flock }))
+        }
+        const request = async (type: number, waits: boolean): Promise<number> => {
+          const reply = await send(type, waits ? LockCommand.SETLKW : LockCommand.SETLK)
           return reply.ok ? 0 : reply.errno
         }
-        const isShared = this.#does('upgrading', 0.3, 0.8)
+        const queries = this.#does('querying', 0.05, 0.7)
+        const isShared = queries || this.#does('upgrading', 0.3, 0.8)
+        const isAlone = async (): Promise<boolean> => {
+          const reply = await send(LockType.WRLCK, LockCommand.GETLK)
+          return reply.ok && reply.flock.type === LockType.UNLCK
+        }
         const upgrades = async (): Promise<boolean> =>
           rng.chance(0.7) &&
           (await request(LockType.WRLCK, this.#does('upgrading', 0.3, 0.7))) === 0
@@ -384,11 +407,12 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
         // An unlock would cover up what a refused request has left on the bricks.
         if (errno === Errno.EAGAIN) return
         if (errno === 0) {
+          const mayWrite = !isShared || (queries && (await isAlone()))
           if (rng.chance(0.5)) await top.fstat(ctx, { fd })
           await top.readv(ctx, { fd, offset, size, flags: 0 })
           const isLong = this.#does('holding', 0.03, 0.4)
-          await delay(session.env.clock, rng.between(0, isLong ? LONG_HOLD_MS : 10))
-          if (!isShared || (await upgrades()))
+          await delay(session.env.clock, rng.between(0, isLong ? longHoldMs : 10))
+          if (mayWrite || (!queries && (await upgrades())))
             await top.writev(ctx, {
               fd,
               offset,

@@ -1,5 +1,5 @@
 /**
- * The shape `geo-replication`: clients change a primary while the worker, the receiver, bricks and the
+ * The shape `geo-replication`: clients change a primary while the worker, the receiver, bricks, whole sites and the
  * link fail, and while the primary grows. At each checkpoint, taken at rest, the secondary must equal it.
  */
 
@@ -8,6 +8,7 @@ import { controlOf } from '@ashlar/host'
 import { GEO_CONSUMER, GeoReceiver, GeoWorker, type WorkerSettings } from '@ashlar/services'
 import { type Rebalancer, rebalancerOf } from '@ashlar/xlators'
 import { SeededRandom } from '../../seeded-random.ts'
+import { good } from '../../test-volume.ts'
 import { describeTree, TreeChurn } from '../../tree-churn.ts'
 import type { SimulatedClient } from '../cluster.ts'
 import { SimulatedHosts } from '../hosts.ts'
@@ -26,6 +27,10 @@ const HEAL_MS_MAX = 200_000
 const REST_MS = 3000
 /** Rounds without changes only cost time. */
 const IDLE_INTERVAL_MS = 3000
+/** The worker trusts the times of a file that has not changed for five minutes. */
+const QUIET_MS = 310_000
+const TABLES = ['/table.0', '/table.1', '/table.2']
+const TABLE_BYTES = 4096
 const INCIDENTS = {
   worker: 3,
   receiver: 3,
@@ -35,6 +40,7 @@ const INCIDENTS = {
   secondary: 3,
   power: 1,
   cursor: 1,
+  blackout: 2,
 }
 
 export function simulateGeoReplication(seed: number): Promise<Simulation> {
@@ -112,6 +118,36 @@ class GeoRun {
       await Promise.all([this.#churn(), this.#incidents(), epoch === growsAt && this.#rebalance()])
       await this.#checkpoint(epoch)
     }
+    if (this.#problems.length === 0 && rng.chance(0.3)) await this.#overwriteBeforeBlackout()
+  }
+
+  /** A database overwrites quiet files and syncs their data. Then the primary loses power, with its journals. */
+  async #overwriteBeforeBlackout(): Promise<void> {
+    const rng = this.#rng
+    const { volume } = (this.#clients[0] as { client: SimulatedClient }).client
+    for (const path of TABLES) await volume.write(path, 'o'.repeat(TABLE_BYTES))
+    await this.#pause(QUIET_MS)
+    await this.#checkpoint(EPOCHS)
+    for (const path of rng.shuffled(TABLES).slice(rng.integer(TABLES.length))) {
+      const fd = await volume.open(path)
+      good(await volume.writeFd(fd, 'new', rng.integer(TABLE_BYTES - 3)))
+      good(await volume.top.fsync(volume.ctx, { fd, datasync: true }))
+      this.#note(`${path} is overwritten`)
+    }
+    await this.#pause(rng.between(0, rng.pick([1, 300, 3000])))
+    await this.#blackout(this.#primary, () => this.#pause(rng.between(0, 5000)))
+    await this.#startWorker()
+    await this.#checkpoint(EPOCHS + 1)
+  }
+
+  /** All machines of a site lose power. Its bricks and its self-heal daemon start again. */
+  async #blackout({ cluster }: Site, outage: () => Promise<void>): Promise<void> {
+    this.#note(`--- all machines of the ${cluster.definition.name} lose power`)
+    for (const host of [...cluster.clients, ...cluster.daemons]) cluster.stopClient(host, false)
+    for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+    await outage()
+    for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    await cluster.startHealer()
   }
 
   async #mount(): Promise<void> {
@@ -160,6 +196,9 @@ class GeoRun {
         hosts.network.set(...ends, kind === 'link' ? 'cut' : 'silent')
         await outage()
         hosts.network.set(...ends, 'good')
+      } else if (kind === 'blackout') {
+        await this.#blackout(this.#secondary, outage)
+        await this.#startReceiver()
       } else if (kind === 'cursor') {
         // As after an overflow of the journal.
         const graph = rng.pick(this.#primary.cluster.bricks).process?.graph

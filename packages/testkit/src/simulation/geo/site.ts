@@ -35,7 +35,7 @@ export class Site {
         setSize: this.isRedundant ? 3 : 1,
         sets: subvolumes * (kind === 'stripe' ? 2 : 1),
         stripe: kind === 'stripe' ? { count: 2, coalesce: true } : undefined,
-        disperse: kind === 'disperse' ? { redundancy: 1, undoLog: 'on' } : undefined,
+        disperse: kind === 'disperse' ? { redundancy: 1, undoLog: 'sync' } : undefined,
         blockBytes: 16 * 1024,
         volumeOptions: { ...bare.volumeOptions, ...(sharded && { 'features.shard': 'on' }) },
       },

@@ -150,7 +150,7 @@ function followsStaleRemoval({ history, finding, call }: Case): boolean {
 
 function followsMissedLink(each: Case): boolean {
   const { plan, finding, earlier, faultyFrom } = each
-  if (plan.setSize === 1 || plan.disperse !== undefined || faultyFrom === undefined) return false
+  if (plan.setSize === 1 || faultyFrom === undefined) return false
   const subjects = [finding.reason?.split(' ')[0] ?? '']
   const ofFile = { ...each, finding: { ...finding, subjects } }
   return earlier.some(call => call.ended > faultyFrom && changesLinks(ofFile, call))

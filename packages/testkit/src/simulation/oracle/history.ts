@@ -72,6 +72,8 @@ export interface Call {
   finish?: () => void
   /** A sync of the data alone. */
   datasync?: boolean
+  /** A query for a lock that conflicts with `flock`. */
+  query?: { readonly flock: Flock; isFree: boolean }
   lock?: { readonly flock: Flock; readonly waits: boolean }
 }
 
@@ -99,11 +101,20 @@ export interface Disturbance extends Extent {
    * - `outage`: calls may fail or wait, and listings may lack the entries of a subvolume.
    * - `old-graph`: as an outage, and the client cannot find the entries of new subvolumes either.
    * - `dead-holder`: a client has vanished, and may hold a lock that only its connection's end releases.
+   * - `paused-holder`: a client is paused, and may hold such a lock until it resumes.
    * - `migration`: a listing may omit or repeat a file.
    * - `switch`: a client switches to a new graph, and its calls wait for all its open files.
    * - `limit`: a call may fail with EDQUOT.
    */
-  readonly kind: 'fault' | 'outage' | 'old-graph' | 'dead-holder' | 'migration' | 'switch' | 'limit'
+  readonly kind:
+    | 'fault'
+    | 'outage'
+    | 'old-graph'
+    | 'dead-holder'
+    | 'paused-holder'
+    | 'migration'
+    | 'switch'
+    | 'limit'
   /** Undefined if it affects all clients. */
   readonly client: string | undefined
   readonly from: number
@@ -125,11 +136,18 @@ export class History {
   readonly deaths = new Map<string, number>()
   /** The gfids of the files that are only appended to. */
   readonly logs = new Set<string>()
+  /** The clients' `network.ping-timeout`. */
+  pingMs = 5000
   readonly #clock: () => number
   #last = 0
 
   constructor(clock: () => number) {
     this.#clock = clock
+  }
+
+  /** No call waits longer while the volume has quorum: the ping timeout, twice, and a margin. */
+  get waitMsMax(): number {
+    return 2 * this.pingMs + 5000
   }
 
   /** Later at each use. */

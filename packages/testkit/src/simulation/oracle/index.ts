@@ -26,10 +26,8 @@ import { Registers, type Sight, View } from './registers.ts'
 export const CACHE_MS = 1000
 /** While one brick serves a set's lookups, a client notices another's blame of it within a second. */
 const BLAME_MS = 1100
-/** No call waits longer while the volume has quorum: a ping timeout of the plan, twice, and a margin. */
-const WAIT_MS_MAX = 15_000
-/** The locks of shard and distribute add 10 s if their holder has vanished. */
-const DEAD_HOLDER_WAIT_MS_MAX = WAIT_MS_MAX + 10_000
+/** The locks of shard and distribute add this if their holder has vanished. */
+const DEAD_HOLDER_WAIT_MS = 10_000
 /** These wait for the writes that write-behind holds. */
 const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync', 'seek'])
 const REPORTERS = new Set(['writev', 'fsync', 'flush'])
@@ -102,7 +100,9 @@ class Oracle {
     }
     if (call.errno !== 0 && call.claims.length === 0) found.push(...this.#failed(call))
     const waitedMs = call.ended - call.started
-    const limitMs = this.#met(call, 'dead-holder') ? DEAD_HOLDER_WAIT_MS_MAX : WAIT_MS_MAX
+    const limitMs =
+      this.#history.waitMsMax +
+      (this.#met(call, 'dead-holder', 'paused-holder') ? DEAD_HOLDER_WAIT_MS : 0)
     if (waitedMs > limitMs && call.lock?.waits !== true && !mayMeetGrace(this.#history, call))
       found.push(findingOf(call, 'availability', 'it has waited too long'))
     return found

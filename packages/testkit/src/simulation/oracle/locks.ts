@@ -1,6 +1,6 @@
 /**
  * Judges the replies to lock requests. Conflicting locks overlap only after an outage of the first holder, whose
- * syncs fail from then on. A free lock is granted.
+ * syncs fail from then on. A free lock is granted. A query that finds a range free counts as a grant that ends at once.
  */
 
 import { Errno, type Flock, LockType } from '@ashlar/core'
@@ -10,8 +10,6 @@ import { type Call, callText, type Finding, findingOf, type History } from './hi
 export const DEAD_HOLDER_MS = 65_000
 /** The longest that restarted bricks wait for the earlier holders. */
 const GRACE_MS = 30_000
-/** A waiter gets a free lock within this time, also during a failover. */
-const GRANT_MS_MAX = 15_000
 const NEVER = Number.POSITIVE_INFINITY
 
 /** A request. The workload releases all locks of an owner with one unlock. */
@@ -26,7 +24,19 @@ interface Request {
 
 export function judgeLocks(history: History): Finding[] {
   const requests = requestsOf(history)
-  return requests.flatMap(request => {
+  const queries = history.calls.flatMap(call => {
+    if (call.query === undefined || call.errno !== 0) return []
+    const query = { call, flock: call.query.flock, heldUntil: call.ended, freeFrom: call.ended }
+    const rivals = requests.filter(other => conflict(query, other))
+    // A lock that was granted during the query may have come after it.
+    const earlier = rivals.filter(rival => rival.call.ended < call.started)
+    return (
+      (call.query.isFree
+        ? secondHolder(history, query, earlier)
+        : needlessRefusal(history, query, rivals)) ?? []
+    )
+  })
+  const replies = requests.flatMap(request => {
     const { call } = request
     const rivals = requests.filter(other => conflict(request, other))
     if (call.errno === 0)
@@ -34,6 +44,7 @@ export function judgeLocks(history: History): Finding[] {
     const isRefused = call.errno === Errno.EAGAIN || call.errno === Errno.EDEADLK
     return isRefused ? (needlessRefusal(history, request, rivals) ?? []) : []
   })
+  return [...queries, ...replies]
 }
 
 /** True if the call has failed as it must after its descriptor has lost a lock in an outage. */
@@ -43,7 +54,7 @@ export function reportsLostLock(history: History, call: Call): boolean {
     ({ call: grant, heldUntil }) =>
       grant.open === call.open &&
       grant.errno === 0 &&
-      isCutOff(history, grant, Math.min(heldUntil, call.ended)),
+      mayHaveLost(history, grant, Math.min(heldUntil, call.ended)),
   )
 }
 
@@ -58,6 +69,12 @@ function isCutOff(history: History, { client, started }: Call, until: number): b
   return history.during(client, started, until, 'outage', 'old-graph').length > 0
 }
 
+/** A holder that has only seen its bricks restart keeps its lock. */
+function mayHaveLost(history: History, { client, started }: Call, until: number): boolean {
+  const outages = history.during(client, started, until, 'outage', 'old-graph')
+  return outages.some(({ keepsLocks }) => keepsLocks !== true)
+}
+
 function secondHolder(
   history: History,
   { call }: Request,
@@ -65,7 +82,7 @@ function secondHolder(
 ): Finding | undefined {
   for (const { call: grant, heldUntil } of rivals) {
     if (grant.errno !== 0 || grant.ended >= call.ended || heldUntil <= call.ended) continue
-    if (!isCutOff(history, grant, call.ended))
+    if (!mayHaveLost(history, grant, call.ended))
       return findingOf(call, 'one-holder', `it conflicts with [${callText(grant)}]`)
     // Either reply may have been on its way while the other owner got the lock.
     if (grant.ended > call.started) continue
@@ -90,8 +107,15 @@ function lateGrant(
 ): Finding | undefined {
   const holders = rivals.filter(rival => rival.call.started < call.ended && mayHold(rival))
   const freeFrom = Math.max(call.started, ...holders.map(holder => holder.freeFrom))
-  if (call.ended - freeFrom <= GRANT_MS_MAX) return undefined
-  const excuses = history.during(call.client, freeFrom, call.ended, 'old-graph', 'dead-holder')
+  if (call.ended - freeFrom <= history.waitMsMax) return undefined
+  const excuses = history.during(
+    call.client,
+    freeFrom,
+    call.ended,
+    'old-graph',
+    'dead-holder',
+    'paused-holder',
+  )
   if (excuses.length > 0 || mayMeetGrace(history, call)) return undefined
   return findingOf(call, 'free-lock', 'it has waited too long for a free lock')
 }

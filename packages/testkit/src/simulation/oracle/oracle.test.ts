@@ -105,6 +105,23 @@ it('allows a second holder after an outage, unless the first can still sync', ()
   expect(broken()).toEqual(['one-holder'])
 })
 
+it('lets no lock go to another owner when only the bricks restart', () => {
+  lock('one', 'WRLCK')
+  history.disturb('outage', undefined, { keepsLocks: true })(1)
+  lock('other', 'WRLCK')
+  expect(broken()).toEqual(['one-holder'])
+})
+
+it.each([
+  [true, ['one-holder']],
+  [false, []],
+])('judges a query beside a shared lock; free: %s', (isFree, findings) => {
+  lock('one', 'RDLCK')
+  const flock = { type: LockType.WRLCK, start: 0n, len: 1n, lkOwner: 'other' }
+  call('other', 'lk', { query: { flock, isFree } })
+  expect(broken()).toEqual(findings)
+})
+
 it('finds a second holder, and a refusal of a free lock', () => {
   lock('early', 'WRLCK', Errno.EAGAIN)
   lock('one', 'RDLCK')

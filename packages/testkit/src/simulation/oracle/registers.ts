@@ -8,7 +8,7 @@
  * Once the volume has healed, the first read decides which of the doubtful writes have taken effect.
  */
 
-import { Errno, OpenFlag } from '@ashlar/core'
+import { Errno, LockType, OpenFlag } from '@ashlar/core'
 import { EMPTY } from './cells.ts'
 import { type Call, callText, DURABLE_AFTER_MS, type History, UNANSWERED } from './history.ts'
 
@@ -242,11 +242,13 @@ export class Registers {
       fate.synced =
         later.find(each => each.fop === 'fsync' && each.errno === 0 && each.datasync !== true)
           ?.ended ?? NEVER
-    const durable = Math.min(
+    const stored = Math.min(
+      call.fop === 'create' ? this.#lockedAt(call) : NEVER,
       fate.synced,
       this.#entriesSyncedAt(call),
       fate.settled + DURABLE_AFTER_MS,
     )
+    const durable = isData && this.#mayFailWriteback(call, stored) ? NEVER : stored
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
     if (isData && call.fop !== 'create' && isVouchedFor(fate, onFile)) fate.lost = NEVER
     if (call.errno === UNANSWERED) fate.settled = NEVER
@@ -257,6 +259,22 @@ export class Registers {
     }
   }
 
+  /** A sync that fails on a disk leaves data that is readable, but that no later sync stores. */
+  #mayFailWriteback({ gfid, started }: Call, until: number): boolean {
+    const { history } = this
+    return history.calls.some(
+      each =>
+        each.gfid === gfid &&
+        each.errno !== 0 &&
+        (each.fop === 'fsync' || each.fop === 'writev') &&
+        each.ended > started &&
+        each.started < until &&
+        history
+          .during(each.client, each.started, each.ended, 'outage')
+          .some(({ errnos = [] }) => errnos.includes(Errno.EIO)),
+    )
+  }
+
   /** When write-behind has sent a write of its own accord. Never if the write may have failed by then. */
   #dueAt({ client, started, ended }: Call): number {
     const { history } = this
@@ -265,6 +283,15 @@ export class Registers {
     const mayFail =
       history.during(client, started, dueAt, 'outage', 'old-graph', 'limit').length > 0
     return mayFail || (history.deaths.get(client) ?? NEVER) < dueAt ? NEVER : dueAt
+  }
+
+  /** A power failure must not take a locked file away, or another program could lock its successor. */
+  #lockedAt({ gfid }: Call): number {
+    const isGrant = (each: Call): boolean =>
+      each.gfid === gfid &&
+      each.errno === 0 &&
+      (each.lock?.flock.type ?? LockType.UNLCK) !== LockType.UNLCK
+    return this.history.calls.find(isGrant)?.ended ?? NEVER
   }
 
   /** When the client has synced each directory whose entries the call has changed. */

@@ -366,7 +366,14 @@ export const SEMANTICS: { readonly [F in keyof FopArgs]?: Meaning<F> } = {
       const kind = { [LockType.RDLCK]: 'shared', [LockType.WRLCK]: 'exclusive' }[flock.type]
       const waits = command === LockCommand.SETLKW
       call.text += ` ${kind ?? 'unlock'} ${flock.start}+${flock.len} by ${flock.lkOwner}${waits ? ', waiting' : ''}`
-      call.lock = { flock, waits }
+      if (command === LockCommand.GETLK) call.query = { flock, isFree: false }
+      else call.lock = { flock, waits }
+    },
+    success({ call }, _, { flock }) {
+      if (call.query === undefined) return []
+      call.query.isFree = flock.type === LockType.UNLCK
+      call.text += `, query = ${call.query.isFree ? 'free' : 'taken'}`
+      return []
     },
     // locks.ts judges these.
     failure: (_, __, errno) =>
