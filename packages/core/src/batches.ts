@@ -14,8 +14,6 @@ import type { Iatt } from './iatt.ts'
 export const BATCH_FILES_MAX = 256
 /** Of a file's content, and of its xattrs. */
 export const BATCH_FILE_BYTES_MAX = 256 * 1024
-/** A read ends with the file that reaches this size, which includes xattrs. */
-export const BATCH_BYTES = 2 * 1024 * 1024
 
 /** A regular file with one link. `stat` has its gfid, owner, mode and times. */
 export interface WholeFile {

@@ -1,11 +1,12 @@
 /**
- * Env: the clock, random source, network and log given to a translator. No other code reads a clock
+ * Env: the clock, random source, network, log and limits given to a translator. No other code reads a clock
  * or opens a socket, so a whole cluster can be simulated deterministically from a seed.
  */
 
 import { randomFillSync } from 'node:crypto'
 import { performance } from 'node:perf_hooks'
 import { type Gfid, GFID_BYTES, gfidFromRandom } from './gfid.ts'
+import type { Limited } from './limits.ts'
 import type { Log } from './log.ts'
 import type { Network } from './network.ts'
 
@@ -29,7 +30,7 @@ export interface Random {
   uuid(): Gfid
 }
 
-export interface Env {
+export interface Env extends Limited {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log

@@ -13,6 +13,7 @@ import {
   BufferPool,
   type Clock,
   type Env,
+  limitOf,
   type Listener,
   type Log,
   type KeepaliveOptions,
@@ -51,11 +52,7 @@ const CONNECTIONS_MAX = 16_384
  * newest first.
  */
 const HOST_CONNECTIONS = 256
-/** Calls in flight at which reading from a connection pauses. Blocking calls are not counted. */
-const IN_FLIGHT_MAX = 256
-/** Unsent bytes at which reading from a connection pauses. */
-const QUEUED_BYTES_MAX = 16 * 1024 * 1024
-/** The same limit for untrusted connections, of which there may be thousands. */
+/** Unsent bytes at which reading pauses for untrusted connections, of which there may be thousands. */
 const UNTRUSTED_QUEUED_BYTES_MAX = 256 * 1024
 /** Memory limit for all untrusted connections together: incomplete records and unsent replies. */
 const UNTRUSTED_BYTES_MAX = 128 * 1024 * 1024
@@ -139,6 +136,7 @@ export class ServerConnection {
   readonly unanswered = new PendingCalls<IncomingCall>()
   readonly #rpc: RpcConnection
   readonly #log: Log
+  readonly #env: Env
   readonly #clock: Clock
   readonly #untrustedQueue: UntrustedQueue
   readonly #inFlightMax: number
@@ -171,9 +169,10 @@ export class ServerConnection {
     this.certificate = stream.certificate
     this.#rpc = rpc
     this.#log = options.env.log
+    this.#env = options.env
     this.#clock = options.env.clock
     rpc.window = UNTRUSTED_WINDOW
-    this.#inFlightMax = options.inFlightMax ?? IN_FLIGHT_MAX
+    this.#inFlightMax = options.inFlightMax ?? limitOf(options.env, 'callsInFlight')
     this.#recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT
     this.#keepalive = options.keepalive
   }
@@ -264,7 +263,9 @@ export class ServerConnection {
 
   began(): void {
     this.#inFlight += 1
-    if (this.#inFlight >= this.#inFlightMax) this.#pause()
+    if (this.#inFlight < this.#inFlightMax) return
+    this.#env.limits?.crossed('callsInFlight')
+    this.#pause()
   }
 
   ended(): void {
@@ -312,7 +313,9 @@ export class ServerConnection {
   }
 
   get #queuedMax(): number {
-    return this.#trusted ? QUEUED_BYTES_MAX : UNTRUSTED_QUEUED_BYTES_MAX
+    return this.#trusted
+      ? limitOf(this.#env, 'queuedReplyBytes', this.#rpc.queued)
+      : UNTRUSTED_QUEUED_BYTES_MAX
   }
 
   /**

@@ -4,6 +4,7 @@
 
 import {
   type Ctx,
+  type Env,
   Errno,
   failure,
   type Failure,
@@ -44,6 +45,10 @@ export class Brick {
     this.#unsynced = unsynced
     this.child = child
     this.inodes = self.inodes
+  }
+
+  get env(): Env {
+    return this.#self.env
   }
 
   /** A fresh fd for an open or create, not bound yet. */

@@ -13,6 +13,7 @@ import {
   failure,
   type Flock,
   type Iatt,
+  limitOf,
   nameByteLength,
   NULL_GFID,
   type Reply,
@@ -66,8 +67,6 @@ const EMPTY_DICT = new Dict()
 /** Reads of at least this size are charged to the client's ReadBudget. */
 const COUNTED_READ_BYTES = 16 * 1024
 
-/** Maximum size of one readdir, as clients count it. */
-const LISTING_BYTES_MAX = 256 * 1024
 /** Bytes charged to the ReadBudget per requested byte of a readdirp. */
 const LISTING_WEIGHT = 16
 
@@ -401,7 +400,7 @@ on(P.FXATTROP, ({ brick, session, ctx, args }) => {
 
 on(P.READDIR, ({ brick, session, ctx, args: { gfid, fd: number, size, offset, xdata } }) =>
   brick.onFd(session, number, gfid, async fd => {
-    const most = Math.min(size, LISTING_BYTES_MAX)
+    const most = Math.min(size, limitOf(brick.env, 'listingBytes', size))
     const reply = await brick.child.readdir(ctx, { fd, size: most, offset, xdata })
     if (!reply.ok) return reply
     return {
@@ -414,7 +413,7 @@ on(P.READDIR, ({ brick, session, ctx, args: { gfid, fd: number, size, offset, xd
 )
 on(P.READDIRP, ({ brick, session, ctx, args: { gfid, fd: number, size, offset, xdata } }) =>
   brick.onFd(session, number, gfid, async fd => {
-    const most = Math.min(size, LISTING_BYTES_MAX)
+    const most = Math.min(size, limitOf(brick.env, 'listingBytes', size))
     const { reads } = session
     const part = most * LISTING_WEIGHT
     if (!reads.tryTake(part) && !(await reads.take(part))) return failure(Errno.ENOTCONN)

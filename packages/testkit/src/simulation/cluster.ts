@@ -77,7 +77,7 @@ export class SimulatedCluster {
 
   /** `trace` gets a line for everything that is logged. */
   constructor(plan: Plan, trace: (text: string) => void, options: ClusterOptions = {}) {
-    const { name = 'gv0', hosts = new SimulatedHosts(plan.seed, trace) } = options
+    const { name = 'gv0', hosts = new SimulatedHosts(plan.seed, trace, plan.limits) } = options
     this.plan = plan
     this.hosts = hosts
     this.timeline = hosts.timeline

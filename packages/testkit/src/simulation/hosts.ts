@@ -1,11 +1,19 @@
 /** SimulatedHosts: the machines of a simulation, on one timeline and one network, and their processes. */
 
-import type { Env, Log, LogFields } from '@ashlar/core'
+import {
+  type Env,
+  type LimitName,
+  LIMITS,
+  type Limits,
+  type Log,
+  type LogFields,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { Machine } from '@ashlar/sys/model'
 import * as model from '@ashlar/sys/model'
 import { SeededRandom } from '../seeded-random.ts'
 import { SimulatedNetwork } from './network.ts'
+import type { ShrunkLimits } from './shrunk-limits.ts'
 import { Timeline } from './timeline.ts'
 
 /** The one critical message that is no bug: it reports an injected fault. */
@@ -28,18 +36,25 @@ export class SimulatedHosts {
   readonly network: SimulatedNetwork
   /** The exceptions and critical messages of running processes. */
   readonly bugs: string[] = []
+  /** The limits that a process has crossed. */
+  readonly crossed = new Set<LimitName>()
+  readonly #limits: Limits
   readonly #hosts = new Map<string, Host>()
   readonly #trace: (text: string) => void
   /** The host that the current event belongs to. */
   #running: Host | undefined
 
   /** Ends any earlier simulation of this process. `trace` gets a line for everything that is logged. */
-  constructor(seed: number, trace: (text: string) => void) {
+  constructor(seed: number, trace: (text: string) => void, limits: ShrunkLimits = {}) {
     if (sys.openat !== model.openat)
       throw new Error('The simulator needs the model of sys: node --conditions=ashlar-simulation')
     Machine.reset()
     this.seed = seed
     this.#trace = trace
+    this.#limits = {
+      values: { ...LIMITS, ...limits },
+      crossed: name => void this.crossed.add(name),
+    }
     this.network = new SimulatedNetwork({
       timeline: this.timeline,
       rng: new SeededRandom(seed, 'network'),
@@ -79,6 +94,7 @@ export class SimulatedHosts {
       },
       random: new SeededRandom(this.seed, `${host.name} ${life}`),
       log,
+      limits: this.#limits,
       network: this.network.of(host.name, isAlive),
       halt: bug => log.critical('an assertion is violated', { error: String(bug.stack) }),
     }

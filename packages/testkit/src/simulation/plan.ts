@@ -3,6 +3,7 @@
 import { FILE_SYSTEMS, type FileSystemType } from '@ashlar/sys/model'
 import { SeededRandom } from '../seeded-random.ts'
 import { type Layout, type Shape, SHAPES, shapeOf } from './shapes.ts'
+import type { ShrunkLimits } from './shrunk-limits.ts'
 
 type Options = Readonly<Record<string, string>>
 
@@ -30,6 +31,7 @@ export interface Plan {
   /** Clients subscribe to the bricks' change notifications, as mounts do. */
   readonly notifications: boolean
   readonly quota: boolean
+  readonly limits?: ShrunkLimits
 }
 
 /** The translators of a default volume that serve or acknowledge a call without the bricks. */
@@ -97,7 +99,12 @@ export function someOf(rng: SeededRandom, settings: readonly Options[]): Options
 
 export function planText(plan: Plan): string {
   const { disperse, stripe, sets, setSize } = plan
-  const options = Object.entries({ ...plan.volumeOptions, ...plan.options, ...plan.timeouts })
+  const options = Object.entries({
+    ...plan.volumeOptions,
+    ...plan.options,
+    ...plan.timeouts,
+    ...plan.limits,
+  })
   return [
     `${plan.shape}, ${sets} x ${setSize} bricks on ${plan.fileSystem}`,
     plan.arbiter && 'arbiter',

@@ -7,6 +7,7 @@ import { SeededRandom } from '../seeded-random.ts'
 import { XATTR } from './oracle/claims.ts'
 import { makePlan, type Plan, planText, someOf } from './plan.ts'
 import { type Shape, type ShapeRow, SHAPES } from './shapes.ts'
+import { shrinkLimits } from './shrunk-limits.ts'
 import {
   COMMAND_NAMES,
   type CommandName,
@@ -114,6 +115,7 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
       },
       notifications: rng.chance(0.6),
       quota: rng.chance(0.15),
+      limits: shrinkLimits(seed, cellBytes, row.limits),
     },
     courses,
     faults,

@@ -1,5 +1,6 @@
 /** The shapes of `--shape`: the volumes that a seed chooses among, and the faults that it favours. */
 
+import type { LimitName } from '@ashlar/core'
 import { SeededRandom } from '../seeded-random.ts'
 import type { CommandName, Course, FaultName, HabitName, OperationName } from './vocabulary.ts'
 
@@ -27,6 +28,8 @@ export interface ShapeRow {
   readonly clients?: number
   readonly healsLate?: boolean
   readonly habits?: readonly HabitName[]
+  /** Those that it always shrinks. */
+  readonly limits?: readonly LimitName[]
   readonly outages?: 'medium' | 'long'
   readonly volumeOptions?: Readonly<Record<string, string>>
 }

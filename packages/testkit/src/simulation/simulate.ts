@@ -1,7 +1,7 @@
 /** One simulation: the rounds of a scenario, a reading of the whole volume, and the oracle's verdict. */
 
 import { createHash } from 'node:crypto'
-import { gfidText } from '@ashlar/core'
+import { gfidText, type LimitName } from '@ashlar/core'
 import { aftermathOf, causeOfDifference, type DifferingCell } from './oracle/aftermath.ts'
 import { EMPTY } from './oracle/cells.ts'
 import type { Call, Finding, History } from './oracle/history.ts'
@@ -38,6 +38,7 @@ export interface Simulation {
   readonly operations: number
   /** The operations that ran during a fault or a command, or before the heal after it had ended. */
   readonly disturbed: number
+  readonly crossed: readonly LimitName[]
   readonly events: number
   /** Files that rebalance has moved. */
   readonly migrated: number
@@ -86,6 +87,7 @@ class Run {
       digest: createHash('sha256').update(lines.join('\n')).digest('hex'),
       operations: history.calls.length,
       disturbed: history.calls.filter(call => history.isDisturbed(call)).length,
+      crossed: [...cluster.hosts.crossed],
       events: cluster.timeline.count,
       migrated,
     }

@@ -11,7 +11,6 @@ import {
   type Change,
   ChangeRecord,
   type ChangeSubscriber,
-  type Clock,
   type Ctx,
   type DirentPlus,
   type Env,
@@ -21,6 +20,7 @@ import {
   type GraphEvent,
   type Iatt,
   type Inode,
+  isAtLimit,
   layered,
   LISTED_CONTENT,
   LISTED_MS_MAX,
@@ -34,8 +34,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 
-/** Further entries and contents are not stored. */
-const ENTRIES_MAX = 20_000
+/** Further contents are not stored. */
 const CONTENT_BYTES_MAX = 32 * 1024 * 1024
 
 /** An object as it was at `at` (monotonic) or later. */
@@ -60,15 +59,15 @@ export class ListingCache {
   onUnread: ((files: number) => void) | undefined
   /** The fds whose reads or listing a cache will serve. open-behind need not open them on a brick yet. */
   readonly servedFds = new WeakSet<Fd>()
-  readonly #clock: Clock
+  readonly #env: Env
   readonly #changes = new ChangeRecord()
   readonly #entries = new Map<Gfid, Entry>()
   #contents = 0
   #contentBytes = 0
   #expiry: Timer | undefined
 
-  constructor(clock: Clock) {
-    this.#clock = clock
+  constructor(env: Env) {
+    this.#env = env
   }
 
   /** The number of contents that have not been taken. */
@@ -99,7 +98,7 @@ export class ListingCache {
   /** Records that this or another client has changed the object, or may have. */
   changed(gfid: Gfid): void {
     if (gfid === NULL_GFID) return
-    this.#changes.add(gfid, this.#clock.monotonic())
+    this.#changes.add(gfid, this.#env.clock.monotonic())
     this.#remove(gfid)
   }
 
@@ -120,14 +119,14 @@ export class ListingCache {
     return {
       ...subscribedFops(child, [recording]),
       lookup: async (ctx, args) => {
-        const at = this.#clock.monotonic()
+        const at = this.#env.clock.monotonic()
         const reply = await child.lookup(ctx, args)
         if (!reply.ok) this.changed(args.loc.inode.gfid)
         else if (reply.stat.isRegular) this.#add({ stat: reply.stat, at })
         return reply
       },
       readdirp: async (ctx, args) => {
-        const at = this.#clock.monotonic()
+        const at = this.#env.clock.monotonic()
         const reply = await child.readdirp(ctx, args)
         if (reply.ok) for (const each of reply.entries) this.#addListed(each, reply.askedAt ?? at)
         return reply
@@ -145,7 +144,7 @@ export class ListingCache {
     if (event.kind === 'cache-invalidation') {
       const { gfid, parentStat, oldParentStat } = event.change
       for (const each of [gfid, parentStat.gfid, oldParentStat.gfid]) this.changed(each)
-    } else if (mayMissChanges(event)) this.#changes.addAll(this.#clock.monotonic())
+    } else if (mayMissChanges(event)) this.#changes.addAll(this.#env.clock.monotonic())
   }
 
   stop(): void {
@@ -179,12 +178,12 @@ export class ListingCache {
     if (known?.stat.hasVersionOf(stat) === true && this.get(stat.gfid) === known)
       entry.content ??= known.content
     this.#remove(stat.gfid)
-    if (this.#entries.size >= ENTRIES_MAX) return
+    if (isAtLimit(this.#env, 'listedEntries', this.#entries.size)) return
     if (this.#contentBytes >= CONTENT_BYTES_MAX) entry.content = undefined
     this.#contents += Number(entry.content !== undefined)
     this.#contentBytes += entry.content?.length ?? 0
     this.#entries.set(stat.gfid, entry)
-    this.#expiry ??= this.#clock.after(LISTED_MS_MAX, this.#expire)
+    this.#expiry ??= this.#env.clock.after(LISTED_MS_MAX, this.#expire)
   }
 
   #remove(gfid: Gfid): void {
@@ -206,11 +205,11 @@ export class ListingCache {
     for (const [gfid, { at }] of this.#entries) if (at <= oldest) this.#remove(gfid)
     if (contents > 0) this.onUnread?.(contents - this.#contents)
     const isEmpty = this.#entries.size === 0
-    this.#expiry = isEmpty ? undefined : this.#clock.after(LISTED_MS_MAX, this.#expire)
+    this.#expiry = isEmpty ? undefined : this.#env.clock.after(LISTED_MS_MAX, this.#expire)
   }
 
   #oldest(): number {
-    return this.#clock.monotonic() - LISTED_MS_MAX
+    return this.#env.clock.monotonic() - LISTED_MS_MAX
   }
 }
 
@@ -223,10 +222,10 @@ export function mayMissChanges({ kind }: GraphEvent): boolean {
 export class ListingCaches {
   /** By the leaves below them. */
   readonly caches = new Map<string, ListingCache>()
-  readonly #clock: Clock
+  readonly #env: Env
 
-  constructor({ clock }: Env) {
-    this.#clock = clock
+  constructor(env: Env) {
+    this.#env = env
   }
 
   /** Creates a translator with the cache of the translators below it, or with a new one that it feeds. */
@@ -239,7 +238,7 @@ export class ListingCaches {
     const isAdjacent = type.startsWith('performance/') && type !== 'performance/write-behind'
     const shared = isAdjacent ? this.caches.get(leaves.join()) : undefined
     if (shared !== undefined) return create(self, shared)
-    const cache = new ListingCache(this.#clock)
+    const cache = new ListingCache(this.#env)
     this.caches.set(leaves.join(), cache)
     const feeding = cache.feeding(self.child)
     return layered(create({ ...self, child: { ...self.child, ...feeding } }, cache), inner => ({

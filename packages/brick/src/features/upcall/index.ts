@@ -308,7 +308,7 @@ function create(self: Self): Xlator {
   const leases = new NamesLeases(clock, gfidText(random.uuid()), (client, gfid, lease) =>
     self.notify({ kind: 'names-recall', client, gfid, lease }),
   )
-  const watches = new Watches(clock, event => self.notify(event))
+  const watches = new Watches(clock, event => self.notify(event), self.env)
   const invalidations = new Invalidations(self)
   const fops = invalidations.fops()
   const below = (): Fops => ({ ...self.child, ...fops })

@@ -1,11 +1,6 @@
-import { type Clock, type Gfid, WATCH_MS, WatchFlags } from '@ashlar/core'
+import { type Clock, type Gfid, LIMITS, WATCH_MS, WatchFlags } from '@ashlar/core'
 import { beforeEach, expect, it } from 'vitest'
-import {
-  ENTRY_NOTIFICATIONS_MAX,
-  GENERATION_OBJECTS_MAX,
-  type Watcher,
-  Watches,
-} from './watches.ts'
+import { ENTRY_NOTIFICATIONS_MAX, type Watcher, Watches } from './watches.ts'
 
 const gfid = (n: number) => String(n).padStart(16, '0') as Gfid
 const FILE = gfid(1)
@@ -70,9 +65,9 @@ it('is bounded, and notifies the mounts whose watches it discards early', () => 
   watches.watch(subscribe('a'), FILE)
   const scanner = subscribe('b')
   subscribe('c')
-  for (let i = 2; i <= 2 * GENERATION_OBJECTS_MAX + 1; i++) watches.watch(scanner, gfid(i))
+  for (let i = 2; i <= 2 * LIMITS.watchedObjects + 1; i++) watches.watch(scanner, gfid(i))
   expect(sent).toEqual(['a lost', 'b lost'])
-  expect(watches.objectCount).toBe(GENERATION_OBJECTS_MAX + 1)
+  expect(watches.objectCount).toBe(LIMITS.watchedObjects + 1)
 })
 
 it('does not pass the watches of a closed connection on to its successor', () => {

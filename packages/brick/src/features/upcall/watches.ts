@@ -11,19 +11,17 @@ import {
   EMPTY_IATT,
   type Gfid,
   type GraphEvent,
+  isAtLimit,
+  type Limited,
   WATCH_MS,
   WatchFlags,
 } from '@ashlar/core'
 
-/** Maximum number of objects in a generation. */
-export const GENERATION_OBJECTS_MAX = 250_000
 /**
  * Every so many entry notifications to a mount, the whole directory is invalidated and its watch
  * ends instead. Idle mounts would otherwise slow down every create in a busy directory.
  */
 export const ENTRY_NOTIFICATIONS_MAX = 256
-/** Maximum number of changes that are remembered for `watchSince`. */
-const RECENT_CHANGES_MAX = 10_000
 /** Minimum interval between two `revokeAll`. Mounts cache briefly for longer than this after one. */
 const REVOKE_INTERVAL_MS = 500
 
@@ -38,6 +36,7 @@ export interface Watcher {
 type Generation = Map<Gfid, Watcher | Watcher[]>
 
 export class Watches {
+  readonly #env: Limited
   readonly #clock: Clock
   readonly #send: (event: GraphEvent) => void
   readonly #watchers = new Map<string, Watcher>()
@@ -53,7 +52,8 @@ export class Watches {
   /** The `BrickRules` that the translators below have reported. */
   #rules = 0
 
-  constructor(clock: Clock, send: (event: GraphEvent) => void) {
+  constructor(clock: Clock, send: (event: GraphEvent) => void, env: Limited = {}) {
+    this.#env = env
     this.#clock = clock
     this.#send = send
     this.#rotatedAt = clock.monotonic()
@@ -115,7 +115,7 @@ export class Watches {
     const known = this.#current.get(gfid)
     if (known === watcher) return
     if (known === undefined) {
-      if (this.#current.size >= GENERATION_OBJECTS_MAX) this.#overflow()
+      if (isAtLimit(this.#env, 'watchedObjects', this.#current.size)) this.#overflow()
       this.#current.set(gfid, watcher)
     } else if (!Array.isArray(known) || !known.includes(watcher))
       this.#current.set(gfid, listOf(known).filter(isConnected).concat(watcher))
@@ -163,7 +163,7 @@ export class Watches {
 
   #remember(client: string, gfid: Gfid): void {
     if (!this.hasOthers(client)) return
-    if (this.#recent.size >= RECENT_CHANGES_MAX) {
+    if (isAtLimit(this.#env, 'watchedChanges', this.#recent.size)) {
       this.#recent.clear()
       this.#recentFrom = this.#sequence
     }

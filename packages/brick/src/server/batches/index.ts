@@ -1,7 +1,6 @@
 /** Batches: serves the program "Ashlar batch" (core/batches.ts), and checks its callers and limits. */
 
 import {
-  BATCH_BYTES,
   BATCH_FILES_MAX,
   type BatchRead,
   type BatchRelease,
@@ -9,6 +8,7 @@ import {
   Errno,
   type Failure,
   failure,
+  LIMITS,
   SpecialPid,
 } from '@ashlar/core'
 import { type AnyProcedure, batchProgram } from '@ashlar/wire'
@@ -20,7 +20,7 @@ import { BatchWriter } from './writer.ts'
 const { READ, WRITE } = batchProgram.procedures
 const TOO_LARGE = failure(Errno.E2BIG)
 /** The files that were being read when a batch became full belong to it. */
-const WRITE_BYTES_MAX = 2 * BATCH_BYTES
+const WRITE_BYTES_MAX = 2 * LIMITS.batchBytes
 
 export class Batches {
   readonly #storage: Storage

@@ -1,7 +1,6 @@
 /** The calls of a batch on a good brick: it locks and reads the files, and later releases them. */
 
 import {
-  BATCH_BYTES,
   BATCH_FILE_BYTES_MAX,
   type BatchRead,
   type BatchRelease,
@@ -10,6 +9,7 @@ import {
   type Iatt,
   type Inode,
   inodeLoc,
+  isAtLimit,
   LockType,
   NULL_GFID,
   SYNC_BATCHED,
@@ -31,14 +31,15 @@ export async function readBatch(
   request: BatchRequest,
   read: BatchRead,
 ): Promise<(WholeFile | undefined)[]> {
-  const { clock } = request.storage.self.env
+  const { env } = request.storage.self
+  const { clock } = env
   const deadline = clock.monotonic() + READ_MS_MAX
   const turn = takingTurns(clock)
   const files: (WholeFile | undefined)[] = []
   let bytes = 0
   // Files begin in the order of their names, so those that are left out are the last.
   await forEachConcurrently(read.names, FILES_AT_ONCE, async (name, at) => {
-    const isFull = bytes >= BATCH_BYTES || (at > 0 && clock.monotonic() > deadline)
+    const isFull = isAtLimit(env, 'batchBytes', bytes) || (at > 0 && clock.monotonic() > deadline)
     if (isFull || isAbandoned(request)) return
     files.push(undefined)
     const file = await lockAndRead(request, read, name)

@@ -51,7 +51,7 @@ interface Watched {
 
 export class Liveness {
   readonly dropouts: Dropouts
-  readonly heals = new RecentHeals()
+  readonly heals: RecentHeals
   readonly #self: Pick<XlatorSelf, 'env' | 'clientFenced'>
   readonly #hooks: Hooks
   readonly #watched = new Map<Session, Watched>()
@@ -63,6 +63,7 @@ export class Liveness {
   constructor(self: Pick<XlatorSelf, 'env' | 'clientFenced'>, hooks: Hooks) {
     this.#self = self
     this.#hooks = hooks
+    this.heals = new RecentHeals(self.env)
     this.dropouts = new Dropouts(self.env.clock)
   }
 

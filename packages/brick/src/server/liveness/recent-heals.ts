@@ -4,16 +4,18 @@
  * confirmed a serial number was still connected after all heal steps up to that number.
  */
 
-import type { Gfid } from '@ashlar/core'
-
-/** Beyond this many, all inodes count as just healed. */
-const INODES_MAX = 16_384
+import { type Gfid, isAtLimit, type Limited } from '@ashlar/core'
 
 export class RecentHeals {
+  readonly #env: Limited
   #serial = 0
   #published = true
   #floor = 0
   readonly #steps = new Map<Gfid, { readonly serial: number; readonly client: string }>()
+
+  constructor(env: Limited) {
+    this.#env = env
+  }
 
   /** The number that a client must confirm. Later steps get a higher one. */
   publish(): number {
@@ -24,7 +26,7 @@ export class RecentHeals {
   note(gfid: Gfid, client: string): void {
     if (this.#published) this.#serial += 1
     this.#published = false
-    if (this.#steps.size >= INODES_MAX) {
+    if (isAtLimit(this.#env, 'recentHeals', this.#steps.size)) {
       this.#steps.clear()
       this.#floor = this.#serial
     }

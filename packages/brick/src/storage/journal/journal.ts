@@ -3,7 +3,7 @@
  * (README.md beside this file).
  */
 
-import { assert, type Env, gfidText, type Priority } from '@ashlar/core'
+import { assert, type Env, gfidText, isAtLimit, type Priority } from '@ashlar/core'
 import {
   decodeRecords,
   encodeRecord,
@@ -23,8 +23,6 @@ export interface JournalLimits {
 }
 
 const LIMITS: JournalLimits = { bytes: 2 ** 30, memoryBytes: 2 ** 26, segmentBytes: 2 ** 23 }
-/** Items that a batch remembers in order to record each only once. */
-const BATCH_ITEMS_MAX = 32_768
 const READ_BYTES = 256 * 1024
 
 /** The records between two reads. They become readable when their fops have finished. */
@@ -141,7 +139,7 @@ export class Journal {
 
   /** Records a change before it is made. The caller passes the batch to `finish` after its fop. */
   begin(items: readonly Item[], origin: Priority): Batch {
-    if (this.#seen.size >= BATCH_ITEMS_MAX) this.closed()
+    if (isAtLimit(this.#env, 'journalBatchItems', this.#seen.size)) this.closed()
     const batch = this.#batch
     batch.running += 1
     for (const item of items) if (this.active) this.#append(item, item.origin ?? origin)

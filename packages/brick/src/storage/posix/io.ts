@@ -11,6 +11,7 @@ import {
   Dict,
   EMPTY_IATT,
   Errno,
+  exceeds,
   failure,
   type FopArgs,
   type Iatt,
@@ -32,8 +33,6 @@ import { guardOverwrite } from './overwrite-guard.ts'
 import { releaseUnlinked } from './remove.ts'
 
 const WRITE_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
-/** Writes of this size or more run on a worker thread, while the loop receives the next. */
-const THREAD_WRITE_BYTES = 256 * 1024
 /** Reads of this size or more use pooled buffers. */
 const POOLED_BYTES = 4096
 /** Reads up to this size are not clamped to the file's size first. */
@@ -222,7 +221,7 @@ export class DataPath {
   #write(inode: Inode, fd: number, data: Buffer, offset: number): number | Promise<number> {
     const { clock } = this.#brick.self.env
     const start = clock.monotonic()
-    if (data.length >= THREAD_WRITE_BYTES || start < this.#slowUntil) {
+    if (exceeds(this.#brick.self.env, 'inlineWriteBytes', data.length) || start < this.#slowUntil) {
       return this.#serialized(inode, () => writeWhole(fd, data, offset))
     }
     const written = sys.pwrite(fd, data, offset)

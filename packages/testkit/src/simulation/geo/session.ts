@@ -12,6 +12,8 @@ import { good } from '../../test-volume.ts'
 import { describeTree, TreeChurn } from '../../tree-churn.ts'
 import type { SimulatedClient } from '../cluster.ts'
 import { SimulatedHosts } from '../hosts.ts'
+import { CELLS_MAX } from '../oracle/cells.ts'
+import { shrinkLimits } from '../shrunk-limits.ts'
 import type { Simulation } from '../simulate.ts'
 import { Site, type SitePlan } from './site.ts'
 
@@ -68,8 +70,9 @@ class GeoRun {
       subvolumes: rng.chance(0.4) ? 2 : 1,
       sharded: rng.chance(0.25),
     })
+    const limits = shrinkLimits(seed, FILE_BYTES / CELLS_MAX)
     this.#rng = rng
-    this.#hosts = new SimulatedHosts(seed, text => this.#note(text))
+    this.#hosts = new SimulatedHosts(seed, text => this.#note(text), limits)
     this.#primary = new Site(this.#hosts, 'primary', plan())
     this.#secondary = new Site(this.#hosts, 'secondary', plan())
     this.#settings = {
@@ -100,6 +103,7 @@ class GeoRun {
       digest: createHash('sha256').update(this.#lines.join('\n')).digest('hex'),
       operations: this.#operations,
       disturbed: 0,
+      crossed: [...this.#hosts.crossed],
       events: timeline.count,
       migrated: this.#migrated,
     }

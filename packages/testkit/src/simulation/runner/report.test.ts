@@ -6,7 +6,14 @@ const EXPECTED = [{ seed: 1, problem: /^errno: .* rmdir /, cause: 'an open fault
 function passes(outcomes, expected = []) {
   const report = new Report(() => {}, expected)
   for (const [index, outcome] of outcomes.entries())
-    report.add({ seed: index + 1, problems: [], knownFaults: [], excerpt: [], ...outcome })
+    report.add({
+      seed: index + 1,
+      problems: [],
+      knownFaults: [],
+      excerpt: [],
+      crossed: [],
+      ...outcome,
+    })
   return report.finish(0)
 }
 

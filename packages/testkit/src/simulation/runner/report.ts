@@ -1,5 +1,6 @@
 /** Report: prints the seeds that fail, sums up a run, and decides whether it has passed. */
 
+import { LIMIT_NAMES } from '../shrunk-limits.ts'
 import { commandOf, type Job, type Outcome } from './job.ts'
 
 /** Failing seeds that are printed with their problems, and with an excerpt of their history. */
@@ -25,6 +26,7 @@ export class Report {
   /** The failing seeds, by the guarantee of their first problem. */
   readonly #failures = new Map<string, number[]>()
   readonly #known = new Map<string, number[]>()
+  readonly #uncrossed = new Set(LIMIT_NAMES)
   #seeds = 0
   #failed = 0
   #knownSeeds = 0
@@ -39,6 +41,7 @@ export class Report {
     this.#seeds += 1
     for (const key of ['operations', 'disturbed', 'migrated', 'events'] as const)
       this.#total[key] += outcome[key]
+    for (const name of outcome.crossed) this.#uncrossed.delete(name)
     for (const fault of knownFaults) append(this.#known, fault, seed)
     if (knownFaults.length > 0) this.#knownSeeds += 1
     const expected = this.#expected.find(each => each.seed === seed && each.shape === shape)
@@ -56,6 +59,7 @@ export class Report {
       this.#say(`known issue in ${seeds.length} seeds, such as ${seeds[0]}: ${fault}`)
     for (const [guarantee, seeds] of this.#failures)
       this.#say(`${guarantee} fails in ${seeds.length} seeds: ${seeds.slice(0, 20).join(' ')}`)
+    this.#say(`limits that no seed has crossed: ${[...this.#uncrossed].join(' ') || 'none'}`)
     const knownMax = Math.max(KNOWN_SEEDS_MIN, Math.floor(KNOWN_SHARE_MAX * this.#seeds))
     if (this.#knownSeeds > knownMax)
       this.#say(`FAILED: ${this.#knownSeeds} seeds meet a known issue, and ${knownMax} may`)

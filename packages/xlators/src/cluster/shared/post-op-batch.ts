@@ -9,6 +9,8 @@
 import {
   type Ctx,
   Dict,
+  type Limited,
+  limitOf,
   ROOT_CTX,
   type Step,
   type Subvolume,
@@ -34,8 +36,6 @@ export interface PendingUnlock {
 
 /** With this many unsynced files or more, the whole brick is synced. */
 const WHOLE_FROM = 3
-/** Steps that fit into one compound. */
-const STEPS_MAX = 16
 
 export class PostOpBatch {
   readonly #set: ChildSet
@@ -96,7 +96,7 @@ export class PostOpBatch {
         .map((each, i) => ({ each, clean: has(clean[i] as ChildMask, index) }))
         .filter(({ each }) => has(each.locked, index))
         .map(file => file.each.steps(index, file.clean))
-      if (files.length > 0) await settle(child, files)
+      if (files.length > 0) await settle(this.#set.env, child, files)
     })
     for (const pending of batch) pending.done()
   }
@@ -133,6 +133,7 @@ export class PostOpBatch {
  * because files are often deleted in a row and the steps after a failure are sent in vain.
  */
 async function settle(
+  env: Limited,
   child: Subvolume,
   files: readonly { readonly update: Step | undefined; readonly unlock: Step }[],
 ): Promise<void> {
@@ -140,7 +141,8 @@ async function settle(
   let steps = files.flatMap(({ update, unlock }) =>
     update === undefined ? [unlock] : [update, unlock],
   )
-  let count = STEPS_MAX
+  const stepsMax = limitOf(env, 'postOpSteps', steps.length)
+  let count = stepsMax
   while (steps.length > 0) {
     const now = steps.slice(0, count)
     const reply = await child.compound(lazy, { steps: now })
@@ -148,6 +150,6 @@ async function settle(
     if (!reply.ok) return
     const done = Math.max(1, reply.replies.length)
     steps = steps.slice(done)
-    count = Math.min(2 * done, STEPS_MAX)
+    count = Math.min(2 * done, stepsMax)
   }
 }

@@ -22,6 +22,7 @@ import {
   type FopArgs,
   type Gfid,
   gfidText,
+  limitOf,
   type LostWrites,
   onBug,
   type Reply,
@@ -46,8 +47,6 @@ import { NO_QUORUM } from './replies.ts'
 
 /** A brick that still replies so long after a write has written it back. Linux does that after 30 s. */
 export const WRITEBACK_MS = 300_000
-/** Each time that so many more files have unsynced writes, the bricks are synced. */
-export const UNSYNCED_FILES_MAX = 50_000
 /** The least time between two searches for writes that have been written back. */
 const SWEEP_MS = 60_000
 
@@ -286,7 +285,8 @@ export class UnsyncedWrites implements WriteKeeper {
       this.#sweptAt = now
       this.#dropWrittenBack()
     }
-    if (this.#files.size % UNSYNCED_FILES_MAX !== 0) return
+    const { size } = this.#files
+    if (size % limitOf(self.env, 'unsyncedFiles', size + 1) !== 0) return
     for (const index of children.keys())
       this.#syncBrick(index).catch(onBug(self.env, 'syncing a brick'))
   }

@@ -12,6 +12,7 @@ import {
   type Extent,
   extentsOf,
   type Fd,
+  limitOf,
   OpenFlag,
   reserve,
   type Seeker,
@@ -44,7 +45,6 @@ import {
   unhealed,
 } from './outcome.ts'
 
-const WINDOW_UNIT_BYTES = 128 * 1024
 /** The most that one brick reads or writes for a window. */
 const FRAGMENT_BYTES_MAX = 1024 * 1024
 
@@ -101,7 +101,8 @@ export async function prepareSinks(
 export async function rebuild(set: DisperseSet, job: Rebuild): Promise<Unhealed | undefined> {
   const { start, sinks } = job
   const { inode } = start
-  const wanted = set.options['self-heal-window-size'] * WINDOW_UNIT_BYTES
+  const units = set.options['self-heal-window-size']
+  const wanted = units * limitOf(set.env, 'healWindowUnitBytes', start.size / units)
   const windowBytes = set.stripeFloor(Math.min(wanted, FRAGMENT_BYTES_MAX * set.dataCount))
   const window = Buffer.allocUnsafe(Math.min(windowBytes, set.stripeCeiling(start.size)))
   const fd = set.self.anonymousFd(inode, OpenFlag.RDWR)

@@ -17,7 +17,9 @@ import {
   failure,
   type Fd,
   type Iatt,
+  isAtLimit,
   isSparse,
+  limitOf,
   reserve,
   type Seeker,
   seekerOf,
@@ -26,9 +28,6 @@ import {
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import { MigrationError, type Move, must, stepError, throwIfStopped, together } from './steps.ts'
 
-const BLOCK_BYTES = 1024 * 1024
-/** Blocks of one file in flight. */
-const WINDOW_BLOCKS = 4
 /** Comparisons of one block, or of the sizes, before the attempt is given up. */
 const ROUNDS_MAX = 60
 /** Gives a repeat that is in flight time to arrive. */
@@ -163,12 +162,14 @@ async function eachExtent(
 ): Promise<void> {
   const seeker = ([subvolume, fd]: End): Seeker => seekerOf(subvolume, copy.ctx, fd)
   const files = [seeker([copy.source, copy.sourceFd]), ...others.map(seeker)] as const
-  const extents = extentsOf({ files, stat, maxBytes: BLOCK_BYTES, alignBytes: BLOCK_BYTES })
+  const { env } = copy.volume.self
+  const blockBytes = limitOf(env, 'migrationBlockBytes', stat.size)
+  const extents = extentsOf({ files, stat, maxBytes: blockBytes, alignBytes: blockBytes })
   const running: Promise<void>[] = []
   try {
     for await (const extent of extents) {
       throwIfStopped(copy)
-      if (running.length === WINDOW_BLOCKS) await running.shift()
+      if (isAtLimit(env, 'migrationWindowBlocks', running.length)) await running.shift()
       const block = work(extent)
       block.catch(() => undefined)
       running.push(block)

@@ -12,6 +12,7 @@ import {
   gfidText,
   type Iatt,
   isSparse,
+  limitOf,
   OpenFlag,
   SetAttr,
   type Step,
@@ -43,7 +44,7 @@ import {
   type Replicas,
   statOf,
 } from './replicas.ts'
-import { BLOCK_BYTES, DataCopy } from './data-copy.ts'
+import { DataCopy } from './data-copy.ts'
 import { type Plan, unblamedSinks } from './data-plan.ts'
 import { HealLocks, type Lock, rangeLock, type Wanted } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
@@ -199,7 +200,8 @@ class DataHeal {
     })
     this.#copy = copy
     if (sinks === NO_CHILDREN) return source
-    const window = BLOCK_BYTES * set.options['data-self-heal-window-size']
+    const units = set.options['data-self-heal-window-size']
+    const window = units * limitOf(set.env, 'healWindowUnitBytes', source.size / units)
     await copy.resize(source.size, this.#cut)
     const keepsLock = source.size <= window
     if (!keepsLock) await this.#locks.release(this.#whole)

@@ -9,6 +9,7 @@ import {
   type Fd,
   type Iatt,
   isOverallocated,
+  limitOf,
   OpenFlag,
   type Step,
   SYNC_BATCHED,
@@ -37,7 +38,6 @@ import {
   statOf,
 } from './replicas.ts'
 import { TIMES } from './data.ts'
-import { BLOCK_BYTES } from './data-copy.ts'
 import { planData } from './data-plan.ts'
 import { HealLocks, rangeLock, type Wanted } from './heal-locks.ts'
 import { HEALED, type HealJob, type Outcome, unhealed } from './job.ts'
@@ -59,7 +59,7 @@ export function maybeNewFile(set: ReplicaSet, replicas: Replicas): boolean {
 }
 
 function windowOf(set: ReplicaSet): number {
-  return BLOCK_BYTES * set.options['data-self-heal-window-size']
+  return limitOf(set.env, 'healWindowUnitBytes') * set.options['data-self-heal-window-size']
 }
 
 /**

@@ -15,6 +15,7 @@ import {
   gfidFromBytes,
   type Inode,
   inodeLoc,
+  isAtLimit,
   isGone,
   type LookupReply,
   NULL_GFID,
@@ -45,8 +46,6 @@ import { type BrickStanding, type Doubt, doubtOf } from './doubts.ts'
 /** Inodes that are looked up together, and the number of such groups in flight. */
 const GROUP_INODES = 16
 const PARALLEL_GROUPS = 4
-/** Beyond this many gfids, an inode that several histories list is compared again. */
-const SEEN_MAX = 500_000
 
 /** One inode's lookups, by child. */
 export type Lookups = readonly (Reply<'lookup'> | undefined)[]
@@ -192,7 +191,7 @@ export class Comparison {
       const gfid = gfidFromBytes(bytes.subarray(at, at + GFID_BYTES))
       // A power failure can leave zeros in a segment.
       if (gfid === NULL_GFID || this.#seen.has(gfid)) continue
-      if (this.#seen.size < SEEN_MAX) this.#seen.add(gfid)
+      if (!isAtLimit(this.#set.env, 'caughtUpInodes', this.#seen.size)) this.#seen.add(gfid)
       if (count++ % GROUP_INODES === 0) groups.push([])
       groups.at(-1)?.push(gfid)
     }

@@ -1,10 +1,10 @@
-import { Errno, failure, NULL_GFID, ROOT_CTX, ROOT_GFID, systemRandom } from '@ashlar/core'
+import { Errno, failure, LIMITS, NULL_GFID, ROOT_CTX, ROOT_GFID, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
-import { eachDifferingName, HELD_NAMES_MAX } from './differing-names.ts'
+import { eachDifferingName } from './differing-names.ts'
 
 type Listing = (readonly [name: string, gfid: string])[]
 const PAGE = 1000
-const LARGE = HELD_NAMES_MAX + PAGE
+const LARGE = LIMITS.comparedNames + PAGE
 
 const common = (count: number): Listing =>
   Array.from({ length: count }, (_, n) => [`f${n}`, `g${n}`])

@@ -6,13 +6,19 @@
 
 import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import { type Ctx, type Failure, type Inode, NULL_GFID, type Page } from '@ashlar/core'
+import {
+  type Ctx,
+  exceeds,
+  type Failure,
+  type Inode,
+  type Limited,
+  NULL_GFID,
+  type Page,
+} from '@ashlar/core'
 import type { ChildSet } from '../child-set.ts'
 import { readDirectory } from './directory-reader.ts'
 import { identityOf } from './identity.ts'
 
-/** Entries of one brick that are held in memory. */
-export const HELD_NAMES_MAX = 16_384
 /** 2 MiB for each brick. */
 const BUCKETS = 262_144
 
@@ -38,9 +44,11 @@ class Entries {
   readonly brick: number
   readonly held = new Map<string, string | undefined>()
   sums: BigUint64Array | undefined
+  readonly #env: Limited
   readonly #salt: () => string
 
-  constructor(brick: number, salt: () => string) {
+  constructor(env: Limited, brick: number, salt: () => string) {
+    this.#env = env
     this.brick = brick
     this.#salt = salt
   }
@@ -51,7 +59,7 @@ class Entries {
         name,
         stat === undefined || stat.gfid === NULL_GFID ? undefined : identityOf(stat),
       )
-    if (this.sums !== undefined || this.held.size > HELD_NAMES_MAX) this.fold()
+    if (this.sums !== undefined || exceeds(this.#env, 'comparedNames', this.held.size)) this.fold()
   }
 
   /** Moves the held entries into the sums. One without a gfid matches that of no other brick. */
@@ -89,7 +97,9 @@ export async function eachDifferingName(
   }
   // With a random salt, no choice of names makes two different sums equal.
   let salt: string | undefined
-  const listings = bricks.map(brick => new Entries(brick, () => (salt ??= set.env.random.uuid())))
+  const listings = bricks.map(
+    brick => new Entries(set.env, brick, () => (salt ??= set.env.random.uuid())),
+  )
   const failures = await Promise.all(
     listings.map(entries =>
       read(entries.brick, true, async page => {

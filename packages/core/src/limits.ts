@@ -1,0 +1,84 @@
+/**
+ * The sizes, counts and timeouts of the data path that are not options. Production has these values, and no switch.
+ * The simulator passes smaller ones through `Env`, so that its few small files reach the code beyond each limit.
+ */
+
+const KiB = 1024
+const MiB = 1024 * KiB
+
+export const LIMITS = {
+  // Connections.
+  /** Calls in flight at which a server pauses reading from a connection. Blocking calls are not counted. */
+  callsInFlight: 256,
+  /** Unsent output at which a server pauses reading from a trusted connection. */
+  queuedReplyBytes: 16 * MiB,
+
+  // A brick.
+  /** The size of one readdir, as clients count it. */
+  listingBytes: 256 * KiB,
+  /** A larger write runs on a worker thread, while the loop receives the next. */
+  inlineWriteBytes: 256 * KiB - 1,
+  /** Objects in a generation of the watches. More start the next generation early. */
+  watchedObjects: 250_000,
+  /** Changes that are remembered for a client that starts to watch. */
+  watchedChanges: 10_000,
+  /** Inodes whose last heal is remembered. Beyond this, all count as just healed. */
+  recentHeals: 16_384,
+  /** Items that a batch of the journal remembers in order to record each only once. */
+  journalBatchItems: 32_768,
+
+  // A client.
+  /** Each time that so many more files have unsynced writes, the client syncs the bricks. */
+  unsyncedFiles: 50_000,
+  /** Post-ops and unlocks in one compound. */
+  postOpSteps: 16,
+  /** Objects in the cache of listings. Further ones are not stored. */
+  listedEntries: 20_000,
+
+  // Heals.
+  /** The unit of the options that set the window of a data heal. */
+  healWindowUnitBytes: 128 * KiB,
+  /** A brick ends a batch with the file that reaches this size, which includes xattrs. */
+  batchBytes: 2 * MiB,
+  /** Entries of one brick's directory that an entry heal holds in memory. Beyond this, it compares sums. */
+  comparedNames: 16_384,
+  /** Inodes that a catch-up remembers. A further one is compared again for each history that lists it. */
+  caughtUpInodes: 500_000,
+
+  // Migrations.
+  /** The data that one request copies. */
+  migrationBlockBytes: MiB,
+  /** Blocks of one file in flight. */
+  migrationWindowBlocks: 4,
+} satisfies Record<string, number>
+
+export type LimitName = keyof typeof LIMITS
+
+/** A simulation's limits. */
+export interface Limits {
+  readonly values: Readonly<Record<LimitName, number>>
+  /** An amount has exceeded the limit. */
+  crossed(name: LimitName): void
+}
+
+/** The part of `Env` that has the limits. */
+export interface Limited {
+  readonly limits?: Limits | undefined
+}
+
+/** Returns a limit. `amount` is the size or count to which the caller applies it. */
+export function limitOf({ limits }: Limited, name: LimitName, amount = 0): number {
+  if (limits === undefined) return LIMITS[name]
+  const limit = limits.values[name]
+  if (amount > limit) limits.crossed(name)
+  return limit
+}
+
+export function exceeds(env: Limited, name: LimitName, amount: number): boolean {
+  return amount > limitOf(env, name, amount)
+}
+
+/** True if a table with `count` items has no room for another. */
+export function isAtLimit(env: Limited, name: LimitName, count: number): boolean {
+  return exceeds(env, name, count + 1)
+}

@@ -1,0 +1,52 @@
+/** The values that a seed gives to some of the product's limits, so that its workload crosses them. */
+
+import { LIMITS, type LimitName } from '@ashlar/core'
+import { SeededRandom } from '../seeded-random.ts'
+
+export type ShrunkLimits = Readonly<Partial<Record<LimitName, number>>>
+
+export const LIMIT_NAMES = Object.keys(LIMITS) as LimitName[]
+
+/** The share of the seeds that keep all limits, and the share of the limits that each other seed shrinks. */
+const UNSHRUNK_SHARE = 0.2
+const SHRUNK_SHARE = 0.3
+
+/** A size follows the seed's unit of data: the largest file has 24 cells. */
+function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
+  return {
+    callsInFlight: [4, 8],
+    queuedReplyBytes: [cell, 8 * cell],
+    // An entry with its attributes takes about 200 bytes.
+    listingBytes: [512, 1024],
+    inlineWriteBytes: [0, 2 * cell],
+    watchedObjects: [2, 6],
+    watchedChanges: [1, 4],
+    recentHeals: [1, 2],
+    journalBatchItems: [1, 4],
+    unsyncedFiles: [1, 2],
+    postOpSteps: [1, 3],
+    listedEntries: [1, 3],
+    // By default a window has 8 units on replicate, and 32 on disperse, where it must hold a stripe.
+    healWindowUnitBytes: [cell / 4, cell / 2],
+    batchBytes: [1, 16 * cell],
+    comparedNames: [1, 4],
+    caughtUpInodes: [1, 3],
+    migrationBlockBytes: [2 * cell, 16 * cell],
+    migrationWindowBlocks: [1, 2],
+  }
+}
+
+/** Each limit has a random stream of its own, so a new one leaves the choices for the others as they are. */
+export function shrinkLimits(
+  seed: number,
+  cellBytes: number,
+  always: readonly LimitName[] = [],
+): ShrunkLimits {
+  const share = new SeededRandom(seed, 'limits').chance(UNSHRUNK_SHARE) ? 0 : SHRUNK_SHARE
+  const shrunk = LIMIT_NAMES.flatMap(name => {
+    const rng = new SeededRandom(seed, name)
+    const isShrunk = rng.chance(share) || always.includes(name)
+    return isShrunk ? [[name, rng.pick(choices(cellBytes)[name])] as const] : []
+  })
+  return Object.fromEntries(shrunk)
+}
