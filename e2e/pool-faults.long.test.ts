@@ -156,7 +156,10 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await until('both bricks run', WAIT_MS_MAX, async () =>
       (await first.online('gv0')).every(Boolean),
     )
-    void first.attempt('volume replace-brick gv0 server2:/data/gv0 server2:/data/new commit force')
+    // The flag skips the first run of that program, which precedes the stop.
+    void first.attempt(
+      '--accept-data-loss volume replace-brick gv0 server2:/data/gv0 server2:/data/new commit force',
+    )
     await until('the old brick stops', WAIT_MS_MAX, async () => !(await second.online('gv0'))[1])
     await first.powerOff()
     expect((await second.attempt('volume start gv0 force')).err).toContain('pool recover')
