@@ -25,6 +25,7 @@ export function syncLockedPath(
   xdata: Dict | undefined,
 ): Promise<Failure | undefined> | undefined {
   if (xdata?.has(LOCK_IN_NEW_DIRECTORY) !== true || synced.has(file)) return undefined
+  synced.add(file)
   const path = new Set([file])
   for (const { dentries } of path) for (const { parent } of dentries) path.add(parent)
   path.delete(file)
@@ -36,7 +37,7 @@ export function syncLockedPath(
   })
   return Promise.all(syncs).then(failures => {
     const failed = failures.find(each => each !== undefined)
-    if (failed === undefined) synced.add(file)
+    if (failed !== undefined) synced.delete(file)
     return failed
   })
 }

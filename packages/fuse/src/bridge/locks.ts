@@ -2,6 +2,7 @@
 
 import {
   type Ctx,
+  delay,
   Errno,
   failure,
   type Fd,
@@ -24,6 +25,9 @@ import type { BridgeState, Waiting } from './state.ts'
 
 /** The kernel's end of a range without end (OFFSET_MAX). */
 const OFFSET_MAX = 0x7fff_ffff_ffff_ffffn
+
+/** A hung brick must not stall the locks of other bricks' files. The sync goes on after this wait. */
+const PATH_SYNC_MS_MAX = 1000
 
 interface LockRequest {
   readonly file: OpenFile
@@ -118,12 +122,15 @@ async function requestLock(
 ): Promise<Reply<'lk'>> {
   const reply = await graph.top.lk(ctx, args)
   const { inode } = args.fd
-  const failed = reply.ok ? await syncLockedPath(graph, inode, reply.xdata) : undefined
-  if (failed !== undefined)
-    state.env.log.error('the directories of a locked file cannot be synced', {
-      path: inode.path(),
-      errno: failed.errno,
-    })
+  const { clock, log } = state.env
+  const syncing = (reply.ok ? syncLockedPath(graph, inode, reply.xdata) : undefined)?.then(
+    failed => {
+      if (failed === undefined) return
+      const facts = { path: inode.path(), errno: failed.errno }
+      log.error('the directories of a locked file cannot be synced', facts)
+    },
+  )
+  if (syncing !== undefined) await Promise.race([syncing, delay(clock, PATH_SYNC_MS_MAX)])
   return reply
 }
 
