@@ -230,6 +230,18 @@ it('reports the lost blocks of a sharded file once to each descriptor', async ()
   expect(errnos).toEqual([EIO, 0, EIO, 0])
 })
 
+it("leaves a loss to the program's fsync when a truncate syncs the size", async () => {
+  const { rig, volume, fd, other, open, fsync, write, restart } = await start(SHARDED)
+  await write()
+  expect(await fsync()).toBe(0)
+  await write()
+  for (const each of [fd, other]) each.unref()
+  await restart(true)
+  const loc = await rig.finish(volume.loc('/f'))
+  good(await rig.finish(volume.top.truncate(volume.ctx, { loc, offset: 100 })))
+  expect(await fsync(await open())).toBe(EIO)
+})
+
 describe('a file that has left its brick or graph', () => {
   const TWO: Plan = { ...LONE, sets: 2 }
 

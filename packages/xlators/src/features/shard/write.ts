@@ -180,11 +180,11 @@ export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fs
  */
 async function syncSize(io: Io): Promise<Failure | undefined> {
   const fd = io.fd?.ref() ?? io.self.anonymousFd(io.file.inode, OpenFlag.RDWR)
-  const reply = await syncBase({ ...io, ctx: asRoot(io.ctx) }, { fd, datasync: false })
-  // The size is synced. The loss is left for the program's own fsync to report.
-  if (reply === WRITES_LOST) fd.writesLost = true
+  const failed = await io.self.graph.lostWrites.syncInternally(fd, () =>
+    syncBase({ ...io, ctx: asRoot(io.ctx) }, { fd, datasync: false }),
+  )
   fd.unref()
-  return reply.ok || reply === WRITES_LOST ? undefined : reply
+  return failed
 }
 
 /** fdatasync need not store xattrs, so a changed size takes a full fsync. */
