@@ -52,6 +52,8 @@ export interface WriteKeeper {
   hasUnsynced(gfid: Gfid): boolean
   /** Syncs its bricks, and records the loss of the file's writes that this does not cover. */
   settle(gfid: Gfid): Promise<void>
+  /** Records the loss of the writes to the file's parts, up to a monotonic time, that are still in doubt. */
+  loseDoubtedParts(file: Gfid, before: number): void
   /** Settles all writes, but leaves those that it cannot decide to `heir`, the same set in the next graph. */
   retire(heir: WriteKeeper | undefined): Promise<void>
 }
@@ -65,10 +67,29 @@ export class LostWrites {
   readonly #failed = new UnreportedErrors()
   /** The number of internal syncs in progress. */
   readonly #internalSyncs = new WeakMap<Fd, number>()
+  readonly #wholes = new WeakMap<Inode, Gfid>()
   #isUnreportedToMount = false
 
   register(keeper: WriteKeeper): void {
     this.#keepers.add(keeper)
+  }
+
+  /** A lost write to `part` is reported by `file`. No program has a descriptor of the part, which may not even survive. */
+  addPart(part: Inode, file: Gfid): void {
+    this.#wholes.set(part, file)
+  }
+
+  /** The file of which the inode is a part, if any. */
+  wholeOf(inode: Inode | undefined): Gfid | undefined {
+    return inode && this.#wholes.get(inode)
+  }
+
+  /**
+   * Call after an fsync, begun at the monotonic time `since`, has succeeded on all parts of the file that
+   * exist. That has settled their writes, so a write that is still in doubt has vanished with its part.
+   */
+  loseVanishedParts(file: Gfid, since: number): void {
+    for (const keeper of this.#keepers) keeper.loseDoubtedParts(file, since)
   }
 
   /** Returns false if the file's loss is known already. */
@@ -127,12 +148,7 @@ export class LostWrites {
       if (left === 0) syncs.delete(fd)
       else syncs.set(fd, left)
     })
-    if (reply.ok || reply === fd.writeError) return undefined
-    if (reply !== WRITES_LOST) return reply
-    // The loss was that of a shard, which has been synced through an fd of its own.
-    if (!fd.writesLost) this.record(fd.inode.gfid)
-    fd.writesLost = true
-    return undefined
+    return reply.ok || reply === fd.writeError || reply === WRITES_LOST ? undefined : reply
   }
 
   save(): SavedLosses {

@@ -65,6 +65,8 @@ export type IsCurrent = (gfid: Gfid, bricks: ChildMask) => Promise<boolean>
 
 /** The writes to one file that have the same holders. */
 interface Writes {
+  /** The file that reports their loss: the written one, or the one of which that is a block. */
+  readonly file: Gfid
   holders: ChildMask
   /** The holders that have synced all of them. */
   synced: ChildMask
@@ -80,6 +82,8 @@ export class UnsyncedWrites implements WriteKeeper {
   readonly leaves: readonly string[]
   readonly #set: HolderRules
   readonly #files = new Map<Gfid, Writes[]>()
+  /** By file: the parts whose writes a quorum of the set lacks. That quorum may deny that the part exists. */
+  readonly #doubtedParts = new Map<Gfid, Set<Gfid>>()
   readonly #lost: LostWrites
   #serial = 0
   #sweptAt = 0
@@ -111,7 +115,8 @@ export class UnsyncedWrites implements WriteKeeper {
       same.at = at
       return
     }
-    const writes = { holders, synced: NO_CHILDREN, isReduced: false, serial, at }
+    const file = this.#lost.wholeOf(this.#set.self.inodes.find(gfid)) ?? gfid
+    const writes = { file, holders, synced: NO_CHILDREN, isReduced: false, serial, at }
     this.#files.set(gfid, [...(all ?? []), writes])
     if (all === undefined) this.#limit(at)
   }
@@ -157,6 +162,12 @@ export class UnsyncedWrites implements WriteKeeper {
     for (const [, writes] of await this.#syncAndList(gfid)) this.#lose(gfid, writes)
   }
 
+  loseDoubtedParts(file: Gfid, before: number): void {
+    for (const part of this.#doubtedParts.get(file) ?? [])
+      for (const writes of this.#files.get(part) ?? [])
+        if (writes.at <= before && this.#isDoubted(writes)) this.#lose(part, writes)
+  }
+
   async retire(heir: WriteKeeper | undefined): Promise<void> {
     for (const [gfid, writes] of await this.#syncAndList())
       if (heir instanceof UnsyncedWrites && heir.#inherit(this, gfid, writes))
@@ -190,10 +201,11 @@ export class UnsyncedWrites implements WriteKeeper {
       if (!has(writes.holders, index)) return true
       return before !== undefined && cacheLink?.continueFrom(before) === true
     })
+    if (!isIntact) return false
     // They precede every sync of this graph, including one in flight.
-    if (isIntact)
-      this.#files.set(gfid, [...(this.#files.get(gfid) ?? []), { ...writes, serial: 0 }])
-    return isIntact
+    this.#files.set(gfid, [...(this.#files.get(gfid) ?? []), { ...writes, serial: 0 }])
+    this.#noteDoubt(gfid, writes)
+    return true
   }
 
   /**
@@ -241,7 +253,6 @@ export class UnsyncedWrites implements WriteKeeper {
 
   #cacheLost(index: number): void {
     const set = this.#set
-    const all = allChildren(set.children.length)
     const connected = this.#connected
     this.#dropWrittenBack()
     for (const [gfid, ofFile] of this.#files)
@@ -252,20 +263,32 @@ export class UnsyncedWrites implements WriteKeeper {
         writes.synced &= holders
         writes.isReduced = true
         // A quorum without the write can overrule the holders before they are back.
-        const counted = set.hasQuorum(without(all, holders)) ? holders & connected : holders
-        if (!set.canRestore(counted)) this.#lose(gfid, writes)
+        const counted = this.#isDoubted(writes) ? holders & connected : holders
+        if (set.canRestore(counted)) this.#noteDoubt(gfid, writes)
+        else this.#lose(gfid, writes)
       }
+  }
+
+  #isDoubted({ isReduced, holders }: Writes): boolean {
+    const set = this.#set
+    return isReduced && set.hasQuorum(without(allChildren(set.children.length), holders))
+  }
+
+  #noteDoubt(gfid: Gfid, writes: Writes): void {
+    const { file } = writes
+    if (file !== gfid && this.#isDoubted(writes))
+      this.#doubtedParts.set(file, (this.#doubtedParts.get(file) ?? new Set<Gfid>()).add(gfid))
   }
 
   #lose(gfid: Gfid, writes: Writes): void {
     if (!this.#remove(gfid, writes)) return
     const { env, inodes } = this.#set.self
-    if (this.#lost.record(gfid))
+    if (this.#lost.record(writes.file))
       env.log.warning('a power failure may have undone writes that were not synced', {
-        gfid: gfidText(gfid),
+        gfid: gfidText(writes.file),
       })
     // The descriptors are flagged now, because the file may migrate before their next fsync.
-    const inode = inodes.find(gfid)
+    const inode = inodes.find(writes.file)
     if (inode !== undefined) flagLostWrites(inode)
   }
 
@@ -273,8 +296,13 @@ export class UnsyncedWrites implements WriteKeeper {
   #remove(gfid: Gfid, writes: Writes): boolean {
     const all = this.#files.get(gfid) ?? []
     const rest = all.filter(each => each !== writes)
-    if (rest.length === 0) this.#files.delete(gfid)
-    else this.#files.set(gfid, rest)
+    if (rest.length > 0) this.#files.set(gfid, rest)
+    else {
+      this.#files.delete(gfid)
+      const doubted = this.#doubtedParts.get(writes.file)
+      if (doubted?.delete(gfid) === true && doubted.size === 0)
+        this.#doubtedParts.delete(writes.file)
+    }
     return rest.length < all.length
   }
 

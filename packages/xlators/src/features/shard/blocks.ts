@@ -231,6 +231,7 @@ export class Blocks {
     if (this.#cached.get(key)?.fd.inode.gfid === stat.gfid) return
     const inode = hold(self.inodes, found, stat)
     const block = { base, fd: self.anonymousFd(inode, OpenFlag.RDWR).bind() }
+    self.graph.lostWrites.addPart(inode, base)
     self.inodes.unref(inode)
     this.#evict(key)
     this.#cached.set(key, block)

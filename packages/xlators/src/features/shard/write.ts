@@ -10,7 +10,6 @@ import {
   failure,
   type Failure,
   type Fd,
-  flagLostWrites,
   type FopArgs,
   type Iatt,
   inodeLoc,
@@ -154,23 +153,22 @@ export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fs
     if (earlier !== undefined) return earlier
     const indices = [...file.unsynced]
     file.unsynced.clear()
-    let isLost = false
+    const since = self.env.clock.monotonic()
     const [failed, base] = await Promise.all([
       untilFailure(indices, PARALLEL_BLOCKS_MAX, async index => {
         const reply = await onBlock(io, index, false, (ctx, fd) =>
           self.child.fsync(ctx, { fd, datasync, xdata }),
         )
-        isLost ||= reply === WRITES_LOST
-        return isFailure(reply) && reply !== WRITES_LOST ? reply : undefined
+        return isFailure(reply) ? reply : undefined
       }),
       (async () => (datasync ? undefined : await file.settle(io)) ?? syncBase(io, args))(),
     ])
     if (failed !== undefined) for (const index of indices) file.unsynced.add(index)
-    if (!isLost) return failed ?? (base.ok ? changeReply(io, prestat) : base)
-    // A block reports its loss only once, and has none of the file's descriptors.
-    flagLostWrites(file.inode)
-    args.fd.writesLost = false
-    return WRITES_LOST
+    if (base !== WRITES_LOST && (failed !== undefined || !base.ok)) return failed ?? base
+    // The loss of a write to a block is recorded for the file, possibly after the base file's sync.
+    const { lostWrites } = self.graph
+    if (failed === undefined) lostWrites.loseVanishedParts(file.inode.gfid, since)
+    return lostWrites.report(args.fd) || !base.ok ? WRITES_LOST : changeReply(io, prestat)
   })
 }
 

@@ -1,0 +1,84 @@
+/** The fsync of a sharded file fails if a power failure has undone a write together with its block. */
+
+import { Errno, OpenFlag } from '@ashlar/core'
+import { describe, expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan, type Plan } from './plan.ts'
+
+const DRAWN = makePlan(1, { shape: 'replica-3' })
+const REPLICA: Plan = {
+  ...DRAWN,
+  clients: 1,
+  options: { 'absent-brick-timeout': '20' },
+  fileSystem: 'xfs',
+  volumeOptions: { ...DRAWN.volumeOptions, 'features.shard': 'on' },
+}
+const PLANS: Record<string, Plan> = {
+  replica: REPLICA,
+  disperse: { ...REPLICA, shape: 'dispersed', disperse: { redundancy: 1, undoLog: 'sync' } },
+  lone: { ...REPLICA, shape: 'distribute', setSize: 1 },
+}
+const HOLE = 10 * REPLICA.blockBytes
+/** The disks decide at random whether they keep a new block. */
+const SEEDS = [2, 4]
+const { EIO } = Errno
+
+/** `/f` is durable, and has a second block and a hole at `HOLE`. */
+async function start(plan: Plan) {
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  const { top, ctx } = volume
+  const { fd } = await rig.finish(volume.create('/f'))
+  const root = await rig.finish(volume.loc('/'))
+  const write = async (offset: number) => {
+    good(await rig.finish(volume.writeFd(fd, 'data', offset)))
+    good(await rig.finish(top.flush(ctx, { fd })))
+  }
+  good(await rig.finish(top.ftruncate(ctx, { fd, offset: 2 * HOLE })))
+  await write(plan.blockBytes)
+  good(await rig.finish(top.fsync(ctx, { fd, datasync: false })))
+  for (const { disk } of cluster.bricks) disk.files.syncAll()
+
+  const cutPower = async (bricks = cluster.bricks) => {
+    for (const brick of bricks) cluster.stopBrick(brick, true)
+    for (const brick of bricks) await cluster.startBrick(brick)
+    // An idle client notices a power failure only when it sends a request.
+    await rig.finish(top.statfs(ctx, { loc: root }))
+    await rig.pass(8000)
+  }
+  const fsync = async (synced = fd) => {
+    const now = rig.client(0).volume
+    const reply = await rig.finish(now.top.fsync(now.ctx, { fd: synced, datasync: false }))
+    return reply.ok ? 0 : reply.errno
+  }
+  return { rig, cluster, volume, fd, write, cutPower, fsync }
+}
+
+describe.each(Object.entries(PLANS))('%s', (_, plan) => {
+  it.each(SEEDS)('reports a blackout that removes a new block, with seed %i', async seed => {
+    const { write, cutPower, fsync } = await start({ ...plan, seed })
+    await write(HOLE)
+    await cutPower()
+    expect(await fsync()).toBe(EIO)
+  })
+
+  it('reports it although the file has been closed and the graph has changed', async () => {
+    const { rig, cluster, fd, write, cutPower, fsync } = await start(plan)
+    await write(HOLE)
+    fd.unref()
+    await cutPower()
+    await rig.addSubvolume(cluster.clients)
+    const reopened = await rig.finish(rig.client(0).volume.open('/f', OpenFlag.RDWR))
+    expect(await fsync(reopened)).toBe(EIO)
+  })
+})
+
+it('succeeds if one connected replica has kept the new block', async () => {
+  const { rig, cluster, volume, write, cutPower, fsync } = await start(REPLICA)
+  await write(HOLE)
+  await cutPower(cluster.bricks.slice(0, 2))
+  expect(await fsync()).toBe(0)
+  expect((await rig.finish(volume.read('/f'))).slice(HOLE, HOLE + 4)).toBe('data')
+})
