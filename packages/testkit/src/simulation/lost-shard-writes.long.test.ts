@@ -82,3 +82,13 @@ it('succeeds if one connected replica has kept the new block', async () => {
   expect(await fsync()).toBe(0)
   expect((await rig.finish(volume.read('/f'))).slice(HOLE, HOLE + 4)).toBe('data')
 })
+
+it.each(SEEDS)('fails if only replicas without the write are left, with seed %i', async seed => {
+  const { rig, cluster, write, cutPower, fsync } = await start({ ...REPLICA, seed })
+  await write(HOLE)
+  cluster.stopClient(cluster.healer, true)
+  await cutPower(cluster.bricks.slice(0, 2))
+  cluster.stopBrick(2, false)
+  await rig.pass(8000)
+  expect([EIO, Errno.ENOTCONN]).toContain(await fsync())
+})

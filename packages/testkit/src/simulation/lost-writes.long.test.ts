@@ -205,6 +205,16 @@ it('fails if the only replica that has kept the write is down', async () => {
   expect(await fsync()).toBe(EIO)
 })
 
+it('fails if that replica goes down after the others are back, and before their heal', async () => {
+  const { rig, cluster, fsync, write, restart } = await start(REPLICA)
+  await write()
+  cluster.stopClient(cluster.healer, true)
+  await restart(true, cluster.bricks.slice(0, 2))
+  cluster.stopBrick(2, false)
+  await rig.pass(8000)
+  expect(await fsync()).toBe(EIO)
+})
+
 it('succeeds only when the replica that alone has the write is back', async () => {
   const options = { 'absent-brick-timeout': '20' }
   const { rig, cluster, fsync, write, restart, read } = await start({ ...SETS.arbiter!, options })

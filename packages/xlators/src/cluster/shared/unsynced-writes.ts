@@ -217,12 +217,12 @@ export class UnsyncedWrites implements WriteKeeper {
     for (const writes of this.#files.get(gfid) ?? []) {
       if (writes.serial > serial) continue
       const { isReduced, synced } = writes
-      const isCovered = set.canRestore(synced)
       if (isReduced) {
         // A later change without the remaining holders has made them sinks of the next heal.
-        const isKept = isCovered && (await isCurrent?.(gfid, synced)) !== false
+        const counted = this.#isDoubted(writes) ? synced & this.#connected : synced
+        const isKept = set.canRestore(counted) && (await isCurrent?.(gfid, synced)) !== false
         if (!isKept) this.#lose(gfid, writes)
-      } else if (!isCovered && (await isCurrent?.(gfid, this.#connected)) === false) {
+      } else if (!set.canRestore(synced) && (await isCurrent?.(gfid, this.#connected)) === false) {
         return NO_QUORUM
       }
       if (writes.serial <= serial) this.#remove(gfid, writes)
@@ -237,7 +237,8 @@ export class UnsyncedWrites implements WriteKeeper {
         for (const writes of this.#files.get(file) ?? []) {
           if (writes.serial > serial || !has(writes.holders, index)) continue
           writes.synced |= only(index)
-          if (this.#isDurable(writes, writes.synced)) this.#remove(file, writes)
+          if (!this.#isDoubted(writes) && this.#isDurable(writes, writes.synced))
+            this.#remove(file, writes)
         }
     }
   }
@@ -262,13 +263,13 @@ export class UnsyncedWrites implements WriteKeeper {
         writes.holders = holders
         writes.synced &= holders
         writes.isReduced = true
-        // A quorum without the write can overrule the holders before they are back.
         const counted = this.#isDoubted(writes) ? holders & connected : holders
         if (set.canRestore(counted)) this.#noteDoubt(gfid, writes)
         else this.#lose(gfid, writes)
       }
   }
 
+  /** A quorum lacks the writes, and can overrule their holders while those are absent. */
   #isDoubted({ isReduced, holders }: Writes): boolean {
     const set = this.#set
     return isReduced && set.hasQuorum(without(allChildren(set.children.length), holders))
