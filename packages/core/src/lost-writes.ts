@@ -16,8 +16,8 @@ import type { Inode } from './inode.ts'
 import { type SavedErrors, UnreportedErrors } from './unreported-errors.ts'
 
 export interface CacheWatcher {
-  /** A sync of a file, or of the whole brick, is being sent. Call the result if it succeeds. */
-  syncing(gfid: Gfid | undefined): () => void
+  /** A sync of a file, or of the whole brick, is being sent. Call the result if it succeeds. `isFull`: it stores xattrs too. */
+  syncing(gfid: Gfid | undefined, isFull: boolean): () => void
   /** The brick is back without its kernel's cache. Called before any fop reaches it. */
   lost(): void
 }

@@ -16,5 +16,10 @@ export const SYNC_ANNOUNCED = extensionKey(
   'sync-announced',
   crossing('each brick announces its own'),
 )
+/** In a setxattr: the file's data depends on the xattr, so an fsync must report its loss. Bricks ignore it. */
+export const PART_OF_DATA = extensionKey(
+  'part-of-data',
+  crossing('each set reports its own losses'),
+)
 /** From replicate: the changelog keys of the bricks that miss this sync, separated by spaces. */
 export const SYNC_WITHOUT = extensionKey('sync-without', OF_CHANGELOG)

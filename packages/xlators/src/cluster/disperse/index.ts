@@ -173,8 +173,12 @@ class Disperse implements HealingXlator {
     this.#metadata.setattr(ctx, args.fd.inode, (child, guarded) => child.fsetattr(guarded, args))
   setxattr: Fops['setxattr'] = (ctx, args) =>
     this.#transactions.at(args.loc, inode =>
-      this.#metadata.changeXattrs(ctx, inode, args.dict.keys(), (child, guarded) =>
-        child.setxattr(guarded, args),
+      this.#metadata.changeXattrs(
+        ctx,
+        inode,
+        args.dict.keys(),
+        (child, guarded) => child.setxattr(guarded, args),
+        args.xdata,
       ),
     )
   removexattr: Fops['removexattr'] = (ctx, args) =>
@@ -213,8 +217,12 @@ class Disperse implements HealingXlator {
   fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
     const { fd, dict } = args
     if (!dict.has(LOCK_INFO))
-      return this.#metadata.changeXattrs(ctx, fd.inode, dict.keys(), (each, guarded) =>
-        each.fsetxattr(guarded, args),
+      return this.#metadata.changeXattrs(
+        ctx,
+        fd.inode,
+        dict.keys(),
+        (each, guarded) => each.fsetxattr(guarded, args),
+        args.xdata,
       )
     return this.#locks.claim(ctx, args)
   }

@@ -62,11 +62,14 @@ export class MetadataFops {
     inode: Inode,
     names: Iterable<string>,
     call: ChangeCall<R>,
+    xdata?: Dict,
   ): Promise<R | Failure> {
     if ([...names].some(isEcXattr)) return Promise.resolve(failure(Errno.EPERM))
-    return this.#transactions.run(ctx, inode, Change.METADATA, EVERYTHING, lock =>
-      this.#transactions.apply(ctx, [lock], call),
-    )
+    return this.#transactions.run(ctx, inode, Change.METADATA, EVERYTHING, async lock => {
+      const reply = await this.#transactions.apply(ctx, [lock], call)
+      if (reply.ok) this.#set.unsynced.wroteXattrs(inode.gfid, lock.good, xdata)
+      return reply
+    })
   }
 
   async getxattr(

@@ -25,6 +25,7 @@ import {
   limitOf,
   type LostWrites,
   onBug,
+  PART_OF_DATA,
   type Reply,
   ROOT_CTX,
   SYNC_BATCHED,
@@ -70,6 +71,8 @@ interface Writes {
   holders: ChildMask
   /** The holders that have synced all of them. */
   synced: ChildMask
+  /** They change an xattr, which fdatasync need not store. */
+  readonly isXattr: boolean
   /** A holder has lost them. */
   isReduced: boolean
   /** The serial number and the monotonic time of the last one. */
@@ -96,19 +99,21 @@ export class UnsyncedWrites implements WriteKeeper {
     this.#lost.register(this)
     set.children.forEach(({ cacheLink }, index) =>
       cacheLink?.attach({
-        syncing: gfid => this.#syncing(index, gfid),
+        syncing: (gfid, isFull) => this.#syncing(index, gfid, isFull),
         lost: () => this.#cacheLost(index),
       }),
     )
   }
 
   /** Call before a change of data is acknowledged, unless it is synchronous. */
-  wrote(gfid: Gfid, holders: ChildMask): void {
+  wrote(gfid: Gfid, holders: ChildMask, isXattr = false): void {
     if (!this.#set.children.some(child => child.cacheLink?.reportsLoss === true)) return
     const at = this.#set.self.env.clock.monotonic()
     const serial = ++this.#serial
     const all = this.#files.get(gfid)
-    const same = all?.find(each => each.holders === holders && !each.isReduced)
+    const same = all?.find(
+      each => each.holders === holders && each.isXattr === isXattr && !each.isReduced,
+    )
     if (same !== undefined) {
       same.synced = NO_CHILDREN
       same.serial = serial
@@ -116,9 +121,14 @@ export class UnsyncedWrites implements WriteKeeper {
       return
     }
     const file = this.#lost.wholeOf(this.#set.self.inodes.find(gfid)) ?? gfid
-    const writes = { file, holders, synced: NO_CHILDREN, isReduced: false, serial, at }
+    const writes = { file, holders, synced: NO_CHILDREN, isXattr, isReduced: false, serial, at }
     this.#files.set(gfid, [...(all ?? []), writes])
     if (all === undefined) this.#limit(at)
+  }
+
+  /** Call before a change of xattrs is acknowledged. */
+  wroteXattrs(gfid: Gfid, holders: ChildMask, xdata: Dict | undefined): void {
+    if (xdata?.has(PART_OF_DATA) === true) this.wrote(gfid, holders, true)
   }
 
   /** Runs the set's fsync, and fails it if it has succeeded without an earlier write. */
@@ -230,12 +240,13 @@ export class UnsyncedWrites implements WriteKeeper {
     return undefined
   }
 
-  #syncing(index: number, gfid: Gfid | undefined): () => void {
+  #syncing(index: number, gfid: Gfid | undefined, isFull: boolean): () => void {
     const serial = this.#serial
     return () => {
       for (const file of gfid === undefined ? this.#files.keys() : [gfid])
         for (const writes of this.#files.get(file) ?? []) {
           if (writes.serial > serial || !has(writes.holders, index)) continue
+          if (writes.isXattr && !isFull) continue
           writes.synced |= only(index)
           if (!this.#isDoubted(writes) && this.#isDurable(writes, writes.synced))
             this.#remove(file, writes)

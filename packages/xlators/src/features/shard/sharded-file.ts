@@ -15,6 +15,7 @@ import {
   Mutex,
   onBug,
   type OpTime,
+  PART_OF_DATA,
   type Reply,
   SetAttr,
   SHARD_ATTRIBUTES_MS_MAX,
@@ -318,9 +319,10 @@ export class ShardedFile {
     const sectors = size === 0 ? 0 : this.sectors
     const reach = this.addsBlocks(this.reach, size) ? this.reach : 0
     const dict = new Dict().setBytes(SHARD_FILE_SIZE_KEY, encodeFileSize({ size, sectors, reach }))
+    const xdata = size === this.size ? undefined : new Dict().setInt(PART_OF_DATA, 1)
     const reply = await (fd === undefined
-      ? self.child.setxattr(asRoot(ctx), { loc: inodeLoc(this.inode), dict, flags: 0 })
-      : self.child.fsetxattr(asRoot(ctx), { fd, dict, flags: 0 }))
+      ? self.child.setxattr(asRoot(ctx), { loc: inodeLoc(this.inode), dict, flags: 0, xdata })
+      : self.child.fsetxattr(asRoot(ctx), { fd, dict, flags: 0, xdata }))
     this.#sizeTicket = tickets.next()
     if (size !== this.size) this.resizes += 1
     if (!reply.ok) {

@@ -43,7 +43,7 @@ export class BrickCache implements CacheLink {
   }
 
   syncBegun(number: number): void {
-    this.#announced = { number, synced: this.#watcher?.syncing(undefined) }
+    this.#announced = { number, synced: this.#watcher?.syncing(undefined, true) }
   }
 
   syncDone(number: number): void {
@@ -56,7 +56,8 @@ export class BrickCache implements CacheLink {
       <F extends keyof Syncs>(fop: F) =>
       async (...[ctx, args]: Parameters<Syncs[F]>) => {
         const isWhole = args.xdata?.has(SYNC_WHOLE_BRICK) === true
-        const synced = this.#watcher?.syncing(isWhole ? undefined : args.fd.inode.gfid)
+        const gfid = isWhole ? undefined : args.fd.inode.gfid
+        const synced = this.#watcher?.syncing(gfid, isWhole || !args.datasync)
         const reply = await plain[fop](ctx, args)
         if (reply.ok && (!isWhole || reply.xdata?.has(SYNC_WHOLE_BRICK) === true)) synced?.()
         return reply

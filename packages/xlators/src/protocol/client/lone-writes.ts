@@ -6,6 +6,7 @@ import {
   type Fops,
   type Gfid,
   OpenFlag,
+  PART_OF_DATA,
   type PlainFop,
   type Reply,
   type XlatorSelf,
@@ -40,19 +41,22 @@ export function withLoneWrites(
   function recorded<F extends PlainFop>(
     fop: F,
     changed: (args: FopArgs[F], reply: Reply<F> & { ok: true }) => Gfid | undefined,
+    isXattr = false,
   ): Fop<F> {
     const call = plain[fop] as Fop<F>
     return (ctx, args) => {
       if (state.isAttached || !cache.reportsLoss) return call(ctx, args)
       return call(ctx, args).then(reply => {
         const gfid = reply.ok ? changed(args, reply as Reply<F> & { ok: true }) : undefined
-        if (gfid !== undefined) unsynced.wrote(gfid, BRICK)
+        if (gfid !== undefined) unsynced.wrote(gfid, BRICK, isXattr)
         return reply
       })
     }
   }
 
   const ofFd = ({ fd }: Pick<FopArgs['fsync'], 'fd'>): Gfid => fd.inode.gfid
+  const isData = ({ xdata }: Pick<FopArgs['setxattr'], 'xdata'>): boolean =>
+    xdata?.has(PART_OF_DATA) === true
   return {
     ...plain,
     // In a compound that creates the file, the fd's inode has no gfid yet.
@@ -68,6 +72,8 @@ export function withLoneWrites(
     open: recorded('open', ({ loc, flags }) =>
       (flags & OpenFlag.TRUNC) === 0 ? undefined : gfidOf(loc),
     ),
+    setxattr: recorded('setxattr', args => (isData(args) ? gfidOf(args.loc) : undefined), true),
+    fsetxattr: recorded('fsetxattr', args => (isData(args) ? ofFd(args) : undefined), true),
     fsync: (ctx, args) =>
       state.isAttached ? fsync(ctx, args) : unsynced.fsync(args.fd, () => fsync(ctx, args)),
     fsyncdir: (ctx, args) =>

@@ -337,6 +337,7 @@ export class MetadataTransactions {
         .onAll(done, child => callStep(child, lazy, clear))
         .catch(onBug(set.env, 'a changelog update'))
     }
+    set.unsynced.wroteXattrs(inode.gfid, done, operation.step.args.xdata)
     return this.#selector.reply<R>(ctx, inode, { replies, done })
   }
 
