@@ -4,6 +4,7 @@ import { OpenFlag } from '@ashlar/core'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
+import { patientPlan, setLinks } from './lost-locks.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
 
@@ -107,4 +108,28 @@ it('shows no bytes of an interrupted write within a size that another client has
   good(await rig.finish(top.ftruncate(ctx, { fd, offset: offset + 1 })))
   const reply = await rig.finish(top.readv(ctx, { fd, offset, size: 1, flags: 0 }))
   expect([...good(reply).data]).toEqual([0])
+})
+
+it('does not cache a size whose reply was delayed for longer than a size may be cached', async () => {
+  const rig = await DirectedVolume.start(patientPlan('distribute', PLAN.volumeOptions))
+  const [reader, writer] = [rig.client(0), rig.client(1)]
+  await rig.finish(writer.volume.write('/f', 'old'))
+  const fd = await rig.finish(reader.volume.open('/f'))
+  await rig.pass(2000)
+  const { top, ctx } = reader.volume
+  const brick = rig.cluster.bricks.find(each => rootOf(each).entries.has('f'))
+  const { network } = rig.cluster
+  network.filter = host => {
+    if (host === brick.name) setLinks(rig, reader, 'silent')
+    return true
+  }
+  const late = top.fstat(ctx, { fd })
+  await rig.pass(10)
+  network.filter = undefined
+  await rig.finish(writer.volume.write('/f', 'longer'))
+  await rig.pass(1500)
+  setLinks(rig, reader, 'good')
+  expect(good(await rig.finish(late)).stat.size).toBe(3)
+  const read = await rig.finish(top.readv(ctx, { fd, offset: 0, size: 3, flags: 0 }))
+  expect(good(read).stat.size).toBe(6)
 })

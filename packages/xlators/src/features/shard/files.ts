@@ -26,13 +26,14 @@ import {
 
 export class Files implements FileDeps {
   readonly self: Self
-  readonly tickets = new Tickets()
+  readonly tickets: Tickets
   readonly unsettled = new Set<ShardedFile>()
   /** Null for a file that was created before sharding was switched on. */
   readonly #key: ContextKey<ShardedFile | null>
 
   constructor(self: Self) {
     this.self = self
+    this.tickets = new Tickets(self.env.clock)
     this.#key = self.contextKey()
   }
 

@@ -2,6 +2,7 @@
 
 import {
   assert,
+  type Clock,
   type Ctx,
   Dict,
   Errno,
@@ -42,6 +43,7 @@ import type { Tenure } from './tenure.ts'
 
 /** Longest delay before the base file gets the mtime and the allocation of writes to other blocks. */
 const SETTLE_MS = 1000
+const TICKET_STEP_MS = 0.001
 const CHANGED = MdataFlag.MTIME | MdataFlag.CTIME
 
 /** The caller of a fop. Only `fd` can reach a file that has been unlinked. */
@@ -80,12 +82,18 @@ export function statBase(
     : self.child.fstat(asRoot(ctx), { fd, xdata })
 }
 
-/** Orders requests and size changes, so that a slow reply cannot replace a newer size. */
+/** Orders requests and size changes, so that a slow reply cannot replace a newer size. A ticket is a distinct monotonic time. */
 export class Tickets {
+  readonly #clock: Clock
   #last = 0
 
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
   next(): number {
-    return ++this.#last
+    this.#last = Math.max(this.#clock.monotonic(), this.#last + TICKET_STEP_MS)
+    return this.#last
   }
 }
 
@@ -175,7 +183,7 @@ export class ShardedFile {
     if (ticket >= this.#baseTicket) {
       this.#baseTicket = ticket
       this.base = base.clone()
-      this.#expiresAt = this.#deps.self.env.clock.monotonic() + SHARD_ATTRIBUTES_MS_MAX
+      this.#expiresAt = ticket + SHARD_ATTRIBUTES_MS_MAX
     }
     if (ticket < this.#sizeTicket || this.lock.ownsSize) return
     this.#sizeTicket = ticket
