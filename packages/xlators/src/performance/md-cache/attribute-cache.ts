@@ -4,8 +4,8 @@
  *
  *   read-only            `tickets` before; `seen` or `found` after
  *   changes attributes   `begin` before; `end` after
- *   creates an entry     `created` after
- *   removes an entry     `beginRemoval` before; `renamed` or `removed` after
+ *   creates an entry     `entryTicket` before; `created` after
+ *   removes an entry     `entryTicket` and `beginRemoval` before; `renamed` or `removed` after
  *
  * Invariant: nothing is served that predates the timeout, a brick disconnect, or a change that this
  * client has made or been notified of.
@@ -54,6 +54,14 @@ interface Tickets {
   readonly stat: number
   readonly xattrs: number
   readonly names: number
+  /** The monotonic time of the request. The reply may be as old as that, however late it arrives. */
+  readonly at: number
+}
+
+/** Like `Tickets`, for a change. */
+interface Ticket {
+  readonly number: number
+  readonly at: number
 }
 
 export type Changed = { ok: true; prestat: Iatt; poststat: Iatt } | { ok: false }
@@ -149,11 +157,16 @@ export class AttributeCache {
 
   tickets(inode: Inode): Tickets {
     const metadata = this.of(inode)
-    return { stat: metadata.ticket, xattrs: metadata.xattrTicket, names: this.#serial }
+    return {
+      stat: metadata.ticket,
+      xattrs: metadata.xattrTicket,
+      names: this.#serial,
+      at: this.#now(),
+    }
   }
 
   /** Stores the attributes from a read-only fop. A difference means that another client wrote. */
-  seen(inode: Inode, stat: Iatt, before: Tickets, now = this.#now()): Metadata {
+  seen(inode: Inode, stat: Iatt, before: Tickets, at = before.at): Metadata {
     const metadata = this.of(inode)
     const last = metadata.lastStat
     if (
@@ -164,21 +177,21 @@ export class AttributeCache {
       !sameContent(last, stat)
     )
       this.#notifyExternalChange(inode)
-    metadata.store(stat, now, this.#since(now), before.stat)
+    metadata.store(stat, at, this.#since(at), before.stat)
     return metadata
   }
 
   /** Stores a successful lookup. `before` belongs to the inode in the request's loc. */
   found(loc: Loc, reply: LookupReply, before: Tickets): void {
     const inode = this.#inodeOf(loc.inode, reply.stat.gfid)
-    const now = this.#now()
-    const metadata = this.seen(inode, reply.stat, before, now)
+    const { at } = before
+    const metadata = this.seen(inode, reply.stat, before)
     // The parent's attributes are not cached: the brick that replied may be stale for the parent.
     if (loc.name !== '' && metadata.unnamedBy <= before.names)
-      metadata.named(parentGfid(loc), loc.name, now)
+      metadata.named(parentGfid(loc), loc.name, at)
     if (inode === loc.inode || metadata.xattrTicket === before.xattrs)
       for (const name of this.#wanted)
-        metadata.storeXattr(name, reply.xdata?.get(name), now, this.#since(now), before.xattrs)
+        metadata.storeXattr(name, reply.xdata?.get(name), at, this.#since(at), before.xattrs)
   }
 
   /** Stores the attributes from a readdirp that was sent at `started`. */
@@ -197,13 +210,13 @@ export class AttributeCache {
   // Changes by this client.
 
   /** Returns the ticket for `end`. */
-  begin(inode: Inode): number {
+  begin(inode: Inode): Ticket {
     const metadata = this.of(inode)
     metadata.changing += 1
-    return metadata.ticket
+    return { number: metadata.ticket, at: this.#now() }
   }
 
-  end(inode: Inode, reply: Changed, ticket: number): void {
+  end(inode: Inode, reply: Changed, ticket: Ticket): void {
     const metadata = this.of(inode)
     metadata.changing -= 1
     metadata.changedBy = ++this.#serial
@@ -213,38 +226,35 @@ export class AttributeCache {
     }
     const { prestat, poststat } = reply
     const last = metadata.lastStat
-    const alone = metadata.changing === 0 && metadata.ticket === ticket
+    const alone = metadata.changing === 0 && metadata.ticket === ticket.number
     if (last !== undefined && alone && prestat.isRegular && !sameContent(last, prestat))
       this.#notifyExternalChange(inode)
     // With concurrent changes it is unknown which reply has the latest attributes.
     if (!alone) metadata.invalidate()
-    else {
-      const now = this.#now()
-      metadata.changed(poststat, now, this.#since(now))
-    }
+    else metadata.changed(poststat, ticket.at, this.#since(ticket.at))
   }
 
-  /** The ticket for `created` and `renamed`. */
-  get serial(): number {
-    return this.#serial
+  /** The ticket for `created`, `renamed` and `removed`. */
+  entryTicket(): Ticket {
+    return { number: this.#serial, at: this.#now() }
   }
 
   /**
    * Caches a new entry, unless a removal has overtaken the reply. A create without O_EXCL can open an
    * existing file, which another thread is renaming.
    */
-  created(loc: Loc, reply: CreateResult, ticket: number): void {
+  created(loc: Loc, reply: CreateResult, ticket: Ticket): void {
     if (!reply.ok) {
       this.#forgetParent(loc)
       return
     }
-    const now = this.#now()
-    if (loc.parent !== undefined) this.#storeParent(loc.parent, reply.postparent, now)
+    const { at } = ticket
+    if (loc.parent !== undefined) this.#storeParent(loc.parent, reply.postparent, at)
     if (reply.stat.gfid === NULL_GFID) return
     const inode = this.#inodeOf(loc.inode, reply.stat.gfid)
     this.#storeUnlessChanged(inode, reply.stat, ticket)
-    if (this.of(inode).unnamedBy > ticket) this.of(inode).invalidate()
-    else this.of(inode).named(parentGfid(loc), loc.name, now)
+    if (this.of(inode).unnamedBy > ticket.number) this.of(inode).invalidate()
+    else this.of(inode).named(parentGfid(loc), loc.name, at)
   }
 
   /** Called before an unlink, rmdir or rename removes the entry. */
@@ -259,7 +269,7 @@ export class AttributeCache {
     metadata.unname(++this.#serial)
   }
 
-  renamed(oldloc: Loc, newloc: Loc, reply: Reply<'rename'>, ticket: number): void {
+  renamed(oldloc: Loc, newloc: Loc, reply: Reply<'rename'>, ticket: Ticket): void {
     const metadata = this.of(oldloc.inode)
     this.#endRemoval(oldloc)
     this.#endRemoval(newloc)
@@ -268,20 +278,20 @@ export class AttributeCache {
       this.#forgetParent(newloc)
       return
     }
-    const now = this.#now()
+    const { at } = ticket
     // Bricks rename whatever the name leads to, and another client may have replaced the file.
     if (reply.stat.gfid === oldloc.inode.gfid) {
       if (!reply.stat.isEmpty) this.#storeUnlessChanged(oldloc.inode, reply.stat, ticket)
-      metadata.named(parentGfid(newloc), newloc.name, now)
+      metadata.named(parentGfid(newloc), newloc.name, at)
     }
-    if (oldloc.parent !== undefined) this.#storeParent(oldloc.parent, reply.postoldparent, now)
-    if (newloc.parent !== undefined) this.#storeParent(newloc.parent, reply.postnewparent, now)
+    if (oldloc.parent !== undefined) this.#storeParent(oldloc.parent, reply.postoldparent, at)
+    if (newloc.parent !== undefined) this.#storeParent(newloc.parent, reply.postnewparent, at)
   }
 
-  removed(loc: Loc, reply: RemoveResult): void {
+  removed(loc: Loc, reply: RemoveResult, { at }: Ticket): void {
     this.#endRemoval(loc)
     if (!reply.ok) this.#forgetParent(loc)
-    else if (loc.parent !== undefined) this.#storeParent(loc.parent, reply.postparent, this.#now())
+    else if (loc.parent !== undefined) this.#storeParent(loc.parent, reply.postparent, at)
   }
 
   /** After a lock is granted: other clients may have changed the file and its sibling entries. */
@@ -349,10 +359,10 @@ export class AttributeCache {
     if (this.#wanted.size < WANTED_MAX) this.#wanted.add(name)
     const metadata = this.of(inode)
     const ticket = metadata.xattrTicket
+    const at = this.#now()
     const reply = await ask()
-    const now = this.#now()
     const keep = (value: DictValue | undefined): void =>
-      metadata.storeXattr(name, value, now, this.#since(now), ticket)
+      metadata.storeXattr(name, value, at, this.#since(at), ticket)
     if (reply.ok) keep(reply.dict.get(name))
     else if (reply.errno === Errno.ENODATA) keep(undefined)
     return reply
@@ -430,9 +440,9 @@ export class AttributeCache {
   }
 
   /** The reply of an entry fop can be older than a change of its inode that has ended meanwhile. */
-  #storeUnlessChanged(inode: Inode, stat: Iatt, ticket: number): void {
-    if (this.of(inode).changedBy > ticket) this.of(inode).invalidate()
-    else this.#store(inode, stat, this.#now())
+  #storeUnlessChanged(inode: Inode, stat: Iatt, ticket: Ticket): void {
+    if (this.of(inode).changedBy > ticket.number) this.of(inode).invalidate()
+    else this.#store(inode, stat, ticket.at)
   }
 
   #forgetParent(loc: Loc): void {

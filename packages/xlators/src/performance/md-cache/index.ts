@@ -322,7 +322,7 @@ class MdCache implements Xlator {
   // Entries.
 
   async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
-    const ticket = this.#cache.serial
+    const ticket = this.#cache.entryTicket()
     const reply = await this.#child.create(ctx, args)
     this.#cache.created(args.loc, reply, ticket)
     this.#distrustIfOpen(reply)
@@ -339,14 +339,14 @@ class MdCache implements Xlator {
   }
 
   async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
-    const ticket = this.#cache.serial
+    const ticket = this.#cache.entryTicket()
     const reply = await this.#child.mknod(ctx, args)
     this.#cache.created(args.loc, reply, ticket)
     return reply
   }
 
   async mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
-    const ticket = this.#cache.serial
+    const ticket = this.#cache.entryTicket()
     const reply = await this.#child.mkdir(ctx, args)
     this.#cache.created(args.loc, reply, ticket)
     if (reply.ok) this.#ahead.made(args.loc.inode)
@@ -354,7 +354,7 @@ class MdCache implements Xlator {
   }
 
   async symlink(ctx: Ctx, args: FopArgs['symlink']): Promise<Reply<'symlink'>> {
-    const ticket = this.#cache.serial
+    const ticket = this.#cache.entryTicket()
     const reply = await this.#child.symlink(ctx, args)
     this.#cache.created(args.loc, reply, ticket)
     return reply
@@ -362,7 +362,7 @@ class MdCache implements Xlator {
 
   async link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
     this.#cache.of(args.oldloc.inode).invalidate()
-    const ticket = this.#cache.serial
+    const ticket = this.#cache.entryTicket()
     const reply = await this.#child.link(ctx, args)
     this.#cache.created(args.newloc, reply, ticket)
     this.#distrustIfOpen(reply)
@@ -370,23 +370,25 @@ class MdCache implements Xlator {
   }
 
   async unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
+    const ticket = this.#cache.entryTicket()
     this.#cache.beginRemoval(args.loc)
     const reply = await this.#child.unlink(ctx, args)
-    this.#cache.removed(args.loc, reply)
+    this.#cache.removed(args.loc, reply, ticket)
     return reply
   }
 
   async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
+    const ticket = this.#cache.entryTicket()
     this.#cache.beginRemoval(args.loc)
     const reply = await this.#child.rmdir(ctx, args)
-    this.#cache.removed(args.loc, reply)
+    this.#cache.removed(args.loc, reply, ticket)
     return reply
   }
 
   async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
     this.#cache.beginRemoval(args.oldloc)
     this.#cache.beginRemoval(args.newloc)
-    const ticket = this.#cache.serial
+    const ticket = this.#cache.entryTicket()
     const reply = await this.#child.rename(ctx, args)
     this.#cache.renamed(args.oldloc, args.newloc, reply, ticket)
     this.#distrustIfOpen(reply)

@@ -66,6 +66,15 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['stat'])
   })
 
+  test('that second begins with the request, however late the reply is', async () => {
+    const asked = stat()
+    world.clock.advance(1100)
+    await answerStat(fileStat('f', 10))
+    await asked
+    void stat()
+    expect(world.outstanding).toEqual(['stat'])
+  })
+
   test("a rename's reply does not undo a later chmod of its directory", async () => {
     const { top, inodes } = world.graph
     const { root } = inodes
