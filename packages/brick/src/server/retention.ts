@@ -19,8 +19,8 @@ import type { FilesShare } from './fd-table.ts'
 import type { ServerOptions } from './options.ts'
 import type { Session } from './session.ts'
 
-/** A close or reset without notice usually means that the process has died. Otherwise it reconnects within this time. */
-const UNANNOUNCED_MS = 2000
+/** A reset without notice usually means that the process has died. Otherwise it reconnects within this time. */
+const AFTER_RESET_MS = 2000
 
 export interface Shares {
   readonly open: FilesShare
@@ -146,6 +146,8 @@ export class Retention {
 /** How long the locks stay, so that they end `timeoutMs` after the brick has last heard of the client. */
 function locksMs({ notice, connection }: Session, timeoutMs: number): number {
   if (connection.ending === 'timed-out') return Math.max(0, timeoutMs - connection.timeoutMs)
-  const mayBeDead = connection.ending !== 'closed-here' && notice !== ClientNotice.RETURNING
-  return mayBeDead ? Math.min(UNANNOUNCED_MS, timeoutMs) : timeoutMs
+  if (notice === ClientNotice.RETURNING || connection.ending === 'closed-here') return timeoutMs
+  // A killed process closes its connections. A client that has only dropped this brick has its locks on
+  // the rest of the set, and reclaims them here.
+  return connection.ending === 'reset' ? Math.min(AFTER_RESET_MS, timeoutMs) : 0
 }

@@ -134,18 +134,18 @@ describe('a client whose notice is lost with its connection', () => {
     },
   )
 
-  test('and that has ended loses its locks after 2 s, and its files after the timeout', async () => {
+  test('and that has ended loses its locks immediately, and its files after the timeout', async () => {
     const { rig, cluster, share, query, fds } = await start(LONE)
     await share(HOLDER)
     loseNotices(cluster)
     good(await rig.finish(rig.client(HOLDER).volume.unlink('/f')))
     await rig.finish(rig.client(HOLDER).process.stop())
-    await rig.pass(2100)
+    await rig.pass(100)
     expect(await query(RIVAL)).toBe(LockType.UNLCK)
     fds[RIVAL].unref()
     await rig.pass(30_000)
     expect(deletedOn(cluster.brick(0))).toHaveLength(1)
-    await rig.pass(12_000)
+    await rig.pass(14_000)
     expect(deletedOn(cluster.brick(0))).toEqual([])
   })
 })
