@@ -42,8 +42,10 @@ export async function finishAbandoned(
   const set = await destination.setattr(ctx, { loc, stat: copy.stat, valid: SetAttr.MODE })
   if (!set.ok) return set
   const fd = volume.self.anonymousFd(inode, OpenFlag.RDWR)
-  const synced = await destination.fsync(ctx, { fd, datasync: false }).finally(() => fd.unref())
-  if (!synced.ok) return synced
+  const unsynced = await volume.self.graph.lostWrites
+    .syncInternally(fd, () => destination.fsync(ctx, { fd, datasync: false }))
+    .finally(() => fd.unref())
+  if (unsynced !== undefined) return unsynced
   const stat = found.stat.clone()
   stat.mode = stat.type | LINKTO_MODE
   const stubbed = await source.setattr(ctx, { loc, stat, valid: SetAttr.MODE })

@@ -11,6 +11,7 @@ import {
   type OpTime,
   SetAttr,
   systemClock,
+  WRITES_LOST,
 } from '@ashlar/core'
 import { BrickSet, errnoOf, good } from '@ashlar/testkit'
 import { expect, it, onTestFinished } from 'vitest'
@@ -228,4 +229,30 @@ it('a rename fails before it changes anything if a full brick cannot store the l
   await bricks.leave(client)
   const other = (await join()).volume
   expect([await other.read(`/${two}`), await other.read(`/${target}`)]).toEqual(['new', 'old'])
+})
+
+it("leaves a lost write to the program's fsync when it completes an abandoned migration", async () => {
+  const { bricks, client, hashedOf } = await setUp()
+  const { volume } = client
+  const source = hashedOf('f')
+  const gfid = await bricks.write('/f', 'text', [source])
+  const fd = await volume.open('/f')
+  await bricks.write('/f', 'text', [1 - source], gfid)
+  for (const index of [0, 1]) {
+    const linkto = { [LINKTO_KEY]: Buffer.from(`${bricks.childName(1 - index)}\0`) }
+    good(await bricks.brick(index).setxattr('/f', linkto))
+  }
+  good(await bricks.brick(source).setattr('/f', SetAttr.MODE, { mode: 0o3644 }))
+  const { lostWrites } = volume.graph.info
+  lostWrites.record(gfid)
+  let syncs = 0
+  client.faultInjector(1 - source).interfere((fop, args) => {
+    if (fop !== 'fsync') return undefined
+    syncs += 1
+    return lostWrites.report(args.fd) ? WRITES_LOST : undefined
+  })
+  good(await volume.rename('/f', '/g'))
+  fd.unref()
+  expect(syncs).toBeGreaterThan(0)
+  expect(lostWrites.isUnreported(gfid)).toBe(true)
 })

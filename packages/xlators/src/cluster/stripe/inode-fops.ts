@@ -139,8 +139,12 @@ export async function fenceOthers(
   const file = await stripedFile(set, ctx, loc)
   if (file?.ok !== true) return file
   const fd = set.self.anonymousFd(loc.inode, OpenFlag.RDONLY)
+  const fence = async (child: Subvolume): Promise<Done | Failure> =>
+    (await set.self.graph.lostWrites.syncInternally(fd, () =>
+      child.fsync(ctx, { fd, datasync: true, xdata }),
+    )) ?? { ok: true }
   const replies = await onPieces<Done>(file, child =>
-    child === set.first ? { ok: true } : child.fsync(ctx, { fd, datasync: true, xdata }),
+    child === set.first ? { ok: true } : fence(child),
   ).finally(() => fd.unref())
   return 'ok' in replies ? replies : undefined
 }

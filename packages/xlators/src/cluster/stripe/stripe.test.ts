@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import { Dict, Errno, failure, OpenFlag, SetAttr, UpcallFlag } from '@ashlar/core'
+import { Dict, Errno, failure, OpenFlag, SetAttr, UpcallFlag, WRITES_LOST } from '@ashlar/core'
 import { BrickSet, SeededRandom, errnoOf, good, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { fenceXdata, READ_FENCE_KEY, ReadFence } from '../shared/read-fence.ts'
@@ -276,4 +276,22 @@ it('gives two clients that create one name the same file, and releases its locks
   for (const { fd } of [one, other]) fd.unref()
   const locked = () => bricks.brick(0).graph.xlator('locks').dump()['locked-inodes']
   await until('no lock is held', 5000, () => locked() === 0)
+})
+
+it("leaves a lost write to the program's fsync when it passes a read fence", async () => {
+  const graph = await join()
+  const { volume } = graph
+  await volume.write('/f', TEXT)
+  const loc = await volume.loc('/f')
+  const { lostWrites } = volume.graph.info
+  lostWrites.record(loc.inode.gfid)
+  graph
+    .faultInjector(1)
+    .interfere((fop, { fd }) =>
+      fop === 'fsync' && lostWrites.report(fd) ? WRITES_LOST : undefined,
+    )
+  const dict = new Dict().setString('user.a', 'b')
+  const xdata = fenceXdata(ReadFence.OWN_READS)
+  good(await volume.top.setxattr(volume.ctx, { loc, dict, flags: 0, xdata }))
+  expect(lostWrites.isUnreported(loc.inode.gfid)).toBe(true)
 })
