@@ -8,8 +8,6 @@ const MiB = 1024 * KiB
 
 export const LIMITS = {
   // Connections.
-  /** Calls in flight at which a server pauses reading from a connection. Blocking calls are not counted. */
-  callsInFlight: 256,
   /** Unsent output at which a server pauses reading from a trusted connection. */
   queuedReplyBytes: 16 * MiB,
 

@@ -52,6 +52,8 @@ const CONNECTIONS_MAX = 16_384
  * newest first.
  */
 const HOST_CONNECTIONS = 256
+/** Calls in flight at which reading from a connection pauses. Blocking calls are not counted. */
+const IN_FLIGHT_MAX = 256
 /** Unsent bytes at which reading pauses for untrusted connections, of which there may be thousands. */
 const UNTRUSTED_QUEUED_BYTES_MAX = 256 * 1024
 /** Memory limit for all untrusted connections together: incomplete records and unsent replies. */
@@ -172,7 +174,7 @@ export class ServerConnection {
     this.#env = options.env
     this.#clock = options.env.clock
     rpc.window = UNTRUSTED_WINDOW
-    this.#inFlightMax = options.inFlightMax ?? limitOf(options.env, 'callsInFlight')
+    this.#inFlightMax = options.inFlightMax ?? IN_FLIGHT_MAX
     this.#recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT
     this.#keepalive = options.keepalive
   }
@@ -263,9 +265,7 @@ export class ServerConnection {
 
   began(): void {
     this.#inFlight += 1
-    if (this.#inFlight < this.#inFlightMax) return
-    this.#env.limits?.crossed('callsInFlight')
-    this.#pause()
+    if (this.#inFlight >= this.#inFlightMax) this.#pause()
   }
 
   ended(): void {

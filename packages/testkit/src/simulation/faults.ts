@@ -169,6 +169,24 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     },
   },
 
+  /** A brick restarts, and one client reconnects to it later than the self-heal daemon does. */
+  'late-return': {
+    effect: 'partial',
+    strike({ stage, brick }) {
+      const { cluster, rng } = stage
+      const restart = stopBrick(stage, brick, false)
+      return () => {
+        const name = chosen(stage, stage.liveClients, undefined)?.name ?? ''
+        stage.note(`${name} cannot reach ${brick.name} yet`)
+        cluster.network.set(name, brick.name, 'cut')
+        cluster.timeline.after(rng.between(0, RECOVERY_MS / 2), () =>
+          cluster.network.set(name, brick.name, 'good'),
+        )
+        return restart()
+      }
+    },
+  },
+
   /** One connection stalls. Its messages arrive when the sender has reconnected, and the heal has ended. */
   'late-message': {
     effect: 'partial',
@@ -220,7 +238,8 @@ function stopBrick(stage: Stage, brick: SimulatedBrick, power: boolean): Repair 
 function breakLinks({ stage, brick, sender }: Strike, state: LinkState, oneWay: boolean): Repair {
   const { rng, cluster } = stage
   const all = [...stage.liveClients, ...liveDaemons(stage)]
-  const one = chosen(stage, all, sender)
+  // A daemon's message can also mark the moment at which a client loses the brick.
+  const one = chosen(stage, all, rng.chance(0.7) ? sender : undefined)
   const names = (one === undefined || rng.chance(0.4) ? all : [one]).map(({ name }) => name)
   for (const name of names)
     cluster.network.set(name, brick.name, state, oneWay ? rng.pick([name, brick.name]) : undefined)

@@ -13,6 +13,8 @@ const PROGRAM_AT = 16
 const PROCEDURE_AT = 24
 /** GFS3_OP_IPC, which carries heartbeats. */
 const IPC = 47
+/** GFS3_OP_READ and GFS3_OP_RCHECKSUM, with which a daemon begins to copy data. */
+const COPYING = [12, 37]
 /** If the step that a fault waits for does not come, the fault strikes after this time. */
 const WAIT_MS_MAX = 5000
 /** A daemon that sends a fop after such a pause has begun new work. */
@@ -106,6 +108,19 @@ export class Moments {
     })
   }
 
+  /** Resolves when a daemon begins to copy a file's data, or has not done so for a while. */
+  daemonCopying(): Promise<void> {
+    return new Promise(resolve => {
+      const spring = (): void => {
+        this.#countdowns.delete(countdown)
+        resolve()
+      }
+      const countdown = { kind: 'copying', left: 1, spring }
+      this.#countdowns.add(countdown)
+      this.#cluster.timeline.after(WAIT_MS_MAX, spring)
+    })
+  }
+
   /** Resolves when a daemon has begun to work. */
   async daemonAtWork(): Promise<void> {
     const { timeline } = this.#cluster
@@ -150,6 +165,10 @@ export class Moments {
     const count = this.#sentCounts.get(request) ?? 0
     this.#sentCounts.set(request, count + 1)
     const kinds = senders === 'daemons' && count < RARE_MAX ? [senders, 'rare'] : [senders]
+    const isCopy =
+      bytes.readUInt32BE(PROGRAM_AT) === fopProgram.number &&
+      COPYING.includes(bytes.readUInt32BE(PROCEDURE_AT))
+    if (senders === 'daemons' && isCopy) kinds.push('copying')
     for (const countdown of this.#countdowns)
       if (kinds.includes(countdown.kind) && --countdown.left === 0) countdown.spring(sender)
   }

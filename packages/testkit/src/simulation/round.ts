@@ -16,6 +16,8 @@ const OPENING_OPERATIONS = 6
 const STRUCK_OPERATIONS = 20
 /** Bricks keep the files of a client that has been away for less. */
 const RETAINED_MS = 40_000
+/** The hurried operations have ended by then. */
+const RACE_MS = 200
 const SHORT_MS_MAX = 9000
 /** Of the faults of one round together, but for short ones. */
 const FAULTS_MS_MAX = 700_000
@@ -200,7 +202,9 @@ export class Round {
     })
     await stage.sleep(0)
     // Without further calls, nothing covers up what the fault has done to the last ones.
-    if (rng.chance(0.25)) stage.pace.rest(ms)
+    const races = isHealing && stage.scenario.habits.includes('racing') && rng.chance(0.7)
+    if (races) stage.pace.rest(Number.POSITIVE_INFINITY)
+    else if (rng.chance(0.25)) stage.pace.rest(ms)
     else stage.pace.hurry(STRUCK_OPERATIONS)
     if (ms > RETAINED_MS) stage.history.reopenings.push(stage.history.now())
     await this.#outlast(ms)
@@ -208,8 +212,17 @@ export class Round {
     stage.focus.phase += 1
     await repair()
     this.#damage.repaired()
+    if (races) await this.#raceHeal()
     // No heal makes the clients hurry when they have the stale brick again.
     if (stage.scenario.healsLate) void stage.sleep(RECONNECT_MS).then(() => stage.pace.hurry(30))
+  }
+
+  async #raceHeal(): Promise<void> {
+    const stage = this.#stage
+    await stage.moments.daemonCopying()
+    stage.pace.rest(0)
+    stage.pace.burst(STRUCK_OPERATIONS)
+    await stage.sleep(RACE_MS)
   }
 
   /** Without a synced undo log disperse has a write hole, which a power failure opens if it takes the writer too. */

@@ -68,6 +68,9 @@ const FEATURES = [
   { 'performance.io-cache': 'on' },
   { 'performance.xattr-cache-list': XATTR },
   { 'cluster.lookup-optimize': 'off' },
+  // Limits that are options.
+  { 'server.outstanding-rpc-limit': '4' },
+  { 'network.inode-lru-limit': '2' },
 ]
 
 export function scenarioOf(seed: number, shape?: Shape): Scenario {
@@ -98,11 +101,12 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
   // A command's daemons poll, which makes a long outage expensive.
   const length =
     row.outages ?? rng.weighted({ short: 8, medium: 1, long: commands.length === 0 ? 1.5 : 0 })
-  const hasDefaultPing = length !== 'short' && rng.chance(0.6)
+  const hasDefaultPing = length !== 'short' && row.socketBytes === undefined && rng.chance(0.6)
   return {
     durationsMs: { short: SHORT_MS, medium: MEDIUM_MS, long: LONG_MS }[length],
     sparesClients: rng.chance(0.5),
-    socketBytes: rng.chance(0.35) ? rng.pick(SOCKET_BYTES) : Number.POSITIVE_INFINITY,
+    socketBytes:
+      row.socketBytes ?? (rng.chance(0.35) ? rng.pick(SOCKET_BYTES) : Number.POSITIVE_INFINITY),
     plan: {
       ...bare,
       timeouts: { ...bare.timeouts, ...(hasDefaultPing && { 'ping-timeout': '42' }) },

@@ -30,6 +30,8 @@ export interface ShapeRow {
   readonly habits?: readonly HabitName[]
   /** Those that it always shrinks. */
   readonly limits?: readonly LimitName[]
+  /** Its clients also have a short ping timeout, so that they close connections whose sockets are full. */
+  readonly socketBytes?: number
   readonly outages?: 'medium' | 'long'
   readonly volumeOptions?: Readonly<Record<string, string>>
 }
@@ -69,19 +71,21 @@ export const SHAPES = {
   'distributed-dispersed': { weight: 2, layouts: twice([DISPERSE_3]) },
   busy: { weight: 8, layouts: [...DISTRIBUTE, ...THREE], courses: ['calm'], commands: [], clients: 2, operations: ['write', 'truncate', 'read', 'stat', 'lock', 'rename', 'unlink', 'create'] },
   locks: { weight: 6, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick', 'one-brick'], commands: [], clients: 3, faults: ['isolation', 'isolation', 'partition', 'kill', 'cut'], operations: ['lock'] },
+  images: { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['one-brick'], commands: [], clients: 2, faults: ['isolation', 'isolation', 'partition'], outages: 'medium', operations: ['lock'], habits: ['narrow', 'focused', 'querying', 'holding'] },
   'locks-blackout': { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['blackout'], commands: [], clients: 3, faults: ['power', 'power', 'kill'], operations: ['lock', 'create'], habits: ['holding'] },
   'cut-off': { weight: 3, layouts: [...DISTRIBUTE, ...STRIPES, ...twice([REPLICA_3])], courses: ['one-brick'], commands: [], clients: 2, faults: ['partition'], outages: 'medium', operations: ['append', 'write', 'truncate'], volumeOptions: { 'features.shard': 'on' } },
-  stalls: { weight: 2, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'overlapping'], commands: [], faults: ['pause', 'late-message'], outages: 'medium', operations: ['write', 'unlink', 'replace'] },
+  stalls: { weight: 2, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'overlapping'], commands: [], faults: ['pause', 'pause', 'late-message'], outages: 'medium', socketBytes: 512, operations: ['write', 'scratch'] },
   crowd: { weight: 1, layouts: [REPLICA_3], clients: 5, faults: ['kill'], operations: ['create', 'rename', 'mkdir'] },
   replaced: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['replace-brick'] },
   returned: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['reset-brick'] },
   degraded: { weight: 3, layouts: THREE, courses: ['rolling'], faults: ['kill'], commands: [] },
+  'heal-race': { weight: 2, layouts: [REPLICA_3, REPLICA_3, ARBITER, DISPERSE_3], courses: ['overlapping', 'rolling'], faults: ['late-return'], outages: 'medium', commands: [], clients: 1, operations: ['write', 'read'], habits: ['narrow', 'focused', 'syncing', 'racing'], limits: ['healWindowUnitBytes'] },
   reboots: { weight: 2, layouts: [...THREE, DISPERSE_3, DISPERSE_3, ...twice([REPLICA_3, DISPERSE_3])], courses: ['reboots'], faults: ['stop'], commands: [] },
   blackout: { weight: 1, layouts: THREE, courses: ['blackout'], faults: ['kill'], commands: [] },
   'power-cut': { weight: 2, layouts: [...THREE, ...DISTRIBUTE, ...STRIPES], courses: ['blackout'], faults: ['power'] },
   'double-loss': { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['double-loss'], faults: ['power'], commands: [], operations: [...WRITING, 'append', 'replace'] },
   relapse: { weight: 3, layouts: THREE, courses: ['aftershock', 'aftershock', 'rolling'], faults: ['power'], commands: [] },
-  refill: { weight: 3, layouts: [...THREE, DISPERSE_3], courses: ['mid-heal'], faults: ['power', 'power', 'power', 'kill'], commands: [], operations: ['archive'] },
+  refill: { weight: 3, layouts: [...THREE, DISPERSE_3], courses: ['mid-heal'], faults: ['power', 'power', 'power', 'kill'], commands: [], operations: ['archive'], limits: ['batchBytes'] },
   'bad-disk': { weight: 2, layouts: [...THREE, DISPERSE_3], courses: ['one-brick'], faults: ['full', 'bad-inodes'], commands: [], operations: ['create', 'unlink', 'rename', 'mkdir', 'link'] },
   stale: { weight: 2, layouts: [REPLICA_3, ARBITER, DISPERSE_3, DISPERSE_3], courses: ['one-brick'], faults: ['kill'], commands: [], healsLate: true, operations: ['rename', 'truncate'] },
   'grown-power': { weight: 2, layouts: DISTRIBUTE, courses: ['blackout'], faults: ['power'], commands: ['add-brick', 'remove-brick'], operations: ['replace', 'rename', 'migrate'] },
@@ -94,7 +98,7 @@ export const SHAPES = {
   recycled: { weight: 1, layouts: [...DISTRIBUTE, REPLICA_3], courses: ['blackout'], faults: ['power'], commands: ['scheduled-snapshot'], operations: ['overwrite'], habits: ['narrow'] },
   'moved-power': { weight: 1, layouts: DISTRIBUTE, courses: ['one-brick'], faults: ['power'], commands: ['move-brick'], operations: ['overwrite'], habits: ['narrow'] },
   renames: { weight: 5, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['kill', 'cut', 'full', 'client-crash'], operations: ['rename', 'link', 'mkdir', 'migrate'] },
-  'busy-migration': { weight: 6, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['daemon-crash', 'slow', 'kill', 'power'], commands: ['remove-brick'], operations: [...WRITING, 'lock', 'link', 'setxattr'] },
+  'busy-migration': { weight: 6, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['daemon-crash', 'slow', 'kill', 'power'], commands: ['remove-brick'], operations: [...WRITING, 'lock', 'link', 'setxattr'], limits: ['migrationBlockBytes', 'migrationWindowBlocks'] },
   migration: { weight: 3, layouts: [...twice([REPLICA_3, DISPERSE_3]), ...DISTRIBUTE], commands: ['add-brick', 'remove-brick'] },
 } as const satisfies Readonly<Record<string, ShapeRow>>
 

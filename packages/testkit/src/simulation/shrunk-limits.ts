@@ -14,7 +14,6 @@ const SHRUNK_SHARE = 0.3
 /** A size follows the seed's unit of data: the largest file has 24 cells. */
 function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
   return {
-    callsInFlight: [4, 8],
     queuedReplyBytes: [cell, 8 * cell],
     // An entry with its attributes takes about 200 bytes.
     listingBytes: [512, 1024],

@@ -119,7 +119,8 @@ class Run {
     // The programs have released their locks. A close would cover up what remains on a brick.
     if (history.disturbances.every(({ kind }) => kind !== 'outage' && kind !== 'old-graph'))
       await this.#awaitUnlocks()
-    stage.note('the programs close their files')
+    stage.note('the programs read and close their files')
+    for (const program of stage.programs) await program.readOpenFiles()
     for (const program of stage.programs) await program.closeAll()
     await stage.sleep(3000)
     const found = await this.#readEverything()

@@ -6,7 +6,7 @@ export const OPERATION_NAMES = [
   'create', 'write', 'read', 'append', 'truncate', 'fsync', 'close', 'replace', 'rename', 'link',
   'unlink', 'mkdir', 'rmdir', 'chmod', 'setxattr', 'getxattr', 'stat', 'list', 'lock',
   'chown', 'removexattr', 'symlink', 'readlink', 'allocate', 'seek', 'statfs', 'migrate', 'archive',
-  'overwrite',
+  'overwrite', 'scratch',
 ] as const
 export type OperationName = (typeof OPERATION_NAMES)[number]
 
@@ -30,6 +30,8 @@ export const HABIT_NAMES = [
   'querying',
   /** They hold locks for seconds. */
   'holding',
+  /** They rest from a round's second fault on, and hurry when the heal after it copies data. */
+  'racing',
   /** They favour one operation at a time, and another after each fault's start and end. */
   'phased',
 ] as const
@@ -40,7 +42,7 @@ export type HabitName = (typeof HABIT_NAMES)[number]
 export const FAULT_NAMES = [
   'kill', 'stop', 'power', 'server', 'cut', 'silence', 'one-way', 'pause', 'slow', 'hung-disk', 'full',
   'bad-sectors', 'failed-sync', 'client-crash', 'client-pause', 'daemon-crash', 'daemon-pause',
-  'bad-inodes', 'isolation', 'partition', 'late-message',
+  'bad-inodes', 'isolation', 'partition', 'late-message', 'late-return',
 ] as const
 export type FaultName = (typeof FAULT_NAMES)[number]
 

@@ -48,6 +48,7 @@ const ARCHIVED_MAX = 8
 /** More than any file has. */
 const READ_CELLS = 60
 const HOLD_MS_MAX = 20_000
+const HOLD_STEP_MS = 1000
 /** Longer than the programs make each other wait for a lock. */
 const OLD_GRAPH_MS = 50_000
 /** More than a brick's history keeps, in the longest steps that it counts (features/index/history.ts). */
@@ -72,6 +73,7 @@ const USUAL: Partial<Record<OperationName, number>> = {
   migrate: 0.3,
   archive: 0.5,
   overwrite: 0,
+  scratch: 0.3,
 }
 const FAVOURED = { usual: 12, narrow: 50 }
 /** Files that no operation changes. Migrations and heals must keep them intact all the same. */
@@ -161,6 +163,12 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     }
   }
 
+  /** Shows whether the faults have left each open file usable. */
+  async readOpenFiles(): Promise<void> {
+    for (const { handle } of [...this.#files])
+      await readCells(handle, this.#options.cells, 0).catch(unlessFsError)
+  }
+
   async closeAll(): Promise<void> {
     while (this.#files.length > 0) await this.close().catch(unlessFsError)
   }
@@ -193,6 +201,14 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     await using handle = await this.#volume.open(this.#rng.pick(TABLES), O_RDWR)
     await handle.write(this.#options.cells.encode(this.#label(), 0, 1), 0, undefined, 0)
     await handle.datasync()
+  }
+
+  /** A temporary file, which only its descriptor keeps alive. */
+  async scratch(): Promise<void> {
+    const path = `${this.#directory()}/${this.#label()}`
+    const handle = await this.#open(path, O_CREAT | O_EXCL)
+    await this.#volume.unlink(path)
+    await this.#writeTo(handle)
   }
 
   async read(): Promise<void> {
@@ -394,7 +410,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
           const reply = await send(type, waits ? LockCommand.SETLKW : LockCommand.SETLK)
           return reply.ok ? 0 : reply.errno
         }
-        const queries = this.#does('querying', 0.05, 0.7)
+        const queries = this.#does('querying', 0.05, 0.9)
         const isShared = queries || this.#does('upgrading', 0.3, 0.8)
         const isAlone = async (): Promise<boolean> => {
           const reply = await send(LockType.WRLCK, LockCommand.GETLK)
@@ -410,7 +426,9 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
           const mayWrite = !isShared || (queries && (await isAlone()))
           if (rng.chance(0.5)) await top.fstat(ctx, { fd })
           await top.readv(ctx, { fd, offset, size, flags: 0 })
-          const isLong = this.#does('holding', 0.03, 0.4)
+          // QEMU exits if it has a rival.
+          const isLong = (mayWrite || !queries) && this.#does('holding', 0.03, 0.4)
+          if (isLong && rng.chance(queries ? 0.8 : 0.2)) await this.#outlastFault()
           await delay(session.env.clock, rng.between(0, isLong ? longHoldMs : 10))
           if (mayWrite || (!queries && (await upgrades())))
             await top.writev(ctx, {
@@ -443,6 +461,14 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     } finally {
       timer.cancel()
     }
+  }
+
+  /** Waits until the current or next fault has ended, or for a while if there is none. */
+  async #outlastFault(): Promise<void> {
+    const { session, focus } = this.#options
+    const ended = focus.phase + 2 - (focus.phase % 2)
+    for (let ms = 0; ms < HOLD_MS_MAX && focus.phase < ended; ms += HOLD_STEP_MS)
+      await delay(session.env.clock, HOLD_STEP_MS)
   }
 
   #weights(): Record<OperationName, number> {

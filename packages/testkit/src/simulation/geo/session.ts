@@ -92,8 +92,8 @@ class GeoRun {
       .join(' to ')
     this.#note(description)
     if (!(await this.#hosts.run(() => this.#scenario(), EPOCHS * 1_000_000)))
-      this.#problems.push('the simulation hangs')
-    this.#problems.push(...this.#hosts.bugs)
+      this.#problems.push('hang: the simulation hangs')
+    this.#problems.push(...this.#hosts.bugs.map(bug => `no-bug: ${bug}`))
     return {
       description,
       problems: this.#problems,
@@ -263,7 +263,9 @@ class GeoRun {
     const host = await this.#primary.startUncached('worker')
     const worker = new GeoWorker(host.process.env, host.process.graph, () => this.#settings)
     this.#worker = { host, worker }
-    worker.run().catch((bug: Error) => this.#problems.push(`the worker threw: ${bug.stack}`))
+    worker
+      .run()
+      .catch((bug: Error) => this.#problems.push(`no-bug: the worker threw: ${bug.stack}`))
   }
 
   async #startReceiver(): Promise<void> {
@@ -283,14 +285,16 @@ class GeoRun {
     this.#settings = { ...this.#settings, checkpoint: { id, time: 0 } }
     const { worker } = this.#worker
     if (!(await this.#until(() => worker.status.checkpoint?.id === id, WAIT_MS_MAX)))
-      return void this.#problems.push(`${id} is not reached: ${JSON.stringify(worker.status)}`)
+      return void this.#problems.push(
+        `hang: ${id} is not reached: ${JSON.stringify(worker.status)}`,
+      )
     const [primary = [], secondary = []] = await Promise.all(
       [this.#primary, this.#secondary].map(site => this.#tree(site)),
     )
     for (const line of primary.filter(each => !secondary.includes(each)))
-      this.#problems.push(`${id}: only the primary has ${line}`)
+      this.#problems.push(`data: ${id}: only the primary has ${line}`)
     for (const line of secondary.filter(each => !primary.includes(each)))
-      this.#problems.push(`${id}: only the secondary has ${line}`)
+      this.#problems.push(`data: ${id}: only the secondary has ${line}`)
   }
 
   async #tree(site: Site): Promise<string[]> {

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
 import type { Plugin } from 'esbuild'
 import { NODE_FLAGS, PACKAGES, withBundle } from '../bundle.ts'
-import { simulate } from '../simulate.ts'
+import { simulateJob } from '../runner/job.ts'
 import { type Mutant, MUTANTS, mutatedSource, QUICK_MUTANTS } from './list.ts'
 import type { Failed, Search } from './search.ts'
 import { CAUGHT, SURVIVORS } from './survivors.ts'
@@ -98,7 +98,7 @@ async function search(mutant: Mutant, budget: Budget): Promise<Failed | typeof C
     const exited = once(child, 'exit')
     for await (const line of createInterface({ input: child.stdout })) {
       const failed = JSON.parse(line) as Failed
-      if ((await simulate(failed.seed)).problems.length === 0) {
+      if ((await simulateJob(failed)).problems.length === 0) {
         child.kill()
         return failed
       }

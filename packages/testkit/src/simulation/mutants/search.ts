@@ -5,8 +5,9 @@
 
 import { writeSync } from 'node:fs'
 import type { Guarantee } from '../oracle/history.ts'
+import { type Job, simulateJob } from '../runner/job.ts'
 import { type Scenario, scenarioOf } from '../scenario.ts'
-import { simulate } from '../simulate.ts'
+import type { Shape } from '../shapes.ts'
 import type { CommandName, Course, FaultName, OperationName } from '../vocabulary.ts'
 import { CAUGHT, SURVIVORS } from './survivors.ts'
 
@@ -19,8 +20,7 @@ export interface Search {
   readonly seconds: number
 }
 
-export interface Failed {
-  readonly seed: number
+export interface Failed extends Job {
   /** Seeds that have run, including this one. */
   readonly count: number
   /** Of processor time, so that a busy machine lets no mutant survive. */
@@ -42,6 +42,10 @@ const follows =
   (...names: Course[]): Need =>
   ({ courses }) =>
     names.some(name => courses.includes(name))
+const has =
+  (...names: Shape[]): Need =>
+  ({ plan }) =>
+    names.includes(plan.shape)
 const favours =
   (...names: OperationName[]): Need =>
   ({ operations }) =>
@@ -54,6 +58,14 @@ const favours =
 const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/not-sync|unsynced|power/, strikes('power', 'server')],
   [/does-not-sync|not-synced/, follows('blackout', 'aftershock')],
+  [/ .*window/, has('heal-race')],
+  [/replicate\/.* .*window/, ({ plan }) => plan.disperse === undefined && !plan.arbiter],
+  [/size-lock|shard\/tenure/, strikes('partition')],
+  [/locked-(names|path)/, has('locks-blackout')],
+  [/mirror\/.*(ctime|times)/, runs('scheduled-snapshot', 'move-brick')],
+  [/ .*query/, has('images')],
+  [/server\/retention/, has('stalls')],
+  [/server\/retention/, ({ plan }) => plan.setSize === 1],
   [/-batch| batch-/, follows('mid-heal')],
   [/-batch| batch-/, favours('archive')],
   [/torn-batch/, ({ isAged }) => isAged],
@@ -117,8 +129,8 @@ const CONTENT: readonly Guarantee[] = [...DATA, 'lost-file', 'entries', 'converg
 const HARMS: readonly (readonly [RegExp, readonly Guarantee[]])[] = [
   [/ (shared-locks-conflict|refused-request)/, ['free-lock']],
   [/deadlock/, ['hang', 'availability', 'free-lock']],
-  [/posix-locks|client-records|grant-history/, ['one-holder']],
-  [/open-file|not-located/, ['open-file']],
+  [/posix-(locks|requests)|client-records|grant-history/, ['one-holder']],
+  [/open-file|not-located|server\/retention/, ['open-file']],
   [/ (removal-keeps|entrylks|no-blame-for-an-entry)/, ['entries', 'errno', 'links', 'convergence']],
   [/ (change-keeps|no-blame-for-metadata|any-fragment)/, [...CONTENT, 'attributes']],
   [/performance\//, DATA],
@@ -138,15 +150,16 @@ if (directed !== undefined) process.exit((await directed()) ? 0 : CAUGHT)
 const applies = ([pattern]: readonly [RegExp, unknown]): boolean => pattern.test(`${file} ${name}`)
 const needs = NEEDS.filter(applies)
 const harms = HARMS.find(applies)?.[1] ?? []
+const shape = file.includes('/geo-replication/') ? 'geo-replication' : undefined
 for (let seed = from, count = 0; count < seeds && usedSeconds() < seconds; seed++) {
   const scenario = scenarioOf(seed)
-  if (!needs.every(([, isMet]) => isMet(scenario))) continue
+  if (shape === undefined && !needs.every(([, isMet]) => isMet(scenario))) continue
   count += 1
-  const { problems } = await simulate(seed)
+  const { problems } = await simulateJob({ seed, shape })
   const problem = problems.find(each => harms.some(harm => each.startsWith(`${harm}:`)))
   if (problem !== undefined)
     writeSync(
       1,
-      `${JSON.stringify({ seed, count, seconds: usedSeconds(), problem } satisfies Failed)}\n`,
+      `${JSON.stringify({ seed, shape, count, seconds: usedSeconds(), problem } satisfies Failed)}\n`,
     )
 }

@@ -207,21 +207,20 @@ class Oracle {
     )
   }
 
-  /** write-behind reports a write that an outage has failed to each descriptor that was open then. */
+  /** write-behind reports a write that an outage has failed to each open descriptor, and to new ones until a sync has. */
   #mayReportEarlierWrite({ fop, open, client, gfid, started, ended, errno }: Call): boolean {
     if (open === undefined || !REPORTERS.has(fop)) return false
     const history = this.#history
     const onFile = history.calls.filter(each => each.client === client && each.gfid === gfid)
     const synced = onFile.findLast(
-      each => each.open === open && each.fop === 'fsync' && each.ended < started,
+      each => each.fop === 'fsync' && each.ended < (each.open === open ? started : open.at),
     )
     const write = onFile.find(
       each => each.buffered && each.started > (synced?.started ?? 0) && each.started < ended,
     )
     if (write === undefined) return false
-    const from = Math.max(write.started, open.at)
     const causes = errno === Errno.EDQUOT ? (['limit'] as const) : []
-    return history.during(client, from, ended, 'outage', 'old-graph', ...causes).length > 0
+    return history.during(client, write.started, ended, 'outage', 'old-graph', ...causes).length > 0
   }
 
   #view(

@@ -230,6 +230,10 @@ export class Registers {
       fate.sure &&= (flush !== undefined && !failed) || isSent
       fate.settled = sent === undefined || (isLate && !fate.sure) ? NEVER : sent.ended
       if (isSent) fate.settled = Math.min(fate.settled, dueAt)
+      // An error stays until a sync has reported it, whatever a write or a close has returned.
+      const vouching = vouchingSync(call, onFile)
+      fate.sure ||= call.errno === 0 && vouching !== undefined
+      fate.settled = Math.min(fate.settled, vouching?.ended ?? NEVER)
       const death = this.history.deaths.get(call.client) ?? NEVER
       fate.abandoned = Math.min(fate.settled, flush?.ended ?? NEVER, death)
     }
@@ -250,7 +254,7 @@ export class Registers {
     )
     const durable = isData && this.#mayFailWriteback(call, stored) ? NEVER : stored
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
-    if (isData && call.fop !== 'create' && isVouchedFor(fate, onFile)) fate.lost = NEVER
+    if (isData && call.fop !== 'create' && vouchingSync(call, onFile, fate.lost)) fate.lost = NEVER
     if (call.errno === UNANSWERED) fate.settled = NEVER
     for (const { cutFrom, cutTo, at } of this.history.restores) {
       if (call.started > at || fate.settled < cutFrom) continue
@@ -372,14 +376,15 @@ export class View {
   }
 }
 
-/** An fsync has succeeded through a descriptor that was open at the power failure, and none has failed before. */
-function isVouchedFor({ call, lost }: Fate, onFile: readonly Call[]): boolean {
+/** The first fsync after a call, through a descriptor that was open by `openBy`. Undefined if an earlier one has failed. */
+function vouchingSync(call: Call, onFile: readonly Call[], openBy = NEVER): Call | undefined {
   const syncs = onFile.filter(({ fop, ended }) => fop === 'fsync' && ended > call.started)
   const success = syncs.find(
-    ({ started, errno, open }) => errno === 0 && started > call.ended && (open?.at ?? 0) < lost,
+    ({ started, errno, open }) => errno === 0 && started > call.ended && (open?.at ?? 0) < openBy,
   )
-  if (success === undefined) return false
-  return !syncs.some(({ errno, started }) => errno !== 0 && started < success.ended)
+  const hasFailed = ({ errno, started }: Call): boolean =>
+    errno !== 0 && started < (success?.ended ?? 0)
+  return syncs.some(hasFailed) ? undefined : success
 }
 
 /** A client's calls take effect in their order, even if write-behind holds them. */

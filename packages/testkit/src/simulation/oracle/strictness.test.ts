@@ -129,6 +129,19 @@ it('lets write-behind hold a write back for a second only', () => {
   expect(verdicts()).toEqual(['data'])
 })
 
+it.each([
+  ['flush', ['data']],
+  ['fsync', []],
+])('lets only a failed sync excuse a lost write: %s', (fop, expected) => {
+  const end = history.disturb('outage')
+  write('new', { buffered: true })
+  call('one', fop, { open }, Errno.ENOTCONN)
+  end()
+  sync()
+  read('-')
+  expect(verdicts()).toEqual(expected)
+})
+
 it('lets an outage explain only its own errnos, and only on the files that it concerns', () => {
   history.disturb('outage', undefined, { errnos: [Errno.ENOSPC], spares: id => id === OTHER })
   for (const errno of [Errno.ENOTCONN, Errno.ENOSPC]) call('one', 'stat', {}, errno)
