@@ -13,6 +13,7 @@ import {
   type FopArgs,
   type Gfid,
   Iatt,
+  type Inode,
   type InodeTable,
   inodeLoc,
   parseGfid,
@@ -40,6 +41,8 @@ const NO_INODE = 0xffff_ffff_ffff_ffffn
 const ENTRY_BYTES = 32
 /** Lookups of indexed inodes before clients get the event loop again. Each can read the disk. */
 const LOOKUPS_PER_TICK = 32
+/** Granular indices that stay in the inode table after their lookup. A heal that loses its index fails, and is repeated. */
+const HELD_MAX = 1024
 
 type Kind = 'pending' | 'dirty' | 'entryChanges'
 
@@ -62,6 +65,8 @@ export class Views {
   readonly #gfids: Readonly<Record<Kind, Gfid>>
   readonly #byGfid: ReadonlyMap<Gfid, View>
   readonly #reader = new sys.DirectoryReader()
+  /** The granular indices that were looked up last, oldest first. */
+  readonly #held: Inode[] = []
   /** Some client has read a view's gfid. Until then no request can refer to a view. */
   #exposed = false
 
@@ -116,8 +121,7 @@ export class Views {
     const gfid = this.#random.uuid()
     const stat = attributes(path, gfid)
     if ('errno' in stat) return stat
-    if (stat.isDirectory)
-      this.#named.set(this.#inodes.obtain(gfid), { kind: 'entryChanges', directory: name })
+    if (stat.isDirectory) this.#hold(gfid, { kind: 'entryChanges', directory: name })
     const parent = attributes(this.#path(view), gfid)
     return { ok: true, stat, postparent: 'errno' in parent ? new Iatt() : parent }
   }
@@ -220,6 +224,13 @@ export class Views {
       loc: inodeLoc(this.#inodes.obtain(gfid)),
     })
     return found.ok ? found.stat.type >> 12 : 0
+  }
+
+  /** Only the inode table knows such a gfid, so an eviction before the client's listing would make it stale. */
+  #hold(gfid: Gfid, view: View): void {
+    const inode = this.#inodes.ref(this.#inodes.obtain(gfid))
+    this.#named.set(inode, view)
+    if (this.#held.push(inode) > HELD_MAX) this.#inodes.unref(this.#held.shift() as Inode)
   }
 
   #change(view: View, action: () => number): Reply<'unlink'> {
