@@ -33,11 +33,24 @@ export interface Hold {
 
 /** A lock that a set has taken on its bricks for a translator above it. Bricks are named by their leaves. */
 export interface LockQuorum {
+  /** Names the set and the lock. */
+  readonly key: string
   readonly bricks: readonly string[]
   /** Those of `bricks` that have granted it. */
   readonly granted: readonly string[]
   /** Whether the bricks for which `holds` is true exclude every other owner. */
   isMet(holds: (brick: string) => boolean): boolean
+  /** True if a brick has connected that does not hold the lock, and has not been asked for it since. */
+  readonly isShort: boolean
+  /** Releases what such bricks have left of the lock. */
+  beginExtension(): Promise<LockExtension>
+}
+
+export interface LockExtension {
+  /** Requests the lock without waiting. */
+  request(): Promise<void>
+  /** Adds the bricks that have granted it to the quorum, or releases it there. */
+  end(isConfirmed: boolean): Promise<void>
 }
 
 /**
@@ -57,6 +70,7 @@ export class LockHandle {
   hasRefused = false
   readonly #alone: Guard = { lock: this, outer: undefined }
   #quorums: readonly LockQuorum[] = []
+  #extending: Promise<void> | undefined
 
   /** `owner.lkOwner` must differ from that of every other handle whose locks are held. */
   constructor(scope: LockScope, owner: Ctx) {
@@ -73,6 +87,33 @@ export class LockHandle {
   /** A set has granted a lock. */
   granted(quorum: LockQuorum): void {
     this.#quorums = [...this.#quorums, quorum]
+  }
+
+  /** A set is releasing a lock. */
+  released(key: string): void {
+    this.#quorums = this.#quorums.filter(quorum => quorum.key !== key)
+  }
+
+  /**
+   * Takes the locks also on the bricks that have connected since they were granted, so that a change can go there.
+   * Those bricks count only if the others still hold the locks afterwards. Undefined if there is nothing to do.
+   */
+  extend(): Promise<void> | undefined {
+    if (this.#extending === undefined && this.#quorums.some(isShort) && this.isHeld)
+      this.#extending = this.#extend().finally(() => {
+        this.#extending = undefined
+      })
+    return this.#extending
+  }
+
+  async #extend(): Promise<void> {
+    // A lost hold is replaced only after all its locks have been released.
+    const short = this.#quorums.filter(isShort)
+    const extensions = await Promise.all(short.map(quorum => quorum.beginExtension()))
+    await Promise.all(extensions.map(extension => extension.request()))
+    const isConfirmed = await this.confirm()
+    const isKept = (at: number): boolean => this.#quorums.some(quorum => quorum === short[at])
+    await Promise.all(extensions.map((extension, at) => extension.end(isConfirmed && isKept(at))))
   }
 
   isLostOn(brick: string): boolean {
@@ -127,6 +168,20 @@ export class LockHandle {
       quorum.isMet(brick => quorum.granted.includes(brick) && holds(brick)),
     )
   }
+}
+
+function isShort(quorum: LockQuorum): boolean {
+  return quorum.isShort
+}
+
+/** `LockHandle.extend` for all locks of `ctx`. */
+export function extendGuard({ guard }: Ctx): Promise<unknown> | undefined {
+  let extending: Promise<void>[] | undefined
+  for (let each = guard; each !== undefined; each = each.outer) {
+    const extension = each.lock.extend()
+    if (extension !== undefined) extending = [...(extending ?? []), extension]
+  }
+  return extending && Promise.all(extending)
 }
 
 /** `ctx`, for changes and syncs that need all of `locks`. */

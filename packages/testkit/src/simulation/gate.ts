@@ -16,10 +16,4 @@ export const GATE: readonly Job[] = [...seeds(96), ...seeds(4, 'geo-replication'
  * in another way. A change can move a history away from its fault, so each fault needs a strict test in
  * known-issues.long.test.ts too.
  */
-export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
-  {
-    seed: 24,
-    problem: /^availability: \S+ rename .*: ENOTCONN /,
-    cause: "a rename that has waited for a brick fails, because distribute's locks do not cover it",
-  },
-]
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = []

@@ -375,25 +375,3 @@ knownFault(KnownFault.HALF_DELETED_STRIPE, Errno.ESTALE, async () => {
   expect(bricks.filter(isGone)).toHaveLength(2)
   return errnoOf(await rig.finish(other.volume.top.truncate(other.volume.ctx, { loc, offset: 1 })))
 })
-
-knownFault(
-  "a rename that has waited for a brick fails, because distribute's locks do not cover it",
-  0,
-  async () => {
-    const { rig, clients } = await twoClients({ ...REPLICATED, sets: 2 })
-    const { cluster } = rig
-    const { volume } = clients[0]
-    const atPosition = (index: number) => cluster.sets.map(set => set[index])
-    cluster.stopClient(cluster.healer, true)
-    for (const brick of atPosition(2)) await rig.finish(cluster.shutDown(brick))
-    good(await rig.finish(volume.mkdir('/p')))
-    const places = await rig.finish(Promise.all([volume.present('/f'), volume.free('/p/g')]))
-    for (const brick of atPosition(2)) await cluster.startBrick(brick)
-    await rig.pass(4000)
-    for (const brick of atPosition(0)) await rig.finish(cluster.shutDown(brick))
-    const renamed = volume.rename(...places)
-    await rig.pass(1000)
-    for (const brick of atPosition(0)) await cluster.startBrick(brick)
-    return errnoOf(await rig.finish(renamed))
-  },
-)

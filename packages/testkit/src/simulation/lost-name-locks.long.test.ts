@@ -112,3 +112,26 @@ it('a size that is repeated late on the destination of a migration does not shri
   }
   expect(nth).toBeGreaterThan(6)
 })
+
+it('a rename goes on with the brick for which it has waited', async () => {
+  const plan = { ...patientPlan('replica-3'), sets: 2, fileSystem: 'ext4' } as const
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  const atPosition = (index: number) => cluster.sets.map(set => set[index])
+  await rig.finish(volume.write('/f', 'text'))
+  cluster.stopClient(cluster.healer, true)
+  for (const brick of atPosition(2)) await rig.finish(cluster.shutDown(brick))
+  good(await rig.finish(volume.mkdir('/p')))
+  const places = await rig.finish(Promise.all([volume.present('/f'), volume.free('/p/g')]))
+  for (const brick of atPosition(2)) await cluster.startBrick(brick)
+  await rig.pass(4000)
+  for (const brick of atPosition(0)) await rig.finish(cluster.shutDown(brick))
+  const renamed = volume.rename(...places)
+  await rig.pass(1000)
+  for (const brick of atPosition(0)) await cluster.startBrick(brick)
+  good(await rig.finish(renamed))
+  // No lock is left on any brick.
+  good(await rig.finish(rig.client(1).volume.rename('/p/g', '/f')))
+  expect(await rig.finish(volume.read('/f'))).toBe('text')
+})

@@ -19,8 +19,9 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
-import { type ChildMask, first, indices, NO_CHILDREN, only, where, without } from '@ashlar/formats'
+import { type ChildMask, first, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { ChildSet } from './child-set.ts'
+import { ForwardedLock } from './forwarded-lock.ts'
 import { failuresIn, NO_QUORUM, succeeded, worstOf } from './replies.ts'
 
 export type LockHow = 'try' | 'wait' | 'unlock'
@@ -30,6 +31,8 @@ export interface LockRequests<R> {
   readonly waits: boolean
   /** Undefined if the caller has none. */
   readonly lock: LockHandle | undefined
+  /** Tells a lock of a translator above from the other locks of its handle. */
+  readonly key?: string
   readonly ask: (child: Subvolume, how: LockHow) => Promise<R | Failure>
   /** See `LateReads.most`. After it has returned true, `ask` must release the locks that are granted. */
   readonly enough?: ((replies: readonly (R | Failure | undefined)[]) => boolean) | undefined
@@ -98,18 +101,16 @@ async function waitInOrder<R extends { readonly ok: true }>(
 }
 
 /** True if a quorum of the bricks that have granted the lock still holds it. Tells the handle of that quorum. */
-function keep<R>(set: ChildSet, { lock }: LockRequests<R>, granted: ChildMask): boolean {
+function keep<R extends { readonly ok: true }>(
+  set: ChildSet,
+  { lock, key = '', ask }: LockRequests<R>,
+  granted: ChildMask,
+): boolean {
   if (lock === undefined) return set.hasQuorum(granted)
   const held = without(granted, set.lostBy(lock))
   if (!set.hasQuorum(held)) return false
   if (lock.scope === 'brick') return true
-  const leavesOf = (members: ChildMask): string[] =>
-    indices(members).flatMap(index => set.child(index).leaves)
-  lock.granted({
-    bricks: leavesOf(set.all),
-    granted: leavesOf(held),
-    isMet: holds => set.hasQuorum(where(set.count, index => set.child(index).leaves.every(holds))),
-  })
+  lock.granted(new ForwardedLock(set, lock, { key, ask }, held))
   return true
 }
 
@@ -148,6 +149,12 @@ export function freeze(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Re
   })
 }
 
+function keyOf(set: ChildSet, args: InodeLockArgs | EntryLockArgs): string {
+  const gfid = 'fd' in args ? args.fd.inode.gfid : args.loc.gfid
+  const part = 'flock' in args ? `${args.flock.start} ${args.flock.len}` : args.name
+  return `${set.name} ${args.domain} ${gfid} ${part}`
+}
+
 type InodeLockArgs = FopArgs['inodelk'] | FopArgs['finodelk']
 
 function inodeLock(
@@ -157,10 +164,15 @@ function inodeLock(
   call: (child: Subvolume, args: { command: number; flock: Flock }) => Promise<Reply<'inodelk'>>,
 ): Promise<Reply<'inodelk'>> {
   const { flock, command } = args
-  if (flock.type === LockType.UNLCK) return unlockEverywhere(set, child => call(child, args))
+  const [lock, key] = [ownHandle(ctx), keyOf(set, args)]
+  if (flock.type === LockType.UNLCK) {
+    lock?.released(key)
+    return unlockEverywhere(set, child => call(child, args))
+  }
   return lockAll(set, {
     waits: command === LockCommand.SETLKW,
-    lock: ownHandle(ctx),
+    lock,
+    key,
     ask: (child, how) =>
       call(child, {
         command: how === 'wait' ? LockCommand.SETLKW : LockCommand.SETLK,
@@ -197,12 +209,15 @@ function entryLock(
   args: EntryLockArgs,
   call: (child: Subvolume, command: number) => Promise<Reply<'entrylk'>>,
 ): Promise<Reply<'entrylk'>> {
+  const [lock, key] = [ownHandle(ctx), keyOf(set, args)]
   if (args.command === EntrylkCommand.UNLOCK) {
+    lock?.released(key)
     return unlockEverywhere(set, child => call(child, args.command))
   }
   return lockAll(set, {
     waits: args.command === EntrylkCommand.LOCK,
-    lock: ownHandle(ctx),
+    lock,
+    key,
     ask: (child, how) =>
       call(
         child,

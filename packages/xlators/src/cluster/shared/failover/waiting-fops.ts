@@ -5,6 +5,7 @@ import {
   type Ctx,
   EntrylkCommand,
   Errno,
+  extendGuard,
   type Failure,
   type Fd,
   type FopArgs,
@@ -208,6 +209,8 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
         await failover.ready(ctx, subjects(), reads ? 'read' : 'change')
         attempt.disconnects = set.disconnects
       }
+      const extending = LOCKS.includes(fop) ? undefined : extendGuard(ctx)
+      if (extending !== undefined) await extending
       const mayRepeat = LOCKS.includes(fop) || isIdempotent(fop, args)
       const change = { subjects, bricks: mayRepeat ? set.all : set.up }
       changes.add(change)
