@@ -27,14 +27,14 @@ async function splitFile(rig: DirectedVolume) {
 }
 
 /** Returns undefined if the change has fewer messages. The links to the lock's bricks return first, or last. */
-async function race(plan, { flags, nth, locksFirst }) {
+async function race(plan, { flags, nth, locksFirst, change }) {
   const rig = await DirectedVolume.start(plan)
   const [cutOff, { volume }] = [rig.client(0), rig.client(1)]
   const { path, base } = await splitFile(rig)
   await rig.pass(3000)
   const own = await rig.finish(cutOff.volume.open(path, OpenFlag.RDWR | flags))
   const fd = await rig.finish(volume.open(path, OpenFlag.RDWR | flags))
-  const struck = await silenceAt(rig, cutOff, nth, () => cutOff.volume.writeFd(own, 'AAAA', 5000))
+  const struck = await silenceAt(rig, cutOff, nth, () => change(cutOff.volume, own))
   if (struck === undefined) return undefined
   const other = volume
     .writeFd(fd, OTHER, 5004)
@@ -54,11 +54,19 @@ async function race(plan, { flags, nth, locksFirst }) {
   return { isWritten: reply.ok, text: await rig.finish(reader.volume.read(path)) }
 }
 
-async function sweep(plan, flags: number, check: (text: string, isWritten: boolean) => void) {
+const write = (volume, fd) => volume.writeFd(fd, 'AAAA', 5000)
+const enlarge = ({ top, ctx }, fd) => top.ftruncate(ctx, { fd, offset: 9000 })
+
+async function sweep(
+  plan,
+  flags: number,
+  check: (text: string, isWritten: boolean) => void,
+  change = write,
+) {
   // The messages to the bricks of one set are sent together.
   for (let nth = 1; ; nth += plan.setSize)
     for (const locksFirst of plan.sets === 1 ? [true] : [true, false]) {
-      const outcome = await race(plan, { flags, nth, locksFirst })
+      const outcome = await race(plan, { flags, nth, locksFirst, change })
       if (outcome === undefined) return expect(nth).toBeGreaterThan(2 * plan.setSize)
       check(outcome.text, outcome.isWritten)
     }
@@ -72,6 +80,14 @@ function checkAppends(text: string, isWritten: boolean) {
   const both = ['x5000 A4 B3000', 'x5000 B3000 A4']
   expect(isWritten ? both : [...both, 'x5000 B3000']).toContain(runsOf(text))
 }
+
+function checkTruncate(text: string, isDone: boolean) {
+  const both = ['x5000 _4000 B3000', 'x5000 B3000 _1000']
+  expect(isDone ? both : [...both, 'x5000 B3000']).toContain(runsOf(text))
+}
+
+it('a truncate of a sharded file keeps the append of the next lock holder', () =>
+  sweep(patientPlan('distribute', SHARDED), OpenFlag.APPEND, checkTruncate, enlarge))
 
 describe.each(['distribute', 'replica-3', 'two-sets', 'distributed-dispersed'] as const)(
   'a sharded file on %s',

@@ -104,6 +104,8 @@ export function truncate(caller: WriteIo, size: number): Promise<Reply<'truncate
   const { file, self, fd } = caller
   const invalid = checkRange(caller, size, 0)
   if (invalid !== undefined) return Promise.resolve(invalid)
+  /** Another client may have built on the new size, so the truncate must not run again. */
+  let mayHaveResized = false
   const resize = async (io: Locked<WriteIo>): Promise<Reply<'truncate'>> => {
     const { ctx } = io
     const prestat = file.attributes()
@@ -118,13 +120,14 @@ export function truncate(caller: WriteIo, size: number): Promise<Reply<'truncate
     file.allocated(reply.poststat.blocks - reply.prestat.blocks)
     noteChange(io, 0, reply)
     const changesBlocks = size < file.size ? file.size > file.blockSize : file.addsBlocks(size)
+    const unready =
+      size < file.size ? await cut(io, size, file.size) : await coverUnlinked(io, size)
+    mayHaveResized = unready === undefined && io.tenure.lock.isHeld
     const failed =
-      (size < file.size ? await cut(io, size, file.size) : await coverUnlinked(io, size)) ??
-      (await file.resize(io, size)) ??
-      (changesBlocks ? await syncSize(io) : undefined)
+      unready ?? (await file.resize(io, size)) ?? (changesBlocks ? await syncSize(io) : undefined)
     return failed ?? changeReply(io, prestat)
   }
-  return file.gate.run(true, () => file.locked(caller, resize))
+  return file.gate.run(true, () => file.locked(caller, resize, () => !mayHaveResized))
 }
 
 /** For more blocks than this, a sync of the whole bricks replaces a lookup and an fsync of each. */
