@@ -109,3 +109,11 @@ it.each(['stripe', 'striped'] as const)(
   'a file on %s keeps the append of the next lock holder',
   shape => sweep({ ...patientPlan(shape), blockBytes: 8192 }, OpenFlag.APPEND, checkAppends),
 )
+
+it('a truncate of a striped file keeps the append of the next lock holder', () =>
+  sweep(
+    { ...patientPlan('stripe'), sets: 2, stripe: { count: 2, coalesce: true } },
+    OpenFlag.APPEND,
+    checkTruncate,
+    enlarge,
+  ))

@@ -29,6 +29,7 @@ import {
 import { syncEntries } from '../../barriers.ts'
 import { mergeStats } from './attributes.ts'
 import { onPieces, stripedFile } from './fan-out.ts'
+import { empty } from './inode-fops.ts'
 import { withNames } from './locks.ts'
 import { lookup } from './lookup.ts'
 import { removeOrphan } from './orphan.ts'
@@ -243,8 +244,8 @@ async function openExisting(
     const opened = await onPieces(file, child => child.open(ctx, { loc, fd: args.fd, flags }))
     if ('ok' in opened) return opened
     if ((args.flags & OpenFlag.TRUNC) !== 0) {
-      const cut = await onPieces(file, child => child.truncate(ctx, { loc, offset: 0 }))
-      if ('ok' in cut) return cut
+      const cut = await empty(set, ctx, loc)
+      if (!cut.ok) return cut
     }
     const found = await lookup(set, ctx, { loc: args.loc })
     if (!found.ok) return found

@@ -7,8 +7,6 @@ import {
   defineXlator,
   type DirentPlus,
   EMPTY_IATT,
-  Errno,
-  failure,
   type FopArgs,
   type Fops,
   type GraphEvent,
@@ -86,10 +84,11 @@ function entryFops(set: StripeSet): Partial<Fops> {
 function dataFops(set: StripeSet): Partial<Fops> {
   return {
     open: async (ctx, args) => {
-      // Otherwise an open that is bound to fail would still truncate the other pieces.
-      if ((args.flags & OpenFlag.TRUNC) !== 0 && !set.areUp(set.children))
-        return failure(Errno.ENOTCONN)
-      return inode.onFile(set, ctx, args.loc, child => child.open(ctx, args))
+      const { loc } = args
+      const flags = args.flags & ~OpenFlag.TRUNC
+      const reply = await inode.onFile(set, ctx, loc, child => child.open(ctx, { ...args, flags }))
+      const cut = reply.ok && flags !== args.flags ? await inode.empty(set, ctx, loc) : undefined
+      return cut?.ok === false ? cut : reply
     },
     flush: (ctx, args) =>
       inode.onFile(set, ctx, pathlessLoc(args.fd.inode), child => child.flush(ctx, args)),
@@ -99,18 +98,15 @@ function dataFops(set: StripeSet): Partial<Fops> {
     fallocate: (ctx, args) => allocate(set, ctx, 'fallocate', args),
     discard: (ctx, args) => allocate(set, ctx, 'discard', args),
     zerofill: (ctx, args) => allocate(set, ctx, 'zerofill', args),
-    fsync: (ctx, args) =>
-      inode.changePieces(set, ctx, { loc: pathlessLoc(args.fd.inode), size: 0 }, child =>
-        child.fsync(ctx, args),
-      ),
+    fsync: (ctx, args) => inode.fsync(set, ctx, args),
     truncate: (ctx, args) =>
-      inode.changePieces(set, ctx, { loc: args.loc, size: args.offset }, (child, offset) =>
-        child.truncate(ctx, { ...args, offset }),
+      inode.truncate(set, ctx, { loc: args.loc, size: args.offset }, (child, guarded, offset) =>
+        child.truncate(guarded, { ...args, offset }),
       ),
     ftruncate: (ctx, args) => {
       const target = { loc: pathlessLoc(args.fd.inode), size: args.offset }
-      return inode.changePieces(set, ctx, target, (child, offset) =>
-        child.ftruncate(ctx, { ...args, offset }),
+      return inode.truncate(set, ctx, target, (child, guarded, offset) =>
+        child.ftruncate(guarded, { ...args, offset }),
       )
     },
   }

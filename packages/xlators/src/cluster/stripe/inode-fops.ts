@@ -7,6 +7,7 @@ import {
   Errno,
   failure,
   type Failure,
+  type FopArgs,
   fullestDeemed,
   type Iatt,
   type Loc,
@@ -20,9 +21,9 @@ import {
 } from '@ashlar/core'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { mergeChanges, mergeStats } from './attributes.ts'
-import { explain, onPieces, stripedFile } from './fan-out.ts'
+import { explain, onPieces, pathlessLoc, stripedFile } from './fan-out.ts'
 import { toPiece } from './geometry.ts'
-import { withPermissions } from './locks.ts'
+import { withEnd, withPermissions } from './locks.ts'
 import { isPieceXattr } from './piece-xattrs.ts'
 import { firstFailure, isAbsent, type Pieces, type StripeSet } from './stripe-set.ts'
 
@@ -66,29 +67,51 @@ export async function stat(
   return { ok: true, stat: mergeStats(pieces, stats), xdata: replies[pieces.primary]?.xdata }
 }
 
-/** fsync and truncate. `call` gets the size of its piece in a file of `size` bytes. */
-export async function changePieces(
+export async function fsync(
+  set: StripeSet,
+  ctx: Ctx,
+  args: FopArgs['fsync'],
+): Promise<ChangeReply | Failure> {
+  const file = await stripedFile(set, ctx, pathlessLoc(args.fd.inode))
+  if (file === undefined) return set.first.fsync(ctx, args)
+  if (!file.ok) return file
+  if (!set.areUp(file.pieces.children)) return failure(Errno.ENOTCONN)
+  const replies = await onPieces(file, child => child.fsync(ctx, args))
+  return 'ok' in replies ? replies : mergeChanges(file.pieces, replies)
+}
+
+/** `call` gets the size of its piece in a file of `size` bytes. The lock keeps a delayed step from cutting a later append. */
+export async function truncate(
   set: StripeSet,
   ctx: Ctx,
   { loc, size }: { readonly loc: Loc; readonly size: number },
-  call: (child: Subvolume, pieceSize: number) => Promise<ChangeReply | Failure>,
+  call: (child: Subvolume, guarded: Ctx, pieceSize: number) => Promise<ChangeReply | Failure>,
 ): Promise<ChangeReply | Failure> {
   const file = await stripedFile(set, ctx, loc)
-  if (file === undefined) return call(set.first, size)
+  if (file === undefined) return call(set.first, ctx, size)
   if (!file.ok) return file
   if (size > Number.MAX_SAFE_INTEGER) return failure(Errno.EFBIG)
   const { pieces } = file
   // Otherwise a truncate that is bound to fail would still cut the other pieces.
   if (!set.areUp(pieces.children)) return failure(Errno.ENOTCONN)
-  const change = (index: number) =>
-    call(pieces.children[index] as Subvolume, toPiece(pieces, index, size))
-  // The piece with the last byte comes first. If it failed alone, the file could be shorter than both sizes.
-  const last =
-    pieces.coalesce && size > 0 ? Math.floor((size - 1) / pieces.blockSize) % pieces.count : -1
-  const first = last < 0 ? undefined : await change(last)
-  if (first?.ok === false) return explain(file, first)
-  const replies = await onPieces(file, (_, index) => (index === last && first) || change(index))
-  return 'ok' in replies ? replies : mergeChanges(pieces, replies)
+  return withEnd(file, async guarded => {
+    const change = (index: number) =>
+      call(pieces.children[index] as Subvolume, guarded, toPiece(pieces, index, size))
+    // The piece with the last byte comes first. If it failed alone, the file could be shorter than both sizes.
+    const last =
+      pieces.coalesce && size > 0 ? Math.floor((size - 1) / pieces.blockSize) % pieces.count : -1
+    const first = last < 0 ? undefined : await change(last)
+    if (first?.ok === false) return explain(file, first)
+    const replies = await onPieces(file, (_, index) => (index === last && first) || change(index))
+    return 'ok' in replies ? replies : mergeChanges(pieces, replies)
+  })
+}
+
+/** For O_TRUNC. */
+export function empty(set: StripeSet, ctx: Ctx, loc: Loc): Promise<ChangeReply | Failure> {
+  return truncate(set, ctx, { loc, size: 0 }, (child, guarded) =>
+    child.truncate(guarded, { loc, offset: 0 }),
+  )
 }
 
 /**

@@ -10,11 +10,11 @@ import {
   LockHandle,
 } from '@ashlar/core'
 import { WholeInodeLock } from '../shared/whole-inode-lock.ts'
-import type { StripedFile } from './fan-out.ts'
+import { explain, type StripedFile } from './fan-out.ts'
 import { firstFailure, type StripeSet } from './stripe-set.ts'
 
 const ENTRY_DOMAIN = 'stripe.entry'
-/** Held from reading the size of a file until the append has been written. */
+/** Held from reading the size of a file until the append has been written, and during a truncate. */
 const APPEND_DOMAIN = 'stripe.append'
 /** Held while owner, mode or ACLs change, so that all children apply changes in one order. */
 const PERMISSIONS_DOMAIN = 'stripe.permissions'
@@ -72,10 +72,8 @@ export async function withPermissions<R>(
  * Locks the end of the file on every piece. A child without the lock would accept a delayed append
  * after the next holder's. On contention the locks are awaited in the order of the children.
  */
-export async function withEnd<R>(
-  { set, ctx, loc, pieces }: StripedFile,
-  work: Work<R>,
-): Promise<R | Failure> {
+export async function withEnd<R>(file: StripedFile, work: Work<R>): Promise<R | Failure> {
+  const { set, ctx, loc, pieces } = file
   const children = set.children.filter(child => pieces.children.includes(child))
   let lock = new WholeInodeLock(set.lockOwner(ctx), loc, APPEND_DOMAIN)
   try {
@@ -86,7 +84,7 @@ export async function withEnd<R>(
       failed = undefined
       for (const child of children) failed ??= firstFailure([await lock.take(child)])
     }
-    return failed ?? (await work(lock.guard(ctx)))
+    return failed === undefined ? await work(lock.guard(ctx)) : await explain(file, failed)
   } finally {
     void lock.release()
   }
