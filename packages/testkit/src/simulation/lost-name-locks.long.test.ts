@@ -1,6 +1,6 @@
 /** A rename or a migration is cut off at each of its messages, while another client takes its locks. */
 
-import { OpenFlag, SpecialPid } from '@ashlar/core'
+import { Errno, OpenFlag, SpecialPid } from '@ashlar/core'
 import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { rebalancerOf } from '@ashlar/xlators'
 import { expect, it } from 'vitest'
@@ -9,8 +9,8 @@ import { DirectedVolume } from './directed.ts'
 import { patientPlan, RELEASED_MS, setLinks, silenceAt } from './lost-locks.ts'
 import { holdsData, rootOf } from './stored.ts'
 
-async function start(volumeOptions = {}) {
-  const rig = await DirectedVolume.start({ ...patientPlan('distribute', volumeOptions), sets: 2 })
+async function start(volumeOptions = {}, sets = 2) {
+  const rig = await DirectedVolume.start({ ...patientPlan('distribute', volumeOptions), sets })
   const { volume } = rig.client(1)
   let count = 0
   /** A free name that hashes to the brick. */
@@ -135,3 +135,43 @@ it('a rename goes on with the brick for which it has waited', async () => {
   good(await rig.finish(rig.client(1).volume.rename('/p/g', '/f')))
   expect(await rig.finish(volume.read('/f'))).toBe('text')
 })
+
+/** Cuts client 0 off at each message of a rename, while client 1 saves a file under `saved`. Checks the contents of both names. */
+async function renameBesideSave(begin, saved: 'source' | 'target', allowed: string[]) {
+  let nth = 1
+  for (; ; nth++) {
+    const { rig, source, target, temporary } = await begin()
+    const [cutOff, { volume }] = [rig.client(0), rig.client(1)]
+    const struck = await silenceAt(rig, cutOff, nth, () => cutOff.volume.rename(source, target))
+    if (struck === undefined) break
+    await rig.finish(volume.write(temporary, 'B'.repeat(5000)))
+    const saving = volume.rename(temporary, saved === 'source' ? source : target)
+    await rig.pass(RELEASED_MS)
+    setLinks(rig, cutOff, 'good')
+    good(await rig.finish(saving))
+    await rig.finish(struck.result.catch(() => {}))
+    await rig.pass(20_000)
+    const reader = await rig.cluster.addClient()
+    await rig.pass(300)
+    const read = (path: string) =>
+      rig.finish(reader.volume.read(path)).then(
+        text => [...new Set(text)].join(''),
+        ({ message }) => (message === `errno ${Errno.ENOENT}` ? '-' : message),
+      )
+    expect(allowed, `message ${nth}`).toContain(`${await read(source)} ${await read(target)}`)
+  }
+  expect(nth).toBeGreaterThan(8)
+}
+
+it("a late rename of a striped file replaces no piece of another client's file", () =>
+  renameBesideSave(
+    async () => {
+      const stripe = { count: 2, coalesce: true }
+      const rig = await DirectedVolume.start({ ...patientPlan('stripe'), sets: 2, stripe })
+      await rig.finish(rig.client(0).volume.write('/p', 'x'.repeat(5000)))
+      await rig.finish(rig.client(0).volume.write('/q', 'y'.repeat(5000)))
+      return { rig, source: '/p', target: '/q', temporary: '/tmp' }
+    },
+    'target',
+    ['- B', '- x', 'x B'],
+  ))

@@ -10,6 +10,7 @@ import {
   Dict,
   type EntryReply,
   Errno,
+  exclusiveXdata,
   failure,
   type Failure,
   type FopArgs,
@@ -394,7 +395,9 @@ async function followRename(
   if (!from.holders.includes(child)) return
   const { gfid } = from.object as Iatt
   const oldloc = { ...from.loc, gfid, inode: set.gfidLoc(gfid).inode }
-  const moved = await child.rename(ctx, renameOnly({ oldloc, newloc: set.nameLoc(to.loc) }, gfid))
+  // This child cannot check the lock. If the request is late, the target may be another client's piece.
+  const args = { oldloc, newloc: set.nameLoc(to.loc), xdata: exclusiveXdata() }
+  const moved = await child.rename(ctx, renameOnly(args, gfid))
   if (moved.ok) return
   const fields = { child: child.name, path: oldloc.path, errno: moved.errno }
   set.self.env.log.warning('a renamed entry keeps its old name on a subvolume', fields)
