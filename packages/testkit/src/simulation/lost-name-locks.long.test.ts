@@ -175,3 +175,19 @@ it("a late rename of a striped file replaces no piece of another client's file",
     'target',
     ['- B', '- x', 'x B'],
   ))
+
+it("a late rename of a linkto file does not move another client's file", () =>
+  renameBesideSave(
+    async () => {
+      const { rig, volume, nameOn } = await start({}, 3)
+      const [first, source] = [await nameOn(2), await nameOn(1)]
+      const [target, temporary] = [await nameOn(0), await nameOn(0)]
+      await rig.finish(volume.write(first, 'x'))
+      good(await rig.finish(volume.rename(first, source)))
+      await rig.finish(volume.write(target, 'y'))
+      await rig.pass(3000)
+      return { rig, source, target, temporary }
+    },
+    'source',
+    ['B x', '- B', 'B y'],
+  ))

@@ -11,6 +11,7 @@ import {
   type Ctx,
   Dict,
   delay,
+  exclusiveXdata,
   type Failure,
   type FopArgs,
   type Gfid,
@@ -18,6 +19,7 @@ import {
   isOutcomeUnknown,
   type Loc,
   onBug,
+  renameOnly,
   type Reply,
   type Subvolume,
   UNLINK_GFID,
@@ -183,9 +185,7 @@ async function tryRecovery(
         await sourceCached.unlink(guarded, unlinkOnly(newInodeLoc(newloc), oldloc.gfid)),
       )
     if (!isGone(old)) return old.ok
-    const { gfid, inode } = oldloc
-    const back = { oldloc: { ...newloc, gfid, inode }, newloc: newInodeLoc(oldloc) }
-    return isDone(await sourceCached.rename(guarded, back))
+    return isDone(await sourceCached.rename(guarded, renameBack({ oldloc, newloc })))
   } finally {
     locks.release()
   }
@@ -193,4 +193,11 @@ async function tryRecovery(
 
 function isDone(reply: Reply<'unlink' | 'rename'>): boolean {
   return reply.ok || isGone(reply)
+}
+
+/** The reverse of a rename. It moves no other file, and replaces none. */
+export function renameBack({ oldloc, newloc }: FopArgs['rename']): FopArgs['rename'] {
+  const { gfid, inode } = oldloc
+  const locs = { oldloc: { ...newloc, gfid, inode }, newloc: newInodeLoc(oldloc) }
+  return renameOnly({ ...locs, xdata: exclusiveXdata() }, gfid)
 }

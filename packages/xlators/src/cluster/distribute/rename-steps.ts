@@ -25,6 +25,7 @@ import {
   isGone,
   isOutcomeUnknown,
   type Loc,
+  renameOnly,
   type RenameReply,
   type Reply,
   type Subvolume,
@@ -90,7 +91,8 @@ class Rename {
     this.#volume = volume
     this.#ctx = ctx
     this.#root = internalCtx(ctx)
-    this.#args = args
+    // A subvolume may lack the lock of the source's name. A late request must not move another client's file there.
+    this.#args = renameOnly(args, args.oldloc.gfid)
     this.#places = places
   }
 

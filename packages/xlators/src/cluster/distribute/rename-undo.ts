@@ -7,7 +7,7 @@
 import type { Ctx, Failure, FopArgs, Reply } from '@ashlar/core'
 import { makeLinkto, removeLinkto } from './linkto.ts'
 import type { Places } from './rename-check.ts'
-import { unlinkOnly } from './rename-recovery.ts'
+import { renameBack, unlinkOnly } from './rename-recovery.ts'
 import { type Distribution, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
@@ -19,14 +19,11 @@ type RenameArgs = FopArgs['rename']
 export async function rollBackRename(
   volume: Distribution,
   root: Ctx,
-  { oldloc, newloc }: RenameArgs,
+  args: RenameArgs,
   places: Places,
 ): Promise<boolean> {
-  const { gfid, inode } = oldloc
-  const back = await places.sourceCached.rename(root, {
-    oldloc: { ...newloc, gfid, inode },
-    newloc: newInodeLoc(oldloc),
-  })
+  const { oldloc, newloc } = args
+  const back = await places.sourceCached.rename(root, renameBack(args))
   report(volume, oldloc.path, back)
   if (back.ok) await restoreTargetLinkto(volume, root, newloc, places)
   return back.ok
