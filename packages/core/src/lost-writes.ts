@@ -54,6 +54,8 @@ export interface WriteKeeper {
   settle(gfid: Gfid): Promise<void>
   /** Records the loss of the writes to the file's parts, up to a monotonic time, that are still in doubt. */
   loseDoubtedParts(file: Gfid, before: number): void
+  /** Drops the writes to a part that has been deleted, unless a power failure may have removed it. */
+  dropPart(part: Gfid): void
   /** Settles all writes, but leaves those that it cannot decide to `heir`, the same set in the next graph. */
   retire(heir: WriteKeeper | undefined): Promise<void>
 }
@@ -77,6 +79,11 @@ export class LostWrites {
   /** A lost write to `part` is reported by `file`. No program has a descriptor of the part, which may not even survive. */
   addPart(part: Inode, file: Gfid): void {
     this.#wholes.set(part, file)
+  }
+
+  /** The file no longer needs the writes to the part, and no fsync would reach them. */
+  removePart(part: Gfid): void {
+    for (const keeper of this.#keepers) keeper.dropPart(part)
   }
 
   /** The file of which the inode is a part, if any. */

@@ -98,6 +98,15 @@ describe.each(Object.entries(PLANS))('%s', (_, plan) => {
     expect([await fsync(), await fsync()]).toEqual([EIO, 0])
   })
 
+  it('succeeds after a blackout if the written block had been cut off', async () => {
+    const { rig, volume, fd, write, cutPower, fsync } = await start(plan)
+    await write(HOLE)
+    good(await rig.finish(volume.top.ftruncate(volume.ctx, { fd, offset: 10 })))
+    expect(await fsync()).toBe(0)
+    await cutPower()
+    expect(await fsync()).toBe(0)
+  })
+
   it('succeeds after a blackout that follows an fdatasync of a new size', async () => {
     const { rig, volume, fd, write, cutPower, fsync } = await start(plan)
     await write(2 * HOLE)

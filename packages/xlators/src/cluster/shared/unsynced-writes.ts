@@ -178,6 +178,11 @@ export class UnsyncedWrites implements WriteKeeper {
         if (writes.at <= before && this.#isDoubted(writes)) this.#lose(part, writes)
   }
 
+  dropPart(part: Gfid): void {
+    for (const writes of this.#files.get(part) ?? [])
+      if (!this.#isDoubted(writes)) this.#remove(part, writes)
+  }
+
   async retire(heir: WriteKeeper | undefined): Promise<void> {
     for (const [gfid, writes] of await this.#syncAndList())
       if (heir instanceof UnsyncedWrites && heir.#inherit(this, gfid, writes))

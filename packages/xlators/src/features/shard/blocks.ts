@@ -101,6 +101,7 @@ export class Blocks {
       block.fd.unref()
       if (reply.ok || !isGone(reply)) return reply
       // Another client has truncated the file.
+      this.#self.graph.lostWrites.removePart(block.fd.inode.gfid)
       if (this.#cached.get(key) === block) this.#evict(key)
     }
     return failure(Errno.ESTALE)
@@ -156,6 +157,7 @@ export class Blocks {
     const loc = { ...found.loc, gfid: inode.gfid, inode }
     const xdata = new Dict().setGfid(UNLINK_GFID, inode.gfid)
     const reply = await child.unlink(ctx, { loc, xflags: 0, xdata })
+    if (reply.ok) this.#self.graph.lostWrites.removePart(inode.gfid)
     inodes.unref(inode)
     return reply.ok ? found.stat : reply
   }
