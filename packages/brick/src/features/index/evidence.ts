@@ -102,7 +102,7 @@ export class Evidence {
   /** A power failure can keep a new entry without its times, and no lock may follow that would list it. */
   creating(ctx: Ctx, { xdata }: Pick<FopArgs['mknod'], 'xdata'>): void {
     const gfid = xdata?.getGfid('gfid-req')
-    if (gfid !== undefined && !isHealer(ctx)) this.#history.add(gfid)
+    if (gfid !== undefined && !isHealer(ctx)) this.#history.addLater(gfid)
   }
 
   /** Call after an xattrop has added `added`, with the result `stored`. */

@@ -58,6 +58,8 @@ export class History {
   readonly #isHealed: () => boolean
   #segments: Segment[]
   #current: Segment | undefined
+  /** The gfids of the current segment that its file lacks. */
+  readonly #unwritten = new Set<Gfid>()
   /** The history's age when each absent brick last missed something. */
   readonly #absent = new Map<string, number>()
   /** Held segments that may not be on the disk. */
@@ -87,6 +89,12 @@ export class History {
 
   /** Call before a client's change. */
   add(gfid: Gfid): void {
+    this.addLater(gfid)
+    if (this.#unwritten.has(gfid)) this.#flush()
+  }
+
+  /** Like `add`, but the gfid reaches the file with the next one that cannot wait. A crash of the brick before that loses it. */
+  addLater(gfid: Gfid): void {
     const now = this.#env.clock.monotonic()
     this.#age += Math.min(now - this.#changedAt, PAUSE_MS_MAX)
     this.#changedAt = now
@@ -95,11 +103,12 @@ export class History {
     segment.ended = this.#age
     if (gfids.has(gfid)) return
     gfids.add(gfid)
-    segment.complete &&= this.#write(`${segment.number}`, gfidToBytes(gfid))
+    this.#unwritten.add(gfid)
   }
 
   /** The brick `peer` has missed a change or a sync. Returns true if that begins its absence. */
   missed(peer: string): boolean {
+    this.#flush()
     const begins = !this.#absent.has(peer)
     if (begins && (!isPeerName(peer) || this.#absent.size >= PEERS_MAX)) return false
     this.#absent.set(peer, this.#age)
@@ -145,7 +154,16 @@ export class History {
   }
 
   close(): void {
+    this.#flush()
     this.#medium.close()
+  }
+
+  #flush(): void {
+    const segment = this.#current
+    if (segment === undefined || this.#unwritten.size === 0) return
+    const bytes = Buffer.concat(Array.from(this.#unwritten, gfid => gfidToBytes(gfid)))
+    this.#unwritten.clear()
+    segment.complete &&= this.#write(`${segment.number}`, bytes)
   }
 
   get #newest(): number {
@@ -167,6 +185,7 @@ export class History {
     const last = this.#current
     if (last !== undefined) {
       if (this.#age - last.began < SEGMENT_MS && last.gfids?.size !== SEGMENT_GFIDS) return last
+      this.#flush()
       if (last.complete) last.gfids = undefined
     }
     this.#current = this.#segment(this.#newest + 1)
