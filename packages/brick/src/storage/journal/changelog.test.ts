@@ -27,7 +27,7 @@ const open = () => (journal = new Journal(env, root, new Custody(root, systemRan
 
 function remote(consumer: string) {
   const ipc = async (_ctx: unknown, args: FopArgs['ipc']) => serveJournal(journal, args)
-  const graph = { xlator: () => ({ ipc }) } as unknown as Graph
+  const graph = { xlator: () => ({ ipc }), inodes: {} } as unknown as Graph
   return new RemoteJournal(
     graph,
     { name: 'b', type: '', options: new Map(), subvolumes: [] },
