@@ -100,7 +100,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['lock-keeps-attributes', 'this.#cache.locked(args.fd.inode)', 'void 0'],
   ],
   [`${CACHES}/md-cache/attribute-cache.ts`]: [
-    ['change-keeps-attributes', 'metadata.changed(poststat, now, this.#since(now))', ''],
+    ['change-keeps-attributes', 'metadata.changed(poststat, ticket.at, this.#since(ticket.at))', 'void 0'],
     ['removal-keeps-the-name', 'metadata.invalidate()\n    metadata.unname(++this.#serial)', ''],
   ],
   [`${CACHES}/quick-read/index.ts`]: [
