@@ -258,6 +258,6 @@ it('syncs the acknowledged writes when a later write under the same lock gets no
   expect(errnoOf(await client.volume.writeFd(fd, 'failed', 100))).toBe(Errno.EIO)
   await until('the lock is released', LEFT_MS, () => fops.includes('inodelk'))
   expect(fops).toContain('fsync')
-  expect(dataCounter(2, 'dirty')).toBe(1)
+  await until('the unlock has left a dirty mark', LEFT_MS, () => dataCounter(2, 'dirty') === 1)
   fd.unref()
 })
