@@ -122,7 +122,9 @@ class GeoRun {
       await Promise.all([this.#churn(), this.#incidents(), epoch === growsAt && this.#rebalance()])
       await this.#checkpoint(epoch)
     }
-    if (this.#problems.length === 0 && rng.chance(0.3)) await this.#overwriteBeforeBlackout()
+    // Only ext4's fdatasync leaves out the xattr that has a file's times.
+    const overwrites = rng.chance(this.#primary.cluster.plan.fileSystem === 'ext4' ? 0.9 : 0.1)
+    if (this.#problems.length === 0 && overwrites) await this.#overwriteBeforeBlackout()
   }
 
   /** A database overwrites quiet files and syncs their data. Then the primary loses power, with its journals. */
@@ -131,6 +133,8 @@ class GeoRun {
     const { volume } = (this.#clients[0] as { client: SimulatedClient }).client
     for (const path of TABLES) await volume.write(path, 'o'.repeat(TABLE_BYTES))
     await this.#pause(QUIET_MS)
+    // The kernels have written the files back by now.
+    for (const { disk } of this.#primary.cluster.bricks) disk.files.syncAll()
     await this.#checkpoint(EPOCHS)
     for (const path of rng.shuffled(TABLES).slice(rng.integer(TABLES.length))) {
       const fd = await volume.open(path)
@@ -138,7 +142,7 @@ class GeoRun {
       good(await volume.top.fsync(volume.ctx, { fd, datasync: true }))
       this.#note(`${path} is overwritten`)
     }
-    await this.#pause(rng.between(0, rng.pick([1, 300, 3000])))
+    await this.#pause(rng.between(0, rng.pick([1, 1, 300, 3000])))
     await this.#blackout(this.#primary, () => this.#pause(rng.between(0, 5000)))
     await this.#startWorker()
     await this.#checkpoint(EPOCHS + 1)

@@ -5,6 +5,7 @@
 
 import { writeSync } from 'node:fs'
 import type { Guarantee } from '../oracle/history.ts'
+import { makePlan } from '../plan.ts'
 import { type Job, simulateJob } from '../runner/job.ts'
 import { type Scenario, scenarioOf } from '../scenario.ts'
 import type { Shape } from '../shapes.ts'
@@ -151,9 +152,12 @@ const applies = ([pattern]: readonly [RegExp, unknown]): boolean => pattern.test
 const needs = NEEDS.filter(applies)
 const harms = HARMS.find(applies)?.[1] ?? []
 const shape = file.includes('/geo-replication/') ? 'geo-replication' : undefined
+/** Both sites of a session have the file system of that plan. */
+const needsExt4 = shape !== undefined && /ctime|times/.test(name)
 for (let seed = from, count = 0; count < seeds && usedSeconds() < seconds; seed++) {
   const scenario = scenarioOf(seed)
   if (shape === undefined && !needs.every(([, isMet]) => isMet(scenario))) continue
+  if (needsExt4 && makePlan(seed, { shape: 'distribute' }).fileSystem !== 'ext4') continue
   count += 1
   const { problems } = await simulateJob({ seed, shape })
   const problem = problems.find(each => harms.some(harm => each.startsWith(`${harm}:`)))
