@@ -68,7 +68,7 @@ export class BrickServices {
 
   constructor(env: Env) {
     this.throttle = new Throttle(env.clock)
-    this.clients = new ClientRecords(env.clock)
+    this.clients = new ClientRecords(env.clock, env)
   }
 
   /** Undefined for a snapshot, which never changes, and in a graph without storage/posix. */

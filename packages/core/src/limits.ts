@@ -24,14 +24,34 @@ export const LIMITS = {
   recentHeals: 16_384,
   /** Items that a batch of the journal remembers in order to record each only once. */
   journalBatchItems: 32_768,
+  /** Files in the history of granted POSIX locks. Beyond this, the one with the oldest grant is forgotten. */
+  grantHistoryFiles: 16_384,
+  /** The space of the undo log that writers share. Beyond it they are held back. */
+  undoLogSharedBytes: 64 * MiB,
+  /** Names of a directory that the mirror holds of its destination. Of further ones, only those that the source lacks. */
+  mirrorNames: 4096,
+  /** Objects that the mirror remembers as verified. One that is forgotten is only compared once more. */
+  mirrorVerifiedObjects: 1_000_000,
 
   // A client.
+  /** A brick that still replies so long after a write has written it back. Linux does that after 30 s. */
+  writebackMs: 300_000,
   /** Each time that so many more files have unsynced writes, the client syncs the bricks. */
   unsyncedFiles: 50_000,
   /** Post-ops and unlocks in one compound. */
   postOpSteps: 16,
   /** Objects in the cache of listings. Further ones are not stored. */
   listedEntries: 20_000,
+  /** The previous bytes that a dispersed set's writes in flight make one brick store. A single write may exceed it. */
+  undoWindowBytes: 8 * MiB,
+  /** The most that the recovery of a dispersed file reads from one brick, or writes to it, with one request. */
+  recoveryRunBytes: 256 * KiB,
+  /** Blocks of a sharded file that one fop changes or syncs concurrently. */
+  shardParallelBlocks: 16,
+  /** For more blocks than this, a sync of the whole bricks replaces a lookup and an fsync of each. */
+  shardSyncedBlocks: 256,
+  /** A longer run of blocks is found by listing `/.shard`, instead of one lookup for each. */
+  shardProbedBlocks: 2048,
 
   // Heals.
   /** The unit of the options that set the window of a data heal. */

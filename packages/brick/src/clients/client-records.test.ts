@@ -1,7 +1,6 @@
-import { type Gfid, systemClock } from '@ashlar/core'
+import { type Gfid, LIMITS, systemClock } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { AWAY_MAX, ClientRecords } from './client-records.ts'
-import { HISTORY_FILES_MAX } from './grant-history.ts'
 
 const FILE = 'file' as Gfid
 const LOCK = { start: 0n, end: 9n, write: true }
@@ -52,7 +51,8 @@ test('a holder that has been forgotten is not vouched for', () => {
 
 test('neither is a holder whose absence the history no longer covers', () => {
   const { records, vouchesFor } = restarted([['holder', 'holder']])
-  for (let n = 0; n < HISTORY_FILES_MAX; n++) void records.granted('rival', `${n}` as Gfid, LOCK)
+  for (let n = 0; n < LIMITS.grantHistoryFiles; n++)
+    void records.granted('rival', `${n}` as Gfid, LOCK)
   expect(vouchesFor('holder')).toBe(true)
   void records.granted('rival', 'last' as Gfid, LOCK)
   expect(vouchesFor('holder')).toBe(false)

@@ -4,7 +4,7 @@
  * xlators/src/cluster/shared/posix-locks has the design.
  */
 
-import type { Clock, Errno, Gfid, Timer } from '@ashlar/core'
+import { type Clock, type Errno, type Gfid, type Limited, type Timer } from '@ashlar/core'
 import { GrantHistory, type LockedRange } from './grant-history.ts'
 
 /** After its start, a brick waits at most this long for the clients that had locks. */
@@ -36,7 +36,7 @@ export interface ClientStore {
 
 export class ClientRecords {
   readonly #clock: Clock
-  readonly #history = new GrantHistory()
+  readonly #history: GrantHistory
   #store: ClientStore | undefined
   /** By `Ctx.client`, while the brick has any state of that connection. */
   readonly #tokens = new Map<string, string>()
@@ -55,7 +55,8 @@ export class ClientRecords {
   #stopped = false
   #sealedAt: number | undefined
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, env: Limited = {}) {
+    this.#history = new GrantHistory(env)
     this.#clock = clock
   }
 

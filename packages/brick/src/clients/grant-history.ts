@@ -1,6 +1,6 @@
 /** GrantHistory: the ranges of each file on which POSIX locks have been granted, and when. It errs towards more. */
 
-import type { Gfid } from '@ashlar/core'
+import { exceeds, type Gfid, type Limited } from '@ashlar/core'
 
 export interface LockedRange {
   readonly start: bigint
@@ -14,9 +14,6 @@ interface Span extends LockedRange {
   readonly serial: number
 }
 
-/** Beyond this, the file with the oldest grant is forgotten. */
-export const HISTORY_FILES_MAX = 16_384
-
 export class GrantHistory {
   /** Counts the grants. */
   serial = 0
@@ -24,6 +21,11 @@ export class GrantHistory {
   readonly #files = new Map<Gfid, readonly Span[]>()
   /** Grants up to this serial number may have been forgotten. */
   #forgotten = 0
+  readonly #env: Limited
+
+  constructor(env: Limited) {
+    this.#env = env
+  }
 
   add(gfid: Gfid, { start, end, write }: LockedRange): void {
     const spans = this.#files.get(gfid) ?? []
@@ -36,7 +38,7 @@ export class GrantHistory {
     }
     this.#files.delete(gfid)
     this.#files.set(gfid, [span, ...spans.filter(other => other.write !== write)])
-    if (this.#files.size <= HISTORY_FILES_MAX) return
+    if (!exceeds(this.#env, 'grantHistoryFiles', this.#files.size)) return
     const [oldest, [last]] = this.#files.entries().next().value as [Gfid, [Span]]
     this.#forgotten = last.serial
     this.#files.delete(oldest)

@@ -91,7 +91,7 @@ export const SHAPES = {
   'grown-power': { weight: 2, layouts: DISTRIBUTE, courses: ['blackout'], faults: ['power'], commands: ['add-brick', 'remove-brick'], operations: ['replace', 'rename', 'migrate'] },
   partitioned: { weight: 3, layouts: [...STRIPED, ...twice([REPLICA_3])], courses: ['one-brick'], faults: ['cut'], clients: 3, operations: ['append', 'write', 'migrate', 'rename'] },
   server: { weight: 1, layouts: THREE, courses: ['one-brick'], faults: ['server'] },
-  'dispersed-crash': { weight: 2, layouts: DISPERSE, faults: ['client-crash', 'kill'], operations: WRITING },
+  'dispersed-crash': { weight: 2, layouts: DISPERSE, faults: ['client-crash', 'kill'], operations: WRITING, limits: ['undoLogSharedBytes', 'undoWindowBytes'] },
   'dispersed-power': { weight: 2, layouts: DISPERSE.map(set => ({ ...set, undoLog: 'sync' as const })), courses: ['blackout', 'one-brick'], faults: ['power', 'server'], operations: [...WRITING, 'create', 'append'] },
   snapshots: { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick'], commands: ['snapshot'] },
   moved: { weight: 1, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick'], commands: ['move-brick'] },

@@ -22,9 +22,21 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     watchedChanges: [1, 4],
     recentHeals: [1, 2],
     journalBatchItems: [1, 4],
+    grantHistoryFiles: [1],
+    undoLogSharedBytes: [8 * cell, 64 * cell],
+    mirrorNames: [0, 2],
+    mirrorVerifiedObjects: [1, 3],
+    // The model has written a page back after 35 s.
+    writebackMs: [40_000],
     unsyncedFiles: [1, 2],
     postOpSteps: [1, 3],
     listedEntries: [1, 3],
+    undoWindowBytes: [1, 8 * cell],
+    // A multiple of a fragment's chunk.
+    recoveryRunBytes: [2 * cell, 4 * cell],
+    shardParallelBlocks: [1],
+    shardSyncedBlocks: [1, 2],
+    shardProbedBlocks: [0, 1],
     // By default a window has 8 units on replicate, and 32 on disperse, where it must hold a stripe.
     healWindowUnitBytes: [cell / 4, cell / 2],
     batchBytes: [1, 16 * cell],

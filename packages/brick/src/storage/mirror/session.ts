@@ -12,6 +12,7 @@ import {
   Errno,
   type Gfid,
   gfidText,
+  isAtLimit,
   isBrickEntry,
   LOST_AND_FOUND,
   NULL_GFID,
@@ -55,10 +56,6 @@ const LOCAL = { entriesPerCommand: 16, parallelCopies: 3 }
 const CHECKPOINT_MS = 10_000
 /** Bounds the size of a checkpoint. */
 const CHECKPOINT_TREES_MAX = 10_000
-/** An object that is forgotten is only compared once more. */
-const VERIFIED_MAX = 1_000_000
-/** Of further names in a directory of the destination, only those that the source lacks are held. */
-const HELD_NAMES_MAX = 4096
 const TARGET_BYTES_MAX = 4096
 
 const UNCHANGED: DataChange = { from: Number.POSITIVE_INFINITY, blocks: new Set() }
@@ -264,7 +261,8 @@ export class Session {
       const page = await this.#send('names', { directory, first })
       if (page === null) return undefined
       if (page.length === 0) break
-      for (const name of first < HELD_NAMES_MAX ? page : this.#lacking(gfid, page)) extra.add(name)
+      const isFull = isAtLimit(this.#deps.env, 'mirrorNames', first)
+      for (const name of isFull ? this.#lacking(gfid, page) : page) extra.add(name)
       first += page.length
     }
     const fd = directoryFd(this.#tree, gfid)
@@ -340,7 +338,8 @@ export class Session {
         const moved = logged !== undefined && this.#unfinished.has(gfid)
         if (result.outcome !== 'created' && this.#verified.has(gfid) && !moved) continue
         const large = stat.size > CHUNK_BYTES
-        if (this.#verified.size === VERIFIED_MAX) this.#verified.clear()
+        if (isAtLimit(this.#deps.env, 'mirrorVerifiedObjects', this.#verified.size))
+          this.#verified.clear()
         if (directory || large) this.#verified.add(gfid)
         if (directory) subdirectories.push([name, gfid])
         if (directory && logged === undefined) this.#unfinished.add(gfid)

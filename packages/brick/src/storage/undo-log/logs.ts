@@ -14,11 +14,12 @@ import {
   failure,
   type Gfid,
   gfidText,
+  LIMITS,
 } from '@ashlar/core'
 import { type ChangeTag, CHUNK_BYTES, NO_SESSION, RecordKind, UndoFlag } from '@ashlar/formats'
 import type { Medium } from './medium.ts'
 import { type Occupant, Shares } from './shares.ts'
-import { type Entry, LOG_BYTES_MAX, SHARED_BYTES, type Slot, Slots, spaceOf } from './slots.ts'
+import { type Entry, LOG_BYTES_MAX, type Slot, Slots, spaceOf } from './slots.ts'
 
 /** Kinds of slot besides those of `RecordKind`. */
 const ANCHOR = 16
@@ -40,7 +41,7 @@ const UNNUMBERED_LOG_BYTES_MAX = LOG_BYTES_MAX / 2
 const UNNUMBERED_FILE_BYTES = 4 * 1024 * 1024
 const REPORT_MS = 60_000
 /** Above these limits for one file, its lock is recalled. Without a session, old records expire. */
-const FILE_BYTES_MAX = SHARED_BYTES / 4
+const FILE_BYTES_MAX = LIMITS.undoLogSharedBytes / 4
 const FILE_RECORDS_MAX = 8192
 /** While writers use more than half of the shared space, a file with this much is recalled too. */
 const CROWDED_FILE_BYTES = 256 * 1024
@@ -125,7 +126,7 @@ export class Logs {
   constructor(medium: Medium, env: Env) {
     this.#medium = medium
     this.#env = env
-    this.#shares = new Shares(env.clock)
+    this.#shares = new Shares(env)
     this.slots = new Slots(medium, env.random)
   }
 
@@ -384,7 +385,7 @@ export class Logs {
       }
     }
     // Without numbers, only the newest writes can be in flight.
-    const isCramped = this.slots.bytes > SHARED_BYTES && this.#unnumbered.has(file)
+    const isCramped = this.slots.bytes > LIMITS.undoLogSharedBytes && this.#unnumbered.has(file)
     const bytesMax = isCramped ? UNNUMBERED_FILE_BYTES : FILE_BYTES_MAX
     while (file.session === NO_SESSION && exceedsLimits(file, bytesMax))
       release((file.changes.shift() as LoggedChange).slot)

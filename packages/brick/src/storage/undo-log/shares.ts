@@ -1,7 +1,7 @@
 /** Shares: the space that each client's sessions take in the undo log, and whose writes must wait. */
 
-import type { Clock } from '@ashlar/core'
-import { LOG_BYTES_MAX, SHARED_BYTES } from './slots.ts'
+import { type Env, limitOf } from '@ashlar/core'
+import { LOG_BYTES_MAX } from './slots.ts'
 
 /** A log without a change for this long is not freed by holding writes back: its writer may be dead. */
 const IDLE_MS = 10_000
@@ -19,20 +19,20 @@ export interface Occupant {
 }
 
 export class Shares {
-  readonly #clock: Clock
+  readonly #env: Env
   readonly #active = new Set<Occupant>()
   /** By client. No value is 0. */
   readonly #spaces = new Map<string, number>()
   #activeBytes = 0
   #searchedAt = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Clock) {
-    this.#clock = clock
+  constructor(env: Env) {
+    this.#env = env
   }
 
   /** Charges the log to `writer`, or to no client. */
   assign(log: Occupant, writer: string | undefined): void {
-    log.changedAt = this.#clock.monotonic()
+    log.changedAt = this.#env.clock.monotonic()
     if (log.writer === writer) return
     this.#charge(log.writer, -log.space)
     log.writer = writer
@@ -48,7 +48,7 @@ export class Shares {
 
   /** True if the writers of all but small logs should end their sessions. `used`: by all logs. */
   isCrowded(used: number): boolean {
-    return this.#exceeds(used, SHARED_BYTES / 2)
+    return this.#exceeds(used, limitOf(this.#env, 'undoLogSharedBytes') / 2)
   }
 
   /**
@@ -56,14 +56,15 @@ export class Shares {
    * only for its own sessions, and a client that ignores the request starves no other.
    */
   isFullFor(writer: string, used: number): boolean {
-    if (!this.#exceeds(used, SHARED_BYTES)) return false
-    return used > SCARCE_BYTES || (this.#spaces.get(writer) ?? 0) * this.#spaces.size > SHARED_BYTES
+    const shared = limitOf(this.#env, 'undoLogSharedBytes', this.#activeBytes)
+    if (!this.#exceeds(used, shared)) return false
+    return used > SCARCE_BYTES || (this.#spaces.get(writer) ?? 0) * this.#spaces.size > shared
   }
 
   #exceeds(used: number, limit: number): boolean {
     if (used > SCARCE_BYTES) return true
     if (this.#activeBytes <= limit) return false
-    const now = this.#clock.monotonic()
+    const now = this.#env.clock.monotonic()
     if (now - this.#searchedAt >= IDLE_SEARCH_MS) {
       this.#searchedAt = now
       for (const log of this.#active) if (now - log.changedAt > IDLE_MS) this.assign(log, undefined)

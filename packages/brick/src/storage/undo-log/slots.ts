@@ -14,15 +14,14 @@ import {
   failure,
   type Gfid,
   gfidFromBytes,
+  LIMITS,
   type Random,
   writeGfid,
 } from '@ashlar/core'
 import { decodeNumbers, encodeNumbers } from '@ashlar/formats'
 import type { Medium } from './medium.ts'
 
-/** The space that writers share. Beyond it they are held back. */
-export const SHARED_BYTES = 64 * 1024 * 1024
-/** The rest takes the writes that were already sent, and the logs that wait for a recovery. */
+/** Beyond the space that writers share, it takes the writes that were already sent, and the logs that wait for a recovery. */
 export const LOG_BYTES_MAX = 1024 * 1024 * 1024
 /** The log is loaded in pieces of this size, each with the rest of its last slot. */
 const PIECE_BYTES = 8 * 1024 * 1024
@@ -216,7 +215,7 @@ export class Slots {
 
   /** Cuts off the free end of a file that has grown beyond the shared space. */
   shrink(): Failure | undefined {
-    const shared = SHARED_BYTES / UNIT_BYTES
+    const shared = LIMITS.undoLogSharedBytes / UNIT_BYTES
     if (this.#end <= shared) return undefined
     const end = Math.max(shared, this.#units.lastIndexOf(1) + 1)
     if (end >= this.#end) return undefined

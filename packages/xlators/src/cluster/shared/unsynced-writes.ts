@@ -16,6 +16,7 @@
 import {
   type CachingBrick,
   Dict,
+  exceeds,
   type Failure,
   type Fd,
   flagLostWrites,
@@ -46,8 +47,6 @@ import {
 } from '@ashlar/formats'
 import { NO_QUORUM } from './replies.ts'
 
-/** A brick that still replies so long after a write has written it back. Linux does that after 30 s. */
-export const WRITEBACK_MS = 300_000
 /** The least time between two searches for writes that have been written back. */
 const SWEEP_MS = 60_000
 
@@ -347,7 +346,12 @@ export class UnsyncedWrites implements WriteKeeper {
   #writtenBack({ holders, at }: Writes): ChildMask {
     const { children } = this.#set
     const repliedAt = (index: number): number => children[index]?.cacheLink?.repliedAt ?? at
-    return holders & where(children.length, index => repliedAt(index) - at >= WRITEBACK_MS)
+    return (
+      holders &
+      where(children.length, index =>
+        exceeds(this.#set.self.env, 'writebackMs', repliedAt(index) - at),
+      )
+    )
   }
 
   /** The link reports a success. After a failure the writes stay in the table. */

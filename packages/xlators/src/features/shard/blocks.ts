@@ -9,6 +9,7 @@ import {
   Dict,
   entryLoc,
   Errno,
+  exceeds,
   failure,
   type Failure,
   type Fd,
@@ -32,8 +33,6 @@ import type { Self } from './options.ts'
 
 /** Attempts on a block that other clients keep replacing; then ESTALE. */
 const ATTEMPTS_MAX = 4
-/** A longer run of blocks is found by listing `/.shard`, instead of one lookup for each. */
-const PROBES_MAX = 2048
 /** Upper bound of `shard-deletion-rate`. */
 const PARALLEL_DELETIONS_MAX = 1024
 const BLOCK_MODE = S_IFREG | 0o600
@@ -109,7 +108,11 @@ export class Blocks {
 
   /** The indices of a run that may exist. */
   async candidates(ctx: Ctx, run: BlockRun): Promise<Iterable<number> | Failure> {
-    return run.to - run.from <= PROBES_MAX ? indicesOf(run) : this.#list(ctx, run)
+    return this.#isListed(run) ? this.#list(ctx, run) : indicesOf(run)
+  }
+
+  #isListed({ from, to }: BlockRun): boolean {
+    return exceeds(this.#self.env, 'shardProbedBlocks', to - from)
   }
 
   /** Deletes the blocks of a run, and reports the sectors of each to `freed`. */
@@ -120,7 +123,7 @@ export class Blocks {
   ): Promise<Failure | undefined> {
     const limit = Math.min(this.#self.options['shard-deletion-rate'], PARALLEL_DELETIONS_MAX)
     // A listing can miss a block that rebalance moves meanwhile, so it is repeated.
-    for (let pass = run.to - run.from > PROBES_MAX ? 2 : 1; pass > 0; pass--) {
+    for (let pass = this.#isListed(run) ? 2 : 1; pass > 0; pass--) {
       const indices = await this.candidates(ctx, run)
       if (isFailure(indices)) return indices
       const failed = await untilFailure(indices, limit, async index => {

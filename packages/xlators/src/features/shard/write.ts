@@ -7,6 +7,7 @@ import {
   type ChangeReply,
   type Ctx,
   Errno,
+  exceeds,
   failure,
   type Failure,
   type Fd,
@@ -16,6 +17,7 @@ import {
   inPlace,
   isAppend,
   KEEP_SIZE,
+  limitOf,
   OpenFlag,
   type Reply,
   unguarded,
@@ -29,8 +31,6 @@ import { type Io, onBlock } from './read.ts'
 import type { Removals } from './removals.ts'
 import type { Locked } from './sharded-file.ts'
 
-/** Most blocks that one fop changes or syncs concurrently. */
-const PARALLEL_BLOCKS_MAX = 16
 /** A longer fallocate or zerofill takes the size lock at once, instead of first listing its missing blocks. */
 const UNLOCKED_BLOCKS_MAX = 1024
 
@@ -90,13 +90,17 @@ export async function discard(io: FdIo, args: FopArgs['discard']): Promise<Reply
     const count = blockCount(file.size, blockSize)
     const end = Math.min(args.offset + args.length, count * blockSize)
     const pieces = piecesOf(args.offset, end - args.offset, blockSize)
-    return untilFailure(pieces, PARALLEL_BLOCKS_MAX, async ({ index, offset, length }) => {
-      const reply = await onBlock(io, index, false, (ctx, fd) =>
-        self.child.discard(ctx, { fd, offset, length, xdata: args.xdata }),
-      )
-      if (reply?.ok === true) file.allocated(reply.poststat.blocks - reply.prestat.blocks)
-      return noteChange(io, index, reply)
-    })
+    return untilFailure(
+      pieces,
+      limitOf(io.self.env, 'shardParallelBlocks'),
+      async ({ index, offset, length }) => {
+        const reply = await onBlock(io, index, false, (ctx, fd) =>
+          self.child.discard(ctx, { fd, offset, length, xdata: args.xdata }),
+        )
+        if (reply?.ok === true) file.allocated(reply.poststat.blocks - reply.prestat.blocks)
+        return noteChange(io, index, reply)
+      },
+    )
   })
 }
 
@@ -130,13 +134,10 @@ export function truncate(caller: WriteIo, size: number): Promise<Reply<'truncate
   return file.gate.run(true, () => file.locked(caller, resize, () => !mayHaveResized))
 }
 
-/** For more blocks than this, a sync of the whole bricks replaces a lookup and an fsync of each. */
-const EARLIER_BLOCKS_MAX = 256
-
 /** Covers the writes of an earlier process, graph or inode, of which `file.unsynced` has no record. */
 async function includeEarlierWrites({ file, self, ctx }: Io): Promise<Failure | undefined> {
   const blocks = blockCount(file.size, file.blockSize)
-  if (blocks > EARLIER_BLOCKS_MAX) {
+  if (exceeds(self.env, 'shardSyncedBlocks', blocks)) {
     const failed = await syncBricks(self, asRoot(ctx), self.child)
     if (failed !== undefined) return failed
   } else {
@@ -158,12 +159,16 @@ export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fs
     file.unsynced.clear()
     const since = self.env.clock.monotonic()
     const [failed, base] = await Promise.all([
-      untilFailure(indices, PARALLEL_BLOCKS_MAX, async index => {
-        const reply = await onBlock(io, index, false, (ctx, fd) =>
-          self.child.fsync(ctx, { fd, datasync, xdata }),
-        )
-        return isFailure(reply) ? reply : undefined
-      }),
+      untilFailure(
+        indices,
+        limitOf(io.self.env, 'shardParallelBlocks', indices.length),
+        async index => {
+          const reply = await onBlock(io, index, false, (ctx, fd) =>
+            self.child.fsync(ctx, { fd, datasync, xdata }),
+          )
+          return isFailure(reply) ? reply : undefined
+        },
+      ),
       (async () => (datasync ? undefined : await file.settle(io)) ?? syncBase(io, args))(),
     ])
     if (failed !== undefined) for (const index of indices) file.unsynced.add(index)
@@ -296,15 +301,19 @@ async function fillPieces(
   let lengthened = false
   const missing: Piece[] = []
   const report = (sectors: number): void => file.allocated(sectors)
-  const failed = await untilFailure(pieces, PARALLEL_BLOCKS_MAX, async piece => {
-    const reply = await onBlock(io, piece.index, creates, (ctx, fd) =>
-      allocation.count(fd.inode, () => call(ctx, fd, piece), report),
-    )
-    if (reply === undefined) missing.push(piece)
-    lengthened ||=
-      reply === undefined || (reply.ok && reply.prestat.size < piece.offset + piece.length)
-    return noteChange(io, piece.index, reply)
-  })
+  const failed = await untilFailure(
+    pieces,
+    limitOf(io.self.env, 'shardParallelBlocks'),
+    async piece => {
+      const reply = await onBlock(io, piece.index, creates, (ctx, fd) =>
+        allocation.count(fd.inode, () => call(ctx, fd, piece), report),
+      )
+      if (reply === undefined) missing.push(piece)
+      lengthened ||=
+        reply === undefined || (reply.ok && reply.prestat.size < piece.offset + piece.length)
+      return noteChange(io, piece.index, reply)
+    },
+  )
   return { failed, lengthened, missing }
 }
 

@@ -12,6 +12,7 @@ import {
   gfidText,
   type Inode,
   internalFop,
+  limitOf,
   OpenFlag,
 } from '@ashlar/core'
 import {
@@ -34,8 +35,6 @@ import { History, readLog } from './history.ts'
 import { validSize } from './lost-appends.ts'
 import { overlayOf, type Repair } from './overlay.ts'
 
-/** The most that is read from one brick, or written to it, with one request. */
-const RUN_BYTES_MAX = 256 * 1024
 /** Runs that are read or written concurrently. */
 const PARALLEL_RUNS = 32
 /** Recoveries for one lock. Each further one needs another client to fail in between. */
@@ -117,7 +116,8 @@ class Recovery {
     const lost = undo.lost & lock.good
     const logged = Math.min(fileSize, undo.syncedSize(lost))
     const history = await this.#readHistory(fragmentBytes(set, logged))
-    await inBatches(history.runs(RUN_BYTES_MAX), run => this.#inspect(history, run))
+    const runBytes = limitOf(set.env, 'recoveryRunBytes', fragmentBytes(set, logged))
+    await inBatches(history.runs(runBytes), run => this.#inspect(history, run))
     if (undo.frozen) {
       lock.overlay = overlayOf(this.#repairs, history.intents)
       return 'unchanged'

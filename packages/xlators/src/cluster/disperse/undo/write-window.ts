@@ -6,10 +6,8 @@
  * lock, because releasing the lock is what frees the records.
  */
 
-import { type Env, type Gfid, type Inode, onBug } from '@ashlar/core'
+import { type Env, exceeds, type Gfid, type Inode, onBug } from '@ashlar/core'
 
-/** The previous bytes that the writes in flight make one brick store. A single write may exceed it. */
-const WINDOW_BYTES = 8 * 1024 * 1024
 /** After this time writes are sent again. A brick whose log has reached its limit fails them. */
 const HOLD_MS_MAX = 10_000
 /** The files whose locks have been released are first removed from the list at this length. */
@@ -83,7 +81,7 @@ export class WriteWindow {
   }
 
   #take(bytes: number): boolean {
-    if (this.#bytes > 0 && this.#bytes + bytes > WINDOW_BYTES) return false
+    if (this.#bytes > 0 && exceeds(this.#env, 'undoWindowBytes', this.#bytes + bytes)) return false
     this.#bytes += bytes
     return true
   }
