@@ -94,7 +94,9 @@ export async function truncate(
   const { pieces } = file
   // Otherwise a truncate that is bound to fail would still cut the other pieces.
   if (!set.areUp(pieces.children)) return failure(Errno.ENOTCONN)
-  return withEnd(file, async guarded => {
+  let isLocked = false
+  const reply = await withEnd(file, async guarded => {
+    isLocked = true
     const change = (index: number) =>
       call(pieces.children[index] as Subvolume, guarded, toPiece(pieces, index, size))
     // The piece with the last byte comes first. If it failed alone, the file could be shorter than both sizes.
@@ -105,6 +107,7 @@ export async function truncate(
     const replies = await onPieces(file, (_, index) => (index === last && first) || change(index))
     return 'ok' in replies ? replies : mergeChanges(pieces, replies)
   })
+  return reply.ok || isLocked ? reply : explain(file, reply)
 }
 
 /** For O_TRUNC. */

@@ -10,7 +10,7 @@ import {
   LockHandle,
 } from '@ashlar/core'
 import { WholeInodeLock } from '../shared/whole-inode-lock.ts'
-import { explain, type StripedFile } from './fan-out.ts'
+import type { StripedFile } from './fan-out.ts'
 import { firstFailure, type StripeSet } from './stripe-set.ts'
 
 const ENTRY_DOMAIN = 'stripe.entry'
@@ -84,7 +84,7 @@ export async function withEnd<R>(file: StripedFile, work: Work<R>): Promise<R | 
       failed = undefined
       for (const child of children) failed ??= firstFailure([await lock.take(child)])
     }
-    return failed === undefined ? await work(lock.guard(ctx)) : await explain(file, failed)
+    return failed ?? (await work(lock.guard(ctx)))
   } finally {
     void lock.release()
   }
