@@ -64,7 +64,17 @@ describe.each(['replica-3', 'dispersed'] as const)('a lock above %s', shape => {
       true,
     ])
     good(await change())
-    expect(changed()[0]).toBe(false)
+    // The change has extended the lock to the brick that has returned.
+    expect([lock.isIntact, changed()[0]]).toEqual([true, true])
+  })
+
+  it('is not extended to a brick that has returned if the others have released it', async () => {
+    const { rig, take, change, changed, restart, clear } = await locked()
+    await take()
+    await restart(0)
+    for (const index of rig.cluster.bricks.keys()) if (index > 0) await clear(index)
+    expect((await change()).ok).toBe(false)
+    expect(changed()).not.toContain(true)
   })
 
   it('guards no change once its bricks have restarted in turn', async () => {
