@@ -94,7 +94,10 @@ class Oracle {
     const outages = this.#outagesOf(call)
     if (outages.length > 0) {
       const isExpected =
-        UNAVAILABLE.has(call.errno) || outages.some(({ errnos }) => errnos?.includes(call.errno))
+        UNAVAILABLE.has(call.errno) ||
+        // The workload aborts a request that still waits on an old graph.
+        (call.errno === Errno.EINTR && call.lock?.waits === true) ||
+        outages.some(({ errnos }) => errnos?.includes(call.errno))
       const hasFailed = call.errno !== 0 && call.claims.length === 0
       return hasFailed && !isExpected ? [...found, ...this.#failed(call)] : found
     }
