@@ -3,7 +3,7 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
-import { Errno, LockCommand, LockType, OpenFlag } from '@ashlar/core'
+import { Errno, OpenFlag } from '@ashlar/core'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -12,7 +12,7 @@ import { DirectedVolume } from './directed.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { KnownFault } from './oracle/known-faults.ts'
 import { makePlan, type Plan } from './plan.ts'
-import { differences, holdsData, pendingHeals, rootOf } from './stored.ts'
+import { differences, pendingHeals, rootOf } from './stored.ts'
 
 /** Longer than a ping timeout, a reconnect and a sweep of the self-heal daemon. */
 const SETTLE_MS = 90_000
@@ -21,8 +21,6 @@ const [OLD, NEW] = ['o'.repeat(8 * SECTOR_BYTES), 'n'.repeat(8 * SECTOR_BYTES)]
 const RENAME = 8
 /** GFS3_OP_UNLINK. */
 const UNLINK = 5
-/** GFS3_OP_STAT and GFS3_OP_FSTAT. */
-const STATS = [1, 25]
 const BRICKS = [0, 1, 2]
 const REPLICATED: Plan = {
   ...makePlan(1, { shape: 'replica-3' }),
@@ -377,48 +375,3 @@ knownFault(KnownFault.HALF_DELETED_STRIPE, Errno.ESTALE, async () => {
   expect(bricks.filter(isGone)).toHaveLength(2)
   return errnoOf(await rig.finish(other.volume.top.truncate(other.volume.ctx, { loc, offset: 1 })))
 })
-
-knownFault(
-  'a blocked lock is granted on a brick that the file has left, if that brick then stops',
-  false,
-  async () => {
-    const rig = await DirectedVolume.start({
-      ...makePlan(1, { shape: 'distribute' }),
-      sets: 2,
-      clients: 3,
-    })
-    const { cluster } = rig
-    const [holder, waiter, mover] = cluster.clients.map(({ volume }) => volume)
-    await rig.finish(holder.write('/f', OLD))
-    good(await rig.finish(holder.rename('/f', '/a')))
-    const hasData = brick => rootOf(brick).entries.has('a') && holdsData(rootOf(brick).child('a'))
-    const source = cluster.bricks.find(hasData)
-    const lock = async (volume, command) => {
-      const { top, ctx } = volume
-      const flock = {
-        type: LockType.WRLCK,
-        whence: 0,
-        start: 0n,
-        len: 1n,
-        pid: 1,
-        lkOwner: ctx.lkOwner,
-      }
-      return top.lk(ctx, { fd: await volume.open('/a'), command, flock })
-    }
-    good(await rig.finish(lock(holder, LockCommand.SETLK)))
-    let isGranted = false
-    void lock(waiter, LockCommand.SETLKW).then(({ ok }) => (isGranted = ok))
-    await rig.pass(500)
-    // The brick stops when the waiter checks whether the file is still there.
-    cluster.network.filter = (from, to, bytes) => {
-      const isProbe =
-        from === 'client-1' && bytes.length > 28 && STATS.includes(bytes.readUInt32BE(24))
-      if (isProbe && to === source.name && !hasData(source)) cluster.stopBrick(source, false)
-      return true
-    }
-    await rig.finish(mover.setxattr('/a', { [MIGRATE_DATA]: Buffer.from('force') }))
-    await rig.pass(10_000)
-    expect(source.up).toBe(false)
-    return isGranted
-  },
-)

@@ -23,6 +23,7 @@ import {
   stepsOf,
   type Subvolume,
   takesLock,
+  undoOfGrant,
   type WriteThenSetattr,
 } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
@@ -251,6 +252,15 @@ export async function lk(
     undo: async source => {
       const unlock = { ...flock, type: LockType.UNLCK }
       if (takesLock(args)) await source.lk(ctx, { fd, command: LockCommand.SETLK, flock: unlock })
+    },
+    withdraw: async child => {
+      if (!takesLock(args)) return
+      const own = [...fd.inode.fds]
+        .flatMap(each => volume.files.locksOf(each))
+        .filter(lock => lock.lkOwner === ctx.lkOwner)
+      const { replaced, unlocks: added } = undoOfGrant(own, held)
+      for (const lock of [...added, ...replaced])
+        await child.lk(ctx, { fd, command: LockCommand.SETLK, flock: lock, xdata: MOVABLE })
     },
   })
   if (reply.ok && takesLock(args)) volume.files.granted(ctx, fd, held)

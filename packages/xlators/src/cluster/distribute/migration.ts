@@ -70,6 +70,8 @@ export interface FileFop<F extends FopName> {
   ): Promise<{ readonly ok: true } | Failure>
   /** Reverts the effect on the source before the fop runs again. */
   undo?(source: Subvolume, reply: FopReplies[F]): Promise<unknown>
+  /** Takes a lock back from a subvolume that may still have the file. The owner keeps its earlier locks. */
+  readonly withdraw?: (child: Subvolume) => Promise<void>
 }
 
 export function onFile<F extends FopName>(
@@ -176,7 +178,11 @@ class Attempt<F extends FopName> {
     let stat = reply.ok ? telltale(reply, fop.class === 'exclusive') : undefined
     if (stat === undefined) {
       if (reply.ok && fop.probe === undefined) return reply
-      const probed = await (probing ?? probe(ctx, fop, child))
+      let probed = await (probing ?? probe(ctx, fop, child))
+      const isGrant = reply.ok && fop.class === 'lock'
+      // The request may have waited through an outage in which its probe has failed.
+      if (isGrant && probing !== undefined && !probed.ok) probed = await probe(ctx, fop, child)
+      if (isGrant && !probed.ok && !isGone(probed)) return this.#unproven(reply, probed)
       if (!probed.ok) return isGone(probed) ? this.#retryElsewhere(reply) : reply
       stat = probed.stat
     }
@@ -245,8 +251,17 @@ class Attempt<F extends FopName> {
     }
     // The parallel probe may be older than the reply.
     const now = copy.ok ? undefined : await probe(ctx, fop, source)
+    if (reply.ok && now?.ok === false && !isGone(now)) return this.#unproven(reply, now)
     const hasMoved = now?.ok === true && markedPhase(now.stat) === 'moved'
     return hasMoved ? this.#retryOn(destination, reply) : withoutMarks(reply)
+  }
+
+  /** The file may have left the subvolume that has granted a lock, or found it free. */
+  async #unproven(reply: Reply<F>, failed: Failure): Promise<Outcome<F>> {
+    const outcome = await this.#retryElsewhere(reply, failed.errno === Errno.ENOTCONN)
+    if (outcome !== reply) return outcome
+    await this.#fop.withdraw?.(this.#child)
+    return failed
   }
 
   async #retryElsewhere(reply: Reply<F>, finished = false): Promise<Outcome<F>> {
