@@ -42,6 +42,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   ],
   [`${REPLICATE}/heal/data.ts`]: [
     ['data-heal-does-not-sync', "        setTimes,\n        { fop: 'fsync', args: { fd, datasync: false } },", 'setTimes,'],
+    ['heal-window-trusts-its-source', 'if (has(outdated, copy.source)) return this.#outdated(copy.source)', ''],
   ],
   [`${REPLICATE}/heal/entry.ts`]: [
     ['entry-heal-does-not-sync', 'await syncBricks(this.#set, this.#job.members, this.#job.inode)', '[]'],
@@ -119,6 +120,15 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['shared-lock-admits-a-writer', '(one.write || other.write) && one.owner', 'one.write && other.write && one.owner'],
     ['shared-locks-conflict', '(one.write || other.write) && one.owner', 'one.owner'],
     ['upgrades-deadlock', 'if (this.#deadlocks(lock)) return Errno.EDEADLK', ''],
+  ],
+  'brick/src/features/locks/posix-requests.ts': [
+    ['query-breaks-no-claim', '(await records.foundFree(fd.inode.gfid, lock)) ?? 0', '0'],
+  ],
+  'brick/src/server/retention.ts': [
+    ['close-is-a-departure', '{ token, notice }: Session): boolean {', "{ token, notice, connection }: Session): boolean {\n  if (notice !== ClientNotice.RETURNING && connection.ending === 'closed-by-peer') return true"],
+  ],
+  'services/src/geo-replication/worker/rounds.ts': [
+    ['geo-trusts-old-times', 'if (state.comparison?.crawled === false) await this.#doubtTimes()', ''],
   ],
   'brick/src/clients/client-records.ts': [
     ['brick-vouches-for-any-lock', 'return since !== undefined && !this.#history.mayConflict(since, gfid, lock)', 'return true'],
