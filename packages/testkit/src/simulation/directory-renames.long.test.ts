@@ -1,4 +1,4 @@
-/** The rename of a directory that a full subvolume lacks. */
+/** The rename of a directory that a full subvolume lacks, or that a full brick misses. */
 
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
@@ -27,3 +27,26 @@ it('succeeds only if every client finds the directory under its new name', async
   )
   expect(found.map(reply => reply.ok)).toEqual([!renamed.ok, renamed.ok])
 })
+
+it.each([0, 1, 2, 3, 4, 5])(
+  'is not undone by a lookup that reads brick %i, which has missed it',
+  async missing => {
+    const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 2 })
+    const { cluster } = rig
+    const [{ volume }, { volume: other }] = [rig.client(0), rig.client(1)]
+    const names = ['/a', '/b', '/c', '/d']
+    cluster.stopClient(cluster.healer, true)
+    for (const name of names) good(await rig.finish(volume.mkdir(name)))
+    await rig.pass(3000)
+    for (const name of names) good(await rig.finish(other.lookup(name)))
+    await rig.pass(50)
+    cluster.brick(missing).disk.troubles.full = true
+    for (const name of names) good(await rig.finish(volume.rename(name, `${name}-new`)))
+    cluster.brick(missing).disk.troubles.full = false
+    for (const name of names) await rig.finish(other.lookup(name))
+    await rig.pass(3000)
+    const found = async (name: string) => (await rig.finish(volume.lookup(name))).ok
+    for (const name of names)
+      expect([await found(name), await found(`${name}-new`)]).toEqual([false, true])
+  },
+)

@@ -22,6 +22,7 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
+import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { leaderOf, leadingStat } from './directory-leader.ts'
 import { hasSameAccess } from './directory-stats.ts'
 import { type DirectoryView, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
@@ -207,7 +208,8 @@ export async function finishReplacing(volume: Distribution, ctx: Ctx, loc: Loc):
   if (!locks.ok) return false
   try {
     const fresh = newInodeLoc(loc)
-    const copies = await Promise.all(volume.children.map(each => each.lookup(root, { loc: fresh })))
+    const request = { loc: fresh, xdata: fenceXdata(ReadFence.OWN_READS) }
+    const copies = await Promise.all(volume.children.map(each => each.lookup(root, request)))
     if (copies.some(copy => (copy.ok ? !copy.stat.isDirectory : !isGone(copy)))) return false
     const stats = copies.map(copy => (copy.ok ? copy.stat : undefined))
     const replaced = stats[hashed.index]?.gfid
@@ -289,7 +291,7 @@ export async function lookupAgain(
 ): Promise<DirectoryView | undefined> {
   const args = {
     loc: loc.name === '' ? namelessLoc(loc, gfid) : loc,
-    xdata: lookupXdata(volume, undefined),
+    xdata: lookupXdata(volume, fenceXdata(ReadFence.OWN_READS)),
   }
   const answers = await Promise.all(
     volume.children.map(async child => ({ child, reply: await child.lookup(ctx, args) })),

@@ -23,6 +23,7 @@ import {
   type LookupReply,
   needsCertainAbsence,
   NULL_GFID,
+  ownHandle,
   type Reply,
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
@@ -37,6 +38,7 @@ import {
   size,
   without,
 } from '@ashlar/formats'
+import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
@@ -152,7 +154,7 @@ async function lookupOne(
   // The root shows whether the bricks are in sync, so its lookup always goes to all.
   if (loc.inode.isRoot || !selector.inSync.holds()) return undefined
   // Another client may have blamed the brick since the last poll.
-  if (needsCertainAbsence(loc)) return undefined
+  if (needsCertainAbsence(loc) || decidesChange(ctx, args)) return undefined
   const { generation } = set
   const known = loc.inode.linked || loc.name === '' ? loc.inode : parentLoc(set, loc).inode
   const index = selector.choose(set.dataBricks, known, ctx)
@@ -168,6 +170,12 @@ async function lookupOne(
   if (loc.name === '' && reply.stat.nlink === 0) return undefined
   selector.cacheAllGood(set.self.inodes.find(reply.stat.gfid) ?? loc.inode)
   return reply
+}
+
+/** A translator above holds a lock, and will change other subvolumes according to the reply. */
+function decidesChange(ctx: Ctx, { xdata }: FopArgs['lookup']): boolean {
+  const isGuarded = ctx.guard?.lock.scope === 'volume' && ownHandle(ctx) === undefined
+  return isGuarded || xdata?.has(READ_FENCE_KEY) === true
 }
 
 /** One lookup on all bricks that are up. */

@@ -5,7 +5,7 @@
 
 import { crossing, Dict, extensionKey } from '@ashlar/core'
 
-/** In the xdata of an fsync, setxattr, stat or fstat; the value is a `ReadFence`. */
+/** In the xdata of an fsync, setxattr, stat or fstat; the value is a `ReadFence`. A lookup with it goes to all replicas. */
 export const READ_FENCE_KEY = extensionKey(
   'read-fence',
   crossing('each replica set of a stripe has its own stale replicas'),
