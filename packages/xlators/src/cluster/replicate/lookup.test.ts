@@ -228,3 +228,18 @@ it('fails an open for writing of a file in data split-brain', async () => {
   expect(errnoOf(await volume.top.open(volume.ctx, { loc, fd, flags }))).toBe(Errno.EIO)
   fd.unref()
 })
+
+it('does not return an entry that a heal has removed, with its blame, since the replies', async () => {
+  await bricks.write('/removed', '', [0])
+  const other = await bricks.join(replicate, { 'lookup-all-bricks': 'on' })
+  let rounds = 0
+  for (const index of [0, 1, 2])
+    other.faultInjector(index).interfere(async (fop, { loc }) => {
+      // The healer has the lock, and finishes after the lookup's second round.
+      if (fop === 'entrylk' || fop === 'fentrylk') return failure(Errno.EAGAIN)
+      if (index === 0 && loc?.name === 'removed' && ++rounds === 3)
+        good(await bricks.brick(0).unlink('/removed'))
+      return undefined
+    })
+  expect(errnoOf(await other.volume.lookup('/removed'))).toBe(Errno.ENOENT)
+})

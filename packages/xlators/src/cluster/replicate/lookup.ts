@@ -325,6 +325,7 @@ async function byGoodDirectory(
   ctx: Ctx,
   args: FopArgs['lookup'],
   round: Round,
+  isRepeated = false,
 ): Promise<Round | Failure> {
   const { set, selector } = deps
   const parent = parentLoc(set, args.loc)
@@ -337,6 +338,12 @@ async function byGoodDirectory(
   const there = succeeded(round.replies) & judges
   if (there === NO_CHILDREN) return failure(Errno.ENOENT)
   if (gfids(round, there).size > 1) return failure(Errno.EIO)
+  if (there !== judges && answered === set.all && !isRepeated) {
+    // A heal may have removed the entry from a stale replica, and then its blame, since that has replied.
+    const again = await lookupAll(deps, ctx, args)
+    if (whose(again.replies, again.asked, isAnswer) === set.all)
+      return byGoodDirectory(deps, ctx, args, again, true)
+  }
   return restricted(round, there)
 }
 
