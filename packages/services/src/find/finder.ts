@@ -1,7 +1,7 @@
 /** The lists of `glusterfind` (README.md beside this file). They throw FindError or FopError. */
 
 import { type Clock, forEachConcurrently, gfidText, type Graph, ROOT_GFID } from '@ashlar/core'
-import { timesShowChanges, UNKNOWN_LOSS } from '@ashlar/formats'
+import { timesShowChanges } from '@ashlar/formats'
 import { FopError, GfidVolume } from '../geo-replication/volume.ts'
 import { Failures } from '../geo-replication/worker/failures.ts'
 import { RangeMapper } from '../geo-replication/worker/layout.ts'
@@ -64,7 +64,7 @@ export async function listChanges(
 
 /**
  * Every entry as NEW; or as MODIFY those whose ctime is in a range of seconds. If a brick reports a
- * power failure since the range began, any older file may have changed too, and is listed.
+ * power failure since the range began, or cannot rule one out, every older file is listed too.
  */
 export async function listByCrawl(
   { graph, separator, write }: Finder,
@@ -72,9 +72,7 @@ export async function listByCrawl(
 ): Promise<void> {
   const places = new Places(new GfidVolume(graph), separator)
   const losses = range === undefined ? [] : await lostTimesOf(graph)
-  const hidesChanges = losses.some(
-    at => at !== UNKNOWN_LOSS && !timesShowChanges(range?.since ?? 0, at),
-  )
+  const hidesChanges = losses.some(at => !timesShowChanges(range?.since ?? 0, at))
   await places.crawl(async (chain, { ctime, isRegular }) => {
     const path = chain.map(({ name }) => name).join('/')
     if (range === undefined) await write({ tag: 'NEW', path })

@@ -1,7 +1,7 @@
 /** The lists of glusterfind, replayed on a copy, for the graphs that glusterd generates. */
 
 import { Dict, type Env, Errno, failure, systemClock, systemRandom } from '@ashlar/core'
-import { TIMES_LOST_KEY } from '@ashlar/formats'
+import { TIMES_LOST_KEY, UNKNOWN_LOSS } from '@ashlar/formats'
 import {
   describeTree,
   good,
@@ -233,7 +233,16 @@ test('a changed entry that cannot be looked up fails the list, and is in the nex
   expect(await texts()).toEqual(['NEW bad'])
 })
 
-test('a query by time lists the older files too if a brick has lost power since', async () => {
+const lostAt = (second: number) => ({
+  ok: true,
+  dict: new Dict().setString(TIMES_LOST_KEY, String(second)),
+})
+
+test.each([
+  ['has lost power since', since => lostAt(since + 1)],
+  ['could not record when it lost power', () => lostAt(UNKNOWN_LOSS)],
+  ['fails the question', () => failure(Errno.EIO)],
+])('a query by time lists the older files too if a brick %s', async (_, replyOf) => {
   const { client, graph } = await start(1)
   good(await client.mkdir('/directory'))
   await client.write('/old', 'data')
@@ -245,13 +254,12 @@ test('a query by time lists the older files too if a brick has lost power since'
     return paths
   }
   expect(await query()).toEqual([])
-  const dict = new Dict().setString(TIMES_LOST_KEY, String(since + 1))
   const brick = graph.xlator('gv0-client-0')!
   const { getxattr } = brick
   using _getxattr = vi
     .spyOn(brick, 'getxattr')
     .mockImplementation(async (ctx, args) =>
-      args.name === TIMES_LOST_KEY ? { ok: true, dict } : getxattr.call(brick, ctx, args),
+      args.name === TIMES_LOST_KEY ? replyOf(since) : getxattr.call(brick, ctx, args),
     )
   expect(await query()).toEqual(['old'])
 })
