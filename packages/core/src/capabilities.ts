@@ -58,6 +58,8 @@ export const NO_CAPABILITIES = {
   inspection: false,
   /** The brick refuses a change unless the owners in `LOCK_OWNERS` hold an internal lock. */
   checksLockOwners: false,
+  /** The brick serves `UNINDEXED_COUNT`. */
+  countsUnindexed: false,
 }
 
 export type Capability = keyof typeof NO_CAPABILITIES

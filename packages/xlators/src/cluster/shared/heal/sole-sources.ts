@@ -76,12 +76,14 @@ export async function countLosses(
   }
   const query = { loc: inodeLoc(set.self.inodes.root), name: UNINDEXED_COUNT }
   // GlusterFS and earlier releases do not count them.
-  const hasUnindexed = (await set.onAll(searched, child => child.getxattr(HEAL_CTX, query))).some(
-    reply => reply?.ok === true && reply.dict.getNumber(UNINDEXED_COUNT) !== 0,
+  const counting = searched & where(set.count, at => set.child(at).capabilities().countsUnindexed)
+  const counts = await set.onAll(counting, child => child.getxattr(HEAL_CTX, query))
+  const isAllIndexed = indices(counting).every(
+    index => counts[index]?.ok === true && counts[index].dict.getNumber(UNINDEXED_COUNT) === 0,
   )
   return {
     count: needed.size,
-    isComplete: isComplete && !hasUnindexed && (set.lostSince(losses) & searched) === NO_CHILDREN,
+    isComplete: isComplete && isAllIndexed && (set.lostSince(losses) & searched) === NO_CHILDREN,
     canHeal: set.hasQuorum(set.up & rest),
   }
 }
