@@ -83,24 +83,30 @@ export class Blocks {
     use: (fd: Fd) => Promise<R | Failure>,
   ): Promise<R | Failure | undefined> {
     const key = keyOf(base, index)
+    /** The block that `use` has not found. Only a lookup proves that its unsynced writes are no longer needed. */
+    let missed: Gfid | undefined
+    const found = (current: Gfid | undefined): undefined => {
+      if (missed !== undefined && missed !== current) this.#self.graph.lostWrites.removePart(missed)
+    }
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (!this.#cached.has(key)) {
         const failed = await (creates
           ? this.#obtain(ctx, base, index)
           : this.#load(ctx, base, index))
-        if (failed?.errno === Errno.ENOENT && !creates) return undefined
+        if (failed?.errno === Errno.ENOENT && !creates) return found(undefined)
         if (failed !== undefined && !isGone(failed)) return failed
       }
       const block = this.#cached.get(key)
       if (block === undefined) continue
+      found(block.fd.inode.gfid)
       this.#cached.delete(key)
       this.#cached.set(key, block)
       block.fd.ref()
       const reply = await use(block.fd)
       block.fd.unref()
       if (reply.ok || !isGone(reply)) return reply
-      // Another client has truncated the file.
-      this.#self.graph.lostWrites.removePart(block.fd.inode.gfid)
+      // Another client may have truncated the file.
+      missed = block.fd.inode.gfid
       if (this.#cached.get(key) === block) this.#evict(key)
     }
     return failure(Errno.ESTALE)

@@ -44,7 +44,7 @@ import {
   until,
 } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { shard } from './index.ts'
 import { shardOptions } from './options.ts'
 
@@ -553,4 +553,23 @@ it("a brick returns what GlusterFS's translator needs in its replies", async () 
   expect(good(await brick.unlink('/block', new Dict().setUint(key, 8))).xdata?.getNumber(key)).toBe(
     blocks,
   )
+})
+
+it("forgets a block's unsynced writes only after a lookup has proved it gone", async () => {
+  const [{ volume, faults }, other] = [await connect(), await connect()]
+  await volume.write('/f', 'x'.repeat(2 * BLOCK))
+  const fd = await volume.open('/f')
+  const read = () => volume.top.readv(volume.ctx, { fd, offset: BLOCK, size: 10, flags: 0 })
+  using removePart = vi.spyOn(volume.graph.info.lostWrites, 'removePart')
+  for (const brick of faults)
+    brick.interfere(fop => (fop === 'readv' ? failure(Errno.ESTALE) : undefined))
+  expect((await read()).ok).toBe(false)
+  expect(removePart).not.toHaveBeenCalled()
+
+  for (const brick of faults) brick.interfere(undefined)
+  good(await read())
+  const loc = await other.volume.loc('/f')
+  good(await other.volume.top.truncate(other.volume.ctx, { loc, offset: 1 }))
+  good(await volume.top.fsync(volume.ctx, { fd, datasync: false }))
+  expect(removePart).toHaveBeenCalledOnce()
 })
