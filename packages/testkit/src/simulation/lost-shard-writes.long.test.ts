@@ -133,5 +133,5 @@ it.each(SEEDS)('fails if only replicas without the write are left, with seed %i'
   await cutPower(cluster.bricks.slice(0, 2))
   cluster.stopBrick(2, false)
   await rig.pass(8000)
-  expect(await fsync()).not.toBe(0)
+  expect(await fsync()).toBe(EIO)
 })

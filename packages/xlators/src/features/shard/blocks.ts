@@ -31,7 +31,7 @@ import { hold, isFailure, untilFailure } from './calls.ts'
 import { InternalDirectory } from './directory.ts'
 import type { Self } from './options.ts'
 
-/** Attempts on a block that other clients keep replacing; then ESTALE. */
+/** Attempts on a block that lookups find and calls do not. Then EIO, because ESTALE would be about the whole file. */
 const ATTEMPTS_MAX = 4
 /** Upper bound of `shard-deletion-rate`. */
 const PARALLEL_DELETIONS_MAX = 1024
@@ -109,7 +109,7 @@ export class Blocks {
       missed = block.fd.inode.gfid
       if (this.#cached.get(key) === block) this.#evict(key)
     }
-    return failure(Errno.ESTALE)
+    return failure(Errno.EIO)
   }
 
   /** The indices of a run that may exist. */

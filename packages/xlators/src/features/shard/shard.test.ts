@@ -563,7 +563,7 @@ it("forgets a block's unsynced writes only after a lookup has proved it gone", a
   using removePart = vi.spyOn(volume.graph.info.lostWrites, 'removePart')
   for (const brick of faults)
     brick.interfere(fop => (fop === 'readv' ? failure(Errno.ESTALE) : undefined))
-  expect((await read()).ok).toBe(false)
+  expect(await read()).toMatchObject({ errno: Errno.EIO })
   expect(removePart).not.toHaveBeenCalled()
 
   for (const brick of faults) brick.interfere(undefined)
