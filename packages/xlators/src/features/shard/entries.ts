@@ -54,7 +54,7 @@ export async function removing<R extends { readonly ok: true }>(
   const file = valid ? files.cached(inode) : undefined
   try {
     if (file === undefined) return await call()
-    const wasHeld = file.lock.ownsSize
+    const wasHeld = file.lock.isLoaded
     let marked = false
     let isSent = false
     const remove = async (holder: Caller): Promise<R | Failure> => {

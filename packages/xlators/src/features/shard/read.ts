@@ -53,7 +53,7 @@ export async function readv(
   if ((args.fd.flags & OpenFlag.ACCMODE) === OpenFlag.WRONLY && offset >= file.blockSize)
     return failure(Errno.EBADF)
   // Another client may have enlarged the file.
-  let current = file.lock.protectsSize
+  let current = file.lock.isCurrent
   if (!current && offset + args.size > file.size) {
     const failed = await file.refresh(io)
     if (failed !== undefined) return failed

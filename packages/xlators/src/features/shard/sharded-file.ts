@@ -33,13 +33,13 @@ import {
   SHARD_FILE_SIZE_KEY,
   type ShardXattrs,
 } from '@ashlar/formats'
+import { EagerInodeLock } from '../../cluster/shared/eager-inode-lock.ts'
 import { fenceXdata, ReadFence } from '../../cluster/shared/read-fence.ts'
 import { asRoot } from './calls.ts'
 import { Gate } from './gate.ts'
 import { Growth } from './growth.ts'
 import type { Self } from './options.ts'
-import { SizeLock } from './size-lock.ts'
-import type { Tenure } from './tenure.ts'
+import { Tenure } from './tenure.ts'
 
 /** Longest delay before the base file gets the mtime and the allocation of writes to other blocks. */
 const SETTLE_MS = 1000
@@ -108,7 +108,8 @@ export class ShardedFile {
   readonly inode: Inode
   readonly blockSize: number
   readonly gate = new Gate()
-  readonly lock: SizeLock
+  /** The size lock, on the base file. The size changes and links are removed under it. */
+  readonly lock: EagerInodeLock<Tenure>
   readonly growth: Growth
   /** The blocks that have changed since the last fsync. */
   readonly unsynced = new Set<number>()
@@ -146,7 +147,7 @@ export class ShardedFile {
     this.inode = inode
     this.blockSize = blockSize
     this.hasEarlierWrites = size > blockSize
-    this.lock = new SizeLock(deps.self, inode)
+    this.lock = new EagerInodeLock(deps.self, inode, ctx => new Tenure(deps.self, ctx, inode))
     this.growth = new Growth(deps.self.env.clock)
   }
 
@@ -185,7 +186,7 @@ export class ShardedFile {
       this.base = base.clone()
       this.#expiresAt = ticket + SHARD_ATTRIBUTES_MS_MAX
     }
-    if (ticket < this.#sizeTicket || this.lock.ownsSize) return
+    if (ticket < this.#sizeTicket || this.lock.isLoaded) return
     this.#sizeTicket = ticket
     // Another client may not have synced the size that covers this client's writes.
     if (xattrs.size !== this.size) this.resizes += 1
@@ -319,7 +320,7 @@ export class ShardedFile {
   /** Sets the xattr instead of adding to it, so that a retry or a migration can repeat the update. */
   async #store({ ctx, fd }: Caller, size: number): Promise<Failure | undefined> {
     assert(
-      this.lock.ownsSize && ctx.guard !== undefined,
+      this.lock.isLoaded && ctx.guard !== undefined,
       'the size changes only under the size lock',
     )
     const { self, tickets } = this.#deps

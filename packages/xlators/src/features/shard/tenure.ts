@@ -16,6 +16,7 @@ import {
   inodeLoc,
   type LockHandle,
 } from '@ashlar/core'
+import type { LockTenure } from '../../cluster/shared/eager-inode-lock.ts'
 import { WholeInodeLock } from '../../cluster/shared/whole-inode-lock.ts'
 import { asRoot } from './calls.ts'
 import type { Self } from './options.ts'
@@ -33,7 +34,7 @@ export function newLockOwner(self: Self, ctx: Ctx): Ctx {
   return { ...asRoot(ctx), lkOwner: self.env.random.bytes(OWNER_BYTES).toString('latin1') }
 }
 
-export class Tenure {
+export class Tenure implements LockTenure {
   readonly lock: WholeInodeLock
   /** Set by the first fop that enlarges the file: the removal of bytes beyond the size. */
   trimmed: Promise<Failure | undefined> | undefined
@@ -52,6 +53,11 @@ export class Tenure {
     if (this.#hasFailed || !isWhole(this.lock)) return false
     for (const { lock } of this.#blocks.values()) if (!isWhole(lock)) return false
     return true
+  }
+
+  async take(): Promise<Failure | undefined> {
+    const reply = await this.lock.take(this.#self.child)
+    return reply.ok ? undefined : reply
   }
 
   /** Waits until no earlier holder of the size lock can change the block. */

@@ -261,7 +261,7 @@ async function fill(
       )
       if (reply !== undefined) return reply
     }
-    if (isCovered() && (!lengthened || file.lock.protectsSize)) return changeReply(io, prestat)
+    if (isCovered() && (!lengthened || file.lock.isCurrent)) return changeReply(io, prestat)
     // Another client may have cut the block. Its truncate stores the size last, under the lock.
     return file.locked(io, async holder =>
       isCovered() ? changeReply(io, prestat) : fillLocked(holder),

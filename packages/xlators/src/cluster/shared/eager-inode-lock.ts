@@ -1,30 +1,47 @@
 /**
- * SizeLock: the inodelk on a base file under which its size changes and its links are removed. All
- * fops of one client share it. It is held across a run of fops, and released on contention.
+ * EagerInodeLock: an inodelk of a translator above the sets, which all fops of one client share. It is
+ * held across a run of fops. The translator releases it on contention.
  */
 
-import { assert, type Ctx, Errno, type Failure, type Inode, onBug, type Timer } from '@ashlar/core'
-import type { Self } from './options.ts'
-import { Tenure } from './tenure.ts'
+import {
+  assert,
+  type Ctx,
+  Errno,
+  type Failure,
+  type Inode,
+  onBug,
+  type Timer,
+  type XlatorSelf,
+} from '@ashlar/core'
 
 /** Longest time from acquiring the lock to releasing it, in case no brick reports contention. */
 const HOLD_MS_MAX = 1000
 /** Runs of one fop whose lock is lost each time. Then it fails. */
 const ATTEMPTS_MAX = 4
 
-export interface LockedWork<R> {
+type Self = Pick<XlatorSelf, 'env' | 'inodes'>
+
+/** One period of holding the lock. */
+export interface LockTenure {
+  /** False if a new tenure could do better. */
+  readonly isIntact: boolean
+  take(): Promise<Failure | undefined>
+  release(): Promise<void>
+}
+
+export interface LockedWork<T, R> {
   /** Runs first if the lock had to be acquired. */
-  readonly load: () => Promise<Failure | undefined>
-  readonly run: (tenure: Tenure) => Promise<R | Failure>
+  readonly load?: () => Promise<Failure | undefined>
+  readonly run: (tenure: T) => Promise<R | Failure>
   /** After a failure under a lock that was lost: whether `run` may be called again, under a new one. */
   readonly mayRepeat: () => boolean
 }
 
-interface Holding {
-  readonly tenure: Tenure
+interface Holding<T> {
+  readonly tenure: T
   acquired: Promise<Failure | undefined> | undefined
   users: number
-  /** The monotonic time at which the size was read under the lock. */
+  /** The monotonic time at which `load` had run under the lock. */
   loadedAt: number | undefined
   /** Admits no further user. */
   ending: boolean
@@ -33,23 +50,25 @@ interface Holding {
   readonly onReleased: () => void
 }
 
-export class SizeLock {
+export class EagerInodeLock<T extends LockTenure> {
   readonly #self: Self
   readonly #inode: Inode
-  #holding: Holding | undefined
+  readonly #newTenure: (ctx: Ctx) => T
+  #holding: Holding<T> | undefined
 
-  constructor(self: Self, inode: Inode) {
+  constructor(self: Self, inode: Inode, newTenure: (ctx: Ctx) => T) {
+    this.#newTenure = newTenure
     this.#self = self
     this.#inode = inode
   }
 
-  /** The cached size is that of a tenure. Its fops rely on it, so only they may change it. */
-  get ownsSize(): boolean {
+  /** A tenure has loaded the state that the lock protects. Its fops rely on that, so only they may change it. */
+  get isLoaded(): boolean {
     return this.#holding?.loadedAt !== undefined
   }
 
-  /** True while no other Ashlar client can have changed the cached size. A brick waits longer for a silent holder. */
-  get protectsSize(): boolean {
+  /** True while no other Ashlar client can have changed that state. A brick waits longer for a silent holder. */
+  get isCurrent(): boolean {
     const holding = this.#holding
     if (holding?.loadedAt === undefined || !holding.tenure.isIntact) return false
     return this.#self.env.clock.monotonic() - holding.loadedAt <= HOLD_MS_MAX
@@ -58,10 +77,10 @@ export class SizeLock {
   /** Not reentrant. */
   async run<R extends { readonly ok: true } | undefined>(
     ctx: Ctx,
-    work: LockedWork<R>,
+    work: LockedWork<T, R>,
   ): Promise<R | Failure> {
     for (let attempt = 1; ; attempt++) {
-      if (this.ownsSize && !this.protectsSize) void this.release()
+      if (this.isLoaded && !this.isCurrent) void this.release()
       while (this.#holding?.ending === true) await this.#holding.released
       const holding = (this.#holding ??= this.#begin(ctx))
       holding.users += 1
@@ -87,14 +106,14 @@ export class SizeLock {
     return holding.released
   }
 
-  #begin(ctx: Ctx): Holding {
+  #begin(ctx: Ctx): Holding<T> {
     let onReleased = (): void => {}
     const released = new Promise<void>(resolve => {
       onReleased = resolve
     })
     this.#self.inodes.ref(this.#inode)
     return {
-      tenure: new Tenure(this.#self, ctx, this.#inode),
+      tenure: this.#newTenure(ctx),
       acquired: undefined,
       users: 0,
       loadedAt: undefined,
@@ -106,12 +125,11 @@ export class SizeLock {
   }
 
   async #acquire(
-    holding: Holding,
-    { load }: Pick<LockedWork<unknown>, 'load'>,
+    holding: Holding<T>,
+    { load }: Pick<LockedWork<T, unknown>, 'load'>,
   ): Promise<Failure | undefined> {
-    const { child, env } = this.#self
-    const reply = await holding.tenure.lock.take(child)
-    const failed = reply.ok ? await load() : reply
+    const { env } = this.#self
+    const failed = (await holding.tenure.take()) ?? (await load?.())
     if (failed !== undefined) holding.ending = true
     else {
       holding.loadedAt = env.clock.monotonic()
@@ -120,8 +138,8 @@ export class SizeLock {
     return failed
   }
 
-  #unlock(holding: Holding): void {
-    assert(this.#holding === holding && holding.users === 0, 'the size lock outlasts its users')
+  #unlock(holding: Holding<T>): void {
+    assert(this.#holding === holding && holding.users === 0, 'an eager lock outlasts its users')
     holding.timer?.cancel()
     holding.loadedAt = undefined
     holding.tenure
@@ -131,7 +149,7 @@ export class SizeLock {
         this.#self.inodes.unref(this.#inode)
         holding.onReleased()
       })
-      .catch(onBug(this.#self.env, "releasing a sharded file's lock"))
+      .catch(onBug(this.#self.env, 'releasing an eager lock'))
   }
 }
 
