@@ -53,3 +53,10 @@ export async function silenceAt<T>(
   network.filter = undefined
   return sent >= nth && !hasEnded ? { result } : undefined
 }
+
+/** Runs of equal bytes, as in `x5000 A4`. */
+export function runsOf(text: string): string {
+  return text
+    .replace(/(.)\1*/gs, (run, byte: string) => `${byte === '\0' ? '_' : byte}${run.length} `)
+    .trim()
+}

@@ -4,7 +4,7 @@ import { OpenFlag } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
-import { patientPlan, RELEASED_MS, setLinks, silenceAt } from './lost-locks.ts'
+import { patientPlan, RELEASED_MS, runsOf, setLinks, silenceAt } from './lost-locks.ts'
 import { rootOf } from './stored.ts'
 
 const OLD = 'x'.repeat(5000)
@@ -71,10 +71,6 @@ async function sweep(
       check(outcome.text, outcome.isWritten)
     }
 }
-
-/** Runs of equal bytes, as in `x5000 A4`. */
-const runsOf = (text: string) =>
-  text.replace(/(.)\1*/gs, (run, byte) => `${byte === '\0' ? '_' : byte}${run.length} `).trim()
 
 function checkAppends(text: string, isWritten: boolean) {
   const both = ['x5000 A4 B3000', 'x5000 B3000 A4']

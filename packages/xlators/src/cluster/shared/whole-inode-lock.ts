@@ -1,4 +1,4 @@
-/** WholeInodeLock: a write inodelk on all of one inode, as the translators above the sets take it. */
+/** WholeInodeLock: an inodelk on all of one inode, as the translators above the sets take it. */
 
 import {
   type Ctx,
@@ -13,21 +13,19 @@ import {
 export class WholeInodeLock extends LockHandle {
   readonly #loc: Loc
   readonly #domain: string
+  readonly #type: number
   #granters: Subvolume[] = []
 
-  constructor(owner: Ctx, loc: Loc, domain: string) {
+  constructor(owner: Ctx, loc: Loc, domain: string, type: number = LockType.WRLCK) {
     super('volume', owner)
     this.#loc = loc
     this.#domain = domain
+    this.#type = type
   }
 
   /** Can be called for several subvolumes. Without `waits` it fails with EAGAIN if another owner has the lock. */
   async take(on: Subvolume, waits = true): Promise<Reply<'inodelk'>> {
-    const reply = await this.#send(
-      on,
-      waits ? LockCommand.SETLKW : LockCommand.SETLK,
-      LockType.WRLCK,
-    )
+    const reply = await this.#send(on, waits ? LockCommand.SETLKW : LockCommand.SETLK, this.#type)
     if (reply.ok) this.#granters.push(on)
     return reply
   }

@@ -28,6 +28,7 @@ import { confiningExtensions } from '../../confine-extensions.ts'
 import * as entries from './entries.ts'
 import { pathlessLoc } from './fan-out.ts'
 import * as inode from './inode-fops.ts'
+import { END_DOMAIN } from './locks.ts'
 import { lookup } from './lookup.ts'
 import { stripeOptions } from './options.ts'
 import { readv, seek } from './read.ts'
@@ -90,8 +91,10 @@ function dataFops(set: StripeSet): Partial<Fops> {
       const cut = reply.ok && flags !== args.flags ? await inode.empty(set, ctx, loc) : undefined
       return cut?.ok === false ? cut : reply
     },
-    flush: (ctx, args) =>
-      inode.onFile(set, ctx, pathlessLoc(args.fd.inode), child => child.flush(ctx, args)),
+    flush: (ctx, args) => {
+      void set.sharedEnds.get(args.fd.inode)?.release()
+      return inode.onFile(set, ctx, pathlessLoc(args.fd.inode), child => child.flush(ctx, args))
+    },
     readv: (ctx, args) => readv(set, ctx, args),
     seek: (ctx, args) => seek(set, ctx, args),
     writev: (ctx, args) => writev(set, ctx, args),
@@ -165,6 +168,11 @@ function removedKeys({ name, xdata }: Omit<FopArgs['removexattr'], 'loc'>): stri
 
 function notify(set: StripeSet, event: GraphEvent, from: Subvolume): void {
   const { self } = set
+  if (event.kind === 'inodelk-contention' && event.domain === END_DOMAIN) {
+    const contended = self.inodes.find(event.gfid)
+    if (contended !== undefined) void set.sharedEnds.get(contended)?.release()
+    return
+  }
   if (event.kind === 'cache-invalidation' && event.change.stat.isRegular)
     return self.notify({ ...event, change: { ...event.change, stat: EMPTY_IATT } })
   if (event.kind !== 'child-up' && event.kind !== 'child-down') return self.notify(event)

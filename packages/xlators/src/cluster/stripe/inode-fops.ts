@@ -80,7 +80,7 @@ export async function fsync(
   return 'ok' in replies ? replies : mergeChanges(file.pieces, replies)
 }
 
-/** `call` gets the size of its piece in a file of `size` bytes. The lock keeps a delayed step from cutting a later append. */
+/** `call` gets the size of its piece in a file of `size` bytes. The lock keeps a delayed step from cutting a later write. */
 export async function truncate(
   set: StripeSet,
   ctx: Ctx,

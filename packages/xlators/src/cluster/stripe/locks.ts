@@ -4,18 +4,21 @@ import {
   type Ctx,
   EntrylkCommand,
   EntrylkType,
-  Errno,
   type Failure,
   type Loc,
   LockHandle,
+  LockType,
+  type Subvolume,
 } from '@ashlar/core'
+import { EagerInodeLock } from '../shared/eager-inode-lock.ts'
 import { WholeInodeLock } from '../shared/whole-inode-lock.ts'
+import { EndLock } from './end-lock.ts'
 import type { StripedFile } from './fan-out.ts'
-import { firstFailure, type StripeSet } from './stripe-set.ts'
+import type { StripeSet } from './stripe-set.ts'
 
 const ENTRY_DOMAIN = 'stripe.entry'
-/** Held from reading the size of a file until the append has been written, and during a truncate. */
-const APPEND_DOMAIN = 'stripe.append'
+/** Exclusive during a truncate or an append, and shared during other writes. */
+export const END_DOMAIN = 'stripe.append'
 /** Held while owner, mode or ACLs change, so that all children apply changes in one order. */
 const PERMISSIONS_DOMAIN = 'stripe.permissions'
 
@@ -68,24 +71,41 @@ export async function withPermissions<R>(
   }
 }
 
-/**
- * Locks the end of the file on every piece. A child without the lock would accept a delayed append
- * after the next holder's. On contention the locks are awaited in the order of the children.
- */
+/** Locks the end of the file exclusively, for an append or a truncate. */
 export async function withEnd<R>(file: StripedFile, work: Work<R>): Promise<R | Failure> {
-  const { set, ctx, loc, pieces } = file
-  const children = set.children.filter(child => pieces.children.includes(child))
-  let lock = new WholeInodeLock(set.lockOwner(ctx), loc, APPEND_DOMAIN)
+  const { set, ctx, loc } = file
+  await set.sharedEnds.get(loc.inode)?.release()
+  const lock = endLockOf(file, LockType.WRLCK)
   try {
-    let failed = firstFailure(await Promise.all(children.map(child => lock.take(child, false))))
-    if (failed?.errno === Errno.EAGAIN) {
-      await lock.release()
-      lock = new WholeInodeLock(set.lockOwner(ctx), loc, APPEND_DOMAIN)
-      failed = undefined
-      for (const child of children) failed ??= firstFailure([await lock.take(child)])
-    }
-    return failed ?? (await work(lock.guard(ctx)))
+    return (await lock.take()) ?? (await work(lock.guard(ctx)))
   } finally {
     void lock.release()
   }
+}
+
+/**
+ * Keeps truncates out of a change at a given offset, which they could otherwise cut on some pieces only.
+ * `work` runs again if the lock is lost, and must change only the pieces that its lock `covers`.
+ */
+export function withSharedEnd<R extends { readonly ok: true }>(
+  file: StripedFile,
+  work: (lock: EndLock) => Promise<R | Failure>,
+): Promise<R | Failure> {
+  const { set, loc } = file
+  let shared = set.sharedEnds.get(loc.inode)
+  if (shared === undefined) {
+    shared = new EagerInodeLock(set.self, loc.inode, ctx =>
+      endLockOf({ ...file, ctx }, LockType.RDLCK),
+    )
+    set.sharedEnds.set(loc.inode, shared)
+  }
+  return shared.run(file.ctx, { run: work, mayRepeat: () => true })
+}
+
+function endLockOf({ set, ctx, loc, pieces }: StripedFile, type: number): EndLock {
+  const children = set.children.filter(child => pieces.children.includes(child))
+  // A write needs only its own pieces.
+  const needed = (): readonly Subvolume[] =>
+    type === LockType.WRLCK ? children : children.filter(({ index }) => set.isUp(index))
+  return new EndLock(needed, () => new WholeInodeLock(set.lockOwner(ctx), loc, END_DOMAIN, type))
 }

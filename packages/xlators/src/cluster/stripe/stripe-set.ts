@@ -16,6 +16,8 @@ import {
 } from '@ashlar/core'
 import { type ChildMask, has } from '@ashlar/formats'
 import { ChildSet, internalCtx } from '../shared/child-set.ts'
+import type { EagerInodeLock } from '../shared/eager-inode-lock.ts'
+import type { EndLock } from './end-lock.ts'
 import type { Geometry } from './geometry.ts'
 import {
   type BlockSizeRule,
@@ -43,6 +45,8 @@ export class StripeSet extends ChildSet<Self> {
   readonly pieces: ContextKey<Pieces | Failure>
   /** The last append of this client to a file. */
   readonly appending: ContextKey<Promise<unknown>>
+  /** The lock of this client's other writes to a file. */
+  readonly sharedEnds: ContextKey<EagerInodeLock<EndLock>>
   readonly buffers = new BufferPool()
   #blockSizes: readonly BlockSizeRule[]
 
@@ -52,6 +56,7 @@ export class StripeSet extends ChildSet<Self> {
     this.rest = self.children.slice(1)
     this.pieces = self.contextKey()
     this.appending = self.contextKey()
+    this.sharedEnds = self.contextKey()
     this.#blockSizes = parseStripeBlockSizes(self.options['block-size'])
   }
 

@@ -19,9 +19,9 @@ import {
 } from '@ashlar/core'
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { hasMigrationMark, mergeStats } from './attributes.ts'
-import { onPieces, openFile, statFile, statPieces, type StripedFile } from './fan-out.ts'
+import { explain, onPieces, openFile, statFile, statPieces, type StripedFile } from './fan-out.ts'
 import { blocksOf, type Extent, extents, spans, toFile } from './geometry.ts'
-import { withEnd } from './locks.ts'
+import { withEnd, withSharedEnd } from './locks.ts'
 import type { StripeSet } from './stripe-set.ts'
 
 /** FALLOC_FL_KEEP_SIZE, PUNCH_HOLE and ZERO_RANGE. The other modes move data between pieces. */
@@ -72,6 +72,23 @@ async function changeRange(
   return { ok: true, prestat: mergeStats(pieces, before), poststat: mergeStats(pieces, after) }
 }
 
+/** Runs a change of a range at a given offset, under the lock that it needs. */
+async function withRange<R extends { readonly ok: true }>(
+  file: StripedFile,
+  { offset, length }: Extent,
+  change: (locked: StripedFile) => Promise<R | Failure>,
+): Promise<R | Failure> {
+  const { pieces, ctx } = file
+  const touches = (index: number): boolean =>
+    extents(pieces, index, offset, length).next().done !== true
+  const reply = await withSharedEnd<R>(file, async lock =>
+    pieces.children.every((child, index) => lock.covers(child) || !touches(index))
+      ? change({ ...file, ctx: lock.guard(ctx) })
+      : failure(Errno.ENOTCONN),
+  )
+  return reply.ok ? reply : explain(file, reply)
+}
+
 export async function writev(
   set: StripeSet,
   ctx: Ctx,
@@ -79,7 +96,10 @@ export async function writev(
 ): Promise<Reply<'writev'>> {
   const file = await openFile(set, ctx, args.fd)
   if (!file.ok) return file
-  if (!isAppend(args)) return writeAt(file, args)
+  if (!isAppend(args))
+    return withRange(file, { offset: args.offset, length: args.data.length }, locked =>
+      writeAt(locked, args),
+    )
   // The lock does not keep the order of this client's own appends.
   const { inode } = args.fd
   const run = (): Promise<Reply<'writev'>> =>
@@ -171,7 +191,9 @@ export async function allocate<F extends 'fallocate' | 'discard' | 'zerofill'>(
   if (args.length <= 0) return failure(Errno.EINVAL)
   const file = await openFile(set, ctx, args.fd)
   if (!file.ok) return file
-  return changeRange(file, args, (child, _, extent) =>
-    child[fop as 'discard'](ctx, { ...args, ...extent }),
+  return withRange(file, args, locked =>
+    changeRange(locked, args, (child, _, extent) =>
+      child[fop as 'discard'](locked.ctx, { ...args, ...extent }),
+    ),
   )
 }

@@ -1,0 +1,83 @@
+/** A truncate and another client's write each have a step on several bricks, and one of those steps is late. */
+
+import { OpenFlag } from '@ashlar/core'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { patientPlan, RELEASED_MS, runsOf, setLinks } from './lost-locks.ts'
+
+const STRIPED = { ...patientPlan('stripe'), sets: 2, stripe: { count: 2, coalesce: true } }
+const SHARDED = { ...patientPlan('distribute', { 'features.shard': 'on' }), sets: 2 }
+
+const write = async (volume, fd) => {
+  const reply = await volume.writeFd(fd, 'B'.repeat(6000), 1000)
+  return reply.ok ? volume.top.fsync(volume.ctx, { fd, datasync: false }) : reply
+}
+const truncate = ({ top, ctx }, fd) => top.ftruncate(ctx, { fd, offset: 0 })
+const reopen = volume =>
+  volume.open('/f', OpenFlag.RDWR | OpenFlag.TRUNC).then(
+    () => ({ ok: true }),
+    () => ({ ok: false }),
+  )
+
+/** Delays the `nth` message of `late` on its link, while `other` runs. Undefined if it has fewer. */
+async function race(plan, { late, other, nth, delayMs }) {
+  const rig = await DirectedVolume.start(plan)
+  const { network, timeline } = rig.cluster
+  const [slow, { volume }] = [rig.client(0), rig.client(1)]
+  await rig.finish(volume.write('/f', 'x'.repeat(8000)))
+  const [own, fd] = await rig.finish(Promise.all([slow.volume.open('/f'), volume.open('/f')]))
+  await rig.pass(3000)
+  let sent = 0
+  let hasEnded = false
+  network.filter = (from, to) => {
+    if (from === slow.name && ++sent === nth) network.set(from, to, 'silent')
+    return true
+  }
+  const delayed = late(slow.volume, own).finally(() => (hasEnded = true))
+  await timeline.run(timeline.now + 100, () => hasEnded)
+  if (sent < nth) return undefined
+  const running = other(volume, fd)
+  await rig.pass(delayMs)
+  setLinks(rig, slow, 'good')
+  good(await rig.finish(running))
+  const { ok } = await rig.finish(delayed)
+  await rig.pass(3000)
+  return { ok, runs: runsOf(await rig.finish(volume.read('/f'))) }
+}
+
+async function sweep(plan, late, other) {
+  const outcomes = []
+  for (let nth = 1; ; nth++)
+    for (const delayMs of [500, RELEASED_MS]) {
+      const outcome = await race(plan, { late, other, nth, delayMs })
+      if (outcome === undefined) return outcomes
+      outcomes.push({ nth, delayMs, ...outcome })
+    }
+}
+
+describe.each([
+  ['a late truncate of a striped file', STRIPED, truncate, write],
+  ['a late O_TRUNC of a striped file', STRIPED, reopen, write],
+  ['a late write to a striped file', STRIPED, write, truncate],
+  ['a late truncate of a sharded file', SHARDED, truncate, write],
+  ['a late write to a sharded file', SHARDED, write, truncate],
+])('%s', (_, plan, late, other) => {
+  let outcomes
+  beforeAll(async () => {
+    outcomes = await sweep(plan, late, other)
+  })
+
+  it('leaves all of the write or none, unless it has lost its locks and fails', () => {
+    const isRight = ({ ok, runs, delayMs }) =>
+      ok ? ['', '_1000 B6000'].includes(runs) : delayMs === RELEASED_MS
+    expect(outcomes.filter(each => !isRight(each))).toEqual([])
+    expect(outcomes.length).toBeGreaterThan(4)
+  })
+
+  // A known issue: a failed truncate of a sharded file leaves zeros in the range that it was to remove.
+  if (other === write)
+    it('does so even if it fails', { fails: plan === SHARDED }, () => {
+      expect(outcomes.filter(({ runs }) => !/^$|^.1000 B6000/.test(runs))).toEqual([])
+    })
+})
