@@ -1,5 +1,6 @@
 /** The rename of a directory that a full subvolume lacks, or that a full brick misses. */
 
+import { entryLoc, Errno, LockHandle } from '@ashlar/core'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -48,5 +49,28 @@ it.each([0, 1, 2, 3, 4, 5])(
     const found = async (name: string) => (await rig.finish(volume.lookup(name))).ok
     for (const name of names)
       expect([await found(name), await found(`${name}-new`)]).toEqual([false, true])
+  },
+)
+
+it.each([0, 1, 2])(
+  'is seen by a lookup under a lock, although brick %i has missed it',
+  async missing => {
+    const rig = await DirectedVolume.start(patientPlan('replica-3'))
+    const { cluster } = rig
+    const [{ volume }, other] = [rig.client(0), rig.client(1)]
+    cluster.stopClient(cluster.healer, true)
+    good(await rig.finish(volume.mkdir('/a')))
+    await rig.pass(3000)
+    good(await rig.finish(other.volume.lookup('/a')))
+    await rig.pass(50)
+    cluster.brick(missing).disk.troubles.full = true
+    good(await rig.finish(volume.rename('/a', '/b')))
+    cluster.brick(missing).disk.troubles.full = false
+    const { graph } = other.process
+    const { ctx } = other.volume
+    const guarded = new LockHandle('volume', { ...ctx, lkOwner: 'above' }).guard(ctx)
+    const loc = entryLoc(graph.inodes.root, 'a', graph.inodes.create())
+    const set = graph.xlator(`${cluster.definition.name}-replicate-0`)
+    expect(await rig.finish(set.lookup(guarded, { loc }))).toMatchObject({ errno: Errno.ENOENT })
   },
 )

@@ -1,7 +1,7 @@
 // A power failure has kept an overwrite, but not its times. The brick's clock runs ahead, so that the
 // kernel's ctime of the test's own overwrite is as old as the one that a power failure leaves.
 import * as fs from 'node:fs'
-import { systemClock } from '@ashlar/core'
+import { MdataFlag, systemClock } from '@ashlar/core'
 import { TIMES_LOST_KEY } from '@ashlar/formats'
 import { controlOf } from '@ashlar/host'
 import * as sys from '@ashlar/sys'
@@ -12,6 +12,7 @@ import { brickStorage } from '../index.ts'
 import { takeSnapshot } from '../snapshot/coordinator.ts'
 import { deleteSnapshot } from '../snapshot/layout.ts'
 import { snapshotPath } from '../snapshot/protocol.ts'
+import { rebuildSnapshot } from '../snapshot-heal/rebuild.ts'
 
 const WAIT_MS = 20_000
 const AHEAD_S = 1000
@@ -42,13 +43,18 @@ afterEach(async () => {
   fs.rmSync(home, { recursive: true })
 })
 
+/** Leaves other data under the file's old times. */
+function loseCache(brick: string, data: string): void {
+  const stat = new sys.Stat()
+  sys.statat(sys.AT_FDCWD, `${brick}/db`, stat)
+  fs.writeFileSync(`${brick}/db`, data, { flag: 'r+' })
+  sys.utimensat(sys.AT_FDCWD, `${brick}/db`, stat)
+  fs.writeFileSync(`${brick}/.glusterfs/running`, 'an earlier boot')
+}
+
 async function overwriteAndLosePower(): Promise<void> {
   await source.stop()
-  const stat = new sys.Stat()
-  sys.statat(sys.AT_FDCWD, `${root}/db`, stat)
-  fs.writeFileSync(`${root}/db`, 'new', { flag: 'r+' })
-  sys.utimensat(sys.AT_FDCWD, `${root}/db`, stat)
-  fs.writeFileSync(`${root}/.glusterfs/running`, 'an earlier boot')
+  loseCache(root, 'new')
   fs.rmSync(`${root}/.glusterfs/journal`, { recursive: true, force: true })
   await (await serve(root)).stop()
   // The kernel's clock has dated the loss. It also outlasts a clean restart.
@@ -56,14 +62,15 @@ async function overwriteAndLosePower(): Promise<void> {
   source = await serve(root)
 }
 
+async function take() {
+  const id = crypto.randomUUID()
+  const bricks = [{ name: 'brick', set: 0, call: request => control(source).snapshot(request) }]
+  const plan = { clock: systemClock, id, volumeId: id, drain: false, bricks, recycle: true }
+  await takeSnapshot({ ...plan, hasQuorum: () => true })
+  return id
+}
+
 test('a recycled snapshot has the data, and knows of the loss', async () => {
-  const take = async () => {
-    const id = crypto.randomUUID()
-    const bricks = [{ name: 'brick', set: 0, call: request => control(source).snapshot(request) }]
-    const plan = { clock: systemClock, id, volumeId: id, drain: false, bricks, recycle: true }
-    await takeSnapshot({ ...plan, hasQuorum: () => true })
-    return id
-  }
   const first = await take()
   // The record must be newer than the files, also on a file system with coarse times.
   const changedAt = (name: string) =>
@@ -81,30 +88,76 @@ test('a recycled snapshot has the data, and knows of the loss', async () => {
   expect(await lostAt(bricks[0]!)).toBe(await lostAt(source))
 })
 
-test('a resumed move has the data, and knows of the loss', async () => {
-  fs.mkdirSync(`${home}/target/.glusterfs`, { recursive: true })
-  fs.writeFileSync(`${home}/target/${INCOMING_MARKER}`, '{}')
+test('a rebuilt snapshot has the data, although its neighbour has the same times', async () => {
+  const brickPath = `${home}/new`
+  fs.mkdirSync(brickPath)
+  bricks.push(await serve(brickPath))
+  const { top, ctx } = source.volume
+  const fd = await source.volume.open('/db')
+  const time = { flags: MdataFlag.MTIME | MdataFlag.CTIME, ...systemClock.wall() }
+  good(await top.writev({ ...ctx, time }, { fd, data: Buffer.from('old'), offset: 0, flags: 0 }))
+  fd.unref()
+  const rebuild = async () => {
+    const { env, top: holder } = source.volume
+    const heal = {
+      env,
+      ctx,
+      brickPath,
+      id: await take(),
+      brick: 'new',
+      set: { bricks: ['source', 'new'] },
+    }
+    const holders = new Map([['source', holder]])
+    await rebuildSnapshot({ ...heal, holders, onProgress() {} }, clock.wall().sec)
+    return fs.readFileSync(`${snapshotPath(brickPath, heal.id)}/db`, 'utf8')
+  }
+  expect(await rebuild()).toBe('old')
+  await overwriteAndLosePower()
+  expect(await rebuild()).toBe('new')
+})
+
+let generation = 0
+const request = (brick: SocketBrick, action, destination?) =>
+  control(brick).move({ action, secret: 'secret', position: [0, ++generation], destination })
+
+async function startTarget() {
+  if (fs.mkdirSync(`${home}/target/.glusterfs`, { recursive: true }) !== undefined)
+    fs.writeFileSync(`${home}/target/${INCOMING_MARKER}`, '{}')
   const target = await serve(`${home}/target`)
   bricks.push(target)
-  let generation = 0
-  const destination = {
+  await request(target, 'receive')
+  return target
+}
+
+async function copyTo(target: SocketBrick) {
+  await request(source, 'copy', {
     'remote-host': '127.0.0.1',
     'remote-port': `${target.address.port}`,
     'remote-subvolume': '/b',
-  }
-  const request = (brick: SocketBrick, action) =>
-    control(brick).move({ action, secret: 'secret', position: [0, ++generation], destination })
-  const copy = async () => {
-    await request(source, 'copy')
-    const isComplete = async () => (await request(source, 'report')).state === 'complete'
-    await until('the copy', WAIT_MS, isComplete)
-  }
-  await request(target, 'receive')
-  await copy()
+  })
+  const isComplete = async () => (await request(source, 'report')).state === 'complete'
+  await until('the copy', WAIT_MS, isComplete)
+}
+
+test('a resumed move has the data, and knows of the loss', async () => {
+  const target = await startTarget()
+  await copyTo(target)
   await overwriteAndLosePower()
-  await copy()
+  await copyTo(target)
   const expected = await lostAt(source)
   await request(source, 'seal')
   expect(fs.readFileSync(`${home}/target/db`, 'utf8')).toBe('new')
   expect(await lostAt(target)).toBe(expected)
+})
+
+test('a resumed move repairs a destination that has lost its cache without a reboot', async () => {
+  await copyTo(await startTarget())
+  await source.stop()
+  await bricks.pop()!.stop()
+  loseCache(`${home}/target`, '\0\0\0')
+  fs.rmSync(`${root}/.glusterfs/journal`, { recursive: true })
+  source = await serve(root)
+  await copyTo(await startTarget())
+  await request(source, 'seal')
+  expect(fs.readFileSync(`${home}/target/db`, 'utf8')).toBe('old')
 })

@@ -1,0 +1,61 @@
+/** Steps of distribute that take a change back, after another client or a failure has intervened. */
+
+import { Errno, failure, LockCommand, LockType } from '@ashlar/core'
+import { BrickSet, good } from '@ashlar/testkit'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { distribute } from './index.ts'
+import { renameBack } from './rename-recovery.ts'
+
+let bricks: BrickSet
+
+beforeEach(async () => {
+  bricks = await BrickSet.start({ count: 2 })
+})
+afterEach(() => bricks.stop())
+
+it("withdraws a lock that it cannot prove, and leaves the owner's earlier lock", async () => {
+  const [client, rival] = [await bricks.join(distribute), await bricks.join(distribute)]
+  good(await client.volume.lookup('/'))
+  await client.volume.write('/f', 'text')
+  const lockerOf = async ({ volume }) => {
+    const { top, ctx } = volume
+    const fd = await volume.open('/f')
+    return async (type, start, len) => {
+      const flock = { type, whence: 0, start, len, pid: 1, lkOwner: ctx.lkOwner }
+      return (await top.lk(ctx, { fd, command: LockCommand.SETLK, flock })).errno ?? 0
+    }
+  }
+  const [lock, lockAsRival] = [await lockerOf(client), await lockerOf(rival)]
+  expect(await lock(LockType.RDLCK, 0n, 10n)).toBe(0)
+  for (const index of [0, 1])
+    client
+      .faultInjector(index)
+      .interfere(fop => (fop.endsWith('stat') ? failure(Errno.EIO) : undefined))
+  expect(await lock(LockType.WRLCK, 0n, 20n)).toBe(Errno.EIO)
+
+  expect(await lockAsRival(LockType.WRLCK, 10n, 10n)).toBe(0)
+  expect(await lockAsRival(LockType.WRLCK, 0n, 10n)).toBe(Errno.EAGAIN)
+  expect(await lockAsRival(LockType.RDLCK, 0n, 10n)).toBe(0)
+})
+
+it.each([
+  ['/source', ['other', 'renamed']],
+  ['/target', [undefined, 'other']],
+  ['/elsewhere', ['renamed', undefined]],
+])(
+  'the late rollback of a rename keeps a file that has been saved as %s',
+  async (saved, expected) => {
+    const brick = bricks.brick(0)
+    const { gfid } = await brick.write('/source', 'renamed')
+    const args = {
+      oldloc: { ...(await brick.present('/source')), gfid },
+      newloc: await brick.free('/target'),
+    }
+    good(await brick.rename('/source', '/target'))
+    await brick.write('/temporary', 'other')
+    good(await brick.rename('/temporary', saved))
+    await brick.top.rename(brick.ctx, renameBack(args))
+    const read = async path => ((await brick.lookup(path)).ok ? brick.read(path) : undefined)
+    expect([await read('/source'), await read('/target')]).toEqual(expected)
+  },
+)
