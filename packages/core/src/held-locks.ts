@@ -20,6 +20,11 @@ export const ONLY_GRANTED = extensionKey('only-granted', OF_OWN_LOCKS)
  */
 export const LOCK_CARRIED = extensionKey('lock-carried', OF_OWN_LOCKS)
 
+/** The request that releases a lock. */
+export function unlockOf<L extends Flock>(lock: L): L {
+  return { ...lock, type: LockType.UNLCK }
+}
+
 /** End of a range that goes to the end of the file. */
 const END = (1n << 63n) - 1n
 
@@ -90,7 +95,7 @@ export function overlappingLocks<L extends Flock>(held: readonly L[], range: Flo
 export function unheldParts(held: readonly Flock[], range: Flock): Flock[] {
   const parts = new HeldLocks()
   parts.granted(range)
-  for (const lock of held) parts.granted({ ...lock, type: LockType.UNLCK })
+  for (const lock of held) parts.granted(unlockOf(lock))
   return parts.locks()
 }
 
@@ -101,6 +106,6 @@ export function undoOfGrant<L extends Flock>(
 ): { replaced: L[]; unlocks: Flock[] } {
   return {
     replaced: overlappingLocks(held, range).filter(({ type }) => type !== range.type),
-    unlocks: unheldParts(held, range).map(part => ({ ...part, type: LockType.UNLCK })),
+    unlocks: unheldParts(held, range).map(unlockOf),
   }
 }

@@ -1,6 +1,13 @@
 /** The layer that adds `History`, `Evidence` and `Standing` to a heal index. */
 
-import { targetOf, type Xlator, type XlatorSelf } from '@ashlar/core'
+import {
+  type FopArgs,
+  type Reply,
+  targetOf,
+  wrapFops,
+  type Xlator,
+  type XlatorSelf,
+} from '@ashlar/core'
 import { Evidence, type EvidenceDeps } from './evidence.ts'
 import { History, type HistoryMedium } from './history.ts'
 import { type BehindFlag, Standing } from './standing.ts'
@@ -19,10 +26,7 @@ export function powerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
   const history = new History(self.env, deps.medium, deps.isHealed)
   const evidence = new Evidence({ ...deps, history })
   const standing = new Standing(self, deps.flag, history)
-  const { create, mknod, symlink, inodelk, finodelk, entrylk, xattrop, fxattrop } = {
-    ...self.child,
-    ...index,
-  }
+  const inner = { ...self.child, ...index }
   return {
     start() {
       standing.start()
@@ -37,40 +41,31 @@ export function powerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
       standing.clientGone(client)
       index.clientGone?.(client)
     },
-    create(ctx, args) {
+    ...wrapFops<FopArgs['mknod']>(inner, ['create', 'mknod', 'symlink'], call => (ctx, args) => {
       evidence.creating(ctx, args)
-      return create(ctx, args)
-    },
-    mknod(ctx, args) {
-      evidence.creating(ctx, args)
-      return mknod(ctx, args)
-    },
-    symlink(ctx, args) {
-      evidence.creating(ctx, args)
-      return symlink(ctx, args)
-    },
-    inodelk(ctx, args) {
-      evidence.lockingInode(ctx, args)
-      return inodelk(ctx, args)
-    },
-    finodelk(ctx, args) {
-      evidence.lockingInode(ctx, args)
-      return finodelk(ctx, args)
-    },
+      return call(ctx, args)
+    }),
+    ...wrapFops<FopArgs['inodelk' | 'finodelk']>(
+      inner,
+      ['inodelk', 'finodelk'],
+      call => (ctx, args) => {
+        evidence.lockingInode(ctx, args)
+        return call(ctx, args)
+      },
+    ),
     entrylk(ctx, args) {
       evidence.lockingEntry(ctx, args)
-      return entrylk(ctx, args)
+      return inner.entrylk(ctx, args)
     },
-    async xattrop(ctx, args) {
-      const reply = await xattrop(ctx, args)
-      if (reply.ok) evidence.counted(ctx, targetOf(args), args.dict, reply.dict)
-      return reply
-    },
-    async fxattrop(ctx, args) {
-      const reply = await fxattrop(ctx, args)
-      if (reply.ok) evidence.counted(ctx, targetOf(args), args.dict, reply.dict)
-      return reply
-    },
+    ...wrapFops<FopArgs['xattrop' | 'fxattrop'], Reply<'xattrop'>>(
+      inner,
+      ['xattrop', 'fxattrop'],
+      call => async (ctx, args) => {
+        const reply = await call(ctx, args)
+        if (reply.ok) evidence.counted(ctx, targetOf(args), args.dict, reply.dict)
+        return reply
+      },
+    ),
     writev: (ctx, args) => evidence.writev(ctx, args),
     fsync: (ctx, args) => evidence.fsync(ctx, args),
     fsyncdir: (ctx, args) => evidence.fsyncdir(ctx, args),

@@ -24,13 +24,13 @@ import {
   type Subvolume,
   takesLock,
   undoOfGrant,
+  unlockOf,
   type WriteThenSetattr,
 } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
 import { isFailure, locate } from './locate.ts'
 import { onFile } from './migration.ts'
-import { MOVABLE } from './open-files.ts'
-import { unlockOf } from './upper-locks.ts'
+import { lockAsOwner, MOVABLE } from './open-files.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** Makes the destination brick fail the migrator's later writes, which could carry older data. */
@@ -250,8 +250,8 @@ export async function lk(
     probe: unlocks ? undefined : command === LockCommand.SETLKW ? 'after' : 'parallel',
     call: child => child.lk(ctx, request),
     undo: async source => {
-      const unlock = { ...flock, type: LockType.UNLCK }
-      if (takesLock(args)) await source.lk(ctx, { fd, command: LockCommand.SETLK, flock: unlock })
+      if (takesLock(args))
+        await source.lk(ctx, { fd, command: LockCommand.SETLK, flock: unlockOf(flock) })
     },
     withdraw: async child => {
       if (!takesLock(args)) return
@@ -259,8 +259,7 @@ export async function lk(
         .flatMap(each => volume.files.locksOf(each))
         .filter(lock => lock.lkOwner === ctx.lkOwner)
       const { replaced, unlocks: added } = undoOfGrant(own, held)
-      for (const lock of [...added, ...replaced])
-        await child.lk(ctx, { fd, command: LockCommand.SETLK, flock: lock, xdata: MOVABLE })
+      for (const lock of [...added, ...replaced]) await lockAsOwner(child, fd, lock)
     },
   })
   if (reply.ok && takesLock(args)) volume.files.granted(ctx, fd, held)
@@ -279,7 +278,7 @@ export async function inodelk(
   if (released !== undefined) return released
   const takes = command !== LockCommand.GETLK && !unlocks
   const wasHeld = upperLocks.has(ctx, args)
-  const unlock = unlockOf(args)
+  const unlock = { ...args, command: LockCommand.SETLK, flock: unlockOf(flock) }
   let asked: Subvolume | undefined
   const reply = await onFile<'inodelk'>(volume, ctx, {
     class: 'read',

@@ -11,7 +11,6 @@ import {
   type Inode,
   LockCommand,
   type LockHandle,
-  LockType,
   ownHandle,
   type Reply,
   type Subvolume,
@@ -24,10 +23,6 @@ interface Granted {
   readonly granter: Subvolume
   /** The other subvolumes on which it has been requested. */
   readonly extensions: Map<Subvolume, Promise<Failure | undefined>>
-}
-
-export function unlockOf(args: LockArgs): LockArgs {
-  return { ...args, command: LockCommand.SETLK, flock: { ...args.flock, type: LockType.UNLCK } }
 }
 
 export class UpperLocks {

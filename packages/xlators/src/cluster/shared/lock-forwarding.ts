@@ -18,6 +18,7 @@ import {
   ownHandle,
   type Reply,
   type Subvolume,
+  unlockOf,
 } from '@ashlar/core'
 import { type ChildMask, first, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { ChildSet } from './child-set.ts'
@@ -133,10 +134,6 @@ async function unlockEverywhere<R extends { readonly ok: true }>(
   return worstOf(failuresIn(replies))
 }
 
-function unlocking(flock: Flock): Flock {
-  return { ...flock, type: LockType.UNLCK }
-}
-
 /** The request of a migrator that freezes a file's POSIX locks (formats/src/lock-transfer.ts). Any refusal is final. */
 export function freeze(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
   const { flock } = args
@@ -145,7 +142,7 @@ export function freeze(set: ChildSet, ctx: Ctx, args: FopArgs['lk']): Promise<Re
     waits: false,
     lock: undefined,
     ask: (child, how) =>
-      child.lk(ctx, how === 'unlock' ? { ...args, flock: unlocking(flock) } : args),
+      child.lk(ctx, how === 'unlock' ? { ...args, flock: unlockOf(flock) } : args),
   })
 }
 
@@ -176,7 +173,7 @@ function inodeLock(
     ask: (child, how) =>
       call(child, {
         command: how === 'wait' ? LockCommand.SETLKW : LockCommand.SETLK,
-        flock: how === 'unlock' ? unlocking(flock) : flock,
+        flock: how === 'unlock' ? unlockOf(flock) : flock,
       }),
   })
 }

@@ -6,7 +6,6 @@ import {
   type Fops,
   type Gfid,
   OpenFlag,
-  PART_OF_DATA,
   type PlainFop,
   type Reply,
   type XlatorSelf,
@@ -37,7 +36,7 @@ export function withLoneWrites(
     canRestore: isAny,
   })
 
-  /** `changed` returns the file whose data the fop leaves unsynced, if any. */
+  /** `changed` returns the file whose data or xattrs the fop leaves unsynced, if any. */
   function recorded<F extends PlainFop>(
     fop: F,
     changed: (args: FopArgs[F], reply: Reply<F> & { ok: true }) => Gfid | undefined,
@@ -48,15 +47,15 @@ export function withLoneWrites(
       if (state.isAttached || !cache.reportsLoss) return call(ctx, args)
       return call(ctx, args).then(reply => {
         const gfid = reply.ok ? changed(args, reply as Reply<F> & { ok: true }) : undefined
-        if (gfid !== undefined) unsynced.wrote(gfid, BRICK, isXattr)
+        if (gfid === undefined) return reply
+        if (isXattr) unsynced.wroteXattrs(gfid, BRICK, args.xdata)
+        else unsynced.wrote(gfid, BRICK)
         return reply
       })
     }
   }
 
   const ofFd = ({ fd }: Pick<FopArgs['fsync'], 'fd'>): Gfid => fd.inode.gfid
-  const isData = ({ xdata }: Pick<FopArgs['setxattr'], 'xdata'>): boolean =>
-    xdata?.has(PART_OF_DATA) === true
   return {
     ...plain,
     // In a compound that creates the file, the fd's inode has no gfid yet.
@@ -72,8 +71,8 @@ export function withLoneWrites(
     open: recorded('open', ({ loc, flags }) =>
       (flags & OpenFlag.TRUNC) === 0 ? undefined : gfidOf(loc),
     ),
-    setxattr: recorded('setxattr', args => (isData(args) ? gfidOf(args.loc) : undefined), true),
-    fsetxattr: recorded('fsetxattr', args => (isData(args) ? ofFd(args) : undefined), true),
+    setxattr: recorded('setxattr', ({ loc }) => gfidOf(loc), true),
+    fsetxattr: recorded('fsetxattr', ofFd, true),
     fsync: (ctx, args) =>
       state.isAttached ? fsync(ctx, args) : unsynced.fsync(args.fd, () => fsync(ctx, args)),
     fsyncdir: (ctx, args) =>
