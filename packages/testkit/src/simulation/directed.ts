@@ -1,6 +1,8 @@
 /** A simulated volume for a directed test, which chooses every fault and call itself. */
 
-import { changed, grown, leafCount } from '@ashlar/glusterd/volumes'
+import { assert, SpecialPid } from '@ashlar/core'
+import { changed, grown, leafCount, rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { rebalancerOf } from '@ashlar/xlators'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
 import type { Plan } from './plan.ts'
 
@@ -51,6 +53,19 @@ export class DirectedVolume {
     cluster.publish(grown(changed(cluster.definition, { bricks: [...bricks, ...added] })))
     for (const brick of cluster.bricks) await cluster.startBrick(brick)
     for (const client of informed) await this.finish(cluster.update(client))
+  }
+
+  async rebalance(): Promise<void> {
+    const { cluster } = this
+    const volfile = rebalanceVolfile(cluster.definition)
+    const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+    await this.pass(1000)
+    const shares = cluster.sets.map((_, subvolume) => ({ subvolume, part: 0, parts: 1 }))
+    const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
+    const rebalancer = rebalancerOf(process.graph, job)
+    assert(rebalancer !== undefined, 'the graph has a distribute translator')
+    await this.finish(rebalancer.run())
+    await this.pass(5000)
   }
 
   /** Kills and restarts every brick in turn, with a heal after each. */

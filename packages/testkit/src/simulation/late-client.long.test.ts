@@ -1,9 +1,8 @@
 /** A client that has not received the volfile of an add-brick. */
 
 import { Volume } from '@ashlar/client'
-import { Errno, needsNextGraph, SpecialPid } from '@ashlar/core'
-import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
-import { rebalancerOf } from '@ashlar/xlators'
+import { Errno, needsNextGraph } from '@ashlar/core'
+import { changed } from '@ashlar/glusterd/volumes'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -22,16 +21,7 @@ async function grow(shape: string, sets = 1) {
   for (const path of ['/d', '/empty']) good(await rig.finish(late.volume.mkdir(path)))
   for (const name of NAMES) await rig.finish(late.volume.write(`/d/${name}`, 'old'))
   await rig.addSubvolume([rig.client(0)])
-  const rebalance = async () => {
-    const volfile = rebalanceVolfile(cluster.definition)
-    const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
-    await rig.pass(1000)
-    const shares = cluster.sets.map((_, subvolume) => ({ subvolume, part: 0, parts: 1 }))
-    const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
-    await rig.finish(rebalancerOf(process.graph, job).run())
-    await rig.pass(5000)
-  }
-  return { rig, cluster, late, library, rebalance }
+  return { rig, cluster, late, library, rebalance: () => rig.rebalance() }
 }
 
 it('removes and renames no directory, but creates files in a directory of the old subvolumes', async () => {

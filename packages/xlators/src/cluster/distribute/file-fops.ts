@@ -231,7 +231,10 @@ function keepingMarks<A extends { readonly xdata?: Dict | undefined }>(
   return { ...args, xdata: (args.xdata?.clone() ?? new Dict()).setUint(KEEP_MARKS, kept) }
 }
 
-/** The probe finds a lock that was granted on a stub, where it would exclude no other client. */
+/**
+ * The probe finds a lock that was granted on a stub, where it would exclude no other client. It must follow
+ * the reply, because even a request that does not block can wait for a brick through a whole migration.
+ */
 export async function lk(
   volume: Distribution,
   ctx: Ctx,
@@ -247,7 +250,7 @@ export async function lk(
     class: 'lock',
     inode: fd.inode,
     fd,
-    probe: unlocks ? undefined : command === LockCommand.SETLKW ? 'after' : 'parallel',
+    probe: unlocks ? undefined : 'after',
     call: child => child.lk(ctx, request),
     undo: async source => {
       if (takesLock(args))

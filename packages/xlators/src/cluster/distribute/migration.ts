@@ -178,10 +178,8 @@ class Attempt<F extends FopName> {
     let stat = reply.ok ? telltale(reply, fop.class === 'exclusive') : undefined
     if (stat === undefined) {
       if (reply.ok && fop.probe === undefined) return reply
-      let probed = await (probing ?? probe(ctx, fop, child))
+      const probed = await (probing ?? probe(ctx, fop, child))
       const isGrant = reply.ok && fop.class === 'lock'
-      // The request may have waited through an outage in which its probe has failed.
-      if (isGrant && probing !== undefined && !probed.ok) probed = await probe(ctx, fop, child)
       if (isGrant && !probed.ok && !isGone(probed)) return this.#unproven(reply, probed)
       if (!probed.ok) return isGone(probed) ? this.#retryElsewhere(reply) : reply
       stat = probed.stat
@@ -249,7 +247,7 @@ class Attempt<F extends FopName> {
       const next = await awaitOutcome(volume, ctx, { inode: fop.inode, source, destination })
       return 'ok' in next ? next : { retryOn: next, waits: false }
     }
-    // The parallel probe may be older than the reply.
+    // The destination may lack the file because that has already moved on.
     const now = copy.ok ? undefined : await probe(ctx, fop, source)
     if (reply.ok && now?.ok === false && !isGone(now)) return this.#unproven(reply, now)
     const hasMoved = now?.ok === true && markedPhase(now.stat) === 'moved'
