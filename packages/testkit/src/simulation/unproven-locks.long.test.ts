@@ -82,7 +82,7 @@ describe.each([
     expect(isFree(await rig.finish(waiting), command)).toBe(false)
   })
 
-  it.each([2])('although its client knows only the first %i subvolumes', async sets => {
+  it.each([1, 2])('although its client knows only the first %i subvolumes', async sets => {
     const rig = await DirectedVolume.start({ ...patientPlan('distribute'), sets })
     const { volume: late } = rig.client(0)
     const fds = new Map()

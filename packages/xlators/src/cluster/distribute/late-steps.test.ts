@@ -1,6 +1,7 @@
 /** Steps of distribute that take a change back, after another client or a failure has intervened. */
 
-import { Errno, failure, LockCommand, LockType } from '@ashlar/core'
+import { existsSync } from 'node:fs'
+import { Errno, failure, LockCommand, LockType, SetAttr } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { distribute } from './index.ts'
@@ -59,3 +60,26 @@ it.each([
     expect([await read('/source'), await read('/target')]).toEqual(expected)
   },
 )
+
+it('withdraws a lock on a file that is being copied to a subvolume which the client does not know', async () => {
+  const { volume } = await bricks.join(distribute)
+  good(await volume.lookup('/'))
+  await volume.write('/f', 'text')
+  const brick = bricks.brick(bricks.roots.findIndex(root => existsSync(`${root}/f`)))
+  const [fd, own] = [await volume.open('/f'), await brick.open('/f')]
+  good(await brick.setxattr('/f', { 'trusted.glusterfs.dht.linkto': Buffer.from('added\0') }))
+  good(await brick.setattr('/f', SetAttr.MODE, { mode: 0o3644 }))
+  const flock = {
+    type: LockType.WRLCK,
+    whence: 0,
+    start: 0n,
+    len: 0n,
+    pid: 1,
+    lkOwner: volume.ctx.lkOwner,
+  }
+  const request = { command: LockCommand.SETLK, flock }
+  expect(await volume.top.lk(volume.ctx, { fd, ...request })).toMatchObject({
+    errno: Errno.ENOTCONN,
+  })
+  good(await brick.top.lk(brick.ctx, { fd: own, ...request }))
+})

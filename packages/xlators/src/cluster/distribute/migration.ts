@@ -82,6 +82,10 @@ export function onFile<F extends FopName>(
   if (!volume.single) return follow(volume, ctx, fop)
   const child = volume.children[0] as Subvolume
   return fop.call(child).then(reply => {
+    if (reply.ok && fop.class === 'lock' && volume.isOutgrown)
+      return new Attempt(volume, ctx, fop, child, false)
+        .check(reply)
+        .then(outcome => ('ok' in outcome ? outcome : failure(Errno.ENOTCONN)))
     const stat = reply.ok ? telltale(reply, false) : undefined
     const phase = stat && markedPhase(stat)
     if (phase === undefined) return reply
@@ -174,7 +178,12 @@ class Attempt<F extends FopName> {
     const probing = fop.probe === 'parallel' ? probe(ctx, fop, child) : undefined
     const reply: Reply<F> = await calling
     const early = reply.ok ? undefined : this.#failed(reply, wasUp)
-    if (early !== undefined) return early
+    return early ?? this.check(reply, probing)
+  }
+
+  /** Finds out whether a migration has made the reply void. */
+  async check(reply: Reply<F>, probing?: Promise<Reply<'stat'>>): Promise<Outcome<F>> {
+    const [volume, ctx, fop, child] = [this.#volume, this.#ctx, this.#fop, this.#child]
     let stat = reply.ok ? telltale(reply, fop.class === 'exclusive') : undefined
     if (stat === undefined) {
       if (reply.ok && fop.probe === undefined) return reply
@@ -188,7 +197,10 @@ class Attempt<F extends FopName> {
     if (phase === undefined) return reply
     const destination = await destinationOf(volume, ctx, fop, child, phase)
     if (destination === undefined) return stat.nlink === 0 ? this.#deleted(reply, phase) : reply
-    if ('ok' in destination) return destination
+    if ('ok' in destination) {
+      if (reply.ok) await fop.withdraw?.(child)
+      return destination
+    }
     return phase === 'moved' ? this.#moved(reply, destination) : this.#copying(reply, destination)
   }
 
