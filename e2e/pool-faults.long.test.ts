@@ -6,6 +6,7 @@ import { describe, expect, test } from 'vitest'
 import { manualText } from './manual.ts'
 import { damagedFiles, startWriter } from './writer.ts'
 
+const HEALER_PID_FILE = '/run/gluster/shd/gv0/gv0-shd.pid'
 const TEST_MS_MAX = 600_000
 const WAIT_MS_MAX = 60_000
 
@@ -104,14 +105,24 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
   test('stops the bricks of a server without server quorum, and starts them again', async () => {
     await using pool = await TestPool.create()
     const servers = await pool.form(3)
-    const [first, , third] = servers as [TestServer, TestServer, TestServer]
+    const [first, second, third] = servers as [TestServer, TestServer, TestServer]
     await createVolume(servers)
     await first.gluster('volume set gv0 cluster.server-quorum-type server')
     await first.settled(3, 3)
     const pid = () => third.sh('cat /run/gluster/vols/gv0/*.pid')
     const before = await pid()
+    // As on a busy machine, the first heartbeats of the new glusterd get no reply in time.
+    const signalPeers = (signal: string) =>
+      Promise.all([first, second].map(peer => peer.sh(`kill -${signal} $(cat /run/glusterd.pid)`)))
     await third.stopGlusterd()
-    await third.startGlusterd()
+    await third.sh(`kill -KILL $(cat ${HEALER_PID_FILE}); rm ${HEALER_PID_FILE}`)
+    await signalPeers('STOP')
+    await third.sh('glusterd -p /run/glusterd.pid')
+    // The supervisor starts the self-heal daemon after it has dealt with the bricks.
+    await until('the first pass', WAIT_MS_MAX, () =>
+      existsSync(third.machine.path(HEALER_PID_FILE)),
+    )
+    await signalPeers('CONT')
     await third.settled(3, 3)
     expect(await pid()).toBe(before)
 
@@ -123,6 +134,19 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await until('it starts again', WAIT_MS_MAX, async () =>
       (await first.online('gv0')).every(Boolean),
     )
+
+    // A glusterd that never reaches a peer stops the brick that it has found, and starts none.
+    await third.stopGlusterd()
+    await third.setConnected(false)
+    await third.startGlusterd()
+    await until('its brick exits', WAIT_MS_MAX, () => third.sh("! pgrep -f -- '--brick-[n]ame'"))
+    await third.stopGlusterd()
+    await third.sh('rm /var/log/glusterfs/bricks/*.log')
+    await third.startGlusterd()
+    await until('quorum is lost', WAIT_MS_MAX, async () =>
+      (await third.status()).problems.join().includes('server quorum is not met'),
+    )
+    expect(await third.sh('ls /var/log/glusterfs/bricks')).toBe('')
   })
 
   test('reports no success for a start that leaves files unavailable', async () => {

@@ -33,6 +33,8 @@ export interface PeerLinkDeps {
 export class PeerLink {
   peer: Peer
   connected = false
+  /** A new link has had no reply yet, but for less time than a connected server may be silent. */
+  undecided = true
   /** This server's membership according to the peer's last reply. */
   standing: ReplyOf<typeof PING>['standing'] | undefined
   position: Position | undefined
@@ -148,7 +150,7 @@ export class PeerLink {
     for (const resolve of this.#waiters.splice(0)) resolve()
   }
 
-  /** Returns true if `connected` has changed. */
+  /** Returns true if `connected` or `undecided` has changed. */
   async #beat(): Promise<boolean> {
     const { env, hosts } = this.#deps
     const now = env.clock.monotonic()
@@ -169,7 +171,9 @@ export class PeerLink {
     }
     this.#pingSentAt = undefined
     const connected = failure === undefined
-    if (connected === this.connected || this.#stopped) return false
+    const decides = this.undecided && (connected || this.downMs >= PING_MS_MAX)
+    if (decides) this.undecided = false
+    if (connected === this.connected || this.#stopped) return decides
     this.connected = connected
     const peer = peerName(this.peer)
     if (failure === undefined) env.log.info('peer connected', { peer })

@@ -44,7 +44,7 @@ export class Pool implements PoolContext {
   readonly sync: CopySync
   readonly takeover: Takeover
   readonly keeper: Keeper
-  /** Called when a peer connects or disconnects. */
+  /** Called when a peer connects or disconnects, or a new link finds its peer down. */
   onConnectionChange: () => void = () => undefined
   readonly #admission: Admission
   readonly #handlers = new Map<string, Handler>()

@@ -7,6 +7,7 @@
 import { ManagementError } from '@ashlar/contract'
 import type { Volume } from '../model/volume/volume.ts'
 import type { PoolContext } from './context.ts'
+import type { PeerLink } from './peer-link.ts'
 
 type QuorumView = Pick<PoolContext, 'state' | 'links'>
 
@@ -23,9 +24,21 @@ export function usesServerQuorum(volume: Volume): boolean {
   return volume.options.get(QUORUM_TYPE) === 'server'
 }
 
-export function hasServerQuorum({ state, links }: QuorumView): boolean {
+export function hasServerQuorum(pool: QuorumView): boolean {
+  return isQuorum(pool, link => link.connected)
+}
+
+/**
+ * Just after glusterd's start, quorum is neither met nor lost. No brick may start then, but to stop
+ * the running ones would turn a late first heartbeat into an outage.
+ */
+export function hasLostServerQuorum(pool: QuorumView): boolean {
+  return !pool.state.frozen && !isQuorum(pool, link => link.connected || link.undecided)
+}
+
+function isQuorum({ state, links }: QuorumView, isActive: (link: PeerLink) => boolean): boolean {
   const members = links.members()
-  const active = members.filter(link => link.connected).length + 1
+  const active = members.filter(isActive).length + 1
   return active >= requiredServers(members.length + 1, state.definition.options.get(QUORUM_RATIO))
 }
 

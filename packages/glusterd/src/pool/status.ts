@@ -8,7 +8,7 @@ import { etcdVersions, versionList } from './etcd-versions.ts'
 import type { Member } from './etcd/cluster.ts'
 import { minorOf } from './etcd/program.ts'
 import type { Pool } from './pool.ts'
-import { hasServerQuorum, usesServerQuorum } from './server-quorum.ts'
+import { hasLostServerQuorum, usesServerQuorum } from './server-quorum.ts'
 
 export async function peerViews({ links }: Pool): Promise<PeerView[]> {
   await links.settled()
@@ -89,7 +89,7 @@ function problemsOf(pool: Pool, members: readonly Member[] | undefined): string[
         'brick down; it is undone once the pool has quorum',
     )
   }
-  if (!hasServerQuorum(pool) && state.volumes().some(usesServerQuorum)) {
+  if (hasLostServerQuorum(pool) && state.volumes().some(usesServerQuorum)) {
     problems.push('server quorum is not met: the bricks of the volumes that use it are stopped')
   }
   if (state.saveFailure !== undefined) problems.push(state.saveFailure)

@@ -8,7 +8,7 @@ import { peerName } from '../../model/definition/definition.ts'
 import type { Job } from '../../model/definition/job.ts'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
 import type { Volume } from '../../model/volume/volume.ts'
-import { hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
+import { hasLostServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
 import { Periodic } from '../../system/periodic.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import { type EventName, JOB_EVENTS, type Occurrence, occurrence } from './catalog.ts'
@@ -94,7 +94,7 @@ export class Observer {
         values: connected ? { host, uuid } : { peer: host, uuid },
       }
     }
-    const state = pool.state.frozen || hasServerQuorum(pool) ? 'QUORUM_REGAINED' : 'QUORUM_LOST'
+    const state = hasLostServerQuorum(pool) ? 'QUORUM_LOST' : 'QUORUM_REGAINED'
     for (const { name: volume } of started.filter(usesServerQuorum)) {
       const values = { volume }
       yield { key: `quorum ${volume}`, state, initial: 'QUORUM_REGAINED', volume, values }

@@ -12,7 +12,7 @@ import { isHeldByRestore } from '../../model/definition/restore.ts'
 import { wantedBricks } from '../../model/definition/wanted-bricks.ts'
 import { type Brick, brickName, dashed, type Volume } from '../../model/volume/volume.ts'
 import { Pool } from '../../pool/pool.ts'
-import { hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
+import { hasLostServerQuorum, hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
 import { mountOf } from '../../system/filesystem.ts'
 import type { Launcher } from '../../system/launcher.ts'
 import type { SocketNamer } from '../../system/socket-name.ts'
@@ -126,7 +126,10 @@ export class BrickService implements Service<WantedBrick> {
     const move = moveOf(state.definition, volume.name)
     if (move?.switching === true && this.instance(volume, move.source).id === id) return false
     const current = state.volume(volume.name)
-    return current !== undefined && this.#wantedOf(current).some(each => each.id === id)
+    if (current === undefined) return false
+    if (usesServerQuorum(current) && !state.frozen && !hasServerQuorum(this.#deps.pool))
+      return false
+    return this.#wantedOf(current).some(each => each.id === id)
   }
 
   async aroundPass(steps: PassSteps<WantedBrick>): Promise<void> {
@@ -201,9 +204,9 @@ export class BrickService implements Service<WantedBrick> {
 
   #wantedOf(current: Volume): WantedBrick[] {
     const { pool } = this.#deps
-    const { definition, serverId, frozen } = pool.state
+    const { definition, serverId } = pool.state
     if (inMaintenance(definition, serverId)) return []
-    if (usesServerQuorum(current) && !frozen && !hasServerQuorum(pool)) return []
+    if (usesServerQuorum(current) && hasLostServerQuorum(pool)) return []
     const { volume, bricks } = wantedBricks(current, definition.operations.get(current.name))
     const wanted = bricks
       .filter(brick => !isHeldByRestore(definition, volume, brick))
