@@ -1,6 +1,6 @@
 /** Pools of two to five servers under outages, partitions and permanent losses. */
 
-import { existsSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { manualText } from './manual.ts'
@@ -172,18 +172,19 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     // The voter dies while replace-brick has stopped the other server's brick.
     await second.boot()
     await first.stopGlusterd()
-    await first.sh(
-      'printf "#!/bin/sh\\nexec tail -f /dev/null" > /data/stuck; chmod +x /data/stuck',
+    // It hangs in the step that follows the stop, and runs the check for a needed brick.
+    writeFileSync(
+      first.machine.path('/data/stuck'),
+      '#!/bin/sh\n[ "$2" = mark-empty ] && exec tail -f /dev/null\nexec glfsheal "$@"\n',
+      { mode: 0o755 },
     )
     await first.startGlusterd('', 'ASHLAR_HEAL_PROGRAM=/data/stuck')
     await first.settled(2, 1)
     await until('both bricks run', WAIT_MS_MAX, async () =>
       (await first.online('gv0')).every(Boolean),
     )
-    // The flag skips the first run of that program, which precedes the stop.
-    void first.attempt(
-      '--accept-data-loss volume replace-brick gv0 server2:/data/gv0 server2:/data/new commit force',
-    )
+    await first.healed('gv0')
+    void first.attempt('volume replace-brick gv0 server2:/data/gv0 server2:/data/new commit force')
     await until('the old brick stops', WAIT_MS_MAX, async () => !(await second.online('gv0'))[1])
     await first.powerOff()
     expect((await second.attempt('volume start gv0 force')).err).toContain('pool recover')
