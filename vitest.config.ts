@@ -77,6 +77,8 @@ const modelFs: Plugin = {
 // Node parses these certificates at every start, which can add a third to the cost of a command.
 // Only long tests connect to a registry.
 const env = { NODE_EXTRA_CA_CERTS: '' }
+// Longer than the test kit's WAIT_MS, whose error names the condition that was not met.
+const withDaemons = { testTimeout: 300_000, hookTimeout: 300_000 }
 // Unit tests start no daemons, and many wait for timers.
 const unitWorkers = Math.min(availableParallelism() + 2, 8)
 // A long file runs a whole pool, and has timeouts that more load would break.
@@ -157,7 +159,7 @@ export default defineConfig({
           name: 'e2e',
           include: ['e2e/**/*.test.ts'],
           exclude,
-          testTimeout: 120_000,
+          ...withDaemons,
           env,
           sequence: { groupOrder: 1 },
         },
@@ -169,7 +171,7 @@ export default defineConfig({
           name: 'interop',
           include: ['interop/**/*.test.ts'],
           exclude,
-          testTimeout: 180_000,
+          ...withDaemons,
           env,
           sequence: { groupOrder: 1 },
         },
@@ -184,8 +186,7 @@ export default defineConfig({
           // Loading the sources once for each file would triple the time of a mere listing.
           isolate: process.env['ASHLAR_LISTING'] !== '1',
           maxWorkers: LONG_WORKERS,
-          testTimeout: 180_000,
-          hookTimeout: 180_000,
+          ...withDaemons,
           sequence: { groupOrder: 2 },
         },
       },

@@ -5,13 +5,10 @@ import { once } from 'node:events'
 import { constants } from 'node:fs'
 import * as fs from 'node:fs/promises'
 import { createInterface } from 'node:readline'
-import { until, within } from '@ashlar/testkit'
+import { BEFORE_FALLBACK_MS, until, WAIT_MS, within } from '@ashlar/testkit'
 import { expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
-import { startSite, WAIT_MS } from './snapshot-site.ts'
-
-/** Far below `cluster.absent-brick-timeout`. */
-const EXIT_MS = 20_000
+import { startSite } from './snapshot-site.ts'
 
 /** Opens the file, and runs `code` after a line of input. */
 async function program(path: string, flags: number, code: string) {
@@ -76,11 +73,9 @@ test.skipIf(obstacle !== undefined)(
       each.child.kill(signal)
     }
     const ends = Promise.all([interrupted, killed, alarmed].map(({ exited }) => exited))
-    expect((await within('the programs exit', EXIT_MS, ends)).map(([, signal]) => signal)).toEqual([
-      'SIGINT',
-      'SIGKILL',
-      'SIGALRM',
-    ])
+    expect(
+      (await within('the programs exit', BEFORE_FALLBACK_MS, ends)).map(([, signal]) => signal),
+    ).toEqual(['SIGINT', 'SIGKILL', 'SIGALRM'])
 
     expect(await handled.waits()).toBe(true)
     await run('volume start gv0 force')

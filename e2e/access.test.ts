@@ -8,7 +8,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
-import { Cluster, longOnly, type Mount, run, until } from '@ashlar/testkit'
+import { Cluster, longOnly, type Mount, run, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -100,9 +100,9 @@ longOnly(describe.skipIf(obstacle !== undefined))('access rules', () => {
       const script = `umask 077; exec 3>home/open; flock 3; echo a >&3; touch tmp/ready
         until test -e tmp/go; do sleep 0.1; done; echo b >&3; cat home/open`
       const writer = run('bash', ['-c', `cd ${outside.path}; ${user} bash -ec '${script}'`])
-      await until('the file is open', 10_000, () => existsSync(`${admin.path}/tmp/ready`))
+      await until('the file is open', WAIT_MS, () => existsSync(`${admin.path}/tmp/ready`))
       await cluster.command('volume', 'set', 'squash', 'performance.open-behind', 'off')
-      await until('the graph is switched', 20_000, () =>
+      await until('the graph is switched', WAIT_MS, () =>
         readFileSync(outside.log, 'utf8').includes('switched to'),
       )
       writeFileSync(`${admin.path}/tmp/go`, '')
@@ -117,7 +117,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('access rules', () => {
       const probe = `: >p; owner=$(stat -c %u p); rm p; test $owner = ${NOBODY}`
       await until(
         'all-squash applies',
-        10_000,
+        WAIT_MS,
         async () => (await sh(USER, shared, probe)).status === 0,
       )
       expect(await sh(0, shared, WORKLOAD)).toEqual(OK)
@@ -166,7 +166,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('access rules', () => {
     })
     await until(
       'the user may write',
-      10_000,
+      WAIT_MS,
       async () => (await sh(36, path, 'touch f')).status === 0,
     )
     expect(statSync(path)).toMatchObject({ uid: 36, gid: 37 })

@@ -6,11 +6,13 @@ import { join } from 'node:path'
 import { API_LIMITS, type AuditPage, CSRF_HEADER, type PoolJob } from '@ashlar/contract'
 import {
   ApiPool,
+  BEFORE_FALLBACK_MS,
   programObstacle,
   rootSkipReason,
   skipReason,
   succeed,
   until,
+  WAIT_MS,
   within,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -102,7 +104,7 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
 
     const growth = await curl(2, 'POST', '/volumes/data/grow', { bySizeBytes: 60 * MIB })
     expect(growth.job.created.brickIds).toHaveLength(3)
-    const ended = await until('the rebalance ends', 60_000, async () => {
+    const ended = await until('the rebalance ends', WAIT_MS, async () => {
       const progress = await pool.call<PoolJob>('GET', `/v1/jobs/${growth.job.id}`)
       return progress.state !== 'running' && progress
     })
@@ -253,7 +255,7 @@ describe.skipIf(skipped !== undefined)('the API over TLS', () => {
     const closed = new Promise(resolve => stream.on('error', resolve).on('close', resolve).resume())
 
     await pool.first.command('api', 'token', 'revoke', 'leaked')
-    await within('the stream closes', 5_000, closed)
+    await within('the stream closes', BEFORE_FALLBACK_MS, closed)
     expect(await statusOf('GET', '/v1/session', session)).toBe(401)
     expect(await statusOf('GET', '/v1/session', { token, server: 1 })).toBe(401)
   }, 30_000)

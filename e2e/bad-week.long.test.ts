@@ -11,11 +11,11 @@ import {
   TestPool,
   type TestServer,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Operator } from './operator.ts'
 
-const WAIT_MS = 120_000
 const DAY_MS = 360_000
 const MiB = 1024 ** 2
 

@@ -2,11 +2,10 @@
 
 import { renameSync, rmSync } from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
-import { Cluster, poolSkipReason, TestPool, until } from '@ashlar/testkit'
+import { Cluster, poolSkipReason, TestPool, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const WAIT_MS = 90_000
 const TEST_MS = 300_000
 const TEXT = Array.from({ length: 2000 }, (_, n) => n).join()
 

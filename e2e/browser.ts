@@ -1,10 +1,9 @@
 /** A page in the system's Chromium, with a record of everything that a console must never cause. */
 
 import { execFileSync } from 'node:child_process'
+import { WAIT_MS } from '@ashlar/testkit'
 import axe from 'axe-core'
 import { type Browser, chromium, type Page } from 'playwright-core'
-
-const WAIT_MS_MAX = 30_000
 
 export function launchChromium(): Promise<Browser> {
   return chromium.launch({
@@ -30,7 +29,7 @@ export async function openPage(
     reducedMotion: 'reduce',
     viewport: { width: 1360, height: 900 },
   })
-  page.setDefaultTimeout(WAIT_MS_MAX)
+  page.setDefaultTimeout(WAIT_MS)
   page.on('pageerror', error => incidents.push(`script error: ${error.message}`))
   page.on('console', message => {
     if (message.text().includes('Content Security Policy')) incidents.push(message.text())

@@ -2,7 +2,7 @@
 
 import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type TestServer, until } from '@ashlar/testkit'
+import { type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { expect } from 'vitest'
 
 export function startChurn(
@@ -26,7 +26,7 @@ export function startChurn(
   return {
     async progress() {
       const before = statSync(counter).size
-      await until(`${name} makes progress`, 90_000, () => statSync(counter).size >= before + 6)
+      await until(`${name} makes progress`, WAIT_MS, () => statSync(counter).size >= before + 6)
     },
     /** Returns the errors that the program saw. */
     async stop(): Promise<string[]> {

@@ -12,6 +12,7 @@ import {
   signal,
   skipReason,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -44,14 +45,14 @@ describe.skipIf(skipped !== undefined)('the console', () => {
 
   async function killBrick(volume: string, index: number): Promise<InventoryBrick> {
     let brick: InventoryBrick | undefined
-    await until('the brick is online', 30_000, async () => {
+    await until('the brick is online', WAIT_MS, async () => {
       const { sets } = await pool.call<InventoryVolume>('GET', `/v1/inventory/volumes/${volume}`)
       brick = sets[0]?.bricks[index]
       return brick?.state === 'online'
     })
     const pid = brick?.pid as number
     signal(pid, 'SIGKILL')
-    await until('the brick is dead', 5000, () => !isAlive(pid))
+    await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
     return brick as InventoryBrick
   }
 
@@ -351,7 +352,7 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await visit('/servers')
     await heading('Servers').waitFor()
     const cells = page.locator('tbody tr').first().locator('td')
-    await until('the cells of a row are stacked', 10_000, async () => {
+    await until('the cells of a row are stacked', WAIT_MS, async () => {
       const [first, second] = await Promise.all([0, 1].map(n => cells.nth(n).boundingBox()))
       return (second?.y ?? 0) > (first?.y ?? 0)
     })
@@ -378,7 +379,7 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await visit('/volumes/photos')
     for (const width of [desktop.width, 390]) {
       await page.setViewportSize({ width, height: 800 })
-      await until(`six bricks fit into ${width} pixels`, 10_000, async () => {
+      await until(`six bricks fit into ${width} pixels`, WAIT_MS, async () => {
         const boxes = await Promise.all(
           (await page.locator('.brick').all()).map(each => each.boundingBox()),
         )

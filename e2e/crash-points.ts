@@ -1,10 +1,9 @@
 /** Kills glusterd at each step of a command, with crash-point.mjs. */
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { type TestPool, type TestServer, until } from '@ashlar/testkit'
+import { type TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { expect } from 'vitest'
 
-const WAIT_MS_MAX = 60_000
 const WITH_CRASH_POINT = 'NODE_OPTIONS="--import $PWD/e2e/crash-point.mjs"'
 
 export async function boot(pool: TestPool, count: number) {
@@ -42,7 +41,7 @@ export async function atEveryStep(
 
 /** Waits until no operation or claim is left and all copies are the same. */
 export function quiet(servers: readonly TestServer[]) {
-  return until('no operation is left', WAIT_MS_MAX, async () => {
+  return until('no operation is left', WAIT_MS, async () => {
     const statuses = await Promise.all(servers.map(server => server.status()))
     const busy = servers.some(({ disk }) => {
       const copy = `${disk}/state/pool/state.json`

@@ -1,11 +1,18 @@
 // The CSI driver on a distributed, replicated volume: interrupted calls, foreign directories and dead processes.
 import { readdirSync } from 'node:fs'
 import { open, readdir, readFile, writeFile } from 'node:fs/promises'
-import { CsiDriver, isAlive, rootSkipReason, signal, succeed, until } from '@ashlar/testkit'
+import {
+  CsiDriver,
+  isAlive,
+  rootSkipReason,
+  signal,
+  succeed,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
 const MIB = 1024 ** 2
-const WAIT_MS = 60_000
 
 describe.skipIf(rootSkipReason('the CSI driver') !== undefined)('the CSI driver', () => {
   let driver: CsiDriver

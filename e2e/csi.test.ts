@@ -3,7 +3,15 @@ import { existsSync, readdirSync } from 'node:fs'
 import { open, readFile, stat, statfs, writeFile } from 'node:fs/promises'
 import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
-import { CsiDriver, isAlive, READ_WRITE_MANY, rootSkipReason, signal, until } from '@ashlar/testkit'
+import {
+  CsiDriver,
+  isAlive,
+  READ_WRITE_MANY,
+  rootSkipReason,
+  signal,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
 const MIB = 1024 ** 2
@@ -106,13 +114,13 @@ describe.skipIf(rootSkipReason('the CSI driver') !== undefined)('the CSI driver'
     await writer.write('one ')
     signal(plugin, 'SIGTERM')
     await driver.run('node')
-    await until('the old processes exit', 30_000, () => !isAlive(plugin) && !isAlive(worker))
+    await until('the old processes exit', WAIT_MS, () => !isAlive(plugin) && !isAlive(worker))
     await writer.write('two')
     await writer.sync()
 
     await until(
       'the mount is held',
-      30_000,
+      WAIT_MS,
       async () =>
         !(await driver.node.NodeGetVolumeStats({ volumeId, volumePath: pod })).volumeCondition!
           .abnormal,
@@ -120,7 +128,7 @@ describe.skipIf(rootSkipReason('the CSI driver') !== undefined)('the CSI driver'
     await writer.write(' unsynced')
     const successor = driver.worker(pod)!
     signal(successor, 'SIGKILL')
-    await until('the worker dies', 30_000, () => !isAlive(successor))
+    await until('the worker dies', WAIT_MS, () => !isAlive(successor))
     await expect(writer.close()).rejects.toMatchObject({ code: 'EIO' })
     expect(await reader.readFile('utf8')).toBe('text')
     expect(await readFile(`${pod}/log`, 'utf8')).toMatch(/^one two/)
@@ -135,6 +143,6 @@ describe.skipIf(rootSkipReason('the CSI driver') !== undefined)('the CSI driver'
     expect(await readFile('/proc/mounts', 'utf8')).not.toContain(driver.path())
     expect(readdirSync(driver.path('state/volumes'))).toEqual([])
     expect(onBrick()).toEqual(['.deleted'])
-    await until('the files are removed', 30_000, () => onBrick('.deleted').length === 0)
+    await until('the files are removed', WAIT_MS, () => onBrick('.deleted').length === 0)
   })
 })

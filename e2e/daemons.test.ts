@@ -13,11 +13,9 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { flock, LOCK_EX, mounts } from '@ashlar/sys'
-import { BIN, longOnly, run, signal, succeed, until } from '@ashlar/testkit'
+import { BIN, longOnly, run, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
-
-const WAIT_MS = 10_000
 
 describe.skipIf(obstacle !== undefined)('daemons and the mount helper', () => {
   const volume = mountedVolume(1)
@@ -134,13 +132,13 @@ describe.skipIf(obstacle !== undefined)('daemons and the mount helper', () => {
       writeFileSync(state, text.replace('DISABLE', 'abc').replace('=31337', '=abc'))
       await cluster.startGlusterd()
       const health = async () => (await cluster.gluster('pool', 'health')).out
-      await until('health reports it', 30_000, async () =>
+      await until('health reports it', WAIT_MS, async () =>
         (await health()).includes('root-squash abc'),
       )
       expect(await health()).toContain('gluster volume reset gv0 OPTION')
       await cluster.command('volume', 'reset', 'gv0', 'server.root-squash', 'force')
       expect(await cluster.command('volume', 'info')).toContain('server.keepalive-time: abc')
-      await until('the brick accepts', 30_000, async () => !(await health()).includes('rejected'))
+      await until('the brick accepts', WAIT_MS, async () => !(await health()).includes('rejected'))
     },
     90_000,
   )

@@ -1,9 +1,8 @@
 /** The diagnostic commands on a pool of two, with a kernel mount. */
 
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
-const WAIT_MS = 20_000
 const BRICKS = ['server1:/data/b', 'server2:/data/b']
 const PRIVATE = '/mnt/v/.meta/graphs/active/v-replicate-0/private'
 

@@ -9,11 +9,11 @@ import {
   type Mount,
   signal,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const HEALED_MS_MAX = 60_000
 const TEST_MS = 150_000
 
 describe.skipIf(obstacle !== undefined)('a 4+2 volume', () => {
@@ -28,7 +28,7 @@ describe.skipIf(obstacle !== undefined)('a 4+2 volume', () => {
   }
 
   const healed = () =>
-    until('all is healed', HEALED_MS_MAX, async () =>
+    until('all is healed', WAIT_MS, async () =>
       (await healInfo()).every(brick => brick.connected && brick.entries.length === 0),
     )
 
@@ -36,7 +36,7 @@ describe.skipIf(obstacle !== undefined)('a 4+2 volume', () => {
     for (const brick of bricks) {
       const pid = cluster.brickPid('gv0', brick) as number
       signal(pid, 'SIGKILL')
-      await until('the brick has exited', 10_000, () => !isAlive(pid))
+      await until('the brick has exited', WAIT_MS, () => !isAlive(pid))
     }
   }
 

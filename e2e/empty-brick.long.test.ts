@@ -2,11 +2,9 @@
 
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { readdir, writeFile } from 'node:fs/promises'
-import { Cluster, until } from '@ashlar/testkit'
+import { Cluster, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { obstacle } from './mounted.ts'
-
-const WAIT_MS = 60_000
 
 describe.skipIf(obstacle !== undefined)('an empty brick', { timeout: 200_000 }, () => {
   it.each(['replica 3', 'disperse 3 redundancy 1'])(

@@ -8,11 +8,10 @@ import {
   reservePortBlock,
   signal,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
-
-const WAIT_MS = 120_000
 
 describe.skipIf(obstacle !== undefined)('a failback', { timeout: 3 * WAIT_MS }, () => {
   let cluster: Cluster

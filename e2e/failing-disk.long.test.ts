@@ -6,10 +6,9 @@ import { open, opendir, readFile, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename } from 'node:path'
 import * as sys from '@ashlar/sys'
-import { Cluster, diskPoolSkipReason, until } from '@ashlar/testkit'
+import { Cluster, diskPoolSkipReason, until, WAIT_MS } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 
-const WAIT_MS = 120_000
 const TIMEOUT = { timeout: 400_000 }
 const [REPLICA, ARBITER, DISPERSE] = ['replica 3', 'replica 3 arbiter 1', 'disperse 3 redundancy 1']
 const NAMES = Array.from({ length: 8 }, (_, n) => `f${n}`)

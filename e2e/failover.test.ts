@@ -12,6 +12,7 @@ import {
   sized,
   succeed,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
@@ -23,9 +24,6 @@ const RESET_MS_MAX = 1_000
 const PING_TIMEOUT_SECONDS = 4
 /** On top of the ping-timeout, for a machine that is busy. */
 const BUSY_MS = 1_500
-const HEARD_MS_MAX = 10_000
-/** From the return of a brick until nothing is pending: the daemon's back-off, its sweep, and room. */
-const HEALED_MS_MAX = 20_000
 const FILES = sized(60, 300)
 const FILE_BYTES = 64 * 1024
 
@@ -44,7 +42,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of thre
   })
 
   async function healed(): Promise<void> {
-    await until('all is healed', HEALED_MS_MAX, async () => {
+    await until('all is healed', WAIT_MS, async () => {
       const info = await cluster.command('volume', 'heal', 'gv0', 'info', 'summary')
       const totals = info.match(/^Total Number of entries: .*$/gm) ?? []
       return totals.length === 3 && totals.every(total => total.endsWith(': 0'))
@@ -62,7 +60,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of thre
   /** Resolves when the writer has gone on for a while. */
   const goesOn = (pace: Pace): Promise<unknown> => {
     const from = pace.count
-    return until('the writer goes on', 30_000, () => pace.count > from + 100)
+    return until('the writer goes on', WAIT_MS, () => pace.count > from + 100)
   }
 
   test.each([...longCases<[string, number]>(['buffered', 0]), ['synchronous', constants.O_SYNC]])(
@@ -73,7 +71,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of thre
       const pid = cluster.brickPid('gv0', VICTIM) as number
       stream.mark()
       signal(pid, 'SIGKILL')
-      await until('the brick is dead', 5_000, () => !isAlive(pid))
+      await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
       await goesOn(stream)
       await stream.end()
       expect(stream.errors).toEqual([])
@@ -93,7 +91,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of thre
     const before = await heard()
     const option = ['network.ping-timeout', String(PING_TIMEOUT_SECONDS)]
     await cluster.command('volume', 'set', 'gv0', ...option)
-    await until('the mount has heard of it', HEARD_MS_MAX, async () => (await heard()) > before)
+    await until('the mount has heard of it', WAIT_MS, async () => (await heard()) > before)
     const stream = await streamTo(at('hang'), constants.O_SYNC)
     await goesOn(stream)
     const pid = cluster.brickPid('gv0', VICTIM) as number
@@ -120,7 +118,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of thre
   test(`${FILES} files created while a brick was down are healed soon after it returns`, async () => {
     const pid = cluster.brickPid('gv0', VICTIM) as number
     signal(pid, 'SIGKILL')
-    await until('the brick is dead', 5_000, () => !isAlive(pid))
+    await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
     await fs.mkdir(at('new'))
     const content = (n: number): Buffer => Buffer.alloc(FILE_BYTES, `content of ${n} `)
     for (let n = 0; n < FILES; n++) await fs.writeFile(at(`new/${n}`), content(n))

@@ -13,6 +13,7 @@ import {
   signal,
   unmountPath,
   until,
+  WAIT_MS,
   within,
 } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
@@ -22,8 +23,6 @@ const MOUNT = fileURLToPath(new URL('../bin/mount.glusterfs', import.meta.url))
 const PING_TIMEOUT_SECONDS = 4
 /** Longer than any call may take on a brick that is well. */
 const CALM_MS_MAX = 3_000
-/** A mount comes back to a brick within its reconnection interval, and some. */
-const BACK_MS_MAX = 30_000
 
 describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
   const volume = mountedVolume(2, { 'network.ping-timeout': String(PING_TIMEOUT_SECONDS) })
@@ -59,7 +58,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     await fs.writeFile(run, '')
     try {
       signal(volume.mount.pid as number, 'SIGUSR1')
-      await until('it is told', BACK_MS_MAX, () =>
+      await until('it is told', WAIT_MS, () =>
         readFileSync(volume.mount.log, 'utf8').includes('no statedump could be written'),
       )
     } finally {
@@ -79,7 +78,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     rmdirSync(copy(brick))
     const handle = `${gfid.slice(0, 2)}/${gfid.slice(2, 4)}/${gfid}`
     unlinkSync(`${cluster.brickPath('gv0', brick)}/.glusterfs/${handle}`)
-    await until('it is there again', BACK_MS_MAX, async () => {
+    await until('it is there again', WAIT_MS, async () => {
       await fs.stat(volume.at(name))
       return existsSync(copy(brick))
     })
@@ -102,7 +101,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
 
     const pid = cluster.brickPid('gv0', 1) as number
     signal(pid, 'SIGKILL')
-    await until('the brick is dead', 5_000, () => !isAlive(pid))
+    await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
     const failed = await until('calls fail', CALM_MS_MAX, async () => {
       const name = volume.at(doomed[1] as string)
       return fs.writeFile(name, 'x').then(
@@ -115,16 +114,16 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
 
     // The mount's graph changes while the brick is away: what is open on it is not lost by that.
     await cluster.command('volume', 'set', 'gv0', 'performance.open-behind', 'off')
-    await until('the mount goes over to the new graph', BACK_MS_MAX, () =>
+    await until('the mount goes over to the new graph', WAIT_MS, () =>
       readFileSync(volume.mount.log, 'utf8').includes('switched to a new graph'),
     )
     await cluster.command('volume', 'start', 'gv0', 'force')
     expect(cluster.brickPid('gv0', 1)).not.toBe(pid)
-    await until('its files are back', BACK_MS_MAX, async () => {
+    await until('its files are back', WAIT_MS, async () => {
       await fs.writeFile(volume.at(doomed[2] as string), 'again')
       return (await fs.readFile(volume.at(doomed[2] as string), 'utf8')) === 'again'
     })
-    await until('the open file is back', BACK_MS_MAX, () =>
+    await until('the open file is back', WAIT_MS, () =>
       handle.write('written through the same descriptor', 0).then(
         () => true,
         () => false,
@@ -189,7 +188,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     } finally {
       signal(pid, 'SIGCONT')
     }
-    await until('it is back', BACK_MS_MAX, async () => {
+    await until('it is back', WAIT_MS, async () => {
       await fs.writeFile(volume.at(stuck), 'again')
       return (await fs.readFile(volume.at(stuck), 'utf8')) === 'again'
     })
@@ -203,7 +202,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
       (await fs.readFile(volume.mount.log, 'utf8')).split('options changed').length
     const before = await log()
     await cluster.command('volume', 'set', 'gv0', 'network.ping-timeout', String(seconds))
-    await until('the mount has heard of it', 10_000, async () => (await log()) > before)
+    await until('the mount has heard of it', WAIT_MS, async () => (await log()) > before)
     const pid = cluster.brickPid('gv0', 1) as number
     signal(pid, 'SIGSTOP')
     try {
@@ -221,7 +220,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
         String(PING_TIMEOUT_SECONDS),
       )
     }
-    await until('it is back', BACK_MS_MAX, async () => {
+    await until('it is back', WAIT_MS, async () => {
       await fs.writeFile(volume.at(stuck), 'again')
       return (await fs.readFile(volume.at(stuck), 'utf8')) === 'again'
     })
@@ -236,7 +235,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
       for (const brick of [1, 2]) {
         const pid = cluster.brickPid('gv0', brick) as number
         signal(pid, 'SIGKILL')
-        await until('it is dead', 5_000, () => !isAlive(pid))
+        await until('it is dead', WAIT_MS, () => !isAlive(pid))
       }
       await fs.rename(path, `${path}-disk`)
       if (there) await fs.mkdir(path)
@@ -246,7 +245,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
         err: expect.stringContaining(`${path} did not start`),
       })
       const read = (name: string): Promise<string> => fs.readFile(volume.at(name), 'utf8')
-      await until('the other brick is back', BACK_MS_MAX, () =>
+      await until('the other brick is back', WAIT_MS, () =>
         read(names[1] as string).catch(() => undefined),
       )
       await expect(read(names[0] as string)).rejects.toMatchObject({ code: 'ENOTCONN' })
@@ -254,7 +253,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
       await fs.rm(path, { recursive: true, force: true })
       await fs.rename(`${path}-disk`, path)
       await cluster.command('volume', 'start', 'gv0', 'force')
-      await until('it is back', BACK_MS_MAX, () => read(names[0] as string).catch(() => undefined))
+      await until('it is back', WAIT_MS, () => read(names[0] as string).catch(() => undefined))
     },
   )
 
@@ -271,7 +270,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     over = true
     expect(await undisturbed).toBeLessThan(CALM_MS_MAX)
     expect([cluster.brickPid('gv0', 1), cluster.brickPid('gv0', 2)]).toEqual(pids)
-    await until('bricks are online', 20_000, async () => {
+    await until('bricks are online', WAIT_MS, async () => {
       const status = await cluster.command('volume', 'status', 'gv0', '--xml')
       return (status.match(/<status>1<\/status>/g) ?? []).length >= 2
     })
@@ -279,11 +278,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
       (await fs.readFile(volume.mount.log, 'utf8')).split('options changed').length
     const before = await size()
     await cluster.command('volume', 'set', 'gv0', 'performance.cache-size', '64MB')
-    await until(
-      'the mount hears of options again',
-      BACK_MS_MAX,
-      async () => (await size()) > before,
-    )
+    await until('the mount hears of options again', WAIT_MS, async () => (await size()) > before)
   })
 
   test('a killed mount can be unmounted and mounted again', async () => {
@@ -324,8 +319,8 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
         ),
       )
       signal(mount.pid as number, 'SIGKILL')
-      expect((await within('programs end', BACK_MS_MAX, asking)).status).not.toBe(0)
-      expect((await within('programs end', BACK_MS_MAX, locking)).status).not.toBe(0)
+      expect((await within('programs end', WAIT_MS, asking)).status).not.toBe(0)
+      expect((await within('programs end', WAIT_MS, locking)).status).not.toBe(0)
     } finally {
       signal(brick, 'SIGCONT')
     }

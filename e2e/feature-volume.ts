@@ -10,10 +10,10 @@ import {
   type Mount,
   reservePortBlock,
   succeed,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { expect } from 'vitest'
 
-const WAIT_MS = 90_000
 const BLOCK_BYTES = 4 * 2 ** 20
 const WRITE_BYTES = 5000
 

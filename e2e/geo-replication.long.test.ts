@@ -10,11 +10,11 @@ import {
   reservePortBlock,
   SeededRandom,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const WAIT_MS = 120_000
 const NAMES = ['a', 'b', 'c', 'd']
 
 /** A line for each object. The inode number stands for the gfid. */

@@ -1,11 +1,9 @@
 /** Geo-replication between two volumes of one server, through its API's port. */
 
 import * as fs from 'node:fs/promises'
-import { Cluster, GeoSessionFixture, reservePortBlock, until } from '@ashlar/testkit'
+import { Cluster, GeoSessionFixture, reservePortBlock, until, WAIT_MS } from '@ashlar/testkit'
 import { expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
-
-const WAIT_MS = 120_000
 
 test.skipIf(obstacle !== undefined)(
   'a session copies a volume until its secondary is promoted',

@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { appendFile, mkdir, rename, rm, writeFile } from 'node:fs/promises'
-import { BIN, Cluster, isAlive, run, signal, succeed, until } from '@ashlar/testkit'
+import { BIN, Cluster, isAlive, run, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
 import { expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -50,13 +50,13 @@ test.skipIf(obstacle !== undefined)(
     await find(`pre nightly gv0 ${list}`)
     expect((await attempt(`pre nightly gv0 ${list}`)).err).toContain('--regenerate-outfile')
     signal(pid, 'SIGKILL')
-    await until('the brick has exited', 30_000, () => !isAlive(pid))
+    await until('the brick has exited', WAIT_MS, () => !isAlive(pid))
     expect(await backUp(' --regenerate-outfile')).toBe('RENAME d 100%25%20new\n')
 
     // The brick that missed the post still has the rename, which must not be applied again.
     await mkdir(`${path}/d`)
     await gluster('volume start gv0 force')
-    await until('the heal', 60_000, () => existsSync(`${cluster.brickPath('gv0', 1)}/d`))
+    await until('the heal', WAIT_MS, () => existsSync(`${cluster.brickPath('gv0', 1)}/d`))
     expect(await backUp()).not.toContain('RENAME')
 
     const added = [3, 4].map(n => `${cluster.host}:${cluster.brickPath('gv0', n)}`)
@@ -81,7 +81,7 @@ test.skipIf(obstacle !== undefined)(
     await backUp()
 
     await find('delete nightly gv0')
-    await until('the bricks stop recording', 30_000, () =>
+    await until('the bricks stop recording', WAIT_MS, () =>
       [1, 4].every(n => !existsSync(`${cluster.brickPath('gv0', n)}/.glusterfs/journal`)),
     )
   },

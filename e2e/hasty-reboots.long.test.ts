@@ -1,6 +1,6 @@
 /** Servers reboot in turn, and the operator waits only until each brick is online. */
 
-import { diskPoolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { diskPoolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const TYPES = {
@@ -9,7 +9,6 @@ const TYPES = {
   disperse: 'disperse 3 redundancy 1',
 }
 const PROGRAMS = `UV_THREADPOOL_SIZE=8 ${process.execPath} ${import.meta.dirname}/careful-programs.mjs`
-const WAIT_MS = 120_000
 
 async function start(pool: TestPool, type: string) {
   const servers = (await pool.form(3)) as [TestServer, TestServer, TestServer]

@@ -2,7 +2,7 @@
 // Nobody crashes or hangs, and other clients do not notice. Failures replay from the seed.
 import * as fs from 'node:fs/promises'
 import { connect as connectSocket, type NetConnectOpts, type Socket } from 'node:net'
-import { SeededRandom, isAlive, memoryOf, within } from '@ashlar/testkit'
+import { BEFORE_FALLBACK_MS, SeededRandom, isAlive, memoryOf, within } from '@ashlar/testkit'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 
@@ -139,7 +139,7 @@ describe.skipIf(obstacle !== undefined)(`hostile peers, seed ${SEED}`, () => {
     const name = volume.at('witness')
     await within(
       'the mount works',
-      5_000,
+      BEFORE_FALLBACK_MS,
       fs.writeFile(name, 'well').then(() => fs.readFile(name)),
     )
     expect((await volume.cluster.gluster('volume', 'info')).status).toBe(0)

@@ -3,12 +3,11 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
 import * as sys from '@ashlar/sys'
-import { Cluster, isAlive, plantFiles, signal, until } from '@ashlar/testkit'
+import { Cluster, isAlive, plantFiles, signal, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { VOLUME_TYPES } from './volume-types.ts'
 
-const WAIT_MS = 90_000
 const TIMEOUT = { timeout: 300_000 }
 const CONTENT = randomBytes(700_001)
 

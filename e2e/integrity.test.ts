@@ -2,11 +2,9 @@
 import * as fs from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import * as sys from '@ashlar/sys'
-import { Cluster, isAlive, longOnly, signal, until } from '@ashlar/testkit'
+import { Cluster, isAlive, longOnly, signal, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
-
-const WAIT_MS = 60_000
 
 longOnly(describe.skipIf(obstacle !== undefined))(
   'a replica 3 volume that is silently damaged',

@@ -2,7 +2,7 @@
 // timeouts pass: without them, a short timeout would hide a missing notification.
 import * as fs from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
-import { Cluster, type Mount, run, until } from '@ashlar/testkit'
+import { BEFORE_FALLBACK_MS, Cluster, type Mount, run, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { VOLUME_TYPES } from './volume-types.ts'
@@ -10,8 +10,6 @@ import { VOLUME_TYPES } from './volume-types.ts'
 /** Longer than the time after a change for which a mount grants only short timeouts. */
 const QUIET_MS = 3500
 const SHORT_TIMEOUT_MS = 1200
-/** Far below the long timeout, with room for a busy machine. */
-const VISIBLE_MS = 5000
 const OLD_TIME = 1000
 
 type Step = (directory: string) => Promise<unknown>
@@ -78,7 +76,7 @@ async function isServedByKernel(mount: Mount, script: string) {
 /** Fills the reader's cache, and waits until the kernel serves it beyond the short timeout. */
 async function cache(reader: Mount, top: string) {
   await setTimeout(QUIET_MS)
-  await until('long timeouts', 60_000, async () => {
+  await until('long timeouts', WAIT_MS, async () => {
     for (const [name, [observe]] of Object.entries(CHANGES))
       await outcome(observe, `${reader.path}/${top}/${name}`)
     await setTimeout(SHORT_TIMEOUT_MS)
@@ -94,7 +92,7 @@ async function expectChangesSeen(writer: Mount, reader: Mount, top: string, ...e
     const before = await outcome(observe, there)
     await change(there)
     expect(await outcome(observe, there), name).not.toBe(before)
-    await until(name, VISIBLE_MS, async () => {
+    await until(name, BEFORE_FALLBACK_MS, async () => {
       expect(await outcome(observe, here)).toBe(await outcome(observe, there))
       return true
     })
@@ -168,7 +166,7 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
       process.kill(brick, 'SIGSTOP')
       let lookup: Promise<unknown> = Promise.resolve()
       try {
-        await until('a lookup that waits for the brick', 20_000, () => {
+        await until('a lookup that waits for the brick', BEFORE_FALLBACK_MS, () => {
           lookup = fs.stat(`${reader.path}/top/chmod/f`)
           return Promise.race([lookup.then(() => false), setTimeout(1000, true)])
         })
@@ -207,7 +205,7 @@ for name in 'abc':
     while name not in os.listdir(fd):
         time.sleep(0.01)`
       const paths = [writer, reader].map(({ path }) => `${path}/top/create`)
-      const seconds = String((3 * VISIBLE_MS) / 1000)
+      const seconds = String((3 * BEFORE_FALLBACK_MS) / 1000)
       expect((await run('timeout', [seconds, 'python3', '-c', script, ...paths])).status).toBe(0)
     }))
 

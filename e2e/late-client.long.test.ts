@@ -1,7 +1,7 @@
 /** A mount and a program of the library change directories while they cannot fetch the volfile of add-brick. */
 
 import { fileURLToPath } from 'node:url'
-import { poolSkipReason, TestPool, until } from '@ashlar/testkit'
+import { poolSkipReason, TestPool, until, WAIT_MS } from '@ashlar/testkit'
 import { expect, test } from 'vitest'
 
 const LIBRARY = fileURLToPath(new URL('../packages/client/dist/index.js', import.meta.url))
@@ -31,7 +31,7 @@ test.skipIf(poolSkipReason() !== undefined)(
       ['--input-type=module', '-e', PROGRAM],
       { timeoutMs: 150_000 },
     )
-    await until('the program connects', 60_000, () =>
+    await until('the program connects', WAIT_MS, () =>
       client.sh('test -e /run/connected').then(() => true),
     )
     await client.sh(CUT)
@@ -40,7 +40,7 @@ test.skipIf(poolSkipReason() !== undefined)(
 
     await client.sh('mv /mnt/sub/file /mnt/sub/renamed')
     const calls = client.sh('touch /run/go; mv /mnt/a /mnt/a2; rmdir /mnt/b')
-    await until('the mount waits', 20_000, () =>
+    await until('the mount waits', WAIT_MS, () =>
       client.sh('grep -q request_wait_answer /proc/$(pgrep -x mv)/wchan').then(() => true),
     )
     await client.sh('nft delete table ip late')
@@ -66,7 +66,7 @@ test.skipIf(poolSkipReason() !== undefined)(
     expect(await server.sh('ls /data/new/d')).not.toBe('')
 
     const appends = client.sh('echo new | tee -a $(seq -f /mnt/d/%g 20) > /dev/null')
-    await until('the mount waits', 20_000, () =>
+    await until('the mount waits', WAIT_MS, () =>
       client
         .sh('for i in 1 2 3; do grep -q request_wait_answer /proc/$(pgrep -x tee)/wchan; done')
         .then(() => true),

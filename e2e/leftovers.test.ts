@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import * as fs from 'node:fs/promises'
 import {
+  BEFORE_FALLBACK_MS,
   Cluster,
   isAlive,
   isMounted,
@@ -38,7 +39,7 @@ describe.skipIf(obstacle !== undefined)('a cluster that is taken down', () => {
       expect(processesOf(cluster.path)).toEqual([])
       expect(isMounted(mount.path)).toBe(false)
       expect(existsSync(cluster.path)).toBe(false)
-      await until('its user has ended', 5000, () => !isAlive(pid as number))
+      await until('its user has ended', BEFORE_FALLBACK_MS, () => !isAlive(pid as number))
     },
   )
 })

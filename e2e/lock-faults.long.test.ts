@@ -1,10 +1,9 @@
 /** Locks and deleted files of programs on kernel mounts, while links and bricks fail. */
 
-import { diskPoolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { diskPoolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { createInterface } from 'node:readline'
 import { describe, expect, it } from 'vitest'
 
-const WAIT_MS = 60_000
 const TYPES = [
   ['replica', 'replica 3'],
   ['disperse', 'disperse 3 redundancy 1'],

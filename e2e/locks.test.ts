@@ -6,6 +6,7 @@ import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import {
+  BEFORE_FALLBACK_MS,
   Cluster,
   isAlive,
   longCases,
@@ -17,6 +18,7 @@ import {
   skipReason,
   succeed,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
@@ -290,7 +292,7 @@ describe
     for (const [i, mount] of mounts.entries())
       await until(
         'the mount goes over to the new graph',
-        30_000,
+        WAIT_MS,
         async () => (await switches(mount)) > (before[i] as number),
       )
   }
@@ -307,18 +309,18 @@ describe
 
     const pids = Array.from({ length: bricks }, (_, i) => cluster.brickPid('gv0', i + 1) as number)
     for (const pid of pids) signal(pid, 'SIGKILL')
-    await until('the bricks are dead', 5_000, () => !pids.some(isAlive))
+    await until('the bricks are dead', WAIT_MS, () => !pids.some(isAlive))
     await cluster.command('volume', 'start', 'gv0', 'force')
     // A client that is back has its locks again; the other one may be earlier.
-    await until('the holder has its bricks again', 30_000, async () => {
+    await until('the holder has its bricks again', WAIT_MS, async () => {
       return (await holder.ask()) === 'used'
     })
-    await until('all see the locks', 30_000, async () => {
+    await until('all see the locks', WAIT_MS, async () => {
       expect(await found('held', KINDS)).toEqual(held)
       return true
     })
     await holder.end()
-    await until('the locks are gone', 5_000, async () => {
+    await until('the locks are gone', BEFORE_FALLBACK_MS, async () => {
       expect(await found('held', KINDS)).toEqual(held.map(() => 'free'))
       return true
     })
@@ -348,7 +350,7 @@ describe
       const probe = start(WAIT, path, '104')
       expect([await probe.says(), await probe.says()]).toEqual(['waits', 'has it'])
       await Promise.all([before, across, probe].map(program => program.end()))
-      await until('nobody has it any more', 5_000, async () => {
+      await until('nobody has it any more', BEFORE_FALLBACK_MS, async () => {
         expect(await found('waited', ['fcntl'])).toEqual(['free', 'free'])
         return true
       })

@@ -2,7 +2,14 @@
 
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { poolSkipReason, programObstacle, skipReason, TestPool, until } from '@ashlar/testkit'
+import {
+  poolSkipReason,
+  programObstacle,
+  skipReason,
+  TestPool,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { EVENT_NAMES, occurrence } from '../packages/glusterd/src/features/events/catalog.ts'
 
@@ -69,7 +76,7 @@ describe.skipIf(skip !== undefined)('the ManageIQ provider', () => {
     await two.settled(2, 3)
     // The provider may fall back to either server, and each has its own cached inventory.
     for (const server of [two, pool.server(3)]) {
-      await until('the inventory shows the outage', 60_000, async () =>
+      await until('the inventory shows the outage', WAIT_MS, async () =>
         JSON.stringify(await server.get('/inventory/servers')).includes('SERVER_DOWN'),
       )
     }

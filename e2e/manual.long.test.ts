@@ -1,6 +1,6 @@
 // Follows the manual as a new user would: installs, then runs the `console` examples page by page on one
 // machine and compares their output. In an example, `…` stands for any text.
-import { Machine, machineObstacle, skipReason, until } from '@ashlar/testkit'
+import { Machine, machineObstacle, skipReason, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { blocksOf } from './manual.ts'
 
@@ -15,7 +15,6 @@ const PAGES = [
 ]
 /** Read-only commands whose output depends on background work, such as a heal. */
 const POLLED = /^(cat|ls|gluster volume (status|heal \S+ info))\b/
-const POLL_MS_MAX = 60_000
 const PRELUDE = 'export PATH="/usr/local/sbin:$PATH" LC_ALL=C; cd /'
 
 /** The split-brain that the healing page starts from: each brick of `pair` misses one write. */
@@ -84,7 +83,7 @@ describe.skipIf(skipReason('the manual', machineObstacle()) !== undefined)('the 
         await machine.script(`${PRELUDE}\n${SPLIT_BRAIN}`)
         hasSplitBrain = true
       }
-      if (POLLED.test(command)) await until(command, POLL_MS_MAX, () => check(command, output))
+      if (POLLED.test(command)) await until(command, WAIT_MS, () => check(command, output))
       else await check(command, output)
     }
   })

@@ -1,6 +1,6 @@
 /** `cluster.brick-multiplex`: bricks share a process for each file system, and still come and go alone. */
 
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { startChurn } from './churn.ts'
 
@@ -43,7 +43,7 @@ describe.skipIf(poolSkipReason() !== undefined)('multiplexed bricks', () => {
     await server.gluster('volume start b')
     await until(
       'b serves',
-      20_000,
+      WAIT_MS,
       async () => (await server.sh('cat /mnt/b/d/e/open || true')) === 'data\n',
     )
   })
@@ -103,7 +103,7 @@ describe.skipIf(poolSkipReason() !== undefined)('multiplexed bricks', () => {
     )
     await until(
       'no shared process is left',
-      10_000,
+      WAIT_MS,
       async () => (await server.sh("find /run/gluster/shared -name '*.pid'")) === '',
     )
   })

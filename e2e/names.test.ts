@@ -4,7 +4,15 @@
 import { closeSync, linkSync, openSync, statSync, writeSync } from 'node:fs'
 import * as fs from 'node:fs/promises'
 import { S_IFDIR } from '@ashlar/core'
-import { Cluster, longCases, type Mount, signal, sized, until } from '@ashlar/testkit'
+import {
+  BEFORE_FALLBACK_MS,
+  Cluster,
+  longCases,
+  type Mount,
+  signal,
+  sized,
+  until,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -15,8 +23,6 @@ const LARGE = 100_000
 const MISSES = 12
 /** Names that are looked up and there, before one more has the directory listed. */
 const SCANNED = 7
-/** A mount that is stopped may hold up others by 2 s for a lease; the rest is for a slow machine. */
-const HELD_UP_MS_MAX = 20_000
 
 type Kind = 'file' | 'directory' | 'link' | 'none'
 
@@ -227,7 +233,7 @@ describe.skipIf(obstacle !== undefined)('entries on two mounts', () => {
         const making = fs.writeFile(`${maker.path}/stopped/new`, 'text').then(() => {
           made = true
         })
-        await until('the making', HELD_UP_MS_MAX, () => made)
+        await until('the making', BEFORE_FALLBACK_MS, () => made)
         await making
       } finally {
         signal(pid, 'SIGCONT')

@@ -2,13 +2,12 @@
 import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs/promises'
 import type { InventoryPool } from '@ashlar/contract'
-import { ApiPool, programObstacle, skipReason, until } from '@ashlar/testkit'
+import { ApiPool, programObstacle, skipReason, until, WAIT_MS } from '@ashlar/testkit'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { launchChromium, openPage } from './browser.ts'
 import { obstacle } from './mounted.ts'
 
-const WAIT_MS = 90_000
 const skipped = skipReason("an operator's input", obstacle ?? programObstacle('chromium'))
 
 describe.skipIf(skipped !== undefined)("an operator's input", { timeout: 240_000 }, () => {

@@ -1,8 +1,6 @@
 /** Operator: reads `gluster pool health` on one server of a TestPool, and runs only the commands that it prints. */
 
-import { type TestPool, type TestServer, until } from '@ashlar/testkit'
-
-const WAIT_MS = 120_000
+import { type TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 
 export class Operator {
   readonly #pool: TestPool

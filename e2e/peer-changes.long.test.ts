@@ -1,9 +1,7 @@
 /** A pool whose servers change under it: a new address, and an etcd that rejects its own data. */
 
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
-
-const WAIT_MS = 120_000
 
 describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: 400_000 }, () => {
   test('starts a volume as soon as a server is connected from a new address', async () => {

@@ -1,16 +1,14 @@
 /** glusterd is killed at every step of a command. The command must end up finished or undone. */
 
 import { existsSync, readFileSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { atEveryStep, boot, quiet } from './crash-points.ts'
-
-const WAIT_MS_MAX = 60_000
 
 /** Waits until the two servers agree on whether `other` is a member, and returns that. */
 async function membership(member: TestServer, other: TestServer, others: number) {
   type Peers = { state: number; connected: boolean }[]
-  const { joined } = await until('both agree', WAIT_MS_MAX, async () => {
+  const { joined } = await until('both agree', WAIT_MS, async () => {
     const [here, there] = [await member.get<Peers>('/peers'), await other.get<Peers>('/peers')]
     if ([...here, ...there].some(peer => peer.state !== 3 || !peer.connected)) return false
     if (here.length === others + 1 && there.length === others + 1) return { joined: true }
@@ -109,7 +107,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
         const finished = bricks[0]?.path === `/data/b${step}`
         if (finished) current = `/data/b${step}`
         else expect(existsSync(`${host.disk}/data/b${step}`)).toBe(false)
-        await until('both bricks run', WAIT_MS_MAX, async () =>
+        await until('both bricks run', WAIT_MS, async () =>
           (await first.online('gv0')).every(Boolean),
         )
         await first.healed('gv0')

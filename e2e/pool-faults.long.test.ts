@@ -1,14 +1,13 @@
 /** Pools of two to five servers under outages, partitions and permanent losses. */
 
 import { existsSync, writeFileSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { manualText } from './manual.ts'
 import { damagedFiles, startWriter } from './writer.ts'
 
 const HEALER_PID_FILE = '/run/gluster/shd/gv0/gv0-shd.pid'
 const TEST_MS_MAX = 600_000
-const WAIT_MS_MAX = 60_000
 
 async function note(server: TestServer) {
   return (await server.get<{ value: string }>('/volumes/gv0/options/user.note')).value
@@ -51,7 +50,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await first.powerOff()
     await second.gluster('volume set gv0 user.note while-away')
     await first.boot()
-    await until('server1 catches up', WAIT_MS_MAX, async () => (await note(first)) === 'while-away')
+    await until('server1 catches up', WAIT_MS, async () => (await note(first)) === 'while-away')
     await first.settled(count, count)
     await first.healed('gv0')
 
@@ -73,9 +72,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await Promise.all(servers.map(server => server.powerOff()))
     await Promise.all(servers.map(server => server.boot()))
     await last.settled(count, count)
-    await until('all bricks run', WAIT_MS_MAX, async () =>
-      (await last.online('gv0')).every(Boolean),
-    )
+    await until('all bricks run', WAIT_MS, async () => (await last.online('gv0')).every(Boolean))
     await last.gluster('volume set gv0 user.note after-blackout')
 
     // A server joins through a member that did not found the pool, and leaves again.
@@ -119,31 +116,27 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await signalPeers('STOP')
     await third.sh('glusterd -p /run/glusterd.pid')
     // The supervisor starts the self-heal daemon after it has dealt with the bricks.
-    await until('the first pass', WAIT_MS_MAX, () =>
-      existsSync(third.machine.path(HEALER_PID_FILE)),
-    )
+    await until('the first pass', WAIT_MS, () => existsSync(third.machine.path(HEALER_PID_FILE)))
     await signalPeers('CONT')
     await third.settled(3, 3)
     expect(await pid()).toBe(before)
 
     await third.setConnected(false)
-    await until('its brick stops', WAIT_MS_MAX, async () => !(await third.online('gv0'))[2])
+    await until('its brick stops', WAIT_MS, async () => !(await third.online('gv0'))[2])
     expect((await third.attempt('volume start gv0 force')).err).toContain('Quorum not met')
     expect(await first.online('gv0')).toEqual([true, true, false])
     await third.setConnected(true)
-    await until('it starts again', WAIT_MS_MAX, async () =>
-      (await first.online('gv0')).every(Boolean),
-    )
+    await until('it starts again', WAIT_MS, async () => (await first.online('gv0')).every(Boolean))
 
     // A glusterd that never reaches a peer stops the brick that it has found, and starts none.
     await third.stopGlusterd()
     await third.setConnected(false)
     await third.startGlusterd()
-    await until('its brick exits', WAIT_MS_MAX, () => third.sh("! pgrep -f -- '--brick-[n]ame'"))
+    await until('its brick exits', WAIT_MS, () => third.sh("! pgrep -f -- '--brick-[n]ame'"))
     await third.stopGlusterd()
     await third.sh('rm /var/log/glusterfs/bricks/*.log')
     await third.startGlusterd()
-    await until('quorum is lost', WAIT_MS_MAX, async () =>
+    await until('quorum is lost', WAIT_MS, async () =>
       (await third.status()).problems.join().includes('server quorum is not met'),
     )
     expect(await third.sh('ls /var/log/glusterfs/bricks')).toBe('')
@@ -157,7 +150,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await second.powerOff()
     await until(
       'server2 is down',
-      WAIT_MS_MAX,
+      WAIT_MS,
       async () => !(await first.status()).servers[0]?.connected,
     )
     for (const force of ['', ' force']) {
@@ -180,12 +173,10 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     )
     await first.startGlusterd('', 'ASHLAR_HEAL_PROGRAM=/data/stuck')
     await first.settled(2, 1)
-    await until('both bricks run', WAIT_MS_MAX, async () =>
-      (await first.online('gv0')).every(Boolean),
-    )
+    await until('both bricks run', WAIT_MS, async () => (await first.online('gv0')).every(Boolean))
     await first.healed('gv0')
     void first.attempt('volume replace-brick gv0 server2:/data/gv0 server2:/data/new commit force')
-    await until('the old brick stops', WAIT_MS_MAX, async () => !(await second.online('gv0'))[1])
+    await until('the old brick stops', WAIT_MS, async () => !(await second.online('gv0'))[1])
     await first.powerOff()
     expect((await second.attempt('volume start gv0 force')).err).toContain('pool recover')
     await second.gluster('pool recover')
@@ -199,7 +190,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await third.powerOff()
     await first.sh(`rm -r ${third.disk}/state/pool/etcd-*`)
     await third.boot()
-    await until('it runs etcd again', WAIT_MS_MAX, () =>
+    await until('it runs etcd again', WAIT_MS, () =>
       existsSync(third.machine.path('/run/gluster/etcd.pid')),
     )
     await third.settled(3, 3)
@@ -229,7 +220,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
 
     // If the lost server does come back, it learns that it was detached.
     await lost.boot()
-    await until('it leaves', WAIT_MS_MAX, async () => (await lost.status()).store === 'files')
+    await until('it leaves', WAIT_MS, async () => (await lost.status()).store === 'files')
     expect(await lost.get('/volumes')).toEqual([])
   })
 
@@ -245,7 +236,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await second.gluster('pool recover')
     await second.gluster('volume set gv0 user.note recovered')
     await second.setConnected(true)
-    await until('server1 follows', WAIT_MS_MAX, async () => (await note(first)) === 'recovered')
+    await until('server1 follows', WAIT_MS, async () => (await note(first)) === 'recovered')
     await first.settled(2, 1)
     expect((await first.status()).problems).toEqual([expect.stringContaining('diverged-1-')])
     expect(await first.gluster('volume list')).toBe('gv0\n')
@@ -256,7 +247,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     await second.setConnected(false)
     await Promise.all([first.gluster('pool recover'), second.gluster('pool recover force')])
     await second.setConnected(true)
-    await until('the conflict shows', WAIT_MS_MAX, async () =>
+    await until('the conflict shows', WAIT_MS, async () =>
       (await second.status()).problems.join().includes('recovered separately'),
     )
     expect((await second.attempt('volume set gv0 user.note x')).err).toContain(
@@ -288,20 +279,20 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX
     // server2 follows the new epoch but cannot commit in it, because its etcd does not reply.
     await first.sh('kill -STOP $(cat /run/gluster/etcd.pid)')
     await first.setConnected(true)
-    await until('server2 follows', WAIT_MS_MAX, async () => (await second.status()).epoch === 2)
+    await until('server2 follows', WAIT_MS, async () => (await second.status()).epoch === 2)
     expect(await statusOn(second, revoked)).toBe('401')
     await second.stopGlusterd('KILL')
     await second.startGlusterd()
-    await until('it listens', WAIT_MS_MAX, async () => (await statusOn(second, valid)) === '200')
+    await until('it listens', WAIT_MS, async () => (await statusOn(second, valid)) === '200')
     expect(await statusOn(second, revoked)).toBe('401')
     await until(
       'server1 rejects it too',
-      WAIT_MS_MAX,
+      WAIT_MS,
       async () => (await statusOn(first, revoked)) === '401',
     )
 
     await first.sh('kill -CONT $(cat /run/gluster/etcd.pid)')
-    await until('server1 has the revocation', WAIT_MS_MAX, async () => {
+    await until('server1 has the revocation', WAIT_MS, async () => {
       return (await first.get<unknown[]>('/tokens')).length === 1
     })
     await third.boot()

@@ -1,7 +1,15 @@
 /** Two servers and a client: the manual's example, the peer commands, and the loss of a server. */
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { BIN, longOnly, poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import {
+  BIN,
+  longOnly,
+  poolSkipReason,
+  TestPool,
+  type TestServer,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { blocksOf } from './manual.ts'
 import { damagedFiles, startWriter } from './writer.ts'
@@ -87,7 +95,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool of two servers', () => {
     await one.gluster('volume create good server1:/data/good server2:/data/good')
     await until(
       'the hook ran',
-      10_000,
+      WAIT_MS,
       () => readFileSync(`${two.disk}/data/hook`, 'utf8') === '--volname=good\n',
     )
     await two.gluster('volume delete good')
@@ -175,7 +183,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool of two servers', () => {
     expect(await one.get('/volumes')).toEqual([])
     await until(
       'etcd is gone',
-      10_000,
+      WAIT_MS,
       () => !existsSync(one.machine.path('/run/gluster/etcd.pid')),
     )
     // The mount came from server1 and follows the volume to server2.

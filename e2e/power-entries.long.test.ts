@@ -1,9 +1,8 @@
 /** Commands and entry fops that span servers, followed by a power failure. */
 
-import { diskPoolSkipReason, TestPool, until } from '@ashlar/testkit'
+import { diskPoolSkipReason, TestPool, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 
-const WAIT_MS = 60_000
 const TEST_MS = 300_000
 const EACH = 'cd /mnt; for i in $(seq 12); do'
 

@@ -1,6 +1,6 @@
 /** After real power failures, an empty `heal info` means that the bricks agree and have all synced changes. */
 
-import { diskPoolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { diskPoolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const TYPES = {
@@ -64,7 +64,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout:
       )
       await until(
         'the post-ops, which sync the disks, have run',
-        30_000,
+        WAIT_MS,
         async () =>
           (await two.sh("find /data/*/.glusterfs/indices/{dirty,xattrop} -name '????????-*'")) ===
           '',
@@ -110,7 +110,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout:
       mv old moved; sync . new/*/*`)
     await pool.pullPlug(server)
     await server.boot()
-    await until('the bricks run', 60_000, async () => (await server.online('gv0')).every(Boolean))
+    await until('the bricks run', WAIT_MS, async () => (await server.online('gv0')).every(Boolean))
     for (const brick of bricks.split(' ')) {
       const inodes = (command: string) => server.sh(`cd ${brick}; ${command} | sort`)
       const named = await inodes("find . -path ./.glusterfs -prune -o -type d -printf '%i\\n'")

@@ -1,6 +1,6 @@
 /** With default options, a real blackout tears no stripe of a dispersed volume. */
 
-import { diskPoolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { diskPoolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const SYNCED_BYTES = 65_000
@@ -36,7 +36,7 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('a blackout', { timeout: 400
       const work = async (rounds: number) => {
         const round = async () => Number(await client.sh('cat /run/round 2>/dev/null || true'))
         const from = await round()
-        await until('the writer has worked', 60_000, async () => (await round()) >= from + rounds)
+        await until('the writer has worked', WAIT_MS, async () => (await round()) >= from + rounds)
       }
 
       // The kernel of each server writes its cache out at another time.

@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process'
 import { mkdirSync, renameSync, rmdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { Cluster, run, signal, succeed, until } from '@ashlar/testkit'
+import { Cluster, run, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
 import { bootId } from '@ashlar/sys'
 import { expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
@@ -13,9 +13,6 @@ const BRICKS = [1, 2, 3]
 const DISK_BYTES = 96 * 1024 * 1024
 /** Names that are changed before the failure: for longer than a file system takes to commit some. */
 const NAMES = 3000
-const WORK_MS_MAX = 60_000
-const ENDED_MS_MAX = 30_000
-const HEALED_MS_MAX = 60_000
 
 /** Names alone: data would be synced every second, and with it the names. */
 const WORK = `
@@ -58,7 +55,7 @@ test.skipIf(missing !== undefined)(
     const worker = execFile(process.execPath, ['-e', WORK], { cwd: mount.path }, () => undefined)
     let said = ''
     worker.stdout?.on('data', (text: string) => (said += text))
-    await until('there was enough work', WORK_MS_MAX, () => said !== '')
+    await until('there was enough work', WAIT_MS, () => said !== '')
 
     for (const pid of cluster.processes()) signal(pid, 'SIGKILL')
     signal(worker.pid, 'SIGKILL')
@@ -70,7 +67,7 @@ test.skipIf(missing !== undefined)(
     await succeed('umount', ['-l', mount.path])
     for (const index of BRICKS) {
       // One that was killed may still be waiting for its disk, which keeps its files open.
-      await until(`${brick(index)} is unmounted`, ENDED_MS_MAX, async () => {
+      await until(`${brick(index)} is unmounted`, WAIT_MS, async () => {
         return (await run('umount', [brick(index)])).status === 0
       })
       renameSync(`${disk(index)}.left`, disk(index))
@@ -85,10 +82,10 @@ test.skipIf(missing !== undefined)(
 
     await cluster.startGlusterd()
     await cluster.command('volume', 'start', 'gv0', 'force')
-    await until('all is healed', HEALED_MS_MAX, async () =>
+    await until('all is healed', WAIT_MS, async () =>
       isHealed(await cluster.command('volume', 'heal', 'gv0', 'info', 'summary'), BRICKS.length),
     )
     for (const other of [2, 3]) await compareCopies(brick(1), brick(other))
   },
-  WORK_MS_MAX + HEALED_MS_MAX + 60_000,
+  WAIT_MS + WAIT_MS + 60_000,
 )

@@ -11,13 +11,13 @@ import {
   signal,
   skipReason,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { accessibilityFindings, launchChromium, openPage } from './browser.ts'
 import { obstacle } from './mounted.ts'
 
-const WAIT_MS = 90_000
 const skipped = skipReason(
   'protection',
   obstacle ?? programObstacle('chromium', 'etcd', 'mkfs.xfs', 'mkfs.ext4'),

@@ -1,11 +1,10 @@
 /** Runs the commands of "First steps" and of each page under the README's "Protect against" on one volume. */
 
 import { readFileSync } from 'node:fs'
-import { diskPoolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { diskPoolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { blocksOf } from './manual.ts'
 
-const WAIT_MS = 90_000
 const README = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
 const TABLE = README.split('\n\n').find(each => each.startsWith('| Protect against')) ?? ''
 const PAGES = [

@@ -14,6 +14,7 @@ import {
   skipReason,
   succeed,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
@@ -29,7 +30,7 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
   const gluster = (line: string) => pool.first.command(...line.split(' '))
   const failure = async (line: string) => (await pool.first.gluster(...line.split(' '))).err
   const healthBecomes = (path: string, codes: string[]) =>
-    until(`${path} has ${codes.join()}`, 60_000, async () => {
+    until(`${path} has ${codes.join()}`, WAIT_MS, async () => {
       const entry = await call('GET', path)
       const found = entry.health.problems.map(problem => problem.code)
       if (found.join() === codes.join()) return entry
@@ -68,7 +69,7 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     const { id, online } = await call('POST', '/storage', { host, path: disk })
     expect(online).toBe(true)
     await succeed('umount', [disk])
-    await until('the storage is offline', 30_000, async () =>
+    await until('the storage is offline', WAIT_MS, async () =>
       (await call('GET', '/storage')).some(each => each.id === id && !each.online),
     )
     await call('DELETE', `/storage/${id}`)
@@ -148,7 +149,7 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     // As after an unmount, the path leads to an empty directory of another file system.
     await succeed('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'parent', brick.path])
     try {
-      const missing = await until('the brick is missing', 30_000, async () => {
+      const missing = await until('the brick is missing', WAIT_MS, async () => {
         const entry = (await call('GET', '/inventory/volumes/gv')).sets[0].bricks[2]
         return entry.health.problems[0].reason.includes('Mount its disk') && entry
       })
@@ -175,7 +176,7 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     const session = (token: string) => pool.request('GET', '/v1/session', { token, server: 2 })
     await until(
       'the listener is back',
-      30_000,
+      WAIT_MS,
       async () => (await session(pool.tokens.admin)).status,
     )
     expect((await session(pool.tokens.admin)).status).toBe(200)
@@ -225,7 +226,7 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     for (const line of ['stop', 'delete']) await gluster(`--mode=script volume ${line} gv`)
     expect(existsSync(key)).toBe(true)
     await gluster(`--mode=script peer detach ${host}`)
-    await until('the key is deleted', 30_000, () => !existsSync(key))
+    await until('the key is deleted', WAIT_MS, () => !existsSync(key))
   })
 
   test('with --wait, grow returns when its rebalance has ended', async () => {

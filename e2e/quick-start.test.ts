@@ -19,6 +19,7 @@ import {
   succeed,
   unmountPath,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterEach, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
@@ -27,8 +28,6 @@ import { VOLUME_TYPES } from './volume-types.ts'
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
 const NOBODY = 65_534
 const CURL_CANNOT_CONNECT = 7
-const START_MS_MAX = 60_000
-const END_MS_MAX = 40_000
 
 /** What an owner may do with a directory whose mode denies him much; each line says how it went. */
 const DIRECTORY_MODES = `
@@ -92,7 +91,7 @@ function start(home: string, words: readonly string[] = ['npm', 'start']): Start
       process.kill(-(child.pid as number), name)
       await until(
         'the quick start ends',
-        END_MS_MAX,
+        WAIT_MS,
         () => child.exitCode !== null || child.signalCode !== null,
       )
       return child.exitCode
@@ -103,7 +102,7 @@ function start(home: string, words: readonly string[] = ['npm', 'start']): Start
 const QUICK = [process.execPath, 'bin/ashlar', 'demo']
 
 async function started(quick: Started): Promise<void> {
-  await until('the volume is mounted', START_MS_MAX, () => {
+  await until('the volume is mounted', WAIT_MS, () => {
     if (quick.child.exitCode !== null) throw new Error(quick.output())
     return quick.output().includes('Ctrl-C ends it')
   })
@@ -185,7 +184,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     const home = makeHome()
     const quick = start(home)
     await started(quick)
-    await until('the quick start ends', END_MS_MAX, () => {
+    await until('the quick start ends', WAIT_MS, () => {
       signal(-(quick.child.pid as number), 'SIGINT')
       return quick.child.exitCode !== null || quick.child.signalCode !== null
     })
@@ -230,7 +229,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     await started(quick)
     const pid = Number(await fs.readFile(join(home, 'glusterd.pid'), 'utf8'))
     signal(pid, 'SIGKILL')
-    await until('the quick start ends', END_MS_MAX, () => quick.child.exitCode !== null)
+    await until('the quick start ends', WAIT_MS, () => quick.child.exitCode !== null)
     expect(quick.output()).toContain('glusterd has ended')
     expect(isMounted(join(home, 'mnt'))).toBe(false)
     expect(processesOf(home)).toEqual([])
@@ -395,7 +394,7 @@ longOnly(describe)('npm start -- --servers 3', () => {
       expect(doctor.match(/^ok +clock /gm)).toHaveLength(2)
       expect(doctor.match(/^ok +ports /gm)).toHaveLength(2)
       expect(await succeed('bash', ['-ec', commands.join('\n')])).toContain('Quorum: yes')
-      await until('the restarted server is healed', START_MS_MAX, () =>
+      await until('the restarted server is healed', WAIT_MS, () =>
         fs
           .readFile(join(pool, 'server3/brick/meanwhile'), 'utf8')
           .then(text => text === 'written\n'),

@@ -5,6 +5,7 @@ import {
   TestPool,
   type TestServer,
   until,
+  WAIT_MS,
   workThroughStall,
 } from '@ashlar/testkit'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
@@ -67,7 +68,7 @@ describe.skipIf(isSkipped)('on one server, the remedy', { timeout: TEST_MS }, ()
       gluster snapshot create active b no-timestamp; gluster snapshot activate active
       gluster --mode=script volume stop b; xfs_io -x -c shutdown /data/disk`)
     await operator.problem(/its disk/)
-    await until('the disk is released', 30_000, () => server.sh('umount /data/disk; echo done'))
+    await until('the disk is released', WAIT_MS, () => server.sh('umount /data/disk; echo done'))
     await server.sh(`mount -o loop ${server.disk}/disk.img /data/disk`)
     await operator.follow(/its disk/)
   })

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Container, skipReason, TestPool, until } from '@ashlar/testkit'
+import { type Container, skipReason, TestPool, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { buildDeb, containerOf, createImage, systemdObstacle } from './systemd-servers.ts'
 import { startWriter } from './writer.ts'
@@ -26,7 +26,7 @@ describe.skipIf(reason !== undefined)('servers under systemd', () => {
     await client.sh('glusterfs -s server1 --volfile-id gv0 /mnt')
     const writer = startWriter(client)
     const recovered = (server: Container) =>
-      until('the server has recovered', 120_000, async () =>
+      until('the server has recovered', WAIT_MS, async () =>
         /healed: yes\n.*can stop: yes/.test(
           await server.sh('gluster peer maintenance localhost status'),
         ),
@@ -36,7 +36,7 @@ describe.skipIf(reason !== undefined)('servers under systemd', () => {
     expect(await two.sh('systemctl restart glusterd; pidof glusterfsd')).toBe(brick)
     await recovered(two)
     await two.sh(`kill -KILL ${brick}`)
-    await until('the journal names the brick', 30_000, () =>
+    await until('the journal names the brick', WAIT_MS, () =>
       two.sh("journalctl -u glusterd -p err | grep 'Brick server2:/data/gv0 is offline'"),
     )
     await two.sh('gluster volume start gv0 force')

@@ -3,11 +3,10 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { chmod, mkdir, writeFile } from 'node:fs/promises'
-import { Cluster, succeed, until } from '@ashlar/testkit'
+import { Cluster, succeed, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const WAIT_MS = 90_000
 const FILES = 40
 const FILE_BYTES = 8192
 

@@ -1,7 +1,7 @@
 /** Brick moves on every volume type under Ashlar and GlusterFS clients, and with kills at every stage. */
 
 import { existsSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { startChurn } from './churn.ts'
 import { DISTRIBUTED, VOLUME_TYPES, type VolumeType } from './volume-types.ts'
@@ -97,7 +97,7 @@ describe.skipIf(poolSkipReason() !== undefined)('brick moves', () => {
       )
       await until(
         'the version differs',
-        60_000,
+        WAIT_MS,
         async () => (await version(one, 1)) !== (await version(two, 0)),
       )
       await kill(one, 'lost', '1')
@@ -134,7 +134,7 @@ describe.skipIf(poolSkipReason() !== undefined)('brick moves', () => {
 
       // The commit's glusterd dies just after the seal, and then the source does.
       const complete = () =>
-        until('the copy is complete', 90_000, async () =>
+        until('the copy is complete', WAIT_MS, async () =>
           (await one.gluster(`${move} status`)).includes('Migration complete'),
         )
       await complete()

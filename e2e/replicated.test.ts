@@ -3,12 +3,18 @@
 import * as fs from 'node:fs/promises'
 import { readFileSync, rmSync } from 'node:fs'
 import { lgetxattr } from '@ashlar/sys'
-import { Cluster, isAlive, longOnly, type Mount, signal, succeed, until } from '@ashlar/testkit'
+import {
+  Cluster,
+  isAlive,
+  longOnly,
+  type Mount,
+  signal,
+  succeed,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
-
-const HEALED_MS_MAX = 60_000
-const DAEMON_MS_MAX = 20_000
 
 interface HealInfo {
   readonly bricks: readonly {
@@ -62,7 +68,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
       expect(words).toContain('glustershd')
 
       signal(pid, 'SIGKILL')
-      const next = await until('another one is there', DAEMON_MS_MAX, () => {
+      const next = await until('another one is there', WAIT_MS, () => {
         const now = cluster.healerPid('gv0')
         return now === pid ? undefined : now
       })
@@ -72,7 +78,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
       await cluster.stopGlusterd()
       expect(isAlive(next)).toBe(true)
       await cluster.startGlusterd()
-      await until('the daemon is found again', DAEMON_MS_MAX, async () =>
+      await until('the daemon is found again', WAIT_MS, async () =>
         (await cluster.command('volume', 'status', 'gv1', 'shd')).includes(` ${next}`),
       )
       expect(cluster.healerPid('gv0')).toBe(next)
@@ -93,7 +99,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     const pid = cluster.brickPid('gv0', 2) as number
     const copying = fs.cp('docs', at('docs'), { recursive: true })
     signal(pid, 'SIGKILL')
-    await until('the brick is dead', 5_000, () => !isAlive(pid))
+    await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
     await copying
     await fs.writeFile(at('before/kept'), 'changed')
     await fs.rename(at('before'), at('after'))
@@ -112,7 +118,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     expect(text).toContain('Status: Transport endpoint is not connected\nNumber of entries: -\n')
 
     await cluster.command('volume', 'start', 'gv0', 'force')
-    await until('all is healed', HEALED_MS_MAX, healed)
+    await until('all is healed', WAIT_MS, healed)
     await sameOn(cluster.brickPath('gv0', 1), cluster.brickPath('gv0', 2))
     await sameOn(cluster.brickPath('gv0', 1), cluster.brickPath('gv0', 3))
     const counts = await cluster.command('volume', 'heal', 'gv0', 'statistics', 'heal-count')
@@ -125,8 +131,8 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await fs.writeFile(at('quorum'), '')
     const pids = [1, 2].map(number => cluster.brickPid('gv0', number) as number)
     for (const pid of pids) signal(pid, 'SIGKILL')
-    await until('both bricks are dead', 5_000, () => !pids.some(isAlive))
-    await until('the mount has noticed', DAEMON_MS_MAX, () =>
+    await until('both bricks are dead', WAIT_MS, () => !pids.some(isAlive))
+    await until('the mount has noticed', WAIT_MS, () =>
       fs.truncate(at('quorum')).then(
         () => false,
         (error: NodeJS.ErrnoException) => error.code === 'ENOTCONN',
@@ -141,19 +147,19 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     expect(told).toMatch(/cluster\.quorum-type +auto *$/m)
     await cluster.command('volume', 'start', 'gv0', 'force')
     let tries = 0
-    await until('the mount has all its bricks again', DAEMON_MS_MAX, async () => {
+    await until('the mount has all its bricks again', WAIT_MS, async () => {
       const text = `after ${++tries}`
       await fs.writeFile(at('quorum'), text).catch(() => undefined)
       const copies = [1, 2, 3].map(number => `${cluster.brickPath('gv0', number)}/quorum`)
       return copies.every(path => readFileSync(path, 'utf8') === text)
     })
-    await until('all is healed', HEALED_MS_MAX, healed)
+    await until('all is healed', WAIT_MS, healed)
   })
 
   test('alternating appends of two clients reach a brick that was down when the file was opened', async () => {
     const pid = cluster.brickPid('gv0', 1) as number
     signal(pid, 'SIGKILL')
-    await until('the brick is dead', 5_000, () => !isAlive(pid))
+    await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
     const other = await cluster.mount('gv0')
     const files = [await fs.open(at('log'), 'a'), await fs.open(`${other.path}/log`, 'a')]
     const expected: string[] = []
@@ -167,12 +173,12 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     }
     for (let round = 0; round < 4; round++) await append(round)
     await cluster.command('volume', 'start', 'gv0', 'force')
-    await until('all is healed', HEALED_MS_MAX, healed)
+    await until('all is healed', WAIT_MS, healed)
     const copies = [1, 2, 3].map(number => `${cluster.brickPath('gv0', number)}/log`)
     const text = (path: string): string => readFileSync(path, 'utf8')
     // Both clients have the brick again when what they append comes to it by itself.
     let round = 4
-    await until('both mounts have the brick again', DAEMON_MS_MAX, async () => {
+    await until('both mounts have the brick again', WAIT_MS, async () => {
       await append(round++)
       return copies.every(path => text(path) === expected.join(''))
     })
@@ -186,10 +192,10 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await cluster.command('volume', 'heal', 'gv0', 'disable')
     const pid = cluster.brickPid('gv0', 3) as number
     signal(pid, 'SIGKILL')
-    await until('the brick is dead', 5_000, () => !isAlive(pid))
+    await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
     await fs.writeFile(at('undone'), 'undone')
     await cluster.command('volume', 'start', 'gv0', 'force')
-    await until('the brick is back', HEALED_MS_MAX, async () =>
+    await until('the brick is back', WAIT_MS, async () =>
       (await healInfo()).bricks.every(brick => brick.connected),
     )
     const { bricks } = await healInfo()
@@ -199,7 +205,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     expect(refused.err).toContain('Self-heal-daemon is disabled')
     await cluster.command('volume', 'heal', 'gv0', 'enable')
     await cluster.command('volume', 'heal', 'gv0')
-    await until('all is healed', HEALED_MS_MAX, healed)
+    await until('all is healed', WAIT_MS, healed)
   })
 
   longOnly(test)('an empty replacement brick is filled', async () => {
@@ -214,10 +220,10 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     })()
     const words = ['volume', 'replace-brick', 'gv0', host(old), host(fresh), 'commit', 'force']
     expect(await cluster.command(...words)).toContain('operation successful')
-    await until('all is healed', HEALED_MS_MAX, healed)
+    await until('all is healed', WAIT_MS, healed)
     over = true
     await writing
-    await until('all is healed', HEALED_MS_MAX, healed)
+    await until('all is healed', WAIT_MS, healed)
     await sameOn(cluster.brickPath('gv0', 1), fresh)
     await sameOn(cluster.brickPath('gv0', 3), fresh)
     expect(await fs.readdir(fresh)).toEqual(expect.arrayContaining(['docs', 'after', ...written]))
@@ -232,7 +238,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await fs.writeFile(at('without-it'), 'x')
     rmSync(path, { recursive: true })
     await cluster.command('volume', 'reset-brick', 'gv0', host(path), host(path), 'commit', 'force')
-    await until('all is healed', HEALED_MS_MAX, healed)
+    await until('all is healed', WAIT_MS, healed)
     await sameOn(cluster.brickPath('gv0', 1), path)
   })
 
@@ -244,7 +250,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await cluster.command('volume', 'add-brick', 'gv0', 'replica', '3', host(fresh), 'force')
     expect(await cluster.command('volume', 'info', 'gv0')).toContain('1 x 3 = 3')
     await fs.writeFile(at('of-three'), 'of three')
-    await until('all is healed', HEALED_MS_MAX, healed)
+    await until('all is healed', WAIT_MS, healed)
     await sameOn(cluster.brickPath('gv0', 3), fresh)
     expect(await fs.readFile(`${fresh}/of-two`, 'utf8')).toBe('of two')
     expect(await fs.readFile(`${fresh}/of-three`, 'utf8')).toBe('of three')
@@ -268,7 +274,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
       ]
       await cluster.command(...replace)
       expect(await fs.readdir(old)).not.toContain('without-it')
-      await until('all is healed', HEALED_MS_MAX, healed)
+      await until('all is healed', WAIT_MS, healed)
       await sameOn(cluster.brickPath('gv0', 3), old)
       const [aside] = await fs.readdir(`${old}/.glusterfs/old-files`)
       expect(await fs.readdir(`${old}/.glusterfs/old-files/${aside}`)).toContain('without-it')
@@ -281,7 +287,7 @@ describe.skipIf(obstacle !== undefined)('a replica 3 volume', () => {
     await fs.writeFile(at('of-two'), 'changed')
     await cluster.command('volume', 'reset-brick', 'gv0', host(path), host(path), 'commit', 'force')
     expect(await fs.readdir(`${path}/.glusterfs`)).not.toContain('old-files')
-    await until('all is healed', HEALED_MS_MAX, healed)
+    await until('all is healed', WAIT_MS, healed)
     expect(await fs.readFile(`${path}/of-two`, 'utf8')).toBe('changed')
   })
 

@@ -10,10 +10,10 @@ import {
   TestPool,
   type TestServer,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
-const WAIT_MS = 90_000
 const MARKER = 'confidential-text'
 /** Forty files of 64 KiB, whose every line is the marker. */
 const write = (prefix: string) =>

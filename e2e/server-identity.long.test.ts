@@ -1,7 +1,7 @@
 /** Servers that are cloned, reinstalled, restored from a backup or renumbered, and whose etcd changes or fills up. */
 
 import { cpSync, readFileSync, rmSync, writeFileSync, mkdirSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const stateOf = (server: TestServer) => `${server.disk}/state`
@@ -60,7 +60,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', { timeout: 400_000 }
     expect(await one.gluster('peer probe server3')).toContain('server3 has rejoined with a new key')
     expect(await one.gluster('peer probe server3')).toContain('already in peer list')
     await one.settled(3, 3)
-    await until('its brick runs', 60_000, async () => (await one.online('gv0')).every(Boolean))
+    await until('its brick runs', WAIT_MS, async () => (await one.online('gv0')).every(Boolean))
     expect(await one.gluster('event list')).toContain('Its old key is revoked.')
     expect(await one.sh('cat /mnt/f')).toBe('text\n')
 
@@ -68,7 +68,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', { timeout: 400_000 }
     await three.boot()
     await until(
       'the old installation leaves',
-      60_000,
+      WAIT_MS,
       async () => (await three.status()).store === 'files',
     )
   })
@@ -77,7 +77,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', { timeout: 400_000 }
     await using pool = await TestPool.create()
     const [one, two] = (await pool.form(2)) as [TestServer, TestServer]
     const set = (server: TestServer, key: string) =>
-      until(`${server.name} takes a change`, 60_000, () =>
+      until(`${server.name} takes a change`, WAIT_MS, () =>
         server.gluster(`volume set gv0 user.${key} yes`),
       )
     await one.gluster('volume create gv0 server1:/data/gv0 force')
@@ -95,7 +95,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', { timeout: 400_000 }
     await set(one, 'forked')
     await two.boot()
     for (const server of [one, two]) {
-      await until('health reports the fork', 60_000, async () =>
+      await until('health reports the fork', WAIT_MS, async () =>
         (await problemCodes(server)).includes('POOL_FORKED'),
       )
       expect((await server.attempt('volume set gv0 user.more yes')).err).toContain(
@@ -123,7 +123,7 @@ exec etcd "\${@/#--peer-skip-client-san/--experimental-peer-skip-client-san}"
 END
       chmod +x /data/etcd`)
     await one.startGlusterd('--etcd-program /data/etcd')
-    await until('a change', 60_000, () =>
+    await until('a change', WAIT_MS, () =>
       one.gluster('volume set all cluster.server-quorum-ratio 51%'),
     )
   })
@@ -136,7 +136,7 @@ END
     await one.sh(`setsid -f etcd --data-dir /data/etcd --listen-client-urls ${url} --advertise-client-urls ${url} \\
       --quota-backend-bytes 1048576 >/dev/null 2>&1`)
     await one.startGlusterd(`--etcd-endpoints ${url}`)
-    await until('the probe', 60_000, () => one.gluster('peer probe server2'))
+    await until('the probe', WAIT_MS, () => one.gluster('peer probe server2'))
     await one.gluster('volume create gv0 server1:/data/gv0 force')
     const fill =
       'for n in $(seq 60); do gluster volume set gv0 user.note $n$(printf %0120000d 0); done'
@@ -162,7 +162,7 @@ END
       curl -sk --cert cert.pem --key key.pem -d {} https://localhost:24009/v3/cluster/member/list`
     await until(
       'etcd has both names',
-      60_000,
+      WAIT_MS,
       async () => (await one.sh(members)).match(/server.:24010/g)?.length === 3,
     )
     await Promise.all(servers.map(server => server.powerOff()))

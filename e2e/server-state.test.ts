@@ -2,7 +2,14 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { longOnly, poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import {
+  longOnly,
+  poolSkipReason,
+  TestPool,
+  type TestServer,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 
 const MOUNT = 'glusterfs -s server1 --volfile-id gv0 /mnt'
@@ -40,7 +47,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
     const archive = fileURLToPath(new URL('fixtures/format-1.tar.gz', import.meta.url))
     await server.sh(`tar -xzf ${archive} --xattrs --xattrs-include='*' --numeric-owner -C /`)
     await server.startGlusterd()
-    await until('the bricks run', 60_000, async () => (await server.online('gv0')).every(Boolean))
+    await until('the bricks run', WAIT_MS, async () => (await server.online('gv0')).every(Boolean))
     const expected = readFileSync(new URL('fixtures/format-1.txt', import.meta.url), 'utf8')
     const listing = `gluster volume info; ${MOUNT}; cd /mnt
       find . -mindepth 1 -printf '%p %y %m %U %l\\n' | LC_ALL=C sort; cat docs/* missed; getfattr -d docs/a`
@@ -74,7 +81,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
     const before = await server.sh(stored)
     expect(before).toMatch(/^operating-version=110000$[^]*^snap_plugin=$[^]*^snap-type=$/m)
     await server.startGlusterd()
-    await until('the bricks run', 60_000, async () => (await server.online('gv0')).every(Boolean))
+    await until('the bricks run', WAIT_MS, async () => (await server.online('gv0')).every(Boolean))
     expect(await server.sh(`${MOUNT}; echo new > /mnt/new; cat /mnt/missed`)).toBe('pending heal\n')
     await server.healed('gv0')
     expect(await server.sh('cat /data/3/{missed,new}')).toBe('pending heal\nnew\n')
@@ -101,7 +108,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
     await startVolume('replica 3 server1:/data/1 server1:/data/2 server1:/data/3')
     type Pool = { health: { problems: { code: string; reason: string; remedy: string }[] } }
     const problems = (count: number) =>
-      until(`${count} processes are hung`, 60_000, async () => {
+      until(`${count} processes are hung`, WAIT_MS, async () => {
         const { health } = await server.get<Pool>('/inventory/pool')
         const hung = health.problems.filter(({ code }) => code === 'PROCESS_HUNG')
         return hung.length === count && hung
@@ -228,7 +235,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
     await server.stopGlusterd('KILL')
     await server.sh('kill -9 $(cat /run/gluster/vols/gv0/*.pid)')
     await server.startGlusterd()
-    await until('the bricks run', 60_000, async () => (await server.online('gv0')).every(Boolean))
+    await until('the bricks run', WAIT_MS, async () => (await server.online('gv0')).every(Boolean))
     expect(await server.sh(`${MOUNT}; echo kept > /mnt/f; cat /mnt/f`)).toBe('kept\n')
 
     // There is room for the commit, but not for the volfiles.

@@ -1,11 +1,9 @@
 /** glusterd or a brick is killed during the commands for snapshots. Each must end up finished or undone. */
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { atEveryStep, boot, quiet } from './crash-points.ts'
-
-const WAIT_MS = 90_000
 
 /** A replica 2 volume on two servers, mounted on the first. */
 async function setUp(pool: TestPool) {

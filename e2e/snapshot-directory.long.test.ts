@@ -1,11 +1,18 @@
 /** Snapshots as a client on another machine sees them: below `.snaps`, and mounted by themselves. */
 
 import { existsSync } from 'node:fs'
-import { BIN, poolSkipReason, skipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import {
+  BIN,
+  poolSkipReason,
+  skipReason,
+  TestPool,
+  type TestServer,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
 const GLUSTERFS = '/usr/sbin/glusterfs'
-const WAIT_MS = 30_000
 const AS_USER = 'setpriv --reuid 1000 --regid 1000 --clear-groups'
 
 describe.skipIf(poolSkipReason() !== undefined)('a client of snapshots', () => {

@@ -2,10 +2,10 @@
 
 import * as fs from 'node:fs/promises'
 import * as sys from '@ashlar/sys'
-import { programObstacle, SeededRandom, signal, skipReason, until } from '@ashlar/testkit'
+import { programObstacle, SeededRandom, signal, skipReason, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
-import { MiB, startSite, WAIT_MS } from './snapshot-site.ts'
+import { MiB, startSite } from './snapshot-site.ts'
 
 const unfit = obstacle ?? skipReason('loop disks', programObstacle('mkfs.xfs', 'mkfs.btrfs'))
 const LARGE = Buffer.from(new SeededRandom(1, 'large').bytes(3 * MiB + 123))

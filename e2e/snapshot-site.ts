@@ -2,9 +2,8 @@
 
 import { existsSync, mkdirSync } from 'node:fs'
 import type { PoolJob } from '@ashlar/contract'
-import { Cluster, createImage, isAlive, signal, succeed, until } from '@ashlar/testkit'
+import { Cluster, createImage, isAlive, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
 
-export const WAIT_MS = 120_000
 export const MiB = 2 ** 20
 
 /** With `disk`, all bricks share a new file system. */

@@ -4,11 +4,10 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { chmod, link, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
-import { Cluster, isAlive, SeededRandom, signal, succeed, until } from '@ashlar/testkit'
+import { Cluster, isAlive, SeededRandom, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const WAIT_MS = 60_000
 const LARGE = Buffer.from(new SeededRandom(1, 'large').bytes(9 * 2 ** 20 + 123))
 const SHARDED = { 'features.shard': 'on', 'features.shard-block-size': '4MB' }
 

@@ -2,11 +2,18 @@
 // of them before nor one that has just been made.
 import { spawnSync } from 'node:child_process'
 import * as fs from 'node:fs/promises'
-import { Cluster, isAlive, longOnly, type Mount, signal, until } from '@ashlar/testkit'
+import {
+  BEFORE_FALLBACK_MS,
+  Cluster,
+  isAlive,
+  longOnly,
+  type Mount,
+  signal,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
-
-const NOTICED_MS_MAX = 20_000
 
 longOnly(describe.skipIf(obstacle !== undefined))('two partitioned replicas', () => {
   let cluster: Cluster
@@ -16,12 +23,12 @@ longOnly(describe.skipIf(obstacle !== undefined))('two partitioned replicas', ()
   async function kill(brick: number): Promise<void> {
     const pid = cluster.brickPid('gv0', brick) as number
     signal(pid, 'SIGKILL')
-    await until('the brick is dead', 5_000, () => !isAlive(pid))
+    await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
   }
 
   /** Resolves when it fails with EIO. */
   async function becomesUnreadable(what: string, act: () => Promise<unknown>): Promise<void> {
-    await until(`${what} is refused`, NOTICED_MS_MAX, () =>
+    await until(`${what} is refused`, BEFORE_FALLBACK_MS, () =>
       act().then(
         () => false,
         (error: NodeJS.ErrnoException) => error.code === 'EIO',
@@ -96,7 +103,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('two partitioned replicas', ()
 
     const source = `${cluster.host}:${cluster.brickPath('gv0', 2)}`
     await cluster.command('volume', 'heal', 'gv0', 'split-brain', 'source-brick', source, '/owned')
-    await until('it is read again', NOTICED_MS_MAX, () =>
+    await until('it is read again', BEFORE_FALLBACK_MS, () =>
       fs.readFile(at('owned'), 'utf8').then(
         text => text === 'base',
         () => false,
@@ -122,7 +129,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('two partitioned replicas', ()
     ] as const) {
       expect(set(path, 'choice', child)).toBe('')
       expect(await fs.readFile(path, 'utf8')).toBe(content)
-      await until('its size is shown', NOTICED_MS_MAX, async () => {
+      await until('its size is shown', BEFORE_FALLBACK_MS, async () => {
         return (await fs.stat(path)).size === content.length
       })
     }

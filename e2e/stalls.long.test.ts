@@ -7,11 +7,11 @@ import {
   STALLS,
   TestPool,
   until,
+  WAIT_MS,
   workThroughStall,
 } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 
-const WAIT_MS = 60_000
 /** No other timeout ends a wait before the test does. */
 const PATIENT = 'network.ping-timeout 1000 server.tcp-user-timeout 1000'
 

@@ -5,11 +5,19 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import * as fs from 'node:fs/promises'
 import type { VolumeProcesses } from '@ashlar/contract'
-import { Cluster, longOnly, type Mount, run, signal, skipReason, until } from '@ashlar/testkit'
+import {
+  Cluster,
+  longOnly,
+  type Mount,
+  run,
+  signal,
+  skipReason,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const WAIT_MS = 30_000
 const COPIES = 2
 const python = obstacle === undefined && (await run('python3', ['--version'])).status === 0
 const missing = obstacle ?? skipReason('status', python ? undefined : 'python3 is not installed')

@@ -6,7 +6,14 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import type { BitrotView, GeoOverview, QuotaView, SnapshotList } from '@ashlar/contract'
-import { diskPoolSkipReason, succeed, TestPool, type TestServer, until } from '@ashlar/testkit'
+import {
+  diskPoolSkipReason,
+  succeed,
+  TestPool,
+  type TestServer,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
 // fixtures/record-state.mjs recorded them with commits 6a1399bd and e107f69d. Never regenerate them.
@@ -15,7 +22,6 @@ const RELEASES = [
   ['0.2.0', 4],
   ['0.3.0', 5],
 ] as const
-const WAIT_MS = 120_000
 const DISKS = ['xfs', 'btrfs', 'ext4']
 const BLOCK_BYTES = 4 * 1024 ** 2
 const DOCS = 'grep -r . docs | LC_ALL=C sort'

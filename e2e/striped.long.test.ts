@@ -2,12 +2,11 @@
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs/promises'
 import { lgetxattr } from '@ashlar/sys'
-import { Cluster, isAlive, signal, succeed, until } from '@ashlar/testkit'
+import { Cluster, isAlive, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
 import { connect } from 'ashlar'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const WAIT_MS_MAX = 90_000
 const CONTENT = randomBytes(1_000_003)
 const NAMES = ['a', 'b', 'c', 'd/e', 'd/f', 'd/g']
 
@@ -28,7 +27,7 @@ describe.skipIf(obstacle !== undefined)('striped volumes', () => {
   async function kill(name: string, bricks: readonly number[]): Promise<void> {
     const pids = bricks.map(brick => cluster.brickPid(name, brick) as number)
     for (const pid of pids) signal(pid, 'SIGKILL')
-    await until('the bricks are dead', WAIT_MS_MAX, () => !pids.some(isAlive))
+    await until('the bricks are dead', WAIT_MS, () => !pids.some(isAlive))
   }
 
   async function fill(name: string): Promise<void> {
@@ -51,7 +50,7 @@ describe.skipIf(obstacle !== undefined)('striped volumes', () => {
   }
 
   async function heal(name: string): Promise<void> {
-    await until('nothing is left to heal', WAIT_MS_MAX, async () =>
+    await until('nothing is left to heal', WAIT_MS, async () =>
       (await pendingHeals(name)).every(count => count === 0),
     )
   }
@@ -91,7 +90,7 @@ describe.skipIf(obstacle !== undefined)('striped volumes', () => {
     const handles = `${cluster.brickPath('plain', 2)}/.glusterfs/${gfid.slice(0, 2)}/${gfid.slice(2, 4)}`
     await succeed('find', [handles, '-samefile', piece, '-delete'])
     await fs.rm(piece)
-    await until('the missing piece is noticed', WAIT_MS_MAX, () =>
+    await until('the missing piece is noticed', WAIT_MS, () =>
       fs.readFile(`${mount.path}/b`).then(
         () => Promise.reject(new Error('a file with a missing piece was read')),
         (error: NodeJS.ErrnoException) => error.code === 'EIO',

@@ -9,13 +9,13 @@ import {
   TestPool,
   type TestServer,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 
 const LOAD = fileURLToPath(new URL('mount-load.py', import.meta.url))
 const FSX = process.env['ASHLAR_FSX']
 if (FSX === undefined) process.stderr.write('no fsx in the handovers: ASHLAR_FSX is not set\n')
-const WAIT_MS = 120_000
 const RUN_MS = 1_200_000
 const TYPES = {
   plain: ['', 1],

@@ -13,11 +13,11 @@ import {
   TestPool,
   type TestServer,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
 const MOUNT = `${BIN}/mount.glusterfs server1:/gv0 /mnt`
-const WAIT_MS = 60_000
 const skipped = poolSkipReason() ?? skipReason('TLS', programObstacle('openssl'))
 
 longOnly(describe.skipIf(skipped !== undefined))('a volume with TLS', () => {

@@ -3,11 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type Outcome, run } from '@ashlar/testkit'
+import { type Outcome, run, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, expect, test } from 'vitest'
 
 const BIN = fileURLToPath(new URL('../bin', import.meta.url))
-const END_MS_MAX = 30_000
 /** No user can make anything below it. */
 const NOWHERE = '/dev/null/folder'
 
@@ -24,7 +23,7 @@ function start(words: readonly string[], moved: NodeJS.ProcessEnv): Promise<Outc
     ASHLAR_PORT: '0',
     ...moved,
   }
-  return run(join(BIN, program), rest, { env, timeoutMs: END_MS_MAX })
+  return run(join(BIN, program), rest, { env, timeoutMs: WAIT_MS })
 }
 
 test.each([

@@ -9,6 +9,7 @@ import {
   TestPool,
   type TestServer,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { DESCRIBE_TREE, MAKE_TREE } from './rebalance-tree.ts'
@@ -65,7 +66,7 @@ describe.skipIf(reason !== undefined)('a pool of format 2', () => {
     async function expectOnePool(step: number) {
       await one.settled(3, 3)
       for (const server of servers) {
-        await until('all bricks run', 60_000, async () =>
+        await until('all bricks run', WAIT_MS, async () =>
           (await server.online('gv0')).every(Boolean),
         )
         await server.gluster(`volume set gv0 user.step ${step}-${server.name}`)

@@ -3,7 +3,7 @@
 import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { run, sized, succeed, until } from '@ashlar/testkit'
+import { BEFORE_FALLBACK_MS, run, sized, succeed, until, WAIT_MS } from '@ashlar/testkit'
 import { connect } from 'ashlar'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
@@ -49,7 +49,7 @@ describe.skipIf(obstacle !== undefined)('a mounted volume', () => {
     expect(await cluster.command('volume', 'get', 'gv0', 'performance.cache-size')).toContain(
       '256MB',
     )
-    await until('the mount takes the option', 20_000, async () =>
+    await until('the mount takes the option', WAIT_MS, async () =>
       (await fs.readFile(mount.log, 'utf8')).includes('options changed'),
     )
     expect(await fs.readdir(mount.path)).toHaveLength(100)
@@ -61,7 +61,7 @@ describe.skipIf(obstacle !== undefined)('a mounted volume', () => {
     await handle.write('before ')
     await cluster.command('volume', 'set', 'gv0', 'performance.io-cache', 'off')
     await cluster.command('volume', 'set', 'gv0', 'performance.quick-read', 'off')
-    await until('the mount goes over to the new graph', 30_000, async () =>
+    await until('the mount goes over to the new graph', WAIT_MS, async () =>
       (await fs.readFile(mount.log, 'utf8')).includes('switched to a new graph'),
     )
     await handle.write('after')
@@ -73,22 +73,22 @@ describe.skipIf(obstacle !== undefined)('a mounted volume', () => {
   test('two mounts see each other’s changes', async () => {
     const other = await volume.cluster.mount('gv0')
     await fs.mkdir(volume.at('shared'))
-    await until('the directory is seen', 5_000, async () =>
+    await until('the directory is seen', BEFORE_FALLBACK_MS, async () =>
       (await fs.stat(join(other.path, 'shared'))).isDirectory(),
     )
     await fs.writeFile(join(other.path, 'shared/file'), 'from the other')
     expect(await fs.readFile(volume.at('shared/file'), 'utf8')).toBe('from the other')
     await fs.appendFile(volume.at('shared/file'), ', and back')
-    await until('the new size is seen', 5_000, async () =>
+    await until('the new size is seen', BEFORE_FALLBACK_MS, async () =>
       (await fs.readFile(join(other.path, 'shared/file'), 'utf8')).endsWith(', and back'),
     )
     await fs.rename(volume.at('shared/file'), volume.at('shared/renamed'))
-    await until('the new name is seen', 5_000, async () => {
+    await until('the new name is seen', BEFORE_FALLBACK_MS, async () => {
       const names = await fs.readdir(join(other.path, 'shared'))
       return names.length === 1 && names[0] === 'renamed'
     })
     await fs.rm(join(other.path, 'shared'), { recursive: true })
-    await until('it is gone', 5_000, async () => {
+    await until('it is gone', BEFORE_FALLBACK_MS, async () => {
       const { status } = await run('test', ['-e', volume.at('shared')])
       return status === 1
     })

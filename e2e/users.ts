@@ -5,10 +5,9 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { type SeededRandom, succeed, until } from '@ashlar/testkit'
+import { type SeededRandom, succeed, until, WAIT_MS } from '@ashlar/testkit'
 
 const LEDGER = fileURLToPath(new URL('./ledger.mjs', import.meta.url))
-const PASS_MS_MAX = 60_000
 const SETTLED_MS_MAX = 30_000
 
 /** How long the users work. */
@@ -75,7 +74,7 @@ export class Users {
     const before = this.#operations
     await until(
       'the users go on',
-      PASS_MS_MAX,
+      WAIT_MS,
       () => !this.#working || this.#operations >= before + count,
     )
   }

@@ -11,10 +11,10 @@ import {
   TestPool,
   type TestServer,
   until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
-const WAIT_MS = 90_000
 const LIMIT = { timeout: 400_000 }
 const skipped =
   (poolSkipReason() ?? skipReason('withdrawal', programObstacle('curl', 'openssl'))) !== undefined

@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type TestServer, until } from '@ashlar/testkit'
+import { type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 
 export function startWriter(
   client: TestServer,
@@ -22,7 +22,7 @@ export function startWriter(
     /** Waits for some more acknowledged files. */
     async progress() {
       const before = acknowledged().length
-      await until('the writer makes progress', 90_000, () => acknowledged().length >= before + 5)
+      await until('the writer makes progress', WAIT_MS, () => acknowledged().length >= before + 5)
     },
     async stop() {
       writeFileSync(stop, '')

@@ -1,10 +1,8 @@
 // A server with a started replicated volume: its glusterd is killed, one of the other kind takes over
 // what runs, the self-heal daemon of a kind of its own; and back.
 import { describe, expect, test } from 'vitest'
-import { longOnly, until } from '@ashlar/testkit'
+import { longOnly, until, WAIT_MS } from '@ashlar/testkit'
 import { type Kind, obstacle, Site, VOLUME } from './servers.ts'
-
-const ONLINE_MS_MAX = 60_000
 
 /** Rows of `volume status`: the process, and whether it is online. */
 function rows(status: string): string[] {
@@ -51,7 +49,7 @@ describe.skipIf(obstacle !== undefined)('a replicated volume keeps working', () 
   ] as const)('when glusterd of %s is replaced by that of %s, and back', async (first, second) => {
     await using site = await Site.start(first, 3, 'replica 3')
     const online = (): Promise<unknown> =>
-      until('all are online', ONLINE_MS_MAX, async () => {
+      until('all are online', WAIT_MS, async () => {
         const found = rows(await site.gluster(`volume status ${VOLUME}`))
         return found.length === ALL_ONLINE.length && found.every((row, n) => row === ALL_ONLINE[n])
       })
@@ -69,14 +67,14 @@ describe.skipIf(obstacle !== undefined)('a replicated volume keeps working', () 
       if (kind === 'ours') expect(now.healer).toBe(healer)
       if (first === 'ours') {
         const expected = told
-        told = await until('what a brick tells reads the same', ONLINE_MS_MAX, async () => {
+        told = await until('what a brick tells reads the same', WAIT_MS, async () => {
           const now = await documents(site)
           if (expected !== undefined) expect(now).toEqual(expected)
           return now
         })
       }
       // What a refusal says is told with the failure.
-      await until('a heal is taken', ONLINE_MS_MAX, async () =>
+      await until('a heal is taken', WAIT_MS, async () =>
         site.gluster(`volume heal ${VOLUME}`).then(() => true),
       )
     }

@@ -1,7 +1,14 @@
 /** Ansible's gluster.gluster modules, unchanged, on a pool of three servers. */
 
 import { readFileSync, writeFileSync } from 'node:fs'
-import { poolSkipReason, programObstacle, skipReason, TestPool, until } from '@ashlar/testkit'
+import {
+  poolSkipReason,
+  programObstacle,
+  skipReason,
+  TestPool,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
 const SERVERS = ['server1', 'server2', 'server3']
@@ -90,7 +97,7 @@ describe.skipIf(skipped !== undefined)('Ansible', { timeout: 600_000 }, () => {
 
     const grown = await volume('gv1', { ...args, bricks: '/data/one,/data/two', rebalance: true })
     expect(grown.bricks).toHaveLength(4)
-    await until('the rebalance completes', 120_000, async () => {
+    await until('the rebalance completes', WAIT_MS, async () => {
       const status = await first().gluster('volume rebalance gv1 status')
       return status.match(/completed/g)?.length === 2
     })
@@ -136,7 +143,7 @@ describe.skipIf(skipped !== undefined)('Ansible', { timeout: 600_000 }, () => {
     ]
     for (const [action = '', status = ''] of steps) {
       expect((await manage(action)).changed, action).toBeTruthy()
-      await until(status, 60_000, async () => (await geo('status')).includes(status))
+      await until(status, WAIT_MS, async () => (await geo('status')).includes(status))
     }
     // The module insists on every key.
     const keys =

@@ -1,11 +1,10 @@
 /** Dispersed volumes, shared with GlusterFS: its clients and ours, its bricks and healer and ours. */
 
-import { until } from '@ashlar/testkit'
+import { until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { type Kind, obstacle, Site, TREE, VOLUME } from './servers.ts'
 
 const SHAPE = 'disperse 3 redundancy 1'
-const HEAL_MS = 90_000
 const TEST_MS = 240_000
 
 const FILL = `
@@ -23,7 +22,7 @@ exec 3<> unlinked; rm unlinked; echo data >&3; exec 3>&-
 `
 
 function healed(site: Site): Promise<boolean> {
-  return until('nothing is left to heal', HEAL_MS, async () => {
+  return until('nothing is left to heal', WAIT_MS, async () => {
     await site.run(`volume heal ${VOLUME}`)
     const info = await site.gluster(`volume heal ${VOLUME} info`)
     return info.match(/Number of entries: 0\n/g)?.length === 3

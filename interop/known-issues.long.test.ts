@@ -1,6 +1,6 @@
 /** Strict tests of the known issues that need GlusterFS's client. */
 
-import { until } from '@ashlar/testkit'
+import { until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle, Site } from './servers.ts'
 
@@ -21,13 +21,13 @@ describe.skipIf(obstacle !== undefined)('a directory whose removal a replica has
     const start = await site.killBrick(3)
     await site.in('/mnt/ours', 'rmdir idle/removed busy/removed')
     await site.unmount('/mnt/ours')
-    await until('the post-ops have run', 30_000, async () => {
+    await until('the post-ops have run', WAIT_MS, async () => {
       const dirty = await site.in('/data', 'getfattr -d -m afr.dirty -e hex brick[12]/{idle,busy}')
       return !/=0x0*[^0\n]/.test(dirty)
     })
     await site.machine.script(start)
     await site.mount('glusterfs', '/mnt/theirs')
-    await until('the client has all bricks', 60_000, async () => {
+    await until('the client has all bricks', WAIT_MS, async () => {
       await site.in('/mnt/theirs', 'touch probe')
       return (await site.in('/data/brick3', 'ls')).includes('probe')
     })

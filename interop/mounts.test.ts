@@ -1,5 +1,5 @@
 // Mounts of both kinds on volumes of both kinds, at once: whatever one does, the other sees the same.
-import { longCases, sized, until, within } from '@ashlar/testkit'
+import { BEFORE_FALLBACK_MS, longCases, sized, until, WAIT_MS, within } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { OPERATIONS } from './operations.ts'
 import { type Kind, obstacle, Site, TREE, VOLUME } from './servers.ts'
@@ -156,11 +156,11 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
       const before = await switches()
       const value = holder === 'ours' ? 'on' : 'off'
       await site.gluster(`volume set ${VOLUME} performance.quick-read ${value}`)
-      await until('the client goes over', 30_000, async () => (await switches()) > before)
+      await until('the client goes over', WAIT_MS, async () => (await switches()) > before)
       expect(await ask('use')).toBe('used')
       expect(await found()).toEqual(['held', 'held'])
       expect(await ask('end')).toBe('used')
-      await until('the lock is gone', 5_000, async () => {
+      await until('the lock is gone', BEFORE_FALLBACK_MS, async () => {
         expect(await found()).toEqual(['free', 'free'])
         return true
       })
@@ -168,7 +168,7 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
 
     test('the whole tree is the same in both', async () => {
       // What one client has changed last, the other knows after its caches' second.
-      const same = await until('both see the same', 20_000, async () => {
+      const same = await until('both see the same', BEFORE_FALLBACK_MS, async () => {
         const ours = await site.in(MOUNTS.ours, TREE)
         expect(ours).toBe(await site.in(MOUNTS.glusterfs, TREE))
         return ours
@@ -186,7 +186,7 @@ describe.skipIf(obstacle !== undefined)('a brick of GlusterFS lists a name as an
     await site.mount('ours', MOUNTS.ours)
     await site.in(MOUNTS.ours, 'echo before > name; echo after > other; ls -l')
     await site.in('/data/brick1', 'mv -f other name')
-    await until('the mount sees it', 10_000, async () => {
+    await until('the mount sees it', BEFORE_FALLBACK_MS, async () => {
       return (await site.in(MOUNTS.ours, 'ls -l')).includes('other') ? undefined : true
     })
     expect(await site.in(MOUNTS.ours, 'ls -l > /dev/null; cat name')).toBe('after')

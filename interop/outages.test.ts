@@ -1,6 +1,6 @@
 /** Bricks of GlusterFS die one after the other under our clients and our self-heal daemon. */
 
-import { SeededRandom, longOnly, until } from '@ashlar/testkit'
+import { SeededRandom, longOnly, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { audit, compareCopies, isHealed, SECONDS, type Trouble, Users } from '../e2e/users.ts'
 import { obstacle, Site } from './servers.ts'
@@ -8,8 +8,6 @@ import { obstacle, Site } from './servers.ts'
 const VOLUME = 'gv0'
 const BRICKS = 6
 const COPIES = 3
-const TAKEN_MS_MAX = 20_000
-const HEALED_MS_MAX = 120_000
 const TEST_MS = 300_000 + SECONDS * 1000
 
 /** Two directories, files in both. Says which brick the name `new` hashes to. */
@@ -49,14 +47,14 @@ describe.skipIf(obstacle !== undefined)('outages of bricks of GlusterFS', () => 
       await using site = await Site.start('glusterfs', BRICKS, `replica ${COPIES}`)
       const trouble = killing(site, rng)
       await site.replaceDaemon('ours')
-      await until('our healer takes orders', TAKEN_MS_MAX, async () =>
+      await until('our healer takes orders', WAIT_MS, async () =>
         (await site.run(`volume heal ${VOLUME}`)) === 0 ? true : undefined,
       )
       const mounts = ['/mnt/one', '/mnt/other']
       for (const mount of mounts) await site.mount('ours', mount)
       const [one, other] = mounts.map(mount => site.machine.path(mount)) as [string, string]
       const told = await new Users([one, other, one], seed).endure([trouble], rng)
-      await until('all is healed', HEALED_MS_MAX, async () =>
+      await until('all is healed', WAIT_MS, async () =>
         isHealed(await site.gluster(`volume heal ${VOLUME} info summary`), BRICKS),
       )
       await site.mount('ours', '/mnt/later')

@@ -1,12 +1,11 @@
 /** Replicated volumes, shared with GlusterFS: its clients and ours, its bricks and ours. */
 
 import { readFile } from 'node:fs/promises'
-import { longCases, longOnly, until } from '@ashlar/testkit'
+import { longCases, longOnly, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { type Kind, obstacle, Site, TREE } from './servers.ts'
 
 const VOLUME = 'gv0'
-const HEAL_MS = 60_000
 const TEST_MS = 240_000
 
 /** A brick as a user of the volume could see it, without what is the brick's own. */
@@ -34,7 +33,7 @@ done | sort
 
 async function healed(site: Site): Promise<void> {
   try {
-    await until('nothing is left to heal', HEAL_MS, async () => {
+    await until('nothing is left to heal', WAIT_MS, async () => {
       const info = await site.gluster(`volume heal ${VOLUME} info summary`)
       const numbers = [...info.matchAll(/Total Number of entries: (\S+)/g)].map(match => match[1])
       return numbers.length > 0 && numbers.every(number => number === '0') ? true : undefined
@@ -110,7 +109,7 @@ echo 'new file' > new; mkdir newd; echo f > newd/f; mv mv moved; ln hl hl2; ln -
 async function outage(site: Site, kind: Kind, bricks: number, away: number): Promise<string> {
   await site.mount(kind, '/mnt/client')
   await site.in('/mnt/client', BEFORE)
-  await until('the first changes are settled', HEAL_MS, async () => {
+  await until('the first changes are settled', WAIT_MS, async () => {
     const text = await site.in('/data/brick1', CHANGELOGS)
     return text.includes('dirty 0') ? true : undefined
   })
@@ -120,7 +119,7 @@ async function outage(site: Site, kind: Kind, bricks: number, away: number): Pro
   let logs = ''
   for (let brick = 1; brick <= bricks; brick++) {
     if (brick === away) continue
-    await until('dirty is taken back', HEAL_MS, async () => {
+    await until('dirty is taken back', WAIT_MS, async () => {
       const text = await site.in(`/data/brick${brick}`, CHANGELOGS)
       return text.includes('dirty 0') ? true : undefined
     })
@@ -152,7 +151,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('an outage on bricks of Gluste
         if (healer === 'ours') await site.handOver('ours')
         else await site.gluster(`volume start ${VOLUME} force`)
         await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon on`)
-        await until('the daemon takes the order', HEAL_MS, async () =>
+        await until('the daemon takes the order', WAIT_MS, async () =>
           (await site.run(`volume heal ${VOLUME}`)) === 0 ? true : undefined,
         )
         await healed(site)
@@ -267,7 +266,7 @@ longOnly(describe.skipIf(obstacle !== undefined))(
         const start = await site.killBrick(3)
         await site.in('/mnt/theirs', 'rm d/inner/f')
         await site.machine.script(start)
-        await until('the client has all bricks again', HEAL_MS, async () => {
+        await until('the client has all bricks again', WAIT_MS, async () => {
           await site.in('/mnt/theirs', 'touch again; rm again')
           const tries = await site.in('/data/brick3', 'stat -c %Y .; stat -c %Y ../brick1')
           return new Set(tries.split('\n')).size === 1 ? true : undefined

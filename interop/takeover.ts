@@ -1,10 +1,8 @@
 /** The rolling takeover of a pool of GlusterFS and its hand-back, as the manual describes them. */
 
-import { type TestPool, type TestServer, until } from '@ashlar/testkit'
+import { type TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { expect } from 'vitest'
 import { damagedFiles, startWriter } from '../e2e/writer.ts'
-
-const WAIT_MS_MAX = 120_000
 
 export async function mountWithGlusterfs(pool: TestPool, setup = ':') {
   const client = pool.server(9)
@@ -17,7 +15,7 @@ export async function mountWithGlusterfs(pool: TestPool, setup = ':') {
 
 /** Works with either software. */
 export function healed(server: TestServer, bricks: number) {
-  return until('all bricks are healed', WAIT_MS_MAX, async () => {
+  return until('all bricks are healed', WAIT_MS, async () => {
     const info = await server.gluster('volume heal gv0 info')
     if (info.match(/^Number of entries: 0$/gm)?.length === bricks) return true
     await server.attempt('volume heal gv0')
@@ -29,7 +27,7 @@ export function healed(server: TestServer, bricks: number) {
 async function restartBrick(server: TestServer) {
   const list = 'pids=$(cat /run/gluster/vols/gv0/*.pid /run/gluster/shd/gv0/*.pid)'
   // A glusterd that has just started may still be replacing its self-heal daemon.
-  await until('the daemons run', WAIT_MS_MAX, () =>
+  await until('the daemons run', WAIT_MS, () =>
     server.sh(`${list}; for pid in $pids; do kill -0 $pid; done`).then(() => true),
   )
   await server.sh(`${list}
@@ -43,7 +41,7 @@ export async function takeOverAndHandBack(pool: TestPool, tls?: string) {
   const servers = [1, 2, 3].map(n => pool.server(n))
   const [first, second, third] = servers as [TestServer, TestServer, TestServer]
   const connected = (server: TestServer) =>
-    until(`${server.name} has two peers`, WAIT_MS_MAX, async () => {
+    until(`${server.name} has two peers`, WAIT_MS, async () => {
       const status = await server.gluster('peer status')
       if (status.match(/Peer in Cluster \(Connected\)/g)?.length === 2) return true
       throw new Error(status)

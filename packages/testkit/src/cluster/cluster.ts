@@ -12,12 +12,11 @@ import { fileURLToPath } from 'node:url'
 import { Mount, type MountOptions, mountsBelow, unmountPath } from './mount.ts'
 import { reservePortBlock } from './ports.ts'
 import { endAll, isAlive, type Outcome, pidIn, processesOf, run, succeed } from './processes.ts'
-import { until } from './until.ts'
+import { until, WAIT_MS } from './until.ts'
 
 /** The executables of this checkout. */
 export const BIN = fileURLToPath(new URL('../../../../bin', import.meta.url))
 
-const START_MS_MAX = 30_000
 const END_MS_MAX = 20_000
 
 export class Cluster implements AsyncDisposable {
@@ -81,7 +80,7 @@ export class Cluster implements AsyncDisposable {
     )
     child.stderr?.pipe(createWriteStream(join(this.path, 'log/glusterd.err'), { flags: 'a' }))
     this.#glusterd = child
-    await until('glusterd answers', START_MS_MAX, async () => {
+    await until('glusterd answers', WAIT_MS, async () => {
       if (child.exitCode !== null) throw new Error(`glusterd has ended: ${child.exitCode}`)
       if (!existsSync(this.env['ASHLAR_API_SOCKET'] as string)) return false
       return (await this.gluster('volume', 'list')).status === 0

@@ -9,9 +9,7 @@ import { workerSockets } from '@ashlar/host'
 import { ApiPool } from './api-pool.ts'
 import { BIN } from './cluster.ts'
 import { isAlive, signal } from './processes.ts'
-import { until } from './until.ts'
-
-const WAIT_MS_MAX = 60_000
+import { until, WAIT_MS } from './until.ts'
 
 export const READ_WRITE_MANY = { mount: {}, accessMode: { mode: 5 } }
 
@@ -94,9 +92,9 @@ export class CsiDriver implements AsyncDisposable {
       stdio: ['ignore', log, log],
     }).pid
     closeSync(log)
-    if (part === 'node') await until('the plug-in is ready', WAIT_MS_MAX, () => existsSync(ready))
+    if (part === 'node') await until('the plug-in is ready', WAIT_MS, () => existsSync(ready))
     if (part === 'controller')
-      await until('the controller replies', WAIT_MS_MAX, () => this.controller.Probe({}))
+      await until('the controller replies', WAIT_MS, () => this.controller.Probe({}))
   }
 
   /** Kills the part with its children, as the end of its container does. */
@@ -105,7 +103,7 @@ export class CsiDriver implements AsyncDisposable {
     const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []
     const pids = [pid, ...children.map(Number)]
     for (const each of pids) signal(each, 'SIGKILL')
-    await until(`the ${part} ends`, WAIT_MS_MAX, () => !pids.some(isAlive))
+    await until(`the ${part} ends`, WAIT_MS, () => !pids.some(isAlive))
   }
 
   /** The pid of the process that serves a mount. */

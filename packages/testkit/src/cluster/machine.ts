@@ -10,10 +10,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isAlive, type Outcome, run, type RunOptions, succeed } from './processes.ts'
-import { until } from './until.ts'
+import { until, WAIT_MS } from './until.ts'
 
 const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url)).replace(/\/$/, '')
-const START_MS_MAX = 60_000
 const END_MS_MAX = 60_000
 
 /** Node's pipes are sockets, so bash may take itself for a remote shell and run the user's .bashrc. */
@@ -108,7 +107,7 @@ export class Machine implements AsyncDisposable {
     child.stdout?.on('data', (chunk: Buffer) => (out += String(chunk)))
     child.stderr?.on('data', (chunk: Buffer) => (err += String(chunk)))
     try {
-      const first = await until('the machine starts', START_MS_MAX, () => {
+      const first = await until('the machine starts', WAIT_MS, () => {
         if (child.exitCode !== null) throw new Error(`no machine: ${err}`)
         if (!out.includes('ready')) return undefined
         return Number(readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8'))

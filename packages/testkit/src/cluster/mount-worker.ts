@@ -1,9 +1,7 @@
 /** The process that serves a mount, which changes with each handover and recovery. */
 
 import type { TestServer } from './test-pool.ts'
-import { until } from './until.ts'
-
-const RECOVERY_MS_MAX = 120_000
+import { until, WAIT_MS } from './until.ts'
 
 /** Its pid in the machine. */
 export async function mountWorker(host: TestServer, mountpoint: string): Promise<number> {
@@ -16,7 +14,7 @@ export async function killMountWorker(host: TestServer, mountpoint: string): Pro
   const pid = await mountWorker(host, mountpoint)
   if (!(pid > 1)) throw new Error(`${mountpoint} has no worker`)
   await host.sh(`kill -KILL ${pid}`)
-  await until('the mount has a new worker', RECOVERY_MS_MAX, async () => {
+  await until('the mount has a new worker', WAIT_MS, async () => {
     await host.sh(`stat -f ${mountpoint}`)
     // A new worker serves calls just before it registers.
     const next = await mountWorker(host, mountpoint)

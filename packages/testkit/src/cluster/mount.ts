@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { mounts } from '@ashlar/sys'
 import { isAlive, pidIn, run, signal, succeed } from './processes.ts'
-import { until } from './until.ts'
+import { until, WAIT_MS } from './until.ts'
 
 const END_MS_MAX = 20_000
 
@@ -58,7 +58,7 @@ export class Mount {
       ],
       { env, timeoutMs: 60_000 },
     )
-    await until(`${this.path} is mounted`, 10_000, () => isMounted(this.path))
+    await until(`${this.path} is mounted`, WAIT_MS, () => isMounted(this.path))
   }
 
   /** Unmounts and waits until the process has exited. */

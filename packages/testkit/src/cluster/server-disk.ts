@@ -5,10 +5,9 @@ import { release } from 'node:os'
 import { createImage, type FileSystem } from '../loop-disk.ts'
 import type { Machine } from './machine.ts'
 import { succeed } from './processes.ts'
-import { until } from './until.ts'
+import { until, WAIT_MS } from './until.ts'
 
 const DISK_BYTES = 2 * 1024 ** 3
-const DETACH_MS_MAX = 60_000
 /** XFS_IOC_GOINGDOWN, which ext4 also implements, and btrfs since Linux 6.19. */
 const SHUTDOWN_IOCTL = 0x8004587d
 /** XFS_FSOP_GOING_FLAGS_NOLOGFLUSH: write neither the log nor the data. */
@@ -69,7 +68,7 @@ export class ServerDisk {
     this.#machine = undefined
     await until(
       `${this.image} is detached`,
-      DETACH_MS_MAX,
+      WAIT_MS,
       async () => (await succeed('losetup', ['--associated', this.image])) === '',
     )
   }

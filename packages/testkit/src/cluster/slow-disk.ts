@@ -2,9 +2,7 @@
 
 import { programObstacle, skipReason } from './requirements.ts'
 import type { TestServer } from './test-pool.ts'
-import { until } from './until.ts'
-
-const WAIT_MS = 30_000
+import { until, WAIT_MS } from './until.ts'
 
 export function slowDiskSkipReason(): string | undefined {
   return skipReason('slow disks', programObstacle('nbdkit', 'nbdfuse', 'mkfs.ext4'))

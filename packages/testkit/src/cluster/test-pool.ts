@@ -17,7 +17,7 @@ import { type Outcome, type RunOptions, succeed } from './processes.ts'
 import { RELEASE_BIN } from './release.ts'
 import { programObstacle, skipReason } from './requirements.ts'
 import { ServerDisk } from './server-disk.ts'
-import { until } from './until.ts'
+import { until, WAIT_MS } from './until.ts'
 
 /** `release` needs `buildRelease`. */
 export type Software = 'ashlar' | 'release' | 'glusterfs'
@@ -30,9 +30,6 @@ const PROGRAMS: Readonly<Record<Software, string>> = {
 const SERVERS_MAX = 32
 /** Client machines take the numbers above this one. */
 const CLIENT_NUMBER_BASE = 24
-const START_MS_MAX = 30_000
-/** Voters change one step at a time, with up to 5 s between steps. */
-const SETTLE_MS_MAX = 90_000
 
 export interface PoolOptions {
   /** Gives each server loop disks for /data and /var/lib/glusterd, and a new boot id at each start. */
@@ -164,7 +161,7 @@ export class TestServer {
 
   /** A clean shutdown: the daemons get SIGTERM and exit before the machine is powered off. */
   async shutDown(): Promise<void> {
-    await until(`the daemons of ${this.name} exit`, START_MS_MAX, async () => {
+    await until(`the daemons of ${this.name} exit`, WAIT_MS, async () => {
       // glusterd exits first, or it would restart the bricks. pkill sees only this machine's processes.
       const left = await this.sh(`for name in glusterd 'gluster.*|etcd'; do
         pgrep -x "$name" || continue
@@ -184,7 +181,7 @@ export class TestServer {
   /** Mounts a volume in this machine, and returns the path by which the test's process reaches it. */
   async mount(volume: string, { at = '/mnt', from = 'server1', flags = '' } = {}): Promise<string> {
     await this.sh(`mkdir -p ${at}; glusterfs -s ${from} --volfile-id ${volume} ${flags} ${at}`)
-    await until(`${volume} is mounted on ${this.name}`, START_MS_MAX, () =>
+    await until(`${volume} is mounted on ${this.name}`, WAIT_MS, () =>
       this.sh(`grep -q ' ${at} fuse' /proc/mounts; stat ${at}/.`),
     )
     return this.machine.path(at)
@@ -193,13 +190,13 @@ export class TestServer {
   /** `prefix`: environment variables for glusterd, as a shell takes them. */
   async startGlusterd(flags = '', prefix = ''): Promise<void> {
     await this.sh(`${prefix} glusterd -p /run/glusterd.pid ${flags}`)
-    await until(`glusterd of ${this.name} answers`, START_MS_MAX, () => this.gluster('volume list'))
+    await until(`glusterd of ${this.name} answers`, WAIT_MS, () => this.gluster('volume list'))
   }
 
   async stopGlusterd(signal = 'TERM'): Promise<void> {
     const pid = readFileSync(this.machine.path('/run/glusterd.pid'), 'utf8').trim()
     await this.sh(`kill -${signal} ${pid} 2>/dev/null || true`)
-    await until(`glusterd of ${this.name} exits`, START_MS_MAX, () =>
+    await until(`glusterd of ${this.name} exits`, WAIT_MS, () =>
       this.sh(`! kill -0 ${pid}`).then(() => true),
     )
   }
@@ -252,23 +249,19 @@ export class TestServer {
 
   /** Waits until this server sees so many servers connected and current, and so many voters. */
   async settled(servers: number, voters: number): Promise<void> {
-    await until(
-      `${servers} servers and ${voters} voters on ${this.name}`,
-      SETTLE_MS_MAX,
-      async () => {
-        const status = await this.status()
-        const current = status.servers.filter(each => each.generation === status.generation)
-        const roles = status.servers.map(each => each.role).filter(role => role !== 'client')
-        if (current.length === servers && roles.join() === Array(voters).fill('voter').join())
-          return true
-        throw new Error(JSON.stringify(status))
-      },
-    )
+    await until(`${servers} servers and ${voters} voters on ${this.name}`, WAIT_MS, async () => {
+      const status = await this.status()
+      const current = status.servers.filter(each => each.generation === status.generation)
+      const roles = status.servers.map(each => each.role).filter(role => role !== 'client')
+      if (current.length === servers && roles.join() === Array(voters).fill('voter').join())
+        return true
+      throw new Error(JSON.stringify(status))
+    })
   }
 
   /** Waits until all bricks of the volume are connected and have nothing to heal. */
   async healed(volume: string): Promise<void> {
-    await until(`${volume} is healed`, SETTLE_MS_MAX, async () => {
+    await until(`${volume} is healed`, WAIT_MS, async () => {
       type Info = { bricks: { connected: boolean; entries: unknown[] }[] }
       const { bricks } = await this.get<Info>(`/volumes/${volume}/heal?paths=no`)
       return bricks.every(brick => brick.connected && brick.entries.length === 0)

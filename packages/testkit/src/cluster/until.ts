@@ -2,6 +2,14 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 
+/** The deadline of a wait. It only ends a test that hangs: the simulator and the benchmarks judge latency. */
+export const WAIT_MS = 120_000
+/**
+ * The deadline where a timer of the product would hide the fault by meeting the condition later, such as the
+ * ping timeout or the expiry of the kernel's cache.
+ */
+export const BEFORE_FALLBACK_MS = 20_000
+
 const POLL_MS_MIN = 25
 const POLL_MS_MAX = 1000
 
