@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { InventoryBrick, InventoryVolume } from '@ashlar/contract'
 import {
   ApiPool,
+  BEFORE_FALLBACK_MS,
   isAlive,
   longOnly,
   programObstacle,
@@ -20,7 +21,6 @@ import { accessibilityFindings, launchChromium, openPage } from './browser.ts'
 import { obstacle } from './mounted.ts'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
-const BRICK_DOWN_SHOWN_MS_MAX = 5000
 const SETUP_MS_MAX = 180_000
 
 const skipped = skipReason('the console', obstacle ?? programObstacle('chromium', 'etcd'))
@@ -136,7 +136,7 @@ describe.skipIf(skipped !== undefined)('the console', () => {
       [
         tile.and(page.locator('[data-tone=critical]')).getByText('Offline'),
         page.getByText('gluster volume start photos force'),
-      ].map(each => each.waitFor({ timeout: BRICK_DOWN_SHOWN_MS_MAX })),
+      ].map(each => each.waitFor({ timeout: BEFORE_FALLBACK_MS })),
     )
     await fs.writeFile(join(mount.path, 'missed'), 'written meanwhile')
     await checkAccessibility()

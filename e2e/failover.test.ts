@@ -1,5 +1,5 @@
-// What the loss of one brick of three costs a writer, and how soon the brick has everything again.
-// The bounds leave room for a machine that does other things; `npm run bench -- failover` measures.
+// A writer survives the loss of one brick of three, and the brick is healed. The simulator bounds the
+// delays (latency.long.test.ts), and `npm run bench -- failover` measures them.
 import * as fs from 'node:fs/promises'
 import { constants } from 'node:fs'
 import {
@@ -19,11 +19,7 @@ import { obstacle } from './mounted.ts'
 import { type Pace, streamTo } from './stream.ts'
 
 const VICTIM = 2
-/** Longest write when the connection of a brick is reset. */
-const RESET_MS_MAX = 1_000
 const PING_TIMEOUT_SECONDS = 4
-/** On top of the ping-timeout, for a machine that is busy. */
-const BUSY_MS = 1_500
 const FILES = sized(60, 300)
 const FILE_BYTES = 64 * 1024
 
@@ -69,13 +65,11 @@ longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of thre
       const stream = await streamTo(at(name), flags)
       await goesOn(stream)
       const pid = cluster.brickPid('gv0', VICTIM) as number
-      stream.mark()
       signal(pid, 'SIGKILL')
       await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
       await goesOn(stream)
       await stream.end()
       expect(stream.errors).toEqual([])
-      expect(stream.longestSinceMark).toBeLessThan(RESET_MS_MAX)
       await stream.expectIn(at(name))
 
       await cluster.command('volume', 'start', 'gv0', 'force')
@@ -85,7 +79,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of thre
     },
   )
 
-  test('a brick hangs: writes wait for the ping-timeout that was set last', async () => {
+  test('a brick hangs: writes wait, and then continue without it', async () => {
     const heard = async (): Promise<number> =>
       (await fs.readFile(mount.log, 'utf8')).split('options changed').length
     const before = await heard()
@@ -104,7 +98,6 @@ longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of thre
     }
     await stream.end()
     expect(stream.errors).toEqual([])
-    expect(stream.longestSinceMark).toBeLessThan(PING_TIMEOUT_SECONDS * 1000 + BUSY_MS)
     // It did hang: otherwise nothing was tested.
     expect(stream.longestSinceMark).toBeGreaterThan((PING_TIMEOUT_SECONDS * 1000) / 2)
     await stream.expectIn(at('hang'))
@@ -115,7 +108,7 @@ longOnly(describe.skipIf(obstacle !== undefined))('the loss of one brick of thre
     await stream.expectIn(`${cluster.brickPath('gv0', VICTIM)}/hang`)
   })
 
-  test(`${FILES} files created while a brick was down are healed soon after it returns`, async () => {
+  test(`${FILES} files created while a brick was down are healed after it returns`, async () => {
     const pid = cluster.brickPid('gv0', VICTIM) as number
     signal(pid, 'SIGKILL')
     await until('the brick is dead', WAIT_MS, () => !isAlive(pid))

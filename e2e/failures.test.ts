@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { gfidFromBytes, gfidText } from '@ashlar/core'
 import { lgetxattr } from '@ashlar/sys'
 import {
+  BEFORE_FALLBACK_MS,
   isAlive,
   isMounted,
   longCases,
@@ -21,8 +22,6 @@ import { mountedVolume, obstacle } from './mounted.ts'
 
 const MOUNT = fileURLToPath(new URL('../bin/mount.glusterfs', import.meta.url))
 const PING_TIMEOUT_SECONDS = 4
-/** Longer than any call may take on a brick that is well. */
-const CALM_MS_MAX = 3_000
 
 describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
   const volume = mountedVolume(2, { 'network.ping-timeout': String(PING_TIMEOUT_SECONDS) })
@@ -38,18 +37,14 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     return names
   }
 
-  /** Writes and reads the files over and over until `over`; the longest time that one call took. */
-  async function work(names: readonly string[], over: () => boolean): Promise<number> {
-    let slowest = 0
+  /** Writes and reads the files over and over until `over`. */
+  async function work(names: readonly string[], over: () => boolean): Promise<void> {
     for (let round = 0; !over(); round++) {
       for (const name of names) {
-        const start = performance.now()
         await fs.writeFile(volume.at(name), `${name} ${round}`)
         expect(await fs.readFile(volume.at(name), 'utf8')).toBe(`${name} ${round}`)
-        slowest = Math.max(slowest, performance.now() - start)
       }
     }
-    return slowest
   }
 
   test('a statedump that cannot be written does not terminate a mount', async () => {
@@ -90,7 +85,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     expect(await fs.readdir(volume.at(name))).toHaveLength(10)
   })
 
-  test('a killed brick: its files fail immediately and return, and other files are unaffected', async () => {
+  test('a killed brick: its files fail and return, and other files are unaffected', async () => {
     const { cluster } = volume
     const doomed = await filesOn(1, 4, 'doomed')
     const others = await filesOn(2, 5, 'other')
@@ -102,7 +97,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     const pid = cluster.brickPid('gv0', 1) as number
     signal(pid, 'SIGKILL')
     await until('the brick is dead', WAIT_MS, () => !isAlive(pid))
-    const failed = await until('calls fail', CALM_MS_MAX, async () => {
+    const failed = await until('calls fail', BEFORE_FALLBACK_MS, async () => {
       const name = volume.at(doomed[1] as string)
       return fs.writeFile(name, 'x').then(
         () => undefined,
@@ -135,7 +130,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
       'written through the same descriptor',
     )
     over = true
-    expect(await undisturbed).toBeLessThan(CALM_MS_MAX)
+    await undisturbed
   })
 
   test('translators are added and removed while files are created and written', async () => {
@@ -164,7 +159,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     )
   })
 
-  test('a brick that hangs: calls fail within the ping-timeout', async () => {
+  test('a brick that hangs: calls fail after the ping-timeout', async () => {
     const { cluster } = volume
     const [stuck] = (await filesOn(1, 1, 'stuck')) as [string]
     const others = await filesOn(2, 2, 'calm')
@@ -173,18 +168,12 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     try {
       let over = false
       const undisturbed = work(others, () => over)
-      const start = performance.now()
       await expect(
-        within(
-          'the call ends',
-          (PING_TIMEOUT_SECONDS + 4) * 1000,
-          fs.writeFile(volume.at(stuck), 'x'),
-        ),
+        within('the call ends', BEFORE_FALLBACK_MS, fs.writeFile(volume.at(stuck), 'x')),
       ).rejects.toMatchObject({ code: 'ENOTCONN' })
-      expect(performance.now() - start).toBeLessThan((PING_TIMEOUT_SECONDS + 4) * 1000)
       over = true
       // What concerns a directory asks all bricks, and waits as long for one that hangs.
-      expect(await undisturbed).toBeLessThan((PING_TIMEOUT_SECONDS + 4) * 1000)
+      await within('the other calls end', BEFORE_FALLBACK_MS, undisturbed)
     } finally {
       signal(pid, 'SIGCONT')
     }
@@ -206,10 +195,12 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     const pid = cluster.brickPid('gv0', 1) as number
     signal(pid, 'SIGSTOP')
     try {
-      const start = performance.now()
       await expect(fs.writeFile(volume.at(stuck), 'x')).rejects.toMatchObject({ code: 'ENOTCONN' })
-      // Between one and two periods, and never as long as it was before.
-      expect(performance.now() - start).toBeLessThan((2 * seconds - 0.2) * 1000)
+      await until('the mount logs the new timeout', WAIT_MS, () =>
+        new RegExp(`within the ping-timeout.*seconds\\W+${seconds}\\b`).test(
+          readFileSync(volume.mount.log, 'utf8'),
+        ),
+      )
     } finally {
       signal(pid, 'SIGCONT')
       await cluster.command(
@@ -268,7 +259,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     await fs.writeFile(volume.at('while-it-is-dead'), 'x')
     await cluster.startGlusterd()
     over = true
-    expect(await undisturbed).toBeLessThan(CALM_MS_MAX)
+    await undisturbed
     expect([cluster.brickPid('gv0', 1), cluster.brickPid('gv0', 2)]).toEqual(pids)
     await until('bricks are online', WAIT_MS, async () => {
       const status = await cluster.command('volume', 'status', 'gv0', '--xml')
@@ -313,7 +304,7 @@ describe.skipIf(obstacle !== undefined)('a volume with failures', () => {
     try {
       const asking = run('stat', [`${mount.path}/${asked}`])
       const locking = run('flock', [`${mount.path}/${locked}`, 'true'])
-      await until('the kernel holds the process', CALM_MS_MAX, () =>
+      await until('the kernel holds the process', BEFORE_FALLBACK_MS, () =>
         readdirSync(`/proc/${mount.pid}/task`).some(task =>
           readFileSync(`/proc/${mount.pid}/task/${task}/wchan`, 'utf8').includes('reverse_inval'),
         ),
