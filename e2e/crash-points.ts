@@ -1,9 +1,10 @@
-/** Kills glusterd at each step of a command, with crash-point.mjs. */
+/** Kills glusterd at the steps of a command, with crash-point.mjs. */
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { type TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
+import { sized, type TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { expect } from 'vitest'
 
+const BEYOND_ALL_STEPS = 1000
 const WITH_CRASH_POINT = 'NODE_OPTIONS="--import $PWD/e2e/crash-point.mjs"'
 
 export async function boot(pool: TestPool, count: number) {
@@ -14,29 +15,45 @@ export async function boot(pool: TestPool, count: number) {
 }
 
 /**
- * Runs `command` with the victim's crash point at 1, 2, … until it passes them all. `check` runs
- * after each restart and must restore the starting state. Returns what the checks returned.
+ * Runs `command` with the victim's crash point at its first, middle and last step, or with `--whole` at each.
+ * `check` runs after each restart and must restore the starting state. Both get the number of the run.
+ * Returns the outcomes of the crashes.
  */
-export async function atEveryStep(
+export async function atCrashPoints(
   victim: TestServer,
-  command: (step: number) => Promise<unknown>,
-  check: (step: number) => Promise<'finished' | 'undone'>,
+  command: (run: number) => Promise<unknown>,
+  check: (run: number) => Promise<'finished' | 'undone'>,
 ) {
   const countdown = victim.machine.path('/run/crash-point')
   const outcomes = new Set<string>()
-  for (let step = 1; ; step++) {
+  let run = 0
+  /** Returns how many steps the victim has reached. It has crashed if that is `step`. */
+  async function crashAt(step: number) {
     writeFileSync(countdown, String(step))
-    await command(step)
+    await command(++run)
     const crashed = !existsSync(countdown)
+    // The file is empty while the victim rewrites it.
+    const left = crashed ? 0 : Number(readFileSync(countdown, 'utf8')) || 1
     rmSync(countdown, { force: true })
     if (crashed) await victim.startGlusterd('', WITH_CRASH_POINT)
-    const outcome = await check(step)
+    const outcome = await check(run)
     if (crashed) outcomes.add(outcome)
-    else {
-      expect(outcome).toBe('finished')
-      return [...outcomes].toSorted()
-    }
+    else expect(outcome).toBe('finished')
+    return step - left
   }
+  async function sweep() {
+    let step = 1
+    while ((await crashAt(step)) === step) step++
+  }
+  async function sample() {
+    // The number of steps can differ between runs.
+    let last = BEYOND_ALL_STEPS
+    for (let reached = await crashAt(last); reached < last; reached = await crashAt(last))
+      last = reached
+    for (const step of new Set([1, Math.ceil(last / 2)])) await crashAt(step)
+  }
+  await sized(sample, sweep)()
+  return [...outcomes].toSorted()
 }
 
 /** Waits until no operation or claim is left and all copies are the same. */

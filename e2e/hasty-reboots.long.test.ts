@@ -1,6 +1,13 @@
 /** Servers reboot in turn, and the operator waits only until each brick is online. */
 
-import { diskPoolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
+import {
+  diskPoolSkipReason,
+  sampled,
+  TestPool,
+  type TestServer,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const TYPES = {
@@ -35,7 +42,7 @@ async function daemonConnected(server: TestServer) {
 }
 
 describe.skipIf(diskPoolSkipReason() !== undefined)('hasty reboots', { timeout: 600_000 }, () => {
-  test.each(Object.entries(TYPES))('fail no call on %s', async (_, type) => {
+  test.each(sampled(['replica'], Object.entries(TYPES)))('fail no call on %s', async (_, type) => {
     await using pool = await TestPool.create({ fileSystem: 'xfs' })
     const { servers, client } = await start(pool, type)
     await client.sh(

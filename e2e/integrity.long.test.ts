@@ -3,7 +3,7 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
 import * as sys from '@ashlar/sys'
-import { Cluster, isAlive, plantFiles, signal, until, WAIT_MS } from '@ashlar/testkit'
+import { Cluster, isAlive, plantFiles, sampled, signal, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { VOLUME_TYPES } from './volume-types.ts'
@@ -41,7 +41,12 @@ describe.skipIf(obstacle !== undefined)('silent damage', () => {
     await run(`volume bitrot ${name} signing-time 1`)
   }
 
-  test.each(VOLUME_TYPES)('is repaired or reported on a $name volume', TIMEOUT, async type => {
+  test.each(
+    sampled(
+      ['distributed', 'distributed-dispersed', 'distributed-striped-replicated'],
+      VOLUME_TYPES,
+    ),
+  )('is repaired or reported on a $name volume', TIMEOUT, async type => {
     const { name, shape, bricks } = type
     await cluster.volume(name, bricks, {}, shape)
     const mount = await cluster.mount(name)

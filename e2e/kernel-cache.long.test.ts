@@ -2,7 +2,15 @@
 // timeouts pass: without them, a short timeout would hide a missing notification.
 import * as fs from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
-import { BEFORE_FALLBACK_MS, Cluster, type Mount, run, until, WAIT_MS } from '@ashlar/testkit'
+import {
+  BEFORE_FALLBACK_MS,
+  Cluster,
+  type Mount,
+  run,
+  sampled,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { VOLUME_TYPES } from './volume-types.ts'
@@ -126,8 +134,9 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
   }
   const replica3 = (name: string) => ({ name, shape: ['replica', '3'], bricks: 3 })
 
-  test.each(VOLUME_TYPES)('every change is seen on a $name volume', type =>
-    withMounts(type, (writer, reader) => expectChangesSeen(writer, reader, 'top')),
+  test.each(sampled(['distributed-dispersed', 'distributed-striped-replicated'], VOLUME_TYPES))(
+    'every change is seen on a $name volume',
+    type => withMounts(type, (writer, reader) => expectChangesSeen(writer, reader, 'top')),
   )
 
   test('changes are seen after the bricks have restarted', () =>
@@ -147,18 +156,21 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
       await expectChangesSeen(writer, reader, 'top')
     }))
 
-  test.each([0, 1, 2])('changes are seen that the writer could not send to replica %i', index => {
-    const name = `partition${index}`
-    return withMounts(replica3(name), async (_, reader) => {
-      const words = [`--xlator-option=${name}-client-${index}.remote-subvolume=/missing`]
-      const writer = await cluster.mount(name, { words })
-      await cluster.command('volume', 'set', name, 'cluster.self-heal-daemon', 'off')
-      await cache(reader, 'top')
-      // Both blame only the directory, so the stale replica reports a wrong link count until its heal.
-      await expectChangesSeen(writer, reader, 'top', 'link', 'rename, new name')
-      await writer.unmount()
-    })
-  })
+  test.each(sampled([0], [0, 1, 2]))(
+    'changes are seen that the writer could not send to replica %i',
+    index => {
+      const name = `partition${index}`
+      return withMounts(replica3(name), async (_, reader) => {
+        const words = [`--xlator-option=${name}-client-${index}.remote-subvolume=/missing`]
+        const writer = await cluster.mount(name, { words })
+        await cluster.command('volume', 'set', name, 'cluster.self-heal-daemon', 'off')
+        await cache(reader, 'top')
+        // Both blame only the directory, so the stale replica reports a wrong link count until its heal.
+        await expectChangesSeen(writer, reader, 'top', 'link', 'rename, new name')
+        await writer.unmount()
+      })
+    },
+  )
 
   test('a mount whose brick stops replying drops its cache', () =>
     withMounts({ name: 'frozen', shape: [], bricks: 1 }, async (_, reader) => {

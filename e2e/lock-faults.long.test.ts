@@ -1,6 +1,13 @@
 /** Locks and deleted files of programs on kernel mounts, while links and bricks fail. */
 
-import { diskPoolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
+import {
+  diskPoolSkipReason,
+  sampled,
+  TestPool,
+  type TestServer,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { createInterface } from 'node:readline'
 import { describe, expect, it } from 'vitest'
 
@@ -43,7 +50,7 @@ async function start(pool: TestPool, type: string) {
 }
 
 describe.skipIf(diskPoolSkipReason() !== undefined)('locks', { timeout: 400_000 }, () => {
-  it.each(TYPES)(
+  it.each(sampled(['replica'], TYPES))(
     'and a deleted file outlast a fault of each brick in turn on %s',
     async (_, type) => {
       await using pool = await TestPool.create()
@@ -73,27 +80,30 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('locks', { timeout: 400_000 
     },
   )
 
-  it.each(TYPES)('that another machine has held are lost for good on %s', async (_, type) => {
-    await using pool = await TestPool.create()
-    const { clients, one, other } = await start(pool, type)
-    expect(await one("lockf(fd, LOCK_EX); save(fd, b'old')")).toBe('ok')
-    await clients[0].setConnected(false)
-    expect(await other("lockf(fd, LOCK_EX); save(fd, b'new'); lockf(fd, LOCK_UN)")).toBe('ok')
-    await clients[0].setConnected(true)
-    await until('the first mount works again', WAIT_MS, () =>
-      clients[0].sh('mkdir -p /mnt/back').then(() => true),
-    )
-    await until('the holder is told', WAIT_MS, async () => {
-      const result = await one("save(fd, b'bad')")
-      if (result === 'ok') expect.soft(result).toBe('EIO')
-      return result === 'EIO'
-    })
-    expect(await one('lockf(fd, LOCK_EX | LOCK_NB)')).toBe('EIO')
-    expect(await clients[1].sh('cat /mnt/lock')).toBe('new')
-    expect(
-      await one("fd = os.open('/mnt/lock', os.O_RDWR); lockf(fd, LOCK_EX); save(fd, b'own')"),
-    ).toBe('ok')
-  })
+  it.each(sampled(['disperse'], TYPES))(
+    'that another machine has held are lost for good on %s',
+    async (_, type) => {
+      await using pool = await TestPool.create()
+      const { clients, one, other } = await start(pool, type)
+      expect(await one("lockf(fd, LOCK_EX); save(fd, b'old')")).toBe('ok')
+      await clients[0].setConnected(false)
+      expect(await other("lockf(fd, LOCK_EX); save(fd, b'new'); lockf(fd, LOCK_UN)")).toBe('ok')
+      await clients[0].setConnected(true)
+      await until('the first mount works again', WAIT_MS, () =>
+        clients[0].sh('mkdir -p /mnt/back').then(() => true),
+      )
+      await until('the holder is told', WAIT_MS, async () => {
+        const result = await one("save(fd, b'bad')")
+        if (result === 'ok') expect.soft(result).toBe('EIO')
+        return result === 'EIO'
+      })
+      expect(await one('lockf(fd, LOCK_EX | LOCK_NB)')).toBe('EIO')
+      expect(await clients[1].sh('cat /mnt/lock')).toBe('new')
+      expect(
+        await one("fd = os.open('/mnt/lock', os.O_RDWR); lockf(fd, LOCK_EX); save(fd, b'own')"),
+      ).toBe('ok')
+    },
+  )
 
   it('that are lost let no mapped page through another descriptor', async () => {
     await using pool = await TestPool.create()

@@ -3,7 +3,7 @@
 import * as fs from 'node:fs/promises'
 import { Errno } from '@ashlar/core'
 import { flockAsync, LOCK_EX, LOCK_NB, LOCK_UN } from '@ashlar/sys'
-import { Cluster, succeed } from '@ashlar/testkit'
+import { Cluster, sampled, succeed } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -105,12 +105,17 @@ describe.skipIf(obstacle !== undefined)('a lock', { timeout: 120_000 }, () => {
     expect(await granted).toBe(0)
   })
 
-  test.each([
-    ['distributed', 2, []],
-    ['replicated', 6, ['replica', '3']],
-    ['dispersed', 6, ['disperse', '3']],
-    ['striped', 4, ['stripe', '2']],
-  ])('never has two holders while a %s file migrates', async (_type, bricks, words) => {
+  test.each(
+    sampled(
+      ['replicated'],
+      [
+        ['distributed', 2, []],
+        ['replicated', 6, ['replica', '3']],
+        ['dispersed', 6, ['disperse', '3']],
+        ['striped', 4, ['stripe', '2']],
+      ],
+    ),
+  )('never has two holders while a %s file migrates', async (_type, bricks, words) => {
     await cluster.volume('gv0', bricks, OPTIONS, words)
     const mounts = [(await cluster.mount('gv0')).path, (await cluster.mount('gv0')).path]
     expect(

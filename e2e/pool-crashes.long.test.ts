@@ -1,9 +1,9 @@
-/** glusterd is killed at every step of a command. The command must end up finished or undone. */
+/** glusterd is killed at the steps of a command. The command must end up finished or undone. */
 
 import { existsSync, readFileSync } from 'node:fs'
 import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
-import { atEveryStep, boot, quiet } from './crash-points.ts'
+import { atCrashPoints, boot, quiet } from './crash-points.ts'
 
 /** Waits until the two servers agree on whether `other` is a member, and returns that. */
 async function membership(member: TestServer, other: TestServer, others: number) {
@@ -23,7 +23,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
   test.each([1, 2])('on server%i during the first probe', async victim => {
     await using pool = await TestPool.create()
     const [first, second] = await boot(pool, 2)
-    const outcomes = await atEveryStep(
+    const outcomes = await atCrashPoints(
       pool.server(victim),
       () => first.attempt('peer probe server2'),
       async () => {
@@ -44,7 +44,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
       await first.settled(3, 3)
     }
     await join()
-    const outcomes = await atEveryStep(
+    const outcomes = await atCrashPoints(
       pool.server(victim),
       () => first.attempt('peer detach server3'),
       async () => {
@@ -61,17 +61,17 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
     await using pool = await TestPool.create()
     const [first, second] = await boot(pool, 2)
     await first.gluster('peer probe server2')
-    const create = (step: number) =>
-      `volume create v${step} replica 2 server1:/data/v${step} server2:/data/v${step}`
-    const outcomes = await atEveryStep(
+    const create = (run: number) =>
+      `volume create v${run} replica 2 server1:/data/v${run} server2:/data/v${run}`
+    const outcomes = await atCrashPoints(
       pool.server(victim),
-      step => first.attempt(create(step)),
-      async step => {
+      run => first.attempt(create(run)),
+      async run => {
         await quiet([first, second])
-        const listed = (await second.gluster('volume list')).split('\n').includes(`v${step}`)
-        const directories = [first, second].map(({ disk }) => existsSync(`${disk}/data/v${step}`))
+        const listed = (await second.gluster('volume list')).split('\n').includes(`v${run}`)
+        const directories = [first, second].map(({ disk }) => existsSync(`${disk}/data/v${run}`))
         expect(directories).toEqual([listed, listed])
-        if (!listed) await first.gluster(create(step))
+        if (!listed) await first.gluster(create(run))
         return listed ? 'finished' : 'undone'
       },
     )
@@ -95,18 +95,18 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
     await first.sh(
       'glusterfs -s server1 --volfile-id gv0 /mnt; mkdir /mnt/d; echo kept > /mnt/d/f; sync /mnt/d/f',
     )
-    const outcomes = await atEveryStep(
+    const outcomes = await atCrashPoints(
       pool.server(victim),
-      step =>
+      run =>
         first.attempt(
-          `volume replace-brick gv0 ${host.name}:${current} ${host.name}:/data/b${step} commit force`,
+          `volume replace-brick gv0 ${host.name}:${current} ${host.name}:/data/b${run} commit force`,
         ),
-      async step => {
+      async run => {
         await quiet(servers)
         const { bricks } = await first.get<{ bricks: { path: string }[] }>('/volumes/gv0')
-        const finished = bricks[0]?.path === `/data/b${step}`
-        if (finished) current = `/data/b${step}`
-        else expect(existsSync(`${host.disk}/data/b${step}`)).toBe(false)
+        const finished = bricks[0]?.path === `/data/b${run}`
+        if (finished) current = `/data/b${run}`
+        else expect(existsSync(`${host.disk}/data/b${run}`)).toBe(false)
         await until('both bricks run', WAIT_MS, async () =>
           (await first.online('gv0')).every(Boolean),
         )

@@ -1,7 +1,7 @@
 /** Pools of two to five servers under outages, partitions and permanent losses. */
 
 import { existsSync, writeFileSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
+import { poolSkipReason, sampled, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { manualText } from './manual.ts'
 import { damagedFiles, startWriter } from './writer.ts'
@@ -38,7 +38,7 @@ async function followManual(place: string, server: TestServer, lost: string) {
 }
 
 describe.skipIf(poolSkipReason() !== undefined)('a pool', { timeout: TEST_MS_MAX }, () => {
-  test.each([3, 5])('of %i servers survives outages and a partition', async count => {
+  test.each(sampled([5], [3, 5]))('of %i servers survives outages and a partition', async count => {
     await using pool = await TestPool.create()
     const servers = await pool.form(count)
     const [first, second] = servers as [TestServer, TestServer]

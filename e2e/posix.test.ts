@@ -1,12 +1,16 @@
 // How a mounted volume behaves to programs: what POSIX says of names, attributes, links, locks,
 // holes and open files. The whole of pjdfstest is run by hand: HACKING.md.
 import * as fs from 'node:fs/promises'
-import { longCases, sized, succeed } from '@ashlar/testkit'
+import { longCases, sampled, sized, succeed } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from './mounted.ts'
 import { DISTRIBUTED, VOLUME_TYPES } from './volume-types.ts'
 
-const TYPES = [DISTRIBUTED, ...longCases(...VOLUME_TYPES.filter(type => type !== DISTRIBUTED))]
+const OTHER_TYPES = sampled(
+  ['replicated', 'distributed-dispersed', 'distributed-striped-replicated'],
+  VOLUME_TYPES.filter(type => type !== DISTRIBUTED),
+)
+const TYPES = [DISTRIBUTED, ...longCases(...OTHER_TYPES)]
 
 describe.skipIf(obstacle !== undefined).each(TYPES)('a mount of a $name volume', type => {
   const volume = mountedVolume(type.bricks, {}, type.shape)

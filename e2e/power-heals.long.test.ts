@@ -1,6 +1,13 @@
 /** After real power failures, an empty `heal info` means that the bricks agree and have all synced changes. */
 
-import { diskPoolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
+import {
+  diskPoolSkipReason,
+  sampled,
+  TestPool,
+  type TestServer,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const TYPES = {
@@ -42,7 +49,7 @@ const treeOf = (machine: TestServer, parent: string) =>
   machine.sh(`cd ${parent}; find */d? -printf '%p %m\\n' | sort`)
 
 describe.skipIf(diskPoolSkipReason() !== undefined)('power failures', { timeout: TEST_MS }, () => {
-  test.each(['xfs', 'ext4', 'btrfs'] as const)(
+  test.each(sampled(['btrfs'], ['xfs', 'ext4', 'btrfs'] as const))(
     'of one server lose no name and no heal on %s',
     async fileSystem => {
       await using pool = await TestPool.create({ fileSystem })

@@ -1,6 +1,13 @@
 /** With default options, a real blackout tears no stripe of a dispersed volume. */
 
-import { diskPoolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
+import {
+  diskPoolSkipReason,
+  sampled,
+  TestPool,
+  type TestServer,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 const SYNCED_BYTES = 65_000
@@ -19,7 +26,7 @@ setInterval(() => {
 }, 50)`
 
 describe.skipIf(diskPoolSkipReason() !== undefined)('a blackout', { timeout: 400_000 }, () => {
-  test.each(['xfs', 'ext4'] as const)(
+  test.each(sampled(['xfs'], ['xfs', 'ext4'] as const))(
     'keeps the synced bytes of stripes on %s',
     async fileSystem => {
       await using pool = await TestPool.create({ fileSystem })

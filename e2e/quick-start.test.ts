@@ -15,7 +15,6 @@ import {
   processesOf,
   run,
   signal,
-  sized,
   succeed,
   unmountPath,
   until,
@@ -328,7 +327,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(err).not.toContain('    at ')
   })
 
-  test.skipIf(sized(true, !existsSync('/usr/bin/fusermount3')))('runs without root', async () => {
+  longOnly(test.skipIf(!existsSync('/usr/bin/fusermount3')))('runs without root', async () => {
     const home = makeHome()
     const device = join(home, 'fuse')
     mkdirSync(join(home, 'state'))

@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import type { JobView } from '@ashlar/contract'
-import { poolSkipReason, TestPool, type TestServer, until } from '@ashlar/testkit'
+import { poolSkipReason, sampled, TestPool, type TestServer, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from '../interop/servers.ts'
 import { DESCRIBE_TREE, MAKE_TREE } from './rebalance-tree.ts'
@@ -111,12 +111,14 @@ describe.skipIf((obstacle ?? poolSkipReason()) !== undefined)(
       await first.gluster(`volume remove-brick ${volume} ${set.join(' ')} commit`)
     }
 
-    test.for([
-      ['distributed', '', 1],
-      ['replicated', 'replica 3', 3],
-      ['dispersed', 'disperse 3 redundancy 1', 3],
-      ['striped', 'stripe 2', 2],
-    ] as const)('grows and shrinks a %s volume', async ([volume, shape, width]) => {
+    test.for(
+      sampled(['dispersed'], [
+        ['distributed', '', 1],
+        ['replicated', 'replica 3', 3],
+        ['dispersed', 'disperse 3 redundancy 1', 3],
+        ['striped', 'stripe 2', 2],
+      ] as const),
+    )('grows and shrinks a %s volume', async ([volume, shape, width]) => {
       const check = await startVolume(volume, shape, width, volume === 'striped' ? ours : theirs)
       await first.gluster(`volume add-brick ${volume} ${bricks(volume, width, 2).join(' ')} force`)
       await first.gluster(`volume rebalance ${volume} start force`)

@@ -1,7 +1,7 @@
 /** Brick moves on every volume type under Ashlar and GlusterFS clients, and with kills at every stage. */
 
 import { existsSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
+import { poolSkipReason, sampled, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { startChurn } from './churn.ts'
 import { DISTRIBUTED, VOLUME_TYPES, type VolumeType } from './volume-types.ts'
@@ -37,7 +37,7 @@ describe.skipIf(poolSkipReason() !== undefined)('brick moves', () => {
     return `volume replace-brick ${name} ${places[0]} server1:/data/${name}-new`
   }
 
-  test.each(VOLUME_TYPES)(
+  test.each(sampled(['distributed', 'dispersed', 'striped-replicated'], VOLUME_TYPES))(
     '$name: moves a brick, then renames the volume',
     async type => {
       const { name } = type

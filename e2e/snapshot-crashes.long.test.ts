@@ -1,9 +1,9 @@
 /** glusterd or a brick is killed during the commands for snapshots. Each must end up finished or undone. */
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { poolSkipReason, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
+import { poolSkipReason, sized, TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
-import { atEveryStep, boot, quiet } from './crash-points.ts'
+import { atCrashPoints, boot, quiet } from './crash-points.ts'
 
 /** A replica 2 volume on two servers, mounted on the first. */
 async function setUp(pool: TestPool) {
@@ -67,12 +67,12 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
     const [first] = servers
     // The open file makes each snapshot settle.
     await first.sh('(while echo more; do sleep 0.05; done >/mnt/log) >/dev/null 2>&1 &')
-    const outcomes = await atEveryStep(
+    const outcomes = await atCrashPoints(
       pool.server(victim),
-      step => first.attempt(`snapshot create s${step} gv0 no-timestamp`),
-      async step => {
-        const finished = (await snapshotsAtRest(servers)).includes(`s${step}`)
-        expect(await first.sh(`echo ${step} > /mnt/new; cat /mnt/d/f`)).toBe('kept\n')
+      run => first.attempt(`snapshot create s${run} gv0 no-timestamp`),
+      async run => {
+        const finished = (await snapshotsAtRest(servers)).includes(`s${run}`)
+        expect(await first.sh(`echo ${run} > /mnt/new; cat /mnt/d/f`)).toBe('kept\n')
         return finished ? 'finished' : 'undone'
       },
     )
@@ -85,7 +85,7 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
     const [first] = servers
     await first.gluster('snapshot config activate-on-create enable')
     await first.gluster('snapshot create s gv0 no-timestamp')
-    const outcomes = await atEveryStep(
+    const outcomes = await atCrashPoints(
       pool.server(victim),
       () => first.attempt('snapshot delete s'),
       async () => {
@@ -107,7 +107,7 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
       await first.gluster('volume stop gv0')
     }
     await change()
-    const outcomes = await atEveryStep(
+    const outcomes = await atCrashPoints(
       pool.server(victim),
       () => first.attempt('snapshot restore s'),
       async () => {
@@ -131,15 +131,15 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
     const servers = await setUp(pool)
     const [first] = servers
     await first.gluster('snapshot create s gv0 no-timestamp')
-    const outcomes = await atEveryStep(
+    const outcomes = await atCrashPoints(
       pool.server(victim),
-      step => first.attempt(`snapshot clone c${step} s`),
-      async step => {
+      run => first.attempt(`snapshot clone c${run} s`),
+      async run => {
         await quiet(servers)
-        const listed = (await first.gluster('volume list')).split('\n').includes(`c${step}`)
+        const listed = (await first.gluster('volume list')).split('\n').includes(`c${run}`)
         for (const { disk } of servers) {
-          expect(readdirSync(`${disk}/data`).some(name => name.includes(`c${step}`))).toBe(listed)
-          expect(existsSync(`${disk}/data/b-c${step}/d/f`)).toBe(listed)
+          expect(readdirSync(`${disk}/data`).some(name => name.includes(`c${run}`))).toBe(listed)
+          expect(existsSync(`${disk}/data/b-c${run}/d/f`)).toBe(listed)
         }
         return listed ? 'finished' : 'undone'
       },
@@ -157,7 +157,7 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
     await first.gluster('snapshot create s gv0 no-timestamp')
     await first.gluster('snapshot delete s')
     const seconds = (performance.now() - began) / 1000
-    for (let tenth = 1; tenth <= 10; tenth++) {
+    for (let tenth = 1; tenth <= 10; tenth += sized(3, 1)) {
       // The delay chooses the moment of the fault.
       const kill = `sleep ${(seconds * tenth) / 10}; kill -9 $(cat /run/gluster/vols/gv0/*.pid)`
       await Promise.all([

@@ -2,7 +2,15 @@
 
 import * as fs from 'node:fs/promises'
 import * as sys from '@ashlar/sys'
-import { programObstacle, SeededRandom, signal, skipReason, until, WAIT_MS } from '@ashlar/testkit'
+import {
+  programObstacle,
+  sampled,
+  SeededRandom,
+  signal,
+  skipReason,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { MiB, startSite } from './snapshot-site.ts'
@@ -73,11 +81,16 @@ describe.skipIf(unfit !== undefined)('snapshot jobs', { timeout: 400_000 }, () =
     expect(await run('snapshot list')).toContain('No snapshots')
   })
 
-  test.each([
-    ['replica 2', 2],
-    ['replica 3 arbiter 1', 3],
-    ['disperse 3', 3],
-  ])('need force on %s when a source of pending heals is down', async (shape, bricks) => {
+  test.each(
+    sampled(
+      ['replica 3 arbiter 1', 'disperse 3'],
+      [
+        ['replica 2', 2],
+        ['replica 3 arbiter 1', 3],
+        ['disperse 3', 3],
+      ],
+    ),
+  )('need force on %s when a source of pending heals is down', async (shape, bricks) => {
     await using site = await startSite()
     const { cluster, run, attempt } = site
     await cluster.volume('gv0', bricks, {}, shape.split(' '))
@@ -96,12 +109,17 @@ describe.skipIf(unfit !== undefined)('snapshot jobs', { timeout: 400_000 }, () =
     expect(await run('snapshot create s1 gv0 no-timestamp force')).toContain('create: incomplete')
   })
 
-  test.each([
-    ['a brick', '', 1, '', 1],
-    ['replicas', '', 1, 'replica 2 ', 1],
-    ['a replica set', 'replica 2', 2, '', 2],
-    ['a disperse set', 'disperse 3', 3, '', 3],
-  ])('restore a volume that has grown by %s', async (_, shape, bricks, count, added) => {
+  test.each(
+    sampled(
+      ['replicas', 'a disperse set'],
+      [
+        ['a brick', '', 1, '', 1],
+        ['replicas', '', 1, 'replica 2 ', 1],
+        ['a replica set', 'replica 2', 2, '', 2],
+        ['a disperse set', 'disperse 3', 3, '', 3],
+      ],
+    ),
+  )('restore a volume that has grown by %s', async (_, shape, bricks, count, added) => {
     await using site = await startSite()
     const { cluster, run, brick, path } = site
     await cluster.volume(

@@ -4,7 +4,16 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { chmod, link, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
-import { Cluster, isAlive, SeededRandom, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
+import {
+  Cluster,
+  isAlive,
+  sampled,
+  SeededRandom,
+  signal,
+  succeed,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -59,18 +68,23 @@ async function expectFilled(root: string) {
 }
 
 describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () => {
-  test.each([
-    ['distribute', 2, '', {}],
-    ['replicate', 3, 'replica 3 arbiter 1', {}],
-    ['distributed-replicate', 4, 'replica 2', {}],
-    ['disperse', 3, 'disperse 3 redundancy 1', {}],
-    ['distributed-disperse', 6, 'disperse 3 redundancy 1', {}],
-    ['stripe', 2, 'stripe 2', {}],
-    ['distributed-stripe', 4, 'stripe 2', {}],
-    ['striped-replicate', 4, 'stripe 2 replica 2', {}],
-    ['distributed-striped-replicate', 8, 'stripe 2 replica 2', {}],
-    ['sharded', 4, 'replica 2', SHARDED],
-  ])('of the type %s are read, cloned and restored', async (_, bricks, shape, options) => {
+  test.each(
+    sampled(
+      ['distributed-disperse', 'striped-replicate', 'sharded'],
+      [
+        ['distribute', 2, '', {}],
+        ['replicate', 3, 'replica 3 arbiter 1', {}],
+        ['distributed-replicate', 4, 'replica 2', {}],
+        ['disperse', 3, 'disperse 3 redundancy 1', {}],
+        ['distributed-disperse', 6, 'disperse 3 redundancy 1', {}],
+        ['stripe', 2, 'stripe 2', {}],
+        ['distributed-stripe', 4, 'stripe 2', {}],
+        ['striped-replicate', 4, 'stripe 2 replica 2', {}],
+        ['distributed-striped-replicate', 8, 'stripe 2 replica 2', {}],
+        ['sharded', 4, 'replica 2', SHARDED],
+      ],
+    ),
+  )('of the type %s are read, cloned and restored', async (_, bricks, shape, options) => {
     await using site = await start()
     const { cluster, run } = site
     await cluster.volume('gv0', bricks, options, shape.split(' ').filter(Boolean))
@@ -93,10 +107,15 @@ describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () =>
     }
   })
 
-  test.each([
-    ['replica 3', 3],
-    ['disperse 6 redundancy 2', 6],
-  ])('of a running database on %s have every committed transaction', async (shape, bricks) => {
+  test.each(
+    sampled(
+      ['replica 3'],
+      [
+        ['replica 3', 3],
+        ['disperse 6 redundancy 2', 6],
+      ],
+    ),
+  )('of a running database on %s have every committed transaction', async (shape, bricks) => {
     await using site = await start()
     const { cluster, run } = site
     await cluster.volume('gv0', bricks, {}, shape.split(' '))

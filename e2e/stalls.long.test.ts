@@ -2,6 +2,7 @@
 
 import {
   diskPoolSkipReason,
+  sampled,
   SlowDisk,
   slowDiskSkipReason,
   STALLS,
@@ -23,10 +24,15 @@ async function startVolume(pool: TestPool, type: string, servers = 3) {
 }
 
 describe.skipIf(diskPoolSkipReason() !== undefined)('a stall', { timeout: 400_000 }, () => {
-  it.each([
-    ['replica', 'replica 3', 0],
-    ['disperse', 'disperse 3 redundancy 1', 2],
-  ])('of one server fails no call on %s', async (_, type, first) => {
+  it.each(
+    sampled(
+      ['disperse'],
+      [
+        ['replica', 'replica 3', 0],
+        ['disperse', 'disperse 3 redundancy 1', 2],
+      ],
+    ),
+  )('of one server fails no call on %s', async (_, type, first) => {
     await using pool = await TestPool.create({ fileSystem: 'xfs' })
     await startVolume(pool, type)
     for (const [n, stall] of STALLS.entries()) {

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs/promises'
 import { lgetxattr } from '@ashlar/sys'
-import { Cluster, isAlive, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
+import { Cluster, isAlive, sampled, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
 import { connect } from 'ashlar'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
@@ -55,25 +55,27 @@ describe.skipIf(obstacle !== undefined)('striped volumes', () => {
     )
   }
 
-  test.each([
-    ['single', 4],
-    ['distributed', 8],
-  ])(
-    '%s: is filled with a brick of each set dead, healed, and read from those',
-    async (name, n) => {
-      await cluster.volume(name, n, {}, ['stripe', '2', 'replica', '2'])
-      const bricks = Array.from({ length: n }, (_, i) => i + 1)
-      const [odd, even] = [bricks.filter(i => i % 2 === 1), bricks.filter(i => i % 2 === 0)]
-      await kill(name, odd)
-      await fill(name)
-      expect((await pendingHeals(name)).map(Math.sign)).toEqual(bricks.map(i => (i % 2 ? -1 : 1)))
-      await volume('start', name, 'force')
-      await heal(name)
-      await kill(name, even)
-      await expectWhole(name)
-      await volume('stop', name)
-    },
-  )
+  test.each(
+    sampled(
+      ['distributed'],
+      [
+        ['single', 4],
+        ['distributed', 8],
+      ],
+    ),
+  )('%s: is filled with a brick of each set dead, healed, and read from those', async (name, n) => {
+    await cluster.volume(name, n, {}, ['stripe', '2', 'replica', '2'])
+    const bricks = Array.from({ length: n }, (_, i) => i + 1)
+    const [odd, even] = [bricks.filter(i => i % 2 === 1), bricks.filter(i => i % 2 === 0)]
+    await kill(name, odd)
+    await fill(name)
+    expect((await pendingHeals(name)).map(Math.sign)).toEqual(bricks.map(i => (i % 2 ? -1 : 1)))
+    await volume('start', name, 'force')
+    await heal(name)
+    await kill(name, even)
+    await expectWhole(name)
+    await volume('stop', name)
+  })
 
   test('a plain stripe with a dead brick or a missing piece returns errors, not zeros', async () => {
     await cluster.volume('plain', 2, {}, ['stripe', '2'])

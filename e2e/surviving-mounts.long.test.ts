@@ -6,6 +6,8 @@ import {
   killMountWorker,
   mountWorker,
   poolSkipReason,
+  sampled,
+  sized,
   TestPool,
   type TestServer,
   until,
@@ -81,12 +83,12 @@ describe.skipIf(poolSkipReason() !== undefined)('a mount', { timeout: RUN_MS }, 
   }, WAIT_MS)
   afterEach(() => pool[Symbol.asyncDispose](), WAIT_MS)
 
-  it.each(['replica', 'disperse'] as const)('fails no call in 50 handovers on %s', async type => {
+  it.each(['replica', 'disperse'] as const)('fails no call in handovers on %s', async type => {
     await start(type, type === 'replica' ? 'rw' : 'recover')
     const script = `until [ -e /run/stop ]; do ${FSX} -q -N 500 -S $((++n)) -P /run /mnt/a/fsx; done`
     await Promise.all([
       FSX && host.sh(script, { timeoutMs: RUN_MS }),
-      underLoad([], 50, () => host.sh('ashlar remount /mnt/a')),
+      underLoad([], sized(10, 50), () => host.sh('ashlar remount /mnt/a')),
     ])
     await host.healed('gv0')
     await host.sh('umount /mnt/a')
@@ -94,20 +96,17 @@ describe.skipIf(poolSkipReason() !== undefined)('a mount', { timeout: RUN_MS }, 
   })
 
   it.each([
-    [50, 'replica', 'on'],
-    [20, 'disperse', 'off'],
-  ] as const)(
-    'reports no wrong success in %i kills on %s, resend %s',
-    async (count, type, resend) => {
-      await start(type, `recover,recover-limit=${count},recover-resend=${resend}`)
-      await underLoad(resend === 'on' ? ['crash'] : ['crash', 'aborts'], count, () =>
-        killMountWorker(host, '/mnt/a'),
-      )
-      expect(await host.sh("grep -c 'restarting the mount' /var/log/glusterfs/mnt-a.log")).toBe(
-        `${count}\n`,
-      )
-    },
-  )
+    ['replica', 'on', sized(10, 50)],
+    ['disperse', 'off', sized(5, 20)],
+  ] as const)('reports no wrong success in kills on %s, resend %s', async (type, resend, count) => {
+    await start(type, `recover,recover-limit=${count},recover-resend=${resend}`)
+    await underLoad(resend === 'on' ? ['crash'] : ['crash', 'aborts'], count, () =>
+      killMountWorker(host, '/mnt/a'),
+    )
+    expect(await host.sh("grep -c 'restarting the mount' /var/log/glusterfs/mnt-a.log")).toBe(
+      `${count}\n`,
+    )
+  })
 
   it('fails its callers after `recover-limit` restarts', async () => {
     await start('plain', 'recover,recover-limit=2')
@@ -265,7 +264,7 @@ sh('flock /mnt/b/held true')`)
     await until('its processes exit', WAIT_MS, async () => (await processes()) === 0)
   })
 
-  it.each(['plain', 'replica', 'disperse', 'stripe'] as const)(
+  it.each(sampled(['replica', 'disperse'], ['plain', 'replica', 'disperse', 'stripe'] as const))(
     'keeps deleted files and listings while a %s volume changes',
     async type => {
       await start(type, 'rw')

@@ -1,5 +1,13 @@
 // Mounts of both kinds on volumes of both kinds, at once: whatever one does, the other sees the same.
-import { BEFORE_FALLBACK_MS, longCases, sized, until, WAIT_MS, within } from '@ashlar/testkit'
+import {
+  BEFORE_FALLBACK_MS,
+  longCases,
+  sampled,
+  sized,
+  until,
+  WAIT_MS,
+  within,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { OPERATIONS } from './operations.ts'
 import { type Kind, obstacle, Site, TREE, VOLUME } from './servers.ts'
@@ -7,9 +15,7 @@ import { type Kind, obstacle, Site, TREE, VOLUME } from './servers.ts'
 const SITES: readonly { readonly server: Kind; readonly bricks: number }[] = [
   { server: 'ours', bricks: 2 },
   ...longCases(
-    { server: 'glusterfs', bricks: 1 } as const,
-    { server: 'glusterfs', bricks: 2 } as const,
-    { server: 'glusterfs', bricks: 3 } as const,
+    ...sampled([2], [1, 2, 3]).map(bricks => ({ server: 'glusterfs', bricks }) as const),
   ),
 ]
 const MOUNTS: Readonly<Record<Kind, string>> = { ours: '/mnt/ours', glusterfs: '/mnt/glusterfs' }

@@ -3,7 +3,13 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { poolSkipReason, TestCertificates, TestPool, type TestServer } from '@ashlar/testkit'
+import {
+  poolSkipReason,
+  sampled,
+  TestCertificates,
+  TestPool,
+  type TestServer,
+} from '@ashlar/testkit'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { damagedFiles, startWriter } from '../e2e/writer.ts'
 import { obstacle } from './servers.ts'
@@ -70,7 +76,7 @@ describe.skipIf((obstacle ?? poolSkipReason()) !== undefined)('pools', { timeout
     expect(await server.sh('cat /data/?/f')).toBe('one\none\n')
   })
 
-  test.each(['in cleartext', 'with TLS'])(
+  test.each(sampled(['with TLS'], ['in cleartext', 'with TLS']))(
     'three GlusterFS servers %s are taken over and handed back under a writer',
     async mode => {
       const tls = mode === 'with TLS' ? tlsSetup() : undefined

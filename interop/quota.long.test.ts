@@ -1,4 +1,5 @@
 // Quota: a handover in both directions, every volume type, the overshoot, and drift.
+import { sampled } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { type Kind, obstacle, Site, VOLUME } from './servers.ts'
 
@@ -98,17 +99,22 @@ describe.skipIf(obstacle !== undefined)('a volume with quota', () => {
     expect(await listed(site, '/a', 'hard_limit')).toBe(14 * MIB)
   })
 
-  test.each([
-    ['distribute', 2, ''],
-    ['replicate', 3, 'replica 3 arbiter 1'],
-    ['distributed-replicate', 4, 'replica 2'],
-    ['disperse', 3, 'disperse 3'],
-    ['distributed-disperse', 6, 'disperse 3'],
-    ['stripe', 2, 'stripe 2'],
-    ['distributed-stripe', 4, 'stripe 2'],
-    ['striped-replicate', 4, 'stripe 2 replica 2'],
-    ['distributed-striped-replicate', 8, 'stripe 2 replica 2'],
-  ])('has limits on type %s', TIMEOUT, async (_type, bricks, shape) => {
+  test.each(
+    sampled(
+      ['replicate', 'distributed-disperse', 'distributed-stripe'],
+      [
+        ['distribute', 2, ''],
+        ['replicate', 3, 'replica 3 arbiter 1'],
+        ['distributed-replicate', 4, 'replica 2'],
+        ['disperse', 3, 'disperse 3'],
+        ['distributed-disperse', 6, 'disperse 3'],
+        ['stripe', 2, 'stripe 2'],
+        ['distributed-stripe', 4, 'stripe 2'],
+        ['striped-replicate', 4, 'stripe 2 replica 2'],
+        ['distributed-striped-replicate', 8, 'stripe 2 replica 2'],
+      ],
+    ),
+  )('has limits on type %s', TIMEOUT, async (_type, bricks, shape) => {
     await using site = await Site.start('ours', bricks, shape)
     await site.mount('ours', MOUNT)
     await site.in(MOUNT, 'mkdir -p a/sub small large o')

@@ -3,7 +3,7 @@
 import { existsSync, mkdtempSync, rmdirSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { lsetxattr } from '@ashlar/sys'
-import { sized } from './long-run.ts'
+import { IS_LONG_RUN } from './long-run.ts'
 
 const TMPFS = '/dev/shm'
 const FREE_BYTES_MIN = 4 * 1024 ** 3
@@ -28,6 +28,6 @@ let parent: string | undefined
  * several times faster, and the disk in `npm run test:long` or if there is no suitable tmpfs.
  */
 export function scratchParent(): string {
-  parent ??= sized(true, false) && isTmpfsUsable() ? TMPFS : tmpdir()
+  parent ??= !IS_LONG_RUN && isTmpfsUsable() ? TMPFS : tmpdir()
   return parent
 }

@@ -11,6 +11,7 @@ import {
 import {
   brickContents,
   good,
+  longCases,
   SeededRandom,
   sized,
   type TestVolume,
@@ -32,11 +33,11 @@ const SMALL_BLOCKS = {
 }
 const TYPES = [
   ['distributed-dispersed', 6, { disperse: 3 }],
-  ...sized([], [
+  ...longCases(
     ['sharded dispersed', 3, { disperse: 3 }],
     ['distributed-striped', 4, { stripe: 2 }],
     ['distributed', 3, {}],
-  ] as const),
+  ),
 ] as const
 const FILES = 4
 const RECORD_BYTES = 9000
