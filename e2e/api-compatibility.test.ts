@@ -9,8 +9,8 @@ import { beforeAll, describe, expect, test } from 'vitest'
 type Json = { paths: unknown; components: { schemas: Record<string, unknown> } }
 
 const CHECKOUT = fileURLToPath(new URL('..', import.meta.url))
-// As commits e88d98c0, 6a1399bd (0.2.0) and e107f69d (0.3.0) served them. Never regenerate them.
-const DOCUMENTS = ['openapi-2.json.gz', 'openapi-4.json.gz', 'openapi-5.json.gz']
+// As commits e88d98c0, 6a1399bd (0.2.0), e107f69d (0.3.0) and 1cf21abd (0.4.0) served them. Never regenerate them.
+const DOCUMENTS = [2, 4, 5, 6].map(format => `openapi-${format}.json.gz`)
 const PROSE = new Set(['summary', 'description'])
 /** These now take more forms. shares/admitted.test.ts checks that they include those of 0.3.0. */
 const WIDENED =
@@ -53,7 +53,8 @@ describe('the HTTP API', () => {
     const released = gunzipSync(readFileSync(new URL(`fixtures/${name}`, import.meta.url)))
     const before = factsOf(JSON.parse(released.toString()))
     expect(before.size).toBeGreaterThan(5_000)
-    expect([...before].filter(fact => !now.has(fact) && !WIDENED.test(fact))).toEqual([])
+    const isWidened = (fact: string) => name === 'openapi-5.json.gz' && WIDENED.test(fact)
+    expect([...before].filter(fact => !now.has(fact) && !isWidened(fact))).toEqual([])
 
     // A member can become required only within an object that the release did not have.
     const places = new Set([...before].map(fact => fact.replace(/ type = object$/, '')))
@@ -70,7 +71,7 @@ describe('the HTTP API', () => {
 })
 
 describe('the built library', () => {
-  test('exports the values of releases 0.2.0 and 0.3.0', async () => {
+  test('exports the values of releases 0.2.0 to 0.4.0', async () => {
     const program = `import { AbortError, connect, ConnectError, constants, Dir, Directory, Dirent, File,
       FileHandle, FsError, Session, Stats, Volume } from 'ashlar'`
     const outcome = await run(process.execPath, ['--input-type=module', '-e', program], {
@@ -79,11 +80,11 @@ describe('the built library', () => {
     expect(outcome).toMatchObject({ status: 0, err: '' })
   })
 
-  test('declares the types, methods and options of releases 0.2.0 and 0.3.0', async () => {
+  test('declares the types, methods and options of releases 0.2.0 to 0.4.0', async () => {
     const flags = '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --lib esnext'
     const words = [
       ...flags.split(' '),
-      ...['0.2.0', '0.3.0'].map(release => `e2e/fixtures/library-${release}.ts`),
+      ...['0.2.0', '0.3.0', '0.4.0'].map(release => `e2e/fixtures/library-${release}.ts`),
     ]
     const outcome = await run(`${CHECKOUT}node_modules/.bin/tsc`, words, { cwd: CHECKOUT })
     expect(outcome).toMatchObject({ status: 0, out: '' })

@@ -16,11 +16,12 @@ import {
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
-// fixtures/record-state.mjs recorded them with commits 6a1399bd and e107f69d. Never regenerate them.
+// fixtures/record-state.mjs recorded them with commits 6a1399bd, e107f69d and 1cf21abd. Never regenerate them.
 // Their client credentials expire in December 2036.
 const RELEASES = [
   ['0.2.0', 4],
   ['0.3.0', 5],
+  ['0.4.0', 6],
 ] as const
 const DISKS = ['xfs', 'btrfs', 'ext4']
 const BLOCK_BYTES = 4 * 1024 ** 2
@@ -106,6 +107,10 @@ describe.skipIf(skipped).each(RELEASES)('the state of release %s', (_release, fo
 
   test.each(['/volumes', '/clients', '/webhooks'])('GET %s replies as before', async path => {
     expect(await server.get(path)).toMatchObject(replies[path] as object)
+  })
+
+  test('has the stored destinations of alerts', async () => {
+    expect((await server.gluster('alert list')).includes('ops@example.com')).toBe(format >= 6)
   })
 
   test('credentials, a revocation and a token stay in force', async () => {

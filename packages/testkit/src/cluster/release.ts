@@ -9,8 +9,8 @@ import { succeed } from './processes.ts'
 
 /** It wrote format 2. */
 const FORMAT_2 = 'e88d98c0'
-/** 0.3.0 */
-export const LAST_RELEASE = 'e107f69d'
+/** 0.4.0 */
+export const LAST_RELEASE = '1cf21abd'
 const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url))
 const BUILD_MS_MAX = 600_000
 
