@@ -12,7 +12,7 @@ const resolving = (names: string[]) => ({
 })
 const sources = resolving(conditions)
 
-// `npm test` runs every project but the `long` ones. `npm run test:long` runs them all, with ASHLAR_LONG=1.
+// `npm test` runs every project but the `long` ones. `npm run test:long` runs those, and the long cases of the others.
 const LONG = '**/*.long.test.ts'
 const exclude = [LONG, '**/node_modules/**']
 

@@ -1,42 +1,42 @@
-// Usage: count-tests.mjs [--elapsed SECONDS] [--fault-node PATH] [SCRIPT …]
-// Runs the given npm test scripts, and then the commit's share of the long tests.
-// The share's fault tests run on the Node of --fault-node.
+// Usage: count-tests.mjs [--elapsed SECONDS] [--simulated SECONDS] [--fault-node PATH] [SCRIPT …]
+// Runs the given npm test scripts, and then CI's share of the long tests. --simulated is the part of
+// --elapsed that the simulator has had. The torture test runs on the Node of --fault-node.
 // Ends with "N passed, N failed, N skipped", where skipped includes every long test that was left out.
-import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { execFileSync } from 'node:child_process'
 import { basename, dirname, join, relative } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { ciShare, TORTURE } from './ci-share.mjs'
 import {
-  budgetAfter,
-  FAULT_FILE,
+  allParts,
   FILES_WITH_CASES,
-  isLongFile,
   namedParts,
-  partsOf,
-  shareOf,
-} from './long-share.mjs'
+  verdictOf,
+  vitestArguments,
+} from './long-parts.mjs'
+import { ROOT, runTests, VITEST } from './run-vitest.mjs'
 import { Tally } from './test-tally.mjs'
 
-const ROOT = fileURLToPath(new URL('..', import.meta.url))
-const VITEST = join(ROOT, 'node_modules/.bin/vitest')
 const SLOWEST_FILES = 10
 const MATCHES_NOTHING = '(?!)'
 
 const { values, positionals: scripts } = parseArgs({
   allowPositionals: true,
-  options: { elapsed: { type: 'string', default: '0' }, 'fault-node': { type: 'string' } },
+  options: {
+    elapsed: { type: 'string', default: '0' },
+    simulated: { type: 'string', default: '0' },
+    'fault-node': { type: 'string' },
+  },
 })
-if (!/^\d+$/.test(values.elapsed)) throw new Error(`--elapsed: "${values.elapsed}" is not a number`)
-const override = process.env.ASHLAR_LONG_SHARE
-  ? namedParts(process.env.ASHLAR_LONG_SHARE)
-  : undefined
+for (const name of ['elapsed', 'simulated'])
+  if (!/^\d+$/.test(values[name])) throw new Error(`--${name}: "${values[name]}" is not a number`)
+const named = process.env.ASHLAR_LONG_SHARE
+const override = named ? namedParts(named === 'none' ? [] : named.split(',')) : undefined
 
 if (values['fault-node'] !== undefined && basename(values['fault-node']) !== 'node')
   throw new Error('--fault-node: the programs look for a file with the name "node"')
 
 const tally = new Tally()
+const steps = []
 const print = text => process.stdout.write(`${text}\n`)
 const column = seconds => `${seconds.toFixed(0).padStart(5)} s`
 
@@ -45,89 +45,55 @@ function fail(message) {
   process.exitCode = 1
 }
 
-/** Runs a command that ends in vitest's arguments, and returns the results of its files. */
-function run(title, [command, ...args], { env = {}, quiet = false } = {}) {
+async function run(title, command, { env, quiet = false } = {}) {
   print(`\n== ${title}`)
-  const directory = mkdtempSync(join(tmpdir(), 'ashlar-tests-'))
-  const file = join(directory, 'results.json')
-  const reporters = [...(quiet ? [] : ['--reporter=default']), '--reporter=json']
-  try {
-    const { status } = spawnSync(command, [...args, ...reporters, `--outputFile.json=${file}`], {
-      cwd: ROOT,
-      env: { ...process.env, ASHLAR_COMPILED: '1', ...env },
-      stdio: 'inherit',
-    })
-    if (status !== 0) fail(title)
-    // Without a report, as after a failed build, the step counts as one failure.
-    const crash = { name: title, status: 'failed', assertionResults: [], startTime: 0, endTime: 0 }
-    const report = existsSync(file)
-      ? JSON.parse(readFileSync(file, 'utf8'))
-      : { testResults: [crash] }
-    tally.add(report)
-    if (quiet)
-      for (const each of report.testResults)
-        if (each.message) print(`${each.name}: ${each.message}`)
-    return report.testResults
-  } finally {
-    rmSync(directory, { recursive: true, force: true })
-  }
+  const outcome = await runTests([...command, ...(quiet ? [] : ['--reporter=default'])], { env })
+  if (!outcome.succeeded) fail(title)
+  tally.add(outcome.report)
+  steps.push(`${column(outcome.seconds)}  ${title}`)
+  return outcome
 }
 
 /** Loads the long files and those with `longCases` without running a test, so that their tests count. */
-function listLongTests() {
-  const files = run(
+async function listLongTests() {
+  const { report } = await run(
     'list of the long tests',
     [VITEST, 'run', '-t', MATCHES_NOTHING, '.long.test.ts', ...FILES_WITH_CASES],
     // The tools of files that never run in CI are not required.
     { env: { ASHLAR_LONG: '1', ASHLAR_LISTING: '1', ASHLAR_INTEROP: '' }, quiet: true },
   )
-  for (const { file, name, pattern } of partsOf()) {
+  const files = report.testResults
+  for (const { name, message } of files) if (message) print(`${name}: ${message}`)
+  for (const { file, name, pattern } of allParts()) {
     const tests = files.find(each => each.name === join(ROOT, file))?.assertionResults ?? []
     if (pattern !== undefined && !tests.some(test => new RegExp(pattern).test(test.fullName)))
       fail(`scripts/long-costs.mjs: no test belongs to ${name}`)
   }
 }
 
-/** Outside a git checkout, the date takes the place of the hash. */
-function commit() {
-  const { status, stdout } = spawnSync('git', ['rev-parse', 'HEAD'], {
-    cwd: ROOT,
-    encoding: 'utf8',
-  })
-  return status === 0 ? stdout.trim() : new Date().toISOString().slice(0, 10)
-}
-
 function faultEnvironment() {
   const node = values['fault-node']
   if (node === undefined) return {}
-  print(`\nThe fault tests run on Node ${execFileSync(node, ['--version'], { encoding: 'utf8' })}`)
+  print(
+    `\nThe torture test runs on Node ${execFileSync(node, ['--version'], { encoding: 'utf8' })}`,
+  )
   execFileSync(node, [join(ROOT, 'scripts/bundle.mjs')], { stdio: 'inherit' })
   return { PATH: `${dirname(node)}:${process.env.PATH}` }
 }
 
-function runShare() {
-  const end = process.uptime() + budgetAfter(Number(values.elapsed) + process.uptime())
-  const secondsLeft = () => end - process.uptime()
-  if (override === undefined) print(`\nBudget for long tests: ${secondsLeft().toFixed(0)} s`)
-  const lines = []
-  for (const { file, name, pattern, seconds } of override ?? shareOf(commit(), secondsLeft)) {
-    const started = process.uptime()
-    const titles = pattern === undefined ? [] : ['-t', pattern]
-    run(name, [VITEST, 'run', file, ...titles], {
-      env: {
-        ASHLAR_LONG: isLongFile(file) ? '1' : 'cases',
-        ...(file === FAULT_FILE && faultEnvironment()),
-      },
-    })
-    lines.push(`${column(process.uptime() - started)}  ${name}, recorded: ${seconds ?? 'none'}`)
-  }
-  print(`\nShare of the long tests:\n${lines.join('\n') || '  none'}`)
+let simulated = Number(values.simulated)
+for (const script of scripts) {
+  const { seconds } = await run(`npm run ${script}`, ['npm', 'run', '--silent', script, '--'])
+  if (script === 'test:simulation') simulated += seconds
 }
-
-for (const script of scripts) run(`npm run ${script}`, ['npm', 'run', '--silent', script, '--'])
-listLongTests()
-runShare()
-print('\nSlowest files:')
+await listLongTests()
+for (const part of override ??
+  ciShare(simulated, () => Number(values.elapsed) + process.uptime())) {
+  const env = { ASHLAR_LONG: 'cases', ...(part.file === TORTURE.file && faultEnvironment()) }
+  const outcome = await run(part.name, [VITEST, ...vitestArguments(part)], { env })
+  steps.push(`${steps.pop()}: ${verdictOf(part, outcome)}`)
+}
+print(`\nSteps:\n${steps.join('\n')}\n\nSlowest files:`)
 for (const { file, seconds } of tally.slowest(SLOWEST_FILES))
   if (seconds > 0) print(`${column(seconds)}  ${relative(ROOT, file)}`)
 print(`\n${tally.summary}`)

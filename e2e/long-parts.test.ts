@@ -1,0 +1,127 @@
+/** How the long tests are divided, resumed and counted, and which of them CI runs. */
+
+import { execSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { expect, onTestFinished, test } from 'vitest'
+import { ciShare, TORTURE, UPGRADE } from '../scripts/ci-share.mjs'
+import { CASES_COSTS, LONG_COSTS, ORDERED_FILES } from '../scripts/long-costs.mjs'
+import {
+  FILES_WITH_CASES,
+  isLongFile,
+  namedParts,
+  partsOf,
+  testFiles,
+  verdictOf,
+  withoutTests,
+} from '../scripts/long-parts.mjs'
+import { LongResults, revisionOf } from '../scripts/long-results.mjs'
+import { Tally } from '../scripts/test-tally.mjs'
+
+function scratch() {
+  const path = mkdtempSync(`${tmpdir()}/ashlar-parts-`)
+  onTestFinished(() => rmSync(path, { recursive: true }))
+  return path
+}
+
+/** A share that begins after `elapsed` seconds, of which the simulator has had 200. */
+function share(elapsed: number) {
+  const parts = []
+  for (const part of ciShare(200, () => elapsed)) {
+    parts.push(part)
+    elapsed += part.seconds
+  }
+  return { parts, end: elapsed }
+}
+
+test('scripts/long-costs.mjs has a row for every long file, and no other', () => {
+  const files = testFiles().filter(isLongFile)
+  expect(FILES_WITH_CASES).toEqual(
+    expect.arrayContaining([...Object.keys(CASES_COSTS), ...ORDERED_FILES]),
+  )
+  expect(Object.keys(LONG_COSTS).toSorted()).toEqual(files.toSorted())
+})
+
+test('CI gives fault tests 15 minutes, also after slow steps', () => {
+  const { parts, end } = share(600)
+  expect(200 + end - 600 - UPGRADE.seconds).toBeGreaterThanOrEqual(900)
+  expect(end).toBeLessThanOrEqual(1500)
+  expect(share(800).parts).toEqual(parts)
+})
+
+test('a very slow CI run ends in time, and keeps the upgrade and the torture test', () => {
+  expect(share(1100).end).toBeLessThanOrEqual(1680)
+  expect(share(5000).parts).toEqual([UPGRADE, TORTURE])
+})
+
+test('the rest of a file is every test that no other part matches', () => {
+  const parts = partsOf({ file: { 'one|two': 1, three: 1, rest: 1 } })
+  const owners = title => parts.map(({ pattern }) => new RegExp(pattern).test(title))
+  expect(owners('suite two')).toEqual([true, false, false])
+  expect(owners('suite four')).toEqual([false, false, true])
+  expect(() => partsOf({ file: { one: 1 } })).toThrow('lack "rest"')
+})
+
+test('parts are chosen by a text in their names', () => {
+  const file = 'e2e/upgrade.long.test.ts'
+  expect(namedParts(['e2e/upgrade', file])).toMatchObject([{ file }])
+  expect(() => namedParts([file, 'typo'])).toThrow('no part of the long tests has "typo"')
+})
+
+test('a part passes only if each of its own tests has passed', () => {
+  const part = withoutTests({}, ['suite > a (1 > 0)'])
+  const verdict = (succeeded: boolean, ...tests: string[][]) => {
+    const assertionResults = tests.map(([fullName, status]) => ({ fullName, status }))
+    return verdictOf(part, { succeeded, report: { testResults: [{ assertionResults }] } })
+  }
+  const quick = ['suite a (1 > 0)', 'skipped']
+  const long = ['suite a (1 > 0) again', 'passed']
+  expect(verdict(true, quick, long)).toBe('passed')
+  expect(verdict(false, quick, long)).toBe('failed')
+  expect(verdict(true, quick)).toBe('skipped')
+  expect(verdict(true, quick, quick, long)).toBe('skipped')
+  expect(verdict(true, quick, long, ['suite b', 'skipped'])).toBe('skipped')
+})
+
+test('a result holds for its revision, and a failed part comes first on any', () => {
+  const directory = scratch()
+  const parts = partsOf({ a: 1, b: 2, c: 3 })
+  new LongResults(directory, 'one').record(parts[0], 'failed', 7)
+  new LongResults(directory, 'one').record(parts[1], 'passed', 8)
+  const [same, next] = ['one', 'two'].map(revision => new LongResults(directory, revision))
+  expect(parts.map(part => same.verdict(part))).toEqual(['failed', 'passed', 'not run'])
+  expect(same.last(parts[1]).seconds).toBe(8)
+  expect(next.verdict(parts[1])).toBe('not run')
+  expect(next.ordered(parts).map(({ name }) => name)).toEqual(['a', 'c', 'b'])
+})
+
+test('every change of the checkout is a new revision', () => {
+  const cwd = scratch()
+  const commit = 'git add .; git -c user.name=test -c user.email=test@example.com commit -qm test'
+  const changes = [
+    `git init -q; echo 1 > a; ${commit}`,
+    'echo 2 > a',
+    'echo 1 > b',
+    'echo 2 > b',
+    commit,
+  ]
+  const revisions = changes.map(script => {
+    execSync(script, { cwd })
+    return revisionOf(cwd)
+  })
+  expect(new Set(revisions).size).toBe(changes.length)
+  expect(revisionOf(cwd)).toBe(revisions.at(-1))
+})
+
+test('a test counts once: as failed or passed if it ran, and otherwise as skipped', () => {
+  const tally = new Tally()
+  const add = (name: string, status: string, ...tests: string[]) => {
+    const assertionResults = tests.map(each => ({ fullName: each[0], status: each.slice(2) }))
+    tally.add({ testResults: [{ name, status, assertionResults, startTime: 0, endTime: 1000 }] })
+  }
+  add('a', 'failed', 'x passed', 'x passed', 'y failed')
+  add('a', 'passed', 'x skipped', 'x skipped', 'y passed', 'z skipped')
+  add('does not load', 'failed')
+  expect(tally.summary).toBe('2 passed, 2 failed, 1 skipped')
+  expect(tally.slowest(1)).toEqual([{ file: 'a', seconds: 2 }])
+})

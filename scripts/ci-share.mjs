@@ -1,0 +1,33 @@
+// The long tests of a CI run. They are the same for every commit; a faster machine gets further in the list.
+import { namedParts } from './long-parts.mjs'
+
+/** For the simulator and the other fault tests together. */
+const FAULT_SECONDS = 900
+/** A run must end within 30 minutes, even if its last part takes longer than expected. */
+const RUN_SECONDS_MAX = 1680
+
+export const [UPGRADE, TORTURE] = namedParts([
+  'e2e/short-upgrade.long.test.ts (last release)',
+  'e2e/torture.long',
+])
+
+/** Faults of glusterd, mounts and real disks, which the simulator lacks. */
+const FAULT_PARTS = namedParts([
+  'e2e/pool-faults.long.test.ts (server quorum',
+  'e2e/pool-crashes',
+  'e2e/power-stripes',
+  'e2e/power-entries',
+  'e2e/empty-brick',
+  'e2e/absent-brick',
+  'e2e/snapshot-crashes',
+  'e2e/power.long',
+])
+
+/** Yields each part when it is due. `elapsed` returns the seconds since the start of the run. */
+export function* ciShare(simulatedSeconds, elapsed) {
+  yield UPGRADE
+  const end = elapsed() + FAULT_SECONDS - simulatedSeconds
+  yield TORTURE
+  for (const part of FAULT_PARTS)
+    if (elapsed() < end && elapsed() + part.seconds <= RUN_SECONDS_MAX) yield part
+}
