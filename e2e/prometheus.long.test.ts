@@ -79,10 +79,12 @@ describe.skipIf(skip !== undefined)('Prometheus', { timeout: 300_000 }, () => {
   })
 
   test('has the same writes in the history for charts', async () => {
-    const history = await until('a rate', WAIT_MS, async () => {
+    // Until the first request for a history, a server samples capacities only once a minute.
+    const history = await until('a rate and a capacity', WAIT_MS, async () => {
       await write('second')
       const found = await pool.server(2).get<MetricHistory>('/metrics/history?volume=gv0')
-      return found.writeBytesPerSecond.some(rate => Number(rate) > 0) && found
+      const hasCapacity = found.totalBytes.some(bytes => bytes !== null)
+      return hasCapacity && found.writeBytesPerSecond.some(rate => Number(rate) > 0) && found
     })
     expect(history.times).toHaveLength(120)
     expect(history.totalBytes.findLast(bytes => bytes !== null)).toBeGreaterThan(0)
