@@ -26,6 +26,8 @@ export const LIMITS = {
   journalBatchItems: 32_768,
   /** Files in the history of granted POSIX locks. Beyond this, the one with the oldest grant is forgotten. */
   grantHistoryFiles: 16_384,
+  /** Absent clients without locks that are remembered: as many as a brick has connections. */
+  absentIdleClients: 16_384,
   /** The space of the undo log that writers share. Beyond it they are held back. */
   undoLogSharedBytes: 64 * MiB,
   /** Names of a directory that the mirror holds of its destination. Of further ones, only those that the source lacks. */

@@ -28,7 +28,7 @@ const crowd = (count, state) => Array.from({ length: count }, (_, n) => [`${stat
 test('a holder is remembered after a restart, beside any number of idle clients', () => {
   const { stored, vouchesFor } = restarted([['holder', 'holder'], ...crowd(40_000, 'idle')])
   expect(vouchesFor('holder')).toBe(true)
-  expect([stored.get('holder'), stored.size]).toEqual(['holder', AWAY_MAX + 1])
+  expect([stored.get('holder'), stored.size]).toEqual(['holder', LIMITS.absentIdleClients + 1])
 })
 
 test('a holder is remembered while any number of idle clients disconnect', () => {

@@ -4,7 +4,7 @@
  * xlators/src/cluster/shared/posix-locks has the design.
  */
 
-import { type Clock, type Errno, type Gfid, type Limited, type Timer } from '@ashlar/core'
+import { type Clock, type Errno, exceeds, type Gfid, type Limited, type Timer } from '@ashlar/core'
 import { GrantHistory, type LockedRange } from './grant-history.ts'
 
 /** After its start, a brick waits at most this long for the clients that had locks. */
@@ -14,8 +14,8 @@ const GRACE_AFTER_POWER_FAILURE_MS = 30_000
 /** For so long after the seal of a move, the destination is certainly still in its grace period. */
 const SEAL_HOLDS_MS = GRACE_MS - 2000
 /**
- * As many as a brick has connections, of holders and of idle clients each. Beyond this, the client of that kind
- * that left first is forgotten, and the brick vouches for none of its locks.
+ * Absent holders: as many as a brick has connections. Beyond this, the one that left first is forgotten, and the
+ * brick vouches for none of its locks. Idle clients have a limit of their own, so that they displace no holder.
  */
 export const AWAY_MAX = 16_384
 
@@ -37,6 +37,7 @@ export interface ClientStore {
 export class ClientRecords {
   readonly #clock: Clock
   readonly #history: GrantHistory
+  readonly #env: Limited
   #store: ClientStore | undefined
   /** By `Ctx.client`, while the brick has any state of that connection. */
   readonly #tokens = new Map<string, string>()
@@ -58,6 +59,7 @@ export class ClientRecords {
   constructor(clock: Clock, env: Limited = {}) {
     this.#history = new GrantHistory(env)
     this.#clock = clock
+    this.#env = env
   }
 
   /** Without a store, the brick knows no client after a restart. */
@@ -195,7 +197,9 @@ export class ClientRecords {
     this.#away.set(token, this.#history.serial)
     this.#storedAway.add(token)
     const peers = this.#awayAs[state].add(token)
-    if (peers.size <= AWAY_MAX) return
+    const isFull =
+      state === 'idle' ? exceeds(this.#env, 'absentIdleClients', peers.size) : peers.size > AWAY_MAX
+    if (!isFull) return
     const oldest = peers.values().next().value as string
     this.#endAbsence(oldest)
     this.#store?.set(oldest, undefined)

@@ -23,6 +23,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     recentHeals: [1, 2],
     journalBatchItems: [1, 4],
     grantHistoryFiles: [1],
+    absentIdleClients: [1, 2],
     undoLogSharedBytes: [8 * cell, 64 * cell],
     mirrorNames: [0, 2],
     mirrorVerifiedObjects: [1, 3],
