@@ -1,7 +1,7 @@
 /** A client that has not received the volfile of an add-brick. */
 
 import { Volume } from '@ashlar/client'
-import { Errno, needsNextGraph } from '@ashlar/core'
+import { Dict, Errno, Iatt, needsNextGraph, Seek, SetAttr } from '@ashlar/core'
 import { changed } from '@ashlar/glusterd/volumes'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -60,6 +60,34 @@ describe.each([1, 2])('after the rebalance of %i subvolumes', sets => {
     await rig.pass(2000)
     for (const name of NAMES)
       expect(await rig.finish(rig.client(0).volume.read(`/d/${name}`))).toBe('old new')
+  })
+
+  it('takes no reply of the stub that an open file has left', async () => {
+    const { rig, cluster, late, rebalance } = await grow('distribute', sets)
+    const { top, ctx } = late.volume
+    const below = late.process.graph.xlator(`${cluster.definition.name}-dht`)
+    const fds = await rig.finish(Promise.all(NAMES.map(name => late.volume.open(`/d/${name}`))))
+    const dict = new Dict().setString('user.mark', 'text')
+    for (const fd of fds) good(await rig.finish(top.fsetxattr(ctx, { fd, dict, flags: 0 })))
+    await rebalance()
+    const [moved] = rootOf(cluster.brick(sets)).child('d').entries.keys()
+    const fd = fds[NAMES.indexOf(moved)]
+    const calls = [
+      ['seek', { offset: 0, what: Seek.DATA }],
+      ['fgetxattr', { name: 'user.mark' }],
+      ['fsetxattr', { dict, flags: 0 }],
+      ['fremovexattr', { name: 'user.mark' }],
+      ['fsetattr', { stat: Object.assign(new Iatt(), { mode: 0o600 }), valid: SetAttr.MODE }],
+      ['readv', { offset: 0, size: 10, flags: 0 }],
+      ['writev', { offset: 0, data: Buffer.from('new'), flags: 0 }],
+      ['fsync', { datasync: false }],
+    ]
+    const answered = []
+    for (const [fop, args] of calls) {
+      const errno = errnoOf(await rig.finish(below[fop](ctx, { fd, ...args })))
+      if (errno !== Errno.ESTALE) answered.push([fop, errno])
+    }
+    expect(answered).toEqual([])
   })
 
   it('fails with ENOTCONN after 30 s, and leaves the layout alone', async () => {

@@ -161,7 +161,7 @@ export async function writeThenSetattr(
   pair: WriteThenSetattr,
 ): Promise<Reply<'compound'>> {
   const { write, setattr: change } = pair
-  const guarded = (change.args.valid & EXCLUSIVE_CHANGES) !== 0 && !volume.single
+  const guarded = (change.args.valid & EXCLUSIVE_CHANGES) !== 0
   const args = guarded ? keepingMarks(change.args, false) : change.args
   const steps = stepsOf({ write, setattr: { ...change, args } })
   let sent: SentSetattr | undefined
@@ -207,7 +207,7 @@ export function setattr(
       const first = unchecked
       unchecked = undefined
       if (first?.child === child && !locked) return Promise.resolve(first.reply)
-      const request = exclusive && !volume.single ? keepingMarks(args, locked) : args
+      const request = exclusive ? keepingMarks(args, locked) : args
       return 'fd' in request ? child.fsetattr(ctx, request) : child.setattr(ctx, request)
     },
     repeat: (destination, caller) =>

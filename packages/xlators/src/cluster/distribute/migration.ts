@@ -42,7 +42,7 @@ import {
   lookupOn,
   misnamedDestination,
 } from './migration-target.ts'
-import { type Distribution, internalCtx } from './volume.ts'
+import { type Distribution, type InodeState, internalCtx } from './volume.ts'
 
 /** Attempts of one fop on a file that keeps moving; then EBUSY. */
 const ATTEMPTS_MAX = 8
@@ -79,30 +79,36 @@ export function onFile<F extends FopName>(
   ctx: Ctx,
   fop: FileFop<F>,
 ): Promise<Reply<F>> {
-  if (!volume.single) return follow(volume, ctx, fop)
-  const child = volume.children[0] as Subvolume
-  return fop.call(child).then(reply => {
-    if (reply.ok && fop.class === 'lock' && volume.isOutgrown)
-      return new Attempt(volume, ctx, fop, child, false)
-        .check(reply)
-        .then(outcome => ('ok' in outcome ? outcome : failure(Errno.ENOTCONN)))
-    const stat = reply.ok ? telltale(reply, false) : undefined
-    const phase = stat && markedPhase(stat)
-    if (phase === undefined) return reply
-    // The file may be migrating to a subvolume that this client has not learnt of yet.
-    return destinationOf(volume, ctx, fop, child, phase).then(found =>
-      found !== undefined && 'ok' in found ? found : reply,
-    )
+  if (volume.filesCanMove) return follow(volume, ctx, fop)
+  return fop.call(volume.children[0] as Subvolume).then(reply => {
+    // The volume may have grown during the call, and GlusterFS's bricks show that only by the marks.
+    const stat = reply.ok ? telltale(reply, fop.class === 'exclusive') : undefined
+    const isMarked = reply.ok
+      ? stat !== undefined && markedPhase(stat) !== undefined
+      : protectsMarks(fop, reply)
+    if (!isMarked && !volume.filesCanMove) return reply
+    const unchecked = [reply]
+    const call: FileFop<F>['call'] = async (child, locked) =>
+      unchecked.pop() ?? fop.call(child, locked)
+    return follow(volume, ctx, { ...fop, call }, volume.children[0])
   })
 }
 
+/** The brick has refused a change in order to protect the marks (`KEEP_MARKS`). */
+function protectsMarks(fop: Pick<FileFop<FopName>, 'class'>, { errno }: Failure): boolean {
+  return fop.class === 'exclusive' && errno === Errno.EBUSY
+}
+
+/** `asked`: the subvolume that has already replied to the first attempt. */
 async function follow<F extends FopName>(
   volume: Distribution,
   ctx: Ctx,
   fop: FileFop<F>,
+  asked?: Subvolume,
 ): Promise<Reply<F>> {
   const { inode } = fop
-  const state = await locate(volume, ctx, inode)
+  const state: InodeState | Failure =
+    asked === undefined ? await locate(volume, ctx, inode) : { cached: asked }
   if (isFailure(state)) return state
   if (state.cached === undefined) {
     const any = volume.firstUp()
@@ -178,12 +184,7 @@ class Attempt<F extends FopName> {
     const probing = fop.probe === 'parallel' ? probe(ctx, fop, child) : undefined
     const reply: Reply<F> = await calling
     const early = reply.ok ? undefined : this.#failed(reply, wasUp)
-    return early ?? this.check(reply, probing)
-  }
-
-  /** Finds out whether a migration has made the reply void. */
-  async check(reply: Reply<F>, probing?: Promise<Reply<'stat'>>): Promise<Outcome<F>> {
-    const [volume, ctx, fop, child] = [this.#volume, this.#ctx, this.#fop, this.#child]
+    if (early !== undefined) return early
     let stat = reply.ok ? telltale(reply, fop.class === 'exclusive') : undefined
     if (stat === undefined) {
       if (reply.ok && fop.probe === undefined) return reply
@@ -211,8 +212,7 @@ class Attempt<F extends FopName> {
     const unreachable = reply.errno === Errno.ENOTCONN && (!wasUp || fop.once !== true)
     if (unreachable || isGone(reply) || reply.errno === Errno.EREMOTE)
       return this.#retryElsewhere(reply, unreachable)
-    // The brick has protected the marks (`KEEP_MARKS`).
-    const marked = fop.class === 'exclusive' && reply.errno === Errno.EBUSY
+    const marked = protectsMarks(fop, reply)
     if (marked && !this.#locked) return { retryOn: this.#child, waits: true }
     // A stub has no permission bits.
     return fop.probe === undefined && reply.errno !== Errno.EACCES && !marked ? reply : undefined

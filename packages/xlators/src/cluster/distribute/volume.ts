@@ -164,6 +164,11 @@ export class Distribution {
     return this.self.graph.outgrownLeaves.size > 0
   }
 
+  /** Files can migrate, though perhaps only to a subvolume that this graph lacks. */
+  get filesCanMove(): boolean {
+    return !this.single || this.isOutgrown
+  }
+
   upChildren(): Subvolume[] {
     return this.children.filter((_, i) => this.childUp[i])
   }

@@ -46,7 +46,8 @@ async function change(
   { fd, values }: { readonly fd?: Fd; readonly values?: Dict },
 ): Promise<Reply<'setxattr'>> {
   if (keys.some(key => isReserved(volume, ctx, key))) return failure(Errno.EPERM)
-  if (volume.single) return call(volume.children[0] as Subvolume)
+  if (!volume.filesCanMove || (volume.single && loc.inode.isDirectory))
+    return call(volume.children[0] as Subvolume)
   const state = await locate(volume, ctx, loc.inode)
   if (isFailure(state)) return state
   if (state.cached !== undefined) {
