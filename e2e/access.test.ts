@@ -1,4 +1,6 @@
-// Access rules through real mounts: squashing, auth lists, privileged ports, umask, manage-gids.
+// Access rules through real mounts: squashing, capabilities, auth lists, privileged ports, umask, manage-gids.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import {
   chmodSync,
   chownSync,
@@ -8,6 +10,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
+import { text } from 'node:stream/consumers'
 import { Cluster, longOnly, type Mount, run, until, WAIT_MS } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
@@ -20,13 +23,31 @@ const OUTSIDE = ['--xlator-option=*-client-*.username=outsider']
 let cluster: Cluster
 
 /** Runs a shell script in a directory; returns its exit status and standard error. */
-async function sh(uid: number, directory: string, script: string, groups = '--clear-groups') {
-  const identity = [`--reuid=${uid}`, `--regid=${uid}`, groups]
+async function sh(uid: number, directory: string, script: string, flags = '--clear-groups') {
+  const identity = [`--reuid=${uid}`, `--regid=${uid}`, ...flags.split(' ')]
   const words = [...identity, 'bash', '--norc', '-ec', `cd '${directory}'; ${script}`]
   const { status, err } = await run('setpriv', words, { timeoutMs: 30_000 })
   return { status, err }
 }
 
+/** As `sh`, for root of a user namespace of `USER`. The process uses the mount before it has any capability. */
+async function inContainer(directory: string, script: string) {
+  const child = spawn('setpriv', [
+    ...[`--reuid=${USER}`, `--regid=${USER}`, '--clear-groups', 'sh', '-c'],
+    `cd "$1"; test -e absent; exec unshare -U sh -c 'echo; read _; exec bash --norc -ec "$0"' "$0"`,
+    ...[script, directory],
+  ])
+  await once(child.stdout, 'data')
+  for (const map of ['uid_map', 'gid_map'])
+    writeFileSync(`/proc/${child.pid}/${map}`, `0 ${USER} 1\n1 200000 65536\n`)
+  child.stdin.end('\n')
+  const [err, [status]] = await Promise.all([text(child.stderr), once(child, 'exit')])
+  return { status, err }
+}
+
+const capable = (list: string) => `--clear-groups --inh-caps=${list} --ambient-caps=${list}`
+const BACKUP = capable('+dac_read_search')
+const ALL_CAPABILITIES = capable('+chown,+dac_override,+fowner')
 const OK = { status: 0, err: '' }
 const DENIED = { status: 1, err: expect.stringMatching(/not permitted|Permission denied/) }
 const WORKLOAD = `umask 077
@@ -72,6 +93,17 @@ longOnly(describe.skipIf(obstacle !== undefined))('access rules', () => {
     test('no-root-squash on a server exempts root only', async () => {
       expect(statSync(`${admin.path}/secret`).uid).toBe(0)
       expect(await sh(USER, admin.path, 'cat secret')).toEqual(DENIED)
+    })
+
+    test('capabilities count only on a mount that is exempt from squashing', async () => {
+      for (const script of [
+        'cat secret',
+        'chmod 644 secret',
+        `chown ${USER} secret`,
+        'rm -f secret',
+      ])
+        expect(await sh(USER, outside.path, script, ALL_CAPABILITIES), script).toEqual(DENIED)
+      expect(await sh(USER, admin.path, 'cat secret', BACKUP)).toEqual(OK)
     })
 
     test.each(['--no-root-squash=yes', '--client-pid=-6'])(
@@ -121,6 +153,49 @@ longOnly(describe.skipIf(obstacle !== undefined))('access rules', () => {
         async () => (await sh(USER, shared, probe)).status === 0,
       )
       expect(await sh(0, shared, WORKLOAD)).toEqual(OK)
+    })
+  })
+
+  describe('capabilities', () => {
+    let path: string
+    beforeAll(async () => {
+      await cluster.volume('caps', 2)
+      path = (await cluster.mount('caps', { words: OUTSIDE })).path
+      const script = `install -d -o ${USER} -g ${USER} home; umask 077; mkdir private; echo a >private/f`
+      expect(await sh(0, path, script)).toEqual(OK)
+    }, 120_000)
+
+    test("a rootless container manages its service's files", async () => {
+      const script = `mkdir -m 700 data; touch f; chown 33:33 data f; chmod 600 f; touch -d 2020-01-01 f
+        for i in 1 2 3 4; do mv f data/$i; echo a >>data/$i; mv data/$i f; done; cd data; ${WORKLOAD}`
+      expect(await inContainer(`${path}/home`, script)).toEqual(OK)
+      expect(statSync(`${path}/home/f`)).toMatchObject({ uid: 200_032, gid: 200_032, size: 8 })
+    })
+
+    test('a backup account reads everything', async () => {
+      expect(await sh(USER, path, 'grep -r a private', BACKUP)).toEqual(OK)
+    })
+
+    test('a user namespace does not lift an ACL that only the bricks check', async () => {
+      const withAcls = await cluster.mount('caps', { words: ['--acl'] })
+      // Mode 666, and no permission for USER.
+      const acl =
+        '0x0200000001000600ffffffff02000000b80b000004000600ffffffff10000600ffffffff20000600ffffffff'
+      const script = `touch barred; setfattr -n system.posix_acl_access -v ${acl} barred`
+      expect(await sh(0, withAcls.path, script)).toEqual(OK)
+      expect(await inContainer(path, 'echo a >>barred')).toEqual(DENIED)
+      expect(await sh(USER, path, 'echo a >>barred', ALL_CAPABILITIES)).toEqual(OK)
+    })
+
+    test('they change no file that WORM retains', async () => {
+      await cluster.volume('worm', 1, { 'features.worm-file-level': 'on' })
+      const worm = await cluster.mount('worm')
+      expect(await sh(0, worm.path, 'echo a >f; chmod 444 f')).toEqual(OK)
+      for (const script of ['echo b >>f', 'truncate -s 0 f', 'mv f g', 'rm -f f'])
+        expect((await sh(USER, worm.path, script, ALL_CAPABILITIES)).err, script).toMatch(
+          /Read-only/,
+        )
+      expect(readFileSync(`${worm.path}/f`, 'utf8')).toBe('a\n')
     })
   })
 

@@ -157,6 +157,10 @@ describe.skipIf(skipped !== undefined)('secure volumes', { timeout: 300_000 }, (
     await client.sh(`${mount(as('reader'), 'server3:/gv1')}; seq 100000 | cmp - /mnt/f`)
     for (const change of ['echo >> f', 'touch f', 'chmod 0 f', 'mv f g', 'rm f', 'mkdir d'])
       await expect(client.sh(`cd /mnt; ${change}`), change).rejects.toThrow('Read-only file system')
+    const all = '+chown,+dac_override,+fowner'
+    const capable = `setpriv --reuid 3000 --inh-caps ${all} --ambient-caps ${all}`
+    for (const change of ['truncate -s 0 f', 'chown 3000 f', 'chmod 0 f', 'rm f', 'mkdir d'])
+      await expect(client.sh(`cd /mnt; ${capable} ${change}`), change).rejects.toThrow('Read-only')
     await client.sh('umount /mnt')
     await first.healed('gv1')
     await first.gluster('volume secure gv1 off')

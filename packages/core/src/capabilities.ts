@@ -60,6 +60,8 @@ export const NO_CAPABILITIES = {
   checksLockOwners: false,
   /** The brick serves `UNINDEXED_COUNT`. */
   countsUnindexed: false,
+  /** A group list may begin with the caller's `Privileges`. Other bricks would take them for gids. */
+  honoursPrivileges: false,
 }
 
 export type Capability = keyof typeof NO_CAPABILITIES

@@ -35,12 +35,15 @@ import type { Gfid } from './gfid.ts'
 import type { Iatt } from './iatt.ts'
 import type { Loc } from './loc.ts'
 import type { Guard } from './lock-handle.ts'
+import type { Privileges } from './privileges.ts'
 
 /**
- * The caller's identity and the request's scheduling. Every field is always present, in this order,
- * so that all contexts share one V8 hidden class.
+ * The caller's identity and the request's scheduling. Every field but `privileges` is always present,
+ * in this order, so that contexts share one V8 hidden class.
  */
 export interface Ctx {
+  /** Only for the rare caller that has any, and is not root. */
+  readonly privileges?: Privileges
   readonly uid: number
   readonly gid: number
   /** Supplementary groups. */

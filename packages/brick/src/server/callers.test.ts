@@ -6,7 +6,7 @@ import {
   systemClock,
   systemRandom,
 } from '@ashlar/core'
-import { isSquashed, onBehalfOf } from '@ashlar/formats'
+import { isSquashed, onBehalfOf, privilegedGroups } from '@ashlar/formats'
 import { groupsOfUser } from '@ashlar/sys'
 import { MANAGEMENT_CREDENTIAL } from '@ashlar/wire'
 import { expect, test } from 'vitest'
@@ -54,4 +54,35 @@ test('manage-gids replaces the groups; an unknown user has none', async () => {
 test('the user database is read through the C library', async () => {
   expect(await groupsOfUser(0)).toContain(0)
   expect(await groupsOfUser(3_999_999_999)).toBeUndefined()
+})
+
+const privileges = {
+  effective: 15,
+  uids: [[200_000, 65_536]],
+  gids: [
+    [0, 7],
+    [9, 1],
+  ],
+} as const
+const PRIVILEGED = { uid: 4000, gid: 4000, pid: 7, groups: privilegedGroups(privileges, [6000]) }
+
+test('a caller keeps its privileges where its client could claim uid 0', async () => {
+  expect(await callers()(PRIVILEGED)).toEqual({ uid: 4000, gid: 4000, groups: [6000], privileges })
+  expect(await callers('manage-gids')(PRIVILEGED)).toMatchObject({ groups: MANY, privileges })
+  expect(await callers('root-squash')({ ...PRIVILEGED, pid: -4 }, true)).toMatchObject({
+    privileges,
+  })
+})
+
+test.each(['root-squash', 'all-squash'])('privileges change nothing under %s', async option => {
+  const identify = callers(option)
+  const plain = await identify({ ...PRIVILEGED, groups: [6000] })
+  expect(await identify(PRIVILEGED, true)).toEqual(plain)
+  expect(await identify({ ...PRIVILEGED, pid: -4 })).toEqual(plain)
+  expect(await identify({ groups: onBehalfOf(PRIVILEGED) })).not.toHaveProperty('privileges')
+})
+
+test('truncated privileges grant nothing, and are not taken for groups', async () => {
+  const groups = PRIVILEGED.groups.slice(0, 7)
+  expect(await callers()({ ...PRIVILEGED, groups })).toEqual({ uid: 4000, gid: 4000, groups: [] })
 })

@@ -4,7 +4,7 @@
  */
 
 import type { Env, OptionValues } from '@ashlar/core'
-import { delegatorOf, type Identity, squashedGroups } from '@ashlar/formats'
+import { decodePrivileges, delegatorOf, type Identity, squashedGroups } from '@ashlar/formats'
 import { groupsOfUser } from '@ashlar/sys'
 import type { Credential } from '@ashlar/wire'
 import { LookupCache } from './lookup-cache.ts'
@@ -37,14 +37,15 @@ export class Callers {
 
   /**
    * `trusted`: the client presented the volume's password; only its internal fops escape squashing.
+   * A caller keeps its privileges only where its client could have claimed uid 0 instead.
    * Returns a promise only while the user database is being queried.
    */
   identify(credential: Credential, trusted: boolean): Identity | Promise<Identity> {
     const options = this.#options
-    if (!options['root-squash'] && !options['all-squash']) return this.#withGroups(credential)
+    const claimed = decodePrivileges(credential)
+    if (!options['root-squash'] && !options['all-squash']) return this.#withGroups(claimed)
     const delegator = delegatorOf(credential)
-    if (trusted && (credential.pid < 0 || delegator !== undefined))
-      return this.#withGroups(credential)
+    if (trusted && (credential.pid < 0 || delegator !== undefined)) return this.#withGroups(claimed)
     const { anonuid, anongid } = options
     if (options['all-squash']) return { uid: anonuid, gid: anongid, groups: squashedGroups([]) }
     const squash = ({ uid, gid, groups }: Identity): Identity => {
@@ -55,15 +56,20 @@ export class Callers {
         groups: credential.uid === 0 ? squashedGroups(mapped) : mapped,
       }
     }
-    const caller = this.#withGroups(delegator ?? credential)
+    const caller = this.#withGroups(delegator ?? claimed)
     return caller instanceof Promise ? caller.then(squash) : squash(caller)
   }
 
   /** With manage-gids the server's user database replaces the groups that the client sent. */
   #withGroups(caller: Identity): Identity | Promise<Identity> {
     if (!this.#options['manage-gids']) return caller
-    const { uid, gid } = caller
-    const identity = (groups: number[] = []): Identity => ({ uid, gid, groups })
+    const { uid, gid, privileges } = caller
+    const identity = (groups: number[] = []): Identity => ({
+      uid,
+      gid,
+      groups,
+      ...(privileges && { privileges }),
+    })
     const groups = uid === 0 ? undefined : this.#groups.get(uid)
     return groups instanceof Promise ? groups.then(identity) : identity(groups)
   }

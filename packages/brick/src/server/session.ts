@@ -172,11 +172,11 @@ export class Session {
   }
 
   /** The context of a request, which runs as `identity`. */
-  ctx(credential: Credential, { uid, gid, groups }: Identity): Ctx {
+  ctx(credential: Credential, { uid, gid, groups, privileges }: Identity): Ctx {
     const { pid, sec, nsec, flags } = credential
     const time: OpTime | undefined =
       this.readOnly || (flags === 0 && sec === 0 && nsec === 0) ? undefined : { flags, sec, nsec }
-    return {
+    const ctx: Ctx = {
       uid,
       gid,
       groups,
@@ -190,6 +190,7 @@ export class Session {
       lazy: false,
       guard: undefined,
     }
+    return privileges === undefined ? ctx : { privileges, ...ctx }
   }
 
   /** Maps a client's gfid to the brick's. They differ for the root of a subdirectory mount. */

@@ -1,10 +1,19 @@
 /**
  * Callers: the credentials of a request. The kernel supplies uid, gid and pid; supplementary groups
- * are read from /proc and cached.
+ * are read from /proc and cached. Privileges are not cached, because a thread gains and drops them
+ * under the same ids.
  */
 
-import type { Clock, Ctx } from '@ashlar/core'
+import {
+  type Clock,
+  type Ctx,
+  ID_RANGES_MAX,
+  type IdRange,
+  Privilege,
+  type Privileges,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { Opcode } from '../protocol/constants.ts'
 import { isKilled } from './killed.ts'
 import type { FullBridgeOptions } from './options.ts'
 import type { Request } from './request.ts'
@@ -13,6 +22,9 @@ import type { Request } from './request.ts'
 const PROCESSES_MAX = 4096
 const STATUS_BYTES = 8192
 const AFTER_GROUPS = /\nGroups:.*\n/
+const FS_UID = /\nUid:(?:\s+\d+){3}\s+(\d+)/
+const FILE_PRIVILEGES =
+  Privilege.CHOWN | Privilege.DAC_OVERRIDE | Privilege.DAC_READ_SEARCH | Privilege.FOWNER
 const PROCESS_ID = /\nTgid:\s*(\d+)/
 const NO_GROUPS: readonly number[] = []
 
@@ -30,6 +42,8 @@ export class Callers {
   readonly #options: FullBridgeOptions
   readonly #known = new Map<number, Known>()
   readonly #status = Buffer.allocUnsafeSlow(STATUS_BYTES)
+  /** A mount passes on no privilege that it lacks itself. Only outside user namespaces does it read absolute id maps. */
+  readonly #passesPrivileges = sys.geteuid() === 0 && sys.maySetAnyAttributes()
 
   constructor(clock: Clock, options: FullBridgeOptions) {
     this.#clock = clock
@@ -40,7 +54,7 @@ export class Callers {
   ctx(request: Request, lkOwner = '', signal?: AbortSignal): Ctx {
     const { uidMapRoot, clientPid } = this.#options
     const uid = request.uid === uidMapRoot ? 0 : request.uid
-    return {
+    const ctx: Ctx = {
       uid,
       gid: request.gid,
       groups: this.groupsOf(request),
@@ -53,6 +67,21 @@ export class Callers {
       lazy: false,
       guard: undefined,
     }
+    const privileges = uid === 0 ? undefined : this.#privilegesOf(request)
+    return privileges === undefined ? ctx : { privileges, ...ctx }
+  }
+
+  /** Costs an ordinary user one system call. Reads and writes were checked at their open. */
+  #privilegesOf({ opcode, pid, uid }: Request): Privileges | undefined {
+    if (!this.#passesPrivileges || pid === 0 || opcode === Opcode.READ || opcode === Opcode.WRITE)
+      return undefined
+    const relevant = FILE_PRIVILEGES | (opcode === Opcode.SETXATTR ? Privilege.SETFCAP : 0)
+    const effective = (sys.effectiveCapabilities(pid) & relevant) >>> 0
+    if (effective === 0) return undefined
+    // A thread that acts with another user's credentials, as nfsd does, shows its own capabilities.
+    if (Number(FS_UID.exec(this.#read(pid, 'status'))?.[1]) !== uid) return undefined
+    const uids = parseIdMap(this.#read(pid, 'uid_map'))
+    return { effective, uids, gids: parseIdMap(this.#read(pid, 'gid_map')) }
   }
 
   /** `pid` 0 is the kernel itself (read-ahead, write-back), which needs only the primary group. */
@@ -64,7 +93,7 @@ export class Callers {
     const known = this.#known.get(pid)
     if (known !== undefined && known.uid === uid && known.gid === gid && now < known.until)
       return known.groups
-    const status = this.#readStatus(pid)
+    const status = this.#read(pid, 'status')
     const groups = parseGroups(status)
     if (gidTimeout > 0) {
       this.#known.delete(pid)
@@ -88,9 +117,9 @@ export class Callers {
     return isKilled(pid) ?? isKilled(this.#known.get(pid)?.process ?? 0) ?? false
   }
 
-  /** Reads /proc/PID/status up to the groups. Empty if the process has exited or is in another pid namespace. */
-  #readStatus(pid: number): string {
-    const fd = sys.openat(sys.AT_FDCWD, `/proc/${pid}/status`, sys.O.RDONLY | sys.O.CLOEXEC)
+  /** Reads a file of /proc/PID; `status` only up to the groups. Empty if the process has exited or is in another pid namespace. */
+  #read(pid: number, name: 'status' | 'uid_map' | 'gid_map'): string {
+    const fd = sys.openat(sys.AT_FDCWD, `/proc/${pid}/${name}`, sys.O.RDONLY | sys.O.CLOEXEC)
     if (fd < 0) return ''
     // The list of groups alone can be longer than the buffer.
     let status = ''
@@ -111,4 +140,11 @@ export function parseGroups(status: string): readonly number[] {
   const end = status.indexOf('\n', start + 1)
   const words = status.slice(start + 8, end === -1 ? status.length : end).trim()
   return words === '' ? NO_GROUPS : words.split(/\s+/).map(Number)
+}
+
+/** The ids outside the namespace that a uid_map or gid_map covers. Ranges beyond the limit are dropped. */
+function parseIdMap(text: string): IdRange[] {
+  return [...text.matchAll(/^ *\d+ +(\d+) +(\d+)$/gm)]
+    .slice(0, ID_RANGES_MAX)
+    .map(([, first, count]) => [Number(first), Number(count)])
 }

@@ -40,5 +40,5 @@ export {
   alignedBuffer, blocksRead, bootId, createSubvolume, deleteSubvolume, dropCachedPages, flock,
   geteuid, hasReflinks, isCached, isSubvolume, kernelRelease, maySetAnyAttributes,
   diskExtents, mountId, nextTurn, openFilesMax, readahead, sharedExtentsDigest, umask, unsharedShare,
-  unwrittenRanges, warmAttributes, warmEntries, warmObject, whenThawed,
+  unwrittenRanges, warmAttributes, warmEntries, warmObject, whenThawed, effectiveCapabilities,
 } from './system.ts'

@@ -52,6 +52,7 @@ export function alignedBuffer(length: number): Buffer {
 
 export const kernelRelease = (): string => '6.12.0'
 export const geteuid = (): number => 0
+export const effectiveCapabilities = (): number => 0
 export const maySetAnyAttributes = (): boolean => true
 /** The limit is never reached: the bricks of a simulation share the counters of one real process. */
 export const openFilesMax = (): number => 2 ** 40

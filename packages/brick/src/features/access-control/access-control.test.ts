@@ -9,6 +9,7 @@ import {
   Errno,
   inodeLoc,
   OpenFlag,
+  Privilege,
   SetAttr,
   SpecialPid,
   systemRandom,
@@ -114,6 +115,40 @@ end-volume`,
       expect([name, await asked(1001, attempt)]).toEqual([name, Errno.EACCES])
       expect([name, await asked(1000, attempt)]).toEqual([name, 0])
     }
+  })
+
+  it('grants each privilege its own calls, and only on the ids of its namespace', async () => {
+    const { CHOWN, DAC_OVERRIDE, DAC_READ_SEARCH, FOWNER, SETFCAP } = Privilege
+    good(await volume.setattr('/', SetAttr.MODE, { mode: 0o1777 }))
+    await volume.write('/f', 'x')
+    const owned = { uid: 1000, gid: 1000, mode: 0o600 }
+    good(await volume.setattr('/f', SetAttr.UID | SetAttr.GID | SetAttr.MODE, owned))
+    const loc = await volume.loc('/f')
+    const dict = new Dict().setBytes(
+      'security.capability',
+      Buffer.from('AQAAAoAAAAAAAAAAAAAAAAAAAAA=', 'base64'),
+    )
+    const calls: [string, number, () => Promise<{ ok: boolean }>][] = [
+      ['read', DAC_OVERRIDE | DAC_READ_SEARCH, () => open('/f', OpenFlag.RDONLY)],
+      ['write', DAC_OVERRIDE, () => open('/f', OpenFlag.WRONLY)],
+      ['execute', 0, () => volume.top.access(volume.ctx, { loc, mask: 1 })],
+      ['mkdir', DAC_OVERRIDE, () => volume.mkdir('/mine/d')],
+      ['chmod', FOWNER, () => volume.setattr('/f', SetAttr.MODE, owned)],
+      ['utimes', FOWNER, () => volume.setattr('/f', SetAttr.MTIME, { mtime: 5 })],
+      ['chown', CHOWN, () => volume.setattr('/f', SetAttr.UID, { uid: 1001 })],
+      ['chown to root', 0, () => volume.setattr('/f', SetAttr.UID, { uid: 0 })],
+      ['chgrp beyond the range', 0, () => volume.setattr('/f', SetAttr.GID, { gid: 1002 })],
+      ['setcap', SETFCAP, () => volume.top.setxattr(volume.ctx, { loc, dict, flags: 0 })],
+      ['sticky unlink', FOWNER, () => volume.unlink('/f')],
+    ]
+    for (const [name, granting, call] of calls)
+      for (const first of [998, 1000])
+        for (const effective of [CHOWN, DAC_OVERRIDE, DAC_READ_SEARCH, SETFCAP, FOWNER]) {
+          const ids = [[first, 2]] as const
+          volume.ctx = { ...volume.ctx, privileges: { effective, uids: ids, gids: ids } }
+          const isGranted = first === 1000 && (granting & effective) !== 0
+          expect((await asked(1500, call)) === 0, `${name} ${first} ${effective}`).toBe(isGranted)
+        }
   })
 
   it('denies every path through a directory without search permission', async () => {

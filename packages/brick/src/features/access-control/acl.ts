@@ -3,6 +3,8 @@
  * Format: linux/posix_acl_xattr.h. Pure.
  */
 
+import { hasPrivilege, Privilege, type Privileges, S_IFDIR, S_IFMT } from '@ashlar/core'
+
 export const ACL_ACCESS_KEY = 'system.posix_acl_access'
 export const ACL_DEFAULT_KEY = 'system.posix_acl_default'
 
@@ -59,6 +61,7 @@ export interface Caller {
   readonly uid: number
   readonly gid: number
   readonly groups: readonly number[]
+  readonly privileges?: Privileges
 }
 
 export interface Guarded {
@@ -75,6 +78,23 @@ export function isInGroup(caller: Caller, gid: number): boolean {
 
 /** True when `caller` may do all of `wanted` (4 read, 2 write, 1 execute). */
 export function allows(guarded: Guarded, caller: Caller, wanted: number): boolean {
+  return permits(guarded, caller, wanted) || overrides(guarded, caller, wanted)
+}
+
+/** True if the caller may change the mode, the ACLs and the times. */
+export function actsAsOwner({ uid }: Guarded, caller: Caller): boolean {
+  return uid === caller.uid || hasPrivilege(caller, Privilege.FOWNER, { uid })
+}
+
+/** As `generic_permission` (fs/namei.c): no privilege executes a file that has no execute bit. */
+function overrides(guarded: Guarded, caller: Caller, wanted: number): boolean {
+  const executes = (wanted & 1) !== 0 && (guarded.mode & S_IFMT) !== S_IFDIR
+  if (executes && (guarded.mode & 0o111) === 0) return false
+  if (hasPrivilege(caller, Privilege.DAC_OVERRIDE, guarded)) return true
+  return !executes && (wanted & 2) === 0 && hasPrivilege(caller, Privilege.DAC_READ_SEARCH, guarded)
+}
+
+function permits(guarded: Guarded, caller: Caller, wanted: number): boolean {
   if (guarded.acl !== null && guarded.acl.length > 0)
     return aclAllows(guarded, guarded.acl, caller, wanted)
   const shift = caller.uid === guarded.uid ? 6 : isInGroup(caller, guarded.gid) ? 3 : 0

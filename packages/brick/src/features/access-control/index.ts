@@ -1,8 +1,8 @@
 /**
  * features/access-control (GlusterFS's system/posix-acl): checks permissions on a brick by mode
- * bits and ACLs, and applies the umask to new inodes. Root always passes. Permissions are cached
- * with each inode, which is safe because every change to them passes through here. Facts:
- * posix-acl.c.
+ * bits and ACLs, and applies the umask to new inodes. Root always passes, and other callers as far
+ * as their privileges reach. Permissions are cached with each inode, which is safe because every
+ * change to them passes through here. Facts: posix-acl.c.
  */
 
 import {
@@ -17,12 +17,14 @@ import {
   failure,
   type Failure,
   type FopArgs,
+  hasPrivilege,
   type Iatt,
   type Inode,
   type InodeTable,
   inodeLoc,
   type Loc,
   OpenFlag,
+  Privilege,
   type Reply,
   ROOT_CTX,
   S_IFBLK,
@@ -39,6 +41,7 @@ import { isSquashed } from '@ashlar/formats'
 import {
   ACL_ACCESS_KEY,
   ACL_DEFAULT_KEY,
+  actsAsOwner,
   allows,
   type Guarded,
   isInGroup,
@@ -442,6 +445,7 @@ class AccessControl implements Xlator {
     // Look the entry up: the brick's inode table may not know it by name.
     const object = await this.#child.lookup(ROOT_CTX, { loc })
     if (!object.ok || object.stat.uid === ctx.uid) return undefined
+    if (hasPrivilege(ctx, Privilege.FOWNER, object.stat)) return undefined
     // A linkto file may have another owner than the file that it points to.
     return isSquashed(ctx) && (await this.#isLinkto(loc)) ? undefined : failure(Errno.EPERM)
   }
@@ -455,7 +459,7 @@ class AccessControl implements Xlator {
     if (isRoot(ctx)) return undefined
     const guarded = await this.#guarded(inode)
     if ('errno' in guarded) return guarded
-    const owner = guarded.uid === ctx.uid
+    const owner = actsAsOwner(guarded, ctx)
     if (isSquashed(ctx)) {
       if (onlyClearsSetId(guarded, to, valid)) return undefined
       if (owner && (await this.#healsDirectory(inode, to, valid))) return undefined
@@ -464,12 +468,7 @@ class AccessControl implements Xlator {
       if (gainsSetGid && !isInGroup(ctx, guarded.gid)) return failure(Errno.EPERM)
     }
     if ((valid & SetAttr.MODE) !== 0 && !owner) return failure(Errno.EPERM)
-    if ((valid & SetAttr.UID) !== 0 && !(owner && to.uid === guarded.uid))
-      return failure(Errno.EPERM)
-    if (
-      (valid & SetAttr.GID) !== 0 &&
-      !(owner && (to.gid === guarded.gid || isInGroup(ctx, to.gid)))
-    )
+    if ((valid & (SetAttr.UID | SetAttr.GID)) !== 0 && !mayChown(guarded, ctx, to, valid))
       return failure(Errno.EPERM)
     if ((valid & SetAttr.SIZE) !== 0 && !allows(guarded, ctx, WRITE)) return failure(Errno.EACCES)
     return owner ? undefined : mayTouch(guarded, ctx, valid)
@@ -490,15 +489,18 @@ class AccessControl implements Xlator {
   async #mayWriteXattr(ctx: Ctx, inode: Inode, key: string): Promise<Failure | undefined> {
     if (isRoot(ctx) || (isSquashed(ctx) && xattrRules(key).writer === 'any-client'))
       return undefined
-    if (key === CAPABILITY_KEY) return failure(Errno.EPERM)
     if (key.startsWith('trusted.')) return failure(Errno.EPERM)
     if (key.startsWith('user.')) return this.#check(ctx, inode, WRITE)
     const ownersOnly =
       key.startsWith('system.posix_acl_') || (isSquashed(ctx) && key.startsWith('security.'))
-    if (!ownersOnly) return undefined
+    if (!ownersOnly && key !== CAPABILITY_KEY) return undefined
     const guarded = await this.#guarded(inode)
     if ('errno' in guarded) return guarded
-    return guarded.uid === ctx.uid ? undefined : failure(Errno.EPERM)
+    const may =
+      key === CAPABILITY_KEY
+        ? hasPrivilege(ctx, Privilege.SETFCAP, guarded)
+        : actsAsOwner(guarded, ctx)
+    return may ? undefined : failure(Errno.EPERM)
   }
 
   async #mayRemoveXattr(
@@ -604,6 +606,15 @@ function wantedBy(flags: number): number {
   if ((flags & FOR_EXECUTION) !== 0) wanted = EXECUTE
   if ((flags & OpenFlag.TRUNC) !== 0) wanted |= WRITE
   return wanted
+}
+
+/** An owner may only choose among its own groups. A privilege must cover the old ids and the new. */
+function mayChown(guarded: Guarded, ctx: Ctx, to: Iatt, valid: number): boolean {
+  const uid = (valid & SetAttr.UID) === 0 ? guarded.uid : to.uid
+  const gid = (valid & SetAttr.GID) === 0 ? guarded.gid : to.gid
+  if (guarded.uid === ctx.uid && uid === ctx.uid && (gid === guarded.gid || isInGroup(ctx, gid)))
+    return true
+  return [guarded, { uid, gid }].every(ids => hasPrivilege(ctx, Privilege.CHOWN, ids))
 }
 
 /** Setting a time to "now" needs write permission; any other time needs ownership. */

@@ -11,6 +11,7 @@ import {
   type Gfid,
   GFID_TO_PATH,
   inodeLoc,
+  privilegesKey,
   ROOT_CTX,
   ROOT_GFID,
   SpecialPid,
@@ -52,7 +53,14 @@ export class Ancestors {
     liveId: string | undefined,
   ): Promise<Failure | undefined> {
     if (top === ROOT_GFID) return undefined
-    const key = [snapshot, top, ctx.uid, ctx.gid, ...ctx.groups].join()
+    const key = [
+      snapshot,
+      top,
+      ctx.uid,
+      ctx.gid,
+      privilegesKey(ctx.privileges),
+      ...ctx.groups,
+    ].join()
     const closed = this.#closed.get(key) ?? (await closedAbove(ctx, view, top))
     if (!Array.isArray(closed)) return closed
     this.#closed.set(key, closed)

@@ -13,6 +13,7 @@ import {
   direntType,
   type Gfid,
   type Inode,
+  privilegesKey,
   S_IFDIR,
 } from '@ashlar/core'
 
@@ -43,9 +44,10 @@ export class Walk {
   }
 
   /** True if the bricks would treat `ctx` like the walker. Negative pids are internal clients. */
-  isOf({ uid, gid, groups, pid }: Ctx): boolean {
+  isOf({ uid, gid, groups, pid, privileges }: Ctx): boolean {
     const { caller } = this
     if (uid !== caller.uid || gid !== caller.gid) return false
+    if (privilegesKey(privileges) !== privilegesKey(caller.privileges)) return false
     if (pid !== caller.pid && (pid < 0 || caller.pid < 0)) return false
     return (
       groups.length === caller.groups.length && groups.every((id, i) => id === caller.groups[i])

@@ -19,7 +19,7 @@ import {
   SpecialPid,
   type XlatorSelf,
 } from '@ashlar/core'
-import { delegatorOf, passesFence, pidOnWire } from '@ashlar/formats'
+import { delegatorOf, passesFence, pidOnWire, privilegedGroups } from '@ashlar/formats'
 import { NOT_CONNECTED } from '@ashlar/transport'
 import { type Credential, fopProgram, type Procedure } from '@ashlar/wire'
 import { credentialOf } from './caller.ts'
@@ -130,6 +130,8 @@ export class Link {
     const credential = credentialOf(ctx, this.self.options['send-gids'])
     const pid = pidOnWire(this.self.graph.process, ctx)
     if (pid !== ctx.pid) return { ...credential, pid }
+    if (ctx.privileges !== undefined && ctx.uid !== 0 && this.peer.capabilities.honoursPrivileges)
+      return { ...credential, groups: privilegedGroups(ctx.privileges, credential.groups) }
     if (this.peer.capabilities.honoursDelegation || ctx.pid < 0 || !HOUSEKEEPING.has(fop))
       return credential
     return delegatorOf(ctx) === undefined

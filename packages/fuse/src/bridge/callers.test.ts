@@ -1,0 +1,34 @@
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { Privilege } from '@ashlar/core'
+import { rootSkipReason } from '@ashlar/testkit'
+import { expect, onTestFinished, test } from 'vitest'
+import { Opcode } from '../protocol/constants.ts'
+
+const CALLERS = new URL('../../dist/bridge/callers.js', import.meta.url).href
+
+test.skipIf(rootSkipReason('capabilities'))(
+  "only root's mount passes on privileges, and only the caller's own",
+  async () => {
+    const caller = spawn(
+      'setpriv',
+      '--reuid=3000 --inh-caps=+chown --ambient-caps=+chown cat'.split(' '),
+    )
+    onTestFinished(() => void caller.stdin.end())
+    caller.stdin.write('ready')
+    await once(caller.stdout, 'data')
+    const script = `const { Callers } = await import('${CALLERS}')
+    const of = uid => new Callers(undefined, { gidTimeout: -1 })
+      .ctx({ opcode: ${Opcode.SETATTR}, pid: ${caller.pid}, uid, gid: 0 }).privileges ?? null
+    const found = { own: of(3000), borrowed: of(3001) }
+    process.setuid(3000)
+    process.stdout.write(JSON.stringify({ ...found, withoutRoot: of(3000) }))`
+    const out = execFileSync(process.execPath, ['--input-type=module', '-e', script])
+    const all = [[0, 0xffff_ffff]]
+    expect(JSON.parse(String(out))).toEqual({
+      own: { effective: Privilege.CHOWN, uids: all, gids: all },
+      borrowed: null,
+      withoutRoot: null,
+    })
+  },
+)
