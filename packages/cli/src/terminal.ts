@@ -4,6 +4,7 @@
 
 import { readSync, writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
+import { decodeEditedText, encodingOf } from '@ashlar/core'
 
 export interface Terminal {
   /** Standard output is a terminal, on which a line can be redrawn. */
@@ -56,10 +57,18 @@ function readStandardLine(): string | undefined {
       if (code === 'EAGAIN') continue
       count = 0
     }
-    if (count === 0) return bytes.length === 0 ? undefined : Buffer.from(bytes).toString()
-    if (byte[0] === 0x0a) return Buffer.from(bytes).toString()
-    bytes.push(byte[0] as number)
+    if (count > 0) bytes.push(byte[0] as number)
+    if (bytes.length === 0) return undefined
+    if (count === 0 || endsLine(bytes))
+      return decodeEditedText(Buffer.from(bytes)).replace(/\n$/, '')
   }
+}
+
+function endsLine(bytes: readonly number[]): boolean {
+  const encoding = encodingOf(bytes)
+  if (encoding === 'utf-8') return bytes.at(-1) === 0x0a
+  const [low, high] = encoding === 'utf-16le' ? bytes.slice(-2) : bytes.slice(-2).reverse()
+  return bytes.length % 2 === 0 && low === 0x0a && high === 0
 }
 
 /** Asks a yes/no question as GlusterFS's CLI does; anything but a clear yes is a no. */

@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { posix } from 'node:path'
 import { API_PORT } from '@ashlar/contract'
+import { decodeEditedText } from '@ashlar/core'
 import * as z from 'zod'
 import { CsiError, invalid, quoted } from './grpc/status.ts'
 import { ownKeys, parseMap } from './requests.ts'
@@ -86,7 +87,7 @@ export class Stores {
   all(): Store[] {
     if (this.#file === undefined) return []
     try {
-      const { stores } = configuration.parse(JSON.parse(readFileSync(this.#file, 'utf8')))
+      const { stores } = configuration.parse(JSON.parse(decodeEditedText(readFileSync(this.#file))))
       return Object.entries(stores).map(([name, store]) => ({ name, ...store }))
     } catch (error) {
       const reason = error instanceof z.ZodError ? z.prettifyError(error) : (error as Error).message

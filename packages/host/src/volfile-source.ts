@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs'
 import {
   addressText,
+  decodeEditedText,
   DEFAULT_KEEPALIVE,
   Dict,
   type Env,
@@ -69,7 +70,7 @@ export class FileVolfileSource implements VolfileSource {
 
   start(listener: VolfileListener): void {
     try {
-      this.#text = readFileSync(this.#path, 'utf8')
+      this.#text = decodeEditedText(readFileSync(this.#path))
       listener.volfile(this.#text)
     } catch (error) {
       const { code = '', message } = error as NodeJS.ErrnoException

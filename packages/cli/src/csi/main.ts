@@ -3,9 +3,9 @@
 import { createReadStream } from 'node:fs'
 import { realpath } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { text } from 'node:stream/consumers'
+import { buffer } from 'node:stream/consumers'
 import { parseArgs } from 'node:util'
-import { type Env, openLog } from '@ashlar/core'
+import { decodeEditedText, type Env, openLog } from '@ashlar/core'
 import { convertVolumes, runController, runHolder, runNode } from '@ashlar/csi'
 import { keepProcessAlive, processEnv } from '@ashlar/host'
 import { parseGlusterfsArguments, UsageError } from '../glusterfs/arguments.ts'
@@ -39,7 +39,9 @@ export async function main([, name = '', ...args]: readonly string[]): Promise<n
 async function convert(args: string[]): Promise<void> {
   const [file = '-', ...rest] = parseArgs({ args, allowPositionals: true }).positionals
   if (rest.length > 0) throw new UsageError('name one file at most')
-  const input = await text(file === '-' ? process.stdin : createReadStream(file))
+  const input = decodeEditedText(
+    await buffer(file === '-' ? process.stdin : createReadStream(file)),
+  )
   await print(JSON.stringify(convertVolumes(input, parseOptions, complain), null, 2))
 }
 

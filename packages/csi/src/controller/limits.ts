@@ -7,7 +7,7 @@ import { request } from 'node:https'
 import { json } from 'node:stream/consumers'
 import { type ErrorBody, type OperationRequest, OPERATIONS, type QuotaView } from '@ashlar/contract'
 import { requestUrl } from '@ashlar/contract/paths'
-import { systemClock } from '@ashlar/core'
+import { decodeEditedText, systemClock } from '@ashlar/core'
 import { CsiError, type StatusName } from '../grpc/status.ts'
 import type { Claim, Store } from '../stores.ts'
 
@@ -121,7 +121,7 @@ async function call<Id extends 'getQuota' | 'setQuotaLimit' | 'removeQuotaLimit'
 
 function readSecret({ name }: Store, file: string): string {
   try {
-    return readFileSync(file, 'utf8').trim()
+    return decodeEditedText(readFileSync(file)).trim()
   } catch (error) {
     throw new CsiError(
       'FAILED_PRECONDITION',

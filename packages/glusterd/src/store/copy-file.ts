@@ -7,6 +7,7 @@
 
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { decodeEditedText } from '@ashlar/core'
 import * as z from 'zod'
 import type { Definition } from '../model/definition/definition.ts'
 import { type Epoch, epochSchema } from '../model/definition/epoch.ts'
@@ -48,10 +49,10 @@ export class CopyFile {
 
   /** Returns undefined when there is no file. Throws StoreError. */
   read(): Copy | undefined {
-    const text = readIfPresent(this.#file)
+    const text = readIfPresent(this.#file, decodeEditedText)
     if (text === undefined) return undefined
     try {
-      const { definition, epoch } = fileSchema.parse(JSON.parse(text.replace(/^\uFEFF/, '')))
+      const { definition, epoch } = fileSchema.parse(JSON.parse(text))
       return { definition: deserialize(definition), epoch }
     } catch (error) {
       const reason = error instanceof StoreError ? error.message : 'it is truncated or damaged'

@@ -3,6 +3,7 @@
  * (libglusterfs/src/store.c).
  */
 
+import { decodeEditedText } from '@ashlar/core'
 import { readIfPresent, StoreError } from '../system/files.ts'
 
 export type KeyValue = readonly [string, string]
@@ -45,7 +46,7 @@ export function readKeyFile(
   file: string,
   required: readonly string[] = [],
 ): [string, string][] | undefined {
-  const text = readIfPresent(file)
+  const text = readIfPresent(file, decodeEditedText)
   if (text === undefined) return undefined
   const entries = parseKeyFile(text, file)
   if (entries.length === 0) throw new StoreError(`${file} is empty`)

@@ -21,9 +21,12 @@ export class StoreError extends Error {
 }
 
 /** Returns undefined when the file does not exist. */
-export function readIfPresent(file: string): string | undefined {
+export function readIfPresent(
+  file: string,
+  decode: (bytes: Buffer) => string = String,
+): string | undefined {
   try {
-    return readFileSync(file, 'utf8')
+    return decode(readFileSync(file))
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw new StoreError(`${file} cannot be read: ${(error as Error).message}`, { cause: error })

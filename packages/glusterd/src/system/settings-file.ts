@@ -5,7 +5,13 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Network, parseBoolean, parseVolfile, type TlsSettings } from '@ashlar/core'
+import {
+  decodeEditedText,
+  type Network,
+  parseBoolean,
+  parseVolfile,
+  type TlsSettings,
+} from '@ashlar/core'
 import { checkServerTls } from '@ashlar/transport'
 import { DEFAULT_WORK_DIRECTORY, parsePort, type SettingsInput } from './settings.ts'
 
@@ -42,9 +48,7 @@ const READERS: Readonly<Record<string, Reader>> = {
 export function readSettingsFile(file: string, required: boolean): Map<string, string> {
   if (!required && !existsSync(file)) return new Map()
   try {
-    const text = readFileSync(file, 'utf8')
-      .replace(/^\uFEFF/, '')
-      .replaceAll('\r\n', '\n')
+    const text = decodeEditedText(readFileSync(file))
     const node = parseVolfile(text).nodes.find(({ type }) => type === 'mgmt/glusterd')
     if (node === undefined) throw new Error('it has no volume of type mgmt/glusterd')
     return new Map(node.options)

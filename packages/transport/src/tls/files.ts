@@ -2,7 +2,7 @@
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { TlsPaths, TlsSettings } from '@ashlar/core'
+import { decodeEditedText, type TlsPaths, type TlsSettings } from '@ashlar/core'
 
 /** OpenSSL's directory on Debian and on Red Hat, then that of SUSE and of older GlusterFS. */
 const DIRECTORIES = ['/usr/lib/ssl', '/etc/pki/tls', '/etc/ssl'] as const
@@ -56,7 +56,7 @@ export function shadowedCertificates(): string[] {
 /** Throws TlsError. */
 export function readText(file: string): string {
   try {
-    return readFileSync(file, 'utf8')
+    return decodeEditedText(readFileSync(file))
   } catch (error) {
     throw unreadable(file, error)
   }
@@ -98,7 +98,7 @@ export function secureAccess(): TlsSettings | undefined {
   if (file === undefined) return undefined
   let text = ''
   try {
-    text = readFileSync(file, 'utf8')
+    text = decodeEditedText(readFileSync(file))
   } catch {
     // The file's existence is the switch. Its content can only raise the depth.
   }

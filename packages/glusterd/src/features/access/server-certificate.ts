@@ -6,6 +6,7 @@ import { isIP } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { createSecureContext } from 'node:tls'
+import { decodeEditedText } from '@ashlar/core'
 import { unindentedPem } from '@ashlar/transport'
 import type { PoolContext } from '../../pool/context.ts'
 import { issueCertificate, type KeyPair } from '../../pool/transport/certificates.ts'
@@ -48,7 +49,7 @@ function givenCertificate({ certFile, keyFile }: { certFile: string; keyFile: st
 function readPem(file: string): string {
   const stats = statSync(file)
   if (stats.isFile() && stats.size > 0 && stats.size <= PEM_BYTES_MAX) {
-    return unindentedPem(readFileSync(file, 'utf8'))
+    return unindentedPem(decodeEditedText(readFileSync(file)))
   }
   throw new Error(`${file} is not a PEM file`)
 }

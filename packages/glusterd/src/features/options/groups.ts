@@ -4,6 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import { ManagementError, type OptionSetting } from '@ashlar/contract'
+import { decodeEditedText } from '@ashlar/core'
 import { errnoText } from '../../system/errno-text.ts'
 
 /** Throws ManagementError with GlusterFS's message when there is no such profile. */
@@ -12,7 +13,7 @@ export function readGroup(workDirectory: string, name: string): OptionSetting[] 
   if (name.includes('/') || name.startsWith('.')) throw missing(file, 'No such file or directory')
   let text: string
   try {
-    text = readFileSync(file, 'utf8')
+    text = decodeEditedText(readFileSync(file))
   } catch (error) {
     throw missing(file, errnoText(error))
   }

@@ -4,7 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import type { AgentOptions } from 'node:https'
-import type { Clock } from '@ashlar/core'
+import { type Clock, decodeEditedText } from '@ashlar/core'
 import type { Peer } from '../../model/definition/definition.ts'
 import type { Epoch } from '../../model/definition/epoch.ts'
 import { poolPorts, type Settings } from '../../system/settings.ts'
@@ -60,8 +60,8 @@ export async function connectEtcd(epoch: Epoch, deps: ConnectionDeps): Promise<E
 
 function externalTls({ etcdCaFile, etcdCertFile, etcdKeyFile }: Settings): AgentOptions {
   return {
-    ...(etcdCaFile === undefined ? {} : { ca: readFileSync(etcdCaFile) }),
-    ...(etcdCertFile === undefined ? {} : { cert: readFileSync(etcdCertFile) }),
-    ...(etcdKeyFile === undefined ? {} : { key: readFileSync(etcdKeyFile) }),
+    ...(etcdCaFile === undefined ? {} : { ca: decodeEditedText(readFileSync(etcdCaFile)) }),
+    ...(etcdCertFile === undefined ? {} : { cert: decodeEditedText(readFileSync(etcdCertFile)) }),
+    ...(etcdKeyFile === undefined ? {} : { key: decodeEditedText(readFileSync(etcdKeyFile)) }),
   }
 }

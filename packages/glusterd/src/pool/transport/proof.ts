@@ -5,6 +5,7 @@
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { ManagementError } from '@ashlar/contract'
+import { decodeEditedText, isMisdecoded } from '@ashlar/core'
 import { readIfPresent } from '../../system/files.ts'
 
 /** A shorter token could be guessed offline from one proof. */
@@ -35,10 +36,16 @@ export function verify(
 
 /** Returns undefined when there is no token file. Throws ManagementError for a weak token. */
 export function readJoinToken(file: string): string | undefined {
-  const token = readIfPresent(file)?.trim()
+  const token = readIfPresent(file, decodeToken)?.trim()
   if (token === undefined || token.length >= TOKEN_LENGTH_MIN) return token
   throw new ManagementError(
     'PEER_REFUSED',
     `The join token in ${file} is shorter than ${TOKEN_LENGTH_MIN} characters`,
   )
+}
+
+/** A token of random bytes is no text, and must stay what earlier releases read. */
+function decodeToken(bytes: Buffer): string {
+  const text = decodeEditedText(bytes)
+  return isMisdecoded(text) ? String(bytes) : text
 }

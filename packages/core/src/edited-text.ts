@@ -1,0 +1,20 @@
+/** Decodes a file that a person has written, as the editors and shells of any system save it. */
+
+/** By the byte order mark, or else by the NUL in a first character that is ASCII. */
+export function encodingOf([first, second]: Iterable<number>): 'utf-8' | 'utf-16le' | 'utf-16be' {
+  if ((first === 0xff && second === 0xfe) || second === 0) return 'utf-16le'
+  return (first === 0xfe && second === 0xff) || first === 0 ? 'utf-16be' : 'utf-8'
+}
+
+/**
+ * The text without a byte order mark, and with LF as its line end. Invalid bytes become U+FFFD, because
+ * they are harmless in a comment. For a secret, check `isMisdecoded`.
+ */
+export function decodeEditedText(bytes: Uint8Array): string {
+  return new TextDecoder(encodingOf(bytes)).decode(bytes).replaceAll(/\r\n?/g, '\n')
+}
+
+/** True for text from a file that was neither UTF-8 nor UTF-16. */
+export function isMisdecoded(text: string): boolean {
+  return text.includes('\uFFFD') || text.includes('\0')
+}
