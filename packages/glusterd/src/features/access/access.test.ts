@@ -7,7 +7,7 @@ import { deserialize, serialize } from '../../store/records.ts'
 import { OmittedEntries } from './audit.ts'
 import { Credentials } from './credentials.ts'
 import { RateLimit } from './rate-limit.ts'
-import { maskSecrets } from '../shared/secrets.ts'
+import { maskRequestUrl, maskSecrets, maskTypedUrls } from '../shared/secrets.ts'
 import { hashOf, TOKENS } from './tokens.ts'
 
 function setUp() {
@@ -95,6 +95,28 @@ test('masks secrets in properties, options and URLs', () => {
   expect(text).toMatch(/10\.\*.*https:\/\/host\//)
   for (const url of ['host/hidden', 'htps://host/hidden', ' https://host/hidden'])
     expect(JSON.stringify(maskSecrets({ url }))).not.toContain('hidden')
+})
+
+test.each([
+  'https://u:hidden@chat/hidden?k=hidden',
+  'http://[::1]:9?hidden',
+  'chat.example.com/a/hidden',
+  'htps://chat:8443/hidden',
+])('masks %s in any field, and in place of an id', url => {
+  expect(JSON.parse(maskTypedUrls(JSON.stringify({ to: [url] }))).to[0]).not.toContain('hidden')
+  expect(maskRequestUrl(`/v1/webhooks/${encodeURIComponent(url)}/test`)).toBe(
+    '/v1/webhooks/********/test',
+  )
+})
+
+test('bricks, paths and subnets are no URLs', () => {
+  const text = JSON.stringify([
+    'a.example.com:/data/b',
+    '/www/example.com/a',
+    '192.0.2.0/24',
+    '2001:db8::1/64',
+  ])
+  expect(maskTypedUrls(text)).toBe(text)
 })
 
 test('brackets in strings are not nesting, and commas no values', () => {

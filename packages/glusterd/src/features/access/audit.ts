@@ -10,7 +10,7 @@ import { Pool } from '../../pool/pool.ts'
 import { plainAddress } from '../../system/addresses.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { isSafeMethod } from '../shared/http.ts'
-import { maskSecrets } from '../shared/secrets.ts'
+import { maskRequestUrl, maskSecrets, maskTypedUrls } from '../shared/secrets.ts'
 import { AuditLog } from './audit-log.ts'
 import { isoTime } from './iso-time.ts'
 import { AUDIT } from './procedures.ts'
@@ -70,8 +70,8 @@ export function auditRequests(app: FastifyInstance, { env, state }: Pool, audit:
       operation: request.routeOptions.schema?.operationId ?? '',
       volume: volumeOf(request, definitions.get(request) ?? state.definition),
       method,
-      url: request.url.slice(0, URL_CHARACTERS_MAX),
-      body: text?.slice(0, BODY_CHARACTERS_MAX),
+      url: maskRequestUrl(request.url).slice(0, URL_CHARACTERS_MAX),
+      body: text && maskTypedUrls(text).slice(0, BODY_CHARACTERS_MAX),
       status,
     })
   })
@@ -88,7 +88,7 @@ function volumeOf(request: FastifyRequest, definition: Definition): string | und
   const body = caller === null ? undefined : request.body
   const text = (part: unknown, key: string): string | undefined => {
     const value = (part as Record<string, unknown> | null | undefined)?.[key]
-    return typeof value === 'string' ? value.slice(0, URL_CHARACTERS_MAX) : undefined
+    return typeof value === 'string' ? maskTypedUrls(value).slice(0, URL_CHARACTERS_MAX) : undefined
   }
   if (routeOptions.url?.startsWith('/v1/volumes')) return text(params, 'name') ?? text(body, 'name')
   const name = text(params, 'snapshot')

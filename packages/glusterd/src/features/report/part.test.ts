@@ -19,6 +19,8 @@ test.each([
   [`used ashlar_${'t'.repeat(43)}`, 'ttt'],
   ['authorization: Bearer abcdefgh.ijk', 'abcdefgh'],
   ['https://user:hunter2@host/', 'hunter2'],
+  ['"to":["https://chat/hunter2"]', 'hunter2'],
+  ['/v1/webhooks/https%3A%2F%2Fchat%3A9%2Fhunter2', 'hunter2'],
   ['hook -o user.backup-password=hunter2 done', 'hunter2'],
   ['{"secret": "hunter two"}', 'two'],
   ['[{password=hunter2}]', 'hunter2'],

@@ -4,7 +4,7 @@
  */
 
 import type { Definition } from '../../model/definition/definition.ts'
-import { isSecretName, MASK } from '../shared/secrets.ts'
+import { isSecretName, MASK, maskUrls } from '../shared/secrets.ts'
 
 /** Beyond `isSecretName`: private keys, the hashes of tokens, a volume's login, and URLs with a credential. */
 const SECRET_MEMBERS = /^(key|hash|username|url)$/
@@ -19,7 +19,6 @@ const FORMS: readonly (readonly [RegExp, string])[] = [
   [/^[A-Za-z\d+/]{64}$/gm, MASK],
   [/\bashlar_[\w-]{40,}/g, MASK],
   [/\b(Bearer|Basic) [\w.+/=-]{8,}/g, `$1 ${MASK}`],
-  [/(\w:\/\/)[^\s/@]{1,512}@/g, `$1${MASK}@`],
   // Both keep JSON valid.
   [/((?:passw|secret|token)[\w.-]{0,64}(?:"?: ?|=)")(?:[^"\\\n]|\\.)*"/gi, `$1${MASK}"`],
   [/((?:passw|secret|token)[\w.-]{0,64}(?:=|: ))(?:[^\s"\\]|\\\S)+/gi, `$1${MASK}`],
@@ -44,14 +43,18 @@ export class Redaction {
     // The longest first, in case one contains another.
     const secrets = [...this.#secrets].sort((a, b) => b.length - a.length)
     const known = secrets.reduce((rest, secret) => rest.replaceAll(secret, MASK), text)
-    return FORMS.reduce((rest, [form, mask]) => rest.replace(form, mask), known)
+    return FORMS.reduce((rest, [form, mask]) => rest.replace(form, mask), maskUrls(known))
   }
 
   #masked(name: string, value: unknown): unknown {
     if (typeof value === 'string') {
       if (!isSecretName(name) && !SECRET_MEMBERS.test(name)) return value
-      if (value.length >= SECRET_LENGTH_MIN)
-        this.#secrets.add(value).add(JSON.stringify(value).slice(1, -1))
+      // A URL may have been typed without its scheme, and any secret as a part of a request's path.
+      for (const secret of [value, value.replace(/^https?:\/\//, '')]) {
+        if (secret.length < SECRET_LENGTH_MIN) continue
+        this.#secrets.add(secret).add(JSON.stringify(secret).slice(1, -1))
+        this.#secrets.add(encodeURIComponent(secret.toWellFormed()))
+      }
       return MASK
     }
     if (Array.isArray(value)) {
