@@ -52,6 +52,7 @@ export const resetBrickRequest = z.object({
   step: z.enum(['start', 'commit']),
   /** For `commit`; the same as `brick`. */
   replacement: brickPlace.optional(),
+  /** For `commit`: accept a directory that is not empty, or whose disk is not mounted. */
   force: z.boolean().default(false),
   acceptDataLoss,
 })

@@ -654,8 +654,14 @@ describe('bricks of a replicated volume', () => {
         body: { ...commit, replacement: house.place('x') },
       }),
     ).rejects.toThrow(/replace-brick/)
+    await expect(
+      daemon.call('replaceBrick', { name: 'one', body: { brick, replacement: brick } }),
+    ).rejects.toThrow(/reset-brick/)
+    const unforced = () =>
+      daemon.call('resetBrick', { name: 'one', body: { ...commit, force: false } })
+    await expect(unforced()).rejects.toThrow(/Use 'force'/)
     rmSync(brick.path, { recursive: true })
-    await daemon.call('resetBrick', { name: 'one', body: commit })
+    await unforced()
     expect(existsSync(join(brick.path, '.glusterfs'))).toBe(true)
     expect(house.questions.asked).toEqual([{ kind: 'mark-empty', bricks: ['one-client-1'] }])
     const { bricks } = await daemon.call('getVolumeStatus', { name: 'one' })

@@ -309,7 +309,7 @@ export function mountDirectory(path: string): string {
 }
 
 /** The highest directory on the path's file system. A btrfs subvolume has a device number of its own. */
-function mountPoint(path: string): string {
+export function mountPoint(path: string): string {
   let at = realPathOf(path)
   const mount = mountOf(at)
   if (mount?.type === 'btrfs') return mount.path

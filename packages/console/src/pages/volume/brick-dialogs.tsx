@@ -65,8 +65,9 @@ export function ReplaceBrickDialog({ brick }: { brick: InventoryBrick }) {
 export function ResetBrickDialog({ brick }: { brick: InventoryBrick }) {
   const step = brick.state === 'online' ? 'start' : 'commit'
   const loss = useCheck()
+  const force = useCheck()
   const place = parsePlace(brick.name)
-  const body = { step, brick: place, force: true, acceptDataLoss: loss.checked } as const
+  const body = { step, brick: place, force: force.checked, acceptDataLoss: loss.checked } as const
   const run = () => call('resetBrick', { name: brick.volume, body })
   return step === 'start' ? (
     <ChangeDialog
@@ -90,10 +91,12 @@ export function ResetBrickDialog({ brick }: { brick: InventoryBrick }) {
       run={run}
       done="The brick is reset, and is being healed."
     >
-      <Text>
-        Mount the new disk first. Otherwise self-heal fills whichever file system holds {brick.name}{' '}
-        now.
-      </Text>
+      <Text>Mount the new, empty disk of {brick.name} first. Self-heal then fills it.</Text>
+      <Checkbox
+        label="Force"
+        description="Go on even if the directory is not empty, or no disk is mounted there."
+        {...force}
+      />
     </ChangeDialog>
   )
 }

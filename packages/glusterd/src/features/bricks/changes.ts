@@ -28,7 +28,7 @@ import {
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import { requireNoConflict } from '../shared/jobs.ts'
 import { runOperation } from '../shared/operation.ts'
-import { findBrick, placeBricks, refuseOneServer } from '../shared/placement.ts'
+import { findBrick, placeBricks, refuseOneServer, refuseSameBrick } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
 import { volumeProcesses } from '../shared/status.ts'
 import { refuseLastCopy } from '../snapshots/last-copy.ts'
@@ -65,6 +65,7 @@ export class BrickChanges {
     const { brick, replacement } = request
     return this.#context.change(async () => {
       const volume = this.#startedVolume(name)
+      await refuseSameBrick(volume, request, this.#context.pool)
       if (volume.kind === 'stripe') {
         throw new ManagementError(
           'VOLUME_SHAPE_INVALID',
@@ -114,12 +115,13 @@ export class BrickChanges {
       context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
       if (request.step === 'start') return context.view(down, applied)
       const current = context.find(name)
-      return this.#exchange(current, withReset({ ...brick, offline: false }, current.version + 1))
+      const next = withReset({ ...brick, offline: false }, current.version + 1)
+      return this.#exchange(current, next, request.force === true)
     })
   }
 
   async #checkReset(volume: Volume, brick: Brick, request: ResetBrickRequest): Promise<void> {
-    const { replacement = request.brick, force } = request
+    const { replacement = request.brick } = request
     if ((await findBrick(volume, replacement, this.#context.pool)) !== brick) {
       throw new ManagementError(
         'REQUEST_INVALID',
@@ -135,21 +137,15 @@ export class BrickChanges {
           '<dst-brick> start.',
       )
     }
-    if (force === true) return
-    throw new ManagementError(
-      'BRICK_IN_USE',
-      'Brick not available.It may be containing or be contained by an existing brick.' +
-        "Use 'force' option to override this.",
-    )
   }
 
   /** `next` is empty and takes the place of the brick that has its id. */
-  async #exchange(current: Volume, next: Brick): Promise<VolumeView> {
+  async #exchange(current: Volume, next: Brick, force = true): Promise<VolumeView> {
     const bricks = current.bricks.map(brick => (brick.id === next.id ? next : brick))
     const { volume, applied } = await runOperation(this.#context, {
       current,
       pending: changed(current, { bricks }),
-      force: true,
+      force,
       replicas: canHeal(current),
     })
     const losses = this.#context.vetoBricks(current, volume, undefined)

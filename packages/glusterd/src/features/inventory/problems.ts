@@ -401,7 +401,9 @@ export function replaceCommand(volume: Volume, brick: Brick): string {
 
 function resetCommand(volume: Volume, brick: Brick): string {
   const place = quoted(brickName(brick))
-  return `gluster volume reset-brick ${quoted(volume.name)} ${place} ${place} commit force`
+  // Only the root partition needs `force`, which would also accept a disk that is not mounted.
+  const force = brick.mountDirectory === brick.realPath ? ' force' : ''
+  return `gluster volume reset-brick ${quoted(volume.name)} ${place} ${place} commit${force}`
 }
 
 function startCommand(volume: Volume): string {

@@ -24,7 +24,7 @@ import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import { newJobId } from '../../system/job-id.ts'
 import { collectProgress, commitJob, requireNoConflict, withJobChange } from '../shared/jobs.ts'
 import { commitStep, subvolumeNotices, withLockedVolume } from '../shared/operation.ts'
-import { findBrick, placeBricks } from '../shared/placement.ts'
+import { findBrick, placeBricks, refuseSameBrick } from '../shared/placement.ts'
 import { volumeProcesses } from '../shared/status.ts'
 import { SEAL_MS_MAX } from './director.ts'
 import { MOVE_STEP } from './procedures.ts'
@@ -65,6 +65,7 @@ async function start(
     const message = `brick: ${brick.host}:${brick.path} does not exist in volume: ${name}`
     throw new ManagementError('BRICK_NOT_FOUND', message)
   }
+  await refuseSameBrick(volume, { brick, replacement }, pool)
   const busy = `Volume name ${name} rebalance is in progress. Please retry after completion`
   const replaced = await requireNoConflict(context, volume, 'replace-brick', busy)
   await requireOnline(context, volume, [source], "Start it, or use 'commit force' if it is lost.")

@@ -154,3 +154,18 @@ export function refuseOneServer(kind: 'replicate' | 'disperse', sets: readonly B
     )
   }
 }
+
+/** Throws BRICK_IN_USE if a brick is to replace itself. */
+export async function refuseSameBrick(
+  volume: Volume,
+  places: Record<'brick' | 'replacement', BrickPlaceView>,
+  pool: Pool,
+): Promise<void> {
+  const brick = await findBrick(volume, places.brick, pool)
+  if (brick === undefined || brick !== (await findBrick(volume, places.replacement, pool))) return
+  const reset = `gluster volume reset-brick ${volume.name} BRICK`
+  throw new ManagementError(
+    'BRICK_IN_USE',
+    `Brick ${brickName(brick)} cannot replace itself. For a new disk at the same path, run '${reset} start', mount the disk, and run '${reset} BRICK commit'.`,
+  )
+}

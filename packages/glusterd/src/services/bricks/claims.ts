@@ -37,6 +37,7 @@ import {
   markIncoming,
   rootAttributes,
 } from './move-directory.ts'
+import { requireNewDisk } from './new-disk.ts'
 import { OfflineBricks } from './offline-bricks.ts'
 import { hasEntries, hasOldFiles, oldFilesDirectory, putBack, setAside } from './old-files.ts'
 import { adoptPlace, assignPlace, refuseOtherBrick, requirePlace } from './place.ts'
@@ -119,6 +120,11 @@ export class Claims {
     if (bricks.length === 0) return []
     this.#refuseOverlap(operation.id, current, bricks)
     if (isClone(state.definition, pending)) return this.#claimForClone(operation, bricks)
+    const { workDirectory, rootPath } = this.#settings
+    const reset = current?.bricks.find(old =>
+      bricks.some(({ peer, path }) => peer === old.peer && path === old.path),
+    )
+    if (reset !== undefined && !force) requireNewDisk(reset, rootPath)
     const unchanged = await this.#unchanged(bricks)
     if (!move)
       await refuseLastCopies(
@@ -148,9 +154,9 @@ export class Claims {
       return { ...claim, move: { sourcePeer: source.peer, sourcePath: source.path, root } }
     })
     this.#save([...this.#claims, ...claims])
-    const { workDirectory, rootPath } = this.#settings
     const claimed = bricks.map(({ id, hostname: host, path }, n) => {
-      prepareBrick({ host, path }, { force, workDirectory, rootPath })
+      // A brick that has been a mount point may stay one.
+      prepareBrick({ host, path }, { force: force || reset !== undefined, workDirectory, rootPath })
       claimBrick({ host, path }, pending.id)
       const replaced = current?.bricks.find(old => old.id === id && old.peer === state.serverId)
       if (move) markIncoming(path)
