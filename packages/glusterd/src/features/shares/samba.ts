@@ -1,12 +1,13 @@
 /** Samba as a gateway: plain shares over mounts. Facts: smb.conf(5), and the manual pages of the modules. */
 
-import { execFile } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { execFile, spawnSync } from 'node:child_process'
+import { existsSync, statSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { type Gateway, hasLibrary, type MountedShare, runningPid } from './gateway.ts'
 import type { Share } from './records.ts'
 import { type Globals, globalsOf, sectionsOf, withIncludes } from './smb-conf.ts'
 
+const SMBD = '/usr/sbin/smbd'
 const INCLUDE_FILE = '/etc/samba/ashlar.conf'
 /**
  * `fileid` gives a file the same identity in all shares of its volume, so that their share modes
@@ -27,6 +28,7 @@ const FRUIT_DEFAULTS = {
 const LAST_SECTION = '\n[ashlar end]\n  available = no\n  browseable = no\n'
 const ENCRYPT_PARAMETERS = ['server smb encrypt', 'smb encrypt']
 const CONTROL_MS_MAX = 20_000
+const VERSION_MS_MAX = 5_000
 
 export const SAMBA: Gateway = {
   title: 'Samba',
@@ -36,7 +38,7 @@ export const SAMBA: Gateway = {
   mountFlags: ['--xlator-option=*-md-cache.cache-samba-metadata=on'],
   unit: () => (existsSync('/etc/debian_version') ? 'smbd' : 'smb'),
   missingPackages() {
-    if (!existsSync('/usr/sbin/smbd')) return ['samba']
+    if (!existsSync(SMBD)) return ['samba']
     return MODULES.every(hasModule) ? [] : ['samba-vfs-modules']
   },
   defines: (main, name) => sectionsOf(withIncludes(main, INCLUDE_FILE)).has(name.toLowerCase()),
@@ -48,20 +50,48 @@ export const SAMBA: Gateway = {
   },
   render(shares, main) {
     const globals = globalsOf(withIncludes(main, INCLUDE_FILE))
-    return shares.map(each => section(each, globals)).join('') + LAST_SECTION
+    const sections = shares.map(each => section(each, globals))
+    return globalSection(shares, installedVersion()) + sections.join('') + LAST_SECTION
   },
   pid: () => runningPid('smbd', ['/run/samba/smbd.pid', '/run/smbd.pid']),
   async reload(_pid, before, after) {
     await control('reload-config')
     // Samba checks hosts, users and `read only` only when a client connects.
-    const current = sectionsOf(after)
-    for (const [name, text] of sectionsOf(before))
-      if (current.get(name) !== text) await control('close-share', name)
+    const current = comparableSections(after)
+    for (const [name, text] of comparableSections(before))
+      if (name !== 'global' && current.get(name) !== text) await control('close-share', name)
   },
 }
 
 export function hasModule(name: string): boolean {
   return hasLibrary(`samba/vfs/${name}.so`)
+}
+
+/** Earlier releases wrote no `level2 oplocks`, and an upgrade must not disconnect the clients. */
+function comparableSections(text: string): Map<string, string> {
+  return sectionsOf(text.replaceAll(/^ *level2 oplocks =.*\n/gm, ''))
+}
+
+/**
+ * From 4.22 on, Samba grants leases on directories whatever a share's `oplocks` says. Earlier versions
+ * complain of the parameter. A version that is unknown counts as a later one.
+ */
+export function globalSection(shares: readonly MountedShare[], version: string): string {
+  const minor = Number(/^Version 4\.(\d+)/m.exec(version)?.[1] ?? Infinity)
+  if (minor < 22 || shares.every(({ share }) => share.leases === true)) return ''
+  return '\n[global]\n  smb3 directory leases = no\n'
+}
+
+let installed = { ctimeMs: 0, version: '' }
+
+/** Runs smbd only when it has been replaced. */
+function installedVersion(): string {
+  const ctimeMs = statSync(SMBD, { throwIfNoEntry: false })?.ctimeMs ?? 0
+  if (ctimeMs !== installed.ctimeMs) {
+    const { stdout, status } = spawnSync(SMBD, ['--version'], { timeout: VERSION_MS_MAX })
+    installed = { ctimeMs, version: status === 0 ? String(stdout) : '' }
+  }
+  return installed.version
 }
 
 function control(...words: string[]): Promise<unknown> {
@@ -97,6 +127,7 @@ function section({ share, volume, path }: MountedShare, globals: Globals): strin
   hosts deny = ${share.hosts.length > 0 ? 'ALL' : ''}
   smb encrypt = ${encrypt ?? 'default'}
   oplocks = ${share.leases === true ? 'yes' : 'no'}
+  level2 oplocks = ${share.leases === true ? (globals('level2 oplocks') ?? 'yes') : 'no'}
   kernel share modes = no
   vfs objects = ${modulesOf(share, globals).join(' ')}
   fileid:algorithm = fsname

@@ -5,7 +5,7 @@ import type { Volume } from '../../model/volume/volume.ts'
 import { GANESHA } from './ganesha.ts'
 import { exposuresOf } from './notices.ts'
 import { SHARES, type Share, withShare } from './records.ts'
-import { SAMBA } from './samba.ts'
+import { globalSection, SAMBA } from './samba.ts'
 import { settingsFor } from './settings.ts'
 
 const volume = { name: 'gv0', options: new Map() } as Volume
@@ -98,4 +98,16 @@ test("Ganesha sends numeric owners unless the operator's block decides", () => {
 test('a blank list is refused, because it would admit everyone', async () => {
   for (const lists of [{ users: [''] }, { users: ['ann'], hosts: ['', ' '] }])
     await expect(set({ protocol: 'smb', ...lists })).rejects.toThrow('is empty')
+})
+
+test('a share without leases turns off those of directories, where Samba has them', async () => {
+  const share = await set({ protocol: 'smb' })
+  const global = (version: string, leases = false) =>
+    globalSection(
+      [{ share: { ...share, leases }, volume, path: '/m' }],
+      `Version ${version}-Debian`,
+    )
+  expect(global('4.22.6')).toBe('\n[global]\n  smb3 directory leases = no\n')
+  expect([global('4.17.12'), global('4.22.6', true)]).toEqual(['', ''])
+  expect(rendered(share)).toContain('level2 oplocks = no')
 })
