@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { release } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import type { HealthProblem, ServerView } from '@ashlar/contract'
+import type { HealthProblem, ServerView, VolumeView } from '@ashlar/contract'
 import type { Settings } from '@ashlar/glusterd'
 import { type ApiClient, apiClient } from '../../api-client.ts'
 import { configure } from '../../glusterd-flags.ts'
@@ -12,11 +12,19 @@ import type { Terminal } from '../../terminal.ts'
 import { checkAccess } from './access.ts'
 import { checkBrick, checkBrickDirectory } from './bricks.ts'
 import { failure, type Finding, ok, warning } from './finding.ts'
-import { checkEtcd, checkFuse, checkKernel, checkMountHelper, checkOpenFiles } from './machine.ts'
+import {
+  checkEtcd,
+  checkFuse,
+  checkFuseTimeouts,
+  checkKernel,
+  checkMountHelper,
+  checkOpenFiles,
+} from './machine.ts'
 import { checkMounts } from './mounts.ts'
 import { checkClock, checkFreePorts, checkServerPorts } from './network.ts'
 import { checkSelinux } from './selinux.ts'
 import { checkLibgfapi, checkTakeover } from './takeover.ts'
+import { checkZfs } from './zfs.ts'
 
 const API_MS_MAX = 20_000
 
@@ -49,11 +57,13 @@ export async function runDoctor(args: readonly string[], terminal: Terminal): Pr
     ...unusable,
     checkKernel(release()),
     checkFuse(),
+    ...checkFuseTimeouts(),
     checkMountHelper(),
     ...(await checkMounts()),
     checkOpenFiles(glusterdPid(settings)),
     ...checkLibgfapi(),
     ...parsed.positionals.map(checkBrickDirectory),
+    ...checkZfs(parsed.positionals),
     ...(await checkServer(settings)),
   ]
   terminal.out(parsed.values.json ? JSON.stringify({ findings }, null, 2) : report(findings))
@@ -93,13 +103,14 @@ async function checkVolumes(api: ApiClient, server: ServerView): Promise<Finding
   const shares = await Promise.all(
     volumes.map(async ({ name }) => (await api.call('listShares', { name, query: {} })).shares),
   )
+  const localPaths = ({ bricks }: VolumeView): string[] =>
+    bricks.filter(({ peer }) => peer === server.uuid).map(({ path }) => path)
   return [
     ...volumes.flatMap((volume, at) => [
-      ...volume.bricks
-        .filter(({ peer }) => peer === server.uuid)
-        .map(({ path }) => checkBrick(volume, path)),
+      ...localPaths(volume).map(path => checkBrick(volume, path)),
       checkAccess(volume, shares[at]),
     ]),
+    ...checkZfs(volumes.flatMap(localPaths)),
     ...checkSelinux(new Set(shares.flat().map(({ protocol }) => protocol))),
   ]
 }

@@ -34,6 +34,20 @@ export function checkFuse(): Finding {
   return ok('fuse', '/dev/fuse is accessible')
 }
 
+/** Older kernels have no such limits. Facts: the kernel's admin-guide/sysctl/fs.rst. */
+export function checkFuseTimeouts(directory = '/proc/sys/fs/fuse'): Finding[] {
+  return ['default_request_timeout', 'max_request_timeout'].flatMap(name => {
+    const file = `${directory}/${name}`
+    const seconds = existsSync(file) ? Number(readFileSync(file, 'utf8')) : 0
+    if (seconds === 0) return []
+    return warning(
+      'fuse',
+      `fs.fuse.${name} is ${seconds}. The kernel aborts a whole mount when one call waits ${seconds} s for a brick or a lock.`,
+      `Run 'sysctl fs.fuse.${name}=0', remove the setting from /etc/sysctl.d, and mount again.`,
+    )
+  })
+}
+
 export function checkMountHelper(): Finding {
   if (canAccess('/sbin/mount.glusterfs', constants.X_OK))
     return ok('mount helper', '/sbin/mount.glusterfs exists')
