@@ -1,8 +1,8 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
-import { configure, type Flags } from './glusterd-flags.ts'
+import { configure, type Flags, healWaitMs } from './glusterd-flags.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'ashlar-flags-'))
 afterAll(() => rmSync(directory, { recursive: true }))
@@ -58,4 +58,14 @@ it.each([
 it('refuses a named file that is missing, and an option of another translator', () => {
   expect(() => configure({ volfile: '/missing.vol' }, {})).toThrow('/missing.vol')
   expect(() => configured([], { 'xlator-option': ['posix.a=b'] })).toThrow('management.KEY=VALUE')
+})
+
+it('refuses a wait for heals that leaves the bricks less than 30 s of the time that systemd allows', () => {
+  const unit = readFileSync(
+    new URL('../../../packaging/glusterfsd.service', import.meta.url),
+    'utf8',
+  )
+  const seconds = Number(/TimeoutStopSec=(\d+)/.exec(unit)?.[1]) - 30
+  expect(healWaitMs({ 'heal-wait': `${seconds}` })).toBe(seconds * 1000)
+  expect(() => healWaitMs({ 'heal-wait': `${seconds + 1}` })).toThrow('systemd')
 })

@@ -56,7 +56,7 @@ export const HELP = `Usage: glusterd [option ...]
       --xlator-option management.KEY=VALUE  overrides an option of that file
       --debug                 foreground, log to standard error, level DEBUG
       --stop-processes        end this server's bricks, daemons and etcd, and exit; for a shutdown
-      --heal-wait SECONDS     before that, wait so long for the heals that need these bricks (300)
+      --heal-wait SECONDS     before that, wait so long for the heals that need these bricks (300; at most 600)
       --working-directory DIR volumes and peers (ASHLAR_WORKDIR; /var/lib/glusterd)
       --run-directory DIR     pid files and sockets (ASHLAR_RUNDIR; /var/run/gluster)
       --log-directory DIR     logs (ASHLAR_LOGDIR; /var/log/glusterfs)
@@ -94,10 +94,14 @@ export function configure(
 }
 
 const HEAL_WAIT_SECONDS = 300
+/** TimeoutStopSec of glusterfsd.service, less the time that the bricks need to exit. */
+export const HEAL_WAIT_SECONDS_MAX = 600
 
 export function healWaitMs({ 'heal-wait': text = String(HEAL_WAIT_SECONDS) }: Flags): number {
-  if (!/^\d{1,5}$/.test(text)) throw new Error(`--heal-wait: '${text}' is not 0 to 99999 seconds`)
-  return Number(text) * 1000
+  if (/^\d+$/.test(text) && Number(text) <= HEAL_WAIT_SECONDS_MAX) return Number(text) * 1000
+  throw new Error(
+    `--heal-wait: '${text}' is not 0 to ${HEAL_WAIT_SECONDS_MAX} seconds. After a longer wait, systemd would kill the command before it has stopped the bricks.`,
+  )
 }
 
 function fromFlags(flags: Flags): SettingsInput {

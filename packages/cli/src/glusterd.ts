@@ -22,7 +22,14 @@ import { Glusterd, type Settings, stopProcesses } from '@ashlar/glusterd'
 import { keepProcessAlive, redirectErrors, releaseMemoryWhenIdle } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
-import { configure, FLAGS, type Flags, healWaitMs, HELP } from './glusterd-flags.ts'
+import {
+  configure,
+  type Flags,
+  FLAGS,
+  HEAL_WAIT_SECONDS_MAX,
+  healWaitMs,
+  HELP,
+} from './glusterd-flags.ts'
 import { LogFileError, openProgramLog } from './program-log.ts'
 import { processTerminal, type Terminal } from './terminal.ts'
 
@@ -51,7 +58,17 @@ export async function main(argv: readonly string[]): Promise<number> {
     terminal.out(`glusterfs 10.3\nAshlar ${VERSION}, compatible with GlusterFS 10.3.`)
     return 0
   }
-  if (flags['stop-processes'] === true) return stopAll(flags, terminal)
+  const stops = flags['stop-processes'] === true
+  let limitMs = HEAL_WAIT_SECONDS_MAX * 1000
+  try {
+    // Also at a start, which gets the same options: an error at shutdown would go unnoticed.
+    limitMs = healWaitMs(flags)
+  } catch (error) {
+    terminal.err(`glusterd: ${(error as Error).message}`)
+    // systemd sets this variable for ExecStop, which must stop the bricks in any case.
+    if (!stops || process.env['SERVICE_RESULT'] === undefined) return 1
+  }
+  if (stops) return stopAll(flags, limitMs, terminal)
   const detached = process.env[DETACHED] === '1'
   const foreground = flags['no-daemon'] === true || flags.debug === true
   if (!foreground && !detached) return detach(argv, terminal)
@@ -59,13 +76,13 @@ export async function main(argv: readonly string[]): Promise<number> {
   return await serve(flags, terminal)
 }
 
-async function stopAll(flags: Flags, terminal: Terminal): Promise<number> {
+async function stopAll(flags: Flags, limitMs: number, terminal: Terminal): Promise<number> {
   using _alive = keepProcessAlive()
   try {
     const network = tcpNetwork(socketCalls)
     const survivors = await stopProcesses(configure(flags, process.env).settings, {
       env: { clock: systemClock, random: systemRandom(), log: silentLog, network },
-      limitMs: healWaitMs(flags),
+      limitMs,
       say: line => terminal.out(line),
     })
     if (survivors.length > 0) throw new Error(`these processes do not exit: ${survivors.join(' ')}`)
