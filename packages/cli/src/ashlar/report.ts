@@ -3,6 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
+import { pipeline } from 'node:stream/promises'
 import { parseArgs } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import {
@@ -29,7 +30,7 @@ const PARALLEL_PARTS = 4
 export const REPORT_USAGE = `Usage: ashlar report [--output FILE] [--max-size SIZE]
 Writes a .tar.gz for a bug report: versions, health, the pool's definition, and the doctor's findings,
 statedumps and recent logs of every server. Keys, tokens and passwords are masked.
-SIZE limits the files before compression. The default is 64MB.`
+SIZE limits the files before compression. The default is 64MB. The FILE - is standard output.`
 
 /** A directory of the archive, or why it is missing. */
 interface Collected {
@@ -47,7 +48,9 @@ export async function runReport(args: readonly string[], terminal: Terminal): Pr
   try {
     const options = { output: { type: 'string' }, 'max-size': { type: 'string' } } as const
     const { values } = parseArgs({ args: [...args], options })
-    file = resolve(values.output ?? `${name}.tar.gz`)
+    file = values.output === '-' ? '-' : resolve(values.output ?? `${name}.tar.gz`)
+    if (file === '-' && terminal.interactive === true)
+      throw new Error('standard output is a terminal. Redirect it, or name a file')
     bytesMax = readSize(values['max-size'] ?? '64MB')
     const warning = readingWarning(values['max-size'] ?? '')
     if (warning !== undefined) terminal.err(`Warning: ${warning}`)
@@ -77,14 +80,18 @@ export async function runReport(args: readonly string[], terminal: Terminal): Pr
   ]
   const archive = await pack(name, files, now)
   try {
-    writeFileSync(file, archive, { mode: 0o600, flag: 'wx' })
+    if (file === '-') await pipeline([archive], process.stdout)
+    else writeFileSync(file, archive, { mode: 0o600, flag: 'wx' })
   } catch (error) {
     terminal.err(`ashlar report: ${(error as Error).message}`)
     return 1
   }
   for (const gap of gaps) terminal.err(gap)
-  terminal.out(`Wrote ${file} (${sizeText(archive.length)}).`)
-  terminal.out('It names hosts, volumes and files of your users. Read it before you pass it on.')
+  const stream = file === '-' ? 'err' : 'out'
+  terminal[stream](`Wrote ${file === '-' ? 'the report' : file} (${sizeText(archive.length)}).`)
+  terminal[stream](
+    'It names hosts, volumes and files of your users. Read it before you pass it on.',
+  )
   return 0
 }
 

@@ -33,7 +33,8 @@ export function countOf(
   if (word === undefined) return undefined
   const count = readIfValid(read, word)
   if (count !== undefined) return count
-  throw new UsageError(`${keyword} must be a number, not ${word}`)
+  const wanted = /^\d*[.,]\d+$/.test(word) ? 'a whole number' : 'a number'
+  throw new UsageError(`${keyword} must be ${wanted}, not ${word}`)
 }
 
 /** Joins each number with a unit that follows as its own argument, as in `10 GB`. Pass no names. */
