@@ -396,6 +396,8 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     const step = async (submit: string, state: string) => {
       await button(`Actions for ${name}`).click()
       await page.getByRole('menuitem', { name: 'New disk at the same path' }).click()
+      // The bricks of this pool are on the root partition.
+      if (state === 'Online') await page.getByLabel('Force').check()
       await button(submit).click()
       await tile.getByText(state).waitFor()
     }
@@ -466,6 +468,15 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await panel.getByRole('button', { name: 'Delete' }).click()
     await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
     await panel.getByText('ops@example.com').waitFor({ state: 'detached' })
+    await page.reload()
+    await button('Add chat').click()
+    await page.getByLabel('Service').selectOption('Mattermost')
+    await page.getByLabel('Webhook URL').fill(`http://127.0.0.1:${await reservePortBlock()}/hook`)
+    await button('Add').click()
+    await panel.getByText('Mattermost').waitFor()
+    await panel.getByRole('button', { name: 'Delete' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click()
+    await panel.getByText('Mattermost').waitFor({ state: 'detached' })
     await page.reload()
   })
 

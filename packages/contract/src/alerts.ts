@@ -1,6 +1,7 @@
 /** The destinations of alerts: mailboxes and chat channels that are told of each problem of health. */
 
 import * as z from 'zod'
+import { CHAT_KINDS } from './chats.ts'
 import { healthProblem } from './health.ts'
 import { tagged } from './operation.ts'
 
@@ -23,37 +24,45 @@ export type MailSecurity = z.infer<typeof mailSecurity>
 /** The least severity of the problems that a destination is told of. */
 const severity = healthProblem.shape.severity.default('warning')
 
+const hostName = z
+  .string()
+  .max(253)
+  .regex(/^[\w.:-]+$/, 'must be a host name or an IP address')
+
+/** PEM certificates to trust instead of the system's authorities. */
+const authority = z.string().max(AUTHORITY_LENGTH_MAX).optional()
+
 export const mailSettings = z.object({
   kind: z.literal('mail'),
   severity,
   to: z.array(mailAddress).min(1).max(RECIPIENTS_MAX),
-  /** Default: the first recipient. */
+  /** Default: the user if that is an address, or else the first recipient. */
   from: mailAddress.optional(),
   /** The SMTP server. */
-  host: z
-    .string()
-    .max(253)
-    .regex(/^[\w.:-]+$/, 'must be a host name or an IP address'),
+  host: hostName,
+  /** The name in the greeting (EHLO). Default: that of the server that sends. */
+  helo: hostName.optional(),
   /** Default: 587 with `starttls`, 465 with `tls`, and 25 with `none`. */
   port: z.number().int().min(1).max(65_535).optional(),
   security: mailSecurity.default('starttls'),
   user: z.string().min(1).max(256).optional(),
   /** No reply contains it. */
   password: z.string().min(1).max(1024).optional(),
-  /** PEM certificates to trust instead of the public authorities. */
-  authority: z.string().max(AUTHORITY_LENGTH_MAX).optional(),
+  authority,
 })
 export type MailSettings = z.infer<typeof mailSettings>
 
-/** Slack's incoming webhooks, and those of other chats that read a JSON body with `text`. */
-export const slackSettings = z.object({
-  kind: z.literal('slack'),
+export const chatSettings = z.object({
+  /** `slack` also serves other chats that read a JSON body with `text`. */
+  kind: z.enum(CHAT_KINDS),
   severity,
   /** It is a credential, so replies show only its host. */
   url: z.string().max(2048),
+  authority,
 })
+export type ChatSettings = z.infer<typeof chatSettings>
 
-export const alertSettings = z.discriminatedUnion('kind', [mailSettings, slackSettings])
+export const alertSettings = z.discriminatedUnion('kind', [mailSettings, chatSettings])
 export type AlertSettings = z.infer<typeof alertSettings>
 
 /** The result of a delivery or a test. */
@@ -63,7 +72,7 @@ export type AlertAttempt = z.infer<typeof alertAttempt>
 export const alertDestination = z.object({
   id: z.string(),
   /** Later releases may add kinds. */
-  kind: z.enum(['mail', 'slack']),
+  kind: z.enum(['mail', ...CHAT_KINDS]),
   severity: healthProblem.shape.severity,
   /** For people: the recipients and their SMTP server, or the host of the URL. */
   target: z.string(),
@@ -78,6 +87,8 @@ export type AlertDestination = z.infer<typeof alertDestination>
 /** The result of sending a test from each server. */
 export const deliveryTest = z.object({
   servers: z.array(z.object({ server: z.string(), failure: z.string().nullable() })),
+  /** Why a message may not appear although it was delivered. */
+  notice: z.string().optional(),
 })
 export type DeliveryTest = z.infer<typeof deliveryTest>
 
@@ -91,7 +102,7 @@ export const ALERT_OPERATIONS = tagged('alerts', {
   addAlertDestination: {
     method: 'POST',
     path: '/v1/alert-destinations',
-    summary: 'Sends alerts by mail, or to a Slack-compatible webhook.',
+    summary: 'Sends alerts by mail, or to a chat.',
     body: alertSettings,
     status: 201,
     reply: alertDestination,

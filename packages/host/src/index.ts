@@ -4,6 +4,7 @@
  * its volfile, builds the graph, follows its changes and shuts down cleanly.
  */
 
+export * from './authorities.ts'
 export * from './brick-control.ts'
 export * from './brick-diagnostics.ts'
 export * from './brick-process.ts'

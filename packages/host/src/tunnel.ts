@@ -1,14 +1,10 @@
 /** The connections of geo-replication to the API of another pool, with the token of an invitation. */
 
-import { existsSync, readFileSync } from 'node:fs'
 import { request, type RequestOptions } from 'node:https'
 import type { Socket } from 'node:net'
 import { type Network, offlineNetwork, type TcpAddress } from '@ashlar/core'
+import { systemAuthorities } from './authorities.ts'
 
-const SYSTEM_AUTHORITIES = [
-  '/etc/ssl/certs/ca-certificates.crt',
-  '/etc/pki/tls/certs/ca-bundle.crt',
-]
 /** Begins the reason for a closed tunnel if the server has refused it. */
 export const TUNNEL_REFUSED = 'refused: '
 
@@ -30,10 +26,9 @@ export function tunnelRequest(
   { host, port }: TcpAddress,
   { token, authority }: TunnelCredentials,
 ): Omit<RequestOptions, 'headers'> & { readonly headers: Readonly<Record<string, string>> } {
-  const bundle = SYSTEM_AUTHORITIES.find(file => existsSync(file))
   const trust =
     authority === null
-      ? bundle && { ca: readFileSync(bundle) }
+      ? { ca: systemAuthorities() }
       : { ca: authority, checkServerIdentity: () => undefined }
   return { host, port, agent: false, headers: { authorization: `Bearer ${token}` }, ...trust }
 }

@@ -75,6 +75,7 @@ function importsOf(source: Source): string[] {
 /** The only further entries of a package: the index of the contract would bring zod into the console. */
 const CONTRACT_ENTRIES = new Set([
   '@ashlar/contract/causes',
+  '@ashlar/contract/chats',
   '@ashlar/contract/paths',
   '@ashlar/contract/values',
 ])

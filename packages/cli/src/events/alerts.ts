@@ -1,7 +1,15 @@
 /** `alert add`, `list`, `test` and `delete`. */
 
 import { readFileSync } from 'node:fs'
-import type { AlertDestination, MailSecurity, OperationRequest } from '@ashlar/contract'
+import {
+  type AlertDestination,
+  CHAT_KINDS,
+  CHAT_TITLES,
+  type ChatKind,
+  type MailSecurity,
+  type OperationRequest,
+} from '@ashlar/contract'
+import { decodeEditedText, isMisdecoded } from '@ashlar/core'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
 import { report } from '../management/output.ts'
 import { keywords } from '../management/words.ts'
@@ -9,7 +17,16 @@ import { idOf, reportDeliveryTest } from './deliveries.ts'
 
 type Settings = OperationRequest<'addAlertDestination'>['body']
 
-const MAIL_KEYWORDS = ['server', 'security', 'from', 'user', 'password-file', 'ca-file', 'severity']
+const MAIL_KEYWORDS = [
+  'server',
+  'security',
+  'from',
+  'helo',
+  'user',
+  'password-file',
+  'ca-file',
+  'severity',
+]
 const PASSWORD = /^-*pass(word)?([=:]|$)/i
 /** It begins with TLS, so a client that waits for a greeting gets none. */
 const TLS_PORT = '465'
@@ -18,8 +35,10 @@ const SERVER = /^(?:\[(.+)\]|([^:]+))(?::(\d+))?$/
 
 export const alertAdd: Command = input => {
   const [kind, target, ...rest] = input.words
-  if (target === undefined || (kind !== 'mail' && kind !== 'slack')) throw new UsageError('')
-  const body = kind === 'mail' ? mailSettings(input, target, rest) : slackSettings(target, rest)
+  const chat = CHAT_KINDS.find(each => each === kind)
+  if (target === undefined || (kind !== 'mail' && chat === undefined)) throw new UsageError('')
+  const body =
+    chat === undefined ? mailSettings(input, target, rest) : chatSettings(chat, target, rest)
   const request = input.api.call('addAlertDestination', { body })
   return report(input, { title: 'alert add', key: 'destination' }, request, ({ id }) => [
     `alert add: success: ${id}`,
@@ -50,9 +69,11 @@ export const alertDelete: Command = input => {
 }
 
 /** glusterd checks the values. */
-function slackSettings(url: string, words: readonly string[]): Settings {
-  const severity = keywords(words, { valued: ['severity'] }).get('severity')
-  return { kind: 'slack', url, severity: severity as Settings['severity'] }
+function chatSettings(kind: ChatKind, url: string, words: readonly string[]): Settings {
+  const given = keywords(words, { valued: ['ca-file', 'severity'] })
+  const file = given.get('ca-file')
+  const authority = file === undefined ? undefined : readText(file)
+  return { kind, url, authority, severity: given.get('severity') as Settings['severity'] }
 }
 
 function mailSettings(input: CommandInput, recipients: string, words: readonly string[]): Settings {
@@ -66,8 +87,12 @@ function mailSettings(input: CommandInput, recipients: string, words: readonly s
   const [passwordFile, authorityFile] = [given.get('password-file'), given.get('ca-file')]
   return {
     kind: 'mail',
-    to: recipients.split(',').map(each => each.trim()),
+    to: recipients
+      .split(/[,;]/)
+      .map(each => each.trim())
+      .filter(each => each !== ''),
     from: given.get('from'),
+    helo: given.get('helo'),
     host,
     port: port === undefined ? undefined : Number(port),
     security: (given.get('security') ?? (port === TLS_PORT ? 'tls' : undefined)) as
@@ -82,14 +107,19 @@ function mailSettings(input: CommandInput, recipients: string, words: readonly s
 
 /** The first line of the file, or of standard input for `-`. */
 function readPassword({ terminal }: CommandInput, file: string): string {
-  const [password] = (file === '-' ? (terminal.readLine() ?? '') : readText(file)).split(/\r?\n/)
-  if (password) return password
-  throw new UsageError(`The first line of ${file === '-' ? 'the input' : file} has no password`)
+  const [password] = (file === '-' ? (terminal.readLine() ?? '') : readText(file)).split('\n')
+  const line = `The first line of ${file === '-' ? 'the input' : file}`
+  if (!password) throw new UsageError(`${line} has no password`)
+  if (isMisdecoded(password))
+    throw new UsageError(`${line} is neither UTF-8 nor UTF-16. Save it as UTF-8.`)
+  if (password !== password.trim())
+    terminal.err(`Warning: ${line} begins or ends with a space, which is part of the password.`)
+  return password
 }
 
 function readText(file: string): string {
   try {
-    return readFileSync(file, 'utf8')
+    return decodeEditedText(readFileSync(file))
   } catch (error) {
     throw new UsageError(`${file} cannot be read: ${(error as NodeJS.ErrnoException).code}`)
   }
@@ -100,7 +130,7 @@ function destinationText(destination: AlertDestination): string {
   const result = last?.failure === null ? 'delivered' : `failed: ${last?.failure}`
   return [
     `ID: ${id}`,
-    `${kind === 'mail' ? 'Mail to' : 'Slack webhook at'}: ${target}`,
+    `${kind === 'mail' ? 'Mail to' : `${CHAT_TITLES[kind]} webhook at`}: ${target}`,
     `Least severity: ${severity}`,
     `Last attempt: ${last === null ? 'none yet' : `${last.time}, ${result}`}`,
     `Pending alerts: ${pending}`,

@@ -17,17 +17,22 @@ export function reportDeliveryTest(
   request: Promise<DeliveryTest>,
 ): Promise<number> {
   return reporting(input, { text: message => `${title}: failed: ${message}` }, async () => {
-    const { servers } = await request
+    const { servers, notice } = await request
     const passed = servers.every(({ failure }) => failure === null)
     const result = passed ? SUCCESS : { ret: -1, errno: 0, message: 'A delivery has failed.' }
     const lines = servers.map(({ server, failure }) => `${server}: ${failure ?? 'delivered'}`)
     const elements = servers.map(({ server, failure }) =>
       element('server', [element('hostname', server), element('failure', failure ?? '')]),
     )
+    const notices = notice === undefined ? [] : [notice]
     show(input, {
-      json: { servers },
-      xml: () => cliOutput(result, [element('servers', elements)]),
-      text: () => input.terminal.out(lines.join('\n')),
+      json: { servers, notice },
+      xml: () =>
+        cliOutput(result, [
+          element('servers', elements),
+          ...notices.map(text => element('notice', text)),
+        ]),
+      text: () => input.terminal.out([...lines, ...notices].join('\n')),
     })
     return passed ? 0 : 1
   })

@@ -10,8 +10,8 @@ export const EVENT_ROWS: readonly GrammarRow[] = [
     words: 'alert add',
     pattern:
       'alert add {mail <ADDRESS>[,<ADDRESS>...] server <HOST>[:<PORT>] [security {starttls|tls|none}] ' +
-      '[user <NAME> password-file <FILE>] [from <ADDRESS>] [ca-file <FILE>] | slack <URL>} ' +
-      '[severity {warning|critical}]',
+      '[user <NAME> password-file <FILE>] [from <ADDRESS>] [helo <NAME>] | ' +
+      '{slack|mattermost|discord|teams|ntfy} <URL>} [ca-file <FILE>] [severity {warning|critical}]',
     help: 'report each problem of health, and its end, by mail or to a chat',
     helpClass: 'global',
     run: alertAdd,

@@ -89,7 +89,7 @@ export function createFeatures(
       inventory,
       new Surveyor(context, healer, snapshots.holds, path => refills.running(path)),
     ),
-    alertsFeature(context, inventory, events.journal),
+    alertsFeature(context, inventory, events.journal, local.hooks),
     protectionFeature(context, inventory, occurrences => events.journal.record(occurrences)),
     reportFeature(context, inventory, events.journal),
     metricsFeature(context, inventory),

@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseGfid } from '@ashlar/core'
-import { HOOKED_OPERATIONS } from '../system/hooks.ts'
+import { HOOKED_OPERATIONS, PROBLEM_HOOKS } from '../system/hooks.ts'
 import { NEW_POOL_OP_VERSION } from '../model/changes/options.ts'
 import { GROUP_PROFILES } from '../model/options/groups.ts'
 import { brickVolfileName, setWidth, type Volume } from '../model/volume/volume.ts'
@@ -31,6 +31,7 @@ const DIRECTORIES = [
     `hooks/1/${operation}/pre`,
     `hooks/1/${operation}/post`,
   ]),
+  ...PROBLEM_HOOKS.map(hook => `hooks/1/${hook}/post`),
 ]
 
 /** `node_state.info` of a volume that was never rebalanced. */

@@ -1,6 +1,7 @@
 /**
  * Hook scripts: executables of the operator that run before and after volume operations
- * (xlators/mgmt/glusterd/src/glusterd-hooks.c). Their failure is logged and changes nothing.
+ * (xlators/mgmt/glusterd/src/glusterd-hooks.c), and when a problem begins or ends.
+ * Their failure is logged and changes nothing.
  */
 
 import { spawn } from 'node:child_process'
@@ -19,6 +20,9 @@ export const HOOKED_OPERATIONS = [
   'remove-brick',
 ] as const
 export type HookedOperation = (typeof HOOKED_OPERATIONS)[number]
+/** These have only `post` scripts. */
+export const PROBLEM_HOOKS = ['problem-raised', 'problem-cleared'] as const
+export type ProblemHook = (typeof PROBLEM_HOOKS)[number]
 export type HookPhase = 'pre' | 'post'
 
 /** A script is killed after this time, so that it cannot block a command forever. */
@@ -56,6 +60,12 @@ export class Hooks {
     this.#queue = this.#queue.then(() => this.#runAll(operation, 'post', volume, words))
   }
 
+  /** Runs the scripts with `input` on standard input, and waits for them. They delay no volume's scripts. */
+  async problem(hook: ProblemHook, words: readonly string[], input: string): Promise<void> {
+    const directory = join(this.#directory, hook, 'post')
+    for (const name of scriptsIn(directory)) await this.#run(join(directory, name), words, input)
+  }
+
   /** Resolves when all queued post scripts have run. */
   idle(): Promise<void> {
     return this.#queue
@@ -76,9 +86,14 @@ export class Hooks {
     }
   }
 
-  #run(script: string, words: readonly string[]): Promise<void> {
+  #run(script: string, words: readonly string[], input?: string): Promise<void> {
     return new Promise(resolve => {
-      const child = spawn(script, words, { env: this.#environment, stdio: 'ignore' })
+      const child = spawn(script, words, {
+        env: this.#environment,
+        stdio: [input === undefined ? 'ignore' : 'pipe', 'ignore', 'ignore'],
+      })
+      // A script need not read its input.
+      child.stdin?.on('error', () => {}).end(input)
       const timer = this.#env.clock.after(SCRIPT_MS_MAX, () => child.kill('SIGKILL'))
       const done = (result: string): void => {
         timer.cancel()

@@ -1,6 +1,7 @@
 /** Lists, adds, tests and deletes the destinations of alerts. */
 
 import type { AlertDestination, AlertSettings, MailSecurity } from '@ashlar/contract'
+import { CHAT_TITLES, type ChatKind } from '@ashlar/contract/chats'
 import { Group, NativeSelect, PasswordInput, Text, Textarea, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useAlertDestinations } from '../../api/queries.ts'
@@ -22,7 +23,7 @@ const COLUMNS: readonly Column<AlertDestination>[] = [
   {
     title: 'Destination',
     cell: ({ kind, target }) => (
-      <Stacked below={kind === 'mail' ? 'Mail' : 'Chat'}>{target}</Stacked>
+      <Stacked below={kind === 'mail' ? 'Mail' : CHAT_TITLES[kind]}>{target}</Stacked>
     ),
   },
   { title: 'Gets', cell: ({ severity }) => SEVERITIES[severity] },
@@ -80,10 +81,21 @@ function choices(labels: Readonly<Record<string, string>>) {
   return Object.entries(labels).map(([value, label]) => ({ value, label }))
 }
 
+function AuthorityInput(field: ReturnType<typeof useText>) {
+  return (
+    <Textarea
+      label="Private authority"
+      description="Its PEM certificate, unless the pool's servers trust it already."
+      rows={2}
+      {...field}
+    />
+  )
+}
+
 function MailDialog() {
   const [to, from, host, port] = [useText(), useText(), useText(), useText()]
   const [user, password, authority] = [useText(), useText(), useText()]
-  const [security, severity] = [useText('starttls'), useText('warning')]
+  const [security, severity, helo] = [useText('starttls'), useText('warning'), useText()]
   const encrypted = security.value !== 'none'
   const body: AlertSettings = {
     kind: 'mail',
@@ -91,6 +103,7 @@ function MailDialog() {
     to: to.value.match(/[^\s,;]+/g) ?? [],
     from: from.value.trim() || undefined,
     host: host.value.trim(),
+    helo: helo.value.trim() || undefined,
     port: port.value === '' ? undefined : Number(port.value),
     security: security.value as MailSecurity,
     ...(encrypted && {
@@ -114,10 +127,17 @@ function MailDialog() {
         {...to}
       />
       <Group grow align="flex-start">
-        <TextInput label="Sender" placeholder="The first recipient" {...from} />
+        <TextInput
+          label="Sender"
+          placeholder={encrypted && user.value.includes('@') ? user.value : 'The first recipient'}
+          {...from}
+        />
         <NativeSelect label="Send" data={choices(SEVERITIES)} {...severity} />
       </Group>
-      <TextInput label="SMTP server" required spellCheck={false} {...host} />
+      <Group grow align="flex-start">
+        <TextInput label="SMTP server" required spellCheck={false} {...host} />
+        <TextInput label="Greeting (EHLO)" placeholder="Each server's name" {...helo} />
+      </Group>
       <Group grow align="flex-start">
         <NativeSelect label="Security" data={choices(SECURITIES)} {...security} />
         <TextInput
@@ -134,12 +154,7 @@ function MailDialog() {
             <TextInput label="User" autoComplete="off" {...user} />
             <PasswordInput label="Password" autoComplete="new-password" {...password} />
           </Group>
-          <Textarea
-            label="Private authority"
-            description="Its PEM certificate, if no public authority vouches for the server."
-            rows={2}
-            {...authority}
-          />
+          <AuthorityInput {...authority} />
         </>
       )}
     </ChangeDialog>
@@ -147,9 +162,11 @@ function MailDialog() {
 }
 
 function ChatDialog() {
+  const [kind, authority] = [useText('slack'), useText()]
   const [url, severity] = [useText(), useText('warning')]
   const body = {
-    kind: 'slack',
+    kind: kind.value as ChatKind,
+    authority: authority.value || undefined,
     url: url.value,
     severity: severity.value as AlertSettings['severity'],
   } as const
@@ -160,15 +177,17 @@ function ChatDialog() {
       run={() => call('addAlertDestination', { body })}
       done={ADDED}
     >
+      <NativeSelect label="Service" data={choices(CHAT_TITLES)} {...kind} />
       <TextInput
         label="Webhook URL"
-        description="An incoming webhook of Slack or a compatible chat. It is not shown again."
+        description="An incoming webhook, a workflow of Teams, or a topic of ntfy. It is not shown again."
         type="url"
         required
         data-autofocus
         {...url}
       />
       <NativeSelect label="Send" data={choices(SEVERITIES)} {...severity} />
+      <AuthorityInput {...authority} />
     </ChangeDialog>
   )
 }

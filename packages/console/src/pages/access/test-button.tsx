@@ -5,10 +5,12 @@ import { ChangeButton } from '../../ui/change-button.tsx'
 
 export function TestButton({ test }: { test: () => Promise<DeliveryTest> }) {
   // The routes reply 200 also if deliveries have failed.
-  const run = async (): Promise<void> => {
-    const failed = (await test()).servers.filter(({ failure }) => failure !== null)
+  const run = async (): Promise<{ warnings: string[] }> => {
+    const { servers, notice } = await test()
+    const failed = servers.filter(({ failure }) => failure !== null)
     if (failed.length > 0)
       throw new Error(failed.map(({ server, failure }) => `${server}: ${failure}`).join('; '))
+    return { warnings: notice === undefined ? [] : [notice] }
   }
   return (
     <ChangeButton size="xs" variant="default" run={run} done="The test has passed.">

@@ -1,6 +1,7 @@
 /**
  * Courier: delivers the alerts of the whole pool to one destination while this server leads, in order
- * and at least once. The journal is its queue, and the ledger its position.
+ * and at least once. The journal is its queue, and the ledger its position. Each recipient of a mail
+ * has a position of its own, so a deferred one neither delays nor repeats the others' alerts.
  */
 
 import type { PoolEvent } from '@ashlar/contract'
@@ -10,7 +11,7 @@ import { Periodic } from '../../system/periodic.ts'
 import type { Journal } from '../events/journal.ts'
 import { closedBy, isAlertEvent, openAlerts, severityOf } from './alert.ts'
 import type { Destination } from './destination.ts'
-import type { Ledger } from './ledger.ts'
+import type { Ledger, Served } from './ledger.ts'
 import { messageOf } from './message.ts'
 import { refutedIds } from './partition.ts'
 import { send } from './send.ts'
@@ -25,6 +26,7 @@ export interface CourierDeps {
   readonly env: Env
   readonly journal: Journal
   readonly ledger: Ledger
+  readonly serverName: string
   leads(): boolean
   hasMajority(): boolean
   /** Exchanges the ledger and the events with the servers that reply. */
@@ -37,10 +39,16 @@ export class Courier {
   readonly #task: Periodic
   readonly #backoff: Backoff
   readonly #stopped = new AbortController()
+  readonly #recipients: readonly string[]
+  /** The recipients that wait for a retry. */
+  readonly #paused = new Set<string>()
+  /** The end of the pause that the receiver has requested, by the monotonic clock. */
+  #notBefore = 0
 
   constructor(deps: CourierDeps, destination: Destination) {
     this.#deps = deps
     this.#destination = destination
+    this.#recipients = recipientsOf(destination.settings)
     this.#backoff = new Backoff(deps.env.clock, RETRIES)
     const name = `sending alerts to ${destination.id}`
     this.#task = new Periodic(deps.env, name, INTERVAL_MS, () => this.#run())
@@ -57,40 +65,73 @@ export class Courier {
     const deps = this.#deps
     const { id, settings } = this.#destination
     const { signal } = this.#stopped
+    const lastFailure = (): string | null => deps.ledger.lastAttempt(id)?.failure ?? null
     // A test that has passed ends the pause.
-    if (typeof deps.ledger.lastAttempt(id)?.failure !== 'string') this.#backoff.reset()
-    if (!deps.leads() || !this.#backoff.due || this.#next() === undefined) return
+    if (lastFailure() === null) {
+      this.#backoff.reset()
+      this.#notBefore = 0
+    }
+    if (this.#backoff.due && deps.env.clock.monotonic() >= this.#notBefore) this.#paused.clear()
+    if (!deps.leads() || this.#next() === undefined) return
     // Another server may have sent the event while this one was down or cut off.
     await deps.exchange()
-    const event = this.#next()
-    if (event === undefined || signal.aborted) return
+    const next = this.#next()
+    if (next === undefined || signal.aborted) return
+    const { event, recipients } = next
     if (this.#isFalse(event)) {
-      deps.ledger.withhold(id, event)
+      deps.ledger.withhold(id, this.#served(event, recipients))
       await deps.exchange()
       return this.#task.wake()
     }
-    const failure = await send(deps.env.clock, settings, messageOf(event), signal)
+    const attempt = { signal, recipients, serverName: deps.serverName }
+    const failure = await send(deps.env.clock, settings, messageOf(event), attempt)
     if (failure !== undefined && signal.aborted) return
-    const reason = failure?.reason ?? null
-    if (reason !== null && reason !== deps.ledger.lastAttempt(id)?.failure)
+    // The destination keeps failing while one of its recipients waits.
+    const reason = failure?.reason ?? (this.#paused.size > 0 ? lastFailure() : null)
+    if (reason !== null && reason !== lastFailure())
       deps.env.log.warning('an alert was not delivered', { destination: id, reason })
-    const isServed = failure === undefined || failure.permanent
-    deps.ledger.recordAttempt(id, reason, isServed ? event : undefined)
+    if (failure?.permanent === false)
+      this.#pause(failure.deferred ?? recipients, failure.retryAfterMs)
+    const reached = recipients.filter(each => !this.#paused.has(each))
+    deps.ledger.recordAttempt(id, reason, this.#served(event, reached))
     await deps.exchange()
-    if (isServed) this.#task.wake()
-    else this.#backoff.recordStart()
+    if (reached.length > 0) this.#task.wake()
+  }
+
+  #pause(recipients: readonly string[], requestedMs = 0): void {
+    for (const each of recipients) this.#paused.add(each)
+    this.#backoff.recordStart()
+    this.#notBefore = this.#deps.env.clock.monotonic() + requestedMs
   }
 
   /** True for a refuted alert, and for the end of alerts that this destination has not received. */
   #isFalse(event: PoolEvent): boolean {
     const deps = this.#deps
-    if (event.event === 'PROBLEM_CLEARED')
-      return closedBy(event).every(id => deps.ledger.isWithheld(this.#destination.id, id))
+    const isWithheld = (id: string): boolean => deps.ledger.isWithheld(this.#destination.id, id)
+    // All recipients get the same alerts, because they get the same ends.
+    if (this.#lacking(event).length < this.#recipients.length) return isWithheld(event.id)
+    if (event.event === 'PROBLEM_CLEARED') return closedBy(event).every(isWithheld)
     return deps.hasMajority() && refutedIds(deps.journal.filter(isAlertEvent)).has(event.id)
   }
 
-  #next(): PoolEvent | undefined {
-    return pendingEvents(this.#deps, this.#destination)[0]
+  /** The oldest event that can go to any recipient now. */
+  #next(): Required<Served> | undefined {
+    for (const event of pendingEvents(this.#deps, this.#destination)) {
+      const recipients = this.#lacking(event).filter(each => !this.#paused.has(each))
+      if (recipients.length > 0) return { event, recipients }
+    }
+    return undefined
+  }
+
+  #lacking(event: PoolEvent): string[] {
+    return this.#recipients.filter(
+      each => !this.#deps.ledger.isServed(this.#destination.id, event, each),
+    )
+  }
+
+  #served(event: PoolEvent, recipients: readonly string[]): Served {
+    const isComplete = this.#lacking(event).every(each => recipients.includes(each))
+    return isComplete ? { event } : { event, recipients }
   }
 }
 
@@ -102,10 +143,16 @@ export function pendingEvents(
   const events = journal.filter(isAlertEvent)
   const open = new Set([...openAlerts(events).values()].flatMap(({ raised }) => raised))
   const oldest = Math.max(Date.parse(created), (env.clock.wall().sec - EVENT_SECONDS_MAX) * 1000)
+  const recipients = recipientsOf(settings)
   return events.filter(
     event =>
-      !ledger.isServed(id, event) &&
+      recipients.some(each => !ledger.isServed(id, event, each)) &&
       (settings.severity === 'warning' || severityOf(event) === 'critical') &&
       (open.has(event) || Date.parse(event.time) >= oldest),
   )
+}
+
+/** A chat counts as one. */
+function recipientsOf(settings: Destination['settings']): string[] {
+  return settings.kind === 'mail' ? [...new Set(settings.to)] : [settings.kind]
 }

@@ -5,6 +5,7 @@ import * as z from 'zod'
 import type { Definition } from '../../model/definition/definition.ts'
 import { Format } from '../../model/definition/format.ts'
 import { Section } from '../../model/definition/section.ts'
+import { maskTypedUrls } from '../shared/secrets.ts'
 
 const destination = z.object({
   id: z.string(),
@@ -19,14 +20,26 @@ export const DESTINATIONS = new Section<Destination[]>(
   'alert-destinations',
   z.array(destination),
   [],
-  Format.ALERTS,
+  all => Math.max(Format.ALERTS, ...all.map(formatOf)),
 )
+
+/** A server of format 6 would take another kind for damage, and drop the members that it does not know. */
+function formatOf({ settings }: Destination): number {
+  const isNewer =
+    settings.kind === 'mail'
+      ? settings.helo !== undefined
+      : settings.kind !== 'slack' || settings.authority !== undefined
+  return isNewer ? Format.CHATS : Format.ALERTS
+}
 
 /** Throws ALERT_DESTINATION_NOT_FOUND. */
 export function findDestination(definition: Definition, id: string): Destination {
   const found = DESTINATIONS.read(definition).find(each => each.id === id)
   if (found !== undefined) return found
-  throw new ManagementError('ALERT_DESTINATION_NOT_FOUND', `Destination ${id} does not exist`)
+  throw new ManagementError(
+    'ALERT_DESTINATION_NOT_FOUND',
+    `Destination ${maskTypedUrls(id)} does not exist. 'gluster alert list' shows the ids.`,
+  )
 }
 
 export function withoutDestinations(definition: Definition, ids: readonly string[]): Definition {

@@ -44,6 +44,11 @@ export class Dispatcher implements CourierDeps, LedgerDeps {
     return DESTINATIONS.read(this.#context.pool.revocations.enforced)
   }
 
+  get serverName(): string {
+    const { pool } = this.#context
+    return pool.publicNameOf(pool.state.serverId)
+  }
+
   start(): void {
     this.#context.pool.state.on('change', this.#follow)
     this.#follow()
@@ -108,6 +113,6 @@ export class Dispatcher implements CourierDeps, LedgerDeps {
 
 /** It contains no credential. */
 function targetOf(settings: AlertSettings): string {
-  if (settings.kind === 'slack') return new URL(settings.url).host
+  if (settings.kind !== 'mail') return new URL(settings.url).host
   return `${settings.to.join(', ')} through ${settings.host}:${portOf(settings)}`
 }

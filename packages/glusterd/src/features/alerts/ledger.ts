@@ -27,6 +27,13 @@ export interface LedgerDeps {
   hasMajority(): boolean
 }
 
+/** An event that must not be sent again. */
+export interface Served {
+  readonly event: PoolEvent
+  /** Default: all. */
+  readonly recipients?: readonly string[]
+}
+
 export class Ledger {
   readonly #deps: LedgerDeps
   readonly #file: string
@@ -52,17 +59,17 @@ export class Ledger {
     return this.#deps.hasMajority() ? lastAttempt : later(lastAttempt, minorityFailure)
   }
 
-  isServed(destination: string, event: PoolEvent): boolean {
+  isServed(destination: string, event: PoolEvent, recipient: string): boolean {
     const { origin, sequence } = parseId(event.id)
-    return sequence <= (this.#records[destination]?.cursor[origin] ?? 0)
+    const { cursor } = this.#records[destination] ?? EMPTY
+    return [origin, cursorKey(origin, recipient)].some(key => sequence <= (cursor[key] ?? 0))
   }
 
   isWithheld(destination: string, id: string): boolean {
     return this.#records[destination]?.withheld.includes(id) === true
   }
 
-  /** `served`: an event that must not be sent again. */
-  recordAttempt(destination: string, failure: string | null, served?: PoolEvent): void {
+  recordAttempt(destination: string, failure: string | null, served?: Served): void {
     const { lastAttempt, minorityFailure } = this.#records[destination] ?? EMPTY
     // The previous attempt may be that of a server whose clock is ahead.
     const previous = Date.parse(later(lastAttempt, minorityFailure)?.time ?? '') || 0
@@ -73,8 +80,10 @@ export class Ledger {
   }
 
   /** The event counts as served, although it was not sent. */
-  withhold(destination: string, event: PoolEvent): void {
-    this.merge({ [destination]: { ...EMPTY, cursor: cursorAt(event), withheld: [event.id] } })
+  withhold(destination: string, served: Served): void {
+    this.merge({
+      [destination]: { ...EMPTY, cursor: cursorAt(served), withheld: [served.event.id] },
+    })
   }
 
   merge(other: LedgerRecords): void {
@@ -114,7 +123,13 @@ function later(a: AlertAttempt | null, b: AlertAttempt | null): AlertAttempt | n
   return (b?.time ?? '') > (a?.time ?? '') ? b : a
 }
 
-function cursorAt(event: PoolEvent | undefined): Record<string, number> {
-  const id = event && parseId(event.id)
-  return id === undefined ? {} : { [id.origin]: id.sequence }
+function cursorAt(served: Served | undefined): Record<string, number> {
+  if (served === undefined) return {}
+  const { origin, sequence } = parseId(served.event.id)
+  const keys = served.recipients?.map(each => cursorKey(origin, each)) ?? [origin]
+  return Object.fromEntries(keys.map(key => [key, sequence]))
+}
+
+function cursorKey(origin: string, recipient: string): string {
+  return `${origin} ${recipient}`
 }

@@ -10,6 +10,8 @@ export interface Message {
   readonly id: string
   /** The id of the message that this one ends. */
   readonly follows?: string | undefined
+  /** True for the beginning of a critical problem. */
+  readonly isUrgent?: boolean
   /** One line. */
   readonly subject: string
   /** The first line is the subject at full length. */
@@ -21,12 +23,13 @@ export function messageOf(event: PoolEvent): Message {
   const { reason = '', details = '', since } = message
   const seen = `Seen by ${printable(server)} at ${timeText(time)}.`
   if (since === undefined) {
-    const title = severityOf(event) === 'critical' ? 'Critical' : 'Warning'
-    return compose(id, `${title}: ${reason}`, [
+    const isUrgent = severityOf(event) === 'critical'
+    const composed = compose(id, `${isUrgent ? 'Critical' : 'Warning'}: ${reason}`, [
       ...details.split('\n'),
       '',
       `${seen} 'gluster pool health' shows the present state.`,
     ])
+    return { ...composed, isUrgent }
   }
   const lines = [`This problem has ended. It was reported at ${timeText(since)}.`, '', seen]
   return { ...compose(id, `Resolved: ${reason}`, lines), follows: closedBy(event).at(-1) }

@@ -9,7 +9,10 @@ import { eventId } from '../events/journal-file.ts'
 export const ledgerRecords = z.record(
   z.string(),
   z.object({
-    /** By origin: the sequence number of the last event that was delivered or dropped. */
+    /**
+     * By origin: the sequence number of the last event that was delivered or dropped. The key
+     * `ORIGIN RECIPIENT` is for a recipient that is ahead of a deferred one.
+     */
     cursor: z.record(z.string(), z.number()),
     /** The ids of the latest events that were dropped as false. Their ends are dropped too. */
     withheld: z.array(eventId).default([]),

@@ -1,12 +1,11 @@
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { createServer } from 'node:http'
 import { type AddressInfo, createServer as createTcpServer } from 'node:net'
-import { json } from 'node:stream/consumers'
 import type { MailSecurity, MailSettings } from '@ashlar/contract'
 import { systemClock } from '@ashlar/core'
 import { MailServer, mailSkipReason, until } from '@ashlar/testkit'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { greetingName } from './mail.ts'
 import { testMessage } from './message.ts'
 import { send } from './send.ts'
 
@@ -50,11 +49,18 @@ describe.skipIf(mailSkipReason() !== undefined)('mail', () => {
       expect((await mail(security, { authority: undefined }))?.reason).toMatch(/certificate/)
     expect((await mail('starttls', { host: 'localhost' }))?.reason).toMatch(/altnames/)
     expect((await mail('starttls', { port: servers.none.port }))?.reason).toMatch(/STARTTLS/)
+    expect((await mail('tls', { port: servers.none.port }))?.reason).toMatch(/security starttls/)
+  })
+
+  test("trusts the system's authorities", async () => {
+    vi.stubEnv('SSL_CERT_FILE', servers.tls.authorityFile)
+    onTestFinished(() => void vi.unstubAllEnvs())
+    expect(await mail('tls', { authority: undefined })).toBeUndefined()
   })
 
   test('fails if one recipient is rejected', async () => {
     expect(await mail('tls', { to: ['ops@example.com', 'unknown@example.com'] })).toEqual({
-      reason: 'the server has rejected unknown@example.com',
+      reason: 'the server has rejected unknown@example.com: 550 No such user',
       permanent: true,
     })
   })
@@ -74,31 +80,11 @@ describe.skipIf(mailSkipReason() !== undefined)('mail', () => {
   })
 })
 
-test('a chat gets a text in which names are no markup', async () => {
-  let body: unknown
-  const receiver = createServer((request, response) => {
-    void json(request).then(parsed => response.end(void (body = parsed)))
-  })
-  await once(receiver.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void receiver.close())
-  const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/hook`
-  const message = { id: '', subject: '', lines: ['``` <!channel> & more'] }
-  expect(
-    await send(systemClock, { kind: 'slack', severity: 'warning', url }, message),
-  ).toBeUndefined()
-  expect(body).toEqual({ text: '```\n\\x60\\x60\\x60 &lt;!channel&gt; &amp; more\n```' })
-})
-
 test.each([
-  [400, true],
-  [403, false],
-  [404, false],
-  [302, false],
-])("a chat's status %i drops the alert: %s", async (status, permanent) => {
-  const receiver = createServer((_, response) => response.writeHead(status).end())
-  await once(receiver.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void receiver.close())
-  const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/hook`
-  const failure = await send(systemClock, { kind: 'slack', severity: 'warning', url }, MESSAGE)
-  expect(failure).toEqual({ reason: `HTTP status ${status}`, permanent })
+  ['a.example.com', 'b.example.com', '192.0.2.1', 'a.example.com'],
+  ['localhost.localdomain', 'b.example.com', '192.0.2.1', 'b.example.com'],
+  ['a', '198.51.100.1', '192.0.2.1', '192.0.2.1'],
+  ['a', 'b', '127.0.0.1', 'a'],
+])('host %s, known as %s, greets from %s as %s', (host, name, address, greeting) => {
+  expect(greetingName(host, name, address)).toBe(greeting)
 })

@@ -2,36 +2,18 @@
 
 import type { AlertSettings } from '@ashlar/contract'
 import type { Clock } from '@ashlar/core'
-import { type PostFailure, postJson } from '../events/webhooks/post.ts'
-import { sendMail } from './mail.ts'
+import { postOnce } from '../events/webhooks/post.ts'
+import { chatPost } from './chats.ts'
+import { type Attempt, type SendFailure, sendMail } from './mail.ts'
 import type { Message } from './message.ts'
-
-/** They reject the message. Any other status concerns the URL or a proxy, which can be repaired. */
-const REJECTING_STATUSES = [400, 413, 422]
 
 /** Resolves with undefined after a delivery. Never rejects. */
 export function send(
   clock: Clock,
   settings: AlertSettings,
   message: Message,
-  signal?: AbortSignal,
-): Promise<PostFailure | undefined> {
-  if (settings.kind === 'mail') return sendMail(clock, settings, message, signal)
-  const isPermanent = (status: number): boolean => REJECTING_STATUSES.includes(status)
-  const body = JSON.stringify({ text: slackText(message) })
-  return postJson(clock, { url: settings.url, body, isPermanent }, signal)
-}
-
-/**
- * A code block keeps a name from becoming markup or a mention, so no name may close it. Slack reads
- * `<!channel>` and links even there, unless the three characters are escaped.
- */
-function slackText({ lines }: Message): string {
-  const text = lines
-    .join('\n')
-    .replaceAll('&', '&amp;')
-    .replaceAll('<', '&lt;')
-    .replaceAll('>', '&gt;')
-    .replaceAll('`', '\\x60')
-  return `\`\`\`\n${text}\n\`\`\``
+  attempt: Attempt = {},
+): Promise<SendFailure | undefined> {
+  if (settings.kind === 'mail') return sendMail(clock, settings, message, attempt)
+  return postOnce(clock, chatPost(settings, message), attempt.signal)
 }

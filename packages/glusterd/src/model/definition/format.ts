@@ -20,6 +20,8 @@ export const Format = {
   ALERTS: 6,
   /** Servers write a volume's growth into its volfiles. The stored state does not need this format. */
   GROWTH: 6,
+  /** Adds chats other than Slack, a chat's authority, and a mail's greeting. */
+  CHATS: 7,
 } as const
 
 /** The newest format that this release reads. */

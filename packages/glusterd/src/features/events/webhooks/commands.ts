@@ -12,6 +12,7 @@ import { withTombstones } from '../../../model/definition/tombstones.ts'
 import { PROMPT_MS_MAX } from '../../../pool/peer-link.ts'
 import { updateSection } from '../../../pool/sections.ts'
 import type { CommandContext } from '../../shared/command-context.ts'
+import { maskTypedUrls } from '../../shared/secrets.ts'
 import { EVENT_NAMES } from '../catalog.ts'
 import { TEST_WEBHOOK, WEBHOOK_DELIVERIES } from '../procedures.ts'
 import { POST_MS_MAX } from './post.ts'
@@ -93,7 +94,10 @@ export async function testWebhook(context: CommandContext, id: string): Promise<
 export function findWebhook(definition: Definition, id: string): Webhook {
   const webhook = WEBHOOKS.read(definition).find(each => each.id === id)
   if (webhook !== undefined) return webhook
-  throw new ManagementError('WEBHOOK_NOT_FOUND', `Webhook ${id} does not exist`)
+  throw new ManagementError(
+    'WEBHOOK_NOT_FOUND',
+    `Webhook ${maskTypedUrls(id)} does not exist. 'gluster webhook list' shows the ids.`,
+  )
 }
 
 function view(webhook: Webhook, deliveries: WebhookView['deliveries']): WebhookView {
@@ -101,14 +105,14 @@ function view(webhook: Webhook, deliveries: WebhookView['deliveries']): WebhookV
   return { id, url, events, severity, created, deliveries }
 }
 
-/** Throws REQUEST_INVALID. */
-export function normalizedUrl(text: string): string {
+/** Throws REQUEST_INVALID. `instead`: the advice for a URL with a login. */
+export function normalizedUrl(text: string, instead = 'Verify the signature instead.'): string {
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:') {
     throw invalid("A webhook's URL must begin with http:// or https://.")
   }
   if (url.username !== '' || url.password !== '') {
-    throw invalid("A webhook's URL cannot have a user or password. Verify the signature instead.")
+    throw invalid(`A webhook's URL cannot have a user or password. ${instead}`)
   }
   return url.href
 }

@@ -86,7 +86,7 @@ export class Sender {
       else if (failure.permanent || clock.wall().sec - entry.event.ts > EVENT_SECONDS_MAX) {
         this.#dropped += 1
       } else {
-        await delay(clock, pauseMs, signal)
+        await delay(clock, Math.max(pauseMs, failure.retryAfterMs ?? 0), signal)
         pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)
         continue
       }

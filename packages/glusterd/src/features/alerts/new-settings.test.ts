@@ -1,0 +1,28 @@
+import { alertSettings, mailSettings } from '@ashlar/contract'
+import { expect, test } from 'vitest'
+import { emptyDefinition } from '../../model/definition/definition.ts'
+import { DESTINATIONS } from './destination.ts'
+import { checkedMail } from './new-settings.ts'
+
+const MAIL = { kind: 'mail', to: ['ops@example.com'], host: 'mail' }
+const checked = (more: object) => checkedMail(mailSettings.parse({ ...MAIL, ...more }))
+
+test('a login that is an address is the default sender', () => {
+  expect(checked({ user: 'a@example.com', password: 'p' }).from).toBe('a@example.com')
+  expect(checked({ user: 'apikey', password: 'p' }).from).toBeUndefined()
+})
+
+test('a misplaced dot passes the stored schema, but not the command', () => {
+  expect(() => checked({ to: ['a@example..com'] })).toThrow('misplaced dot')
+})
+
+test.each([
+  [MAIL, 6],
+  [{ kind: 'slack', url: 'u' }, 6],
+  [{ ...MAIL, helo: 'a' }, 7],
+  [{ kind: 'slack', url: 'u', authority: 'a' }, 7],
+  [{ kind: 'teams', url: 'u' }, 7],
+])('%j needs format %i', (given, format) => {
+  const destination = { id: '', created: '', settings: alertSettings.parse(given) }
+  expect(DESTINATIONS.write(emptyDefinition(1), [destination]).format).toBe(format)
+})
