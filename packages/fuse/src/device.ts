@@ -51,6 +51,9 @@ interface PipeBinding {
   readonly constants: { readonly SOCKET: number }
 }
 
+/** The device as the bridge uses it. The simulator's model of the kernel has one too. */
+export type Device = Omit<FuseDevice, 'trace'>
+
 export class FuseDevice {
   readonly fd: number
   readonly mountpoint: string

@@ -5,7 +5,7 @@
 
 export { FuseBridge, type BridgeStatus } from './bridge/bridge.ts'
 export { allowsLongCaching, type BridgeOptions } from './bridge/options.ts'
-export { FuseDevice, type FuseDeviceOptions, mountFuse } from './device.ts'
+export { type Device, FuseDevice, type FuseDeviceOptions, mountFuse } from './device.ts'
 export { type MountedVolume, mountedVolumes, unescapePath, volumeAt } from './mount-table.ts'
 export {
   FS_SUBTYPE,
@@ -14,7 +14,10 @@ export {
   realMountpoint,
   unmountPath,
 } from './mount.ts'
+export * from './protocol/constants.ts'
 export { printReply, printRequest } from './protocol/print.ts'
+export type { Struct } from './protocol/struct.ts'
+export * from './protocol/table.ts'
 export { beginRecovery, RECOVERY_SECONDS_MAX } from './bridge/succession/crash.ts'
 export type { Departure } from './bridge/succession/departure.ts'
 export { Ledger } from './bridge/succession/ledger.ts'

@@ -24,8 +24,15 @@ export * from './job-process.ts'
 export * from './job-programs.ts'
 export * from './log-file.ts'
 export * from './mount-process.ts'
+export type { CallChannel } from './mount/channel.ts'
 export { findWorker, type MountWorker, workerAt } from './mount/client.ts'
-export { listed, REMOUNT_MS_MAX, type Succession } from './mount/control.ts'
+export {
+  listed,
+  MountControl,
+  REMOUNT_MS_MAX,
+  type Served,
+  type Succession,
+} from './mount/control.ts'
 export { Holder } from './mount/holder.ts'
 export { exitText, launcher, mountOrigin, type Origin, ORIGIN_VARIABLE } from './mount/launch.ts'
 export type { MountStatus, Program } from './mount/protocol.ts'

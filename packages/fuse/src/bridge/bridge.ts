@@ -8,7 +8,7 @@
  */
 
 import { delay, type Env, Errno, type Graph, type GraphEvent, NextGraph, onBug } from '@ashlar/core'
-import type { FuseDevice } from '../device.ts'
+import type { Device } from '../device.ts'
 import { MountError } from '../mount.ts'
 import { Init, Init2, Opcode, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { INIT_OUT } from '../protocol/table.ts'
@@ -69,7 +69,7 @@ export class FuseBridge {
 
   /** Starts serving immediately, unless it `inherits` the mount from another process; see `arrive`. */
   constructor(options: {
-    device: FuseDevice
+    device: Device
     graph: Graph
     env: Env
     options?: BridgeOptions

@@ -8,7 +8,7 @@
  */
 
 import { type Clock, encodeName, Errno, type Inode, type Reply } from '@ashlar/core'
-import type { FuseDevice } from '../device.ts'
+import type { Device } from '../device.ts'
 import { EXPIRE_ONLY, Init2, Notify, PRUNE_MINOR } from '../protocol/constants.ts'
 import { INVAL_ENTRY_OUT, PRUNE_OUT } from '../protocol/table.ts'
 import { write64 } from '../protocol/words.ts'
@@ -21,7 +21,7 @@ const NODEID_BYTES = 8
 
 export interface DentriesDeps {
   readonly clock: Clock
-  readonly device: FuseDevice
+  readonly device: Device
   readonly nodes: NodeTable
   session(): Session | undefined
   /** Looks an entry up on the bricks. */

@@ -7,7 +7,7 @@
  */
 
 import { Errno, type GraphEvent, type Inode, type Log, UpcallFlag } from '@ashlar/core'
-import type { FuseDevice } from '../device.ts'
+import type { Device } from '../device.ts'
 import { Notify } from '../protocol/constants.ts'
 import { INVAL_INODE_OUT } from '../protocol/table.ts'
 import { Dentries, type DentriesDeps } from './dentries.ts'
@@ -40,7 +40,7 @@ const EVICTED_NODES_MAX = 1024
 
 export class Invalidations {
   readonly uncertainRenames: UncertainRenames
-  readonly #device: FuseDevice
+  readonly #device: Device
   readonly #nodes: NodeTable
   readonly #log: Log
   readonly #pending = new Map<Inode, number>()

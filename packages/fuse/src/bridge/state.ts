@@ -28,7 +28,7 @@ import {
   UNLINKED_LOOKUP,
   WATCHED_CACHE_MS,
 } from '@ashlar/core'
-import type { FuseDevice } from '../device.ts'
+import type { Device } from '../device.ts'
 import { OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { ATTR_OUT, ENTRY_OUT } from '../protocol/table.ts'
 import { Callers } from './callers.ts'
@@ -76,7 +76,7 @@ export function bypassingCaches(): Dict {
 }
 
 export class BridgeState {
-  readonly device: FuseDevice
+  readonly device: Device
   readonly env: Env
   readonly options: FullBridgeOptions
   readonly callers: Callers
@@ -112,7 +112,7 @@ export class BridgeState {
   session: Session | undefined
 
   constructor(options: {
-    device: FuseDevice
+    device: Device
     env: Env
     graph: Graph
     options: FullBridgeOptions

@@ -12,6 +12,9 @@ type Call =
   | { readonly call: keyof Calls; readonly args: never }
   | { readonly descriptor: DescriptorName }
 
+/** A channel as a handover uses it. The simulator's has no socket. */
+export type CallChannel = Omit<Channel, 'closeAfter' | typeof Symbol.dispose>
+
 export class Channel {
   readonly closed: Promise<void>
   readonly #socket: Socket

@@ -14,14 +14,14 @@ import {
 import {
   type Departure,
   type FuseBridge,
-  type FuseDevice,
+  type Device,
   type Ledger,
   type LockClaims,
   type SavedMount,
   volumeAt,
 } from '@ashlar/fuse'
 import { RUNNING_BUILD } from '../build.ts'
-import type { Channel } from './channel.ts'
+import type { CallChannel } from './channel.ts'
 import { exitText, type Launch } from './launch.ts'
 import type { Calls, DescriptorName, MountStatus, Program, Remounted } from './protocol.ts'
 import { listenOn } from './sockets.ts'
@@ -44,7 +44,7 @@ export interface Succession {
 
 export interface Served {
   readonly bridge: FuseBridge
-  readonly device: FuseDevice
+  readonly device: Device
   /** Set by the time that the bridge is ready. */
   ledger: Ledger | undefined
 }
@@ -59,7 +59,7 @@ export interface ControlDeps {
 }
 
 interface Handover {
-  readonly channel: Channel
+  readonly channel: CallChannel
   readonly departure: Departure
   readonly start: number
   deadline: Timer
@@ -72,7 +72,7 @@ export class MountControl {
   readonly #id: string
   readonly #device: string
   readonly #path: string
-  readonly #watchers = new Map<Channel, (ending: Calls['watch'][1]) => void>()
+  readonly #watchers = new Map<CallChannel, (ending: Calls['watch'][1]) => void>()
   #stopListening: () => void = () => {}
   #handover: Handover | undefined
   /** The progress of the running `remount`. */
@@ -92,7 +92,7 @@ export class MountControl {
     const { ready } = this.#deps.served.bridge
     this.#stopListening = await listenOn(
       this.#path,
-      channel => void ready.then(() => this.#serve(channel)),
+      channel => void ready.then(() => this.serve(channel)),
     )
   }
 
@@ -121,7 +121,8 @@ export class MountControl {
     }
   }
 
-  #serve(channel: Channel): Promise<void> {
+  /** Replies to the calls of one connection. */
+  serve(channel: CallChannel): Promise<void> {
     void channel.closed.then(() => {
       if (this.#handover?.channel === channel) this.#cancel('the new process has ended')
       if (
@@ -191,7 +192,7 @@ export class MountControl {
     throw new Error(`${reason}. The old process serves on${lost}`)
   }
 
-  async #suspend(channel: Channel): Promise<SavedMount> {
+  async #suspend(channel: CallChannel): Promise<SavedMount> {
     const { bridge } = this.#deps.served
     const { clock } = this.#deps.env
     await bridge.flush()
@@ -204,7 +205,7 @@ export class MountControl {
     return this.#current(channel).departure.save()
   }
 
-  async #locks(channel: Channel, unopened: readonly number[]): Promise<LockClaims> {
+  async #locks(channel: CallChannel, unopened: readonly number[]): Promise<LockClaims> {
     const paths = await this.#current(channel).departure.usable(new Set(unopened))
     if (paths.length > 0)
       throw new Error(`these open files cannot be opened again: ${listed(paths)}`)
@@ -215,7 +216,7 @@ export class MountControl {
     return handover.departure.releaseLocks()
   }
 
-  #commit(channel: Channel, { pid, unlocked }: Calls['commit'][0]): true {
+  #commit(channel: CallChannel, { pid, unlocked }: Calls['commit'][0]): true {
     const { env, served } = this.#deps
     const { departure, deadline, start } = this.#current(channel)
     const lost = departure.pathsOf(unlocked)
@@ -230,7 +231,7 @@ export class MountControl {
     return true
   }
 
-  #current(channel: Channel): Handover {
+  #current(channel: CallChannel): Handover {
     if (this.#handover?.channel !== channel) throw new Error('the handover was cancelled')
     return this.#handover
   }

@@ -2,7 +2,7 @@
 
 import { delay, type Env, type Graph } from '@ashlar/core'
 import { beginRecovery, FuseDevice, Ledger, type SavedMount } from '@ashlar/fuse'
-import type { Channel } from './channel.ts'
+import type { CallChannel } from './channel.ts'
 import type { Served } from './control.ts'
 import type { MountStatus } from './protocol.ts'
 import { connectTo } from './sockets.ts'
@@ -15,7 +15,7 @@ export const STATUS_MS_MAX = 10_000
 export class Takeover {
   readonly previous: MountStatus
   readonly #env: Env
-  readonly #channel: Channel
+  readonly #channel: CallChannel
   #crash:
     | { readonly device: FuseDevice; readonly ledger: Ledger; readonly saved: SavedMount }
     | undefined
@@ -28,7 +28,7 @@ export class Takeover {
     return takeover
   }
 
-  constructor(env: Env, channel: Channel, previous: MountStatus) {
+  constructor(env: Env, channel: CallChannel, previous: MountStatus) {
     this.previous = previous
     this.#env = env
     this.#channel = channel
