@@ -17,11 +17,14 @@ import {
 import { controlOf, HEAL_DAEMON_PID, HEAL_SESSION_PID } from '@ashlar/host'
 import * as sys from '@ashlar/sys/model'
 import { type Healer, healerOf } from '@ashlar/xlators'
+import { Kernel } from '../kernel/kernel.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import type { TestVolume } from '../test-volume.ts'
 import { brickOn, defineVolume, smallShards, xlatorOptionsOf } from './definition.ts'
 import { GraphProcess, type GraphProcessOptions } from './graph-process.ts'
 import { type Host, SimulatedHosts } from './hosts.ts'
+import type { MountPlan } from './mount/habits.ts'
+import { SimulatedMount } from './mount/mount.ts'
 import type { SimulatedNetwork } from './network.ts'
 import type { Plan } from './plan.ts'
 import type { Timeline } from './timeline.ts'
@@ -31,6 +34,9 @@ const BITROT = {
   ...{ signingSeconds: 1, signerFiles: 2, scrubFiles: 2, scrubSeconds: 20 },
   ...{ paused: false, compared: true },
 }
+
+/** Until a thread runs that the kernel has woken. */
+const WAKE_MS_MAX = { usual: 0.05, preempted: 3 }
 
 export interface SimulatedBrick extends Host {
   disk: sys.Machine
@@ -47,6 +53,8 @@ export interface SimulatedBrick extends Host {
 export interface SimulatedClient extends Host {
   readonly process: GraphProcess
   readonly volume: TestVolume
+  /** Undefined for a client of the library. */
+  readonly mount?: SimulatedMount | undefined
 }
 
 export interface ClusterOptions {
@@ -55,7 +63,7 @@ export interface ClusterOptions {
   /** Of the volume, and a prefix of its hosts' names. */
   readonly name?: string
   /** Returns a translator that is put on top of a client's graph. */
-  readonly topOf?: (client: string) => AnyXlatorDefinition
+  readonly topOf?: (client: string, isMount: boolean) => AnyXlatorDefinition
 }
 
 export class SimulatedCluster {
@@ -152,12 +160,14 @@ export class SimulatedCluster {
     const brick = typeof which === 'number' ? this.brick(which) : which
     const volfile = volfileOf(brick, definition)
     if (brick.up || brick.isOffline === true || volfile === undefined) return
-    const process = this.#process(brick, {
-      process: { name: 'brick', hostname: brick.name },
-      onEvent: ({ kind }) => {
-        if (kind === 'disk-failed') this.stopBrick(brick, false)
-      },
-    })
+    const process = new GraphProcess(
+      this.#boot(brick, {
+        process: { name: 'brick', hostname: brick.name },
+        onEvent: ({ kind }) => {
+          if (kind === 'disk-failed') this.stopBrick(brick, false)
+        },
+      }),
+    )
     brick.process = process
     this.#configure(brick, volfile)
   }
@@ -205,12 +215,13 @@ export class SimulatedCluster {
     await this.#healer.process.apply(volfile)
   }
 
-  async addClient(): Promise<SimulatedClient> {
+  /** A mount still needs its `start`. */
+  async addClient(mount?: MountPlan): Promise<SimulatedClient> {
     const name = `client-${this.clients.length}`
-    const top = this.#options.topOf?.(name)
+    const top = this.#options.topOf?.(name, mount !== undefined)
     const newestVolfile = async (): Promise<string> => clientVolfile(this.definition, 'trusted')
     const info = { name: 'gfapi', watchesChanges: this.plan.notifications, newestVolfile }
-    const client = this.#client(name, info, top)
+    const client = this.#client(name, info, top, mount)
     this.clients.push(client)
     await this.update(client)
     return client
@@ -249,7 +260,9 @@ export class SimulatedCluster {
   update(client: SimulatedClient): Promise<void> {
     const top = `volume top\n  type testing/top\n  subvolumes ${this.definition.name}\nend-volume\n`
     const volfile = clientVolfile(this.definition, 'trusted')
-    return client.process.apply(this.#options.topOf === undefined ? volfile : `${volfile}${top}`)
+    return (client.mount ?? client.process).apply(
+      this.#options.topOf === undefined ? volfile : `${volfile}${top}`,
+    )
   }
 
   #createBrick(name: string): void {
@@ -303,26 +316,38 @@ export class SimulatedCluster {
     name: string,
     info: Pick<ProcessInfo, 'name'> & Partial<ProcessInfo>,
     top?: AnyXlatorDefinition,
+    mountPlan?: MountPlan,
   ): SimulatedClient {
     const host = this.hosts.add(`${this.#prefix}${name}`)
     const definitions = top === undefined ? [] : [{ ...top, type: 'testing/top' }]
-    const process = this.#process(host, { process: { hostname: name, ...info }, definitions })
+    const options = this.#boot(host, { process: { hostname: name, ...info }, definitions })
+    const mount = mountPlan && new SimulatedMount(this.#kernel(host, mountPlan), mountPlan, options)
+    const holder = mount ?? { process: new GraphProcess(options) }
     return Object.defineProperties(host, {
-      process: { value: process, configurable: true },
-      volume: { get: () => process.volume, configurable: true },
+      mount: { value: mount, configurable: true },
+      process: { get: () => holder.process, configurable: true },
+      volume: { get: () => holder.process.volume, configurable: true },
     }) as SimulatedClient
   }
 
-  #process(
+  /** It runs on while the mount's process is paused. */
+  #kernel(host: Host, { pageBytes }: MountPlan): Kernel {
+    const rng = new SeededRandom(this.plan.seed, `kernel ${host.name}`)
+    const latency = (): number =>
+      rng.between(0, rng.chance(0.02) ? WAKE_MS_MAX.preempted : WAKE_MS_MAX.usual)
+    return new Kernel({ clock: this.timeline.clock(() => host.up), latency, pageBytes })
+  }
+
+  #boot(
     host: Host,
     options: Pick<GraphProcessOptions, 'process'> & Partial<GraphProcessOptions>,
-  ): GraphProcess {
-    return new GraphProcess({
+  ): GraphProcessOptions {
+    return {
       ...options,
       env: this.hosts.boot(host),
       xlatorOptions: xlatorOptionsOf(this.plan),
       definitions: [smallShards(this.plan), ...(options.definitions ?? [])],
-    })
+    }
   }
 }
 

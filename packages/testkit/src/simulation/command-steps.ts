@@ -10,6 +10,8 @@ import type { Stage } from './stage.ts'
 /** The latest that a client gets a volfile. */
 const LATE_MS_MAX = 6000
 export const STEP_MS_MAX = 120_000
+/** A graph switch or a handover can wait until the longest fault has ended. */
+export const SWITCH_MS_MAX = 900_000
 
 /** The rest of a command, which runs when the round's faults have ended and the volume has healed. */
 export type Epilogue = () => Promise<void>
@@ -82,7 +84,7 @@ export async function publish(
     const switched = history.disturb('switch', client.name)
     history.reopenings.push(history.now())
     if (client.up) void cluster.update(client).then(() => (isUpdated = true))
-    if (!(await stage.until(() => isUpdated || !client.up, STEP_MS_MAX, 50)))
+    if (!(await stage.until(() => isUpdated || !client.up, SWITCH_MS_MAX, 50)))
       throw new Error(`${client.name} does not switch to its new graph`)
     placement?.end()
     end?.()

@@ -39,15 +39,7 @@ const DIRECTORIES_MS_MAX = 60_000
 type Command = (stage: Stage, victim: SimulatedBrick) => Promise<Epilogue | void>
 
 export const COMMANDS: Readonly<Record<CommandName, Command>> = {
-  /** Turning a cache on or off makes the clients switch to a new graph. */
-  async 'set-option'(stage) {
-    const { definition } = stage.cluster
-    const key = stage.rng.pick(CACHES)
-    const value = definition.options.get(key) === 'off' ? 'on' : 'off'
-    stage.note(`volume set ${key} ${value}`)
-    await publish(stage, withOptions(definition, { [key]: value }), undefined)
-  },
-
+  'set-option': toggleCache,
   'add-brick': addSubvolume,
 
   async 'remove-brick'(stage) {
@@ -89,6 +81,15 @@ export const COMMANDS: Readonly<Record<CommandName, Command>> = {
     await limit(QUOTA_BYTES)
     return async () => end()
   },
+}
+
+/** Turning a cache on or off makes the clients switch to a new graph. */
+export async function toggleCache(stage: Stage): Promise<void> {
+  const { definition } = stage.cluster
+  const key = stage.rng.pick(CACHES)
+  const value = definition.options.get(key) === 'off' ? 'on' : 'off'
+  stage.note(`volume set ${key} ${value}`)
+  await publish(stage, withOptions(definition, { [key]: value }), undefined)
 }
 
 async function addSubvolume(stage: Stage): Promise<void> {

@@ -16,6 +16,7 @@ const AREAS = [
   'features/index',
   'storage/posix',
   'storage',
+  'bridge',
 ]
 /** Comments, imports and lone brackets. */
 const NO_CODE = /^\s*(\/[/*]|\*|import |[\])};,]*$)/

@@ -26,6 +26,7 @@ export class Damage {
   /** End the disturbances that last until the clients have reconnected, and until the volume is healed. */
   readonly #ends = { outage: [] as ((afterMs?: number) => void)[], fault: [] as (() => void)[] }
   #errnos: Errno[] = []
+  #hasOnlyStops = true
 
   constructor(stage: Stage) {
     this.#stage = stage
@@ -42,6 +43,7 @@ export class Damage {
     const { setSize, options } = cluster.plan
     this.#active += 1
     this.disturb()
+    this.#hasOnlyStops &&= effect === 'process'
     if (effect === 'other') return
     this.#struck.add(brick)
     this.#errnos.push(...errnos)
@@ -55,6 +57,7 @@ export class Damage {
     const placement = watchPlacement(cluster)
     const end = history.disturb('outage', undefined, {
       errnos: this.#errnos,
+      hasOnlyStops: () => this.#hasOnlyStops,
       spares: id => placement.staysOff(id, set),
     })
     this.#ends.outage.push(afterMs => {

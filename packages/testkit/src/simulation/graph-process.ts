@@ -24,6 +24,8 @@ export interface GraphProcessOptions {
   /** Further translators, or replacements. */
   readonly definitions: readonly AnyXlatorDefinition[]
   readonly onEvent?: (event: GraphEvent) => void
+  /** Moves the graph's user to the next graph, which is up. */
+  readonly onSwitch?: (next: Graph) => Promise<void>
 }
 
 export class GraphProcess {
@@ -56,7 +58,7 @@ export class GraphProcess {
       ...(process.name !== 'brick' && {
         onSwitch: async next => {
           await this.whenUp(next)
-          await this.#session?.switchTo(next)
+          await (options.onSwitch?.(next) ?? this.#session?.switchTo(next))
         },
       }),
     })

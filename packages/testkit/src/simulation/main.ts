@@ -5,7 +5,8 @@ import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { startCoverage } from './coverage.ts'
 import { EXPECTED_FAILURES, GATE } from './gate.ts'
-import { ALL_SHAPES, type AnyShape, type Job, outcomeOf, simulateJob } from './runner/job.ts'
+import { VIAS } from './mount/habits.ts'
+import { ALL_SHAPES, type Job, outcomeOf, simulateJob } from './runner/job.ts'
 import { Report } from './runner/report.ts'
 import { runJobs } from './runner/workers.ts'
 
@@ -13,9 +14,9 @@ const JOBS_MAX = 256
 /** A random source uses only 32 bits of its seed. */
 const FRESH_SEED_MAX = 2 ** 31
 
-const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--seconds N] [--shape SHAPE] [--jobs N] [--coverage]
+const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--seconds N] [--shape SHAPE] [--via VIA] [--jobs N] [--coverage]
        npm run simulate -- --gate [--jobs N] [--coverage]
-       npm run simulate -- --seed N [--shape SHAPE]
+       npm run simulate -- --seed N [--shape SHAPE] [--via VIA]
 
 Runs seeds on every core; prints those that fail, and how to run them again.
 
@@ -26,6 +27,7 @@ Runs seeds on every core; prints those that fail, and how to run them again.
   --jobs N       processes, from 1 to ${JOBS_MAX} [one for each core]
   --coverage     uses one core; prints the share of lines that ran, and the functions that no seed has called
   --seed N       this one only, with its history
+  --via VIA      the programs use mounts (bridge) or the library (library) [by the seed]
   --shape SHAPE  ${ALL_SHAPES.join(', ')} [by the seed]
 `
 
@@ -41,6 +43,7 @@ function optionsOf(args: string[]) {
       seeds: { type: 'string' },
       seconds: { type: 'string' },
       jobs: { type: 'string' },
+      via: { type: 'string' },
       shape: { type: 'string' },
     },
   })
@@ -52,7 +55,14 @@ function optionsOf(args: string[]) {
   const shape = ALL_SHAPES.find(each => each === values.shape)
   if (values.shape !== undefined && shape === undefined)
     throw new Error(`there is no shape ${values.shape}`)
-  const chosen = (['seed', 'from', 'seeds', 'seconds', 'shape'] as const).find(key => key in values)
+  const via = VIAS.find(each => each === values.via)
+  if (values.via !== undefined && via === undefined)
+    throw new Error(`--via takes ${VIAS.join(' or ')}`)
+  if (via === 'bridge' && shape === 'geo-replication')
+    throw new Error('the shape geo-replication has no mounts')
+  const chosen = (['seed', 'from', 'seeds', 'seconds', 'shape', 'via'] as const).find(
+    key => key in values,
+  )
   if (values.gate === true && chosen !== undefined)
     throw new Error(`--gate has its own seeds, and takes no --${chosen}`)
   const jobs = number('jobs') ?? Math.min(JOBS_MAX, availableParallelism())
@@ -61,7 +71,7 @@ function optionsOf(args: string[]) {
   const count = number('seeds') ?? (seconds === undefined ? 100 : Number.POSITIVE_INFINITY)
   if (count === 0 || seconds === 0) throw new Error('a run needs at least one seed and one second')
   const from = number('from') ?? randomInt(FRESH_SEED_MAX)
-  return { ...values, seed: number('seed'), from, count, seconds, jobs, shape }
+  return { ...values, seed: number('seed'), from, count, seconds, jobs, shape, via }
 }
 
 async function main(): Promise<number> {
@@ -72,15 +82,15 @@ async function main(): Promise<number> {
     say(`${(error as Error).message}\n\n${USAGE}`)
     return 2
   }
-  const { seed, from, count, seconds, shape } = options
+  const { seed, from, count, seconds, shape, via } = options
   if (options.help === true) {
     say(USAGE)
     return 0
   }
-  if (seed !== undefined) return one({ seed, shape })
+  if (seed !== undefined) return one({ seed, shape, via })
   const isGate = options.gate === true
   if (!isGate) say(`seeds from ${from}`)
-  const jobs = isGate ? GATE.values() : range(from, count, seconds, shape)
+  const jobs = isGate ? GATE.values() : range(from, count, seconds, { shape, via })
   const report = new Report(say, isGate ? EXPECTED_FAILURES : [])
   if (options.coverage === true) {
     const coverage = await startCoverage()
@@ -94,11 +104,11 @@ function* range(
   from: number,
   count: number,
   seconds = Number.POSITIVE_INFINITY,
-  shape?: AnyShape,
+  wishes: Omit<Job, 'seed'> = {},
 ): Generator<Job> {
   const endsAt = process.uptime() + seconds
   for (let seed = from; seed < from + count && process.uptime() < endsAt; seed++)
-    yield { seed, shape }
+    yield { seed, ...wishes }
 }
 
 async function one(job: Job): Promise<number> {

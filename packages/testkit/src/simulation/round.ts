@@ -5,6 +5,7 @@ import { type Epilogue, STEP_MS_MAX } from './command-steps.ts'
 import { COMMANDS } from './commands.ts'
 import { Damage, RECONNECT_MS_MAX } from './damage.ts'
 import { FAULTS } from './faults.ts'
+import { changeMounts } from './mount/changes.ts'
 import type { Stage } from './stage.ts'
 import { differences } from './stored.ts'
 import type { CommandName, Course, FaultName } from './vocabulary.ts'
@@ -62,7 +63,11 @@ export class Round {
     pace.hurry(isCalm ? OPERATIONS_MAX : OPENING_OPERATIONS)
     await stage.sleep(rng.between(50, rng.pick([200, 1500])))
     const command = scenario.commands.length === 0 ? undefined : rng.pick(scenario.commands)
-    const [epilogue] = await Promise.all([command && this.#command(command), this.#faults()])
+    const [epilogue] = await Promise.all([
+      command && this.#command(command),
+      this.#faults(),
+      changeMounts(stage),
+    ])
     if (this.#course === 'aftershock') await this.#aftershock()
     await stage.sleep(rng.between(0, 4000))
     pace.allow(0)

@@ -4,9 +4,17 @@
  */
 
 import { SeededRandom } from '../seeded-random.ts'
+import {
+  type MountHabits,
+  mountHabitsOf,
+  type MountPlan,
+  mountPlanOf,
+  type Via,
+  viaOf,
+} from './mount/habits.ts'
 import { XATTR } from './oracle/claims.ts'
 import { makePlan, type Plan, planText, someOf } from './plan.ts'
-import { type Shape, type ShapeRow, SHAPES } from './shapes.ts'
+import { mountShapeOf, type Shape, type ShapeRow, SHAPES } from './shapes.ts'
 import { shrinkLimits } from './shrunk-limits.ts'
 import {
   COMMAND_NAMES,
@@ -22,6 +30,8 @@ import {
 
 export interface Scenario {
   readonly plan: Plan
+  /** Undefined if the programs use the library. */
+  readonly mount: (MountPlan & MountHabits) | undefined
   /** One for each round. The volume heals between two rounds. */
   readonly courses: readonly Course[]
   readonly faults: readonly FaultName[]
@@ -73,8 +83,10 @@ const FEATURES = [
   { 'network.inode-lru-limit': '2' },
 ]
 
-export function scenarioOf(seed: number, shape?: Shape): Scenario {
-  const bare = makePlan(seed, { shape })
+export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)): Scenario {
+  const bare = makePlan(seed, {
+    shape: shape ?? (via === 'bridge' ? mountShapeOf(seed) : undefined),
+  })
   const row: ShapeRow = SHAPES[bare.shape]
   const rng = new SeededRandom(seed, 'scenario')
   const few = <T>(all: readonly T[], most: number): T[] =>
@@ -103,6 +115,10 @@ export function scenarioOf(seed: number, shape?: Shape): Scenario {
     row.outages ?? rng.weighted({ short: 8, medium: 1, long: commands.length === 0 ? 1.5 : 0 })
   const hasDefaultPing = length !== 'short' && row.socketBytes === undefined && rng.chance(0.6)
   return {
+    mount:
+      via === 'bridge'
+        ? { ...mountPlanOf(seed, cellBytes), ...mountHabitsOf(seed), ...row.mount }
+        : undefined,
     durationsMs: { short: SHORT_MS, medium: MEDIUM_MS, long: LONG_MS }[length],
     sparesClients: rng.chance(0.5),
     socketBytes:
@@ -144,6 +160,7 @@ export function scenarioText(scenario: Scenario): string {
   const lists = Object.entries({ rounds: courses, faults, commands, operations, habits })
   const texts = lists.map(([title, names]) => `${title}: ${names.join(' ') || 'none'}`)
   const traits = [
+    scenario.mount && `mounts with ${JSON.stringify(scenario.mount).replaceAll('"', '')}`,
     scenario.isAged && 'aged',
     Number.isFinite(scenario.socketBytes) && `sockets of ${scenario.socketBytes} bytes`,
     `faults of up to ${Math.max(...scenario.durationsMs) / 1000} s`,

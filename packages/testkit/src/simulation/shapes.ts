@@ -2,6 +2,7 @@
 
 import type { LimitName } from '@ashlar/core'
 import { SeededRandom } from '../seeded-random.ts'
+import type { MountHabits } from './mount/habits.ts'
 import type { CommandName, Course, FaultName, HabitName, OperationName } from './vocabulary.ts'
 
 export interface Layout {
@@ -34,6 +35,7 @@ export interface ShapeRow {
   readonly socketBytes?: number
   readonly outages?: 'medium' | 'long'
   readonly volumeOptions?: Readonly<Record<string, string>>
+  readonly mount?: Partial<MountHabits>
 }
 
 const REPLICA_3 = { setSize: 3 }
@@ -100,10 +102,22 @@ export const SHAPES = {
   renames: { weight: 5, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['kill', 'cut', 'full', 'client-crash'], operations: ['rename', 'link', 'mkdir', 'migrate'] },
   'busy-migration': { weight: 6, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['daemon-crash', 'slow', 'kill', 'power'], commands: ['remove-brick'], operations: [...WRITING, 'lock', 'link', 'setxattr'], limits: ['migrationBlockBytes', 'migrationWindowBlocks'] },
   migration: { weight: 3, layouts: [...twice([REPLICA_3, DISPERSE_3]), ...DISTRIBUTE], commands: ['add-brick', 'remove-brick'] },
+  // Only seeds with mounts choose these; see `mountShapeOf`.
+  'absent-brick': { weight: 0, layouts: [ARBITER, DISPERSE_3, ...twice([ARBITER, DISPERSE_3])], courses: ['rolling'], faults: ['kill'], outages: 'long', commands: [], operations: ['write', 'read', 'stat'], habits: ['narrow', 'threaded'] },
+  'switched-locks': { weight: 0, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'blackout'], faults: ['power', 'hung-disk', 'late-message'], outages: 'medium', commands: [], clients: 3, operations: ['lock'], habits: ['narrow', 'focused', 'holding'], mount: { switches: 3 } },
+  'switched-writes': { weight: 0, layouts: [...DISTRIBUTE, ...STRIPES], courses: ['one-brick'], faults: ['full', 'bad-sectors', 'kill', 'late-message'], outages: 'medium', commands: [], operations: ['write', 'fsync'], mount: { switches: 3, forkShare: 0.4 } },
 } as const satisfies Readonly<Record<string, ShapeRow>>
 
 export type Shape = keyof typeof SHAPES
 export const SHAPE_NAMES = Object.keys(SHAPES) as Shape[]
+
+/** Some seeds with mounts take a shape that is meant for the bridge. Undefined for the others. */
+export function mountShapeOf(seed: number): Shape | undefined {
+  const rng = new SeededRandom(seed, 'mount shape')
+  return rng.chance(0.15)
+    ? rng.pick(SHAPE_NAMES.filter(name => SHAPES[name].weight === 0))
+    : undefined
+}
 
 export function shapeOf(seed: number): Shape {
   const weights = Object.fromEntries(SHAPE_NAMES.map(name => [name, SHAPES[name].weight]))

@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { gfidText, type LimitName } from '@ashlar/core'
+import type { Via } from './mount/habits.ts'
 import { aftermathOf, causeOfDifference, type DifferingCell } from './oracle/aftermath.ts'
 import { EMPTY } from './oracle/cells.ts'
 import type { Call, Finding, History } from './oracle/history.ts'
@@ -46,9 +47,9 @@ export interface Simulation {
 
 export function simulate(
   seed: number,
-  wishes: { readonly shape?: Shape | undefined } = {},
+  wishes: { readonly shape?: Shape | undefined; readonly via?: Via | undefined } = {},
 ): Promise<Simulation> {
-  return new Run(new Stage(scenarioOf(seed, wishes.shape))).run()
+  return new Run(new Stage(scenarioOf(seed, wishes.shape, wishes.via))).run()
 }
 
 class Run {
@@ -70,6 +71,7 @@ class Run {
         redundancy,
         hasQuorum: splitAt === undefined,
         splitAt,
+        kernelCacheMs: 1000 * (scenario.mount?.options.attributeTimeout ?? 0),
         signsFiles: 'features.bitrot' in volumeOptions,
       }),
     ].map(finding => ({
@@ -133,7 +135,7 @@ class Run {
   async #readEverything(): Promise<Set<string>> {
     const stage = this.#stage
     stage.note('a new client reads everything')
-    const reader = await stage.mount()
+    const reader = await stage.connect()
     await readTree(reader.process.session, stage.cells)
     await reader.process.stop()
     stage.cluster.stopClient(reader, true)

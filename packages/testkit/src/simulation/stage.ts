@@ -1,11 +1,16 @@
 /** Stage: the cluster of a random simulation with its programs at work, as faults and commands see it. */
 
 import { SeededRandom } from '../seeded-random.ts'
+import type { Access } from './access.ts'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
+import { LibraryAccess } from './library-access.ts'
 import { Moments } from './moments.ts'
+import { MountAccess } from './mount/access.ts'
+import type { MountPlan } from './mount/habits.ts'
 import { Cells } from './oracle/cells.ts'
 import { History } from './oracle/history.ts'
 import { DEAD_HOLDER_MS } from './oracle/locks.ts'
+import { MountRecorder } from './oracle/mount-recorder.ts'
 import { recorder } from './oracle/recorder.ts'
 import { Pace } from './pace.ts'
 import type { Scenario } from './scenario.ts'
@@ -28,6 +33,7 @@ export class Stage {
   splitAt: number | undefined
   readonly focus: Focus = { phase: 0 }
   readonly #programs = new Map<SimulatedClient, Program[]>()
+  readonly #recorders = new Map<string, MountRecorder>()
 
   constructor(scenario: Scenario) {
     const { seed } = scenario.plan
@@ -39,7 +45,8 @@ export class Stage {
       { ...scenario.plan, clients: 0 },
       text => this.history.note(text),
       {
-        topOf: client => recorder(this.history, this.cells, client),
+        topOf: (client, isMount) =>
+          isMount ? this.#recorderOf(client).tap : recorder(this.history, this.cells, client),
       },
     )
     this.cluster.network.bufferBytes = scenario.socketBytes
@@ -84,13 +91,15 @@ export class Stage {
   }
 
   /** Resolves when the client is up and has its connections, or has waited long enough for them. */
-  async mount(): Promise<SimulatedClient> {
+  async connect(mount?: MountPlan): Promise<SimulatedClient> {
     const { cluster } = this
-    const client = await cluster.addClient()
+    const client = await cluster.addClient(mount)
     const reachesAll = (): boolean =>
       cluster.bricks.every(({ up }, index) => !up || cluster.reaches(client, index))
     await client.process.whenUp()
     await this.until(reachesAll, 4000, 10)
+    // Requests queue behind INIT.
+    if (client.up) void client.mount?.start()
     return client
   }
 
@@ -98,18 +107,18 @@ export class Stage {
   async fillClients(): Promise<void> {
     const { scenario, cells, pace } = this
     while (this.liveClients.length < scenario.plan.clients) {
-      const client = await this.mount()
-      const { session } = client.process
+      const client = await this.connect(scenario.mount)
       const programs = ['a', 'b']
         .slice(0, scenario.habits.includes('threaded') ? 2 : 1)
         .map(letter => {
           const name = `${client.name.replace('client-', 'c')}${letter}`
+          const rng = new SeededRandom(scenario.plan.seed, name)
           return new Program({
             name,
-            session,
+            access: this.#accessOf(client, rng),
             scenario,
             cells,
-            rng: new SeededRandom(scenario.plan.seed, name),
+            rng,
             focus: this.focus,
           })
         })
@@ -128,5 +137,17 @@ export class Stage {
     const { sets, definition } = this.cluster
     const hasOtherLocks = sets.length > 1 || definition.options.has('features.shard')
     if (!told && hasOtherLocks) this.history.disturb('dead-holder')(DEAD_HOLDER_MS)
+  }
+
+  #accessOf({ name, process, mount }: SimulatedClient, rng: SeededRandom): Access {
+    const habits = this.scenario.mount
+    if (mount === undefined || habits === undefined) return new LibraryAccess(process.session, rng)
+    return new MountAccess(mount.kernel, this.#recorderOf(name).monitor, habits, rng)
+  }
+
+  #recorderOf(client: string): MountRecorder {
+    const known = this.#recorders.get(client) ?? new MountRecorder(this.history, this.cells, client)
+    this.#recorders.set(client, known)
+    return known
   }
 }

@@ -1,27 +1,13 @@
 /**
- * Program: random operations of one application, through the client library. It ignores their results,
- * because the recorder on top of the client's graph passes every fop to the oracle.
+ * Program: random operations of one application. It ignores their results, because a recorder passes every
+ * call to the oracle.
  */
 
-import { constants, type FileHandle, FsError, type Session, Volume } from '@ashlar/client'
-import {
-  delay,
-  Dict,
-  Errno,
-  type Fd,
-  type Fops,
-  type Graph,
-  Iatt,
-  inodeLoc,
-  KEEP_SIZE,
-  LockCommand,
-  LockType,
-  type Reply,
-  Seek,
-  SetAttr,
-  type Timer,
-} from '@ashlar/core'
+import { constants, type Session } from '@ashlar/client'
+import { delay, Errno, KEEP_SIZE, LockType, Seek } from '@ashlar/core'
 import type { SeededRandom } from '../seeded-random.ts'
+import { type Access, type Handle, type Paths, unlessFsError } from './access.ts'
+import { libraryOf } from './library-access.ts'
 import { type Cells, CELLS_MAX } from './oracle/cells.ts'
 import { MIGRATE_DATA, XATTR } from './oracle/claims.ts'
 import type { Pace } from './pace.ts'
@@ -49,8 +35,6 @@ const ARCHIVED_MAX = 8
 const READ_CELLS = 60
 const HOLD_MS_MAX = 20_000
 const HOLD_STEP_MS = 1000
-/** Longer than the programs make each other wait for a lock. */
-const OLD_GRAPH_MS = 50_000
 /** More than a brick's history keeps, in the longest steps that it counts (features/index/history.ts). */
 const AGE_MS = 155_000
 const AGE_STEP_MS = 5000
@@ -93,7 +77,7 @@ export interface Focus {
 export interface ProgramOptions {
   /** Unique in the simulation. It begins the labels of the program's data. */
   readonly name: string
-  readonly session: Session
+  readonly access: Access
   readonly scenario: Scenario
   readonly cells: Cells
   readonly rng: SeededRandom
@@ -101,7 +85,7 @@ export interface ProgramOptions {
 }
 
 interface OpenFile {
-  readonly handle: FileHandle
+  readonly handle: Handle
   readonly isLog: boolean
 }
 
@@ -109,7 +93,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   /** An operation is running. */
   isBusy = false
   readonly #options: ProgramOptions
-  readonly #volume: Volume
+  readonly #access: Access
+  readonly #volume: Paths
   readonly #rng: SeededRandom
   readonly #files: OpenFile[] = []
   #labels = 0
@@ -117,7 +102,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
 
   constructor(options: ProgramOptions) {
     this.#options = options
-    this.#volume = libraryOf(options.session)
+    this.#access = options.access
+    this.#volume = options.access.paths
     this.#rng = options.rng
   }
 
@@ -129,6 +115,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
       if (this.#does('closing', 0, 0.4)) await this.closeAll()
       if (this.#does('verifying', 0, 0.5))
         await (this.#rng.chance(0.7) ? this.stat() : this.read()).catch(unlessFsError)
+      if (this.#access.survives !== undefined && !(await this.#access.survives()))
+        this.#files.length = 0
       this.isBusy = false
     }
   }
@@ -158,7 +146,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   /** A brick's history ages only while changes arrive, and a change of the root reaches every brick. */
   async #age(): Promise<void> {
     for (let ms = 0; ms < AGE_MS; ms += AGE_STEP_MS) {
-      await delay(this.#options.session.env.clock, AGE_STEP_MS)
+      await delay(this.#access.clock, AGE_STEP_MS)
       await this.#volume.chmod('/', 0o755)
     }
   }
@@ -177,7 +165,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     const handle = await this.#open(this.#path(), O_CREAT | (this.#rng.chance(0.8) ? O_EXCL : 0))
     if (this.#rng.chance(0.7)) await this.#writeTo(handle)
     if (this.#rng.chance(0.15)) await handle.chmod(this.#rng.pick(MODES))
-    else if (this.#rng.chance(0.2)) await this.#chmodAsCreator(handle)
+    else if (this.#rng.chance(0.2))
+      await this.#access.chmodAsCreator(handle, this.#rng.pick([0o644, 0o664]))
     if (this.#rng.chance(0.4)) await handle.sync()
   }
 
@@ -235,22 +224,20 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   async allocate(): Promise<void> {
-    const { session, cells } = this.#options
+    const { cells } = this.#options
     const first = this.#rng.integer(CELLS_MAX)
     const count = 1 + this.#rng.integer(CELLS_MAX - first)
     const range = { offset: first * cells.bytes, length: count * cells.bytes }
     const fop = this.#rng.pick(['fallocate', 'discard', 'zerofill'] as const)
     const flags = this.#rng.pick([0, KEEP_SIZE])
-    await this.#send(await this.#file(), (top, fd) =>
-      top[fop](session.ctx, { fd, flags, ...range }),
-    )
+    await this.#access.allocate(await this.#file(), { fop, flags, ...range })
   }
 
   async seek(): Promise<void> {
-    const { session, cells } = this.#options
+    const { cells } = this.#options
     const offset = this.#rng.integer(CELLS_MAX) * cells.bytes
     const what = this.#rng.pick([Seek.DATA, Seek.HOLE])
-    await this.#send(await this.#file(), (top, fd) => top.seek(session.ctx, { fd, offset, what }))
+    await this.#access.seek(await this.#file(), offset, what)
   }
 
   async fsync(): Promise<void> {
@@ -339,22 +326,18 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
 
   async removexattr(): Promise<void> {
     if (this.#rng.chance(0.7)) return this.#volume.xattrs.remove(this.#object(), XATTR)
-    const { ctx } = this.#options.session
-    await this.#send(await this.#file(), (top, fd) => top.fremovexattr(ctx, { fd, name: XATTR }))
+    await this.#access.removexattr(await this.#file(), XATTR)
   }
 
   async setxattr(): Promise<void> {
     if (this.#rng.chance(0.7)) return this.#volume.xattrs.set(this.#object(), XATTR, this.#label())
-    const { ctx } = this.#options.session
-    const dict = new Dict().setBytes(XATTR, Buffer.from(this.#label()))
-    await this.#send(await this.#file(), (top, fd) => top.fsetxattr(ctx, { fd, dict, flags: 0 }))
+    const value = this.#label()
+    await this.#access.setxattr(await this.#file(), XATTR, value)
   }
 
   async getxattr(): Promise<unknown> {
     const { xattrs } = this.#volume
-    const { ctx } = this.#options.session
-    if (this.#rng.chance(0.2))
-      return this.#send(await this.#file(), (top, fd) => top.fgetxattr(ctx, { fd, name: XATTR }))
+    if (this.#rng.chance(0.2)) return this.#access.getxattr(await this.#file(), XATTR)
     return this.#rng.chance(0.2) ? xattrs.list(this.#object()) : xattrs.get(this.#object(), XATTR)
   }
 
@@ -362,10 +345,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     if (this.#rng.chance(0.1)) return this.#statDirectory()
     const useOpen = this.#files.length > 0 && this.#rng.chance(0.3)
     if (!useOpen) return this.#volume.stat(this.#anyPath())
-    const { ctx } = this.#options.session
-    return this.#send(this.#rng.pick(this.#files).handle, (top, fd) =>
-      this.#rng.chance(0.7) ? top.fstat(ctx, { fd }) : top.stat(ctx, { loc: inodeLoc(fd.inode) }),
-    )
+    return this.#access.statFile(this.#rng.pick(this.#files).handle)
   }
 
   /** Sometimes as `ls -l`, which makes md-cache prefetch. */
@@ -376,99 +356,51 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
       for (const name of names) await this.#volume.lstat(`${directory}/${name}`)
   }
 
-  /**
-   * Locks a range, reads it, perhaps upgrades the lock or queries for rivals, and writes if it has none. The library has
-   * no locks, so this sends fops. They all go to one graph, even if the client switches to the next.
-   */
+  /** Locks a range, reads it, perhaps upgrades the lock or queries for rivals, and writes if it has none. */
   async lock(): Promise<void> {
-    const { session, cells, scenario } = this.#options
-    const [rng, handle, lkOwner] = [this.#rng, await this.#file(), this.#label()]
-    const ctx = { ...session.ctx, lkOwner }
+    const { cells, scenario } = this.#options
+    const [rng, handle, owner] = [this.#rng, await this.#file(), this.#label()]
     const longHoldMs = Math.min(Math.max(...scenario.durationsMs), HOLD_MS_MAX)
     const [first, count] = rng.pick([
       [0, CELLS_MAX],
       [0, 4],
       [2, 4],
     ] as const)
-    const [offset, size] = [first * cells.bytes, count * cells.bytes]
-    await [...session.files]
-      .find(({ serial }) => serial === handle.fd)
-      ?.use(async (graph, fd) => {
-        const { top } = graph
-        const send = (type: number, command: number): Promise<Reply<'lk'>> => {
-          const flock = {
-            type,
-            whence: 0,
-            start: BigInt(offset),
-            len: BigInt(size),
-            pid: 1,
-            lkOwner,
-          }
-          return this.#whileOn(graph, signal => top.lk({ ...ctx, signal }, { fd, command, flock }))
-        }
-        const request = async (type: number, waits: boolean): Promise<number> => {
-          const reply = await send(type, waits ? LockCommand.SETLKW : LockCommand.SETLK)
-          return reply.ok ? 0 : reply.errno
-        }
-        const queries = this.#does('querying', 0.05, 0.9)
-        const isShared = queries || this.#does('upgrading', 0.3, 0.8)
-        const isAlone = async (): Promise<boolean> => {
-          const reply = await send(LockType.WRLCK, LockCommand.GETLK)
-          return reply.ok && reply.flock.type === LockType.UNLCK
-        }
-        const upgrades = async (): Promise<boolean> =>
-          rng.chance(0.7) &&
-          (await request(LockType.WRLCK, this.#does('upgrading', 0.3, 0.7))) === 0
-        const errno = await request(isShared ? LockType.RDLCK : LockType.WRLCK, rng.chance(0.5))
-        // An unlock would cover up what a refused request has left on the bricks.
-        if (errno === Errno.EAGAIN) return
-        if (errno === 0) {
-          const mayWrite = !isShared || (queries && (await isAlone()))
-          if (rng.chance(0.5)) await top.fstat(ctx, { fd })
-          await top.readv(ctx, { fd, offset, size, flags: 0 })
-          // QEMU exits if it has a rival.
-          const isLong = (mayWrite || !queries) && this.#does('holding', 0.03, 0.4)
-          if (isLong && rng.chance(queries ? 0.8 : 0.2)) await this.#outlastFault()
-          await delay(session.env.clock, rng.between(0, isLong ? longHoldMs : 10))
-          if (mayWrite || (!queries && (await upgrades())))
-            await top.writev(ctx, {
-              fd,
-              offset,
-              data: cells.encode(lkOwner, first, count),
-              flags: 0,
-            })
-          if (rng.chance(isLong ? 0.9 : 0.3)) await top.fsync(ctx, { fd, datasync: true })
-        }
-        await request(LockType.UNLCK, false)
-      })
-  }
-
-  /**
-   * Aborts a call that still waits long after a graph switch. A blocked lock request outlasts the
-   * bricks of a removed subvolume, and only a mount moves it to the new graph.
-   */
-  async #whileOn<T>(graph: Graph, call: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const { session } = this.#options
-    const controller = new AbortController()
-    const watch = (hadSwitched: boolean): Timer =>
-      session.env.clock.after(OLD_GRAPH_MS, () => {
-        if (hadSwitched) controller.abort()
-        else timer = watch(session.graph !== graph)
-      })
-    let timer = watch(false)
-    try {
-      return await call(controller.signal)
-    } finally {
-      timer.cancel()
-    }
+    const range = { offset: first * cells.bytes, size: count * cells.bytes, owner }
+    await this.#access.withLocker(handle, range, async locker => {
+      const queries = this.#does('querying', 0.05, 0.9)
+      const isShared = queries || this.#does('upgrading', 0.3, 0.8)
+      const upgrades = async (): Promise<boolean> =>
+        rng.chance(0.7) &&
+        (await locker.request(LockType.WRLCK, this.#does('upgrading', 0.3, 0.7))) === 0
+      const errno = await locker.request(
+        isShared ? LockType.RDLCK : LockType.WRLCK,
+        rng.chance(0.5),
+      )
+      // An unlock would cover up what a refused request has left on the bricks.
+      if (errno === Errno.EAGAIN) return
+      if (errno === 0) {
+        const mayWrite = !isShared || (queries && (await locker.isAlone()))
+        if (rng.chance(0.5)) await locker.stat()
+        await locker.read()
+        // QEMU exits if it has a rival.
+        const isLong = (mayWrite || !queries) && this.#does('holding', 0.03, 0.4)
+        if (isLong && rng.chance(queries ? 0.8 : 0.2)) await this.#outlastFault()
+        await delay(this.#access.clock, rng.between(0, isLong ? longHoldMs : 10))
+        if (mayWrite || (!queries && (await upgrades())))
+          await locker.write(cells.encode(owner, first, count))
+        if (rng.chance(isLong ? 0.9 : 0.3)) await locker.datasync()
+      }
+      await locker.release()
+    })
   }
 
   /** Waits until the current or next fault has ended, or for a while if there is none. */
   async #outlastFault(): Promise<void> {
-    const { session, focus } = this.#options
+    const { focus } = this.#options
     const ended = focus.phase + 2 - (focus.phase % 2)
     for (let ms = 0; ms < HOLD_MS_MAX && focus.phase < ended; ms += HOLD_STEP_MS)
-      await delay(session.env.clock, HOLD_STEP_MS)
+      await delay(this.#access.clock, HOLD_STEP_MS)
   }
 
   #weights(): Record<OperationName, number> {
@@ -491,44 +423,24 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   async #syncDirectory(path: string): Promise<void> {
-    const { ctx } = this.#options.session
     await using directory = await this.#volume.open(`${path}/`, O_RDONLY)
-    await this.#send(directory, (top, fd) => top.fsyncdir(ctx, { fd, datasync: false }))
+    await this.#access.syncDirectory(directory)
   }
 
   async #statDirectory(): Promise<void> {
     await using directory = await this.#volume.open(`${this.#directory()}/`, O_RDONLY)
-    await this.#send(directory, (top, fd) => top.fstat(this.#options.session.ctx, { fd }))
-  }
-
-  /** As a mount does it, so that write-behind may hold the change back with the file's data. */
-  #chmodAsCreator(handle: FileHandle): Promise<void> {
-    const stat = Object.assign(new Iatt(), { mode: this.#rng.pick([0o644, 0o664]) })
-    return this.#send(handle, (top, creator) =>
-      top.setattr(this.#options.session.ctx, {
-        loc: inodeLoc(creator.inode),
-        stat,
-        valid: SetAttr.MODE,
-        creator,
-      }),
-    )
-  }
-
-  /** Sends a fop for which the library has no call. */
-  async #send(handle: FileHandle, call: (top: Fops, fd: Fd) => Promise<unknown>): Promise<void> {
-    const file = [...this.#options.session.files].find(({ serial }) => serial === handle.fd)
-    await file?.use(({ top }, fd) => call(top, fd))
+    await this.#access.statDirectory(directory)
   }
 
   /** A file that is no log: one that is open already, or one opened now. */
-  async #file(): Promise<FileHandle> {
+  async #file(): Promise<Handle> {
     const open = this.#files.filter(({ isLog }) => !isLog)
     if (open.length > 0 && !this.#does('focused', 0.3, 0.5))
       return (this.#rng.chance(0.6) ? (open.at(-1) as OpenFile) : this.#rng.pick(open)).handle
     return this.#open(this.#path(), 0)
   }
 
-  async #open(path: string, flags: number): Promise<FileHandle> {
+  async #open(path: string, flags: number): Promise<Handle> {
     if (this.#files.length >= OPEN_MAX) await this.close()
     const handle = await this.#volume.open(
       path,
@@ -538,7 +450,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     return handle
   }
 
-  async #writeTo(handle: FileHandle, from?: number): Promise<void> {
+  async #writeTo(handle: Handle, from?: number): Promise<void> {
     const { cells } = this.#options
     const first = from ?? (this.#rng.chance(0.3) ? 0 : this.#rng.integer(CELLS_MAX))
     const count = 1 + this.#rng.integer(Math.min(CELLS_MAX - first, this.#rng.pick([3, CELLS_MAX])))
@@ -546,7 +458,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     await handle.write(data, 0, data.length, first * cells.bytes)
   }
 
-  #readFrom(handle: FileHandle): Promise<void> {
+  #readFrom(handle: Handle): Promise<void> {
     const first = this.#rng.chance(0.8) ? 0 : this.#rng.integer(CELLS_MAX)
     return readCells(handle, this.#options.cells, first)
   }
@@ -611,16 +523,7 @@ export async function readTree(session: Session, cells: Cells, directory = ''): 
   }
 }
 
-async function readCells(handle: FileHandle, cells: Cells, first: number): Promise<void> {
+async function readCells(handle: Handle, cells: Cells, first: number): Promise<void> {
   const buffer = Buffer.allocUnsafe(READ_CELLS * cells.bytes)
   await handle.read(buffer, 0, buffer.length, first * cells.bytes)
-}
-
-function libraryOf(session: Session): Volume {
-  return new Volume({ session, disconnect: async () => {} })
-}
-
-function unlessFsError(error: unknown): undefined {
-  if (!(error instanceof FsError)) throw error
-  return undefined
 }

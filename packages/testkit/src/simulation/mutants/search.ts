@@ -152,18 +152,20 @@ const applies = ([pattern]: readonly [RegExp, unknown]): boolean => pattern.test
 const needs = NEEDS.filter(applies)
 const harms = HARMS.find(applies)?.[1] ?? []
 const shape = file.includes('/geo-replication/') ? 'geo-replication' : undefined
+/** The library's seeds are quicker, and no cache of the kernel hides a fault of the graph from them. */
+const via = /^(fuse|host\/src\/mount)\//.test(file) ? 'bridge' : 'library'
 /** Both sites of a session have the file system of that plan. */
 const needsExt4 = shape !== undefined && /ctime|times/.test(name)
 for (let seed = from, count = 0; count < seeds && usedSeconds() < seconds; seed++) {
-  const scenario = scenarioOf(seed)
+  const scenario = scenarioOf(seed, undefined, via)
   if (shape === undefined && !needs.every(([, isMet]) => isMet(scenario))) continue
   if (needsExt4 && makePlan(seed, { shape: 'distribute' }).fileSystem !== 'ext4') continue
   count += 1
-  const { problems } = await simulateJob({ seed, shape })
+  const { problems } = await simulateJob({ seed, shape, via })
   const problem = problems.find(each => harms.some(harm => each.startsWith(`${harm}:`)))
   if (problem !== undefined)
     writeSync(
       1,
-      `${JSON.stringify({ seed, shape, count, seconds: usedSeconds(), problem } satisfies Failed)}\n`,
+      `${JSON.stringify({ seed, shape, via, count, seconds: usedSeconds(), problem } satisfies Failed)}\n`,
     )
 }

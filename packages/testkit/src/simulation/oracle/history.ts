@@ -1,6 +1,7 @@
 /** History: the calls of all clients with their replies, and the disturbances under which they ran. */
 
 import { errnoName, type Flock, type FopName } from '@ashlar/core'
+import type { SystemCall } from '../../kernel/process.ts'
 import type { View } from './registers.ts'
 
 /** The errno of a call whose reply has not arrived. */
@@ -9,6 +10,8 @@ export const UNANSWERED = -1
 export const DURABLE_AFTER_MS = 40_000
 /** A call's steps that follow its reply have ended by then. */
 const LAST_STEP_MS = 1000
+/** The locks of shard and distribute add this to a wait if their holder has vanished. */
+const DEAD_HOLDER_WAIT_MS = 10_000
 const NEVER = Number.POSITIVE_INFINITY
 /** Separates events of the same simulated time. */
 const TICK_MS = 1e-7
@@ -17,7 +20,7 @@ const TICK_MS = 1e-7
 // biome-ignore format: a list of names
 export type Guarantee =
   | 'data' | 'size' | 'attributes' | 'links' | 'entries' | 'errno' | 'open-file' | 'availability'
-  | 'lost-file' | 'one-holder' | 'free-lock' | 'hang' | 'convergence' | 'no-bug'
+  | 'lost-file' | 'one-holder' | 'free-lock' | 'hang' | 'needless-wait' | 'convergence' | 'no-bug'
 
 export interface Finding {
   readonly guarantee: Guarantee
@@ -48,7 +51,7 @@ export interface Claim {
 
 export interface Call {
   readonly client: string
-  /** The client's graph, which has its own caches. */
+  /** A graph of the library, or a mount. Each has its own caches. */
   readonly observer: string
   readonly fop: FopName
   text: string
@@ -70,11 +73,21 @@ export interface Call {
   readonly claims: Claim[]
   /** Ends a disturbance that the call has begun. */
   finish?: () => void
+  /** The process on a mount, as a lock owner. Undefined for the library. */
+  owner?: string
   /** A sync of the data alone. */
   datasync?: boolean
   /** A query for a lock that conflicts with `flock`. */
   query?: { readonly flock: Flock; isFree: boolean }
   lock?: { readonly flock: Flock; readonly waits: boolean }
+}
+
+/** A system call on a mount. */
+export interface ProgramCall {
+  readonly client: string
+  readonly text: string
+  readonly call: SystemCall
+  readonly steps: Call[]
 }
 
 export interface Open {
@@ -90,6 +103,8 @@ export interface Extent {
   readonly errnos?: readonly number[]
   /** True for a file that it does not concern. */
   readonly spares?: (id: string) => boolean
+  /** True if its faults have only ended the processes of bricks. */
+  readonly hasOnlyStops?: () => boolean
   /** No lock may go to another owner. */
   readonly keepsLocks?: boolean
 }
@@ -104,6 +119,7 @@ export interface Disturbance extends Extent {
    * - `paused-holder`: a client is paused, and may hold such a lock until it resumes.
    * - `migration`: a listing may omit or repeat a file.
    * - `switch`: a client switches to a new graph, and its calls wait for all its open files.
+   * - `handover`: the same for a mount's new process.
    * - `limit`: a call may fail with EDQUOT.
    */
   readonly kind:
@@ -114,6 +130,7 @@ export interface Disturbance extends Extent {
     | 'paused-holder'
     | 'migration'
     | 'switch'
+    | 'handover'
     | 'limit'
   /** Undefined if it affects all clients. */
   readonly client: string | undefined
@@ -123,6 +140,7 @@ export interface Disturbance extends Extent {
 
 export class History {
   readonly calls: Call[] = []
+  readonly programCalls: ProgramCall[] = []
   readonly lines: { readonly at: number; readonly text: string }[] = []
   readonly disturbances: Disturbance[] = []
   /** When the volume may have lost all changes that were not durable. */
@@ -148,6 +166,12 @@ export class History {
   /** No call waits longer while the volume has quorum: the ping timeout, twice, and a margin. */
   get waitMsMax(): number {
     return 2 * this.pingMs + 5000
+  }
+
+  /** The longest wait of a client in a period without an outage. */
+  waitLimit(client: string, from: number, to: number): number {
+    const holders = this.during(client, from, to, 'dead-holder', 'paused-holder')
+    return this.waitMsMax + (holders.length > 0 ? DEAD_HOLDER_WAIT_MS : 0)
   }
 
   /** Later at each use. */

@@ -21,13 +21,12 @@ import { KnownFault } from './known-faults.ts'
 import { judgeLocks, mayMeetGrace, reportsLostLock } from './locks.ts'
 import { findLostFiles } from './lost-files.ts'
 import { Registers, type Sight, View } from './registers.ts'
+import { judgeWaits } from './waits.ts'
 
 /** A client sees another client's changes within a second. */
 export const CACHE_MS = 1000
 /** While one brick serves a set's lookups, a client notices another's blame of it within a second. */
 const BLAME_MS = 1100
-/** The locks of shard and distribute add this if their holder has vanished. */
-const DEAD_HOLDER_WAIT_MS = 10_000
 /** These wait for the writes that write-behind holds. */
 const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync', 'seek'])
 const REPORTERS = new Set(['writev', 'fsync', 'flush'])
@@ -42,6 +41,8 @@ export interface Terms {
   readonly hasQuorum: boolean
   /** When that began. */
   readonly splitAt?: number | undefined
+  /** The kernel's timeouts on a mount that gets no notifications. They add to those of the graph's caches. */
+  readonly kernelCacheMs?: number
   /** Bitrot detection is on. */
   readonly signsFiles?: boolean
 }
@@ -53,7 +54,7 @@ export function judge(history: History, terms: Terms): Finding[] {
   const findings = calls.flatMap(call => oracle.judge(call))
   const splitAt = splitAtOf(terms)
   findings.push(...judgeLocks(history).filter(({ at }) => at < splitAt))
-  return findings
+  return [...findings, ...judgeWaits(history)]
 }
 
 /** After all is healed: the durable files that are not among `found`, and that no call can have deleted. */
@@ -102,10 +103,9 @@ class Oracle {
       return hasFailed && !isExpected ? [...found, ...this.#failed(call)] : found
     }
     if (call.errno !== 0 && call.claims.length === 0) found.push(...this.#failed(call))
-    const waitedMs = call.ended - call.started
-    const limitMs =
-      this.#history.waitMsMax +
-      (this.#met(call, 'dead-holder', 'paused-holder') ? DEAD_HOLDER_WAIT_MS : 0)
+    // waits.ts judges the calls on a mount.
+    const waitedMs = call.owner === undefined ? call.ended - call.started : 0
+    const limitMs = this.#history.waitLimit(call.client, call.since - CACHE_MS, call.ended)
     if (waitedMs > limitMs && call.lock?.waits !== true && !mayMeetGrace(this.#history, call))
       found.push(findingOf(call, 'availability', 'it has waited too long'))
     return found
@@ -240,7 +240,10 @@ class Oracle {
         observer === call.observer && gfid === call.gfid && ended < call.started,
     )
     const isOfFile = call.fop === 'readv' || call.fop === 'fstat'
-    const cachedAt = Math.max(call.since - CACHE_MS, isOfFile ? (grant?.started ?? 0) : 0)
+    const cachedAt = Math.max(
+      call.since - this.#cacheMsOf(call),
+      isOfFile ? (grant?.started ?? 0) : 0,
+    )
     const mayMissBlame = redundancy === 'replicas' && this.#met(call, 'fault', 'outage')
     const horizon = (fresh ? call.since : cachedAt) - (mayMissBlame ? BLAME_MS : 0)
     return new View(this.#registers, {
@@ -253,9 +256,18 @@ class Oracle {
     })
   }
 
+  #cacheMsOf({ owner }: Call): number {
+    return CACHE_MS + (owner === undefined ? 0 : (this.#terms.kernelCacheMs ?? 0))
+  }
+
   /** A reply can come from a cache that was filled during a disturbance. */
   #meeting(call: Call, ...kinds: Disturbance['kind'][]): Disturbance[] {
-    return this.#history.during(call.client, call.since - CACHE_MS, call.ended, ...kinds)
+    return this.#history.during(
+      call.client,
+      call.since - this.#cacheMsOf(call),
+      call.ended,
+      ...kinds,
+    )
   }
 
   #met(call: Call, ...kinds: Disturbance['kind'][]): boolean {
@@ -265,7 +277,8 @@ class Oracle {
   /** An open file that is on other sets keeps working, unless it migrates or the client switches graphs. */
   #outagesOf(call: Call): Disturbance[] {
     const outages = this.#meeting(call, 'outage', 'old-graph')
-    if (call.open === undefined || this.#met(call, 'migration', 'switch')) return outages
+    if (call.open === undefined || this.#met(call, 'migration', 'switch', 'handover'))
+      return outages
     return outages.filter(({ spares }) => spares?.(call.gfid ?? EMPTY) !== true)
   }
 }

@@ -12,7 +12,7 @@ export const DEAD_HOLDER_MS = 65_000
 const GRACE_MS = 30_000
 const NEVER = Number.POSITIVE_INFINITY
 
-/** A request. The workload releases all locks of an owner with one unlock. */
+/** A request. The workload releases all locks of an owner with one unlock or close. */
 interface Request {
   readonly call: Call
   readonly flock: Flock
@@ -142,8 +142,11 @@ function requestsOf(history: History): Request[] {
   return all
     .filter(({ flock }) => flock.type !== LockType.UNLCK)
     .map(({ call, flock }) => {
-      const own = all.filter(other => other.flock.lkOwner === flock.lkOwner)
-      const unlock = own.find(other => other.flock.type === LockType.UNLCK)?.call
+      const unlock = calls.find(({ fop, lock, owner, gfid }) =>
+        fop === 'flush'
+          ? owner === flock.lkOwner && gfid === call.gfid
+          : lock?.flock.lkOwner === flock.lkOwner && lock.flock.type === LockType.UNLCK,
+      )
       const death = deaths.get(call.client) ?? NEVER
       const released =
         unlock?.errno === 0 && !isCutOff(history, unlock, unlock.ended)

@@ -1,4 +1,4 @@
-/** The translator on top of each client's graph. It records every call and reply in the history. */
+/** The translator on top of the graph of each client of the library. It records every call and reply in the history. */
 
 import {
   type AnyXlatorDefinition,
@@ -13,7 +13,7 @@ import {
 import type { Cells } from './cells.ts'
 import { entryOf, idOf } from './claims.ts'
 import type { History, Open } from './history.ts'
-import { defaultFailure, SEMANTICS } from './semantics.ts'
+import { type Context, defaultFailure, SEMANTICS } from './semantics.ts'
 
 type AnyFop = (ctx: Ctx, args: object) => Promise<Reply<PlainFop>>
 
@@ -46,21 +46,28 @@ export function recorder(history: History, cells: Cells, client: string): AnyXla
             (fop === 'writev' && !isSynchronous(fd)) || fop === 'fsetattr' || creator !== undefined
           meaning?.request?.(context, args as never)
           const reply = await (self.child[fop] as AnyFop)(ctx, args)
-          call.finish?.()
-          if (history.deaths.has(client)) return reply
-          const claims = reply.ok
-            ? meaning?.success?.(context, args as never, reply as never)
-            : meaning?.failure === undefined
-              ? defaultFailure(args, reply.errno)
-              : meaning.failure(context, args as never, reply.errno)
-          call.claims.push(...[claims ?? []].flat())
-          history.end(call, reply.ok ? 0 : reply.errno)
+          recordReply(context, args, reply)
           return reply
         }
       const fops = Object.keys(SEMANTICS) as PlainFop[]
       return Object.fromEntries(fops.map(fop => [fop, recorded(fop)]))
     },
   })
+}
+
+/** Ends a call, and adds what its reply claims. */
+export function recordReply(context: Context, args: object, reply: Reply<PlainFop>): void {
+  const { call, history } = context
+  const meaning = SEMANTICS[call.fop as PlainFop]
+  call.finish?.()
+  if (history.deaths.has(call.client)) return
+  const claims = reply.ok
+    ? meaning?.success?.(context, args as never, reply as never)
+    : meaning?.failure === undefined
+      ? defaultFailure(args, reply.errno)
+      : meaning.failure(context, args as never, reply.errno)
+  call.claims.push(...[claims ?? []].flat())
+  history.end(call, reply.ok ? 0 : reply.errno)
 }
 
 function isSynchronous(fd: Fd | undefined): boolean {

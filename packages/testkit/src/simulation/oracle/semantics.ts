@@ -55,7 +55,7 @@ interface Meaning<F extends keyof FopArgs> {
 /** A condition that the bricks check before a change. */
 const precondition = (claim: Claim): Claim => ({ ...claim, fresh: true, before: true })
 
-const ANYTHING: Claim = { guarantee: 'errno', refute: () => undefined }
+export const ANYTHING: Claim = { guarantee: 'errno', refute: () => undefined }
 
 const creation: Meaning<'create' | 'mkdir' | 'symlink'> = {
   request({ call, history }, args) {
