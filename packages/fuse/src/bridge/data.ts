@@ -185,15 +185,17 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   if (file === undefined) return
   if (file.node.creator === fh) file.node.creator = 0
   const { acknowledged } = file
-  if (!file.dirty && !file.node.locked && acknowledged === file.flushed)
+  if (!file.dirty && file.flushing === 0 && !file.node.locked && acknowledged === file.flushed)
     return replyWithWriteError(state, request, file, { ok: true })
   file.dirty = false
+  file.flushing += 1
   const ctx = state.callers.ctx(request, lockOwner)
   const reply = await onCurrentGraph(state, file, ({ top }, fd) => {
     // No later graph may request the owner's locks again.
     state.files.closed(file.node, lockOwner)
     return top.flush(ctx, { fd })
   })
+  file.flushing -= 1
   // A request of another thread may have been granted just before the flush.
   state.files.closed(file.node, lockOwner)
   if (file.syncing !== undefined) await file.syncing

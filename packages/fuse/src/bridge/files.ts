@@ -21,6 +21,8 @@ export interface OpenFile {
   syncing: Promise<unknown> | undefined
   /** Something was written through it since it was last flushed. */
   dirty: boolean
+  /** The flushes in progress. Their writes can still fail, although `dirty` is no longer set. */
+  flushing: number
   /** With `recover`: the number of acknowledged changes, and how many of them the bricks are known to have. */
   acknowledged: number
   flushed: number
@@ -66,6 +68,7 @@ export class FileTable {
       reopenState: 'open',
       syncing: undefined,
       dirty: false,
+      flushing: 0,
       acknowledged: 0,
       flushed: 0,
       damaged: false,
