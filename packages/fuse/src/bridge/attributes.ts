@@ -27,17 +27,25 @@ const S_IXGRP = 0o010
 const TARGET_BYTES_MAX = 4096
 
 export async function getattr(state: BridgeState, request: Request): Promise<void> {
+  const node = state.nodes.get(request.nodeid)
+  if (node === undefined) return state.fail(request, failure(Errno.ESTALE))
+  const { attributeRequests } = state.invalidations
+  attributeRequests.begin(node)
+  await replyAttributes(state, request, node)
+  attributeRequests.end(node)
+}
+
+async function replyAttributes(state: BridgeState, request: Request, node: Node): Promise<void> {
   const { flags, fh } = request.take(GETATTR_IN)
   const file = (flags & GETATTR_FH) === 0 ? undefined : state.files.get(fh)
-  const node = state.nodes.get(request.nodeid)
-  const removed = node === undefined ? undefined : state.removedDirectories.get(node)
+  const removed = state.removedDirectories.get(node)
   if (removed !== undefined) return state.attributesReply(request, removed)
-  if (node !== undefined && state.replyGrantedAttributes(request, node)) return
+  if (state.replyGrantedAttributes(request, node)) return
   const ctx = state.callers.ctx(request)
   const { top } = state.graph
   // An open file may have been unlinked; its fd still reaches it.
   const fd =
-    file?.fd ?? (node?.inode.table === state.graph.inodes ? state.openFd(node.inode) : undefined)
+    file?.fd ?? (node.inode.table === state.graph.inodes ? state.openFd(node.inode) : undefined)
   if (fd !== undefined) {
     const reply = await top.fstat(ctx, { fd })
     const stat = reply.ok ? reply.stat : unlinkedAttributes(node, reply)
@@ -59,8 +67,8 @@ export async function getattr(state: BridgeState, request: Request): Promise<voi
  * The last attributes of a file that another client has removed while its open was deferred. With
  * them the kernel goes on serving reads from its cache.
  */
-function unlinkedAttributes(node: Node | undefined, { errno }: Failure): Iatt | undefined {
-  if (node?.cache.mayBeUnlinked !== true) return undefined
+function unlinkedAttributes(node: Node, { errno }: Failure): Iatt | undefined {
+  if (!node.cache.mayBeUnlinked) return undefined
   if (errno !== Errno.ENOENT && errno !== Errno.ESTALE) return undefined
   const stat = node.cache.stat?.clone()
   if (stat !== undefined) stat.nlink = 0

@@ -10,12 +10,13 @@ import { Errno, type GraphEvent, type Inode, type Log, UpcallFlag } from '@ashla
 import type { Device } from '../device.ts'
 import { Notify } from '../protocol/constants.ts'
 import { INVAL_INODE_OUT } from '../protocol/table.ts'
+import { AttributeRequests } from './attribute-requests.ts'
 import { Dentries, type DentriesDeps } from './dentries.ts'
 import type { Node, NodeTable } from './nodes.ts'
 import { UncertainRenames } from './uncertain-renames.ts'
 
-/** What of an inode the kernel is to drop. */
-const Drop = { ATTRIBUTES: 1, DATA: 2, NAMES: 4, INODE: 8 } as const
+/** What of an inode the kernel is to drop. `DUE`: the invalidation has been held back once. */
+const Drop = { ATTRIBUTES: 1, DATA: 2, NAMES: 4, INODE: 8, DUE: 16 } as const
 
 /** Changes after which cached pages are wrong. */
 const DATA_FLAGS = UpcallFlag.SIZE | UpcallFlag.TIMES | UpcallFlag.FORGET
@@ -40,6 +41,7 @@ const EVICTED_NODES_MAX = 1024
 
 export class Invalidations {
   readonly uncertainRenames: UncertainRenames
+  readonly attributeRequests: AttributeRequests
   readonly #device: Device
   readonly #nodes: NodeTable
   readonly #log: Log
@@ -52,12 +54,21 @@ export class Invalidations {
     this.#nodes = options.nodes
     this.#log = options.log
     this.uncertainRenames = new UncertainRenames(options.clock)
+    this.attributeRequests = new AttributeRequests(options.clock, ({ inode }, what) => {
+      this.attributesNow(inode)
+      if ((what & Drop.DATA) !== 0) this.#add(inode, Drop.DATA | Drop.DUE)
+    })
     this.#dentries = new Dentries(options, result => this.#checkResult(result))
   }
 
   /** Invalidates pages and attributes after another client has changed the file. */
   data(inode: Inode): void {
     this.#add(inode, Drop.DATA)
+  }
+
+  /** Like `attributesNow`, but it lets a running GETATTR end first. */
+  attributes(node: Node): void {
+    if (!this.attributeRequests.holds(node, Drop.ATTRIBUTES)) this.attributesNow(node.inode)
   }
 
   /**
@@ -152,7 +163,11 @@ export class Invalidations {
         this.#pending.delete(inode)
         const node = this.#nodes.find(inode.gfid)
         if (node === undefined || !this.#device.isOpen) continue
-        if ((what & (Drop.DATA | Drop.ATTRIBUTES)) !== 0)
+        const cached = what & (Drop.DATA | Drop.ATTRIBUTES)
+        if (
+          cached !== 0 &&
+          ((what & Drop.DUE) !== 0 || !this.attributeRequests.holds(node, cached))
+        )
           await this.#dropInode(node.id, (what & Drop.DATA) !== 0)
         if ((what & Drop.NAMES) !== 0)
           for (const { parent, name } of inode.dentries) this.name(parent, name)

@@ -25,6 +25,7 @@ import {
   WATCHED_CACHE_MS,
 } from '@ashlar/core'
 import { Fopen } from '../protocol/constants.ts'
+import { APPLIED_MS } from './attribute-requests.ts'
 import type { Invalidations } from './invalidation.ts'
 import type { NodeCache } from './node-cache.ts'
 import type { Node, NodeTable } from './nodes.ts'
@@ -171,17 +172,18 @@ export class KernelCache {
     const nodes = [...this.#nodes]
     const invalidate = (): void => {
       for (const node of nodes) {
-        this.#invalidations.attributesNow(node.inode)
+        this.#invalidations.attributes(node)
         if (!node.inode.isDirectory) continue
         void this.#invalidations.expireNames(node, names.get(node.id) ?? [])
       }
     }
-    invalidate()
+    for (const node of nodes) node.cache.pagesOutdated = true
+    // The requests that have queued up in the kernel come first; see attribute-requests.ts.
+    this.#clock.after(APPLIED_MS, () => {
+      invalidate()
+      for (const node of nodes) if (node.opened > 0) this.#invalidations.data(node.inode)
+    })
     this.#clock.after(REPEAT_MS, invalidate)
-    for (const node of nodes) {
-      node.cache.pagesOutdated = true
-      if (node.opened > 0) this.#invalidations.data(node.inode)
-    }
   }
 
   #revokeAll(): void {
@@ -198,7 +200,7 @@ export class KernelCache {
     // An fd that is still open refills a directory's listing without a new grant.
     const pages = contents || inode.isDirectory
     const invalidate = (): void => {
-      this.#invalidations.attributesNow(inode)
+      this.#invalidations.attributes(node)
       if (pages) this.#invalidations.data(inode)
       if (names.length > 0) void this.#invalidations.expireNames(node, names)
     }

@@ -23,6 +23,9 @@ export class NodeCache {
   mayBeUnlinked = false
   /** The file has changed since its last open, so the next open must drop the kernel's pages. */
   pagesOutdated = false
+  /** The number of running GETATTRs, and when the last one has ended. */
+  getattrs = 0
+  getattrEndedAt = Number.NEGATIVE_INFINITY
   /** The kernel has read the file from its start up to this offset. */
   #readTo = 0
   /** The user whose open last succeeded. Only a brick can evaluate ACLs and squashing. */

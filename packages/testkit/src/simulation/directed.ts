@@ -1,9 +1,11 @@
 /** A simulated volume for a directed test, which chooses every fault and call itself. */
 
 import { assert, SpecialPid } from '@ashlar/core'
+import type { BridgeOptions } from '@ashlar/fuse'
 import { changed, grown, leafCount, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { rebalancerOf } from '@ashlar/xlators'
 import { type SimulatedClient, SimulatedCluster } from './cluster.ts'
+import type { SimulatedMount } from './mount/mount.ts'
 import type { Plan } from './plan.ts'
 
 /** Longer than a ping timeout, a reconnect and a sweep of the self-heal daemon. */
@@ -28,6 +30,25 @@ export class DirectedVolume {
     return this.cluster.clients[index] as SimulatedClient
   }
 
+  /** Adds a client with a mount. */
+  async mount(
+    options: BridgeOptions = {},
+  ): Promise<SimulatedClient & { readonly mount: SimulatedMount }> {
+    const client = await this.cluster.addClient({ options, pageBytes: 4096 })
+    const mounted = client as SimulatedClient & { readonly mount: SimulatedMount }
+    await this.pass(200)
+    await this.finish(mounted.mount.start())
+    return mounted
+  }
+
+  /** Runs the timeline until the call has ended. Returns false if that takes more than `ms`. */
+  endsWithin(ms: number, call: Promise<unknown>): Promise<boolean> {
+    const { timeline } = this.cluster
+    let ended = false
+    void Promise.allSettled([call]).then(() => (ended = true))
+    return timeline.run(timeline.now + ms, () => ended)
+  }
+
   async pass(ms = SETTLE_MS): Promise<void> {
     const { timeline } = this.cluster
     await timeline.run(timeline.now + ms)
@@ -35,11 +56,7 @@ export class DirectedVolume {
 
   /** Runs the timeline until the call has ended. Throws if it hangs. */
   async finish<T>(call: Promise<T>): Promise<T> {
-    const { timeline } = this.cluster
-    let ended = false
-    void Promise.allSettled([call]).then(() => (ended = true))
-    if (!(await timeline.run(timeline.now + SETTLE_MS, () => ended)))
-      throw new Error('a call hangs')
+    if (!(await this.endsWithin(SETTLE_MS, call))) throw new Error('a call hangs')
     return call
   }
 

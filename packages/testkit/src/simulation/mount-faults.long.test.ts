@@ -1,0 +1,72 @@
+/** Directed tests of the faults that seeds have found in the FUSE bridge. */
+
+import { Errno, OpenFlag } from '@ashlar/core'
+import { expect, test } from 'vitest'
+import { errnoOf } from '../kernel/process.ts'
+import { Task } from '../kernel/task.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan } from './plan.ts'
+
+const { CREAT, RDWR } = OpenFlag
+const DATA = Buffer.from('data')
+
+/** One brick with the default caches. A program on each of two mounts has opened `/f`, under the same descriptor. */
+async function start(changes = {}) {
+  const plan = {
+    ...makePlan(1, { shape: 'distribute' }),
+    sets: 1,
+    clients: 0,
+    volumeOptions: {},
+    timeouts: {},
+  }
+  const rig = await DirectedVolume.start({ ...plan, ...changes })
+  const [client, other] = [await rig.mount(), await rig.mount()]
+  const [local, remote] = [client, other].map(({ mount }) => new Task(mount.kernel))
+  const fd = await rig.finish(local.open('/f', RDWR | CREAT))
+  await rig.finish(remote.open('/f', RDWR))
+  await rig.pass(5000)
+  return { rig, cluster: rig.cluster, client, local, remote, fd }
+}
+
+const outcomeOf = call => call.then(() => 0, errnoOf)
+
+test("a close reports a failed write although a child's close is already waiting for it", async () => {
+  const { rig, cluster, local, fd } = await start()
+  cluster.brick(0).disk.troubles.full = true
+  cluster.brick(0).pausedUntil = cluster.timeline.now + 100
+  await rig.finish(local.write(fd, DATA, 0))
+  expect(await rig.endsWithin(10, local.fork().exit())).toBe(false)
+  expect(await rig.finish(outcomeOf(local.close(fd)))).toBe(Errno.ENOSPC)
+})
+
+test('a read reaches the end of its file although a notification arrives during its GETATTR', async () => {
+  const { rig, cluster, client, local, remote, fd } = await start()
+  await rig.finish(remote.write(fd, DATA, 100))
+  await rig.pass(5000)
+  // This renews the brick's watch, and gives the kernel no attributes.
+  await rig.finish(client.volume.stat('/f'))
+  await rig.pass(2000)
+  const release = cluster.network.hold(client.name, cluster.brick(0).name)
+  await rig.finish(remote.chmod(fd, 0o600))
+  const read = local.read(fd, 200, 0)
+  expect(await rig.endsWithin(100, read)).toBe(false)
+  release()
+  expect(await rig.finish(read)).toHaveLength(104)
+})
+
+test('a read that has waited for a handover reaches the end of its file', async () => {
+  const { rig, cluster, client, local, remote, fd } = await start()
+  await rig.finish(remote.write(fd, DATA, 100))
+  await rig.pass(5000)
+  const { top } = client.process.graph
+  const { fsync } = top
+  let [syncs, read] = [0, undefined]
+  // The old process syncs its files a second time when it has stopped reading requests.
+  top.fsync = (ctx, args) => {
+    if (++syncs === 2) read = local.read(fd, 200, 0)
+    return fsync(ctx, args)
+  }
+  expect(await rig.finish(client.mount.handOver())).toBeUndefined()
+  expect(await rig.finish(read)).toHaveLength(104)
+  expect(cluster.hosts.bugs).toEqual([])
+})
