@@ -73,7 +73,8 @@ export class InodeCache {
     reply: AttributesReply,
     version: number,
   ): Promise<void> {
-    if (inode.version > version || inode.isResizing) return
+    call.isOvertaken = inode.version > version || inode.isResizing
+    if (call.isOvertaken) return
     const { stat, contentVersion } = inode
     this.setAttributes(inode, reply)
     if (

@@ -47,6 +47,13 @@ const env = { clock: systemClock, random: systemRandom(), log: silentLog, networ
 const [A, B, C, CHILD] = [0, 1, 2, 3]
 
 async function script({ call, start, hold, other, failing, invalidate, expire, signal }) {
+  const overwrite = async (path, text, offset) =>
+    other.top.writev(other.ctx, {
+      fd: await other.open(path),
+      data: Buffer.from(text),
+      offset,
+      flags: 0,
+    })
   await call(A, 'fork', B)
   await call(A, 'fork', C)
 
@@ -88,12 +95,7 @@ async function script({ call, start, hold, other, failing, invalidate, expire, s
   await call(B, 'read', 'log')
 
   // Another client's changes, before and after their notifications.
-  await other.top.writev(other.ctx, {
-    fd: await other.open('/d/f'),
-    data: Buffer.from('ccc'),
-    offset: 0,
-    flags: 0,
-  })
+  await overwrite('/d/f', 'ccc', 0)
   await call(A, 'read', 'f')
   await invalidate('/d/f', 'attributes')
   await call(A, 'read', 'f')
@@ -137,6 +139,14 @@ async function script({ call, start, hold, other, failing, invalidate, expire, s
   behind = await start(B, 'read', 'new')
   await call(C, 'fsync', 'new')
   await waiting.resume(behind)
+
+  // The kernel discards the size in a reply that an invalidation has overtaken.
+  await overwrite('/d/f', 'longer', 300)
+  await invalidate('/d/f', 'pages')
+  waiting = await hold('fstat', A, 'read', 'f')
+  await invalidate('/d/f', 'pages')
+  await waiting.resume()
+  await call(A, 'read', 'f')
 
   // A signal becomes an INTERRUPT.
   waiting = await hold('lk', A, 'lock', 'f')
@@ -327,10 +337,11 @@ async function transcriptOf({ device, pids, begin, signal }, timeout) {
     const running = await start(n, ...words)
     await until(`the ${fop}`, 10_000, () => proceed !== undefined)
     const resume = async behind => {
-      lines.push(behind.hasEnded ? 'the second call has ended' : 'the second call waits')
+      if (behind)
+        lines.push(behind.hasEnded ? 'the second call has ended' : 'the second call waits')
       proceed()
       await running.end()
-      await behind.end()
+      await behind?.end()
     }
     return { end: () => running.end(), resume }
   }

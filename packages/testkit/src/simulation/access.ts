@@ -84,7 +84,10 @@ export interface Access {
   survives?(): Promise<boolean>
 }
 
+/** Rethrows any other error. If a call and the close after it both fail, `await using` wraps the two errors. */
 export function unlessFsError(error: unknown): undefined {
+  if (error instanceof Error && 'suppressed' in error && 'error' in error)
+    return unlessFsError(error.suppressed) ?? unlessFsError(error.error)
   if (!(error instanceof FsError)) throw error
   return undefined
 }

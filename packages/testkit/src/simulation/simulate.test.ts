@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { longOnly, sized } from '../long-run.ts'
 import { PACKAGES } from './bundle.ts'
 import { simulateGeoReplication } from './geo/session.ts'
+import { VIAS } from './mount/habits.ts'
 import { MUTANTS, mutatedSource } from './mutants/list.ts'
 import { SURVIVORS } from './mutants/survivors.ts'
 import { KnownFault } from './oracle/known-faults.ts'
@@ -13,10 +14,10 @@ import { simulate } from './simulate.ts'
 const timeout = 180_000
 
 describe('a simulated cluster', () => {
-  it('replays a seed, byte for byte', { timeout }, async () => {
-    const one = await simulate(3)
-    expect((await simulate(5)).digest).not.toBe(one.digest)
-    expect((await simulate(3)).lines).toEqual(one.lines)
+  it.each(VIAS)('replays a seed of the %s, byte for byte', { timeout }, async via => {
+    const one = await simulate(3, { via })
+    expect((await simulate(5, { via })).digest).not.toBe(one.digest)
+    expect((await simulate(3, { via })).lines).toEqual(one.lines)
   })
 
   // `npm run simulate` runs any number of seeds.
@@ -41,7 +42,9 @@ it('has only mutants that apply', () => {
 })
 
 it('tolerates no fault that lacks a strict expected failure', () => {
-  const tests = readFileSync(new URL('known-issues.long.test.ts', import.meta.url), 'utf8')
+  const tests = ['known-issues', 'known-mount-issues']
+    .map(name => readFileSync(new URL(`${name}.long.test.ts`, import.meta.url), 'utf8'))
+    .join()
   expect(Object.keys(KnownFault).filter(name => !tests.includes(`(KnownFault.${name},`))).toEqual(
     [],
   )

@@ -165,8 +165,7 @@ export class MountAccess implements Access {
       sync: () => task.fsync(fd),
       datasync: () => task.fsync(fd, true),
       close: () => task.close(fd),
-      // A second error would turn the first into a SuppressedError.
-      [Symbol.asyncDispose]: async () => void (await task.close(fd).catch(errnoOf)),
+      [Symbol.asyncDispose]: () => task.close(fd),
     }
   }
 

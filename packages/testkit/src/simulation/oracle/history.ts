@@ -45,6 +45,8 @@ export interface Claim {
   readonly before?: boolean
   /** It says that something is missing, which an unreachable subvolume can explain. */
   readonly absence?: 'listing' | 'lookup'
+  /** The open fault that explains it if it is false. */
+  readonly known?: string
   /** Returns why it cannot be true, or undefined. */
   refute(view: View): string | undefined
 }
@@ -75,6 +77,8 @@ export interface Call {
   finish?: () => void
   /** The process on a mount, as a lock owner. Undefined for the library. */
   owner?: string
+  /** The kernel has served this read without the attributes that it had requested for it. */
+  isOvertaken?: boolean
   /** A sync of the data alone. */
   datasync?: boolean
   /** A query for a lock that conflicts with `flock`. */

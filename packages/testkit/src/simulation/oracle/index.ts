@@ -20,7 +20,7 @@ import {
 import { KnownFault } from './known-faults.ts'
 import { judgeLocks, mayMeetGrace, reportsLostLock } from './locks.ts'
 import { findLostFiles } from './lost-files.ts'
-import { Registers, type Sight, View } from './registers.ts'
+import { readsPages, Registers, type Sight, View } from './registers.ts'
 import { judgeWaits } from './waits.ts'
 
 /** A client sees another client's changes within a second. */
@@ -88,7 +88,7 @@ class Oracle {
     }
     const views: View[] = []
     const refuted = call.claims.flatMap(claim => this.#refute(call, claim, views) ?? [])
-    if (refuted.length === 0) this.#settle(call, views)
+    if (refuted.length === 0 && !readsPages(call)) this.#settle(call, views)
     // A wrong entry makes its file's link count wrong too.
     const hasWrongEntry = refuted.some(({ guarantee }) => guarantee === 'entries')
     const found = refuted.filter(({ guarantee }) => !hasWrongEntry || guarantee !== 'links')
@@ -124,7 +124,9 @@ class Oracle {
     const view = this.#view(call, claim, hiding.length > 0 ? mayMiss : undefined)
     const reason = claim.refute(view)
     views.push(view)
-    return reason === undefined ? undefined : findingOf(call, claim.guarantee, reason)
+    return reason === undefined
+      ? undefined
+      : { ...findingOf(call, claim.guarantee, reason), known: claim.known }
   }
 
   /** Before a heal, replicas may still disagree on a doubtful write. */
@@ -210,20 +212,34 @@ class Oracle {
     )
   }
 
-  /** write-behind reports a write that an outage has failed to each open descriptor, and to new ones until a sync has. */
-  #mayReportEarlierWrite({ fop, open, client, gfid, started, ended, errno }: Call): boolean {
+  /**
+   * A write that an outage has failed is reported to each open descriptor, and to new ones until a sync has (core/lost-writes.ts).
+   * So is a failure of the client's own sync before a graph switch or a handover.
+   */
+  #mayReportEarlierWrite({ fop, open, client, gfid, started, ended, errno, owner }: Call): boolean {
     if (open === undefined || !REPORTERS.has(fop)) return false
     const history = this.#history
     const onFile = history.calls.filter(each => each.client === client && each.gfid === gfid)
-    const synced = onFile.findLast(
-      each => each.fop === 'fsync' && each.ended < (each.open === open ? started : open.at),
-    )
-    const write = onFile.find(
-      each => each.buffered && each.started > (synced?.started ?? 0) && each.started < ended,
-    )
-    if (write === undefined) return false
+    // In the library's history, a file that has moved to a new graph is another descriptor.
+    const isMoved =
+      owner === undefined && history.during(client, open.at, open.at, 'switch').length > 0
+    const syncedAt =
+      onFile.findLast(
+        each =>
+          each.fop === 'fsync' &&
+          (each.open === open ? each.ended < started : each.ended < open.at && !isMoved),
+      )?.started ?? 0
     const causes = errno === Errno.EDQUOT ? (['limit'] as const) : []
-    return history.during(client, write.started, ended, 'outage', 'old-graph', ...causes).length > 0
+    const mayFail = (from: number, to: number): boolean =>
+      history.during(client, from, to, 'outage', 'old-graph', ...causes).length > 0
+    const write = onFile.find(
+      each => each.buffered && each.ended > syncedAt && each.started < ended,
+    )
+    const switches = history.during(client, syncedAt, ended, 'switch', 'handover')
+    return (
+      (write !== undefined && mayFail(write.started, ended)) ||
+      switches.some(({ from, to }) => mayFail(from, to))
+    )
   }
 
   #view(

@@ -1,7 +1,8 @@
 /**
  * The open faults that seeds find. The oracle still reports each case, with the fault's name, and the
- * runner counts it apart. Each has a strict expected failure in ../known-issues.long.test.ts, and a
- * row in docs/known-issues.md. With the fix, delete its name here and the condition that assigns it.
+ * runner counts it apart. Each has a strict expected failure in ../known-issues.long.test.ts or
+ * ../known-mount-issues.long.test.ts, and a row in docs/known-issues.md. With the fix, delete its name here
+ * and the condition that assigns it.
  */
 
 export const KnownFault = {
@@ -27,4 +28,5 @@ export const KnownFault = {
     "a call that waits for a brick holds its directory's lock, and other entries wait too",
   UNKILLABLE: 'SIGKILL does not end a program that waits behind another one, or that is exiting',
   WAITING_SWITCH: 'all calls wait while a graph switch or a handover waits for a brick',
+  OVERTAKEN_SIZE: 'a read keeps an old size if a write or an invalidation overtakes its GETATTR',
 } as const

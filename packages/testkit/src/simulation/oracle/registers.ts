@@ -169,6 +169,8 @@ export class Registers {
     const isOutdated = visible.some(({ fate }) => fate.call.started > (seen?.to ?? NEVER))
     for (const { value, fate } of writes) {
       if (visible.some(later => precedes(fate, later.fate))) continue
+      if (!fate.sure && fate.call.observer === sight.call.observer && readsPages(sight.call))
+        values.add(value)
       if (seen === undefined || fate.abandoned >= seen.from) values.add(value)
       else if (!isOutdated) values.add(seen.value)
     }
@@ -252,9 +254,12 @@ export class Registers {
       this.#entriesSyncedAt(call),
       fate.settled + DURABLE_AFTER_MS,
     )
-    const durable = isData && this.#mayFailWriteback(call, stored) ? NEVER : stored
+    const failedSync = isData ? this.#failedWriteback(call, stored) : undefined
+    const durable = failedSync === undefined ? stored : NEVER
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
-    if (isData && call.fop !== 'create' && vouchingSync(call, onFile, fate.lost)) fate.lost = NEVER
+    // As on Linux, a descriptor does not report a failure that another client's sync had reported before its open.
+    const openBy = Math.min(fate.lost, failedSync?.started ?? NEVER)
+    if (isData && call.fop !== 'create' && vouchingSync(call, onFile, openBy)) fate.lost = NEVER
     if (call.errno === UNANSWERED) fate.settled = NEVER
     for (const { cutFrom, cutTo, at } of this.history.restores) {
       if (call.started > at || fate.settled < cutFrom) continue
@@ -264,9 +269,9 @@ export class Registers {
   }
 
   /** A sync that fails on a disk leaves data that is readable, but that no later sync stores. */
-  #mayFailWriteback({ gfid, started }: Call, until: number): boolean {
+  #failedWriteback({ gfid, started }: Call, until: number): Call | undefined {
     const { history } = this
-    return history.calls.some(
+    return history.calls.find(
       each =>
         each.gfid === gfid &&
         each.errno !== 0 &&
@@ -374,6 +379,11 @@ export class View {
       most: entries.filter(entry => this.mayBe(entry, gfid)).length,
     }
   }
+}
+
+/** As after a failed writeback on a local disk, the kernel's pages keep a write that has failed after its reply. */
+export function readsPages({ fop, owner }: Call): boolean {
+  return fop === 'readv' && owner !== undefined
 }
 
 /** The first fsync after a call, through a descriptor that was open by `openBy`. Undefined if an earlier one has failed. */
