@@ -14,6 +14,8 @@ import { watchPlacement } from './placement.ts'
 export const RECONNECT_MS_MAX = 310_000
 /** Clients that have their connections reopen their files, and restarted bricks catch up. */
 const RECOVERY_MS = 2000
+/** A brick notices within this time that its disk is no longer full. */
+const SPACE_CHECK_MS = 5000
 
 export class Damage {
   readonly #stage: Stage
@@ -88,8 +90,9 @@ export class Damage {
   }
 
   endOutages(): void {
+    const afterMs = this.#errnos.includes(Errno.ENOSPC) ? SPACE_CHECK_MS : RECOVERY_MS
     this.#errnos = []
-    for (const end of this.#ends.outage.splice(0)) end(RECOVERY_MS)
+    for (const end of this.#ends.outage.splice(0)) end(afterMs)
   }
 
   healed(): void {

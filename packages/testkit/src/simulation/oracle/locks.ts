@@ -4,7 +4,14 @@
  */
 
 import { Errno, type Flock, LockType } from '@ashlar/core'
-import { type Call, callText, type Finding, findingOf, type History } from './history.ts'
+import {
+  type Call,
+  callText,
+  type Disturbance,
+  type Finding,
+  findingOf,
+  type History,
+} from './history.ts'
 
 /** A dead client's locks are free after `server.tcp-user-timeout`, and some keepalive probes. */
 export const DEAD_HOLDER_MS = 65_000
@@ -49,7 +56,14 @@ export function judgeLocks(history: History): Finding[] {
 
 /** True if the call has failed as it must after its descriptor has lost a lock in an outage. */
 export function reportsLostLock(history: History, call: Call): boolean {
-  if (call.errno !== Errno.EIO || call.open === undefined) return false
+  const { client, open, owner, errno, ended } = call
+  if (open === undefined) return false
+  // A mount does not open such a file again.
+  const isLeftBehind =
+    owner !== undefined &&
+    errno === Errno.EBADF &&
+    history.during(client, open.at, ended, 'switch', 'handover').length > 0
+  if (errno !== Errno.EIO && !isLeftBehind) return false
   return requestsOf(history).some(
     ({ call: grant, heldUntil }) =>
       grant.open === call.open &&
@@ -69,10 +83,19 @@ function isCutOff(history: History, { client, started }: Call, until: number): b
   return history.during(client, started, until, 'outage', 'old-graph').length > 0
 }
 
-/** A holder that has only seen its bricks restart keeps its lock. */
-function mayHaveLost(history: History, { client, started }: Call, until: number): boolean {
+/** A holder that has only seen its bricks restart keeps its lock, unless its mount has had to move the lock meanwhile. */
+function mayHaveLost(
+  history: History,
+  { client, started, ended, owner }: Call,
+  until: number,
+): boolean {
   const outages = history.during(client, started, until, 'outage', 'old-graph')
-  return outages.some(({ keepsLocks }) => keepsLocks !== true)
+  const isMoved = ({ from, to }: Disturbance): boolean =>
+    owner !== undefined &&
+    to > ended &&
+    history.during(client, Math.max(from, ended), Math.min(to, until), 'switch', 'handover')
+      .length > 0
+  return outages.some(outage => outage.keepsLocks !== true || isMoved(outage))
 }
 
 function secondHolder(
