@@ -4,6 +4,8 @@
  * safeguard's new place.
  */
 
+import { BRIDGE_MUTANTS } from './bridge.ts'
+
 export interface Mutant {
   readonly name: string
   /** Below `packages/`. */
@@ -163,9 +165,11 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   ],
 }
 
-export const MUTANTS: readonly Mutant[] = Object.entries(ROWS).flatMap(([file, rows]) =>
-  rows.map(([name, original, replacement]) => ({ name, file, original, replacement })),
-)
+export const MUTANTS: readonly Mutant[] = Object.entries(ROWS)
+  .flatMap(([file, rows]) =>
+    rows.map(([name, original, replacement]) => ({ name, file, original, replacement })),
+  )
+  .concat(BRIDGE_MUTANTS.map(each => ({ ...each, file: `fuse/src/bridge/${each.file}` })))
 
 /** Those that a few seeds find. CI takes its share from them, because any change alters what a seed does. */
 export const QUICK_MUTANTS = [

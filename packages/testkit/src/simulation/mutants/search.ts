@@ -10,6 +10,7 @@ import { type Job, simulateJob } from '../runner/job.ts'
 import { type Scenario, scenarioOf } from '../scenario.ts'
 import type { Shape } from '../shapes.ts'
 import type { CommandName, Course, FaultName, OperationName } from '../vocabulary.ts'
+import { BRIDGE_MUTANTS } from './bridge.ts'
 import { CAUGHT, SURVIVORS } from './survivors.ts'
 
 export interface Search {
@@ -149,16 +150,17 @@ const { file, name, from, seeds, seconds } = JSON.parse(process.argv[2] ?? '') a
 const directed = SURVIVORS[name]
 if (directed !== undefined) process.exit((await directed()) ? 0 : CAUGHT)
 const applies = ([pattern]: readonly [RegExp, unknown]): boolean => pattern.test(`${file} ${name}`)
-const needs = NEEDS.filter(applies)
-const harms = HARMS.find(applies)?.[1] ?? []
+const ofBridge = BRIDGE_MUTANTS.find(each => each.name === name)
+const needs = ofBridge ? [ofBridge.needs] : NEEDS.filter(applies).map(([, need]) => need)
+const harms = ofBridge?.harms ?? HARMS.find(applies)?.[1] ?? []
 const shape = file.includes('/geo-replication/') ? 'geo-replication' : undefined
-/** The library's seeds are quicker, and no cache of the kernel hides a fault of the graph from them. */
-const via = /^(fuse|host\/src\/mount)\//.test(file) ? 'bridge' : 'library'
+/** No cache of the kernel hides a fault of the graph from the library's seeds. */
+const via = file.startsWith('fuse/') ? 'bridge' : 'library'
 /** Both sites of a session have the file system of that plan. */
 const needsExt4 = shape !== undefined && /ctime|times/.test(name)
 for (let seed = from, count = 0; count < seeds && usedSeconds() < seconds; seed++) {
   const scenario = scenarioOf(seed, undefined, via)
-  if (shape === undefined && !needs.every(([, isMet]) => isMet(scenario))) continue
+  if (shape === undefined && !needs.every(isMet => isMet(scenario))) continue
   if (needsExt4 && makePlan(seed, { shape: 'distribute' }).fileSystem !== 'ext4') continue
   count += 1
   const { problems } = await simulateJob({ seed, shape, via })

@@ -1,0 +1,82 @@
+/** The mutants of the FUSE bridge, each with its harm and the seeds that can show it. */
+
+import type { Guarantee } from '../oracle/history.ts'
+import type { Scenario } from '../scenario.ts'
+
+interface BridgeMutant {
+  readonly name: string
+  /** Below `packages/fuse/src/bridge/`. */
+  readonly file: string
+  readonly original: string
+  readonly replacement: string
+  readonly harms: readonly Guarantee[]
+  readonly needs: (scenario: Scenario) => boolean
+}
+
+const DATA = ['data', 'size'] as const
+
+const locks = ({ operations, plan }: Scenario): boolean =>
+  operations.includes('lock') && plan.clients > 1
+const isCalm = ({ courses, plan }: Scenario): boolean =>
+  courses.includes('calm') && plan.clients > 1
+const switches = ({ mount, commands }: Scenario): boolean =>
+  commands.length === 0 && (mount?.switches ?? 0) > 0
+const handsOver = ({ mount }: Scenario): boolean => (mount?.handovers ?? 0) > 0
+const failsWrites = ({ plan, faults, operations }: Scenario): boolean =>
+  plan.setSize === 1 &&
+  !('performance.write-behind' in plan.volumeOptions) &&
+  faults.includes('full') &&
+  operations.includes('write')
+/** A request can outlast the 10 s for which a switch waits. */
+const switchesSlowly = (scenario: Scenario): boolean =>
+  switches(scenario) &&
+  scenario.plan.setSize === 1 &&
+  scenario.plan.timeouts['ping-timeout'] === '42'
+
+// biome-ignore format: a table
+export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
+  {
+    name: 'close-consumes-a-write-error', file: 'data.ts', harms: DATA, needs: failsWrites,
+    original: 'isSync ? state.graph.info.lostWrites.reportFailure(fd) : closing', replacement: 'state.graph.info.lostWrites.reportFailure(fd)',
+  },
+  {
+    name: 'close-overtakes-a-close', file: 'data.ts', harms: DATA, needs: failsWrites,
+    original: 'file.flushing === 0 && ', replacement: '',
+  },
+  {
+    name: 'switch-consumes-a-write-error', file: 'graph-switch.ts', harms: DATA, needs: each => failsWrites(each) && switches(each),
+    original: 'await lostWrites.syncInternally(fd, () => old.top.fsync(ROOT_CTX, args))', replacement: 'void (await old.top.fsync(ROOT_CTX, args))',
+  },
+  {
+    name: 'handover-forgets-a-write-error', file: 'succession/arrival.ts', harms: DATA, needs: each => failsWrites(each) && handsOver(each),
+    original: 'state.graph.info.lostWrites.restore(saved.losses)', replacement: 'for (const { fd } of state.files) fd.writeError = undefined',
+  },
+  {
+    name: 'lock-stays-on-the-old-graph', file: 'graph-switch.ts', harms: ['one-holder'], needs: each => locks(each) && switchesSlowly(each),
+    original: 'const isCurrent = graph === state.graph', replacement: 'const isCurrent = true',
+  },
+  {
+    name: 'open-stays-on-the-old-graph', file: 'graph-switch.ts', harms: ['open-file', 'one-holder', 'no-bug'], needs: switchesSlowly,
+    original: 'await reopen(state, { node, fd, opener })', replacement: 'fd.bind().ref()',
+  },
+  {
+    name: 'write-stays-on-the-old-graph', file: 'data.ts', harms: DATA, needs: each => each.operations.includes('write') && switchesSlowly(each),
+    original: 'await syncLateWrite(graph, ctx, fd)', replacement: 'void 0',
+  },
+  {
+    name: 'switch-drops-a-lock', file: 'graph-switch.ts', harms: ['one-holder'], needs: each => locks(each) && switches(each),
+    original: 'if (!dependsOnLocks(file)) return fd', replacement: 'return fd',
+  },
+  {
+    name: 'handover-drops-a-lock', file: 'succession/departure.ts', harms: ['one-holder'], needs: each => locks(each) && handsOver(each),
+    original: 'if (!dependsOnLocks(file)) return', replacement: 'return',
+  },
+  {
+    name: 'close-keeps-a-lock', file: 'data.ts', harms: ['free-lock', 'hang'], needs: locks,
+    original: '!file.node.locked && ', replacement: '',
+  },
+  {
+    name: 'notification-keeps-the-cache', file: 'bridge.ts', harms: [...DATA, 'attributes', 'entries'], needs: isCalm,
+    original: 'return cache.notified(change, change.watched.name)', replacement: 'return',
+  },
+]
