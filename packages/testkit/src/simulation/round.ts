@@ -54,7 +54,7 @@ export class Round {
     const stage = this.#stage
     const { pace, rng, scenario } = stage
     stage.note(`a round begins: ${this.#course}`)
-    if (scenario.healsLate && this.#course === 'one-brick') {
+    if (scenario.healsLate && (this.#course === 'one-brick' || this.#course === 'absence')) {
       stage.note('the self-heal daemon stops')
       stage.cluster.stopClient(stage.cluster.healer, true)
     }
@@ -102,6 +102,7 @@ export class Round {
     if (this.#course === 'aftershock') return this.#strike('kill', false)
     if (this.#course === 'mid-heal') return this.#interruptHeal()
     if (this.#course === 'double-loss') return this.#loseTwice()
+    if (this.#course === 'absence') return this.#absence()
     if (this.#course === 'reboots') return this.#reboots()
     const count = this.#course === 'rolling' ? 2 + rng.integer(3) : 1 + rng.integer(3)
     for (let number = 0; number < count; number++) {
@@ -109,6 +110,16 @@ export class Round {
       if (this.#course === 'rolling')
         this.#position += 1 + rng.integer(Math.max(1, scenario.plan.setSize - 1))
     }
+  }
+
+  async #absence(): Promise<void> {
+    const stage = this.#stage
+    await this.#strike('kill', false)
+    await stage.until(() => stage.isConnected(), RECONNECT_MS_MAX)
+    stage.pace.burst(OPERATIONS_MAX / 2)
+    stage.pace.hurry(0)
+    this.#position += 1
+    await this.#strike('kill', false)
   }
 
   async #overlap(): Promise<void> {

@@ -103,7 +103,8 @@ export const SHAPES = {
   'busy-migration': { weight: 6, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['daemon-crash', 'slow', 'kill', 'power'], commands: ['remove-brick'], operations: [...WRITING, 'lock', 'link', 'setxattr'], limits: ['migrationBlockBytes', 'migrationWindowBlocks'] },
   migration: { weight: 3, layouts: [...twice([REPLICA_3, DISPERSE_3]), ...DISTRIBUTE], commands: ['add-brick', 'remove-brick'] },
   // Only seeds with mounts choose these; see `mountShapeOf`.
-  'absent-brick': { weight: 0, layouts: [ARBITER, DISPERSE_3, ...twice([ARBITER, DISPERSE_3])], courses: ['rolling'], faults: ['kill'], outages: 'long', commands: [], operations: ['write', 'read', 'stat'], habits: ['narrow', 'threaded'] },
+  'absent-brick': { weight: 0, layouts: [ARBITER, DISPERSE_3, DISPERSE_3], courses: ['absence'], faults: ['kill'], outages: 'long', commands: [], healsLate: true, operations: ['read', 'stat'], habits: ['threaded'] },
+  cached: { weight: 0, layouts: [...DISTRIBUTE, REPLICA_3], courses: ['one-brick'], faults: ['daemon-pause', 'daemon-pause', 'cut', 'silence', 'client-pause'], outages: 'medium', commands: [], clients: 2, operations: ['read', 'stat', 'list'] },
   'switched-locks': { weight: 0, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'blackout'], faults: ['power', 'hung-disk', 'late-message'], outages: 'medium', commands: [], clients: 3, operations: ['lock'], habits: ['narrow', 'focused', 'holding'], mount: { switches: 3 } },
   'switched-writes': { weight: 0, layouts: [...DISTRIBUTE, ...STRIPES], courses: ['one-brick'], faults: ['full', 'bad-sectors', 'kill', 'late-message'], outages: 'medium', commands: [], operations: ['write', 'fsync'], mount: { switches: 3, forkShare: 0.4 } },
 } as const satisfies Readonly<Record<string, ShapeRow>>
@@ -114,7 +115,7 @@ export const SHAPE_NAMES = Object.keys(SHAPES) as Shape[]
 /** Some seeds with mounts take a shape that is meant for the bridge. Undefined for the others. */
 export function mountShapeOf(seed: number): Shape | undefined {
   const rng = new SeededRandom(seed, 'mount shape')
-  return rng.chance(0.15)
+  return rng.chance(0.2)
     ? rng.pick(SHAPE_NAMES.filter(name => SHAPES[name].weight === 0))
     : undefined
 }

@@ -1,7 +1,7 @@
 /** One simulation: the rounds of a scenario, a reading of the whole volume, and the oracle's verdict. */
 
 import { createHash } from 'node:crypto'
-import { gfidText, type LimitName } from '@ashlar/core'
+import { gfidText, type LimitName, QUIET_MS } from '@ashlar/core'
 import type { Via } from './mount/habits.ts'
 import { aftermathOf, causeOfDifference, type DifferingCell } from './oracle/aftermath.ts'
 import { EMPTY } from './oracle/cells.ts'
@@ -109,6 +109,8 @@ class Run {
     await cluster.start()
     await stage.fillClients()
     await stage.programs[0]?.populate()
+    // Only a quiet file gets the kernel's long timeouts.
+    if (stage.scenario.mount !== undefined) await stage.sleep(QUIET_MS + 1000)
     if (stage.scenario.commands.includes('scheduled-snapshot')) await keepSpareTree(stage)
     let left: string[] = []
     for (const [index, course] of stage.scenario.courses.entries()) {

@@ -17,8 +17,8 @@ const DATA = ['data', 'size'] as const
 
 const locks = ({ operations, plan }: Scenario): boolean =>
   operations.includes('lock') && plan.clients > 1
-const isCalm = ({ courses, plan }: Scenario): boolean =>
-  courses.includes('calm') && plan.clients > 1
+const reads = ({ operations, plan }: Scenario): boolean =>
+  operations.includes('read') && plan.clients > 1
 const switches = ({ mount, commands }: Scenario): boolean =>
   commands.length === 0 && (mount?.switches ?? 0) > 0
 const handsOver = ({ mount }: Scenario): boolean => (mount?.handovers ?? 0) > 0
@@ -76,7 +76,7 @@ export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
     original: '!file.node.locked && ', replacement: '',
   },
   {
-    name: 'notification-keeps-the-cache', file: 'bridge.ts', harms: [...DATA, 'attributes', 'entries'], needs: isCalm,
+    name: 'notification-keeps-the-cache', file: 'bridge.ts', harms: [...DATA, 'attributes', 'entries'], needs: reads,
     original: 'return cache.notified(change, change.watched.name)', replacement: 'return',
   },
 ]

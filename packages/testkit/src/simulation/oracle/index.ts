@@ -27,6 +27,8 @@ import { judgeWaits } from './waits.ts'
 export const CACHE_MS = 1000
 /** While one brick serves a set's lookups, a client notices another's blame of it within a second. */
 const BLAME_MS = 1100
+/** A mount that is cut off without a connection error drops its cache within this time. */
+const SILENCE_MS = 10_000
 /** These wait for the writes that write-behind holds. */
 const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync', 'seek'])
 const REPORTERS = new Set(['writev', 'fsync', 'flush'])
@@ -272,8 +274,17 @@ class Oracle {
     })
   }
 
-  #cacheMsOf({ owner }: Call): number {
-    return CACHE_MS + (owner === undefined ? 0 : (this.#terms.kernelCacheMs ?? 0))
+  /** A mount serves its cache while its process is paused, and until it notices that its bricks are silent. */
+  #cacheMsOf({ owner, client, since, ended }: Call): number {
+    if (owner === undefined) return CACHE_MS
+    const outages = this.#history.during(client, since - CACHE_MS, ended, 'outage')
+    const deafMs = outages.map(({ from, client: victim, hasOnlyStops }) => {
+      const isPaused =
+        victim === client &&
+        this.#history.during(client, from, from + 1, 'paused-holder').length > 0
+      return hasOnlyStops?.() === true ? 0 : Math.min(since - from, isPaused ? since : SILENCE_MS)
+    })
+    return CACHE_MS + (this.#terms.kernelCacheMs ?? 0) + Math.max(0, ...deafMs)
   }
 
   /** A reply can come from a cache that was filled during a disturbance. */

@@ -114,6 +114,8 @@ export class MountRecorder {
       recordReply(context, running.args, failure(errnoOf(error)))
       throw error
     } finally {
+      // The kernel extends the file only after the last request of a write.
+      if (fop === 'writev') for (const part of steps) part.ended = call.ended
       this.#running.delete(pid)
     }
   }

@@ -9,7 +9,6 @@ import {
   type Call,
   callText,
   type Disturbance,
-  DURABLE_AFTER_MS,
   type Finding,
   type History,
   type ProgramCall,
@@ -17,6 +16,8 @@ import {
 import { KnownFault } from './known-faults.ts'
 import { mayMeetGrace } from './locks.ts'
 
+/** A brick that stops this soon after a change can miss its post-op. */
+const POST_OP_MS = 3000
 const NEVER = Number.POSITIVE_INFINITY
 const CAUSES: Readonly<Record<Wait['cause'], string>> = {
   reply: 'a reply',
@@ -85,7 +86,7 @@ function mayNeed(history: History, each: ProgramCall, outage: Disturbance, until
   const isChange = (call: Call): boolean =>
     call.writes.size > 0 &&
     call.started < until &&
-    call.ended > faultyFrom - DURABLE_AFTER_MS &&
+    call.ended > faultyFrom - POST_OP_MS &&
     !each.steps.includes(call)
   return history.calls.some(call => isChange(call) && objects.some(id => call.text.includes(id)))
 }
