@@ -248,7 +248,7 @@ export class BridgeState {
   failInode(request: Request, problem: Failure): void {
     const errno = problem.errno === Errno.ENOENT ? Errno.ESTALE : problem.errno
     if (errno === Errno.ESTALE) this.cache.changedHere(this.nodes.get(request.nodeid))
-    this.device.replyError(request.unique, sane(errno))
+    this.fail(request, errno === problem.errno ? problem : failure(errno))
   }
 
   /** Success with a name or path, without a NUL. */

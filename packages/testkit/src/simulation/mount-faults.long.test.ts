@@ -70,3 +70,13 @@ test('a read that has waited for a handover reaches the end of its file', async 
   expect(await rig.finish(read)).toHaveLength(104)
   expect(cluster.hosts.bugs).toEqual([])
 })
+
+test('a listing waits for the volfile of an add-brick that its mount has missed', async () => {
+  const { rig, cluster, client, local } = await start()
+  await rig.addSubvolume([])
+  await rig.rebalance()
+  const listing = local.readdir('/')
+  expect(await rig.endsWithin(5000, listing)).toBe(false)
+  await rig.finish(cluster.update(client))
+  expect(await rig.finish(listing)).toEqual(['f'])
+})
