@@ -114,7 +114,9 @@ export class Round {
 
   async #absence(): Promise<void> {
     const stage = this.#stage
-    await this.#strike('kill', false)
+    // More operations would change every file and directory.
+    stage.pace.allow(OPENING_OPERATIONS)
+    await this.#strike('kill', false, SHORT_MS_MAX)
     await stage.until(() => stage.isConnected(), RECONNECT_MS_MAX)
     stage.pace.burst(OPERATIONS_MAX / 2)
     stage.pace.hurry(0)
@@ -199,12 +201,12 @@ export class Round {
     }
   }
 
-  async #strike(wanted: FaultName, isHealing: boolean): Promise<void> {
+  async #strike(wanted: FaultName, isHealing: boolean, lastsMs?: number): Promise<void> {
     const stage = this.#stage
     const { rng } = stage
     const name = this.#permitted(wanted)
     const brick = this.#victim()
-    const ms = this.#duration()
+    const ms = lastsMs ?? this.#duration()
     const isBusy = isHealing || stage.scenario.commands.length > 0
     const losesPower = FAULTS[name].effect === 'power'
     const interrupts = isHealing && this.#course === 'mid-heal'

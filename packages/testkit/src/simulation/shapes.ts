@@ -103,7 +103,7 @@ export const SHAPES = {
   'busy-migration': { weight: 6, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['daemon-crash', 'slow', 'kill', 'power'], commands: ['remove-brick'], operations: [...WRITING, 'lock', 'link', 'setxattr'], limits: ['migrationBlockBytes', 'migrationWindowBlocks'] },
   migration: { weight: 3, layouts: [...twice([REPLICA_3, DISPERSE_3]), ...DISTRIBUTE], commands: ['add-brick', 'remove-brick'] },
   // Only seeds with mounts choose these; see `mountShapeOf`.
-  'absent-brick': { weight: 0, layouts: [ARBITER, DISPERSE_3, DISPERSE_3], courses: ['absence'], faults: ['kill'], outages: 'long', commands: [], healsLate: true, operations: ['read', 'stat'], habits: ['threaded'] },
+  'absent-brick': { weight: 0, layouts: [ARBITER, DISPERSE_3, DISPERSE_3], courses: ['absence'], faults: ['kill'], outages: 'long', commands: [], healsLate: true, operations: ['read', 'stat', 'read', 'write'], habits: ['narrow', 'threaded'] },
   cached: { weight: 0, layouts: [...DISTRIBUTE, REPLICA_3], courses: ['one-brick'], faults: ['daemon-pause', 'daemon-pause', 'cut', 'silence', 'client-pause'], outages: 'medium', commands: [], clients: 2, operations: ['read', 'stat', 'list'] },
   'switched-locks': { weight: 0, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'blackout'], faults: ['power', 'hung-disk', 'late-message'], outages: 'medium', commands: [], clients: 3, operations: ['lock'], habits: ['narrow', 'focused', 'holding'], mount: { switches: 3 } },
   'switched-writes': { weight: 0, layouts: [...DISTRIBUTE, ...STRIPES], courses: ['one-brick'], faults: ['full', 'bad-sectors', 'kill', 'late-message'], outages: 'medium', commands: [], operations: ['write', 'fsync'], mount: { switches: 3, forkShare: 0.4 } },

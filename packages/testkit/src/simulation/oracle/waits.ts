@@ -18,6 +18,8 @@ import { mayMeetGrace } from './locks.ts'
 
 /** A brick that stops this soon after a change can miss its post-op. */
 const POST_OP_MS = 3000
+/** The longest needless wait if no brick is silent, so that no ping timeout applies. */
+const PROMPT_MS = 15_000
 const NEVER = Number.POSITIVE_INFINITY
 const CAUSES: Readonly<Record<Wait['cause'], string>> = {
   reply: 'a reply',
@@ -44,9 +46,11 @@ function judgeWait(history: History, each: ProgramCall, wait: Wait): Finding | u
     known,
   })
   if (to === NEVER) return history.deaths.has(client) ? undefined : finding('hang', ', and hangs')
-  const limitMs = history.waitLimit(client, from, to)
-  if (to - from <= limitMs) return undefined
+  if (to - from <= PROMPT_MS) return undefined
   const outages = history.during(client, from, to, 'outage', 'old-graph')
+  const limitMs =
+    outages.length > 0 && outages.every(isAbsence) ? PROMPT_MS : history.waitLimit(client, from, to)
+  if (to - from <= limitMs) return undefined
   const isSwitching = history.during(client, from, to, 'switch', 'handover').length > 0
   const isLock = steps.some(step => step.lock?.waits === true || mayMeetGrace(history, step))
   const { signalledAt = NEVER, killedAt = NEVER } = call
