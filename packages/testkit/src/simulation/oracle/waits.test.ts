@@ -6,7 +6,7 @@ import { judgeWaits } from './waits.ts'
 const [STALE, CURRENT] = ['0000000a', '0000000b']
 
 /** One brick has missed a write, and then a second is down. Returns the verdicts on a read that waits meanwhile. */
-function verdicts({ gfid, cause = 'reply', to = 100_000, killedAt = undefined, isDown = true }) {
+function verdicts({ gfid, cause = 'reply', to = 100_000, killedAt = Infinity, isDown = true }) {
   let now = 10_000
   const history = new History(() => now)
   const begin = (fop, id) =>
@@ -24,7 +24,7 @@ function verdicts({ gfid, cause = 'reply', to = 100_000, killedAt = undefined, i
     waits: [{ cause, from: now, to }],
     pinned: [],
     killedAt,
-    process: { isKilled: killedAt !== undefined },
+    process: { isKilled: killedAt < to },
   }
   history.programCalls.push({
     client: 'c',
