@@ -7,6 +7,8 @@ import { expect } from 'vitest'
 const BEYOND_ALL_STEPS = 1000
 const WITH_CRASH_POINT = 'NODE_OPTIONS="--import $PWD/e2e/crash-point.mjs"'
 
+type Outcome = 'finished' | 'undone'
+
 export async function boot(pool: TestPool, count: number) {
   const servers = Array.from({ length: count }, (_, n) => pool.server(n + 1))
   await Promise.all(servers.map(server => server.powerOn()))
@@ -17,12 +19,13 @@ export async function boot(pool: TestPool, count: number) {
 /**
  * Runs `command` with the victim's crash point at its first, middle and last step, or with `--whole` at each.
  * `check` runs after each restart and must restore the starting state. Both get the number of the run.
- * Returns the outcomes of the crashes.
+ * Each of the `required` outcomes must follow some crash; further steps are tried until it has.
  */
 export async function atCrashPoints(
   victim: TestServer,
+  required: readonly Outcome[],
   command: (run: number) => Promise<unknown>,
-  check: (run: number) => Promise<'finished' | 'undone'>,
+  check: (run: number) => Promise<Outcome>,
 ) {
   const countdown = victim.machine.path('/run/crash-point')
   const outcomes = new Set<string>()
@@ -51,9 +54,11 @@ export async function atCrashPoints(
     for (let reached = await crashAt(last); reached < last; reached = await crashAt(last))
       last = reached
     for (const step of new Set([1, Math.ceil(last / 2)])) await crashAt(step)
+    for (let step = 2; !required.every(outcome => outcomes.has(outcome)); step++)
+      if ((await crashAt(step)) < step) break
   }
   await sized(sample, sweep)()
-  return [...outcomes].toSorted()
+  expect([...outcomes]).toEqual(expect.arrayContaining([...required]))
 }
 
 /** Waits until no operation or claim is left and all copies are the same. */

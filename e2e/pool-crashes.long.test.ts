@@ -23,8 +23,9 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
   test.each([1, 2])('on server%i during the first probe', async victim => {
     await using pool = await TestPool.create()
     const [first, second] = await boot(pool, 2)
-    const outcomes = await atCrashPoints(
+    await atCrashPoints(
       pool.server(victim),
+      ['finished', 'undone'],
       () => first.attempt('peer probe server2'),
       async () => {
         if (!(await membership(first, second, 0))) return 'undone'
@@ -32,7 +33,6 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
         return 'finished'
       },
     )
-    expect(outcomes).toEqual(['finished', 'undone'])
   })
 
   test.each([1, 3])('on server%i during the detach of a voter', async victim => {
@@ -44,8 +44,9 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
       await first.settled(3, 3)
     }
     await join()
-    const outcomes = await atCrashPoints(
+    await atCrashPoints(
       pool.server(victim),
+      ['finished'],
       () => first.attempt('peer detach server3'),
       async () => {
         if (await membership(first, third, 1)) return 'undone'
@@ -54,7 +55,6 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
         return 'finished'
       },
     )
-    expect(outcomes).toContain('finished')
   })
 
   test.each([1, 2])('on server%i during create', async victim => {
@@ -63,8 +63,9 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
     await first.gluster('peer probe server2')
     const create = (run: number) =>
       `volume create v${run} replica 2 server1:/data/v${run} server2:/data/v${run}`
-    const outcomes = await atCrashPoints(
+    await atCrashPoints(
       pool.server(victim),
+      ['finished', 'undone'],
       run => first.attempt(create(run)),
       async run => {
         await quiet([first, second])
@@ -75,7 +76,6 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
         return listed ? 'finished' : 'undone'
       },
     )
-    expect(outcomes).toEqual(['finished', 'undone'])
   })
 
   test.each([
@@ -95,8 +95,9 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
     await first.sh(
       'glusterfs -s server1 --volfile-id gv0 /mnt; mkdir /mnt/d; echo kept > /mnt/d/f; sync /mnt/d/f',
     )
-    const outcomes = await atCrashPoints(
+    await atCrashPoints(
       pool.server(victim),
+      ['finished', 'undone'],
       run =>
         first.attempt(
           `volume replace-brick gv0 ${host.name}:${current} ${host.name}:/data/b${run} commit force`,
@@ -117,6 +118,5 @@ describe.skipIf(poolSkipReason() !== undefined)('a crash of glusterd', { timeout
         return finished ? 'finished' : 'undone'
       },
     )
-    expect(outcomes).toEqual(['finished', 'undone'])
   })
 })

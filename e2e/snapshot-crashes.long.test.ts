@@ -67,8 +67,9 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
     const [first] = servers
     // The open file makes each snapshot settle.
     await first.sh('(while echo more; do sleep 0.05; done >/mnt/log) >/dev/null 2>&1 &')
-    const outcomes = await atCrashPoints(
+    await atCrashPoints(
       pool.server(victim),
+      ['undone'],
       run => first.attempt(`snapshot create s${run} gv0 no-timestamp`),
       async run => {
         const finished = (await snapshotsAtRest(servers)).includes(`s${run}`)
@@ -76,7 +77,6 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
         return finished ? 'finished' : 'undone'
       },
     )
-    expect(outcomes).toContain('undone')
   })
 
   test.each([1, 2])('survive a crash of glusterd on server%i during delete', async victim => {
@@ -85,8 +85,9 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
     const [first] = servers
     await first.gluster('snapshot config activate-on-create enable')
     await first.gluster('snapshot create s gv0 no-timestamp')
-    const outcomes = await atCrashPoints(
+    await atCrashPoints(
       pool.server(victim),
+      ['finished'],
       () => first.attempt('snapshot delete s'),
       async () => {
         if ((await snapshotsAtRest(servers)).length > 0) return 'undone'
@@ -94,7 +95,6 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
         return 'finished'
       },
     )
-    expect(outcomes).toContain('finished')
   })
 
   test.each([1, 2])('survive a crash of glusterd on server%i during restore', async victim => {
@@ -107,8 +107,9 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
       await first.gluster('volume stop gv0')
     }
     await change()
-    const outcomes = await atCrashPoints(
+    await atCrashPoints(
       pool.server(victim),
+      ['finished'],
       () => first.attempt('snapshot restore s'),
       async () => {
         expect(await snapshotsAtRest(servers)).toEqual(['s'])
@@ -123,7 +124,6 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
         return files === 'kept\n' ? 'finished' : 'undone'
       },
     )
-    expect(outcomes).toContain('finished')
   })
 
   test.each([1, 2])('survive a crash of glusterd on server%i during clone', async victim => {
@@ -131,8 +131,9 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
     const servers = await setUp(pool)
     const [first] = servers
     await first.gluster('snapshot create s gv0 no-timestamp')
-    const outcomes = await atCrashPoints(
+    await atCrashPoints(
       pool.server(victim),
+      ['finished', 'undone'],
       run => first.attempt(`snapshot clone c${run} s`),
       async run => {
         await quiet(servers)
@@ -144,7 +145,6 @@ describe.skipIf(poolSkipReason() !== undefined)('snapshots', { timeout: 900_000 
         return listed ? 'finished' : 'undone'
       },
     )
-    expect(outcomes).toEqual(['finished', 'undone'])
   })
 
   test('survive the death of a brick at any time during create and delete', async () => {

@@ -19,8 +19,7 @@ const FAULT_PARTS = namedParts([
   'e2e/power-entries',
   'e2e/empty-brick',
   'e2e/absent-brick',
-  'e2e/snapshot-crashes',
-  'e2e/power.long',
+  'e2e/snapshot-crashes.long.test.ts (during (restore',
 ])
 
 /** Yields each part when it is due. `elapsed` returns the seconds since the start of the run. */
