@@ -115,7 +115,11 @@ export function hasSize(id: string, size: number): Claim {
     if (view.registers.history.logs.has(id)) {
       const records = recordsOf(view, id)
       const least = records.filter(record => view.mustBe(record, YES)).length
-      const most = records.filter(record => view.mayBe(record, YES)).length
+      // A power failure can undo an append and keep its size, which leaves a hole.
+      const undone = view.registers.undoneCalls()
+      const mayTakeRoom = (record: string): boolean =>
+        view.mayBe(record, YES) || undone.some(({ writes }) => writes.has(record))
+      const most = records.filter(mayTakeRoom).length
       return size >= least && size <= most
         ? undefined
         : `${id} has ${least} to ${most} records, not ${size}`
