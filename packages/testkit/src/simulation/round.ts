@@ -299,6 +299,8 @@ export class Round {
     const bricks = isImmediate ? strike() : await stage.moments.at(this.#victim(), aim, strike)
     // Further writes would cover up what the blackout has done to the last ones.
     if (rng.chance(0.4)) stage.pace.allow(0)
+    // A sync that fails during the outage would excuse the loss of the writes before it.
+    if (scenario.isSpread) stage.pace.rest(Number.POSITIVE_INFINITY)
     const spanMs = rng.pick([100, 3000])
     if (scenario.sparesClients) {
       const ms = this.#duration()
@@ -318,6 +320,11 @@ export class Round {
     }
     await Promise.all([...bricks.map(start), startOthers()])
     this.#damage.repaired()
+    if (!scenario.isSpread) return
+    await stage.until(() => stage.isConnected(), RECONNECT_MS_MAX)
+    stage.pace.rest(0)
+    stage.pace.allow(STRUCK_OPERATIONS)
+    stage.pace.hurry(STRUCK_OPERATIONS)
   }
 
   #victim(): SimulatedBrick {

@@ -45,6 +45,10 @@ export interface Scenario {
   readonly isAged: boolean
   /** The longest durations of a fault, of which each fault takes one. */
   readonly durationsMs: readonly number[]
+  /** The programs work on many sparse files, and little after a blackout, so that few calls cover up its damage. */
+  readonly isSpread: boolean
+  /** The programs of each client. */
+  readonly threads: number
   /** A blackout leaves the clients running. */
   readonly sparesClients: boolean
   /** What a connection holds of data that its peer has not read. */
@@ -62,6 +66,7 @@ const SMALL_CELL_BYTES = 256
 const LARGE_CELL_BYTES = 16 * 1024
 const CELLS_PER_BLOCK = 8
 const HABIT_SHARE = 0.45
+const SPREAD_SHARE = 0.2
 /** None that a client notices, one within its timeouts, or beyond them. */
 const SHORT_MS = [30, 1000, 4000, 9000]
 /** Beyond the brick's timeouts for a silent client, and the grace periods. */
@@ -114,7 +119,7 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
   const length =
     row.outages ?? rng.weighted({ short: 8, medium: 1, long: commands.length === 0 ? 1.5 : 0 })
   const hasDefaultPing = length !== 'short' && row.socketBytes === undefined && rng.chance(0.6)
-  return {
+  const drawn = {
     mount:
       via === 'bridge'
         ? { ...mountPlanOf(seed, cellBytes), ...mountHabitsOf(seed), ...row.mount }
@@ -153,6 +158,9 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
     names: ['a', 'b', 'c', 'd'].slice(0, 1 + rng.integer(4)),
     isAged: bare.setSize > 1 && tears && rng.chance(courses.includes('mid-heal') ? 0.7 : 0.2),
   }
+  const isSpread = rng.chance(SPREAD_SHARE) && row.habits?.includes('focused') !== true
+  const threads = drawn.habits.includes('threaded') ? rng.pick([2, 2, 6]) : 1
+  return { ...drawn, isSpread, threads }
 }
 
 export function scenarioText(scenario: Scenario): string {
@@ -162,6 +170,8 @@ export function scenarioText(scenario: Scenario): string {
   const traits = [
     scenario.mount && `mounts with ${JSON.stringify(scenario.mount).replaceAll('"', '')}`,
     scenario.isAged && 'aged',
+    scenario.isSpread && 'spread',
+    scenario.threads > 1 && `${scenario.threads} threads`,
     Number.isFinite(scenario.socketBytes) && `sockets of ${scenario.socketBytes} bytes`,
     `faults of up to ${Math.max(...scenario.durationsMs) / 1000} s`,
   ]

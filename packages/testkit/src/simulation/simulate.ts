@@ -123,9 +123,10 @@ class Run {
     // The programs have released their locks. A close would cover up what remains on a brick.
     if (history.disturbances.every(({ kind }) => kind !== 'outage' && kind !== 'old-graph'))
       await this.#awaitUnlocks()
-    stage.note('the programs read and close their files')
+    stage.note('the programs read, close and sync their files')
     for (const program of stage.programs) await program.readOpenFiles()
     for (const program of stage.programs) await program.closeAll()
+    for (const program of stage.programs) await program.checkpoint()
     await stage.sleep(3000)
     const found = await this.#readEverything()
     if (stage.splitAt === undefined) this.#findings.push(...lostFiles(history, found))

@@ -108,20 +108,18 @@ export class Stage {
     const { scenario, cells, pace } = this
     while (this.liveClients.length < scenario.plan.clients) {
       const client = await this.connect(scenario.mount)
-      const programs = ['a', 'b']
-        .slice(0, scenario.habits.includes('threaded') ? 2 : 1)
-        .map(letter => {
-          const name = `${client.name.replace('client-', 'c')}${letter}`
-          const rng = new SeededRandom(scenario.plan.seed, name)
-          return new Program({
-            name,
-            access: this.#accessOf(client, rng),
-            scenario,
-            cells,
-            rng,
-            focus: this.focus,
-          })
+      const programs = ['a', 'b', 'c', 'd', 'e', 'f'].slice(0, scenario.threads).map(letter => {
+        const name = `${client.name.replace('client-', 'c')}${letter}`
+        const rng = new SeededRandom(scenario.plan.seed, name)
+        return new Program({
+          name,
+          access: this.#accessOf(client, rng),
+          scenario,
+          cells,
+          rng,
+          focus: this.focus,
         })
+      })
       this.#programs.set(client, programs)
       for (const program of programs) void program.run(pace, () => client.up)
     }

@@ -16,7 +16,7 @@ export const HABIT_NAMES = [
   'narrow',
   /** They stay with one file. */
   'focused',
-  /** Each client runs two of them. */
+  /** Each client runs several of them. */
   'threaded',
   /** They read or stat after a change. */
   'verifying',

@@ -66,6 +66,9 @@ const ARCHIVES = ['/old.1', '/old.2', '/old.3']
 /** Files that only `overwrite` changes. */
 const TABLES = Array.from({ length: 12 }, (_, n) => `/table.${n}`)
 
+/** The sparse files of a seed that is `isSpread`. */
+const IMAGES = Array.from({ length: 10 }, (_, n) => `/image.${n}`)
+
 /** What all programs share. */
 export interface Focus {
   /** The path that any has used last. Most faults need several calls on one file in a row. */
@@ -97,6 +100,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   readonly #volume: Paths
   readonly #rng: SeededRandom
   readonly #files: OpenFile[] = []
+  /** The paths of all files that it has kept open. */
+  readonly #opened = new Set<string>()
   #labels = 0
   #archived = 0
 
@@ -123,7 +128,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
 
   /** Creates the directories and some synced files, so that the first operations have something to work on. */
   async populate(): Promise<void> {
-    const { directories, names, commands, operations, isAged } = this.#options.scenario
+    const { directories, names, commands, operations, isAged, isSpread } = this.#options.scenario
     const parents = DIRECTORIES.flat().filter(path =>
       directories.some(each => each.startsWith(path)),
     )
@@ -140,6 +145,11 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
       await this.#writeTo(handle, 0)
       await handle.sync()
     }
+    for (const path of isSpread ? IMAGES : []) {
+      await using handle = await this.#volume.open(path, O_RDWR | O_CREAT)
+      await handle.truncate(CELLS_MAX * this.#options.cells.bytes)
+      await handle.sync()
+    }
     if (isAged) await this.#age()
   }
 
@@ -149,6 +159,15 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
       await delay(this.#access.clock, AGE_STEP_MS)
       await this.#volume.chmod('/', 0o755)
     }
+  }
+
+  /** As a database's checkpointer does, through new descriptors. Each success vouches for the client's earlier writes. */
+  async checkpoint(): Promise<void> {
+    const sync = async (path: string): Promise<void> => {
+      await using handle = await this.#volume.open(path, O_RDWR)
+      await handle.sync()
+    }
+    for (const path of this.#opened) await sync(path).catch(unlessFsError)
   }
 
   /** Shows whether the faults have left each open file usable. */
@@ -435,7 +454,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   /** A file that is no log: one that is open already, or one opened now. */
   async #file(): Promise<Handle> {
     const open = this.#files.filter(({ isLog }) => !isLog)
-    if (open.length > 0 && !this.#does('focused', 0.3, 0.5))
+    const movesOn = this.#options.scenario.isSpread && this.#rng.chance(0.7)
+    if (open.length > 0 && !movesOn && !this.#does('focused', 0.3, 0.5))
       return (this.#rng.chance(0.6) ? (open.at(-1) as OpenFile) : this.#rng.pick(open)).handle
     return this.#open(this.#path(), 0)
   }
@@ -446,6 +466,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
       path,
       O_RDWR | flags | (this.#rng.chance(0.1) ? O_DSYNC : 0),
     )
+    this.#opened.add(path)
     this.#files.push({ handle, isLog: (flags & O_APPEND) !== 0 })
     return handle
   }
@@ -468,7 +489,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
   }
 
   #path(): string {
-    const { focus } = this.#options
+    const { focus, scenario } = this.#options
+    if (scenario.isSpread && this.#rng.chance(0.8)) return this.#rng.pick(IMAGES)
     if (focus.path === undefined || !this.#does('focused', 0.5, 0.9))
       focus.path = this.#pathIn(this.#directory())
     return focus.path

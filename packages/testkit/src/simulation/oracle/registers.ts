@@ -240,8 +240,7 @@ export class Registers {
       fate.abandoned = Math.min(fate.settled, flush?.ended ?? NEVER, death)
     }
     const isData = DATA_FOPS.has(call.fop)
-    if (call.fop === 'writev' && ((call.open?.flags ?? 0) & OpenFlag.DSYNC) !== 0)
-      fate.synced = call.ended
+    if (isSynchronousWrite(call)) fate.synced = call.ended
     else if (isData)
       fate.synced = later.find(each => each.fop === 'fsync' && each.errno === 0)?.ended ?? NEVER
     else if (ATTRIBUTE_FOPS.has(call.fop))
@@ -257,8 +256,10 @@ export class Registers {
     const failedSync = isData ? this.#failedWriteback(call, stored) : undefined
     const durable = failedSync === undefined ? stored : NEVER
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
+    // A handover forgets the unsynced writes to closed files (docs/consistency.md).
+    const mayForget = this.history.during(call.client, call.started, NEVER, 'handover').length > 0
     // As on Linux, a descriptor does not report a failure that another client's sync had reported before its open.
-    const openBy = Math.min(fate.lost, failedSync?.started ?? NEVER)
+    const openBy = Math.min(mayForget ? fate.lost : NEVER, failedSync?.started ?? NEVER)
     if (isData && call.fop !== 'create' && vouchingSync(call, onFile, openBy)) fate.lost = NEVER
     if (call.errno === UNANSWERED) fate.settled = NEVER
     for (const { cutFrom, cutTo, at } of this.history.restores) {
@@ -386,11 +387,19 @@ export function readsPages({ fop, owner }: Call): boolean {
   return fop === 'readv' && owner !== undefined
 }
 
+/** As on Linux, it can report the loss of earlier writes in place of an fsync. */
+function isSynchronousWrite({ fop, open }: Call): boolean {
+  return fop === 'writev' && ((open?.flags ?? 0) & OpenFlag.DSYNC) !== 0
+}
+
 /** The first fsync after a call, through a descriptor that was open by `openBy`. Undefined if an earlier one has failed. */
 function vouchingSync(call: Call, onFile: readonly Call[], openBy = NEVER): Call | undefined {
-  const syncs = onFile.filter(({ fop, ended }) => fop === 'fsync' && ended > call.started)
+  const syncs = onFile.filter(
+    each => (each.fop === 'fsync' || isSynchronousWrite(each)) && each.ended > call.started,
+  )
   const success = syncs.find(
-    ({ started, errno, open }) => errno === 0 && started > call.ended && (open?.at ?? 0) < openBy,
+    ({ fop, started, errno, open }) =>
+      fop === 'fsync' && errno === 0 && started > call.ended && (open?.at ?? 0) < openBy,
   )
   const hasFailed = ({ errno, started }: Call): boolean =>
     errno !== 0 && started < (success?.ended ?? 0)
