@@ -13,6 +13,8 @@ const PROGRAM_AT = 16
 const PROCEDURE_AT = 24
 /** GFS3_OP_IPC, which carries heartbeats. */
 const IPC = 47
+/** GFS3_OP_WRITE. */
+const WRITE = 13
 /** GFS3_OP_READ and GFS3_OP_RCHECKSUM, with which a daemon begins to copy data. */
 const COPYING = [12, 37]
 /** If the step that a fault waits for does not come, the fault strikes after this time. */
@@ -27,7 +29,7 @@ const AFTER_SYNC_MS = 12
 const RARE_MAX = 4
 /** A brick has worked on a request, or finished it, within this time. */
 const AFTER_RARE_MS = 2
-const STEPS_MAX = { time: 1, disk: 60, clients: 60, daemons: 400, sync: 20, rare: 16 }
+const STEPS_MAX = { time: 1, disk: 60, clients: 60, writes: 20, daemons: 400, sync: 20, rare: 16 }
 
 export interface Aim {
   /** A daemon has work. */
@@ -71,7 +73,9 @@ export class Moments {
     const kind = rng.weighted({
       // A sync puts one disk ahead of the others, and its reply makes a promise.
       ...{ time: 2, disk: 2, clients: 3, sync: aim.losesPower ? 7 : 0 },
-      ...(aim.interrupts === true && { time: 0, disk: 0, clients: 0, sync: 0 }),
+      // Most messages of a client change no data.
+      writes: 4,
+      ...(aim.interrupts === true && { time: 0, disk: 0, clients: 0, sync: 0, writes: 0 }),
       daemons: aim.isBusy ? 4 : 0,
       // Most messages of a heal are lookups and locks. Its decisive steps are few.
       rare: aim.isBusy ? 8 : 0,
@@ -165,10 +169,10 @@ export class Moments {
     const count = this.#sentCounts.get(request) ?? 0
     this.#sentCounts.set(request, count + 1)
     const kinds = senders === 'daemons' && count < RARE_MAX ? [senders, 'rare'] : [senders]
-    const isCopy =
-      bytes.readUInt32BE(PROGRAM_AT) === fopProgram.number &&
-      COPYING.includes(bytes.readUInt32BE(PROCEDURE_AT))
-    if (senders === 'daemons' && isCopy) kinds.push('copying')
+    const fop =
+      bytes.readUInt32BE(PROGRAM_AT) === fopProgram.number ? bytes.readUInt32BE(PROCEDURE_AT) : -1
+    if (senders === 'daemons' && COPYING.includes(fop)) kinds.push('copying')
+    if (senders === 'clients' && fop === WRITE) kinds.push('writes')
     for (const countdown of this.#countdowns)
       if (kinds.includes(countdown.kind) && --countdown.left === 0) countdown.spring(sender)
   }
