@@ -70,6 +70,31 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   ],
   'xlators/src/features/shard/write.ts': [
     ['shards-are-not-synced', 'const indices = [...file.unsynced]', 'const indices = []'],
+    ['truncate-consumes-a-loss', 'await io.self.graph.lostWrites.syncInternally(fd, () =>', 'await (sync => sync().then(reply => (reply.ok || reply === WRITES_LOST ? undefined : reply)))(() =>'],
+  ],
+  'xlators/src/features/shard/blocks.ts': [
+    ['vanished-block-is-no-loss', 'self.graph.lostWrites.addPart(inode, base)', ''],
+  ],
+  'xlators/src/features/shard/tenure.ts': [
+    ['size-lock-guards-nothing', 'inodeLoc(base), self.name)', 'inodeLoc(base), self.name); this.lock.guard = caller => new WholeInodeLock(this.lock.owner).guard(caller); this.lockBlock = async () => {}; this.changeBlock = (caller, _, change) => change(caller)'],
+  ],
+  'xlators/src/features/shard/entries.ts': [
+    ['removal-ignores-the-reach', 'extent: size }', 'size }'],
+  ],
+  [`${REPLICATE}/lookup.ts`]: [
+    ['one-replica-proves-a-hole', 'needsCertainAbsence(loc) || decidesChange(ctx, args)', 'decidesChange(ctx, args)'],
+  ],
+  [`${REPLICATE}/transaction/entry-locking.ts`]: [
+    ['name-claims-deadlock', 'await Promise.all(\n      sorted.map(({ loc, name }) => {', 'await (async steps => { const all = []; for (const step of steps) all.push(await step()); return all })(sorted.map(({ loc, name }) => () => {'],
+  ],
+  [`${DISTRIBUTE}/directory-rename.ts`]: [
+    ['renamed-directory-is-not-created', 'if (!created.ok) {', 'if (false) {'],
+  ],
+  'brick/src/features/index/power-safety.ts': [
+    ['new-file-is-in-no-history', 'evidence.creating(ctx, args)', ''],
+  ],
+  'brick/src/storage/mirror/session.ts': [
+    ['mirror-trusts-old-times', 'timesShowChanges(since, this.#deps.timesLostAt)', 'true'],
   ],
   'core/src/error-causes.ts': [
     ['medium-error-is-a-refusal', 'const SYNC: readonly Errno[] = []', 'const SYNC = [ENODATA]'],
@@ -124,6 +149,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['upgrades-deadlock', 'if (this.#deadlocks(lock)) return Errno.EDEADLK', ''],
   ],
   'brick/src/features/locks/posix-requests.ts': [
+    ['new-lock-file-is-volatile', 'this.#deps.names?.sync(inode)', 'undefined'],
     ['query-breaks-no-claim', '(await records.foundFree(fd.inode.gfid, lock)) ?? 0', '0'],
   ],
   'brick/src/server/retention.ts': [
@@ -133,6 +159,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['geo-trusts-old-times', 'if (state.comparison?.crawled === false) await this.#doubtTimes()', ''],
   ],
   'brick/src/clients/client-records.ts': [
+    ['idle-clients-displace-a-holder', 'this.#storedAway.add(token)\n    const peers', "this.#storedAway.add(token); state = 'idle'; const peers"],
     ['brick-vouches-for-any-lock', 'return since !== undefined && !this.#history.mayConflict(since, gfid, lock)', 'return true'],
   ],
   'xlators/src/cluster/shared/posix-locks/attempt.ts': [
@@ -151,6 +178,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['append-uses-the-offset', 'const appends = this.#appends(args)', 'const appends = false'],
   ],
   'brick/src/storage/undo-log/logs.ts': [
+    ['full-log-drops-records', 'const slot = this.slots.add(file.gfid, fields, content)', 'if (content.length > 0 && this.#shares.isCrowded(this.slots.bytes)) this.#remove([...this.files.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a))); const slot = this.slots.add(file.gfid, fields, content)'],
     ['undo-record-is-not-flushed', 'if (file.failure === undefined && saved !== undefined && chunks.every(each => saved.has(each)))', 'if (true)'],
   ],
   'brick/src/storage/undo-log/index.ts': [

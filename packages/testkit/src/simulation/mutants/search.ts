@@ -4,6 +4,7 @@
  */
 
 import { writeSync } from 'node:fs'
+import type { LimitName } from '@ashlar/core'
 import type { Guarantee } from '../oracle/history.ts'
 import { makePlan } from '../plan.ts'
 import { type Job, simulateJob } from '../runner/job.ts'
@@ -52,6 +53,10 @@ const favours =
   (...names: OperationName[]): Need =>
   ({ operations }) =>
     names.some(name => operations.includes(name))
+const shrinks =
+  (name: LimitName): Need =>
+  ({ plan }) =>
+    plan.limits?.[name] !== undefined
 
 /**
  * A seed is skipped if it lacks the translator, fault, command or operation without which the safeguard has no work.
@@ -63,7 +68,28 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/ .*window/, has('heal-race')],
   [/replicate\/.* .*window/, ({ plan }) => plan.disperse === undefined && !plan.arbiter],
   [/size-lock|shard\/tenure/, strikes('partition')],
-  [/locked-(names|path)/, has('locks-blackout')],
+  [/locked-(names|path)|new-lock-file/, has('locks-blackout')],
+  [/new-lock-file|-loss$|old-times|no-history/, strikes('power')],
+  [/-loss$|displace/, follows('blackout', 'double-loss')],
+  [/-loss$|displace/, ({ sparesClients }) => sparesClients],
+  [/-loss$|drops-records|the-reach|a-hole/, favours('write', 'append', 'allocate')],
+  [/truncate-/, favours('truncate')],
+  [/displace/, shrinks('absentIdleClients')],
+  [/drops-records/, shrinks('undoLogSharedBytes')],
+  [/drops-records|the-reach/, strikes('client-crash')],
+  [/the-reach/, favours('unlink', 'replace')],
+  [/a-hole/, strikes('full', 'bad-inodes', 'cut')],
+  [/-loss$|a-hole/, ({ isSpread }) => isSpread],
+  [/name-claims/, ({ threads, directories }) => threads > 2 && directories.length > 1],
+  [/mirror-trusts/, ({ plan }) => plan.fileSystem !== 'btrfs'],
+  [/mirror-trusts/, favours('overwrite')],
+  [/mirror-trusts/, runs('scheduled-snapshot')],
+  [/size-lock/, favours('append')],
+  [/size-lock/, ({ durationsMs, plan }) => durationsMs.includes(20_000) && plan.clients > 1],
+  [/name-claims/, favours('rmdir')],
+  [/name-claims|renamed-directory/, favours('rename')],
+  [/renamed-directory/, strikes('full')],
+  [/no-history/, favours('create')],
   [/mirror\/.*(ctime|times)/, runs('scheduled-snapshot', 'move-brick')],
   [/ .*query/, has('images')],
   [/server\/retention/, has('stalls')],
@@ -76,8 +102,8 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/blamed-replica/, ({ healsLate }) => healsLate],
   [/synced-size|lost-appends/, favours('create', 'append')],
   [/synced-size|lost-appends/, follows('blackout')],
-  [/undo-log/, strikes('power', 'server')],
-  [/undo-log/, ({ plan }) => plan.disperse?.undoLog === 'sync'],
+  [/undo-log(?!.* full-)/, strikes('power', 'server')],
+  [/undo-log(?!.* full-)/, ({ plan }) => plan.disperse?.undoLog === 'sync'],
   [/heal-does-not-sync/, follows('aftershock')],
   [/lost-writer/, follows('blackout')],
   [/lost-writer/, strikes('kill')],
@@ -105,15 +131,12 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/new-(replica|fragment)/, runs('replace-brick', 'reset-brick')],
   [/arbiter/, ({ plan }) => plan.arbiter],
   [/size-under/, ({ plan }) => plan.stripe !== undefined || 'features.shard' in plan.volumeOptions],
-  [
-    /medium-error|replica|index\/changing/,
-    ({ plan }) => plan.setSize > 1 && plan.disperse === undefined,
-  ],
+  [/medium-error|replica|index\//, ({ plan }) => plan.setSize > 1 && plan.disperse === undefined],
   [/failed-fsync|inodelks|shared\//, ({ plan }) => plan.setSize > 1],
   [/disperse|fragments|undo-log|renamed-set/, ({ plan }) => plan.disperse !== undefined],
   [/performance\/|arbiter-size|refused-request/, follows('calm')],
   [/stripe\//, ({ plan }) => plan.stripe !== undefined],
-  [/shard\//, ({ plan }) => 'features.shard' in plan.volumeOptions],
+  [/shard\/|a-hole/, ({ plan }) => 'features.shard' in plan.volumeOptions],
   [/performance\//, ({ plan }) => !('performance.write-behind' in plan.volumeOptions)],
   [
     /distribute\//,
@@ -131,6 +154,10 @@ const CONTENT: readonly Guarantee[] = [...DATA, 'lost-file', 'entries', 'converg
 const HARMS: readonly (readonly [RegExp, readonly Guarantee[]])[] = [
   [/ (shared-locks-conflict|refused-request)/, ['free-lock']],
   [/deadlock/, ['hang', 'availability', 'free-lock']],
+  [/new-lock-file/, ['lost-file', 'open-file', 'entries', 'one-holder']],
+  // The holder's writes fail with EIO.
+  [/displace/, ['availability']],
+  [/-loss$|size-lock|a-hole/, DATA],
   [/posix-(locks|requests)|client-records|grant-history/, ['one-holder']],
   [/open-file|not-located|server\/retention/, ['open-file']],
   [/ (removal-keeps|entrylks|no-blame-for-an-entry)/, ['entries', 'errno', 'links', 'convergence']],
