@@ -66,6 +66,20 @@ it('refuses a wait for heals that leaves the bricks less than 30 s of the time t
     'utf8',
   )
   const seconds = Number(/TimeoutStopSec=(\d+)/.exec(unit)?.[1]) - 30
-  expect(healWaitMs({ 'heal-wait': `${seconds}` })).toBe(seconds * 1000)
-  expect(() => healWaitMs({ 'heal-wait': `${seconds + 1}` })).toThrow('systemd')
+  for (const stops of [false, true]) {
+    const reports: string[] = []
+    const environment = stops ? { SERVICE_RESULT: 'success' } : {}
+    for (const wait of [seconds, seconds + 1]) {
+      const flags = { 'heal-wait': `${wait}`, 'stop-processes': stops }
+      expect(healWaitMs(flags, environment, line => reports.push(line))).toBe(seconds * 1000)
+    }
+    expect(reports).toEqual([expect.stringMatching(`'${seconds + 1}' is not .*systemd`)])
+  }
+})
+
+it('waits longer for heals outside systemd', () => {
+  const wait = (text: string) =>
+    healWaitMs({ 'heal-wait': text, 'stop-processes': true }, {}, expect.unreachable)
+  expect(wait('3600')).toBe(3_600_000)
+  expect(() => wait('1h')).toThrow('not 0 to 99999 seconds')
 })

@@ -56,7 +56,7 @@ export const HELP = `Usage: glusterd [option ...]
       --xlator-option management.KEY=VALUE  overrides an option of that file
       --debug                 foreground, log to standard error, level DEBUG
       --stop-processes        end this server's bricks, daemons and etcd, and exit; for a shutdown
-      --heal-wait SECONDS     before that, wait so long for the heals that need these bricks (300; at most 600)
+      --heal-wait SECONDS     before that, wait so long for the heals that need these bricks (300; under systemd at most 600)
       --working-directory DIR volumes and peers (ASHLAR_WORKDIR; /var/lib/glusterd)
       --run-directory DIR     pid files and sockets (ASHLAR_RUNDIR; /var/run/gluster)
       --log-directory DIR     logs (ASHLAR_LOGDIR; /var/log/glusterfs)
@@ -94,14 +94,30 @@ export function configure(
 }
 
 const HEAL_WAIT_SECONDS = 300
+const HEAL_WAIT_SECONDS_MAX = 99_999
 /** TimeoutStopSec of glusterfsd.service, less the time that the bricks need to exit. */
-export const HEAL_WAIT_SECONDS_MAX = 600
+const UNIT_HEAL_WAIT_SECONDS_MAX = 600
 
-export function healWaitMs({ 'heal-wait': text = String(HEAL_WAIT_SECONDS) }: Flags): number {
-  if (/^\d+$/.test(text) && Number(text) <= HEAL_WAIT_SECONDS_MAX) return Number(text) * 1000
-  throw new Error(
-    `--heal-wait: '${text}' is not 0 to ${HEAL_WAIT_SECONDS_MAX} seconds. After a longer wait, systemd would kill the command before it has stopped the bricks.`,
+/**
+ * The units pass the same options to a start and to a shutdown, and neither may fail for this one.
+ * They report a refused value and go on. Only `--stop-processes` outside systemd throws.
+ */
+export function healWaitMs(
+  flags: Flags,
+  environment: NodeJS.ProcessEnv,
+  report: (message: string) => void,
+): number {
+  const { 'heal-wait': text = String(HEAL_WAIT_SECONDS) } = flags
+  // systemd sets this variable for ExecStop.
+  const isManual = flags['stop-processes'] === true && environment['SERVICE_RESULT'] === undefined
+  const secondsMax = isManual ? HEAL_WAIT_SECONDS_MAX : UNIT_HEAL_WAIT_SECONDS_MAX
+  if (/^\d+$/.test(text) && Number(text) <= secondsMax) return Number(text) * 1000
+  const refusal = `--heal-wait: '${text}' is not 0 to ${secondsMax} seconds`
+  if (isManual) throw new Error(refusal)
+  report(
+    `${refusal}. A shutdown waits up to ${secondsMax} s, so that systemd does not kill the command before it has stopped the bricks.`,
   )
+  return secondsMax * 1000
 }
 
 function fromFlags(flags: Flags): SettingsInput {

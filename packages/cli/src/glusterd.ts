@@ -22,14 +22,7 @@ import { Glusterd, type Settings, stopProcesses } from '@ashlar/glusterd'
 import { keepProcessAlive, redirectErrors, releaseMemoryWhenIdle } from '@ashlar/host'
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
-import {
-  configure,
-  type Flags,
-  FLAGS,
-  HEAL_WAIT_SECONDS_MAX,
-  healWaitMs,
-  HELP,
-} from './glusterd-flags.ts'
+import { configure, type Flags, FLAGS, healWaitMs, HELP } from './glusterd-flags.ts'
 import { LogFileError, openProgramLog } from './program-log.ts'
 import { processTerminal, type Terminal } from './terminal.ts'
 
@@ -58,31 +51,23 @@ export async function main(argv: readonly string[]): Promise<number> {
     terminal.out(`glusterfs 10.3\nAshlar ${VERSION}, compatible with GlusterFS 10.3.`)
     return 0
   }
-  const stops = flags['stop-processes'] === true
-  let limitMs = HEAL_WAIT_SECONDS_MAX * 1000
-  try {
-    // Also at a start, which gets the same options: an error at shutdown would go unnoticed.
-    limitMs = healWaitMs(flags)
-  } catch (error) {
-    terminal.err(`glusterd: ${(error as Error).message}`)
-    // systemd sets this variable for ExecStop, which must stop the bricks in any case.
-    if (!stops || process.env['SERVICE_RESULT'] === undefined) return 1
-  }
-  if (stops) return stopAll(flags, limitMs, terminal)
+  if (flags['stop-processes'] === true) return stopAll(flags, terminal)
   const detached = process.env[DETACHED] === '1'
+  // At a shutdown, the refusal would go unnoticed.
+  if (!detached) healWaitMs(flags, process.env, line => terminal.err(`glusterd: ${line}`))
   const foreground = flags['no-daemon'] === true || flags.debug === true
   if (!foreground && !detached) return detach(argv, terminal)
   using _memory = releaseMemoryWhenIdle(systemClock)
   return await serve(flags, terminal)
 }
 
-async function stopAll(flags: Flags, limitMs: number, terminal: Terminal): Promise<number> {
+async function stopAll(flags: Flags, terminal: Terminal): Promise<number> {
   using _alive = keepProcessAlive()
   try {
     const network = tcpNetwork(socketCalls)
     const survivors = await stopProcesses(configure(flags, process.env).settings, {
       env: { clock: systemClock, random: systemRandom(), log: silentLog, network },
-      limitMs,
+      limitMs: healWaitMs(flags, process.env, line => terminal.err(`glusterd: ${line}`)),
       say: line => terminal.out(line),
     })
     if (survivors.length > 0) throw new Error(`these processes do not exit: ${survivors.join(' ')}`)
