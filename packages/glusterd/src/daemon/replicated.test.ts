@@ -668,6 +668,21 @@ describe('bricks of a replicated volume', () => {
     expect(bricks.map(each => each.online)).toEqual([true, true, true])
   })
 
+  it('a refused reset leaves a brick offline only if it was before', async () => {
+    const daemon = await houseAt()
+    await house.volume('one', ['a1', 'a2', 'a3'], 3)
+    const brick = house.place('a2')
+    const reset = (step: 'start' | 'commit') =>
+      daemon.call('resetBrick', { name: 'one', body: { brick, step } })
+    const health = async () => JSON.stringify(await daemon.call('getInventoryPool'))
+    house.processes.signal(house.processes.bricks.get(brick.path) as number)
+    await expect.poll(() => reset('commit').catch(String)).toMatch(/Use 'force'/)
+    expect(await health()).not.toContain('stopped by reset-brick')
+    await reset('start')
+    await expect(reset('commit')).rejects.toThrow(/Use 'force'/)
+    expect(await health()).toContain('stopped by reset-brick')
+  })
+
   it('a brick without other replicas can be reset, too', async () => {
     const daemon = await houseAt()
     await house.volume('dist', ['d1', 'd2'])

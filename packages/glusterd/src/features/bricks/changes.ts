@@ -105,19 +105,30 @@ export class BrickChanges {
       if (request.step === 'commit') await this.#checkReset(volume, brick, request)
       else await refuseLastCopy(context, volume, brick)
       if (request.acceptDataLoss !== true) await refuseNeededBricks(context, volume, [brick])
-      const down = await context.updateVolume(name, latest => ({
-        ...latest,
-        bricks: latest.bricks.map(each =>
-          each.id === brick.id ? { ...each, offline: true } : each,
-        ),
-      }))
+      const down = await this.#setOffline(name, brick, true)
       const applied = await context.apply({ volume: name })
       context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
       if (request.step === 'start') return context.view(down, applied)
       const current = context.find(name)
       const next = withReset({ ...brick, offline: false }, current.version + 1)
-      return this.#exchange(current, next, request.force === true)
+      try {
+        return await this.#exchange(current, next, request.force === true)
+      } catch (error) {
+        // Left offline after a refusal, the brick would not start when its own disk is back.
+        if (brick.offline !== true && isRefusedDirectory(error)) {
+          await this.#setOffline(name, brick, false)
+          await context.apply({ volume: name })
+        }
+        throw error
+      }
     })
+  }
+
+  #setOffline(name: string, { id }: Brick, offline: boolean): Promise<Volume> {
+    return this.#context.updateVolume(name, latest => ({
+      ...latest,
+      bricks: latest.bricks.map(each => (each.id === id ? { ...each, offline } : each)),
+    }))
   }
 
   async #checkReset(volume: Volume, brick: Brick, request: ResetBrickRequest): Promise<void> {
@@ -253,4 +264,8 @@ function insertBricks(volume: Volume, added: readonly Brick[], replicaCount: num
 /** Such a server writes no growth into its volfiles, so its clients would seem outdated for good. */
 function hasEarlierRelease({ pool }: CommandContext): boolean {
   return pool.links.all().some(({ connected, format }) => connected && format < Format.GROWTH)
+}
+
+function isRefusedDirectory(error: unknown): boolean {
+  return error instanceof ManagementError && ['BRICK_IN_USE', 'BRICK_INVALID'].includes(error.code)
 }
