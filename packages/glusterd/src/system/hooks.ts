@@ -5,9 +5,10 @@
  */
 
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Env } from '@ashlar/core'
+import type { Env, Timer } from '@ashlar/core'
 
 export const HOOKED_OPERATIONS = [
   'create',
@@ -86,23 +87,25 @@ export class Hooks {
     }
   }
 
-  #run(script: string, words: readonly string[], input?: string): Promise<void> {
-    return new Promise(resolve => {
+  async #run(script: string, words: readonly string[], input?: string): Promise<void> {
+    let result: string
+    let timer: Timer | undefined
+    try {
+      // spawn throws some errors instead of emitting them, such as ETXTBSY and ELOOP.
       const child = spawn(script, words, {
         env: this.#environment,
         stdio: [input === undefined ? 'ignore' : 'pipe', 'ignore', 'ignore'],
       })
       // A script need not read its input.
       child.stdin?.on('error', () => {}).end(input)
-      const timer = this.#env.clock.after(SCRIPT_MS_MAX, () => child.kill('SIGKILL'))
-      const done = (result: string): void => {
-        timer.cancel()
-        if (result !== '0') this.#env.log.warning('hook script failed', { script, result })
-        resolve()
-      }
-      child.once('error', error => done(error.message))
-      child.once('exit', (code, signal) => done(String(code ?? signal)))
-    })
+      timer = this.#env.clock.after(SCRIPT_MS_MAX, () => child.kill('SIGKILL'))
+      await once(child, 'exit')
+      result = String(child.exitCode ?? child.signalCode)
+    } catch (error) {
+      result = (error as Error).message
+    }
+    timer?.cancel()
+    if (result !== '0') this.#env.log.warning('hook script failed', { script, result })
   }
 }
 

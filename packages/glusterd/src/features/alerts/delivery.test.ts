@@ -1,7 +1,7 @@
 /** Alerts on their way from the journal to mock receivers and to scripts. Only the test advances the time. */
 
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -166,6 +166,7 @@ test('scripts get the beginning and the end of each current problem, and names s
     const scripts = `${directory}/hooks/1/${hook}/post`
     mkdirSync(scripts, { recursive: true })
     writeFileSync(`${scripts}/S10broken`, '')
+    symlinkSync('S15loop', `${scripts}/S15loop`)
     const script = `#!/bin/sh\n{ printf '%s|' ${hook} "$@"; echo; cat; } >>"$GLUSTERD_WORKDIR/log"`
     writeFileSync(`${scripts}/S20log`, script, { mode: 0o755 })
   }
