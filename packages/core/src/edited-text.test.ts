@@ -17,3 +17,7 @@ test('Latin-1 and UTF-32 are noticed', () => {
   for (const bytes of [Buffer.from('päss', 'latin1'), Buffer.from('fffe000070000000', 'hex')])
     expect(isMisdecoded(decodeEditedText(bytes))).toBe(true)
 })
+
+test('a CR within a line stays in it', () => {
+  expect(decodeEditedText(Buffer.from('user.note=a\rb\r\n'))).toBe('user.note=a\rb\n')
+})

@@ -11,7 +11,9 @@ export function encodingOf([first, second]: Iterable<number>): 'utf-8' | 'utf-16
  * they are harmless in a comment. For a secret, check `isMisdecoded`.
  */
 export function decodeEditedText(bytes: Uint8Array): string {
-  return new TextDecoder(encodingOf(bytes)).decode(bytes).replaceAll(/\r\n?/g, '\n')
+  const text = new TextDecoder(encodingOf(bytes)).decode(bytes)
+  // In a file that has LF, a lone CR belongs to a value, and must not split its line.
+  return text.replaceAll(text.includes('\n') ? '\r\n' : '\r', '\n')
 }
 
 /** True for text from a file that was neither UTF-8 nor UTF-16. */
