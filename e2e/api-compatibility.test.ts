@@ -15,6 +15,8 @@ const PROSE = new Set(['summary', 'description'])
 /** These now take more forms. shares/admitted.test.ts checks that they include those of 0.3.0. */
 const WIDENED =
   /\/shares\S* post requestBody .* (hosts items anyOf|(users items|name allOf\[]) pattern)/
+/** Release 0.4.0 has this schema under another name than the releases before it. */
+const RENAMED: Record<string, string> = { WebhookTest: 'DeliveryTest' }
 
 /** The facts of a document, one line each, with references resolved. */
 function factsOf(document: Json): Set<string> {
@@ -32,6 +34,9 @@ function factsOf(document: Json): Set<string> {
     }
   }
   visit(document.paths, '')
+  // Generated clients name their types after the schemas.
+  for (const name of Object.keys(document.components.schemas))
+    facts.add(`schema ${RENAMED[name] ?? name}`)
   return facts
 }
 

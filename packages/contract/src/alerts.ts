@@ -52,17 +52,23 @@ export const mailSettings = z.object({
 })
 export type MailSettings = z.infer<typeof mailSettings>
 
-export const chatSettings = z.object({
-  /** `slack` also serves other chats that read a JSON body with `text`. */
-  kind: z.enum(CHAT_KINDS),
+/** Slack's incoming webhooks, and those of other chats that read a JSON body with `text`. */
+export const slackSettings = z.object({
+  kind: z.literal('slack'),
   severity,
   /** It is a credential, so replies show only its host. */
   url: z.string().max(2048),
   authority,
 })
-export type ChatSettings = z.infer<typeof chatSettings>
 
-export const alertSettings = z.discriminatedUnion('kind', [mailSettings, chatSettings])
+export const chatSettings = slackSettings.extend({ kind: z.enum(CHAT_KINDS).exclude(['slack']) })
+export type ChatSettings = z.infer<typeof slackSettings | typeof chatSettings>
+
+export const alertSettings = z.discriminatedUnion('kind', [
+  mailSettings,
+  slackSettings,
+  chatSettings,
+])
 export type AlertSettings = z.infer<typeof alertSettings>
 
 /** The result of a delivery or a test. */
