@@ -18,7 +18,10 @@ test.each([
     { ...MAIL, password: 'p'.repeat(2000) },
     'Invalid password: it must have at most 1024 characters.',
   ],
-  [{ kind: 'pigeon' }, "Invalid kind: 'pigeon' must be one of mail, slack."],
+  [
+    { kind: 'pigeon' },
+    "Invalid kind: 'pigeon' must be one of mail, slack, mattermost, discord, teams, ntfy.",
+  ],
   [null, 'Invalid request: it must be a JSON object.'],
 ])('a refusal quotes the value and says what is expected: %#', (body, message) => {
   const validate = validatorCompiler({
