@@ -171,12 +171,18 @@ export function settle(state: BridgeState, file: OpenFile, { errno }: Failure): 
 
 /** Retries disconnected files until all are reopened or the graph changes again. */
 export async function reopenDisconnected(state: BridgeState, graph: Graph): Promise<void> {
+  const connected = (): string =>
+    graph.info.leaves.filter(leaf => graph.xlator(leaf)?.isConnected?.()).join()
   let wait = REOPEN_RETRY_MS
+  let bricks = connected()
   for (;;) {
     const disconnected = [...state.files].filter(file => file.reopenState === 'disconnected')
     if (disconnected.length === 0) return
-    await delay(state.env.clock, wait)
-    wait = Math.min(2 * wait, REOPEN_RETRY_MAX_MS)
+    // Calls on these files fail meanwhile, so a brick's return ends the pause.
+    for (let ms = 0; ms < wait && connected() === bricks; ms += REOPEN_RETRY_MS)
+      await delay(state.env.clock, REOPEN_RETRY_MS)
+    wait = connected() === bricks ? Math.min(2 * wait, REOPEN_RETRY_MAX_MS) : REOPEN_RETRY_MS
+    bricks = connected()
     for (const file of disconnected) {
       if ((await state.handover) === false || state.graph !== graph) return
       if (!state.files.has(file)) continue

@@ -4,8 +4,10 @@ import { Errno, OpenFlag } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
+import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
+import { rootOf } from './stored.ts'
 
 const { CREAT, RDWR } = OpenFlag
 const DATA = Buffer.from('data')
@@ -80,3 +82,20 @@ test('a listing waits for the volfile of an add-brick that its mount has missed'
   await rig.finish(cluster.update(client))
   expect(await rig.finish(listing)).toEqual(['f'])
 })
+
+test.each([20_000, 22_000])(
+  'a file that a switch could not open works within a second after an outage of %i ms',
+  async ms => {
+    const { rig, cluster, client, local, fd } = await start({ sets: 2 })
+    const index = cluster.bricks.findIndex(brick => rootOf(brick).entries.has('f'))
+    cluster.stopBrick(index, false)
+    cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
+    await rig.finish(cluster.update(client))
+    await rig.pass(ms)
+    expect(await rig.finish(outcomeOf(local.fsync(fd)))).toBe(Errno.ENOTCONN)
+    await cluster.startBrick(index)
+    await cluster.timeline.run(cluster.timeline.now + 60_000, () => cluster.reaches(client, index))
+    await rig.pass(1000)
+    expect(await rig.finish(outcomeOf(local.fsync(fd)))).toBe(0)
+  },
+)
