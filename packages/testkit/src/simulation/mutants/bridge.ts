@@ -30,6 +30,11 @@ const failsWrites = ({ plan, faults, operations }: Scenario): boolean =>
 /** The bricks wait for lock holders that a blackout has killed. */
 const hasGrace = ({ courses, sparesClients }: Scenario): boolean =>
   courses[0] === 'blackout' && !sparesClients
+/** A request can outlast the 10 s for which a switch waits. */
+const switchesSlowly = (scenario: Scenario): boolean =>
+  switches(scenario) &&
+  scenario.plan.setSize === 1 &&
+  scenario.plan.timeouts['ping-timeout'] === '42'
 
 // biome-ignore format: a table
 export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
@@ -38,8 +43,28 @@ export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
     original: 'isSync ? state.graph.info.lostWrites.reportFailure(fd) : closing', replacement: 'state.graph.info.lostWrites.reportFailure(fd)',
   },
   {
+    name: 'close-overtakes-a-close', file: 'data.ts', harms: DATA, needs: failsWrites,
+    original: 'file.flushing === 0 && ', replacement: '',
+  },
+  {
+    name: 'switch-consumes-a-write-error', file: 'graph-switch.ts', harms: DATA, needs: each => failsWrites(each) && switches(each),
+    original: 'await lostWrites.syncInternally(fd, () => old.top.fsync(ROOT_CTX, args))', replacement: 'void (await old.top.fsync(ROOT_CTX, args))',
+  },
+  {
+    name: 'handover-forgets-a-write-error', file: 'succession/arrival.ts', harms: DATA, needs: each => failsWrites(each) && handsOver(each),
+    original: 'state.graph.info.lostWrites.restore(saved.losses)', replacement: 'for (const { fd } of state.files) fd.writeError = undefined',
+  },
+  {
     name: 'lock-stays-on-the-old-graph', file: 'graph-switch.ts', harms: ['one-holder'], needs: each => locks(each) && switches(each) && hasGrace(each),
     original: 'const isCurrent = graph === state.graph', replacement: 'const isCurrent = true',
+  },
+  {
+    name: 'open-stays-on-the-old-graph', file: 'graph-switch.ts', harms: ['open-file', 'one-holder', 'no-bug'], needs: switchesSlowly,
+    original: 'await reopen(state, { node, fd, opener })', replacement: 'fd.bind().ref()',
+  },
+  {
+    name: 'write-stays-on-the-old-graph', file: 'data.ts', harms: DATA, needs: each => each.operations.includes('write') && switchesSlowly(each),
+    original: 'await syncLateWrite(graph, ctx, fd)', replacement: 'void 0',
   },
   {
     name: 'switch-drops-a-lock', file: 'graph-switch.ts', harms: ['one-holder'], needs: each => locks(each) && switches(each),
