@@ -113,3 +113,9 @@ it('a truncate of a striped file keeps the append of the next lock holder', () =
     checkTruncate,
     enlarge,
   ))
+
+// The size lock is on the first child only, and the end of the file on another.
+it('a file that is both sharded and striped keeps the append of the next lock holder', () => {
+  const plan = { ...patientPlan('stripe', SHARDED), sets: 3, stripe: { count: 3, coalesce: true } }
+  return sweep({ ...plan, blockBytes: 8192 }, OpenFlag.APPEND, checkAppends)
+})

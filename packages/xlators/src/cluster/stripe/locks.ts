@@ -1,6 +1,7 @@
 /** The locks that order the steps of different clients. `work` gets the caller, guarded by the lock. */
 
 import {
+  confirmGuard,
   type Ctx,
   EntrylkCommand,
   EntrylkType,
@@ -17,7 +18,7 @@ import type { StripedFile } from './fan-out.ts'
 import type { StripeSet } from './stripe-set.ts'
 
 const ENTRY_DOMAIN = 'stripe.entry'
-/** Exclusive during a truncate or an append, and shared during other writes. */
+/** Exclusive during a truncate, an append or a guarded write, and shared during other writes. */
 export const END_DOMAIN = 'stripe.append'
 /** Held while owner, mode or ACLs change, so that all children apply changes in one order. */
 const PERMISSIONS_DOMAIN = 'stripe.permissions'
@@ -71,13 +72,16 @@ export async function withPermissions<R>(
   }
 }
 
-/** Locks the end of the file exclusively, for an append or a truncate. */
+/**
+ * Locks the end of the file exclusively. Only the first child has the locks of the translators above, so
+ * those are then confirmed. Their next holder waits here until a delayed change can no longer arrive.
+ */
 export async function withEnd<R>(file: StripedFile, work: Work<R>): Promise<R | Failure> {
   const { set, ctx, loc } = file
   await set.sharedEnds.get(loc.inode)?.release()
   const lock = endLockOf(file, LockType.WRLCK)
   try {
-    return (await lock.take()) ?? (await work(lock.guard(ctx)))
+    return (await lock.take()) ?? (await confirmGuard(ctx)) ?? (await work(lock.guard(ctx)))
   } finally {
     void lock.release()
   }

@@ -79,6 +79,10 @@ async function withRange<R extends { readonly ok: true }>(
   change: (locked: StripedFile) => Promise<R | Failure>,
 ): Promise<R | Failure> {
   const { pieces, ctx } = file
+  if (ctx.guard !== undefined) {
+    const changed = await withEnd(file, guarded => change({ ...file, ctx: guarded }))
+    return changed.ok ? changed : explain(file, changed)
+  }
   const touches = (index: number): boolean =>
     extents(pieces, index, offset, length).next().done !== true
   const reply = await withSharedEnd<R>(file, async lock =>
