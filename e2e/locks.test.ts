@@ -350,7 +350,7 @@ describe
       const probe = start(WAIT, path, '104')
       expect([await probe.says(), await probe.says()]).toEqual(['waits', 'has it'])
       await Promise.all([before, across, probe].map(program => program.end()))
-      await until('nobody has it any more', BEFORE_FALLBACK_MS, async () => {
+      await until('the lock is free', BEFORE_FALLBACK_MS, async () => {
         expect(await found('waited', ['fcntl'])).toEqual(['free', 'free'])
         return true
       })
