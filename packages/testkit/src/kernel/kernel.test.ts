@@ -43,7 +43,10 @@ const obstacle =
 skipReason("the comparison of the kernel's model", obstacle)
 
 const { APPEND, CREAT, DSYNC, EXCL, RDWR, TRUNC } = OpenFlag
-const env = { clock: systemClock, random: systemRandom(), log: silentLog, network: offlineNetwork }
+let writtenAt = 1_700_000_000
+/** The kernel keeps its pages if two writes get the same mtime, so that must not depend on the machine's speed. */
+const clock = { ...systemClock, wall: () => ({ sec: ++writtenAt, nsec: 0 }) }
+const env = { clock, random: systemRandom(), log: silentLog, network: offlineNetwork }
 const [A, B, C, CHILD] = [0, 1, 2, 3]
 
 async function script({ call, start, hold, other, failing, invalidate, expire, signal }) {
@@ -300,6 +303,8 @@ async function transcriptOf({ device, pids, begin, signal }, timeout) {
   // The bridge's own invalidations would race with the next call.
   const notify = device.notify.bind(device)
   device.notify = async () => 0
+  device.notifyNow = () => 0
+  device.notifyEach = async () => []
   const bridge = new FuseBridge({ device, graph, env, options })
   await bridge.ready
   const start = async (n, ...words) => {
