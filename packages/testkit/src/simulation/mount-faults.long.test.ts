@@ -1,6 +1,6 @@
 /** Directed tests of the faults that seeds have found in the FUSE bridge. */
 
-import { Errno, OpenFlag } from '@ashlar/core'
+import { Errno, failure, OpenFlag } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
@@ -99,3 +99,17 @@ test.each([20_000, 22_000])(
     expect(await rig.finish(outcomeOf(local.fsync(fd)))).toBe(0)
   },
 )
+
+test('a writer that has lost its deleted file does not read its old pages', async () => {
+  const { rig, client, local, remote, fd } = await start()
+  await rig.finish(local.write(fd, DATA, 0))
+  await rig.pass(5000)
+  expect(await rig.finish(local.read(fd, 10, 0))).toEqual(DATA)
+  await rig.pass(5000)
+  // As if the file had migrated just before its deletion.
+  client.process.graph.top.fstat = async () => failure(Errno.ESTALE)
+  await rig.finish(remote.unlink('/f'))
+  await rig.finish(remote.write(fd, Buffer.from('news'), 0))
+  await rig.pass(5000)
+  expect(await rig.finish(outcomeOf(local.read(fd, 10, 0)))).toBe(Errno.ESTALE)
+})
