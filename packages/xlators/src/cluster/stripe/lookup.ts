@@ -25,7 +25,25 @@ import { asRoot, gfidOf, isAbsent, type Pieces, type StripeSet } from './stripe-
 
 const ACL_REQUEST = Dict.from(Object.fromEntries(ACL_KEYS.map(key => [key, 0])))
 
+/** Of a lookup whose file is deleted meanwhile. */
+const ATTEMPTS_MAX = 4
+/** Compare it by identity. */
+const DELETED: Failure = Object.freeze(failure(Errno.ESTALE))
+
 export async function lookup(
+  set: StripeSet,
+  ctx: Ctx,
+  args: FopArgs['lookup'],
+): Promise<Reply<'lookup'>> {
+  const isByName = args.loc.name !== '' && !args.loc.inode.linked
+  for (let attempt = 1; ; attempt++) {
+    const reply = await lookUpPieces(set, ctx, args)
+    // A rename may have replaced the file, and its name has then never been missing.
+    if (reply !== DELETED || !isByName || attempt === ATTEMPTS_MAX) return reply
+  }
+}
+
+async function lookUpPieces(
   set: StripeSet,
   ctx: Ctx,
   args: FopArgs['lookup'],
@@ -75,8 +93,6 @@ async function describeFile(
   const unanswered = replies.find(reply => !reply.ok && !isAbsent(reply))
   if (unanswered !== undefined) return unanswered
   const error = await missingPiece(set, ctx, set.gfidLoc(gfid, loc.inode))
-  if (error.errno === Errno.ESTALE && loc.name !== '' && !loc.inode.linked)
-    return failure(Errno.ENOENT)
   if (error.errno !== Errno.EIO) return error
   // The lookup succeeds so that the file can be deleted. With a size of 0 the kernel would send no
   // read, and the file would appear empty instead of failing.
@@ -115,7 +131,7 @@ function assemble(set: StripeSet, replies: readonly Reply<'lookup'>[]): Pieces |
 export async function missingPiece(set: StripeSet, ctx: Ctx, loc: Loc): Promise<Failure> {
   const gfid = gfidOf(loc)
   const again = await set.first.lookup(asRoot(ctx), { loc: set.gfidLoc(gfid, loc.inode) })
-  if (!again.ok) return isAbsent(again) ? failure(Errno.ESTALE) : again
+  if (!again.ok) return isAbsent(again) ? DELETED : again
   set.self.env.log.error('a piece of a striped file is missing or has invalid xattrs', {
     gfid: gfidText(gfid),
   })

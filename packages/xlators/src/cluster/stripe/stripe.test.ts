@@ -1,5 +1,15 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import { Dict, Errno, failure, OpenFlag, SetAttr, UpcallFlag, WRITES_LOST } from '@ashlar/core'
+import {
+  Dict,
+  entryLoc,
+  Errno,
+  failure,
+  inodeLoc,
+  OpenFlag,
+  SetAttr,
+  UpcallFlag,
+  WRITES_LOST,
+} from '@ashlar/core'
 import { BrickSet, SeededRandom, errnoOf, good, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { fenceXdata, READ_FENCE_KEY, ReadFence } from '../shared/read-fence.ts'
@@ -294,4 +304,21 @@ it("leaves a lost write to the program's fsync when it passes a read fence", asy
   const xdata = fenceXdata(ReadFence.OWN_READS)
   good(await volume.top.setxattr(volume.ctx, { loc, dict, flags: 0, xdata }))
   expect(lostWrites.isUnreported(loc.inode.gfid)).toBe(true)
+})
+
+it('finds a name whose file a rename replaces during the lookup', async () => {
+  const [graph, { volume: other }] = [await join(), await join()]
+  const { top, ctx } = graph.volume
+  for (const path of ['/f', '/new']) await other.write(path, path)
+  const { inodes } = graph.volume.graph
+  const loc = entryLoc(inodes.root, 'f', inodes.create())
+  let renamed
+  // The first child replies in order, so its lookup has ended when a later call has.
+  const replace = () =>
+    top.access(ctx, { loc: inodeLoc(inodes.root), mask: 0 }).then(() => other.rename('/new', '/f'))
+  graph.faultInjector(1).interfere(async fop => {
+    if (fop === 'lookup') good(await (renamed ??= Promise.resolve().then(replace)))
+    return undefined
+  })
+  expect(good(await top.lookup(ctx, { loc })).stat.size).toBe('/new'.length)
 })
