@@ -361,6 +361,10 @@ async function moveTo(
     if (from !== undefined && to !== undefined)
       state.cache.renamed(from, oldloc.name, to, newloc.name)
     graph.inodes.rename(oldloc.parent as Inode, oldloc.name, newloc.parent as Inode, newloc.name)
+    if (movesStaleDentry(args, reply.stat)) {
+      graph.inodes.unlink(newloc.parent as Inode, newloc.name)
+      distrustDentry(state, newloc, oldloc.inode)
+    }
     // A renamed file is usually just replaced by the next rename, so it needs no forced lookup.
     const node = state.nodes.find(oldloc.inode.gfid)
     if (node !== undefined) state.setCreated(node, oldloc.inode.isDirectory)
@@ -368,13 +372,27 @@ async function moveTo(
   } else {
     // The rename may have succeeded. A write to the old name must not reach the renamed file.
     if (isOutcomeUnknown('rename', reply)) {
-      const node = state.nodes.find(oldloc.inode.gfid)
-      const invalidated = from && state.invalidations.expireNames(from, [oldloc.name])
-      if (node !== undefined && invalidated !== undefined)
-        void state.invalidations.uncertainRenames.add(node, invalidated)
+      distrustDentry(state, oldloc, oldloc.inode)
       state.invalidations.name(newloc.parent as Inode, newloc.name)
     }
     state.fail(request, reply)
   }
   newloc.inode.table.unref(newloc.inode)
+}
+
+/**
+ * True if another client has given the source's name to a different file. The kernel sends a rename of a name onto
+ * itself only if that has happened between its two lookups.
+ */
+function movesStaleDentry({ oldloc, newloc }: FopArgs['rename'], { gfid }: Iatt): boolean {
+  if (oldloc.parent === newloc.parent && oldloc.name === newloc.name) return true
+  return gfid !== NULL_GFID && gfid !== oldloc.inode.gfid
+}
+
+/** After this rename, the kernel's dentry of the entry leads to `cached`, and the bricks' entry may not. */
+function distrustDentry({ nodes, invalidations }: BridgeState, entry: Loc, cached: Inode): void {
+  const [directory, node] = [entry.parent as Inode, cached].map(({ gfid }) => nodes.find(gfid))
+  if (directory === undefined) return
+  const invalidated = invalidations.expireNames(directory, [entry.name])
+  if (node !== undefined) void invalidations.uncertainRenames.add(node, invalidated)
 }

@@ -1,8 +1,9 @@
 /**
- * UncertainRenames: the files whose rename has failed, but may have happened on the bricks.
+ * UncertainRenames: the files that a rename may have left under a wrong name in the kernel. It has failed but
+ * may have happened on the bricks, or it has moved another file than the one that the kernel had cached.
  *
- * The kernel takes the invalidation of the old name only after the rename has returned. An open or
- * truncate of that name could reach the renamed file first. Such a request names only the node, so it
+ * The kernel takes the invalidation of that name only after the rename has returned. An open or
+ * truncate of the name could reach the wrong file first. Such a request names only the node, so it
  * fails once with ESTALE: the kernel then looks the whole path up again, and repeats the call.
  */
 

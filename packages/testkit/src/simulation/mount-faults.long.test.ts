@@ -113,3 +113,22 @@ test('a writer that has lost its deleted file does not read its old pages', asyn
   await rig.pass(5000)
   expect(await rig.finish(outcomeOf(local.read(fd, 10, 0)))).toBe(Errno.ESTALE)
 })
+
+test('a write reaches the renamed file although the kernel had cached another as the source', async () => {
+  const { rig, cluster, client, local, remote } = await start()
+  await rig.finish(local.stat('/f'))
+  const { top } = client.process.graph
+  const { rename } = top
+  top.rename = async (ctx, args) => {
+    await remote.rename('/f', '/old')
+    await remote.close(await remote.open('/f', RDWR | CREAT))
+    return rename(ctx, args)
+  }
+  const fd = await rig.finish(local.rename('/f', '/new').then(() => local.open('/new', RDWR)))
+  await rig.finish(local.write(fd, DATA, 0))
+  await rig.finish(local.fsync(fd))
+  await rig.pass(2000)
+  const stats = await rig.finish(Promise.all([remote.stat('/old'), remote.fork().stat('/new')]))
+  expect(stats.map(({ size }) => size)).toEqual([0, DATA.length])
+  expect(cluster.hosts.bugs).toEqual([])
+})
