@@ -13,20 +13,29 @@ export const inodeGeneration = (): number => 1
 
 export function inodesChangedSince(fd: number): bigint[] | number {
   return withOpen(fd, 'inspect', ({ machine }) => {
-    const numbers = Array.from(below(machine.files.root, ''), ([{ ino }]) => BigInt(ino))
+    const numbers = Array.from(below(machine.files.root), ({ ino }) => BigInt(ino))
     return [...new Set(numbers)]
   })
 }
 
 export function pathInSubvolume(fd: number, ino: number | bigint): string | number {
-  return withOpen(fd, 'inspect', ({ machine }) => {
-    for (const [inode, path] of below(machine.files.root, ''))
-      if (inode.ino === Number(ino)) return path
-    return -Errno.ENOENT
-  })
+  return withOpen(
+    fd,
+    'inspect',
+    ({ machine }) => pathOf(machine.files.root, Number(ino)) ?? -Errno.ENOENT,
+  )
 }
 
-function* below(inode: ModelInode, path: string): Generator<[ModelInode, string]> {
-  yield [inode, path]
-  for (const [name, entry] of inode.entries) yield* below(entry.inode, `${path}${name}/`)
+function pathOf(directory: ModelInode, ino: number): string | undefined {
+  if (directory.ino === ino) return ''
+  for (const [name, { inode }] of directory.entries) {
+    const path = pathOf(inode, ino)
+    if (path !== undefined) return `${name}/${path}`
+  }
+  return undefined
+}
+
+function* below(inode: ModelInode): Generator<ModelInode> {
+  yield inode
+  for (const entry of inode.entries.values()) yield* below(entry.inode)
 }

@@ -9,11 +9,11 @@ export const PACKAGES = fileURLToPath(new URL('../../..', import.meta.url))
 
 /**
  * Most objects of a seed die young. Each core runs a process of its own, so the collector gets no threads.
- * A run is too short to repay V8's best compiler, but Node 20 has no other.
  */
-export const NODE_FLAGS = [
-  '--max-semi-space-size=64',
-  '--single-threaded-gc',
+export const NODE_FLAGS = ['--max-semi-space-size=64', '--single-threaded-gc']
+/** A few seeds do not repay V8's best compiler, but Node 20 has no other. */
+export const SHORT_RUN_FLAGS = [
+  ...NODE_FLAGS,
   ...(Number.parseInt(process.versions.node, 10) >= 24 ? ['--no-turbofan'] : []),
 ]
 

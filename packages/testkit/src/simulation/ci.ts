@@ -3,10 +3,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { NODE_FLAGS } from './bundle.ts'
+import { SHORT_RUN_FLAGS } from './bundle.ts'
 
 async function succeeds(program: string, ...args: string[]): Promise<boolean> {
-  const flags = [...NODE_FLAGS, '--conditions=ashlar-simulation']
+  const flags = [...SHORT_RUN_FLAGS, '--conditions=ashlar-simulation']
   const path = fileURLToPath(new URL(program, import.meta.url))
   const child = spawn(process.execPath, [...flags, path, ...args], { stdio: 'inherit' })
   const [status] = await once(child, 'exit')

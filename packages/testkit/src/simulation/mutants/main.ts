@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
 import type { Plugin } from 'esbuild'
-import { NODE_FLAGS, PACKAGES, withBundle } from '../bundle.ts'
+import { NODE_FLAGS, PACKAGES, SHORT_RUN_FLAGS, withBundle } from '../bundle.ts'
 import { simulateJob } from '../runner/job.ts'
 import { type Mutant, MUTANTS, mutatedSource, QUICK_MUTANTS } from './list.ts'
 import type { Failed, Search } from './search.ts'
@@ -91,7 +91,8 @@ async function search(mutant: Mutant, budget: Budget): Promise<Failed | typeof C
   const options = { conditions: ['ashlar-source'], plugins: [replacing(path, contents)] }
   return withBundle('testkit/src/simulation/mutants/search.ts', options, async program => {
     const request = JSON.stringify({ file, name, ...budget } satisfies Search)
-    const child = spawn(process.execPath, [...NODE_FLAGS, program, request], {
+    const flags = QUICK_MUTANTS.includes(name) ? SHORT_RUN_FLAGS : NODE_FLAGS
+    const child = spawn(process.execPath, [...flags, program, request], {
       stdio: ['ignore', 'pipe', 'inherit'],
       timeout: SEARCH_MS_MAX,
     })
