@@ -140,3 +140,24 @@ it.each(['up', 'down'])(
     for (const index of blocks) expect(await read(reader, index)).toBe('data')
   },
 )
+
+it.each([0, 1, 2])(
+  'a truncate brings back no block whose deletion replica %i has missed',
+  async stale => {
+    const { rig, cluster, fd, write, read } = await start('two-sets', { arbiter: false })
+    const blocks = [1, 2, 3, 4, 5, 6, 7]
+    for (const index of blocks) await write(index)
+    const [{ volume }, other] = [rig.client(0), rig.client(1)]
+    const otherFd = await rig.finish(other.volume.open('/f'))
+    await rig.pass(3000)
+    for (const index of [stale, stale + 3])
+      cluster.network.set(other.name, cluster.brick(index).name, 'cut')
+    cluster.stopClient(cluster.healer, true)
+    await rig.pass(10_000)
+    for (const index of blocks) await read(rig.client(0), index)
+    good(await rig.finish(other.volume.top.ftruncate(other.volume.ctx, { fd: otherFd, offset: 0 })))
+    for (const offset of [0, BLOCKS * cluster.plan.blockBytes])
+      good(await rig.finish(volume.top.ftruncate(volume.ctx, { fd, offset })))
+    for (const index of blocks) expect(await read(rig.client(0), index)).toBe('\0\0\0\0')
+  },
+)

@@ -39,6 +39,7 @@ const BLOCK_MODE = S_IFREG | 0o600
 
 export interface Block {
   readonly base: Gfid
+  readonly index: number
   /** Anonymous. It holds a reference on the block's inode. */
   readonly fd: Fd
 }
@@ -59,6 +60,7 @@ export class Blocks {
   /** By `keyOf`, least recently used first. */
   readonly #cached = new Map<string, Block>()
   readonly #byGfid = new Map<Gfid, Block>()
+  readonly #indicesByBase = new Map<Gfid, Set<number>>()
   readonly #creating = new Map<string, Promise<Failure | undefined>>()
 
   constructor(self: Self) {
@@ -148,6 +150,16 @@ export class Blocks {
     const directory = await this.directory.find(ctx)
     if (directory === undefined || isFailure(directory)) return directory
     return syncEntries(this.#self, ctx, this.#self.child, directory)
+  }
+
+  /** Call when the file has no blocks from `from` on. A replica that has missed their deletion would still serve them. */
+  forget(base: Gfid, from: number): void {
+    for (const index of this.#indicesByBase.get(base) ?? []) {
+      if (index < from) continue
+      const key = keyOf(base, index)
+      this.#self.graph.lostWrites.removePart((this.#cached.get(key) as Block).fd.inode.gfid)
+      this.#evict(key)
+    }
   }
 
   clear(): void {
@@ -241,12 +253,13 @@ export class Blocks {
     const key = keyOf(base, index)
     if (this.#cached.get(key)?.fd.inode.gfid === stat.gfid) return
     const inode = hold(self.inodes, found, stat)
-    const block = { base, fd: self.anonymousFd(inode, OpenFlag.RDWR).bind() }
+    const block = { base, index, fd: self.anonymousFd(inode, OpenFlag.RDWR).bind() }
     self.graph.lostWrites.addPart(inode, base)
     self.inodes.unref(inode)
     this.#evict(key)
     this.#cached.set(key, block)
     this.#byGfid.set(inode.gfid, block)
+    this.#indicesByBase.set(base, (this.#indicesByBase.get(base) ?? new Set<number>()).add(index))
     for (const oldest of this.#cached.keys()) {
       if (this.#cached.size <= self.options['shard-lru-limit']) break
       this.#evict(oldest)
@@ -258,6 +271,9 @@ export class Blocks {
     if (block === undefined) return
     this.#cached.delete(key)
     this.#byGfid.delete(block.fd.inode.gfid)
+    const indices = this.#indicesByBase.get(block.base)
+    if (indices?.delete(block.index) === true && indices.size === 0)
+      this.#indicesByBase.delete(block.base)
     block.fd.unref()
   }
 }

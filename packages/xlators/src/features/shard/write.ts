@@ -358,6 +358,7 @@ async function removeBytes(
   const failed =
     (await blocks.remove(ctx, run, sectors => file.allocated(-sectors))) ??
     (run.to > from ? await blocks.sync(ctx) : undefined)
+  if (failed === undefined && tenure.lock.isHeld) blocks.forget(base, from)
   const index = from - 1
   const offset = size - index * file.blockSize
   if (failed !== undefined || offset === file.blockSize) return failed
