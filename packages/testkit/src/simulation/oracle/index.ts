@@ -20,7 +20,7 @@ import {
 import { KnownFault } from './known-faults.ts'
 import { judgeLocks, mayMeetGrace, reportsLostLock } from './locks.ts'
 import { findLostFiles } from './lost-files.ts'
-import { readsPages, Registers, type Sight, View } from './registers.ts'
+import { isSynchronousWrite, readsPages, Registers, type Sight, View } from './registers.ts'
 import { judgeWaits } from './waits.ts'
 
 /** A client sees another client's changes within a second. */
@@ -147,8 +147,8 @@ class Oracle {
     const history = this.#history
     const isWritable = open !== undefined && (open.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
     if (this.#mayReportEarlierWrite(call) || reportsLostLock(history, call)) return []
-    if (call.fop === 'fsync' && call.errno === Errno.EIO && this.#registers.mayReportLoss(call))
-      return []
+    const isSync = call.fop === 'fsync' || isSynchronousWrite(call)
+    if (isSync && call.errno === Errno.EIO && this.#registers.mayReportLoss(call)) return []
     if (this.#reportsDamage(call)) return []
     if (call.errno === Errno.EDQUOT && this.#met(call, 'limit')) return []
     const isUnlinked = open !== undefined && isDeleted(this.#view(call, {}), gfid)

@@ -388,7 +388,7 @@ export function readsPages({ fop, owner }: Call): boolean {
 }
 
 /** As on Linux, it can report the loss of earlier writes in place of an fsync. */
-function isSynchronousWrite({ fop, open }: Call): boolean {
+export function isSynchronousWrite({ fop, open }: Call): boolean {
   return fop === 'writev' && ((open?.flags ?? 0) & OpenFlag.DSYNC) !== 0
 }
 
