@@ -55,6 +55,9 @@ export class Machine {
   /** No call on a thread returns before this time. */
   hangsUntil = 0
   boots = 1
+  mounts = 1
+  /** Only the disk loses power, and is mounted again without a reboot. */
+  remounts = false
   /** Calls on threads that have completed. */
   completed = 0
   umask = 0o022
@@ -139,7 +142,8 @@ export class Machine {
   /** Returns a description of the loss. */
   losePower(): string {
     this.killProcess()
-    this.boots += 1
+    if (this.remounts) this.mounts += 1
+    else this.boots += 1
     return this.files.losePower(this.#dice)
   }
 

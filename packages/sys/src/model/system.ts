@@ -56,7 +56,7 @@ export const effectiveCapabilities = (): number => 0
 export const maySetAnyAttributes = (): boolean => true
 /** The limit is never reached: the bricks of a simulation share the counters of one real process. */
 export const openFilesMax = (): number => 2 ** 40
-export const mountId = (): number => 1
+export const mountId = (path: string): number => (path === '/' ? 0 : Machine.running.mounts)
 export const flock = (): number => 0
 export const readahead = (): number => 0
 export const dropCachedPages = (): number => 0

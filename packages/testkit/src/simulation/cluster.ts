@@ -275,6 +275,7 @@ export class SimulatedCluster {
     const { seed, fileSystem: type } = this.plan
     const dice = new SeededRandom(seed, `disk ${name} ${life}`)
     const disk = new sys.Machine({ name, type, dice, clock: this.timeline.clock(() => true) })
+    disk.remounts = this.plan.remounts === true
     const { path } = brickOn(name, '')
     const id = Buffer.from(this.definition.id.replaceAll('-', ''), 'hex')
     sys.mkdirSync(`${path}/.glusterfs`, { recursive: true })

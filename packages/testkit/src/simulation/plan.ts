@@ -32,6 +32,8 @@ export interface Plan {
   readonly notifications: boolean
   readonly quota: boolean
   readonly limits?: ShrunkLimits
+  /** A power failure strikes only the disk, which is then mounted again. */
+  readonly remounts?: boolean
 }
 
 /** The translators of a default volume that serve or acknowledge a call without the bricks. */
@@ -112,6 +114,7 @@ export function planText(plan: Plan): string {
     disperse && `redundancy ${disperse.redundancy}, undo log ${disperse.undoLog}`,
     plan.notifications && 'notifications',
     plan.quota && 'quota',
+    plan.remounts && 'remounts',
     `${plan.clients} clients`,
     options.map(([key, value]) => `${key}=${value}`).join(' '),
   ]

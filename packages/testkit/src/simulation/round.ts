@@ -285,8 +285,8 @@ export class Round {
     const strike = (): SimulatedBrick[] => {
       stage.note(power ? 'all servers lose power' : "all the servers' processes are killed")
       this.#damage.blackout(power)
-      if (!scenario.sparesClients)
-        for (const client of stage.liveClients) stage.killClient(client, !power)
+      const count = scenario.sparesClients ? Number(scenario.takesOneClient) : undefined
+      for (const client of stage.liveClients.slice(0, count)) stage.killClient(client, !power)
       for (const daemon of cluster.daemons) cluster.stopClient(daemon, !power)
       // Then no record remains of a repair whose data is still in the cache.
       if (power && rng.chance(0.4))

@@ -51,6 +51,8 @@ export interface Scenario {
   readonly threads: number
   /** A blackout leaves the clients running. */
   readonly sparesClients: boolean
+  /** It takes one client nevertheless, whose locks the bricks then wait for. */
+  readonly takesOneClient: boolean
   /** What a connection holds of data that its peer has not read. */
   readonly socketBytes: number
   /** The unit of the workload's writes. */
@@ -160,7 +162,9 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
   }
   const isSpread = rng.chance(SPREAD_SHARE) && row.habits?.includes('focused') !== true
   const threads = drawn.habits.includes('threaded') ? rng.pick([2, 2, 6]) : 1
-  return { ...drawn, isSpread, threads }
+  const takesOneClient = drawn.plan.clients > 1 && rng.chance(0.3)
+  const plan = { ...drawn.plan, remounts: tears && rng.chance(0.3) }
+  return { ...drawn, plan, isSpread, threads, takesOneClient, ...row.traits }
 }
 
 export function scenarioText(scenario: Scenario): string {

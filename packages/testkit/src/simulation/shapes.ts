@@ -36,6 +36,8 @@ export interface ShapeRow {
   readonly outages?: 'medium' | 'long'
   readonly volumeOptions?: Readonly<Record<string, string>>
   readonly mount?: Partial<MountHabits>
+  /** As in `Scenario`. */
+  readonly traits?: { readonly isSpread?: boolean; readonly sparesClients?: boolean }
 }
 
 const REPLICA_3 = { setSize: 3 }
@@ -53,6 +55,7 @@ const STRIPES = [2, 3].map(stripeCount => ({ setSize: 1, stripeCount }))
 const DISTRIBUTE = [2, 3].map(subvolumes => ({ setSize: 1, subvolumes }))
 const twice = (layouts: readonly Layout[]): Layout[] =>
   layouts.map(layout => ({ ...layout, subvolumes: 2 }))
+const SHARDED = { 'features.shard': 'on' }
 const WRITING = ['write', 'truncate', 'fsync', 'read'] as const
 
 // biome-ignore format: a table
@@ -75,8 +78,10 @@ export const SHAPES = {
   locks: { weight: 6, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['calm', 'one-brick', 'one-brick'], commands: [], clients: 3, faults: ['isolation', 'isolation', 'partition', 'kill', 'cut'], operations: ['lock'] },
   images: { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['one-brick'], commands: [], clients: 2, faults: ['isolation', 'isolation', 'partition'], outages: 'medium', operations: ['lock'], habits: ['narrow', 'focused', 'querying', 'holding'] },
   'locks-blackout': { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['blackout'], commands: [], clients: 3, faults: ['power', 'power', 'kill'], operations: ['lock', 'create'], habits: ['holding'] },
-  'cut-off': { weight: 3, layouts: [...DISTRIBUTE, ...STRIPES, ...twice([REPLICA_3])], courses: ['one-brick'], commands: [], clients: 2, faults: ['partition'], outages: 'medium', operations: ['append', 'write', 'truncate'], volumeOptions: { 'features.shard': 'on' } },
+  'cut-off': { weight: 3, layouts: [...DISTRIBUTE, ...STRIPES, ...twice([REPLICA_3])], courses: ['one-brick'], commands: [], clients: 2, faults: ['partition'], outages: 'medium', operations: ['append', 'write', 'truncate'], volumeOptions: SHARDED },
   stalls: { weight: 2, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'overlapping'], commands: [], faults: ['pause', 'pause', 'late-message'], outages: 'medium', socketBytes: 512, operations: ['write', 'scratch'] },
+  'sparse-power': { weight: 2, layouts: [...DISTRIBUTE, ...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['blackout'], commands: [], faults: ['power'], operations: ['write'], habits: ['narrow'], volumeOptions: SHARDED, traits: { isSpread: true, sparesClients: true } },
+  'sparse-cut': { weight: 2, layouts: [...THREE, DISPERSE_3, ...twice([REPLICA_3])], courses: ['one-brick'], commands: [], clients: 2, faults: ['cut', 'full', 'client-crash'], operations: ['write', 'truncate', 'allocate'], habits: ['narrow'], volumeOptions: SHARDED },
   crowd: { weight: 1, layouts: [REPLICA_3], clients: 5, faults: ['kill'], operations: ['create', 'rename', 'mkdir'] },
   replaced: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['replace-brick'] },
   returned: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['reset-brick'] },
@@ -89,6 +94,7 @@ export const SHAPES = {
   relapse: { weight: 3, layouts: THREE, courses: ['aftershock', 'aftershock', 'rolling'], faults: ['power'], commands: [] },
   refill: { weight: 3, layouts: [...THREE, DISPERSE_3], courses: ['mid-heal'], faults: ['power', 'power', 'power', 'kill'], commands: [], operations: ['archive'], limits: ['batchBytes'] },
   'bad-disk': { weight: 2, layouts: [...THREE, DISPERSE_3], courses: ['one-brick'], faults: ['full', 'bad-inodes'], commands: [], operations: ['create', 'unlink', 'rename', 'mkdir', 'link'] },
+  'full-subvolume': { weight: 1, layouts: DISTRIBUTE, courses: ['one-brick'], faults: ['full'], commands: [], operations: ['mkdir', 'rmdir', 'rename', 'rename'], habits: ['narrow'] },
   stale: { weight: 2, layouts: [REPLICA_3, ARBITER, DISPERSE_3, DISPERSE_3], courses: ['one-brick'], faults: ['kill'], commands: [], healsLate: true, operations: ['rename', 'truncate'] },
   'grown-power': { weight: 2, layouts: DISTRIBUTE, courses: ['blackout'], faults: ['power'], commands: ['add-brick', 'remove-brick'], operations: ['replace', 'rename', 'migrate'] },
   partitioned: { weight: 3, layouts: [...STRIPED, ...twice([REPLICA_3])], courses: ['one-brick'], faults: ['cut'], clients: 3, operations: ['append', 'write', 'migrate', 'rename'] },
@@ -107,6 +113,7 @@ export const SHAPES = {
   cached: { weight: 0, layouts: [...DISTRIBUTE, REPLICA_3], courses: ['one-brick'], faults: ['daemon-pause', 'daemon-pause', 'cut', 'silence', 'client-pause'], outages: 'medium', commands: [], clients: 2, operations: ['read', 'stat', 'list'] },
   'switched-locks': { weight: 0, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'blackout'], faults: ['power', 'hung-disk', 'late-message'], outages: 'medium', commands: [], clients: 3, operations: ['lock'], habits: ['narrow', 'focused', 'holding'], mount: { switches: 3 } },
   'switched-writes': { weight: 0, layouts: [...DISTRIBUTE, ...STRIPES], courses: ['one-brick'], faults: ['full', 'bad-sectors', 'kill', 'late-message'], outages: 'medium', commands: [], operations: ['write', 'fsync'], mount: { switches: 3, forkShare: 0.4 } },
+  'failed-writes': { weight: 0, layouts: DISTRIBUTE, courses: ['one-brick'], faults: ['full'], commands: [], clients: 1, operations: ['write'], habits: ['narrow'], mount: { forkShare: 0.4 }, traits: { isSpread: true } },
 } as const satisfies Readonly<Record<string, ShapeRow>>
 
 export type Shape = keyof typeof SHAPES

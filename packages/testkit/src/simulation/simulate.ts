@@ -5,7 +5,7 @@ import { gfidText, type LimitName, QUIET_MS } from '@ashlar/core'
 import type { Via } from './mount/habits.ts'
 import { aftermathOf, causeOfDifference, type DifferingCell } from './oracle/aftermath.ts'
 import { EMPTY } from './oracle/cells.ts'
-import type { Call, Finding, History } from './oracle/history.ts'
+import { type Call, type Finding, type History, UNANSWERED } from './oracle/history.ts'
 import { judge, lostFiles } from './oracle/index.ts'
 import { conflicts } from './placement.ts'
 import { Round } from './round.ts'
@@ -131,7 +131,13 @@ class Run {
     const found = await this.#readEverything()
     if (stage.splitAt === undefined) this.#findings.push(...lostFiles(history, found))
     await this.#awaitUnlocks()
-    if (left.length === 0) await this.#compareAtRest()
+    if (left.length > 0) return
+    await this.#compareAtRest()
+    // Only a file's deletion shows the shards that lie beyond its size.
+    if (this.#findings.length > 0 || !cluster.definition.options.has('features.shard')) return
+    stage.note('a program deletes all files')
+    await stage.programs[0]?.removeFiles()
+    await this.#compareAtRest()
   }
 
   /** Returns the objects that a new client has found. */
@@ -155,7 +161,7 @@ class Run {
     const { cluster, history } = stage
     const interrupted = history.calls.filter(
       call =>
-        call.writes.size > 0 && (history.mayBeInterrupted(call) || stage.splitAt !== undefined),
+        call.writes.size > 0 && (mayLeaveConflict(history, call) || stage.splitAt !== undefined),
     )
     const concerns = ({ gfid = '', writes }: Call, subjects: readonly string[]): boolean =>
       subjects.includes(gfid) ||
@@ -223,6 +229,13 @@ class Run {
     const subjects = text.match(/\/[\w.]+(?= )|(?<=-[0-9a-f]{4})[0-9a-f]{8}\b/g) ?? []
     this.#findings.push({ guarantee, text, known, subjects, at: this.#stage.history.now() })
   }
+}
+
+/** A file's removal also deletes the shards that a writer has left before it died. */
+function mayLeaveConflict(history: History, call: Call): boolean {
+  const death = history.deaths.get(call.client)
+  const isDeadWriter = call.errno === UNANSWERED && call.open !== undefined && death !== undefined
+  return history.mayBeInterrupted(isDeadWriter ? { ...call, errno: 0, ended: death } : call)
 }
 
 /** The last faults, and the last changes of the objects that a finding names. */

@@ -180,6 +180,14 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     while (this.#files.length > 0) await this.close().catch(unlessFsError)
   }
 
+  async removeFiles(directory = ''): Promise<void> {
+    for (const name of (await this.#volume.readdir(`${directory}/`).catch(unlessFsError)) ?? []) {
+      const path = `${directory}/${name}`
+      if (DIRECTORIES.flat().includes(path)) await this.removeFiles(path)
+      else await this.#volume.unlink(path).catch(unlessFsError)
+    }
+  }
+
   async create(): Promise<void> {
     const handle = await this.#open(this.#path(), O_CREAT | (this.#rng.chance(0.8) ? O_EXCL : 0))
     if (this.#rng.chance(0.7)) await this.#writeTo(handle)
@@ -194,6 +202,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     if (this.#archived++ >= ARCHIVED_MAX) return this.list()
     const path = `${this.#directory()}/${this.#label()}`
     await using handle = await this.#volume.open(path, O_RDWR | O_CREAT | O_EXCL)
+    // A marker stays empty, and is open while its program works.
+    if (this.#rng.chance(0.25)) return await delay(this.#access.clock, this.#rng.between(0, 100))
     await this.#writeTo(handle, 0)
     if (this.#rng.chance(0.5)) await handle.sync()
   }

@@ -22,14 +22,13 @@ const reads = ({ operations, plan }: Scenario): boolean =>
 const switches = ({ mount, commands }: Scenario): boolean =>
   commands.length === 0 && (mount?.switches ?? 0) > 0
 const handsOver = ({ mount }: Scenario): boolean => (mount?.handovers ?? 0) > 0
-const failsWrites = ({ plan, faults, operations }: Scenario): boolean =>
-  plan.setSize === 1 &&
-  !('performance.write-behind' in plan.volumeOptions) &&
-  faults.includes('full') &&
-  operations.includes('write')
+const failsWrites = ({ plan }: Scenario): boolean =>
+  plan.shape === 'failed-writes' && !('performance.write-behind' in plan.volumeOptions)
 /** The bricks wait for lock holders that a blackout has killed. */
 const hasGrace = ({ courses, sparesClients }: Scenario): boolean =>
   courses[0] === 'blackout' && !sparesClients
+const survivesGrace = ({ courses, sparesClients, takesOneClient }: Scenario): boolean =>
+  courses[0] === 'blackout' && sparesClients && takesOneClient
 /** A request can outlast the 10 s for which a switch waits. */
 const switchesSlowly = (scenario: Scenario): boolean =>
   switches(scenario) &&
@@ -73,6 +72,10 @@ export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
   {
     name: 'handover-drops-a-lock', file: 'succession/departure.ts', harms: ['one-holder'], needs: each => locks(each) && handsOver(each),
     original: 'if (!dependsOnLocks(file)) return', replacement: 'return',
+  },
+  {
+    name: 'handover-waits-out-a-grace', file: 'succession/arrival.ts', harms: ['needless-wait'], needs: each => locks(each) && handsOver(each) && survivesGrace(each),
+    original: 'new Dict().setInt(LOCK_CARRIED, 1)', replacement: 'undefined',
   },
   {
     name: 'close-keeps-a-lock', file: 'data.ts', harms: ['free-lock', 'hang'], needs: locks,

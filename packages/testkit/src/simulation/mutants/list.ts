@@ -82,7 +82,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['removal-ignores-the-reach', 'extent: size }', 'size }'],
   ],
   [`${REPLICATE}/lookup.ts`]: [
-    ['one-replica-proves-a-hole', 'needsCertainAbsence(loc) || decidesChange(ctx, args)', 'decidesChange(ctx, args)'],
+    ['one-replica-proves-a-hole', 'needsCertainAbsence(loc) || decidesChange(ctx, args)', '!needsCertainAbsence(loc) && decidesChange(ctx, args)'],
   ],
   [`${REPLICATE}/transaction/entry-locking.ts`]: [
     ['name-claims-deadlock', 'await Promise.all(\n      sorted.map(({ loc, name }) => {', 'await (async steps => { const all = []; for (const step of steps) all.push(await step()); return all })(sorted.map(({ loc, name }) => () => {'],
@@ -95,6 +95,18 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   ],
   'brick/src/storage/mirror/session.ts': [
     ['mirror-trusts-old-times', 'timesShowChanges(since, this.#deps.timesLostAt)', 'true'],
+  ],
+  'core/src/reserved-names.ts': [
+    ['one-subvolume-hides-the-shards', ' || (pargfid === ROOT_GFID && name === SHARD_DIRECTORY)', ''],
+  ],
+  'core/src/lost-writes.ts': [
+    ['new-descriptor-sees-no-error', 'const unreported = this.#failed.get(inode.gfid)', 'const unreported = undefined'],
+  ],
+  'brick/src/storage/undo-log/medium.ts': [
+    ['remount-keeps-the-cache', "${custody?.lastLoss ?? ''}", ''],
+  ],
+  [`${REPLICATE}/heal/info.ts`]: [
+    ['heal-info-omits-deleted-files', 'present(named) === NO_CHILDREN', 'false'],
   ],
   'core/src/error-causes.ts': [
     ['medium-error-is-a-refusal', 'const SYNC: readonly Errno[] = []', 'const SYNC = [ENODATA]'],
@@ -178,7 +190,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['append-uses-the-offset', 'const appends = this.#appends(args)', 'const appends = false'],
   ],
   'brick/src/storage/undo-log/logs.ts': [
-    ['full-log-drops-records', 'const slot = this.slots.add(file.gfid, fields, content)', 'if (content.length > 0 && this.#shares.isCrowded(this.slots.bytes)) this.#remove([...this.files.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a))); const slot = this.slots.add(file.gfid, fields, content)'],
+    ['full-log-drops-records', 'if (!this.isLive(file)) return undefined\n', 'this.pressure = () => 0; if (this.#shares.isCrowded(this.slots.bytes)) this.#remove([...this.files.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a), file)); if (!this.isLive(file)) return undefined\n'],
     ['undo-record-is-not-flushed', 'if (file.failure === undefined && saved !== undefined && chunks.every(each => saved.has(each)))', 'if (true)'],
   ],
   'brick/src/storage/undo-log/index.ts': [
