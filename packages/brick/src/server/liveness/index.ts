@@ -35,6 +35,11 @@ const TICK_MS = 250
 const QUIET_MS = 500
 /** A client that has asked for a test write within this time is waiting for a fop. */
 const WAITING_MS = 1000
+/**
+ * Only a client that has requested a lock within this time is asked to confirm heals. A confirmation only
+ * ever relaxes `mayBeLate`, so a client that is not asked loses a round trip, and no protection.
+ */
+const CHANGING_MS = 5000
 /** Clients of 0.3.0 never answer. */
 const STOPPING_MS_MAX = 2000
 const LOCKS: ReadonlySet<unknown> = new Set([P.INODELK, P.FINODELK, P.ENTRYLK, P.FENTRYLK])
@@ -47,6 +52,8 @@ interface Watched {
   silentMs: number
   /** A PULSE has not been answered yet. */
   asked: boolean
+  /** When it last requested an internal lock (monotonic). */
+  lockedAt: number
 }
 
 export class Liveness {
@@ -119,7 +126,10 @@ export class Liveness {
   running(session: Session, row: AnyProcedure, args: unknown, credential: Credential): void {
     // An application's lookup waits for the heal of its name.
     const isNameLock = row === P.ENTRYLK && session.processName !== 'glustershd'
-    if (LOCKS.has(row)) session.locksForApplication = isNameLock || !session.isHealing(credential)
+    if (LOCKS.has(row)) {
+      session.locksForApplication = isNameLock || !session.isHealing(credential)
+      this.#noteLock(session)
+    }
     if (HEAL_STEPS.has(row) && session.isHealing(credential))
       this.heals.note(session.inward((args as { gfid: Gfid }).gfid), session.client)
   }
@@ -132,14 +142,20 @@ export class Liveness {
     const { row, args } = steps[at] as CompoundStep
     if (row !== P.INODELK || session.failoverMs === 0) return false
     const { gfid, command, type } = args as { gfid: Gfid; command: number; type: number }
-    return (
+    const isLate =
       command === LockCommand.SETLK &&
       type !== LockType.UNLCK &&
       this.heals.healedSince(session.healSerial, session.inward(gfid), session.client) &&
       steps
         .slice(at + 1)
         .some(step => !COUNTERS.has(step.row) && !onlyReads(step.row, step.args as object))
-    )
+    if (isLate) this.#noteLock(session)
+    return isLate
+  }
+
+  #noteLock(session: Session): void {
+    const watched = this.#watched.get(session)
+    if (watched !== undefined) watched.lockedAt = this.#self.env.clock.monotonic()
   }
 
   #released(session: Session): void {
@@ -150,8 +166,9 @@ export class Liveness {
   #probed(session: Session, { timeoutMs, testsDisk, healSerial }: Probe): void {
     session.failoverMs = timeoutMs
     session.healSerial = Math.max(session.healSerial, healSerial)
+    const lockedAt = this.#watched.get(session)?.lockedAt ?? Number.NEGATIVE_INFINITY
     if (timeoutMs === 0) this.#watched.delete(session)
-    else this.#watched.set(session, { activity: -1, silentMs: 0, asked: false })
+    else this.#watched.set(session, { activity: -1, silentMs: 0, asked: false, lockedAt })
     if (testsDisk === 0) return
     this.#hooks.disk?.test()
     if (session.locksForApplication) this.#clientWaitedAt = this.#self.env.clock.monotonic()
@@ -166,6 +183,7 @@ export class Liveness {
     this.#timer = undefined
     const holders = this.#hooks.lockHolders?.()
     const pulse = this.#pulse()
+    const now = this.#self.env.clock.monotonic()
     let busy = false
     for (const [session, watched] of this.#watched) {
       const { connection } = session
@@ -177,7 +195,9 @@ export class Liveness {
       watched.activity = activity
       watched.silentMs = heard || behind || waiter === undefined ? 0 : watched.silentMs + TICK_MS
       if (connection.saturated) this.#hooks.disk?.test()
-      const asks = watched.silentMs >= QUIET_MS || session.healSerial < pulse.healSerial
+      const isChanging = now - watched.lockedAt < CHANGING_MS
+      const asks =
+        watched.silentMs >= QUIET_MS || (isChanging && session.healSerial < pulse.healSerial)
       if (behind || (asks && !watched.asked)) {
         watched.asked = true
         connection.callback(livenessCallbacks.PULSE, pulse)
