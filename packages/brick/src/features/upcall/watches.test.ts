@@ -78,3 +78,14 @@ it('does not pass the watches of a closed connection on to its successor', () =>
   write('b')
   expect(sent).toEqual([])
 })
+
+it('inspects each of 500 watchers once for a change, and not for a new watch', () => {
+  let inspections = 0
+  const get = () => ++inspections > 0
+  for (let n = 0; n < 500; n++)
+    watches.watch(Object.defineProperty(subscribe(`c${n}`), 'connected', { get }), FILE)
+  write('writer')
+  expect(new Set(sent).size).toBe(500)
+  expect(watches.objectCount).toBe(0)
+  expect(inspections).toBeLessThanOrEqual(501)
+})

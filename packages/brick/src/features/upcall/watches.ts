@@ -32,8 +32,9 @@ export interface Watcher {
   entryNotifications: number
 }
 
-/** Most objects have one watcher, which needs no array. */
-type Generation = Map<Gfid, Watcher | Watcher[]>
+/** Most objects have one watcher, which needs no set. */
+type Watchers = Watcher | Set<Watcher>
+type Generation = Map<Gfid, Watchers>
 
 export class Watches {
   readonly #env: Limited
@@ -117,8 +118,8 @@ export class Watches {
     if (known === undefined) {
       if (isAtLimit(this.#env, 'watchedObjects', this.#current.size)) this.#overflow()
       this.#current.set(gfid, watcher)
-    } else if (!Array.isArray(known) || !known.includes(watcher))
-      this.#current.set(gfid, listOf(known).filter(isConnected).concat(watcher))
+    } else if (known instanceof Set) this.#join(known, watcher)
+    else this.#current.set(gfid, known.connected ? new Set([known, watcher]) : watcher)
   }
 
   /** Starts a watch on an object that has already been read, and reports a change that raced. */
@@ -161,6 +162,13 @@ export class Watches {
     for (const client of this.#watchers.keys()) this.#send({ kind: 'watches-lost', client })
   }
 
+  /** Discards disconnected watchers once they are the majority, so that reconnects cannot grow the set. */
+  #join(watchers: Set<Watcher>, watcher: Watcher): void {
+    watchers.add(watcher)
+    if (watchers.size <= 2 * this.#watchers.size) return
+    for (const each of watchers) if (!each.connected) watchers.delete(each)
+  }
+
   #remember(client: string, gfid: Gfid): void {
     if (!this.hasOthers(client)) return
     if (isAtLimit(this.#env, 'watchedChanges', this.#recent.size)) {
@@ -182,9 +190,9 @@ export class Watches {
 
   #unwatch(watcher: Watcher, gfid: Gfid): void {
     for (const generation of [this.#current, this.#previous]) {
-      const left = listOf(generation.get(gfid)).filter(each => each !== watcher && each.connected)
-      if (left.length === 0) generation.delete(gfid)
-      else generation.set(gfid, left)
+      const known = generation.get(gfid)
+      if (known instanceof Set) known.delete(watcher)
+      if (known instanceof Set ? known.size === 0 : known === watcher) generation.delete(gfid)
     }
   }
 
@@ -192,8 +200,8 @@ export class Watches {
   #overflow(): void {
     const affected = new Set<Watcher>()
     for (const [gfid, watchers] of this.#previous) {
-      const renewed = listOf(this.#current.get(gfid))
-      for (const watcher of listOf(watchers)) if (!renewed.includes(watcher)) affected.add(watcher)
+      const renewed = this.#current.get(gfid)
+      for (const watcher of listOf(watchers)) if (!includes(renewed, watcher)) affected.add(watcher)
     }
     for (const { client, connected } of affected)
       if (connected) this.#send({ kind: 'watches-lost', client })
@@ -213,11 +221,11 @@ export class Watches {
   }
 }
 
-function listOf(watchers: Watcher | Watcher[] | undefined): readonly Watcher[] {
+function listOf(watchers: Watchers | undefined): Iterable<Watcher> {
   if (watchers === undefined) return []
-  return Array.isArray(watchers) ? watchers : [watchers]
+  return watchers instanceof Set ? watchers : [watchers]
 }
 
-function isConnected(watcher: Watcher): boolean {
-  return watcher.connected
+function includes(watchers: Watchers | undefined, watcher: Watcher): boolean {
+  return watchers instanceof Set ? watchers.has(watcher) : watchers === watcher
 }
