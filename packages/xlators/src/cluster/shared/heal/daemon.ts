@@ -80,6 +80,8 @@ export class HealDaemon {
    * swept.
    */
   readonly #dirty = new Map<number, { readonly watches: number; readonly met: number }>()
+  /** The last result of `#ownBricks` to which every brick replied. Only a reconnect changes a brick's server. */
+  #own: { readonly generation: number; readonly bricks: readonly number[] } | undefined
   /** Polls since the last sweep. */
   #watches = 0
   #retryMs = RETRY_FIRST_MS
@@ -187,7 +189,8 @@ export class HealDaemon {
     if (this.working || !this.#enabled || !this.#job.canHeal()) return
     this.#watches += 1
     const isDue = this.#set.up === this.#set.all || this.#watches >= DEGRADED_WATCHES
-    const own = await this.#ownBricks()
+    const own =
+      this.#own?.generation === this.#set.generation ? this.#own.bricks : await this.#ownBricks()
     if (this.#job.options['node-uuid'] !== undefined) this.#job.watch?.(own, () => !this.#enabled)
     for (const index of own) {
       const count = isDue ? await this.#count(index) : undefined
@@ -302,13 +305,16 @@ export class HealDaemon {
     const uuid = this.#job.options['node-uuid']
     const up = indices(set.up)
     if (uuid === undefined) return up
+    const { generation } = set
     const loc = inodeLoc(set.self.inodes.root)
     const replies = await set.onAll(set.up, child =>
       child.getxattr(HEAL_CTX, { loc, name: NODE_UUID }),
     )
-    return up.filter(index => {
+    const bricks = up.filter(index => {
       const reply = replies[index]
       return reply?.ok === true && reply.dict.getString(NODE_UUID) === uuid
     })
+    this.#own = up.every(index => replies[index]?.ok) ? { generation, bricks } : undefined
+    return bricks
   }
 }
