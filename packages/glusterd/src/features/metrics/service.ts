@@ -78,7 +78,8 @@ export class MetricService {
   /** The state of the whole pool, and the meters of this server's bricks. */
   async scrape(): Promise<string> {
     const [snapshot, metered, { renderScrape }] = await Promise.all([
-      this.#inventory.snapshot(),
+      // Prometheus scrapes every server, so background refreshes would never end on any of them.
+      this.#inventory.snapshot({ keepFresh: false }),
       this.#meters.read(SCRAPE_WAIT_MS),
       import('./exposition.ts'),
     ])
