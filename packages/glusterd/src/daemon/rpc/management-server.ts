@@ -20,6 +20,7 @@ import {
   cliProgram,
   handshakeProgram,
   portmapProgram,
+  portWatchProgram,
 } from '@ashlar/wire'
 import { fingerprintsOf, isSecure } from '../../model/definition/client-access.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
@@ -29,6 +30,7 @@ import type { LocalState } from '../../store/local-state.ts'
 import { findSnapshotVolfile } from '../../store/snapshot-volfiles.ts'
 import { findVolfile, type FoundVolfile, isTooLong } from '../../store/volfile-id.ts'
 import { isLocalAddress } from '../../system/addresses.ts'
+import { PortWatches } from './port-watches.ts'
 import { withRemotePorts } from './relocated.ts'
 import { handleVolumeQuery } from './volume-queries.ts'
 import { unsupportedReason } from '../../model/support/unsupported.ts'
@@ -62,6 +64,10 @@ export class ManagementServer {
 
   constructor(deps: ManagementServerDeps) {
     this.#deps = deps
+    const connectionsMax =
+      deps.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(openFilesMax() / 2))
+    // Watches must leave room for the connections on which clients learn of new volfiles.
+    const watches = new PortWatches(deps.env, deps.portmap, connectionsMax / 2)
     this.#server = new RpcServer({
       env: deps.env,
       programs: [
@@ -74,16 +80,25 @@ export class ManagementServer {
               ? call.refuse(AcceptStatus.PROG_UNAVAIL)
               : handleVolumeQuery(deps.state, call),
         },
+        {
+          program: portWatchProgram,
+          handle: call => {
+            call.reply({})
+            watches.watch(call.connection, (call.args as { brick: string }).brick)
+          },
+        },
       ],
-      disconnected: connection => deps.portmap.drop(connection),
+      disconnected: connection => {
+        watches.drop(connection)
+        deps.portmap.drop(connection)
+      },
       tls: () => deps.tls,
       poolTls: () =>
         deps.state.clientAccess.authority && credentialsTls(deps.state.credentialsFile),
       recordBytesMax: RECORD_BYTES_MAX,
       // Only bricks that have signed in are safe from eviction. Any host may fetch a volfile, and
       // an evicted client reconnects and fetches it again.
-      connectionsMax:
-        deps.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(openFilesMax() / 2)),
+      connectionsMax,
     })
   }
 

@@ -7,6 +7,7 @@
  *        └───────────── back-off ◀─ any failure ◀────────────────────────────┘
  *
  * If glusterd does not reply, the brick's last port is tried before the attempt counts as failed.
+ * If the brick does not run, the client stays connected to an Ashlar glusterd, which announces its return.
  */
 
 import {
@@ -15,6 +16,7 @@ import {
   Dict,
   Errno,
   GLUSTERD_PORT,
+  type KeepaliveOptions,
   NO_CAPABILITIES,
   onBug,
   SpecialPid,
@@ -45,6 +47,8 @@ import {
   livenessProgram,
   MANAGEMENT_CREDENTIAL,
   portmapProgram,
+  portWatchCallbacks,
+  portWatchProgram,
   type Reader,
 } from '@ashlar/wire'
 import { BrickCache } from './brick-cache.ts'
@@ -66,6 +70,9 @@ export const BRICK_CREDENTIAL: Credential = {
  * one daemon per server, so it can retry more often than the many mounts.
  */
 const HEALER_RETRY_MAX_MS = 250
+
+/** A watch is silent, so only the kernel's probes detect that glusterd's server has lost power or rebooted. */
+const WATCH_KEEPALIVE: KeepaliveOptions = { idle: 1, interval: 1, probes: 5, unacknowledged: 6 }
 
 /** Least time between two attempts to create the mounted subdirectory on this brick. */
 const SUBDIRECTORY_HEAL_INTERVAL_MS = 30_000
@@ -111,6 +118,8 @@ export class Peer {
   #announced: 'up' | 'down' | undefined
   /** Connection generation. A handshake is abandoned when it changes. */
   #connections = 0
+  /** The generation of the last connection that has waited at glusterd for the brick's port. */
+  #watchingConnection: number | undefined
   #handshakes = 0
   #nextHealAt = Number.NEGATIVE_INFINITY
   /** The brick may admit privileged ports only (server.allow-insecure off): use one from now on. */
@@ -139,10 +148,15 @@ export class Peer {
       disconnected: reason => this.#disconnected(reason),
       timingOut: () => this.state.closing({ forGood: false }),
       tls: () => this.#nextTls(),
-      callback: (program, procedure, reader) => events.callback(program, procedure, reader),
+      callback: (program, procedure, reader) => {
+        // glusterd's FETCHSPEC must not be taken for a brick's, which means that the volfile is outdated.
+        if (!this.#isWatching) events.callback(program, procedure, reader)
+        else if (procedure === portWatchCallbacks.PORT.num)
+          this.#usePort(portWatchCallbacks.PORT.request.decode(reader).port)
+      },
       pingTimeoutMs: self.options['ping-timeout'] * 1000,
       frameTimeoutMs: self.options['frame-timeout'] * 1000,
-      keepalive: () => keepaliveOf(self.options),
+      keepalive: () => (this.#isWatching ? WATCH_KEEPALIVE : keepaliveOf(self.options)),
       privilegedPort: () => this.#refusedOnce || !self.options['client-bind-insecure'],
       ...(self.graph.process.clientPid === SpecialPid.SELF_HEALD
         ? { retryMaxMs: HEALER_RETRY_MAX_MS }
@@ -353,7 +367,7 @@ export class Peer {
     const has: Serves = program =>
       dump.programs.some(each => each.number === program.number && each.version === program.version)
     if (has(portmapProgram) && !has(fopProgram) && !this.#atBrickPort)
-      return this.#queryPortmap(current)
+      return this.#queryPortmap(current, has)
     this.#lastPort.stopWaiting()
     if (!has(fopProgram)) return this.#later('it does not serve GlusterFS 4.x v1')
     if (this.#lacksTls) {
@@ -384,13 +398,33 @@ export class Peer {
     return false
   }
 
-  async #queryPortmap(current: () => boolean): Promise<void> {
+  async #queryPortmap(current: () => boolean, serves: Serves): Promise<void> {
     const { PORTBYBRICK } = portmapProgram.procedures
     const brick = this.#self.options['remote-subvolume'] as string
     const answer = await this.rpc.call(portmapProgram, PORTBYBRICK, { brick })
     if (!current()) return
     if (isFailure(answer)) return this.#later('no reply to PORTBYBRICK')
-    this.#brickPort = answer.ret < 0 || answer.port <= 0 ? undefined : answer.port
+    const port = answer.ret < 0 ? 0 : answer.port
+    if (port > 0 || !serves(portWatchProgram)) return this.#usePort(port)
+    this.#lastPort.named(undefined)
+    this.#watchingConnection = this.#connections
+    this.rpc.keepaliveChanged()
+    this.rpc.cast(
+      portWatchProgram,
+      portWatchProgram.procedures.WATCH,
+      { brick },
+      MANAGEMENT_CREDENTIAL,
+    )
+    this.#closed()
+  }
+
+  get #isWatching(): boolean {
+    return this.#watchingConnection === this.#connections
+  }
+
+  /** Connects to the port that glusterd has named, or retries later if that is 0. */
+  #usePort(port: number): void {
+    this.#brickPort = port > 0 ? port : undefined
     this.#lastPort.named(this.#brickPort)
     if (this.#brickPort === undefined) return this.#later('glusterd knows no port of the brick')
     this.#connections += 1
