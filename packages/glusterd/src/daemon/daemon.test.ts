@@ -335,6 +335,36 @@ describe('glusterd', () => {
     await expect.poll(() => calls, { timeout: 5_000 }).toBe(2)
   })
 
+  it('notifies a client only of changes of the volumes that it has fetched', async () => {
+    const daemon = await houseWithVolume()
+    const bricks = [{ host: 'server1', path: join(house.scratch, 'b3') }]
+    await daemon.call('createVolume', { body: { name: 'other', bricks, force: true } })
+    for (const name of ['gv0', 'other']) await daemon.call('startVolume', { name, body: {} })
+    const notified = []
+    const fetches = []
+    for (const keys of ['gv0', 'other', '/other/sub', 'other gv0', 'rebalance/gv0', 'none']) {
+      const client = await house.client(() => notified.push(keys))
+      for (const key of keys.split(' ')) {
+        const args = { flags: 0, key, xdata: VERSIONS }
+        fetches.push(() => client.call(handshakeProgram, handshakeProgram.procedures.GETSPEC, args))
+      }
+    }
+    for (const fetch of fetches) await fetch()
+    await daemon.call('setVolumeOptions', {
+      name: 'other',
+      body: { options: [{ key: 'performance.io-cache', value: 'on' }] },
+    })
+    // A reply arrives after the connection's notifications.
+    for (const fetch of fetches) await fetch()
+    expect(notified.toSorted((a, b) => a.localeCompare(b))).toEqual([
+      '/other/sub',
+      'none',
+      'other',
+      'other gv0',
+      'rebalance/gv0',
+    ])
+  })
+
   // Found with a brick and glusterd killed, and `volume start force` at once: locks were held twice.
   it('starts one process for a brick that it is just starting', async () => {
     const daemon = await houseWithVolume()

@@ -98,7 +98,7 @@ export class Glusterd {
     env.log.info('listening', { address: addressText(address) })
     const socket = volfileSocket(settings)
     if (socket !== undefined) await server.listenLocally(socket)
-    state.on('volfiles', () => server.volfilesChanged())
+    state.on('volfiles', volumes => server.volfilesChanged(volumes))
 
     const launcher =
       options.launcher ??

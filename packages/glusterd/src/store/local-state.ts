@@ -38,8 +38,8 @@ import { deserialize, serialize } from './records.ts'
 interface Events {
   /** The definition, the epoch or a pending revocation has changed. */
   change: []
-  /** Clients and bricks must fetch their volfiles again. */
-  volfiles: []
+  /** The clients and bricks of these volumes, or of all, must fetch their volfiles again. */
+  volfiles: [volumes?: readonly string[]]
 }
 
 export class LocalState extends EventEmitter<Events> {
@@ -144,10 +144,11 @@ export class LocalState extends EventEmitter<Events> {
   }
 
   #renderAccess(): void {
-    if (!this.#render()) return
+    const changed = this.#render()
+    if (changed.length === 0) return
     this.#mirrored = false
     this.flush()
-    this.emit('volfiles')
+    this.emit('volfiles', changed)
   }
 
   /** Undefined unless the volume is secure. */
@@ -231,7 +232,8 @@ export class LocalState extends EventEmitter<Events> {
 
   /** Renders a volume again with its bricks' current ports and file systems, and saves it. */
   refreshVolume(name: string): void {
-    if (this.#render(name)) this.emit('volfiles')
+    const changed = this.#render(name)
+    if (changed.length > 0) this.emit('volfiles', changed)
     this.#mirrored = false
     this.flush()
   }
@@ -252,18 +254,19 @@ export class LocalState extends EventEmitter<Events> {
     this.#copy = copy
     this.#saved = saved
     this.#mirrored = false
-    const volfilesChanged = this.#render()
+    const changed = this.#render()
     this.flush()
     // A volfile reply also lists the servers that a client can fall back to.
-    if (volfilesChanged || peersChanged) this.emit('volfiles')
+    if (peersChanged) this.emit('volfiles')
+    else if (changed.length > 0) this.emit('volfiles', changed)
     this.emit('change')
   }
 
-  /** Renders the changed volumes, and `forced`. Returns true if any volfile differs. */
-  #render(forced?: string): boolean {
+  /** Renders the changed volumes, and `forced`. Returns the names of those with a changed volfile. */
+  #render(forced?: string): string[] {
     const { volumes } = this.definition
     for (const name of this.#rendered.keys()) if (!volumes.has(name)) this.#rendered.delete(name)
-    let changed = false
+    const changed: string[] = []
     for (const [name, source] of volumes) {
       const before = this.#rendered.get(name)
       const security = this.securityOf(source)
@@ -271,7 +274,8 @@ export class LocalState extends EventEmitter<Events> {
       if (same && name !== forced) continue
       const after = this.#renderVolume(source)
       this.#rendered.set(name, { ...after, source, security })
-      changed ||= [...after.volfiles].some(([file, text]) => before?.volfiles.get(file) !== text)
+      if ([...after.volfiles].some(([file, text]) => before?.volfiles.get(file) !== text))
+        changed.push(name)
     }
     return changed
   }

@@ -32,6 +32,7 @@ import { findVolfile, type FoundVolfile, isTooLong } from '../../store/volfile-i
 import { isLocalAddress } from '../../system/addresses.ts'
 import { PortWatches } from './port-watches.ts'
 import { withRemotePorts } from './relocated.ts'
+import { VolfileUsers } from './volfile-users.ts'
 import { handleVolumeQuery } from './volume-queries.ts'
 import { unsupportedReason } from '../../model/support/unsupported.ts'
 
@@ -60,6 +61,7 @@ type GetspecArgs = { key: string; xdata: Dict | undefined }
 export class ManagementServer {
   readonly #deps: ManagementServerDeps
   readonly #server: RpcServer
+  readonly #users = new VolfileUsers()
   #port = GLUSTERD_PORT
 
   constructor(deps: ManagementServerDeps) {
@@ -124,10 +126,11 @@ export class ManagementServer {
     return this.#server.close()
   }
 
-  /** Sends FETCHSPEC to every client and brick. */
-  volfilesChanged(): void {
+  /** Sends FETCHSPEC to the users of these volumes, or to every connection. */
+  volfilesChanged(volumes?: readonly string[]): void {
     for (const connection of this.#server.connections) {
-      connection.callback(callbackProgram.procedures.FETCHSPEC, undefined)
+      if (volumes === undefined || this.#users.usesAny(connection, volumes))
+        connection.callback(callbackProgram.procedures.FETCHSPEC, undefined)
     }
   }
 
@@ -164,6 +167,7 @@ export class ManagementServer {
       call.reply({ ret: -1, errno, spec: '', xdata: undefined })
     if (isTooLong(key)) return refuse(Errno.EINVAL)
     const spec = this.#volfileFor(call)
+    this.#users.requested(call.connection, spec)
     // A client gets no volfile of a stopped volume, so that its mount fails without a timeout.
     if (spec === undefined || (!spec.internal && spec.volume.status !== 'started')) {
       this.#deps.env.log.warning('no volfile for this id', { id: key })
