@@ -150,6 +150,7 @@ export class Glusterd {
     await Promise.all(features.map(async feature => feature.stop?.()))
     await api.close()
     await Promise.all([context.supervisor.stop(), context.pool.stop()])
+    await context.pool.state.layoutWritten()
     await hooks.idle()
     await server.close()
   }

@@ -87,6 +87,8 @@ export function serverFeature(context: CommandContext, { claims, hooks }: LocalP
         await context.catchUp(request.position, caller)
         await supervisor.run(request.restart === true ? volume : undefined)
         for (const feature of context.features) await feature.applied?.(request)
+        // Hook scripts read GlusterFS's files, and so does GlusterFS after a hand-back.
+        await state.layoutWritten()
         if (hook !== undefined) hooks.post(hook.operation, hook.volume, hook.words)
         const names =
           request.allFailures === true ? [...state.definition.volumes.keys()] : [volume ?? '']

@@ -9,6 +9,7 @@ import { parseGfid } from '@ashlar/core'
 import { HOOKED_OPERATIONS, PROBLEM_HOOKS } from '../system/hooks.ts'
 import { NEW_POOL_OP_VERSION } from '../model/changes/options.ts'
 import { GROUP_PROFILES } from '../model/options/groups.ts'
+import type { Volfiles } from '../model/volgen/files.ts'
 import { brickVolfileName, setWidth, type Volume } from '../model/volume/volume.ts'
 import { infoChecksum } from './checksum.ts'
 import { type Definition, PeerState } from '../model/definition/definition.ts'
@@ -21,8 +22,11 @@ import { brickFileName, brickLines, NO_SNAPSHOT, volumeLines } from './volume-fi
 /** A volume with this server's ports and file system ids, and its volfiles by file name. */
 export interface RenderedVolume {
   readonly volume: Volume
-  readonly volfiles: ReadonlyMap<string, string>
+  readonly volfiles: Volfiles
 }
+
+/** A volume with more bricks is written with pauses, because each brick costs up to two synced files. */
+const UNPAUSED_BRICKS_MAX = 12
 
 const DIRECTORIES = [
   ...['vols', 'snaps', 'peers', 'bitd', 'scrub', 'glustershd', 'quotad', 'groups', 'ss_brick'],
@@ -76,8 +80,11 @@ export class LayoutWriter {
     this.#optionsText = optionsText(found)
   }
 
-  /** Writes the files that differ, durably. After a failure (ENOSPC) the next call resumes. */
-  write(definition: Definition, rendered: ReadonlyMap<string, RenderedVolume>): void {
+  /**
+   * Writes the files that differ, durably. After a failure (ENOSPC) the next call resumes. The caller may pause
+   * at each yield, but must finish the pass before it begins another: the directories are synced last.
+   */
+  *write(definition: Definition, rendered: ReadonlyMap<string, RenderedVolume>): Generator<void> {
     for (const name of readdirSync(this.#path('vols'))) {
       const id = this.#volumes.get(name)?.id
       const wanted = rendered.get(name)?.volume.id
@@ -85,7 +92,9 @@ export class LayoutWriter {
       if (deleted || (id !== undefined && id !== wanted)) this.#removeVolume(name)
     }
     for (const [name, each] of rendered) {
-      if (this.#volumes.get(name) !== each.volume) this.#writeVolume(each)
+      if (this.#volumes.get(name) === each.volume) continue
+      for (const _ of this.#writeVolume(each))
+        if (each.volume.bricks.length > UNPAUSED_BRICKS_MAX) yield
     }
     this.#writePeers(definition)
     this.#writeSettings(definition)
@@ -111,14 +120,17 @@ export class LayoutWriter {
   }
 
   /** Brick files come before `info`, which names them, and are removed after it. */
-  #writeVolume({ volume, volfiles }: RenderedVolume): void {
+  *#writeVolume({ volume, volfiles }: RenderedVolume): Generator<void> {
     const directory = this.#path('vols', volume.name)
     const bricks = join(directory, 'bricks')
     const created = mkdirSync(bricks, { recursive: true }) !== undefined
-    const written = volume.bricks.filter(brick =>
-      updateFile(join(bricks, brickFileName(brick)), printKeyFile(brickLines(brick))),
-    )
-    if (written.length > 0) syncDirectory(bricks)
+    let written = false
+    for (const brick of volume.bricks) {
+      yield
+      if (updateFile(join(bricks, brickFileName(brick)), printKeyFile(brickLines(brick))))
+        written = true
+    }
+    if (written) syncDirectory(bricks)
     writeQuotaFiles(directory, volume)
     const info = printKeyFile(volumeLines(volume))
     const changed = updateFile(join(directory, 'info'), info)
@@ -126,8 +138,10 @@ export class LayoutWriter {
     const nodeState = join(directory, 'node_state.info')
     if (!existsSync(nodeState)) updateFile(nodeState, printKeyFile(IDLE_STATE))
     // GlusterFS's own volfiles name the thin arbiter, and it serves these files after a hand-back.
-    if (volume.thinArbiterCount === 0)
-      for (const [name, text] of volfiles) updateFile(join(directory, name), text)
+    for (const [name, render] of volume.thinArbiterCount === 0 ? volfiles : []) {
+      yield
+      updateFile(join(directory, name), render())
+    }
     if (changed) syncDirectory(directory)
     if (created) syncDirectory(this.#path('vols'))
 

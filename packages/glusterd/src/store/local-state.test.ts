@@ -123,6 +123,92 @@ describe('a commit', () => {
   })
 })
 
+describe('a change of a wide volume', () => {
+  /** Each slice is over after one file, and the test runs the next one. */
+  function wide() {
+    const directory = recorded()
+    let [now, next] = [0, undefined]
+    const after = (_, run) => ((next = run), { cancel: () => (next = undefined) })
+    const state = new LocalState(directory, {
+      ...env,
+      clock: { monotonic: () => (now += 100), after },
+    })
+    const change = changes => {
+      const volume = changed(state.volume('rep3'), changes)
+      state.commit({ definition: withVolume(state.definition, volume), epoch: undefined })
+    }
+    const run = (slices = Infinity) => {
+      for (let n = 0; n < slices && next !== undefined; n++) next()
+    }
+    const [first] = state.volume('rep3').bricks
+    const bricks = Array.from({ length: 15 }, (_, n) => ({
+      ...first,
+      path: `/b${n}`,
+      id: `rep3-client-${n}`,
+    }))
+    change({ bricks })
+    run()
+    const files = join(directory, 'vols/rep3')
+    return {
+      ...{ directory, files, state, bricks, change, run },
+      allow: value =>
+        change({ options: new Map(state.volume('rep3').options).set('auth.allow', value) }),
+      filesWith: value =>
+        readdirSync(files).filter(
+          name =>
+            /\.b\d+\.vol$/.test(name) && readFileSync(join(files, name), 'utf8').includes(value),
+        ).length,
+    }
+  }
+
+  it('is served immediately, and written in slices', async () => {
+    const { directory, state, bricks, allow, run, filesWith } = wide()
+    allow('first.example')
+    expect(state.volfile('rep3', `rep3.${bricks[0].hostname}.b14.vol`)).toContain('first.example')
+    const written = state.layoutWritten().then(() => filesWith('first.example'))
+    run(20)
+    expect(await Promise.resolve(filesWith('first.example'))).toBe(5)
+    run()
+    expect(await written).toBe(15)
+    expect(readdirSync(join(directory, 'pool'))).toEqual([])
+  })
+
+  it.each([0, 20, 40])('survives a crash %i slices after it has overtaken another', slices => {
+    const { directory, allow, run, filesWith } = wide()
+    allow('first.example')
+    run(18)
+    allow('second.example')
+    run(slices)
+    expect(filesWith('second.example')).toBeLessThan(15)
+    expect(new LocalState(directory, env).volume('rep3').options.get('auth.allow')).toBe(
+      'second.example',
+    )
+    expect(filesWith('second.example')).toBe(15)
+  })
+
+  it('reports a failure of a later slice, and resumes', async () => {
+    const { files, state, allow, run, filesWith } = wide()
+    allow('first.example')
+    const written = state.layoutWritten()
+    rmSync(join(files, 'bricks'), { recursive: true })
+    run()
+    await written
+    expect(state.saveFailure).toContain('cannot be written')
+    state.flush()
+    run()
+    expect([state.saveFailure, filesWith('first.example')]).toEqual([undefined, 15])
+  })
+
+  it('is announced if it affects only the last brick', () => {
+    const { state, bricks, change } = wide()
+    const announced = []
+    state.on('volfiles', names => announced.push(names))
+    change({})
+    change({ bricks: bricks.with(-1, { ...bricks.at(-1), path: '/moved' }) })
+    expect(announced).toEqual([['rep3']])
+  })
+})
+
 describe('the definitions of a GlusterFS pool', () => {
   const entry = (name: string, edit?: (text: string) => string) => {
     const { uuid, ...serialized } = read(recorded(name, edit))

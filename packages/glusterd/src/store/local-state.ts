@@ -7,7 +7,7 @@
 import { EventEmitter } from 'node:events'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { assert, type Env, gfidText } from '@ashlar/core'
+import { assert, type Env, gfidText, type Timer } from '@ashlar/core'
 import {
   CLIENT_ACCESS,
   type ClientAccess,
@@ -25,7 +25,7 @@ import type { Epoch, Position } from '../model/definition/epoch.ts'
 import { Format } from '../model/definition/format.ts'
 import { commitAt, isFork } from '../model/definition/lineage.ts'
 import { pendingVolume } from '../model/definition/move.ts'
-import { volumeVolfiles } from '../model/volgen/files.ts'
+import { sampleVolfiles, volumeVolfiles } from '../model/volgen/files.ts'
 import { withSecurity } from '../model/volgen/tls.ts'
 import type { Brick, Security, Volume } from '../model/volume/volume.ts'
 import { filesystemId } from '../system/brick-directory.ts'
@@ -34,6 +34,16 @@ import { type Copy, CopyFile } from './copy-file.ts'
 import { IDENTITY_FILE, readIdentity, readLayout } from './layout-reader.ts'
 import { createLayout, LayoutWriter, type RenderedVolume, writeIdentity } from './layout-writer.ts'
 import { deserialize, serialize } from './records.ts'
+
+/** How long the layout of a wide volume is written before other work runs. Peers skip a server that is silent for 3 s. */
+const SLICE_MS = 10
+
+interface Rendered extends RenderedVolume {
+  readonly source: Volume
+  readonly security: Security | undefined
+  /** Differs if any volfile does, and costs little at any number of bricks. */
+  readonly essence: unknown
+}
 
 interface Events {
   /** The definition, the epoch or a pending revocation has changed. */
@@ -52,13 +62,16 @@ export class LocalState extends EventEmitter<Events> {
   /** False while the copy file is behind `#copy`. */
   #saved = true
   #mirrored = false
+  /** Counts the changes that the layout must follow. */
+  #revision = 0
+  /** The unfinished pass over the layout, and the timer of its next slice. */
+  #pass: Generator<void> | undefined
+  #nextSlice: Timer | undefined
+  readonly #awaitingLayout: (() => void)[] = []
   #lastFailure: string | undefined
   /** Last port of each local brick, by path. */
   readonly #ports = new Map<string, number>()
-  readonly #rendered = new Map<
-    string,
-    RenderedVolume & { readonly source: Volume; readonly security: Security | undefined }
-  >()
+  readonly #rendered = new Map<string, Rendered>()
   #clientAccess = (): ClientAccess => CLIENT_ACCESS.read(this.definition)
 
   /** Reads the state and creates what is missing. Throws StoreError when the state is damaged. */
@@ -84,7 +97,7 @@ export class LocalState extends EventEmitter<Events> {
     this.#copy = copy ?? { definition: deserialize(serialize(found)), epoch: undefined }
     this.#layout = new LayoutWriter(directory, this.serverId, found)
     this.#render()
-    this.flush()
+    this.flush(Infinity)
     this.#tolerate(() => this.#layout.writeDefaults())
   }
 
@@ -116,7 +129,7 @@ export class LocalState extends EventEmitter<Events> {
     return this.epoch === undefined && this.definition.peers.size > 0
   }
 
-  /** Why the state on disk is behind the state in memory; undefined when it is not. */
+  /** Why the state cannot be saved; undefined once all of it has been. */
   get saveFailure(): string | undefined {
     return this.#saved && this.#mirrored ? undefined : this.#lastFailure
   }
@@ -146,8 +159,7 @@ export class LocalState extends EventEmitter<Events> {
   #renderAccess(): void {
     const changed = this.#render()
     if (changed.length === 0) return
-    this.#mirrored = false
-    this.flush()
+    this.#outdateLayout()
     this.emit('volfiles', changed)
   }
 
@@ -202,23 +214,65 @@ export class LocalState extends EventEmitter<Events> {
   renewServerId(): void {
     const { volumes, peers, opVersion } = this.definition
     assert(volumes.size + peers.size === 0, 'no brick or peer refers to the UUID')
+    // An unfinished pass would write the old UUID.
+    this.flush(Infinity)
     const uuid = gfidText(this.#env.random.uuid())
     writeIdentity(this.#directory, uuid, opVersion)
     this.#serverId = uuid
     this.#layout = new LayoutWriter(this.#directory, uuid, this.definition)
   }
 
-  /** Saves what is not on disk yet. A failure is logged, and the next call retries. */
-  flush(): void {
+  /**
+   * Saves what is not on disk yet. A failure is logged, and the next call retries. After `sliceMs`, the layout of a
+   * wide volume is written in the background. The copy file stays until then, so a crash loses nothing.
+   */
+  flush(sliceMs = SLICE_MS): void {
+    const { clock } = this.#env
+    this.#nextSlice?.cancel()
+    this.#nextSlice = undefined
     this.#tolerate(() => {
       if (!this.#saved) this.copyFile.write(this.#copy)
       this.#saved = true
-      if (this.#mirrored) return
-      this.#layout.write(this.definition, this.#rendered)
+    })
+    const deadline = clock.monotonic() + sliceMs
+    this.#tolerate(() => {
+      while (this.#pass !== undefined || (this.#saved && !this.#mirrored)) {
+        this.#pass ??= this.#mirror()
+        if (this.#pass.next().done === true || clock.monotonic() < deadline) continue
+        this.#nextSlice = clock.after(0, () => this.flush())
+        return
+      }
+    })
+    if (this.#pass === undefined) for (const resolve of this.#awaitingLayout.splice(0)) resolve()
+  }
+
+  /** Resolves when the layout has the changes so far, or `saveFailure` has the reason why not. */
+  async layoutWritten(): Promise<void> {
+    if (this.#pass !== undefined)
+      await new Promise<void>(resolve => this.#awaitingLayout.push(resolve))
+  }
+
+  #outdateLayout(): void {
+    this.#mirrored = false
+    this.#revision += 1
+    this.flush()
+  }
+
+  *#mirror(): Generator<void> {
+    const revision = this.#revision
+    const awaiting = this.#awaitingLayout.splice(0)
+    try {
+      yield* this.#layout.write(this.definition, new Map(this.#rendered))
+      // Only the copy file has a change that was committed meanwhile.
+      if (revision !== this.#revision) return
       if (this.#exceedsLayout()) this.copyFile.markMirrored(this.#copy)
       else this.copyFile.remove()
       this.#mirrored = true
-    })
+      this.#lastFailure = undefined
+    } finally {
+      this.#pass = undefined
+      for (const resolve of awaiting) resolve()
+    }
   }
 
   /** The port that the brick's process had last; 0 if none. */
@@ -234,28 +288,26 @@ export class LocalState extends EventEmitter<Events> {
   refreshVolume(name: string): void {
     const changed = this.#render(name)
     if (changed.length > 0) this.emit('volfiles', changed)
-    this.#mirrored = false
-    this.flush()
+    this.#outdateLayout()
   }
 
   /** A volfile of the published volume, by its file name in `vols/VOLUME/`. */
   volfile(volume: string, file: string): string | undefined {
-    return this.#rendered.get(volume)?.volfiles.get(file)
+    return this.#rendered.get(volume)?.volfiles.get(file)?.()
   }
 
   /** A volfile of the volume as its running operation or brick move will publish it. */
   pendingVolfile(volume: string, file: string): string | undefined {
     const pending = pendingVolume(this.definition, volume)
-    return pending === undefined ? undefined : this.#renderVolume(pending).volfiles.get(file)
+    return pending === undefined ? undefined : this.#renderVolume(pending).volfiles.get(file)?.()
   }
 
   #install(copy: Copy, saved: boolean): void {
     const peersChanged = copy.definition.peers.size !== this.definition.peers.size
     this.#copy = copy
     this.#saved = saved
-    this.#mirrored = false
     const changed = this.#render()
-    this.flush()
+    this.#outdateLayout()
     // A volfile reply also lists the servers that a client can fall back to.
     if (peersChanged) this.emit('volfiles')
     else if (changed.length > 0) this.emit('volfiles', changed)
@@ -273,15 +325,14 @@ export class LocalState extends EventEmitter<Events> {
       const same = before?.source === source && isDeepStrictEqual(before.security, security)
       if (same && name !== forced) continue
       const after = this.#renderVolume(source)
-      this.#rendered.set(name, { ...after, source, security })
-      if ([...after.volfiles].some(([file, text]) => before?.volfiles.get(file) !== text))
-        changed.push(name)
+      this.#rendered.set(name, after)
+      if (!isDeepStrictEqual(before?.essence, after.essence)) changed.push(name)
     }
     return changed
   }
 
   /** File system ids are read again: a brick may have moved to another disk, which changes `df`. */
-  #renderVolume(source: Volume): RenderedVolume {
+  #renderVolume(source: Volume): Rendered {
     const bricks = source.bricks.map(brick =>
       brick.peer === this.serverId
         ? { ...brick, port: this.port(brick.path), fsid: filesystemId(brick.path) }
@@ -289,8 +340,10 @@ export class LocalState extends EventEmitter<Events> {
     )
     const volume = { ...source, bricks }
     const place = { workDirectory: this.#directory, peer: this.serverId }
-    const served = withSecurity(volume, this.securityOf(volume))
-    return { volume, volfiles: volumeVolfiles(served, place) }
+    const security = this.securityOf(volume)
+    const served = withSecurity(volume, security)
+    const essence = [sampleVolfiles(served, place), bricks.map(brick => ({ ...brick, port: 0 }))]
+    return { volume, volfiles: volumeVolfiles(served, place), source, security, essence }
   }
 
   /** True if GlusterFS's layout cannot express the state, so that the copy file must stay. */

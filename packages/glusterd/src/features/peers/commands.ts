@@ -77,6 +77,7 @@ export class PeerCommands {
       if (link.position !== undefined) await context.pool.sync.reach(link.position, link)
       const volumes = volume === undefined ? state.volumes() : [context.find(volume)]
       for (const { name } of volumes) state.refreshVolume(name)
+      await state.layoutWritten()
       const failure = state.saveFailure
       if (failure !== undefined) throw new ManagementError('STATE_NOT_SAVED', failure)
     })

@@ -5,7 +5,7 @@
 
 import { ManagementError, type OptionSetting } from '@ashlar/contract'
 import { optionProblem, parseBoolean } from '@ashlar/core'
-import { volumeVolfiles } from '../volgen/files.ts'
+import { sampleVolfiles } from '../volgen/files.ts'
 import { isReplicated, type Volume } from '../volume/volume.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../options/lookup.ts'
 import { type OptionRow, schemaOf } from '../options/row.ts'
@@ -182,7 +182,7 @@ function nameInVolfile(row: OptionRow, volume: Volume): string | undefined {
 function translatorsOf(volume: Volume): Set<string> {
   const types = new Set<string>()
   const place = { workDirectory: '', peer: '' }
-  for (const text of volumeVolfiles(volume, place).values()) {
+  for (const text of sampleVolfiles(volume, place)) {
     for (const match of text.matchAll(/^ {4}type (\S+)$/gm)) types.add(match[1] as string)
   }
   return types

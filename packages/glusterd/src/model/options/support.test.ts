@@ -72,7 +72,7 @@ describe('the classification', () => {
     expect(switched.length).toBeGreaterThan(100)
     for (const options of switched) {
       const files = volumeVolfiles({ ...volume(), options }, { workDirectory: '/w', peer: '' })
-      for (const text of files.values()) definitionsFor(parseVolfile(text), silentLog)
+      for (const render of files.values()) definitionsFor(parseVolfile(render()), silentLog)
     }
   })
 
@@ -88,7 +88,9 @@ describe('the classification', () => {
 /** Throws if a translator rejects an option in one of the volume's volfiles. */
 function parseVolfiles(options: Map<string, string>) {
   const files = volumeVolfiles({ ...volume(), options }, { workDirectory: '/w', peer: '' })
-  for (const { type, options } of [...files.values()].flatMap(text => parseVolfile(text).nodes))
+  for (const { type, options } of [...files.values()].flatMap(
+    render => parseVolfile(render()).nodes,
+  ))
     parseOptions(xlators.get(type)?.options ?? {}, options)
 }
 

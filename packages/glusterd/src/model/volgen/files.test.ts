@@ -61,7 +61,7 @@ describe.each(Object.entries(recordings))('%s', (name, recording) => {
   it.runIf(recorded.length > 0)('has the same volfiles', () => {
     const ours = volumeVolfiles(volume, place)
     for (const file of recorded) {
-      expect(`${file}\n${ours.get(file)}`).toBe(`${file}\n${recording.files[file]}`)
+      expect(`${file}\n${ours.get(file)?.()}`).toBe(`${file}\n${recording.files[file]}`)
     }
     expect([...ours.keys()].sort()).toEqual(recorded.sort())
   })
@@ -72,6 +72,8 @@ it.each(['rdma', 'tcp,rdma'] as const)(
   transport => {
     const volume = volumeOf(Object.values(recordings)[0] as Recording)
     const place = { workDirectory: '/var/lib/glusterd', peer: volume.bricks[0]?.peer as string }
-    expect(volumeVolfiles({ ...volume, transport }, place)).toEqual(volumeVolfiles(volume, place))
+    const textsOf = each =>
+      [...volumeVolfiles(each, place)].map(([file, render]) => [file, render()])
+    expect(textsOf({ ...volume, transport })).toEqual(textsOf(volume))
   },
 )
