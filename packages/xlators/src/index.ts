@@ -58,6 +58,7 @@ export { RepairWatch } from './cluster/compare/repair-watch.ts'
 export { Codec } from './cluster/disperse/code/codec.ts'
 export { rebuildLog } from './cluster/disperse/undo/rebuilt-log.ts'
 export { disperse } from './cluster/disperse/index.ts'
+export { expectedMovement } from './cluster/distribute/rebalance/balance.ts'
 export type {
   Checkpoint,
   RebalanceJob,

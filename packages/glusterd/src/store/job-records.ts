@@ -22,6 +22,7 @@ export const movementRecord = z.object({
   commitHash: z.number().int(),
   bricks: z.array(z.string()),
   workers: z.array(z.array(z.string())),
+  planned: z.literal(true).optional(),
   destination: z
     .object({
       hostname: z.string(),
@@ -48,6 +49,6 @@ export function movementJob(volume: string, record: z.infer<typeof movementRecor
   const parameters =
     kind === 'replace-brick'
       ? { force, brick: bricks[0], destination }
-      : { force, commitHash, bricks, shares }
+      : { force, commitHash, bricks, shares, ...(record.planned && { planned: true }) }
   return { id, kind, volume, stopped, workers: [...new Set(shares.flat())], parameters }
 }

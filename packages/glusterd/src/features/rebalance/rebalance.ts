@@ -48,8 +48,8 @@ export function stopRebalance(context: CommandContext, name: string): Promise<Jo
 }
 
 function isSameWork(one: MigrationJob, other: MigrationJob): boolean {
-  const work = ({ kind, parameters: { force, shares } }: MigrationJob): string =>
-    JSON.stringify([kind, force, shares])
+  const work = ({ kind, parameters: { force, shares, planned } }: MigrationJob): string =>
+    JSON.stringify([kind, force, shares, planned])
   return work(one) === work(other)
 }
 

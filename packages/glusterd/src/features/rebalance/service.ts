@@ -14,12 +14,16 @@ export function rebalanceService(context: CommandContext): JobService<MigrationJ
     progress: jobProgress,
     runs: isMigration,
     volfileId: volume => `${REBALANCE_PROCESS}/${volume}`,
-    share({ kind, parameters }): RebalanceJob {
-      const shares = parameters.shares.flatMap((servers, subvolume) => {
-        const part = servers.indexOf(context.pool.state.serverId)
-        return part < 0 ? [] : [{ subvolume, part, parts: servers.length }]
-      })
-      return { kind, force: parameters.force, commitHash: parameters.commitHash, shares }
+    share({ kind, workers, parameters }): RebalanceJob {
+      const { force, commitHash, planned } = parameters
+      const { serverId } = context.pool.state
+      const sharesOf = (server: string): RebalanceJob['shares'] =>
+        parameters.shares.flatMap((servers, subvolume) => {
+          const part = servers.indexOf(server)
+          return part < 0 ? [] : [{ subvolume, part, parts: servers.length }]
+        })
+      const team = planned && { shares: workers.map(sharesOf), position: workers.indexOf(serverId) }
+      return { kind, force, commitHash, shares: sharesOf(serverId), team }
     },
   })
 }

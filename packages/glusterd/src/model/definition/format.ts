@@ -22,6 +22,8 @@ export const Format = {
   GROWTH: 6,
   /** Adds chats other than Slack, a chat's authority, and a mail's greeting. */
   CHATS: 7,
+  /** A rebalance accepts uneven layouts. The stored state does not need this format. */
+  PLANNED_LAYOUTS: 7,
 } as const
 
 /** The newest format that this release reads. */

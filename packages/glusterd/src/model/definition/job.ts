@@ -33,6 +33,8 @@ export interface MigrationJob
     readonly bricks: readonly string[]
     /** For each child of distribute, the UUIDs of the servers that share its files. */
     readonly shares: readonly (readonly string[])[]
+    /** One server plans the layouts. Absent if the pool had a server of 0.4.0 or earlier. */
+    readonly planned?: true
   }> {
   readonly kind: 'rebalance' | 'fix-layout' | 'remove-brick'
 }

@@ -65,6 +65,11 @@ export function absentRange(subvolume: number, state: number): Range {
   return { subvolume, start: 0, stop: 0, commitHash: 0, type: HASH_TYPE_DM, state }
 }
 
+/** The range of a subvolume that takes no files of the directory. */
+export function emptyRange(subvolume: number, commitHash: number): Range {
+  return { subvolume, start: 0, stop: 0, commitHash, type: HASH_TYPE_DM, state: 0 }
+}
+
 export class Layout {
   /** One per subvolume, in the order of the children. */
   readonly ranges: readonly Range[]
@@ -184,14 +189,7 @@ export function planLayout(plan: LayoutPlan): Layout {
     : count
   const chunk = RING_LAST / total
 
-  const ranges: Range[] = plan.names.map((_, subvolume) => ({
-    subvolume,
-    start: 0,
-    stop: 0,
-    commitHash: plan.commitHash,
-    type: HASH_TYPE_DM,
-    state: 0,
-  }))
+  const ranges = plan.names.map((_, subvolume) => emptyRange(subvolume, plan.commitHash))
   let start = 0
   let used = 0
   for (let i = 0; i < order.length && used < count; i++) {

@@ -4,6 +4,7 @@ import {
   ANONYMOUS_INODE_PREFIX,
   type Ctx,
   type Dirent,
+  type DirentPlus,
   direntType,
   entryLoc,
   forEachConcurrently,
@@ -17,6 +18,7 @@ import {
 } from '@ashlar/core'
 import { directoryNames } from '../../shared/paths-on-brick.ts'
 import { lookup } from '../lookup.ts'
+import { listSubvolume } from '../subvolume-listing.ts'
 import { type Distribution, namelessLoc } from '../volume.ts'
 import { MigrationError, stepError, together, unlessGone } from './steps.ts'
 
@@ -30,15 +32,28 @@ export interface ListedDirectory {
   readonly name: string
   /** Undefined if its lookup has failed. Opening it then reports the error. */
   readonly gfid: Gfid | undefined
+  /** Its link count on one subvolume shows that it has no subdirectories. btrfs never shows that. */
+  readonly isLeaf: boolean
+  /** How many subvolumes have listed it. */
+  readonly subvolumes: number
 }
 
-/** The subdirectories on any subvolume. */
+export interface ListingOptions {
+  /** Default: all subvolumes. */
+  readonly on?: readonly Subvolume[]
+  /** Called for each other entry, with its attributes. */
+  readonly visitFile?: (entry: DirentPlus, on: Subvolume) => void
+}
+
+/** The subdirectories on any of the subvolumes. */
 export async function listSubdirectories(
   volume: Distribution,
   ctx: Ctx,
   directory: Inode,
+  { on = volume.children, visitFile }: ListingOptions = {},
 ): Promise<ListedDirectory[]> {
-  const found = new Map<string, ListedDirectory>()
+  const found = new Map<string, Omit<ListedDirectory, 'subvolumes'>>()
+  const listings = new Map<string, number>()
   const seen = new Set<string>()
   let renamed = true
   const identify = async (child: Subvolume, { name, type }: Dirent): Promise<void> => {
@@ -51,23 +66,36 @@ export async function listSubdirectories(
       renamed = true
       seen.delete(name)
     }
-    if (!reply.ok) found.set(name, { name, gfid: undefined })
-    else if (reply.stat.isDirectory) found.set(name, { name, gfid: reply.stat.gfid })
+    if (!reply.ok) found.set(name, { name, gfid: undefined, isLeaf: false })
+    else if (reply.stat.isDirectory)
+      found.set(name, { name, gfid: reply.stat.gfid, isLeaf: reply.stat.nlink === 2 })
   }
-  const listing = { self: volume.self, ctx, loc: inodeLoc(directory) }
+  const count = (child: Subvolume, entry: Dirent & Partial<DirentPlus>): void => {
+    if (entry.type === TYPE_DIRECTORY || entry.stat?.isDirectory === true)
+      listings.set(entry.name, (listings.get(entry.name) ?? 0) + 1)
+    else visitFile?.(entry as DirentPlus, child)
+  }
+  const loc = inodeLoc(directory)
   for (let round = 0; renamed && round < LISTINGS_MAX; round++) {
     renamed = false
     await together(
-      volume.children.map(async child => {
-        for await (const page of listDirectory({ child, ...listing })) {
+      on.map(async child => {
+        const pages =
+          round === 0 && visitFile !== undefined
+            ? listSubvolume(volume, ctx, { child, loc })
+            : listDirectory({ self: volume.self, ctx, child, loc })
+        for await (const page of pages) {
           if ('ok' in page && isGone(page)) return
           if ('ok' in page) throw stepError('readdir', page)
-          await forEachConcurrently(page, CONCURRENT_LOOKUPS, entry => identify(child, entry))
+          if (round === 0) for (const entry of page) count(child, entry)
+          await forEachConcurrently<Dirent>(page, CONCURRENT_LOOKUPS, entry =>
+            identify(child, entry),
+          )
         }
       }),
     )
   }
-  return [...found.values()]
+  return [...found.values()].map(each => ({ ...each, subvolumes: listings.get(each.name) ?? 0 }))
 }
 
 /**
@@ -90,7 +118,7 @@ export async function openDirectory(
   volume: Distribution,
   ctx: Ctx,
   parent: Inode,
-  { name, gfid }: ListedDirectory,
+  { name, gfid }: Pick<ListedDirectory, 'name' | 'gfid'>,
 ): Promise<Inode | undefined> {
   const { inodes } = volume.self
   const loc = entryLoc(parent, name, inodes.create())
@@ -109,6 +137,21 @@ export async function openDirectory(
     inodes.unref(directory)
   }
   throw new MigrationError('retry', 'the directory is not on all subvolumes')
+}
+
+/** As `openDirectory`, for a directory that is only listed on `child`. It may have no cached layout. */
+export async function openDirectoryOn(
+  volume: Distribution,
+  ctx: Ctx,
+  parent: Inode,
+  { listed, child }: { readonly listed: ListedDirectory; readonly child: Subvolume },
+): Promise<Inode | undefined> {
+  const { inodes } = volume.self
+  const loc = entryLoc(parent, listed.name, inodes.create())
+  const found = await child.lookup(ctx, { loc })
+  return found.ok && found.stat.gfid === listed.gfid
+    ? inodes.ref(inodes.link(loc.inode, found.stat, parent, listed.name))
+    : openDirectory(volume, ctx, parent, listed)
 }
 
 function isEverywhere(volume: Distribution, directory: Inode): boolean {

@@ -1,12 +1,10 @@
 /** FileMover: finds the files of a directory that this server must move, and moves them. */
 
 import {
-  type Ctx,
   type DirentPlus,
   entryLoc,
   Errno,
   type Gfid,
-  gfidToBytes,
   type Iatt,
   type Inode,
   inodeLoc,
@@ -16,16 +14,15 @@ import {
 } from '@ashlar/core'
 import { listSubvolume } from '../subvolume-listing.ts'
 import { lookupXdata } from '../directory-view.ts'
-import { hashBytes } from '../hash.ts'
 import { isLinkto, isLinktoEntry } from '../linkto.ts'
 import { repairName } from '../lookup.ts'
 import { type Distribution, namelessLoc, newInodeLoc } from '../volume.ts'
+import { isInShare } from './division.ts'
 import { handOverDirectory } from './hand-over.ts'
-import type { RebalanceJob, Share, Tally } from './job.ts'
+import type { JobDeps, RebalanceJob, Share, Tally } from './job.ts'
 import { settleLayout } from './layouts.ts'
 import { migrate, type MigrationRequest } from './migrate.ts'
 import { recordedPaths, withLinksAt } from './recorded-links.ts'
-import type { Retrier } from './retry.ts'
 import { MigrationError, MissingLinksError, stepError, together, unlessGone } from './steps.ts'
 import { addProblem } from './tally.ts'
 import { MigrationSlots } from './migration-slots.ts'
@@ -34,14 +31,6 @@ import { MigrationSlots } from './migration-slots.ts'
 const PENDING_LINKS_MAX = 200_000
 /** How often a pass asks the brick for the names of one file. */
 const LINK_QUERIES_MAX = 5
-
-export interface FileMoverDeps {
-  readonly volume: Distribution
-  readonly ctx: Ctx
-  readonly job: RebalanceJob
-  readonly retrier: Retrier
-  readonly signal: AbortSignal
-}
 
 /** An entry that has a reason to be migrated or removed. */
 interface Candidate {
@@ -59,33 +48,36 @@ export class FileMover {
   bytesInFlight = 0
   /** When an entry on a drained subvolume was last seen to change, in seconds. */
   lastEntryChange = 0
-  readonly #deps: FileMoverDeps
+  readonly #deps: JobDeps
   readonly #slots: MigrationSlots
   /** Each candidate holds a reference on its directory. */
   readonly #links = new Map<Gfid, Candidate[]>()
   #pendingLinks = 0
 
-  constructor(deps: FileMoverDeps) {
+  constructor(deps: JobDeps) {
     this.#deps = deps
     this.#slots = new MigrationSlots(() => deps.volume.self.options['rebal-throttle'])
   }
 
-  /** Adds up the files that `move` would move. */
-  async count(directory: Inode, tally: Tally): Promise<void> {
-    let [files, bytes] = [0, 0]
-    for (const share of this.#sharesOf(directory)) {
-      await this.#scan(directory, share, undefined, ({ stat, isStub }) => {
-        files += isStub ? 0 : 1 / Math.max(1, stat.nlink)
-        bytes += isStub ? 0 : stat.size / Math.max(1, stat.nlink)
-      })
-    }
-    Object.assign(tally, { filesFound: files, bytesFound: bytes })
-  }
-
   /** Throws MigrationError if a listing fails. Errors of single files go to `tally`. */
-  async move(directory: Inode, tally: Tally, requireStable: () => void): Promise<void> {
-    const shares = this.#sharesOf(directory)
-    await together(shares.map(share => this.#moveShare(directory, share, tally, requireStable)))
+  async move(
+    directory: Inode,
+    shares: readonly Share[],
+    tally: Tally,
+    requireStable: () => void,
+  ): Promise<void> {
+    const { volume, ctx, job } = this.#deps
+    const scanned = volume.states.get(directory)?.layout
+    const reachable = await together(shares.map(share => this.#moveShare(directory, share, tally)))
+    requireStable()
+    if (job.kind === 'remove-brick') {
+      await together(job.shares.map(share => this.#leave(directory, share)))
+    } else if (scanned !== undefined) {
+      const children = shares
+        .filter((_, n) => reachable[n])
+        .map(({ subvolume }) => volume.children[subvolume] as Subvolume)
+      await settleLayout(volume, ctx, directory, { children, scanned })
+    }
   }
 
   /** Ends a pass: moves or reports the hard-linked files of which it has missed a name. */
@@ -97,14 +89,8 @@ export class FileMover {
     }
   }
 
-  async #moveShare(
-    directory: Inode,
-    share: Share,
-    tally: Tally,
-    requireStable: () => void,
-  ): Promise<void> {
-    const { volume, ctx, job } = this.#deps
-    const scanned = volume.states.get(directory)?.layout
+  /** Returns false if a file may not be reachable through its hashed subvolume. */
+  async #moveShare(directory: Inode, share: Share, tally: Tally): Promise<boolean> {
     const running = new Set<Promise<void>>()
     let reachable = true
     try {
@@ -124,33 +110,25 @@ export class FileMover {
     } finally {
       await together([...running])
     }
-    requireStable()
-    const child = volume.children[share.subvolume] as Subvolume
-    if (job.kind === 'remove-brick') {
-      const found = await unlessGone('stat', child.stat(ctx, { loc: inodeLoc(directory) }))
-      if (found === undefined) return
-      const { ctime, ctimeNsec } = found.stat
-      this.lastEntryChange = Math.max(this.lastEntryChange, ctime + ctimeNsec / 1e9)
-      if (isInShare(directory.gfid, share)) await handOverDirectory(volume, ctx, directory, child)
-    } else if (reachable && scanned !== undefined) {
-      await settleLayout(volume, ctx, directory, { child, scanned })
-    }
+    return reachable
   }
 
-  /**
-   * A rebalance divides the work by directory, so that one server can settle each range. A drain
-   * divides it by file, so that one server sees all the hard links of a file.
-   */
-  #sharesOf(directory: Inode): Share[] {
-    const { kind, shares } = this.#deps.job
-    return shares.filter(share => kind === 'remove-brick' || isInShare(directory.gfid, share))
+  /** Ends a drain's visit of a directory. */
+  async #leave(directory: Inode, share: Share): Promise<void> {
+    const { volume, ctx } = this.#deps
+    const child = volume.children[share.subvolume] as Subvolume
+    const found = await unlessGone('stat', child.stat(ctx, { loc: inodeLoc(directory) }))
+    if (found === undefined) return
+    const { ctime, ctimeNsec } = found.stat
+    this.lastEntryChange = Math.max(this.lastEntryChange, ctime + ctimeNsec / 1e9)
+    if (isInShare(directory.gfid, share)) await handOverDirectory(volume, ctx, directory, child)
   }
 
   async #scan(
     directory: Inode,
     share: Share,
-    tally: Tally | undefined,
-    visit: (candidate: Candidate) => Promise<void> | void,
+    tally: Tally,
+    visit: (candidate: Candidate) => Promise<void>,
   ): Promise<void> {
     const { volume, ctx, job, signal } = this.#deps
     const source = volume.children[share.subvolume] as Subvolume
@@ -166,7 +144,7 @@ export class FileMover {
         if (candidate === undefined || candidate.stat.isDirectory) continue
         const { stat, isStub, name } = candidate
         if (job.kind === 'remove-brick' && !isInShare(stat.gfid, share)) continue
-        if (tally !== undefined && !isStub) tally.scanned += 1
+        if (!isStub) tally.scanned += 1
         const misplaced = volume.hashedChild(directory, name) !== source
         const interrupted = !isStub && entry.dict?.has(volume.linktoKey) === true
         if (misplaced || interrupted) await visit(candidate)
@@ -194,8 +172,14 @@ export class FileMover {
     return { directory, name, stat, source, isStub: false }
   }
 
-  #needsAllLinks({ stat, isStub }: Candidate): boolean {
-    return this.#deps.job.kind === 'remove-brick' && !isStub && stat.nlink > 1
+  /** False also for a remaining subvolume, from which a drain moves files as a rebalance does. */
+  #drains({ index }: Subvolume): boolean {
+    const { kind, shares } = this.#deps.job
+    return kind === 'remove-brick' && shares.some(({ subvolume }) => subvolume === index)
+  }
+
+  #needsAllLinks({ source, stat, isStub }: Candidate): boolean {
+    return this.#drains(source) && !isStub && stat.nlink > 1
   }
 
   /** Returns all names of the file, with references on their directories, once the last is found. */
@@ -318,6 +302,7 @@ export class FileMover {
     volume.space.refreshSoon()
     const inode = inodes.ref(inodes.link(inodes.create(), stat))
     const names = links.map(link => entryLoc(link.directory, link.name, inode)) as [Loc, ...Loc[]]
+    const kind = this.#drains(source) ? 'remove-brick' : 'rebalance'
     let copied = 0
     try {
       return await migrate(volume, ctx, {
@@ -327,7 +312,8 @@ export class FileMover {
         names,
         signal,
         requireStable,
-        destinationFor: found => chooseDestination(volume, job, { source, hashed }, found.stat),
+        destinationFor: found =>
+          chooseDestination(volume, { kind, force: job.force }, { source, hashed }, found.stat),
         copied: bytes => {
           copied += bytes
           this.bytesInFlight += bytes
@@ -386,8 +372,4 @@ export function chooseDestination(
     )
   }
   return chosen
-}
-
-function isInShare(gfid: Gfid, { part, parts }: Share): boolean {
-  return hashBytes(gfidToBytes(gfid)) % parts === part
 }

@@ -1,11 +1,24 @@
 /** What a rebalance process is given, and what it saves. */
 
+import type { Ctx } from '@ashlar/core'
+import type { Distribution } from '../volume.ts'
+import type { BalanceState } from './balance.ts'
+import type { Retrier } from './retry.ts'
+
 /** A server's part of the files of one subvolume. */
 export interface Share {
   /** Position among the children of distribute. */
   readonly subvolume: number
   readonly part: number
   readonly parts: number
+}
+
+/** The servers of a job. */
+export interface Team {
+  /** The shares of each server, in an order on which all agree. */
+  readonly shares: readonly (readonly Share[])[]
+  /** Of this server. */
+  readonly position: number
 }
 
 export interface RebalanceJob {
@@ -15,6 +28,45 @@ export interface RebalanceJob {
   readonly force: boolean
   readonly commitHash: number
   readonly shares: readonly Share[]
+  /**
+   * Absent if a server of release 0.4.0 or earlier may take part. Such a server replaces every uneven
+   * layout, so each server then cuts all directories evenly, and moves the files of its own shares.
+   */
+  readonly team?: Team | undefined
+}
+
+/** What the parts of a running job share. */
+export interface JobDeps {
+  readonly volume: Distribution
+  readonly ctx: Ctx
+  readonly job: RebalanceJob
+  readonly retrier: Retrier
+  readonly signal: AbortSignal
+}
+
+export interface Scope {
+  /** The directories in which every server works, by the hashes of their gfids. */
+  readonly shared: readonly number[] | 'all'
+  /** Pass 1 of a drain also moves files between the remaining subvolumes, to keep those balanced. */
+  readonly evensOut: boolean
+}
+
+export type Count = readonly [files: number, bytes: number]
+
+/** The result of pass 0. */
+export interface Plan extends Scope {
+  /** What each server must move. */
+  readonly found: readonly Count[]
+}
+
+/** The state of pass 0. */
+export interface Planning extends Pick<Plan, 'found'> {
+  /** What each server of a drain would move if it evens out. */
+  readonly foundInAll: readonly Count[]
+  readonly surveys: boolean
+  readonly balance: BalanceState
+  /** The directories with the most work, in bytes. */
+  readonly largest: readonly { readonly hash: number; readonly work: number }[]
 }
 
 export interface RebalanceProblem {
@@ -58,6 +110,9 @@ export interface Checkpoint {
   /** The crawler's checkpoint. */
   readonly after: readonly string[] | null
   readonly tally: Tally
+  /** Release 0.4.0 saved neither of these. */
+  readonly planning?: Planning | undefined
+  readonly scope?: Scope
   readonly files: number
   readonly bytes: number
   readonly seconds: number

@@ -19,7 +19,14 @@ import {
 } from '@ashlar/core'
 import { lookupAgain, writeLayout } from '../heal.ts'
 import { acquire } from '../held-locks.ts'
-import { COMMIT_HASH_INVALID, keepOverlap, type Layout, planLayout, type Range } from '../layout.ts'
+import {
+  COMMIT_HASH_INVALID,
+  emptyRange,
+  keepOverlap,
+  Layout,
+  planLayout,
+  type Range,
+} from '../layout.ts'
 import { layoutWriteLocks } from '../locks.ts'
 import type { Distribution } from '../volume.ts'
 import { MigrationError, must, together, unlessGone } from './steps.ts'
@@ -28,6 +35,9 @@ import { MigrationError, must, together, unlessGone } from './steps.ts'
 const SIZE_TOLERANCE = 0.002 * 2 ** 32
 /** The type of a range that an administrator has written by hand. */
 const TYPE_USER = 1
+
+/** Returns the ranges that a directory gets: `current` itself, `even`, or others. */
+export type LayoutChoice = (current: Layout, even: Layout) => Layout
 
 export async function setCommitHash(volume: Distribution, ctx: Ctx, hash: number): Promise<void> {
   const dict = new Dict().setUint(volume.commitHashKey, hash)
@@ -38,18 +48,17 @@ export async function setCommitHash(volume: Distribution, ctx: Ctx, hash: number
 
 /**
  * Spreads a directory over all subvolumes that are not being removed. Returns its layout, or
- * undefined if it was deleted. Every server of a job does this, and all compute the same result.
+ * undefined if it was deleted.
  */
 export async function fixLayout(
   volume: Distribution,
   ctx: Ctx,
   directory: Inode,
+  choose?: LayoutChoice,
 ): Promise<Layout | undefined> {
-  const known = volume.states.get(directory)?.layout
-  if (known !== undefined && fixedLayout(volume, directory, known) === known) return known
   let trusted = false
   const fixed = await underLayoutLock(volume, ctx, directory, volume.children, async current => {
-    const layout = fixedLayout(volume, directory, current)
+    const layout = fixedLayout(volume, directory, current, choose)
     trusted = layout !== current && current.commitHash === volume.volumeCommitHash
     if (layout !== current) await write(volume, ctx, directory, layout, volume.children)
     volume.states.set(directory, { ...volume.states.get(directory), layout })
@@ -70,23 +79,26 @@ function settledMark({ volumeCommitHash }: Distribution): number {
 }
 
 /**
- * Records that the files of `child` fit the layout `scanned`, unless that has changed since. The last
+ * Records that the files of `children` fit the layout `scanned`, unless that has changed since. The last
  * subvolume to be recorded gives all ranges the volume's commit hash.
  */
 export async function settleLayout(
   volume: Distribution,
   ctx: Ctx,
   directory: Inode,
-  { child, scanned }: { readonly child: Subvolume; readonly scanned: Layout },
+  { children, scanned }: { readonly children: readonly Subvolume[]; readonly scanned: Layout },
 ): Promise<void> {
   const [hash, mark] = [volume.volumeCommitHash, settledMark(volume)]
-  if (scanned.ranges[child.index]?.commitHash === hash) return
-  await underLayoutLock(volume, ctx, directory, [child], async current => {
-    const marked = current.withCommitHash(mark)
-    const isDone = current.ranges[child.index]?.commitHash === hash
-    if (!isDone && marked.equals(scanned.withCommitHash(mark)))
-      await write(volume, ctx, directory, marked, [child])
+  const unsettled = ({ ranges }: Layout): Subvolume[] =>
+    children.filter(({ index }) => ranges[index]?.commitHash !== hash)
+  if (unsettled(scanned).length === 0) return
+  const isWhole = children.length === volume.children.length
+  await underLayoutLock(volume, ctx, directory, children, async current => {
+    const marked = current.withCommitHash(isWhole ? hash : mark)
+    if (marked.equals(scanned.withCommitHash(marked.commitHash)))
+      await write(volume, ctx, directory, marked, unsettled(current))
   })
+  if (isWhole) return
   const isSettled = ({ ranges }: Layout): boolean =>
     ranges.every(({ state, commitHash }) => state === 0 && [hash, mark].includes(commitHash))
   // Read after the write, so that of two servers at least one sees both marks.
@@ -98,38 +110,92 @@ export async function settleLayout(
   })
 }
 
-/** Returns `current` itself if it needs no change. */
-export function fixedLayout(volume: Distribution, directory: Inode, current: Layout): Layout {
+/** The weight of each subvolume in layouts; 0 if it is being removed. */
+export function weightsOf({ self, children, decommissioned, space }: Distribution): number[] {
+  return children.map(({ name, index }) => {
+    if (decommissioned.has(name)) return 0
+    return self.options['weighted-rebalance'] ? (space.weights()[index] as number) : 1
+  })
+}
+
+/** True if the next layout can be derived from this one. Any other is kept, or cut evenly. */
+export function isAdjustable(volume: Distribution, layout: Layout): boolean {
+  const { holes, overlaps } = layout.anomalies()
+  const spread = volume.self.options['directory-layout-spread'] ?? Number.POSITIVE_INFINITY
+  const usable = volume.children.length - volume.decommissioned.size
+  return holes + overlaps === 0 && spread >= usable && !isFinal(volume, layout)
+}
+
+/** For the passes after the planner's: cuts only a directory that it has missed, as after a rename. */
+export function keepPlanned(current: Layout, even: Layout): Layout {
+  const isPlanned = current.ranges.every(
+    (range, n) => (size(range) === 0) === (size(even.ranges[n] as Range) === 0),
+  )
+  return isPlanned ? current : even
+}
+
+/** Returns `current` itself if it needs no change. Without `choose`, the layout is cut evenly. */
+export function fixedLayout(
+  volume: Distribution,
+  directory: Inode,
+  current: Layout,
+  choose?: LayoutChoice,
+): Layout {
+  if (isFinal(volume, current)) return current
+  const commitHash = isOfThisJob(volume, current) ? COMMIT_HASH_INVALID : current.commitHash
+  const even = evenLayout(volume, directory, current)
+  const chosen = choose && isAdjustable(volume, current) ? choose(current, even) : even
+  if (chosen === current && isUsable(volume, current)) return current
+  return new Layout(
+    chosen.ranges.map(({ start, stop }, n) => ({ ...emptyRange(n, commitHash), start, stop })),
+  )
+}
+
+function size({ start, stop }: Range): number {
+  return stop - start
+}
+
+function isOfThisJob(volume: Distribution, { commitHash }: Layout | Range): boolean {
+  return commitHash === volume.volumeCommitHash || commitHash === settledMark(volume)
+}
+
+/** True if the layout has no anomaly, and leaves out the subvolumes that are being removed. */
+function isUsable({ children, decommissioned }: Distribution, layout: Layout): boolean {
+  return (
+    Object.values(layout.anomalies()).every(count => count === 0) &&
+    children.every(
+      ({ name }, n) => !decommissioned.has(name) || size(layout.ranges[n] as Range) === 0,
+    )
+  )
+}
+
+/**
+ * A directory that was created during the job leaves out full subvolumes on purpose. In one that is
+ * partly settled, an interrupted change could leave a whole ring with outdated marks.
+ */
+function isFinal(volume: Distribution, layout: Layout): boolean {
+  const isKept = (range: Range): boolean => range.type === TYPE_USER || isOfThisJob(volume, range)
+  return layout.ranges.some(isKept) && isUsable(volume, layout)
+}
+
+/** The ranges that GlusterFS's rebalance writes, or `current` itself if it has their sizes. */
+function evenLayout(volume: Distribution, directory: Inode, current: Layout): Layout {
   const { options } = volume.self
-  const weights = volume.space.weights()
   const seed = options['randomize-hash-range-by-gfid'] ? directory.gfid : directory.path()
   const plan = {
     names: volume.children.map(child => child.name),
     usable: volume.children.map(child => !volume.decommissioned.has(child.name)),
-    weights: options['weighted-rebalance'] ? weights : weights.map(() => 1),
+    weights: weightsOf(volume),
     startHash: volume.names.hash(seed),
     spread: options['directory-layout-spread'] ?? volume.children.length,
-    commitHash: [volume.volumeCommitHash, settledMark(volume)].includes(current.commitHash)
-      ? COMMIT_HASH_INVALID
-      : current.commitHash,
+    commitHash: COMMIT_HASH_INVALID,
   }
   const planned = planLayout(plan)
-  const size = ({ start, stop }: Range): number => stop - start
-  const sound = Object.values(current.anomalies()).every(count => count === 0)
-  const drained = current.ranges.every((range, n) => plan.usable[n] === true || size(range) === 0)
   const fits = current.ranges.every((range, n) => {
     const wanted = size(planned.ranges[n] as Range)
     return (wanted === 0) === (size(range) === 0) && Math.abs(size(range) - wanted) < SIZE_TOLERANCE
   })
-  // A directory that was created during the job leaves out full subvolumes on purpose.
-  const isNew = current.commitHash === volume.volumeCommitHash
-  if (
-    sound &&
-    drained &&
-    (fits || isNew || current.ranges.some(({ type }) => type === TYPE_USER))
-  ) {
-    return current
-  }
+  if (fits && isUsable(volume, current)) return current
   // Ranges can be exchanged only between subvolumes of the same weight, all of which have one.
   const used = plan.weights.filter((_, n) => plan.usable[n])
   const exchangeable = used.every(weight => weight === used[0]) && plan.spread >= used.length

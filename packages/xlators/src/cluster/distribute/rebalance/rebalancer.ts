@@ -1,9 +1,9 @@
 /**
  * Rebalancer: one server's part of a rebalance, fix-layout or remove-brick job.
  *
- * The first pass over the directories fixes their layouts and counts the files to move. The second
- * moves them. A drain repeats that pass until it moves nothing, because a client can rename a file
- * into a directory that is already done. A pass resumes after its last finished directory.
+ * Pass 0 fixes the layouts and counts the files to move; one server runs it for all. Pass 1 moves the
+ * files. A drain repeats that pass until it moves nothing, because a client can rename a file into a
+ * directory that is already done. A pass resumes after its last finished directory.
  */
 
 import {
@@ -27,13 +27,25 @@ import {
   type ListedDirectory,
   listSubdirectories,
   openDirectory,
+  openDirectoryOn,
 } from './directories.ts'
+import { Division } from './division.ts'
+import { Election } from './election.ts'
 import { FileMover } from './files.ts'
-import type { Checkpoint, RebalanceJob, RebalanceProgress, Tally } from './job.ts'
-import { awaitClients, fixedLayout, fixLayout, setCommitHash } from './layouts.ts'
+import type {
+  Checkpoint,
+  JobDeps,
+  Plan,
+  Planning,
+  RebalanceJob,
+  RebalanceProgress,
+  Tally,
+} from './job.ts'
+import { awaitClients, fixedLayout, fixLayout, keepPlanned, setCommitHash } from './layouts.ts'
+import { Planner } from './planner.ts'
 import { JobEnded, Retrier } from './retry.ts'
 import { MigrationError, must, syncBricks, together } from './steps.ts'
-import { addProblem, emptyTally, sumTallies } from './tally.ts'
+import { addProblem, emptyTally, FILE_COST_BYTES, sumTallies } from './tally.ts'
 
 export const REBALANCE_CTX: Ctx = {
   ...ROOT_CTX,
@@ -45,8 +57,6 @@ const PASSES_MAX = 100
 /** While clients change entries, a drain ends after this many passes, or seconds, without a migration. */
 const IDLE_PASSES_MAX = 8
 const IDLE_SECONDS_MAX = 30
-/** For the estimate: a file costs about as much time as this many bytes of data. */
-const FILE_COST_BYTES = 1024 * 1024
 
 export interface RebalancerDeps {
   readonly volume: Distribution
@@ -63,12 +73,20 @@ export class Rebalancer {
   readonly #job: RebalanceJob
   readonly #stop = new AbortController()
   readonly #retrier: Retrier
+  readonly #deps: JobDeps
   readonly #mover: FileMover
   /** Of the directories after the checkpoint. */
   readonly #unfinished = new Set<Tally>()
   readonly #startedAt: number
   #pass: number
   #crawler: Crawler<Open>
+  #division: Division
+  /** These three belong to pass 0. A server that works alone needs no election. */
+  readonly #savedPlanning: Planning | undefined
+  readonly #election: Election | undefined
+  #planner: Planner | undefined
+  /** The plan of another server. */
+  #adopted: Plan | undefined
   /** Of the directories up to the checkpoint. */
   #tally: Tally
   #ending: Pick<RebalanceProgress, 'state' | 'reason' | 'seconds'> | undefined
@@ -77,12 +95,20 @@ export class Rebalancer {
 
   /** A checkpoint of other layouts is ignored. */
   constructor({ volume, job, uncertainSets }: RebalancerDeps, checkpoint?: Checkpoint) {
-    const saved = checkpoint?.commitHash === job.commitHash ? checkpoint : undefined
+    const isResumable = checkpoint?.pass !== 0 || checkpoint.planning !== undefined
+    const saved = checkpoint?.commitHash === job.commitHash && isResumable ? checkpoint : undefined
     const { signal } = this.#stop
     this.#volume = volume
     this.#job = job
     this.#retrier = new Retrier(volume, uncertainSets, signal)
-    this.#mover = new FileMover({ volume, ctx: REBALANCE_CTX, job, retrier: this.#retrier, signal })
+    this.#deps = { volume, ctx: REBALANCE_CTX, job, retrier: this.#retrier, signal }
+    this.#division = new Division(
+      this.#deps,
+      (job.team && saved?.scope) ?? { shared: 'all', evensOut: false },
+    )
+    this.#election = this.#division.team.shares.length > 1 ? new Election(this.#deps) : undefined
+    this.#savedPlanning = saved?.planning
+    this.#mover = new FileMover(this.#deps)
     this.#mover.files = saved?.files ?? 0
     this.#mover.bytes = saved?.bytes ?? 0
     this.#pass = saved?.pass ?? 0
@@ -95,7 +121,8 @@ export class Rebalancer {
   async run(): Promise<void> {
     try {
       await this.#begin()
-      await this.#runPasses()
+      if (this.#pass === 0) await this.#plan().finally(() => this.#election?.release())
+      if (this.#job.kind !== 'fix-layout') await this.#migrate()
       await this.#sync()
       this.#ending = { state: 'completed', seconds: this.#seconds }
     } catch (error) {
@@ -119,7 +146,9 @@ export class Rebalancer {
     const { files, bytes } = this.#mover
     const { commitHash } = this.#job
     const position = { pass: this.#pass, after: this.#crawler.checkpoint, tally: this.#tally }
-    return { commitHash, ...position, files, bytes, seconds: this.#seconds }
+    const planning = this.#pass === 0 ? (this.#planner?.state ?? this.#savedPlanning) : undefined
+    const { scope } = this.#division
+    return { commitHash, ...position, planning, scope, files, bytes, seconds: this.#seconds }
   }
 
   get progress(): RebalanceProgress {
@@ -173,19 +202,49 @@ export class Rebalancer {
     if (this.#pass === 0) await awaitClients(volume)
   }
 
-  async #runPasses(): Promise<void> {
-    const { kind } = this.#job
+  async #plan(): Promise<void> {
+    const planner = (this.#planner = new Planner(this.#deps, this.#savedPlanning))
+    if (planner.surveys) {
+      await this.#crawl()
+      planner.surveys = false
+      this.#prepare(0, {})
+    }
+    await this.#crawl()
+    this.#adopted ??= await this.#election?.wait()
+    // After a failure a subvolume may lack directories, and a server that lists only there would miss them.
+    const own: Plan = { ...planner.plan, ...(this.#tally.failures > 0 && { shared: 'all' }) }
+    if (this.#adopted === undefined) await this.#election?.publish(own)
+    if (this.#job.kind === 'fix-layout') return
+    const { found, ...scope } = this.#adopted ?? own
+    this.#division = new Division(this.#deps, scope)
+    const [filesFound, bytesFound] = found[this.#division.team.position % found.length] ?? [0, 0]
+    this.#planner = undefined
+    this.#prepare(1, { filesFound, bytesFound })
+  }
+
+  /** The next crawl meets the same problems again, unless they are gone. */
+  #prepare(pass: number, counts: Partial<Tally>): void {
+    this.#pass = pass
+    this.#tally = { ...emptyTally(), ...counts }
+    this.#crawler = this.#crawlAfter(null)
+  }
+
+  #crawl(): Promise<void> {
     const { root } = this.#volume.self.inodes
+    return this.#crawler.run(async () => {
+      await must('lookup', lookup(this.#volume, REBALANCE_CTX, { loc: inodeLoc(root) }))
+      return root
+    })
+  }
+
+  async #migrate(): Promise<void> {
+    this.#baseline = { at: this.#seconds, work: this.#work }
     let lastMove = { pass: this.#pass, seconds: this.#seconds }
     for (;;) {
       const began = this.#volume.self.env.clock.wall()
-      if (this.#pass > 0) this.#baseline ??= { at: this.#seconds, work: this.#work }
       const resumed = this.#crawler.checkpoint !== null
       const moved = this.#mover.files
-      await this.#crawler.run(async () => {
-        await must('lookup', lookup(this.#volume, REBALANCE_CTX, { loc: inodeLoc(root) }))
-        return root
-      })
+      await this.#crawl()
       await this.#mover.flushLinks(this.#tally)
       const idle = !resumed && this.#mover.files === moved
       if (!idle) lastMove = { pass: this.#pass, seconds: this.#seconds }
@@ -194,15 +253,13 @@ export class Rebalancer {
         this.#mover.lastEntryChange >= began.sec + began.nsec / 1e9 &&
         this.#pass - lastMove.pass < IDLE_PASSES_MAX &&
         this.#seconds - lastMove.seconds < IDLE_SECONDS_MAX
-      const drained = idle && !doubtful
-      const last = { 'fix-layout': 0, rebalance: 1, 'remove-brick': drained ? 1 : PASSES_MAX }[kind]
-      if (this.#pass >= last) return
-      // The next pass meets the same problems again, unless they are gone.
+      const { scope } = this.#division
+      // A file that stays on a remaining subvolume must not be among the problems of the last pass.
+      const drained = idle && !doubtful && !scope.evensOut
+      this.#division = new Division(this.#deps, { ...scope, evensOut: false })
+      if (this.#job.kind === 'rebalance' || drained || this.#pass >= PASSES_MAX) return
       const { filesFound, bytesFound } = this.#tally
-      const scanned = this.#pass === 0 ? 0 : this.#mover.files
-      this.#tally = { ...emptyTally(), filesFound, bytesFound, scanned }
-      this.#pass += 1
-      this.#crawler = this.#crawlAfter(null)
+      this.#prepare(this.#pass + 1, { filesFound, bytesFound, scanned: this.#mover.files })
     }
   }
 
@@ -233,7 +290,15 @@ export class Rebalancer {
   async #visit(open: Open, path: LazyPath, done: boolean): Promise<Visit<Open> | undefined> {
     const volume = this.#volume
     const { inodes } = volume.self
-    let opened: { readonly directory: Inode; readonly listed: ListedDirectory[] } | undefined
+    const planner = this.#planner
+    if (planner !== undefined) {
+      this.#adopted ??= await this.#election?.wait()
+      if (this.#adopted !== undefined) return undefined
+    }
+    let opened:
+      | { readonly directory: Inode; readonly listed: readonly ListedDirectory[] }
+      | undefined
+    let count: (() => void) | undefined
     const close = (): void => {
       if (opened !== undefined) inodes.unref(opened.directory)
       opened = undefined
@@ -244,9 +309,15 @@ export class Rebalancer {
         const directory = await open()
         if (directory === undefined) return undefined
         opened = { directory, listed: [] }
-        opened = { directory, listed: await listSubdirectories(volume, REBALANCE_CTX, directory) }
-        requireStable()
-        if (!done) await this.#fixLayout(directory, opened.listed)
+        const found = (listed: readonly ListedDirectory[]): void => {
+          opened = { directory, listed }
+          requireStable()
+        }
+        if (planner !== undefined && !done) count = await planner.visit(directory, found)
+        else {
+          found(await listSubdirectories(volume, REBALANCE_CTX, directory, { on: this.#crawled }))
+          if (!done) await this.#fixMissedLayout(directory, requireStable)
+        }
         return undefined
       })
       .catch((error: unknown) => {
@@ -256,36 +327,53 @@ export class Rebalancer {
     const report = failed && this.#start(path, () => Promise.resolve(failed))
     if (opened === undefined) return report && { subdirectories: [], ...report }
     const { directory, listed } = opened
-    return {
-      // A directory that fails does not exclude those below it.
-      subdirectories: listed.map(each => [
-        each.name,
-        () => openDirectory(volume, REBALANCE_CTX, directory, each),
-      ]),
-      leave: close,
-      ...(report ?? (done ? {} : this.#start(path, tally => this.#processFiles(directory, tally)))),
-    }
+    // A directory that fails does not exclude those below it.
+    const subdirectories = listed.map(
+      each => [each.name, () => this.#open(directory, each)] as const,
+    )
+    const visit = { subdirectories, leave: close }
+    if (report !== undefined || done) return { ...visit, ...report }
+    if (count !== undefined) return { ...visit, finished: count }
+    return { ...visit, ...this.#start(path, tally => this.#moveFiles(directory, tally)) }
   }
 
-  async #fixLayout(directory: Inode, subdirectories: readonly ListedDirectory[]): Promise<void> {
+  /** The subvolumes on which this pass lists subdirectories. Pass 0 has created them everywhere. */
+  get #crawled(): readonly Subvolume[] {
+    const { children } = this.#volume
+    if (this.#division.scope.shared === 'all') return children
+    const own = this.#job.shares.map(({ subvolume }) => children[subvolume] as Subvolume)
+    return this.#job.kind === 'remove-brick' ? own : own.slice(0, 1)
+  }
+
+  /** Another server's directory only leads to its subdirectories. */
+  async #open(parent: Inode, listed: ListedDirectory): ReturnType<Open> {
+    if (listed.gfid === undefined || !this.#division.isForeign(listed.gfid))
+      return openDirectory(this.#volume, REBALANCE_CTX, parent, listed)
+    if (listed.isLeaf) return undefined
+    const child = this.#crawled[0] as Subvolume
+    return openDirectoryOn(this.#volume, REBALANCE_CTX, parent, { listed, child })
+  }
+
+  async #fixMissedLayout(directory: Inode, requireStable: () => void): Promise<void> {
+    if (this.#division.isForeign(directory.gfid)) return
     const volume = this.#volume
+    const choose = this.#job.team && keepPlanned
     const layout = volume.states.get(directory)?.layout
-    if (layout !== undefined && fixedLayout(volume, directory, layout) === layout) return
+    if (layout !== undefined && fixedLayout(volume, directory, layout, choose) === layout) return
+    const subdirectories = await listSubdirectories(volume, REBALANCE_CTX, directory)
+    requireStable()
     await healSubdirectories(volume, REBALANCE_CTX, directory, subdirectories)
-    await fixLayout(volume, REBALANCE_CTX, directory)
+    await fixLayout(volume, REBALANCE_CTX, directory, choose)
   }
 
-  async #processFiles(directory: Inode, tally: Tally): Promise<MigrationError | void> {
-    if (this.#job.kind === 'fix-layout') return
+  async #moveFiles(directory: Inode, tally: Tally): Promise<MigrationError | void> {
+    const shares = this.#division.sharesOf(directory.gfid)
     const { inodes } = this.#volume.self
     inodes.ref(directory)
     try {
       return await this.#retrier.run(requireStable => {
         Object.assign(tally, emptyTally())
-        const mover = this.#mover
-        return this.#pass === 0
-          ? mover.count(directory, tally)
-          : mover.move(directory, tally, requireStable)
+        return this.#mover.move(directory, shares, tally, requireStable)
       })
     } finally {
       inodes.unref(directory)

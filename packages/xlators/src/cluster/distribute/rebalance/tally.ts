@@ -4,6 +4,8 @@ import type { Tally } from './job.ts'
 
 /** Problems that the status lists. The log has all of them. */
 const PROBLEMS_MAX = 1000
+/** A file costs about as much time as this many bytes of data. */
+export const FILE_COST_BYTES = 1024 * 1024
 
 export function emptyTally(): Tally {
   return {
