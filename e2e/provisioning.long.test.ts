@@ -112,6 +112,8 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
 
   test('grows in place while the bricks have room', async () => {
     await gluster('volume provision gv replicate 10MB')
+    expect(await gluster('volume grow gv 20MB dry-run')).toContain('so no data moves')
+    expect(await failure('volume grow gv 1TB dry-run')).toContain('lacks room')
     expect(await gluster('volume grow gv 20MB')).toContain('30.0 MiB, 0 new bricks')
     expect(await failure('volume grow gv 1TB')).toContain('lacks room')
     expect((await call('GET', '/inventory/volumes/gv')).sizeBytes).toBe(30 * MIB)
@@ -235,5 +237,17 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
       await gluster('--wait --json volume grow waited 1MB distribute 1'),
     )
     expect(result.job).toMatchObject({ kind: 'grow', state: 'completed' })
+    expect(result.expectedMove.share).toBeCloseTo(0.5)
+  })
+
+  test('grow says first what it expects to move, and a dry run changes nothing', async () => {
+    const grow = 'volume grow waited 1MB distribute 2'
+    const estimate = String.raw`A rebalance is expected to move .+ \(50\.0% of the data\).*\n`
+    expect(await gluster(`${grow} dry-run`)).toMatch(RegExp(`(New brick: .+\n){2}${estimate}$`))
+    expect(await gluster(`--xml ${grow} dry-run`)).toMatch(/<expectedMove>\s*<share>0\.5</)
+    expect((await call('GET', '/volumes/waited')).bricks).toHaveLength(2)
+    expect(await gluster(`--wait ${grow}`)).toMatch(
+      RegExp(`^${estimate}volume grow: waited: success`),
+    )
   })
 })

@@ -118,11 +118,35 @@ export const growRequest = z.object({
 })
 export type GrowRequest = z.input<typeof growRequest>
 
+/** What a rebalance is expected to move. Other data on the bricks' file systems counts as the volume's. */
+export const expectedMove = z.object({
+  /** Of the volume's data, from 0 to 1. */
+  share: z.number(),
+  /** Usable bytes. */
+  bytes: z.number(),
+  /** If one directory holds all the data. */
+  bytesMax: z.number(),
+})
+export type ExpectedMove = z.infer<typeof expectedMove>
+
+/** A preview. Nothing is created or reserved. */
+export const growthPlan = z.object({
+  /** The volume's new size. */
+  sizeBytes: z.number(),
+  /** None if the present bricks have room. */
+  bricks: z.array(brickPlace),
+  /** Null if the size of a brick is unknown. */
+  expectedMove: expectedMove.nullable(),
+})
+export type GrowthPlan = z.infer<typeof growthPlan>
+
 /** `job.created` has the ids. The job has completed, unless it is a growth that still rebalances. */
 export const provisionResult = z.object({
   volume: volumeView,
   sizeBytes: z.number(),
   job: poolJob,
+  /** Of a growth, as in its plan. */
+  expectedMove: expectedMove.nullable().optional(),
   warnings: z.array(z.string()),
 })
 export type ProvisionResult = z.infer<typeof provisionResult>
@@ -145,6 +169,14 @@ export const PROVISIONING_OPERATIONS = tagged('provisioning', {
     body: provisionRequest,
     status: 201,
     reply: provisionResult,
+  },
+  planGrowth: {
+    method: 'POST',
+    path: '/v1/volumes/:name/grow/plan',
+    summary: 'Previews the bricks that a growth adds, and the data that its rebalance moves.',
+    audited: false,
+    body: growRequest,
+    reply: growthPlan,
   },
   growVolume: {
     method: 'POST',

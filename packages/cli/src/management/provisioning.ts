@@ -1,6 +1,6 @@
 /** `gluster storage`, `volume provision` and `volume grow`: volumes by size. */
 
-import type { PlanRequest, StorageView, VolumePlan } from '@ashlar/contract'
+import type { GrowthPlan, PlanRequest, StorageView, VolumePlan } from '@ashlar/contract'
 import { RefusedError } from '../api-client.ts'
 import { parseBricks } from '../brick-words.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
@@ -85,16 +85,32 @@ const provision: Command = input => {
 const grow: Command = async input => {
   const [name = '', size, ...rest] = joinUnits(input.words)
   if (size === undefined) throw new UsageError('')
-  const given = keywords(rest, { valued: ['distribute'], flags: ['no-rebalance'] })
-  const request = input.api.call('growVolume', {
-    name,
-    body: {
-      bySizeBytes: parseSize(input, size),
-      distribute: countOf(given, 'distribute'),
-      rebalance: !given.has('no-rebalance'),
-    },
-  })
+  const given = keywords(rest, { valued: ['distribute'], flags: ['no-rebalance', 'dry-run'] })
+  const body = {
+    bySizeBytes: parseSize(input, size),
+    distribute: countOf(given, 'distribute'),
+    rebalance: !given.has('no-rebalance'),
+  }
   const title = `volume grow: ${name}`
+  const preview = (): Promise<GrowthPlan> => input.api.call('planGrowth', { name, body })
+  if (given.has('dry-run')) {
+    return report(input, { title, key: 'plan' }, preview(), plan => [
+      `New size: ${sizeText(plan.sizeBytes)}`,
+      ...plan.bricks.map(({ host, path }) => `New brick: ${host}:${path}`),
+      movementText(plan),
+    ])
+  }
+  const announce = async (): Promise<void> => {
+    if (input.options.format !== 'text') return
+    try {
+      const plan = await preview()
+      if (plan.bricks.length > 0) input.terminal.out(movementText(plan))
+    } catch (error) {
+      // A glusterd of 0.4.0 has no preview. The growth itself reports any other cause.
+      if (!(error instanceof RefusedError)) throw error
+    }
+  }
+  const request = announce().then(() => input.api.call('growVolume', { name, body }))
   let jobStatus = 0
   const ended = request.then(async result => {
     const job = { ...result.job, ...(await waitIfAsked(input, result.job)) }
@@ -111,6 +127,16 @@ const grow: Command = async input => {
       : [`Its rebalance is incomplete. See 'gluster volume rebalance ${name} status'.`]),
   ])
   return status || jobStatus
+}
+
+function movementText({ bricks, expectedMove }: GrowthPlan): string {
+  if (bricks.length === 0) return 'The present bricks have room, so no data moves.'
+  if (expectedMove === null)
+    return 'The data to move cannot be estimated: the size of a brick is unknown.'
+  const [likely, most] = [expectedMove.bytes, expectedMove.bytesMax].map(sizeText)
+  const percent = (100 * expectedMove.share).toFixed(1)
+  const worst = most === likely ? '' : `, or ${most} in the worst case`
+  return `A rebalance is expected to move ${likely} (${percent}% of the data)${worst}.`
 }
 
 function planLines({ type, usableBytes, summary, bricks }: VolumePlan, meaning: string): string[] {
@@ -162,8 +188,8 @@ export const PROVISIONING_ROWS: readonly GrammarRow[] = [
   },
   {
     words: 'volume grow',
-    pattern: 'volume grow <VOLNAME> <SIZE> [distribute <COUNT>] [no-rebalance]',
-    help: 'raise the size of a volume by SIZE, adding bricks if the present ones lack the room',
+    pattern: 'volume grow <VOLNAME> <SIZE> [distribute <COUNT>] [no-rebalance] [dry-run]',
+    help: 'raise the size of a volume by SIZE, adding bricks if the present ones lack the room; dry-run shows them, and how much data would move',
     helpClass: 'storage',
     run: grow,
   },

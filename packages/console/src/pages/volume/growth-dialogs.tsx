@@ -1,10 +1,12 @@
 /** Enlarging a volume, and spreading its files over the new bricks. */
 
-import type { InventoryVolume } from '@ashlar/contract'
+import type { GrowthPlan, InventoryVolume } from '@ashlar/contract'
 import { Checkbox, Text, Textarea } from '@mantine/core'
+import { useDebouncedValue } from '@mantine/hooks'
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { call } from '../../api/client.ts'
-import { count } from '../../format.ts'
+import { count, formatBytes } from '../../format.ts'
 import { parsePlaces } from '../../places.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import {
@@ -15,6 +17,8 @@ import {
   useCheck,
   useText,
 } from '../../ui/fields.tsx'
+
+const TYPING_PAUSE_MS = 250
 
 export function GrowDialog({ name }: { name: string }) {
   const [size, setSize] = useState<Size>({ amount: '10', unit: 'GiB' })
@@ -37,8 +41,30 @@ export function GrowDialog({ name }: { name: string }) {
       <Text>If the present bricks lack the room, the pool adds bricks on registered storage.</Text>
       <SizeInput label="Usable space to add" value={size} onChange={setSize} />
       <Checkbox label="Rebalance if bricks are added" {...rebalance} />
+      <GrowthPreview name={name} size={size} />
     </ChangeDialog>
   )
+}
+
+function GrowthPreview({ name, size }: { name: string; size: Size }) {
+  const [settled] = useDebouncedValue(size, TYPING_PAUSE_MS)
+  const { data, error } = useQuery({
+    queryKey: ['api', 'growth', name, settled],
+    queryFn: async () => call('planGrowth', { name, body: { bySizeBytes: sizeBytes(settled) } }),
+  })
+  return (
+    <Text c="dimmed" role="status">
+      {error?.message ?? (data === undefined ? 'Estimating…' : growthText(data))}
+    </Text>
+  )
+}
+
+function growthText({ bricks, expectedMove }: GrowthPlan): string {
+  if (bricks.length === 0) return 'The present bricks have room, so no data moves.'
+  const adds = `The pool adds ${count(bricks.length, 'brick')}.`
+  if (expectedMove === null) return `${adds} The data to move cannot be estimated.`
+  const { share, bytes } = expectedMove
+  return `${adds} A rebalance is expected to move ${formatBytes(bytes)} (${(100 * share).toFixed(1)}% of the data).`
 }
 
 export function AddBricksDialog({ volume }: { volume: InventoryVolume }) {

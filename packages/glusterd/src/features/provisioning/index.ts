@@ -18,6 +18,7 @@ export function provisioningFeature(context: CommandContext, inventory: Inventor
       unregisterStorage: ({ id }) => storage.unregister(id),
       planVolume: ({ body }) => planVolume(context, inventory, body),
       provisionVolume: ({ body }) => provisioner.provision(body),
+      planGrowth: ({ name, body }) => provisioner.planGrowth(name, body),
       growVolume: ({ name, body }) => provisioner.grow(name, body),
     },
     procedures: provisioningHandlers(context.pool),

@@ -5,6 +5,7 @@
 
 import {
   type GrowRequest,
+  type GrowthPlan,
   ManagementError,
   type ProvisionRequest,
   type ProvisionResult,
@@ -19,10 +20,12 @@ import type { Inventory } from '../inventory/inventory.ts'
 import { PROVISIONED, type ProvisioningJob } from '../inventory/storage-records.ts'
 import { jobWithId } from '../jobs/listing.ts'
 import { commitQuota } from '../quota/commands.ts'
+import { plansLayouts } from '../rebalance/plan.ts'
 import { startRebalance } from '../rebalance/rebalance.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { newJobId } from '../../system/job-id.ts'
 import { createVolume, startVolume } from '../volumes/lifecycle.ts'
+import { expectedMove } from './movement.ts'
 import { planVolume } from './plan.ts'
 import type { Shape } from './shape.ts'
 import { Space } from './space.ts'
@@ -31,7 +34,7 @@ import { Space } from './space.ts'
 const JOBS_MAX = 100
 
 /** What a command has done by the time that its bricks exist. */
-interface Outcome {
+interface Outcome extends Pick<ProvisionResult, 'expectedMove'> {
   readonly kind: ProvisioningJob['kind']
   readonly name: string
   readonly startedAt: number
@@ -75,34 +78,28 @@ export class Provisioner {
     })
   }
 
+  async planGrowth(name: string, request: GrowRequest): Promise<GrowthPlan> {
+    return (await this.#serialized(() => this.#placeGrowth(name, request))).plan
+  }
+
   grow(name: string, request: GrowRequest): Promise<ProvisionResult> {
-    const { bySizeBytes, distribute, rebalance = true } = request
+    const { bySizeBytes, rebalance = true } = request
     return this.#serialized(async startedAt => {
-      const snapshot = await this.#inventory.snapshot()
-      const volume = this.#context.find(name)
-      const { sizeBytes: size = null, capacity } =
-        snapshot.volumes.find(each => each.name === name) ?? {}
-      const space = new Space(snapshot)
+      const { volume, plan, force } = await this.#placeGrowth(name, request)
+      const { bricks, ...figures } = plan
       const outcome = {
         kind: 'grow',
         name,
         startedAt,
-        sizeBytes: (size ?? capacity?.totalBytes ?? 0) + bySizeBytes,
+        ...figures,
         previous: new Set(volume.bricks.map(({ id }) => id)),
       } as const
       const raiseLimit = (): Promise<void> => this.#limit(name, hard => hard && hard + bySizeBytes)
-      if (distribute === undefined && size !== null && space.hasRoom(volume, bySizeBytes)) {
+      if (bricks.length === 0) {
         const warnings = ['The present bricks have room for the new size, so none was added.']
         await raiseLimit()
         return this.#finish({ ...outcome, warnings }, async () => undefined)
       }
-      const subvolumes = { min: distribute ?? 1, max: distribute ?? Infinity }
-      const bricks = space.place(name, {
-        shape: shapeOf(volume),
-        subvolumes,
-        sizeBytes: bySizeBytes,
-      })
-      const force = bricks.some(({ onRoot }) => onRoot)
       const grown = await new BrickChanges(this.#context).add(name, { bricks, force })
       await raiseLimit()
       const rebalances = rebalance && grown.status === 'started'
@@ -112,6 +109,30 @@ export class Provisioner {
         rebalances ? (await startRebalance(this.#context, name, {})).id : undefined,
       )
     })
+  }
+
+  /** `force`: a new brick is on a root file system. */
+  async #placeGrowth(
+    name: string,
+    { bySizeBytes, distribute }: GrowRequest,
+  ): Promise<{ volume: Volume; plan: GrowthPlan; force: boolean }> {
+    const snapshot = await this.#inventory.snapshot()
+    const volume = this.#context.find(name)
+    const { sizeBytes: size = null, capacity } =
+      snapshot.volumes.find(each => each.name === name) ?? {}
+    const space = new Space(snapshot)
+    const fits = distribute === undefined && size !== null && space.hasRoom(volume, bySizeBytes)
+    const subvolumes = { min: distribute ?? 1, max: distribute ?? Infinity }
+    const demand = { shape: shapeOf(volume), subvolumes, sizeBytes: bySizeBytes }
+    const placed = fits ? [] : space.place(name, demand)
+    const plan = {
+      sizeBytes: (size ?? capacity?.totalBytes ?? 0) + bySizeBytes,
+      bricks: placed.map(({ host, path }) => ({ host, path })),
+      expectedMove: fits
+        ? { share: 0, bytes: 0, bytesMax: 0 }
+        : expectedMove(volume, space.filesystems(volume, placed), plansLayouts(this.#context)),
+    }
+    return { volume, plan, force: placed.some(({ onRoot }) => onRoot) }
   }
 
   /** Sets the limit of `/` to what `plan` returns for the present limit, unless that is undefined. */
@@ -137,7 +158,7 @@ export class Provisioner {
 
   /** `lastStep` resolves with the id of the rebalance that it has started, if any. */
   async #finish(
-    { kind, name, startedAt, sizeBytes, previous, warnings }: Outcome,
+    { kind, name, startedAt, sizeBytes, previous, warnings, ...estimate }: Outcome,
     lastStep: () => Promise<string | undefined>,
   ): Promise<ProvisionResult> {
     const context = this.#context
@@ -175,6 +196,7 @@ export class Provisioner {
       volume: context.view(context.find(name)),
       sizeBytes,
       job: await jobWithId(context, job.id),
+      ...estimate,
       warnings: [...warnings],
     }
   }

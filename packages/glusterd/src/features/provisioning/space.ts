@@ -84,6 +84,18 @@ export class Space {
     }))
   }
 
+  /** The file systems of the volume's bricks, and then those of the bricks that `place` has chosen. */
+  filesystems(volume: Volume, placed: readonly BrickPlaceView[]): (Filesystem | undefined)[] {
+    const { definition, survey } = this.#snapshot
+    const ofNew = placed.map(brick => {
+      const storage = STORAGE.read(definition).find(
+        ({ host, path }) => host === brick.host && path === posix.dirname(brick.path),
+      )
+      return storage && this.usable(storage)
+    })
+    return [...volume.bricks.map(({ peer, path }) => filesystemAt(survey, peer, path)), ...ofNew]
+  }
+
   /** A size falls on the data bricks in equal parts. */
   #shares(volume: Volume, sizeBytes: number): { filesystem?: Filesystem; bytes: number }[] {
     const dataBytes = sizeBytes / dataBricksOf(volume)
