@@ -14,24 +14,19 @@ import {
   rebalanceVolfile,
   withRootLimit,
 } from '@ashlar/glusterd/volumes'
-import {
-  type Checkpoint,
-  newSubvolumesOf,
-  type RebalanceJob,
-  type Rebalancer,
-  rebalancerOf,
-} from '@ashlar/xlators'
+import { newSubvolumesOf } from '@ashlar/xlators'
 import { healersOf, type SimulatedBrick } from './cluster.ts'
 import { type Epilogue, publish, runDaemon } from './command-steps.ts'
 import { QUOTA_BYTES, withOptions } from './definition.ts'
+import { migrate } from './migration-job.ts'
 import { moveBrick } from './move-brick.ts'
-import { watchPlacement } from './placement.ts'
 import { CACHES } from './plan.ts'
 import { scheduledSnapshot, snapshot } from './snapshot.ts'
 import type { Stage } from './stage.ts'
 import { holdsData, treeOf } from './stored.ts'
 import type { CommandName } from './vocabulary.ts'
 
+/** A volume does not grow past this size, unless it has begun larger. */
 const BRICKS_MAX = 12
 const DIRECTORIES_MS_MAX = 60_000
 
@@ -95,7 +90,8 @@ export async function toggleCache(stage: Stage): Promise<void> {
 async function addSubvolume(stage: Stage): Promise<void> {
   const { cluster } = stage
   const current = cluster.definition
-  if (current.bricks.length + leafCount(current) > BRICKS_MAX) return
+  const { length } = current.bricks
+  if (length <= BRICKS_MAX && length + leafCount(current) > BRICKS_MAX) return
   const nextId = 1 + Math.max(...current.bricks.map(({ id }) => Number(id.split('-').at(-1))))
   const added = Array.from({ length: leafCount(current) }, (_, n) =>
     cluster.newBrick(`${current.name}-client-${nextId + n}`),
@@ -178,40 +174,6 @@ async function exchange(
   const published = publish(stage, next, undefined)
   await cluster.startBrick(cluster.brickOf(successor))
   await published
-}
-
-/** Runs a job, which resumes from its checkpoint if its process is killed. True if no entry has failed. */
-async function migrate(
-  stage: Stage,
-  kind: RebalanceJob['kind'],
-  subvolumes: number[],
-): Promise<boolean> {
-  const { definition } = stage.cluster
-  const shares = subvolumes.map(subvolume => ({ subvolume, part: 0, parts: 1 }))
-  const job = { kind, force: true, commitHash: definition.version + 1, shares }
-  const placement = watchPlacement(stage.cluster)
-  const end = stage.history.disturb('migration', undefined, { spares: placement.stays })
-  let rebalancer: Rebalancer | undefined
-  for (let isOver = false; !isOver; ) {
-    const checkpoint: Checkpoint | undefined = rebalancer?.checkpoint
-    const ran = await runDaemon(
-      stage,
-      'rebalance',
-      rebalanceVolfile(definition),
-      async ({ process }) => {
-        rebalancer = rebalancerOf(process.graph, job, checkpoint) as Rebalancer
-        await rebalancer.run()
-        return true
-      },
-    )
-    isOver = ran === true
-  }
-  placement.end()
-  end()
-  const { state, files, failures } = (rebalancer as Rebalancer).progress
-  stage.note(`the ${kind} is ${state}: ${files} files moved, ${failures} failures`)
-  stage.migrated += files
-  return state === 'completed' && failures === 0
 }
 
 function namesOf(bricks: readonly Brick[]): string {

@@ -14,7 +14,7 @@ const JOBS_MAX = 256
 /** A random source uses only 32 bits of its seed. */
 const FRESH_SEED_MAX = 2 ** 31
 
-const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--seconds N] [--shape SHAPE] [--via VIA] [--jobs N] [--coverage]
+const USAGE = `Usage: npm run simulate -- [--from N] [--seeds N] [--seconds N] [--shape SHAPE] [--via VIA] [--resizing] [--jobs N] [--coverage]
        npm run simulate -- --gate [--jobs N] [--coverage]
        npm run simulate -- --seed N [--shape SHAPE] [--via VIA]
 
@@ -23,6 +23,7 @@ Runs seeds on every core; prints those that fail, and how to run them again.
   --from N       the first seed [a random one]
   --seeds N      how many [100, or no limit with --seconds]
   --seconds N    starts no seed after this time
+  --resizing     only the seeds with add-brick or remove-brick; the others are not counted
   --gate         the seeds that CI runs
   --jobs N       processes, from 1 to ${JOBS_MAX} [one for each core]
   --coverage     uses one core; prints the share of lines that ran, and the functions that no seed has called
@@ -37,6 +38,7 @@ function optionsOf(args: string[]) {
     options: {
       help: { type: 'boolean' },
       coverage: { type: 'boolean' },
+      resizing: { type: 'boolean' },
       gate: { type: 'boolean' },
       seed: { type: 'string' },
       from: { type: 'string' },
@@ -65,6 +67,9 @@ function optionsOf(args: string[]) {
   )
   if (values.gate === true && chosen !== undefined)
     throw new Error(`--gate has its own seeds, and takes no --${chosen}`)
+  const rival = (['gate', 'seed', 'shape'] as const).find(key => key in values)
+  if (values.resizing === true && rival !== undefined)
+    throw new Error(`--resizing selects among all seeds, and takes no --${rival}`)
   const jobs = number('jobs') ?? Math.min(JOBS_MAX, availableParallelism())
   if (jobs < 1 || jobs > JOBS_MAX) throw new Error(`--jobs takes a number from 1 to ${JOBS_MAX}`)
   const seconds = number('seconds')
@@ -82,7 +87,7 @@ async function main(): Promise<number> {
     say(`${(error as Error).message}\n\n${USAGE}`)
     return 2
   }
-  const { seed, from, count, seconds, shape, via } = options
+  const { seed, from, shape, via } = options
   if (options.help === true) {
     say(USAGE)
     return 0
@@ -90,25 +95,37 @@ async function main(): Promise<number> {
   if (seed !== undefined) return one({ seed, shape, via })
   const isGate = options.gate === true
   if (!isGate) say(`seeds from ${from}`)
-  const jobs = isGate ? GATE.values() : range(from, count, seconds, { shape, via })
+  const coverage = options.coverage === true ? await startCoverage() : undefined
+  const isWanted = options.resizing === true ? await resizingFilter() : () => true
+  const jobs = isGate ? GATE.values() : range(options, isWanted)
   const report = new Report(say, isGate ? EXPECTED_FAILURES : [])
-  if (options.coverage === true) {
-    const coverage = await startCoverage()
+  if (coverage !== undefined) {
     for (const job of jobs) report.add(await outcomeOf(job))
     for (const line of await coverage()) say(line)
   } else await runJobs(jobs, options.jobs, outcome => report.add(outcome))
   return report.finish(process.uptime()) ? 0 : 1
 }
 
+/** It imports the product, which a measurement of coverage must precede. */
+async function resizingFilter(): Promise<(job: Job) => boolean> {
+  const { scenarioOf } = await import('./scenario.ts')
+  return ({ seed, via }) =>
+    scenarioOf(seed, undefined, via).commands.some(
+      name => name === 'add-brick' || name === 'remove-brick',
+    )
+}
+
 function* range(
-  from: number,
-  count: number,
-  seconds = Number.POSITIVE_INFINITY,
-  wishes: Omit<Job, 'seed'> = {},
+  options: ReturnType<typeof optionsOf>,
+  isWanted: (job: Job) => boolean,
 ): Generator<Job> {
+  const { from, count, seconds = Number.POSITIVE_INFINITY, shape, via } = options
   const endsAt = process.uptime() + seconds
-  for (let seed = from; seed < from + count && process.uptime() < endsAt; seed++)
-    yield { seed, ...wishes }
+  for (let seed = from, left = count; left > 0 && process.uptime() < endsAt; seed++) {
+    if (!isWanted({ seed, via })) continue
+    left--
+    yield { seed, shape, via }
+  }
 }
 
 async function one(job: Job): Promise<number> {

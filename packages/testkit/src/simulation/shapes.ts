@@ -21,6 +21,8 @@ export interface Layout {
 export interface ShapeRow {
   /** How often a seed has this shape without `--shape`. */
   readonly weight: number
+  /** It is slow, so only `--shape` selects it. */
+  readonly onRequest?: boolean
   readonly layouts: readonly Layout[]
   readonly courses?: readonly Course[]
   readonly faults?: readonly FaultName[]
@@ -108,6 +110,7 @@ export const SHAPES = {
   renames: { weight: 5, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['kill', 'cut', 'full', 'client-crash'], operations: ['rename', 'link', 'mkdir', 'migrate'] },
   'busy-migration': { weight: 6, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['daemon-crash', 'slow', 'kill', 'power'], commands: ['remove-brick'], operations: [...WRITING, 'lock', 'link', 'setxattr'], limits: ['migrationBlockBytes', 'migrationWindowBlocks'] },
   migration: { weight: 3, layouts: [...twice([REPLICA_3, DISPERSE_3]), ...DISTRIBUTE], commands: ['add-brick', 'remove-brick'] },
+  wide: { weight: 0, onRequest: true, layouts: [{ setSize: 1, subvolumes: 100 }], courses: ['calm', 'one-brick'], faults: ['kill', 'daemon-crash'], commands: ['add-brick', 'remove-brick'], clients: 1 },
   // Only seeds with mounts choose these; see `mountShapeOf`.
   'absent-brick': { weight: 0, layouts: [ARBITER, DISPERSE_3, DISPERSE_3], courses: ['absence'], faults: ['kill'], outages: 'long', commands: [], healsLate: true, operations: ['read', 'stat', 'read', 'write'], habits: ['narrow', 'threaded'] },
   cached: { weight: 0, layouts: [...DISTRIBUTE, REPLICA_3], courses: ['one-brick'], faults: ['daemon-pause', 'daemon-pause', 'cut', 'silence', 'client-pause'], outages: 'medium', commands: [], clients: 2, operations: ['read', 'stat', 'list'] },
@@ -123,7 +126,9 @@ export const SHAPE_NAMES = Object.keys(SHAPES) as Shape[]
 export function mountShapeOf(seed: number): Shape | undefined {
   const rng = new SeededRandom(seed, 'mount shape')
   return rng.chance(0.2)
-    ? rng.pick(SHAPE_NAMES.filter(name => SHAPES[name].weight === 0))
+    ? rng.pick(
+        SHAPE_NAMES.filter(name => SHAPES[name].weight === 0 && !('onRequest' in SHAPES[name])),
+      )
     : undefined
 }
 

@@ -1,0 +1,178 @@
+/** Rebalances and drains on several servers: what they move and cost, and how they survive their planner. */
+
+import { SpecialPid } from '@ashlar/core'
+import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { controlOf } from '@ashlar/host'
+import { newSubvolumesOf, rebalancerOf } from '@ashlar/xlators'
+import { expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { sharesOfServers } from './migration-job.ts'
+import { makePlan } from './plan.ts'
+import { holdsData, treeOf } from './stored.ts'
+
+const COMMIT_HASH = 7
+const many = (length, value = n => n) => Array.from({ length }, (_, n) => value(n))
+const sum = values => values.reduce((a, b) => a + b, 0)
+/** Three directories, with three subdirectories each. */
+const TREE = many(3).flatMap(a => [`/d${a}`, ...many(3, b => `/d${a}/e${b}`)])
+
+async function start(sets, directories, filesInEach) {
+  const plan = { ...makePlan(1, { shape: 'distribute' }), sets, clients: 1 }
+  const volumeOptions = { ...plan.volumeOptions, 'diagnostics.count-fop-hits': 'on' }
+  const rig = await DirectedVolume.start({ ...plan, volumeOptions })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  const paths = directories.flatMap((path, d) => many(filesInEach, n => `${path}/f${d}-${n}`))
+  for (const path of directories) good(await rig.finish(volume.mkdir(path)))
+  for (const path of paths) good(await rig.finish(volume.mknod(path)))
+  const daemon = async () => {
+    const started = await cluster.addDaemon(
+      'rebalance',
+      rebalanceVolfile(cluster.definition),
+      SpecialPid.DEFRAG,
+    )
+    await rig.pass(200)
+    return started
+  }
+  const ranges = path =>
+    cluster.bricks.map(brick => treeOf(brick).get(path).xattrs.get('trusted.glusterfs.dht'))
+  const held = () =>
+    cluster.bricks.map(brick => [...treeOf(brick).values()].filter(holdsData).length)
+
+  return {
+    rig,
+    ranges,
+    held,
+    async addSet() {
+      await rig.addSubvolume([rig.client(0)])
+      await rig.finish(newSubvolumesOf((await daemon()).process.graph, sets).createAll(60_000))
+    },
+    /** Starts a server's process. */
+    async run(job, checkpoint?) {
+      const host = await daemon()
+      const rebalancer = rebalancerOf(host.process.graph, job, checkpoint)
+      return { host, rebalancer, ended: rebalancer.run() }
+    },
+    /** Returns the number of files that each has moved. */
+    async finish(servers) {
+      await rig.finish(Promise.all(servers.map(({ ended }) => ended)))
+      for (const { rebalancer } of servers)
+        expect(rebalancer.progress).toMatchObject({ state: 'completed', problems: [] })
+      return servers.map(({ rebalancer }) => rebalancer.progress.files)
+    },
+    /** A new client looks up each name without a listing. */
+    async expectAllFiles() {
+      const reader = await cluster.addClient()
+      await rig.pass(200)
+      for (const path of paths) good(await rig.finish(reader.volume.lookup(path)))
+      expect(sum(held())).toBe(paths.length)
+    },
+    expectSettled() {
+      const hashes = directories.flatMap(ranges).map(range => range.readUInt32BE())
+      expect(new Set(hashes)).toEqual(new Set([COMMIT_HASH]))
+    },
+  }
+}
+
+function jobsOf(subvolumes, servers, kind = 'rebalance', parts = 1) {
+  const all = sharesOfServers(subvolumes, servers, parts)
+  return all.map((shares, position) => ({
+    kind,
+    force: true,
+    commitHash: COMMIT_HASH,
+    shares,
+    team: { shares: all, position },
+  }))
+}
+
+async function runAll(site, jobs) {
+  const servers = []
+  for (const job of jobs) servers.push(await site.run(job))
+  return servers
+}
+
+/** The fops on all bricks since the last call. */
+function fopsOf({ bricks }) {
+  const profiles = bricks.map(({ process }) =>
+    controlOf(process.graph, 'debug/io-stats').profile({ advance: true }),
+  )
+  return sum(profiles.flatMap(({ interval }) => interval.fops.map(({ calls }) => calls)))
+}
+
+it.each([1, 9])('costs at most 25 fops for each set and directory on %i servers', async servers => {
+  const costs = []
+  for (const directories of [[], TREE]) {
+    const site = await start(8, directories, 0)
+    await site.addSet()
+    fopsOf(site.rig.cluster)
+    await site.finish(await runAll(site, jobsOf(many(9), servers)))
+    costs.push(fopsOf(site.rig.cluster))
+  }
+  const cost = (costs[1] - costs[0]) / TREE.length / 9
+  expect(cost).toBeGreaterThan(10)
+  expect(cost).toBeLessThanOrEqual(25)
+})
+
+it.each(['returns at once', 'returns after the others have finished'])(
+  'moves little more than the share of the new set if the planner dies and %s',
+  async course => {
+    const site = await start(6, TREE, 8)
+    const { cluster } = site.rig
+    await site.addSet()
+    const jobs = jobsOf(many(7), 3)
+    const [planner, ...others] = await runAll(site, jobs)
+    const isPlanned = path => site.ranges(path)[6] !== undefined
+    while (!isPlanned('/d1')) await site.rig.pass(1)
+    const { checkpoint } = planner.rebalancer
+    cluster.stopClient(planner.host, true)
+    expect([checkpoint.planning.surveys, isPlanned('/d2')]).toEqual([false, false])
+    if (course !== 'returns at once') {
+      await site.finish(others)
+      await site.expectAllFiles()
+    }
+    const moved = await site.finish([await site.run(jobs[0], checkpoint), ...others])
+    expect(sum(moved)).toBeGreaterThan(0)
+    expect(sum(moved)).toBeLessThan(1.5 * site.held()[6])
+    site.expectSettled()
+    await site.expectAllFiles()
+  },
+)
+
+it('hides no file if a server of release 0.4.0 cuts the planned layouts again', async () => {
+  const site = await start(6, TREE, 4)
+  await site.addSet()
+  const [planned, other] = jobsOf(many(7), 2)
+  await site.finish(await runAll(site, [planned, { ...other, team: undefined }]))
+  await site.expectAllFiles()
+})
+
+it('shares a large directory among the servers, and counts the files of each', async () => {
+  const site = await start(2, ['/large'], 200)
+  await site.addSet()
+  const servers = await runAll(site, jobsOf(many(3), 2))
+  const moved = await site.finish(servers)
+  expect(Math.min(...moved)).toBeGreaterThan(20)
+  expect(servers.map(({ rebalancer }) => rebalancer.checkpoint.tally.filesFound)).toEqual(moved)
+  site.expectSettled()
+  await site.expectAllFiles()
+})
+
+it.each([
+  ['only the files of the drained set', TREE, 6, false],
+  ['other files too if one directory holds all', ['/large'], 72, true],
+])('drains by moving %s', async (_, directories, files, movesOthers) => {
+  const site = await start(6, directories, files)
+  const { cluster } = site.rig
+  const before = site.held()
+  const bricks = cluster.definition.bricks.map((brick, n) => ({
+    ...brick,
+    decommissioned: n === 2,
+  }))
+  cluster.publish(changed(cluster.definition, { bricks }))
+  const servers = await runAll(site, jobsOf([2], 2, 'remove-brick', 2))
+  const moved = await site.finish(servers)
+  expect([site.held()[2], sum(moved) > before[2]]).toEqual([0, movesOthers])
+  expect(servers.map(({ rebalancer }) => rebalancer.checkpoint.tally.filesFound)).toEqual(moved)
+  await site.expectAllFiles()
+})
