@@ -42,7 +42,9 @@ async function grow(site: Site, sets: number): Promise<void> {
     { length: sets + 1 },
     (_, n) => after.filter(line => line.startsWith(`brick${n + 1}/`)).length,
   )
-  process.stderr.write(`${sets} + 1: ${moved} of ${before.size} files moved; bricks hold ${held}\n`)
+  process.stderr.write(
+    `${sets} + 1: ${moved} of ${before.size} files moved; bricks hold ${held.join()}\n`,
+  )
   expect(after).toHaveLength(DIRECTORIES * 3 * sets)
   expect(moved).toBeLessThan(1.5 * share)
   expect(held.filter(files => Math.abs(files - share) > 0.1 * share)).toEqual([])

@@ -67,6 +67,7 @@ export const LONG_COSTS = {
   'e2e/protection.long.test.ts': 100,
   'e2e/provisioning.long.test.ts': 80,
   'e2e/refill.long.test.ts': 70,
+  'e2e/mixed-rebalance.long.test.ts': 60,
   'e2e/rebalance.long.test.ts': { 'shrinks a': 75, 'killed during migrations': 120, 'only current replica': 100, rest: 80 },
   'e2e/reboots.long.test.ts': 'it bootstraps Debian',
   'e2e/replace-brick.long.test.ts': { 'moves a brick': 75, rest: 170 },
