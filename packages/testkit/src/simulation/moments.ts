@@ -80,7 +80,8 @@ export class Moments {
       // Most messages of a heal are lookups and locks. Its decisive steps are few.
       rare: aim.isBusy ? 8 : 0,
     })
-    if (kind !== 'daemons' && kind !== 'rare')
+    const awaitsDaemon = kind === 'daemons' || kind === 'rare'
+    if (!awaitsDaemon)
       this.#pace.hurry(aim.losesPower ? 3 * HURRIED_OPERATIONS : HURRIED_OPERATIONS)
     return new Promise(resolve => {
       let isOver = false
@@ -97,9 +98,16 @@ export class Moments {
       const springSoon = (sender: string): void =>
         void timeline.after(rng.between(0, AFTER_RARE_MS), () => spring(sender))
       const countdown = { kind, left: step, spring: kind === 'rare' ? springSoon : spring }
+      // No daemon has had work, and a fault on an idle volume shows little.
+      const aimAtClients = (): void => {
+        isOver = true
+        this.#countdowns.delete(countdown)
+        this.#pace.allowAtLeast(HURRIED_OPERATIONS)
+        resolve(this.at(brick, { ...aim, isBusy: false }, strike))
+      }
       const timer = timeline.after(
         kind === 'time' ? rng.between(0, rng.pick([30, 3000])) : WAIT_MS_MAX,
-        spring,
+        awaitsDaemon && aim.interrupts !== true ? aimAtClients : spring,
       )
       if (kind === 'disk') brick.disk.trap(step, spring)
       else if (kind === 'sync')

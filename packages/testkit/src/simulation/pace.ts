@@ -30,9 +30,13 @@ export class Pace {
     this.#budget = operations
   }
 
+  allowAtLeast(operations: number): void {
+    this.#budget = Math.max(this.#budget, operations)
+  }
+
   /** Lets this many operations run in a hurry, even if the round's are used up. */
   burst(operations: number): void {
-    this.#budget = Math.max(this.#budget, operations)
+    this.allowAtLeast(operations)
     this.hurry(operations)
   }
 

@@ -30,6 +30,8 @@ const HEAL_POLL_MS = 1500
 /** Most clients have reconnected by then. */
 const RECONNECT_MS = 3000
 
+const STORM_FAULTS = 8
+
 const REPLACEMENTS = new Set<CommandName>(['replace-brick', 'reset-brick', 'move-brick'])
 
 export class Round {
@@ -104,11 +106,25 @@ export class Round {
     if (this.#course === 'double-loss') return this.#loseTwice()
     if (this.#course === 'absence') return this.#absence()
     if (this.#course === 'reboots') return this.#reboots()
+    if (this.#course === 'storm') return this.#storm()
     const count = this.#course === 'rolling' ? 2 + rng.integer(3) : 1 + rng.integer(3)
     for (let number = 0; number < count; number++) {
+      this.#stage.pace.allowAtLeast(STRUCK_OPERATIONS)
       await this.#strike(rng.pick(scenario.faults), number > 0)
       if (this.#course === 'rolling')
         this.#position += 1 + rng.integer(Math.max(1, scenario.plan.setSize - 1))
+    }
+  }
+
+  async #storm(): Promise<void> {
+    const stage = this.#stage
+    const { rng, scenario, pace } = stage
+    for (let number = 0; number < STORM_FAULTS; number++) {
+      pace.allow(STRUCK_OPERATIONS)
+      await this.#strike(rng.pick(scenario.faults), false, rng.between(1, RECONNECT_MS))
+      pace.allow(0)
+      await stage.until(() => stage.isConnected(), RECONNECT_MS_MAX)
+      await stage.sleep(RECONNECT_MS)
     }
   }
 

@@ -110,7 +110,8 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
           'double-loss': 1,
         })
       : rng.pick(row.courses)
-  const courses = Array.from({ length: rng.pick([1, 1, 2]) }, course)
+  const rounds = rng.pick(row.courses?.includes('storm') === true ? [1] : [1, 1, 2])
+  const courses = Array.from({ length: rounds }, course)
   const faults = row.faults ?? few([...FAULT_NAMES, 'kill', 'power'] as const, 3)
   // A power failure can tear a cell that is larger than a sector.
   const tears =

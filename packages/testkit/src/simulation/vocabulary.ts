@@ -58,6 +58,7 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  * How the faults of a round follow each other.
  *
  * - `one-brick`: they strike the same brick of a set, which the volume must survive without a failed call.
+ * - `storm`: the same with many short ones, each after a few calls.
  * - `rolling`: they strike different bricks in turn, before the heals have finished.
  * - `overlapping`: they strike different bricks at the same time.
  * - `reboots`: the servers reboot in turn, before the heals have finished. Calls may wait, but none may fail.
@@ -70,6 +71,7 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
 export type Course =
   | 'calm'
   | 'one-brick'
+  | 'storm'
   | 'rolling'
   | 'overlapping'
   | 'reboots'
