@@ -123,6 +123,13 @@ export interface Failure {
   readonly ok: false
   readonly errno: Errno
   readonly xdata?: Dict | undefined
+  /** Of a change within one replica or disperse set, and removed above it. Absent: it may have been applied. */
+  readonly outcome?: 'unsent' | 'rolled-back'
+}
+
+/** Marks the failure of a change that no brick has got. Returns a copy, because failures can be shared. */
+export function unsent(failed: Failure): Failure {
+  return { ...failed, outcome: 'unsent' }
 }
 
 export function failure(errno: Errno, xdata?: Dict): Failure {

@@ -16,10 +16,10 @@ import {
   ROOT_CTX,
   S_IFREG,
   type Subvolume,
+  unsent,
 } from '@ashlar/core'
 import { type ChildMask, isZeroPair, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
-import { unsent } from '../shared/failover/unsent.ts'
 import { IdleSweep } from '../shared/idle-sweep.ts'
 import { groupReplies, type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'

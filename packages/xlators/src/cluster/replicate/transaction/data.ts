@@ -15,12 +15,12 @@ import {
   type Reply,
   ROOT_CTX,
   type Step,
+  unsent,
   type WriteReply,
 } from '@ashlar/core'
 import type { ChildMask } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
 import type { RangeClaim } from '../../shared/claims.ts'
-import { unsent } from '../../shared/failover/unsent.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import type { FollowUp } from './data-operation.ts'

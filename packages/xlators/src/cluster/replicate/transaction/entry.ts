@@ -24,6 +24,7 @@ import {
   type Reply,
   type Step,
   type Subvolume,
+  unsent,
 } from '@ashlar/core'
 import {
   ChangeKind,
@@ -37,7 +38,6 @@ import {
   without,
 } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
-import { unsent } from '../../shared/failover/unsent.ts'
 import { failuresIn, NO_QUORUM, reasonOf, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'

@@ -3,43 +3,23 @@
 import {
   asWriteThenSetattr,
   type Ctx,
-  EntrylkCommand,
   Errno,
   extendGuard,
-  type Failure,
-  type Fd,
-  type FopArgs,
+  failure,
+  FOP_NAMES,
   type FopName,
   type Gfid,
-  type Iatt,
-  isAppend,
+  isIdempotent,
   type Layer,
-  type Loc,
-  LockType,
-  MODIFYING_FOPS,
   NULL_GFID,
   OpenFlag,
-  type Step,
   wrapFops,
 } from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { Failover, Use } from './index.ts'
-import { wasUnsent } from './unsent.ts'
+import { type AnyReply, type Args, isRepeatable, kindOf, withOutcome } from './repetition.ts'
 
-interface Args {
-  readonly loc?: Loc
-  readonly oldloc?: Loc
-  readonly newloc?: Loc
-  readonly fd?: Fd
-  readonly flags?: number
-  readonly steps?: readonly Step[]
-  readonly flock?: { readonly type: number }
-  readonly command?: number
-}
-type AnyReply =
-  | { readonly ok: true; readonly stat?: Iatt; readonly replies?: readonly AnyReply[] }
-  | Failure
 type AnyFop = (ctx: Ctx, args: Args) => Promise<AnyReply>
 
 /** One run of a fop. */
@@ -50,29 +30,8 @@ interface Attempt {
   readonly generation: number
   /** `Absences.returns` when it began. */
   readonly returns: number
-  /** `ChildSet.disconnects` when it had finished waiting for bricks. */
-  disconnects: number
 }
 
-const READS: readonly FopName[] = [
-  ...(['lookup', 'stat', 'fstat', 'access', 'readlink', 'readv', 'seek', 'statfs'] as const),
-  ...(['getxattr', 'fgetxattr', 'opendir', 'readdir', 'readdirp'] as const),
-]
-const SYNCS: readonly FopName[] = ['fsync', 'fsyncdir']
-/** They need only a quorum. A flush releases POSIX locks. */
-const LOCKS: readonly FopName[] = ['lk', 'flush', 'inodelk', 'finodelk', 'entrylk', 'fentrylk']
-const IDEMPOTENT: readonly FopName[] = [
-  ...SYNCS,
-  'open',
-  'flush',
-  'fallocate',
-  ...(['writev', 'truncate', 'ftruncate', 'discard', 'zerofill', 'setattr', 'fsetattr'] as const),
-]
-/** A compound with one of them is not repeated: that step may have succeeded, or have reported a disk's error. */
-const ALONE: readonly FopName[] = [...SYNCS, 'open']
-/** They are rolled back if they miss the quorum. */
-const CREATIONS: readonly FopName[] = ['create', 'mknod', 'mkdir', 'symlink', 'link']
-const ENTRY_CHANGES: readonly FopName[] = [...CREATIONS, 'unlink', 'rmdir', 'rename']
 /** A failed fop is repeated at least so often while a brick is awaited. */
 const REPEAT_MS = 1000
 /** A fop is no longer repeated when bricks have come back so often since it began. */
@@ -81,54 +40,23 @@ const RETURNS_MAX = 32
 function subjectsOf(fop: FopName, { loc, oldloc, newloc, fd, steps }: Args): Gfid[] {
   if (steps !== undefined) return steps.flatMap(step => subjectsOf(step.fop, step.args as Args))
   const locs = [loc, oldloc, newloc].filter(each => each !== undefined)
-  const parents = ENTRY_CHANGES.includes(fop)
-    ? locs.map(each => each.parent?.gfid ?? each.pargfid)
-    : []
+  const parents =
+    kindOf(fop) === 'creation' || kindOf(fop) === 'removal'
+      ? locs.map(each => each.parent?.gfid ?? each.pargfid)
+      : []
   // The first lookup of a gfid, as after a graph switch, has an inode that is not linked yet.
   const inodes = locs.map(({ inode, gfid }) => (inode.linked ? inode.gfid : gfid))
   return [...parents, ...inodes, fd?.inode.gfid ?? NULL_GFID].filter(gfid => gfid !== NULL_GFID)
 }
 
-/**
- * Whether a change may have failed for a brick's absence, and can run twice. `isSteady`: no brick has
- * disconnected meanwhile, so the client knows what each has done.
- */
-function isRepeatable(
-  fop: FopName,
-  args: Args,
-  reply: AnyReply | undefined,
-  isSteady = false,
-): boolean {
-  if (reply === undefined) return false
-  if (reply.ok) {
-    const { steps = [] } = args
-    return (
-      steps.every(step => isIdempotent(step.fop, step.args as Args) && !ALONE.includes(step.fop)) &&
-      steps.some((step, at) => isRepeatable(step.fop, step.args as Args, reply.replies?.[at]))
-    )
-  }
-  // A brick releases internal locks with the connection, but keeps POSIX locks.
-  const leavesNothing = requestsLock(fop, args)
-    ? isSteady || fop !== 'lk'
-    : isSteady && CREATIONS.includes(fop)
-  if (!isIdempotent(fop, args) && !leavesNothing && !wasUnsent(reply)) return false
-  // A disk reports a failed writeback only once, so a second sync would hide it.
-  const mayHide = SYNCS.includes(fop) && !wasUnsent(reply)
-  return reply.errno === Errno.ENOTCONN || (reply.errno === Errno.EIO && !mayHide)
-}
-
-function requestsLock(fop: FopName, { flock, command }: Args): boolean {
-  if (!LOCKS.includes(fop) || fop === 'flush') return false
-  return flock === undefined ? command !== EntrylkCommand.UNLOCK : flock.type !== LockType.UNLCK
-}
-
 /** A transaction's pre-checks also see entries, which a brick can lack although it has their inodes. */
 function lacksQuorum(reply: AnyReply): boolean {
-  return !reply.ok && reply.errno === Errno.ENOTCONN && wasUnsent(reply)
+  return !reply.ok && reply.errno === Errno.ENOTCONN && reply.outcome === 'unsent'
 }
 
-function isIdempotent(fop: FopName, args: Args): boolean {
-  return IDEMPOTENT.includes(fop) && !(fop === 'writev' && isAppend(args as FopArgs['writev']))
+/** A translator above may have changed other sets in the same call. */
+function withoutOutcome(reply: AnyReply): AnyReply {
+  return reply.ok || reply.outcome === undefined ? reply : failure(reply.errno, reply.xdata)
 }
 
 export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer {
@@ -146,7 +74,7 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
     absences.dropped !== NO_CHILDREN ||
     generation !== set.generation ||
     (fop === 'lookup' && args.loc?.name !== '') ||
-    CREATIONS.includes(fop) ||
+    kindOf(fop) === 'creation' ||
     (await failover.needsAbsent(subjectsOf(fop, args), use)) ||
     generation !== set.generation
 
@@ -155,8 +83,8 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
     mustRepeat: (reply: AnyReply, attempt: Attempt) => boolean | Promise<boolean>,
   ): AnyFop {
     const begin = (ctx: Ctx, args: Args): Attempt => {
-      const { generation, disconnects } = set
-      return { ctx, args, generation, returns: absences.returns, disconnects }
+      const { generation } = set
+      return { ctx, args, generation, returns: absences.returns }
     }
     const repeat = async (firstReply: AnyReply, first: Attempt): Promise<AnyReply> => {
       let [reply, attempt] = [firstReply, first]
@@ -171,11 +99,13 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
         attempt = begin(first.ctx, first.args)
         reply = await run(attempt)
       }
-      return reply
+      return withoutOutcome(reply)
     }
     return (ctx, args) => {
       const first = begin(ctx, args)
-      return run(first).then(reply => (wasAbsent(first.returns) ? repeat(reply, first) : reply))
+      return run(first).then(reply =>
+        wasAbsent(first.returns) ? repeat(reply, first) : withoutOutcome(reply),
+      )
     }
   }
 
@@ -198,24 +128,25 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
   }
 
   function changing(fop: FopName, call: AnyFop): AnyFop {
-    const run = async (attempt: Attempt): Promise<AnyReply> => {
-      const { ctx, args } = attempt
-      const subjects = (): Gfid[] => (LOCKS.includes(fop) ? [] : subjectsOf(fop, args))
+    const isLock = kindOf(fop) === 'lock'
+    const run = async ({ ctx, args }: Attempt): Promise<AnyReply> => {
+      const subjects = (): Gfid[] => (isLock ? [] : subjectsOf(fop, args))
       if (failover.unsettled) {
         const removed = fop === 'rmdir' ? args.loc?.inode : args.newloc?.inode
         if (removed?.isDirectory === true) await failover.ready(ctx, [removed.gfid], 'removal')
         const reads =
           fop === 'open' && ((args.flags ?? 0) & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) === 0
         await failover.ready(ctx, subjects(), reads ? 'read' : 'change')
-        attempt.disconnects = set.disconnects
       }
-      const extending = LOCKS.includes(fop) ? undefined : extendGuard(ctx)
+      const { disconnects } = set
+      const extending = isLock ? undefined : extendGuard(ctx)
       if (extending !== undefined) await extending
-      const mayRepeat = LOCKS.includes(fop) || isIdempotent(fop, args)
+      const mayRepeat = isLock || (fop !== 'compound' && isIdempotent(fop, args))
       const change = { subjects, bricks: mayRepeat ? set.all : set.up }
       changes.add(change)
       try {
-        return await call(ctx, args)
+        const reply = await call(ctx, args)
+        return reply.ok ? reply : withOutcome(fop, args, reply, disconnects === set.disconnects)
       } finally {
         changes.delete(change)
       }
@@ -223,7 +154,7 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
     return repeating(
       run,
       (reply, attempt) =>
-        isRepeatable(fop, attempt.args, reply, attempt.disconnects === set.disconnects) &&
+        isRepeatable(fop, attempt.args, reply) &&
         (lacksQuorum(reply) || isDueToAbsence(fop, 'change', attempt)),
     )
   }
@@ -238,10 +169,11 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
       (asWriteThenSetattr(ctx, args.steps ?? []) === undefined ? call : whole)(ctx, args)
   }
 
-  const changers: FopName[] = [...MODIFYING_FOPS, ...SYNCS, ...LOCKS, 'open']
+  const waiting = FOP_NAMES.filter(fop => kindOf(fop) !== 'internal')
   return inner => ({
-    ...wrapFops<Args, AnyReply>(inner, READS, (call, fop) => reading(fop, call)),
-    ...wrapFops<Args, AnyReply>(inner, changers, (call, fop) => changing(fop, call)),
+    ...wrapFops<Args, AnyReply>(inner, waiting, (call, fop) =>
+      kindOf(fop) === 'read' ? reading(fop, call) : changing(fop, call),
+    ),
     ...wrapFops<Args, AnyReply>(inner, ['compound'], compounding),
   })
 }
