@@ -16,12 +16,14 @@ import {
 } from '@ashlar/core'
 import { LOCK_CANCEL, only } from '@ashlar/formats'
 import { NO_QUORUM } from '../replies.ts'
-import { attempt, type Outcome } from './attempt.ts'
+import { attempt, type Outcome, type Turn } from './attempt.ts'
 import type { LockedFile } from './locked-file.ts'
 import { rollBack, sendAsOwner, withClaimant } from './requests.ts'
 
 /** A blocked request also asks the whole set so often: the holder's unlock may not reach its brick. */
 const BLOCKED_POLL_MS = 2000
+/** A waiter has so long to use its turn. After that, its lock on the first brick counts as left over. */
+const YIELD_MS = 200
 export const UNREADY_POLL_MS = 100
 /** A request fails with ENOTCONN if the bricks that it needs are not ready for so long. */
 export const UNREADY_MS_MAX = 60_000
@@ -70,19 +72,22 @@ export class Acquisition {
     const { fd, command } = this.#args
     const { signal } = this.#ctx
     let hasBlocked = false
+    let turn: Turn = command === LockCommand.SETLKW ? 'newcomer' : 'none'
     for (let readyAt = clock.monotonic(); ; ) {
       const refused = await file.verdict(this.#ctx)
       if (fd.lockLost) return LOCK_LOST
       const outcome: Outcome =
         refused === undefined
-          ? await file.mutex.run(() => attempt(file, this.#uncancellable, this.#args, signal))
+          ? await file.mutex.run(() => attempt(file, this.#uncancellable, this.#args, signal, turn))
           : { kind: 'failed', reply: refused }
       if (outcome.kind === 'granted') return outcome.reply
       if (outcome.kind === 'taken') {
         if (command !== LockCommand.SETLKW) return failure(Errno.EAGAIN)
         hasBlocked = true
-        const errno = await this.#block(outcome.brick, outcome.flock)
+        const pollMs = outcome.hasYielded === true ? YIELD_MS : BLOCKED_POLL_MS
+        const errno = await this.#block(outcome.brick, outcome.flock, pollMs)
         if (errno !== 0) return failure(errno)
+        turn = this.#queued?.reply?.ok === true ? 'due' : 'none'
         readyAt = clock.monotonic()
       } else {
         const isOutage = outcome.kind === 'failed'
@@ -98,7 +103,7 @@ export class Acquisition {
   }
 
   /** Returns when the lock may be free, or with the errno that ends the request. */
-  async #block(brick: number, flock: Flock): Promise<Errno> {
+  async #block(brick: number, flock: Flock, pollMs: number): Promise<Errno> {
     const { bricks } = this.#file
     const { signal } = this.#ctx
     if (signal?.aborted === true) return Errno.EINTR
@@ -106,7 +111,7 @@ export class Acquisition {
     if (before?.brick !== brick || before.flock.start !== flock.start || before.reply !== undefined)
       this.#leaveQueue()
     const queued = (this.#queued ??= await this.#enqueue(brick, flock))
-    await bricks.change(BLOCKED_POLL_MS, signal, queued.done)
+    await bricks.change(pollMs, signal, queued.done)
     const { reply } = queued
     if (reply === undefined || reply.ok) return 0
     // From `clear-locks`. Without a signal, the kernel would turn EINTR into an errno of its own.

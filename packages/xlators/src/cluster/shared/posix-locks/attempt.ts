@@ -31,11 +31,24 @@ import { rollBack } from './requests.ts'
 
 /** The pauses of the request that has the first brick, while its rivals give theirs up. */
 const CONTEST_MS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512]
+/** For so many of these pauses, a request that has its turn expects a rival with a quorum to give way. */
+const TURN_ROUNDS = 7
+
+/**
+ * The place of a request in the first brick's queue, which orders the blocking ones. A `newcomer` does not overrule
+ * that brick, which may just have granted the lock to a waiter. That waiter is `due`.
+ */
+export type Turn = 'newcomer' | 'due' | 'none'
 
 export type Outcome =
   | { readonly kind: 'granted'; readonly reply: Reply<'lk'> }
-  /** `brick` is the first that has a conflicting lock on `flock`. */
-  | { readonly kind: 'taken'; readonly brick: number; readonly flock: Flock }
+  /** `brick` is the first that has a conflicting lock on `flock`. `hasYielded`: a quorum would have overruled it. */
+  | {
+      readonly kind: 'taken'
+      readonly brick: number
+      readonly flock: Flock
+      readonly hasYielded?: true
+    }
   /** Bricks that are needed are not ready, or have reconnected meanwhile. */
   | { readonly kind: 'later' }
   | { readonly kind: 'failed'; readonly reply: Failure }
@@ -48,6 +61,7 @@ export async function attempt(
   ctx: Ctx,
   args: FopArgs['lk'],
   cancelled: AbortSignal | undefined,
+  turn: Turn,
 ): Promise<Outcome> {
   const { bricks } = file
   const { fd, flock } = args
@@ -62,14 +76,20 @@ export async function attempt(
   const parts = downgrades ? [...unheldParts(file.locks, flock), flock] : [flock]
   const changed = new Map<Flock, ChildMask>()
   for (const part of parts) {
-    const { replies, touched } = await contest(bricks, asked, ctx, { ...args, flock: part })
+    const { replies, touched } = await contest(bricks, asked, ctx, { ...args, flock: part }, turn)
     const steady = bricks.unchangedSince(connections)
     const granted = succeeded(replies) & steady
     changed.set(part, touched)
     const isUnwanted = cancelled?.aborted === true && !(downgrades && part === flock)
-    if (isUnwanted || !wins(bricks, replies, granted)) {
+    const hasWon = wins(bricks, replies, granted)
+    const brick = first(granted | conflictsIn(replies))
+    const yields = hasWon && turn === 'newcomer' && !downgrades && !has(granted, brick)
+    if (isUnwanted || !hasWon || yields) {
       for (const [each, members] of changed) await rollBack(file, members & steady, fd, each)
-      return isUnwanted ? { kind: 'later' } : refusal(bricks, replies, steady, part)
+      if (isUnwanted) return { kind: 'later' }
+      return yields
+        ? { kind: 'taken', brick, flock, hasYielded: true }
+        : refusal(bricks, replies, steady, part)
     }
     if (part !== flock) continue
     if (file.locks.length === 0) file.verified = connections
@@ -110,6 +130,7 @@ async function contest(
   asked: ChildMask,
   ctx: Ctx,
   args: FopArgs['lk'],
+  turn: Turn,
 ): Promise<{ replies: Replies; touched: ChildMask }> {
   const { connections } = bricks
   const request = { ...args, command: LockCommand.SETLK }
@@ -127,7 +148,7 @@ async function contest(
       conflicts !== NO_CHILDREN &&
       has(granted, first(granted | conflicts)) &&
       !wins(bricks, replies, granted) &&
-      !hasRivalWon(bricks, replies)
+      ((turn === 'due' && round < TURN_ROUNDS) || !hasRivalWon(bricks, replies))
     if (!isOpen || pause === undefined) return { replies, touched }
     await delay(bricks.set.self.env.clock, pause)
   }
