@@ -6,6 +6,7 @@
  */
 
 import { assert, AssertionError } from './assert.ts'
+import { BrickWaits } from './brick-waits.ts'
 import { haltOnAssertion } from './bug.ts'
 import { type Capabilities, NO_CAPABILITIES } from './capabilities.ts'
 import { ContextKey } from './context.ts'
@@ -110,6 +111,7 @@ export class Graph {
       watchedLeaves: new Map(),
       outgrownLeaves: new Set(),
       lostWrites: options.lostWrites ?? new LostWrites(),
+      brickWaits: new BrickWaits(options.env.clock, options.process),
       volumeId: volumeIdOf(options.volfile) ?? options.volumeId,
       process: options.process,
       definition: type => definitionOf(options, { type, name: type }),

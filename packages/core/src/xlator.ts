@@ -8,6 +8,7 @@
 
 import type { BatchLink } from './batches.ts'
 import type { BrickLink } from './brick-link.ts'
+import type { BrickWaits } from './brick-waits.ts'
 import type { Capabilities } from './capabilities.ts'
 import type { ContextKey } from './context.ts'
 import type { Dict } from './dict.ts'
@@ -200,6 +201,7 @@ export interface GraphInfo {
   /** The leaves whose bricks know of subvolumes that this graph lacks. */
   readonly outgrownLeaves: Set<string>
   readonly lostWrites: LostWrites
+  readonly brickWaits: BrickWaits
   /** The volume's UUID, from the volfile's `debug/io-stats`; undefined when it names none. */
   readonly volumeId: string | undefined
   /** Facts of the process that translators report: its uuid, name, host, volfile id, subdirectory mount. */

@@ -24,8 +24,12 @@ const CACHES = 'xlators/src/performance'
 
 /** A method of write-behind that no longer waits for the file's pending writes. */
 function unordered(fop: string, inode: string): Row {
-  const head = `Promise<Reply<'${fop}'>> {\n`
-  return [`${fop}-overtakes-writes`, `${head}    await this.#settled(args.${inode}.inode)`, head]
+  const head = `Promise<Reply<'${fop}'>> {\n    ${fop === 'lookup' ? 'if (' : 'return '}(await `
+  return [
+    `${fop}-overtakes-writes`,
+    `${head}this.#behind(ctx, args.${inode}.inode)`,
+    `${head}undefined`,
+  ]
 }
 
 // biome-ignore format: a table
@@ -133,7 +137,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     unordered('lookup', 'loc'),
     unordered('fstat', 'fd'),
     unordered('ftruncate', 'fd'),
-    ['unlock-overtakes-writes', '.locked = true\n    await this.#settled(args.fd.inode)\n    return this.#child.lk(', '\n    return this.#child.lk('],
+    ['unlock-overtakes-writes', 'await this.#behind(caller, args.fd.inode)', 'void (this.#queueOf(args.fd.inode).locked = false)'],
   ],
   [`${CACHES}/md-cache/index.ts`]: [
     ['rename-reply-hides-a-write', 'reply, ticket)\n    this.#distrustIfOpen(reply)\n    return reply\n  }\n\n  // Extended', 'reply, Infinity)\n    return reply\n  }\n\n  // Extended'],

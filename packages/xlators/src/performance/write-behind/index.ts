@@ -18,10 +18,12 @@ import {
   isAppend,
   LOCK_INFO,
   LOCK_LOST,
+  LockType,
   NULL_GFID,
   onBug,
   OpenFlag,
   type Reply,
+  ROOT_CTX,
   type Subvolume,
   type Timer,
   type Xlator,
@@ -29,7 +31,7 @@ import {
 } from '@ashlar/core'
 import { bricksArePredictable, mayStartNew, NEW_MS, NewFile } from './new-file.ts'
 import { writeBehindOptions } from './options.ts'
-import { type Policy, TO_END, WriteQueue } from './write-queue.ts'
+import { GIVEN_UP, type Policy, TO_END, WriteQueue } from './write-queue.ts'
 
 type Self = XlatorSelf<typeof writeBehindOptions>
 
@@ -68,6 +70,10 @@ class WriteBehind implements Xlator {
     this.#newFiles = self.contextKey<NewFile>()
     this.#policy = { window: 0, aggregate: 0, trickling: true, ordered: false }
     this.reconfigure()
+    const { brickWaits } = self.graph
+    brickWaits.watch(() => {
+      for (const queue of this.#busy) queue.withdraw(ctx => brickWaits.hasGivenUp(ctx))
+    })
   }
 
   reconfigure(): void {
@@ -156,8 +162,8 @@ class WriteBehind implements Xlator {
   }
 
   async fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
-    const writes = this.#settled(args.fd.inode)
-    if (writes !== undefined) await writes
+    const writes = this.#behind(ctx, args.fd.inode)
+    if (writes !== undefined && (await writes) !== undefined) return GIVEN_UP
     const reply = await this.#child.fsync(ctx, args)
     return this.#self.graph.lostWrites.reportFailure(args.fd) ?? reply
   }
@@ -166,16 +172,18 @@ class WriteBehind implements Xlator {
     const queue = this.#queues.get(args.loc.inode)
     if (queue === undefined) return this.#child.open(ctx, args)
     const truncates = (args.flags & OpenFlag.TRUNC) !== 0
-    if (truncates || queue.changesAttributes) await this.#settled(args.loc.inode)
-    return this.#child.open(ctx, args)
+    if (!truncates && !queue.changesAttributes) return this.#child.open(ctx, args)
+    return (await this.#behind(ctx, args.loc.inode)) ?? this.#child.open(ctx, args)
   }
 
   readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
     const { fd, offset, size } = args
     const queue = this.#queues.get(fd.inode)
     if (queue?.hasWriteFrom(offset + size) === true) return this.#readBeforeWrite(ctx, args, queue)
-    const writes = queue?.settle(offset, offset + size)
-    return writes?.then(() => this.#child.readv(ctx, args)) ?? this.#child.readv(ctx, args)
+    const writes = this.#awaiting(ctx, queue?.settle(offset, offset + size))
+    return (
+      writes?.then(failed => failed ?? this.#child.readv(ctx, args)) ?? this.#child.readv(ctx, args)
+    )
   }
 
   /** A pending write further on may extend the file. The read then gets a hole instead of the end. */
@@ -185,44 +193,38 @@ class WriteBehind implements Xlator {
     queue: WriteQueue,
   ): Promise<Reply<'readv'>> {
     const { offset, size } = args
-    await queue.settle(offset, offset + size)
-    const reply = await this.#child.readv(ctx, args)
+    const failed = await this.#awaiting(ctx, queue.settle(offset, offset + size))
+    const reply = failed ?? (await this.#child.readv(ctx, args))
     if (!reply.ok || (reply.data.length === size && !reply.eof)) return reply
     reply.done?.()
-    await queue.settle(offset, TO_END)
-    return this.#child.readv(ctx, args)
+    return (await this.#awaiting(ctx, queue.settle(offset, TO_END))) ?? this.#child.readv(ctx, args)
   }
 
   /** A name that is not in the inode table can lead to a file with pending writes, as a hard link does. */
   async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
-    await this.#settled(args.loc.inode)
+    if ((await this.#behind(ctx, args.loc.inode)) !== undefined) return GIVEN_UP
     const started = this.#changes
     const reply = await this.#child.lookup(ctx, args)
     const inode = reply.ok ? this.#self.inodes.find(reply.stat.gfid) : undefined
     if (inode === undefined || inode === args.loc.inode || !this.#wasBusy(inode, started))
       return reply
-    await this.#settled(inode)
-    return this.#child.lookup(ctx, args)
+    return (await this.#behind(ctx, inode)) ?? this.#child.lookup(ctx, args)
   }
 
   async stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
-    await this.#settled(args.loc.inode)
-    return this.#child.stat(ctx, args)
+    return (await this.#behind(ctx, args.loc.inode)) ?? this.#child.stat(ctx, args)
   }
 
   async fstat(ctx: Ctx, args: FopArgs['fstat']): Promise<Reply<'fstat'>> {
-    await this.#settled(args.fd.inode)
-    return this.#child.fstat(ctx, args)
+    return (await this.#behind(ctx, args.fd.inode)) ?? this.#child.fstat(ctx, args)
   }
 
   async truncate(ctx: Ctx, args: FopArgs['truncate']): Promise<Reply<'truncate'>> {
-    await this.#settled(args.loc.inode)
-    return this.#child.truncate(ctx, args)
+    return (await this.#behind(ctx, args.loc.inode)) ?? this.#child.truncate(ctx, args)
   }
 
   async ftruncate(ctx: Ctx, args: FopArgs['ftruncate']): Promise<Reply<'ftruncate'>> {
-    await this.#settled(args.fd.inode)
-    return this.#child.ftruncate(ctx, args)
+    return (await this.#behind(ctx, args.fd.inode)) ?? this.#child.ftruncate(ctx, args)
   }
 
   async setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {
@@ -233,97 +235,89 @@ class WriteBehind implements Xlator {
       this.#hold(loc.inode).change(creator, change)
       return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT, expected: file.changed(change) }
     }
-    await this.#settled(loc.inode)
-    return this.#child.setattr(ctx, args)
+    return (await this.#behind(ctx, loc.inode)) ?? this.#child.setattr(ctx, args)
   }
 
   // These fops depend on a file's owner and mode, but not on its data.
 
   access(ctx: Ctx, args: FopArgs['access']): Promise<Reply<'access'>> {
-    return this.#afterAttributes(args.loc.inode, () => this.#child.access(ctx, args))
+    return this.#afterAttributes(ctx, args.loc.inode, () => this.#child.access(ctx, args))
   }
 
   getxattr(ctx: Ctx, args: FopArgs['getxattr']): Promise<Reply<'getxattr'>> {
-    return this.#afterAttributes(args.loc.inode, () => this.#child.getxattr(ctx, args))
+    return this.#afterAttributes(ctx, args.loc.inode, () => this.#child.getxattr(ctx, args))
   }
 
   fgetxattr(ctx: Ctx, args: FopArgs['fgetxattr']): Promise<Reply<'fgetxattr'>> {
-    return this.#afterAttributes(args.fd.inode, () => this.#child.fgetxattr(ctx, args))
+    return this.#afterAttributes(ctx, args.fd.inode, () => this.#child.fgetxattr(ctx, args))
   }
 
   removexattr(ctx: Ctx, args: FopArgs['removexattr']): Promise<Reply<'removexattr'>> {
-    return this.#afterAttributes(args.loc.inode, () => this.#child.removexattr(ctx, args))
+    return this.#afterAttributes(ctx, args.loc.inode, () => this.#child.removexattr(ctx, args))
   }
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    return this.#afterAttributes(args.loc.inode, () => this.#child.unlink(ctx, args))
+    return this.#afterAttributes(ctx, args.loc.inode, () => this.#child.unlink(ctx, args))
   }
 
   async fsetattr(ctx: Ctx, args: FopArgs['fsetattr']): Promise<Reply<'fsetattr'>> {
-    await this.#settled(args.fd.inode)
-    return this.#child.fsetattr(ctx, args)
+    return (await this.#behind(ctx, args.fd.inode)) ?? this.#child.fsetattr(ctx, args)
   }
 
   async fallocate(ctx: Ctx, args: FopArgs['fallocate']): Promise<Reply<'fallocate'>> {
-    await this.#settled(args.fd.inode)
-    return this.#child.fallocate(ctx, args)
+    return (await this.#behind(ctx, args.fd.inode)) ?? this.#child.fallocate(ctx, args)
   }
 
   async discard(ctx: Ctx, args: FopArgs['discard']): Promise<Reply<'discard'>> {
-    await this.#settled(args.fd.inode)
-    return this.#child.discard(ctx, args)
+    return (await this.#behind(ctx, args.fd.inode)) ?? this.#child.discard(ctx, args)
   }
 
   async zerofill(ctx: Ctx, args: FopArgs['zerofill']): Promise<Reply<'zerofill'>> {
-    await this.#settled(args.fd.inode)
-    return this.#child.zerofill(ctx, args)
+    return (await this.#behind(ctx, args.fd.inode)) ?? this.#child.zerofill(ctx, args)
   }
 
   async seek(ctx: Ctx, args: FopArgs['seek']): Promise<Reply<'seek'>> {
-    await this.#settled(args.fd.inode)
-    return this.#child.seek(ctx, args)
+    return (await this.#behind(ctx, args.fd.inode)) ?? this.#child.seek(ctx, args)
   }
 
   async rchecksum(ctx: Ctx, args: FopArgs['rchecksum']): Promise<Reply<'rchecksum'>> {
-    await this.#settled(args.fd.inode)
-    return this.#child.rchecksum(ctx, args)
+    return (await this.#behind(ctx, args.fd.inode)) ?? this.#child.rchecksum(ctx, args)
   }
 
   async copy_file_range(
     ctx: Ctx,
     args: FopArgs['copy_file_range'],
   ): Promise<Reply<'copy_file_range'>> {
-    await this.#settled(args.source.inode)
-    await this.#settled(args.target.inode)
-    return this.#child.copy_file_range(ctx, args)
+    return (
+      (await this.#behind(ctx, args.source.inode)) ??
+      (await this.#behind(ctx, args.target.inode)) ??
+      this.#child.copy_file_range(ctx, args)
+    )
   }
 
   async link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
-    await this.#settled(args.oldloc.inode)
-    return this.#child.link(ctx, args)
+    return (await this.#behind(ctx, args.oldloc.inode)) ?? this.#child.link(ctx, args)
   }
 
   async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    await this.#settled(args.oldloc.inode)
-    return this.#child.rename(ctx, args)
+    return (await this.#behind(ctx, args.oldloc.inode)) ?? this.#child.rename(ctx, args)
   }
 
   /** The next lock holder must see this client's writes, and later flushes must be synchronous. */
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     this.#queueOf(args.fd.inode).locked = true
-    await this.#settled(args.fd.inode)
-    return this.#child.lk(ctx, args)
+    // An unlock must reach the bricks even if its caller is killed.
+    const caller = args.flock.type === LockType.UNLCK ? ROOT_CTX : ctx
+    return (await this.#behind(caller, args.fd.inode)) ?? this.#child.lk(ctx, args)
   }
 
   async fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
     if (args.dict.has(LOCK_INFO)) this.#queueOf(args.fd.inode).locked = true
-    await this.#settled(args.fd.inode)
-    return this.#child.fsetxattr(ctx, args)
+    return (await this.#behind(ctx, args.fd.inode)) ?? this.#child.fsetxattr(ctx, args)
   }
 
   async setxattr(ctx: Ctx, args: FopArgs['setxattr']): Promise<Reply<'setxattr'>> {
-    await this.#settled(args.loc.inode)
-    return this.#child.setxattr(ctx, args)
+    return (await this.#behind(ctx, args.loc.inode)) ?? this.#child.setxattr(ctx, args)
   }
 
   /** Clears the attributes of entries that had pending writes at any time during the readdirp. */
@@ -380,9 +374,21 @@ class WriteBehind implements Xlator {
     return this.#queues.get(inode)?.settle(0, TO_END)
   }
 
-  #afterAttributes<R>(inode: Inode, fop: () => Promise<R>): Promise<R> {
+  /** Like `#settled`. Resolves to a failure if the caller gives up, and its fop must then not run. */
+  #behind(ctx: Ctx, inode: Inode): Promise<Failure | undefined> | undefined {
+    return this.#awaiting(ctx, this.#settled(inode))
+  }
+
+  #awaiting(ctx: Ctx, writes: Promise<void> | undefined): Promise<Failure | undefined> | undefined {
+    if (writes === undefined) return undefined
+    return this.#self.graph.brickWaits
+      .unlessGivenUp(ctx, writes)
+      .then(end => (end === 'given-up' ? GIVEN_UP : undefined))
+  }
+
+  #afterAttributes<R>(ctx: Ctx, inode: Inode, fop: () => Promise<R>): Promise<R | Failure> {
     if (this.#queues.get(inode)?.changesAttributes !== true) return fop()
-    return this.#settled(inode)?.then(fop) ?? fop()
+    return this.#behind(ctx, inode)?.then<R | Failure>(failed => failed ?? fop()) ?? fop()
   }
 
   #newFile(inode: Inode): NewFile | undefined {

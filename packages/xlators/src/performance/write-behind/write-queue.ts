@@ -37,6 +37,9 @@ import { type AttributeChange, merged } from './new-file.ts'
 /** End of a range that reaches to the end of the file, wherever that is. */
 export const TO_END = Number.MAX_SAFE_INTEGER
 
+/** The reply to a caller that is killed while it waits behind other writes. */
+export const GIVEN_UP: Failure = Object.freeze(failure(Errno.EINTR))
+
 /** With this many pending writes on an inode, further ones are not acknowledged early. */
 const WRITES_MAX = 1024
 /** A write of this size is not held: the transfer matters more than a round trip. */
@@ -97,6 +100,8 @@ class Write {
   /** Further writes may be merged into this one. */
   open: boolean
   sent = false
+  /** Its caller has got `GIVEN_UP`. It keeps its place in the order, but reaches no brick. */
+  withdrawn = false
   /** The brick has replied, and the caller will get that reply instead of an early one. */
   replied = false
   /** Set after the data is written. */
@@ -242,6 +247,21 @@ export class WriteQueue {
     return reply
   }
 
+  /** Fails the writes of killed callers that are neither acknowledged nor sent. */
+  withdraw(hasGivenUp: (ctx: Ctx) => boolean): void {
+    const killed = new Map<number, boolean>()
+    for (const write of this.#writes) {
+      const { ctx, answer } = write
+      if (write.sent || write.withdrawn || answer === undefined) continue
+      if (!killed.has(ctx.pid)) killed.set(ctx.pid, hasGivenUp(ctx))
+      if (killed.get(ctx.pid) !== true) continue
+      write.withdrawn = write.replied = true
+      write.parts.splice(0, write.parts.length, NO_DATA)
+      write.loans = undefined
+      answer(GIVEN_UP)
+    }
+  }
+
   hasWriteFrom(offset: number): boolean {
     for (const write of this.#writes) if (write.conflicts(offset, TO_END)) return true
     return false
@@ -344,7 +364,9 @@ export class WriteQueue {
     const data = write.takeData()
     write.sent = true
     this.#inFlight += 1
-    const { ctx, fd, flags, xdata, attributes } = write
+    if (write.withdrawn) return void Promise.resolve().then(() => this.#done(write, GIVEN_UP))
+    const { fd, flags, xdata, attributes } = write
+    const ctx = write.answer === undefined ? withoutCaller(write.ctx) : write.ctx
     const args = { fd, data, offset: write.start, flags, xdata }
     const acknowledged = (): boolean => {
       write.replied = write.answer !== undefined
@@ -353,7 +375,10 @@ export class WriteQueue {
     const delivery =
       attributes === undefined
         ? deliver(this.#below, ctx, args, acknowledged)
-        : deliverWithAttributes(this.#below, ctx, args, attributes)
+        : deliverWithAttributes(this.#below, ctx, args, {
+            ...attributes,
+            ctx: withoutCaller(attributes.ctx),
+          })
     delivery.then(
       reply => this.#done(write, reply),
       // A bug in a lower layer. The data was not written, so an error must be reported.
@@ -420,4 +445,9 @@ export class WriteQueue {
   #hasRoom(): boolean {
     return this.#acknowledged <= this.#policy.window && this.#writes.length < WRITES_MAX
   }
+}
+
+/** An acknowledged change must go on waiting for its brick when its program is killed. Pid 0 is that of the kernel's write-back. */
+function withoutCaller(ctx: Ctx): Ctx {
+  return ctx.pid > 0 ? { ...ctx, pid: 0 } : ctx
 }

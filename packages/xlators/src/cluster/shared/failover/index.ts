@@ -118,8 +118,7 @@ export class Failover {
 
   /** True if the caller no longer wants to wait, or has lost its lock. Its fop then runs, and fails, as it would without a wait. */
   hasGivenUp(ctx: Ctx): boolean {
-    if (hasLostLock(ctx)) return true
-    return ctx.signal?.aborted === true || this.#set.self.graph.process.isKilled?.(ctx.pid) === true
+    return hasLostLock(ctx) || this.#set.self.graph.brickWaits.hasGivenUp(ctx)
   }
 
   /** True if the bricks that are up cannot serve the inodes now. */
@@ -136,20 +135,27 @@ export class Failover {
 
   /** Waits while the inodes need a brick that is awaited. Returns true if it had to. */
   async ready(ctx: Ctx, gfids: readonly Gfid[], use: Use): Promise<boolean> {
-    const set = this.#set
     await this.#resuming
-    for (let waited = false, pauseMs = PAUSE_FIRST_MS; ; ) {
+    if (await this.isReady(gfids, use)) return false
+    using _ = this.#set.self.graph.brickWaits.begin()
+    for (let ms = PAUSE_FIRST_MS; !this.hasGivenUp(ctx); ms = Math.min(2 * ms, CHECKED_MS)) {
+      // A change in progress can make the replies differ, and a heal can make the brick unnecessary.
+      await this.absences.change(ms)
+      if (await this.isReady(gfids, use)) break
+    }
+    return true
+  }
+
+  /** False if the inodes need a brick that is awaited or leaving, or have needed one during the call. */
+  async isReady(gfids: readonly Gfid[], use: Use): Promise<boolean> {
+    const set = this.#set
+    for (;;) {
       const { generation, awaited } = set
       const leaving = this.#leaving
-      if ((awaited | leaving) === NO_CHILDREN) return waited
-      const served = await this.#serve(without(set.up, leaving), gfids, use)
-      waited ||= !served
-      if (generation !== set.generation || awaited !== set.awaited || leaving !== this.#leaving)
-        continue
-      if (served || this.hasGivenUp(ctx)) return waited
-      // A change in progress can make the replies differ, and a heal can make the brick unnecessary.
-      await this.absences.change(pauseMs)
-      pauseMs = Math.min(2 * pauseMs, CHECKED_MS)
+      if ((awaited | leaving) === NO_CHILDREN) return true
+      if (!(await this.#serve(without(set.up, leaving), gfids, use))) return false
+      if (generation === set.generation && awaited === set.awaited && leaving === this.#leaving)
+        return true
     }
   }
 

@@ -17,6 +17,7 @@ import {
 } from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
+import { NO_QUORUM } from '../replies.ts'
 import type { Failover, Use } from './index.ts'
 import { type AnyReply, type Args, isRepeatable, kindOf, withOutcome } from './repetition.ts'
 
@@ -88,17 +89,21 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
     }
     const repeat = async (firstReply: AnyReply, first: Attempt): Promise<AnyReply> => {
       let [reply, attempt] = [firstReply, first]
-      while (
+      const isDue = async (): Promise<boolean> =>
         wasAbsent(attempt.returns) &&
         attempt.returns - first.returns < RETURNS_MAX &&
-        (await mustRepeat(reply, attempt)) &&
-        !failover.hasGivenUp(first.ctx)
-      ) {
+        mustRepeat(reply, attempt)
+      if (!(await isDue())) return withoutOutcome(reply)
+      using _ = set.self.graph.brickWaits.begin()
+      do {
+        // The caches above would serve a lookup's stale attributes to other callers.
+        if (failover.hasGivenUp(first.ctx))
+          return reply.ok && reply.stat !== undefined ? NO_QUORUM : withoutOutcome(reply)
         if (attempt.generation === set.generation && set.awaited !== NO_CHILDREN)
           await absences.change(REPEAT_MS)
         attempt = begin(first.ctx, first.args)
         reply = await run(attempt)
-      }
+      } while (await isDue())
       return withoutOutcome(reply)
     }
     return (ctx, args) => {
