@@ -13,6 +13,8 @@
 import { Socket } from 'node:net'
 import { assert, BufferLoan, BufferPool, Errno, type Log } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { type BackgroundLimits, writeBackgroundLimits } from './background-limits.ts'
+import { connectionAt } from './mount-table.ts'
 import { type MountOptions, mountDevice, realMountpoint, unmountPath } from './mount.ts'
 import { IN_HEADER_BYTES, OUT_HEADER_BYTES } from './protocol/constants.ts'
 import { printReply, printRequest } from './protocol/print.ts'
@@ -60,6 +62,7 @@ export class FuseDevice {
   /** Resolves when the kernel has closed the connection: the file system is unmounted. */
   readonly closed: Promise<void>
   readonly #log: Log
+  readonly #connection: string | undefined
   /**
    * libuv's read buffer. libuv holds its address, so it can be replaced only inside the callback.
    */
@@ -80,6 +83,7 @@ export class FuseDevice {
     this.fd = fd
     this.mountpoint = mountpoint
     this.#log = log
+    this.#connection = connectionAt(mountpoint)
     this.closed = new Promise(resolve => {
       this.#markClosed = resolve
     })
@@ -208,6 +212,13 @@ export class FuseDevice {
   /** Synchronous `notify`. Only for notifications that cannot block on a pending reply. */
   notifyNow(code: number, body: Buffer): number {
     return this.#open ? sys.write(this.fd, notification(code, body)) : -Errno.ENODEV
+  }
+
+  /** Replaces the limits of INIT. Rejects without access to fusectl. */
+  async setBackgroundLimits(limits: BackgroundLimits): Promise<void> {
+    if (this.#connection === undefined) throw new Error('the mount is not listed in /proc')
+    // The number of a closed connection may belong to another mount.
+    if (this.#open) await writeBackgroundLimits(this.#connection, limits)
   }
 
   /**

@@ -26,6 +26,11 @@ export function volumeAt(mountpoint: string, table?: string): MountedVolume | un
   return mountedVolumes(table).findLast(each => each.mountpoint === mountpoint)
 }
 
+/** The name of the mount's connection in fusectl: the minor number of its device. */
+export function connectionAt(mountpoint: string): string | undefined {
+  return volumeAt(mountpoint)?.device.split(':')[1]
+}
+
 export function unescapePath(field: string): string {
   return field.replace(/\\([0-7]{3})/g, (_, octal: string) =>
     String.fromCharCode(Number(`0o${octal}`)),

@@ -18,6 +18,7 @@ import { mayRepeat, RECOVERY_SECONDS_MAX } from './succession/crash.ts'
 import { Departure, flushFiles } from './succession/departure.ts'
 import type { Ledger } from './succession/ledger.ts'
 import type { SavedMount } from './succession/saved-mount.ts'
+import { BackgroundSlots } from './background-slots.ts'
 import { ConnectionGuard } from './connection-guard.ts'
 import { moveToGraph } from './graph-switch.ts'
 import { OpenFileCheck } from './open-file-check.ts'
@@ -55,6 +56,7 @@ export class FuseBridge {
   readonly #state: BridgeState
   readonly #virtual: VirtualNodes
   readonly #linger: Linger
+  readonly #slots: BackgroundSlots
   readonly #openFiles: OpenFileCheck
   readonly #allowsLongCaching: boolean
   readonly #nextGraph: NextGraph
@@ -85,6 +87,7 @@ export class FuseBridge {
     })
     this.#allowsLongCaching = allowsLongCaching(options.options ?? {})
     this.#openFiles = new OpenFileCheck(this.#state)
+    this.#slots = new BackgroundSlots(this.#state)
     this.#virtual = new VirtualNodes(this.#state)
     this.#state.virtualLookup = (request, name) => this.#virtual.lookupInRoot(request, name)
     this.#current = { graph, running: 0, whenIdle: undefined }
@@ -93,7 +96,7 @@ export class FuseBridge {
       this.#markReady = resolve
     })
     this.#linger = new Linger(env.clock, () => device.poll())
-    this.#adoptTable(graph)
+    this.#adopt(graph)
     this.#state.nodes.ledger = this.#state.files.ledger = options.ledger
     if (options.inherits !== true) this.#listen()
     void device.closed.then(() => this.#abandon())
@@ -202,7 +205,7 @@ export class FuseBridge {
   async #switch(next: Graph): Promise<void> {
     const use = this.#current
     await this.#quiet(use)
-    this.#adoptTable(next)
+    this.#adopt(next)
     const left = await moveToGraph(this.#state, next)
     this.#resetCaches(next)
     use.graph.inodes.setInvalidator(undefined)
@@ -262,9 +265,10 @@ export class FuseBridge {
     }
   }
 
-  #adoptTable(graph: Graph): void {
+  #adopt(graph: Graph): void {
     graph.inodes.lruLimit = this.#state.options.lruLimit
     graph.inodes.setInvalidator(inode => this.#state.invalidations.evict(inode))
+    graph.info.brickWaits.watch(() => void this.#slots.adjust())
   }
 
   #idle(use: GraphUse): Promise<void> {
@@ -302,6 +306,7 @@ export class FuseBridge {
         : handler(this.#state, request)
     if (running === undefined) return
     use.running += 1
+    this.#slots.begin(request)
     return running.then(
       () => {
         this.#done(request, use)
@@ -326,7 +331,9 @@ export class FuseBridge {
     else this.#state.device.replyError(request.unique, Errno.ENOTCONN)
   }
 
-  #done({ opcode, unique, nodeid }: Request, begun: GraphUse): void {
+  #done(request: Request, begun: GraphUse): void {
+    const { opcode, unique, nodeid } = request
+    this.#slots.end(request)
     this.#requestLedger?.dropRequest(unique)
     if (CHANGING.has(opcode)) this.#state.changed(nodeid)
     const use = this.#carried.size === 0 ? begun : (this.#carried.get(unique) ?? begun)

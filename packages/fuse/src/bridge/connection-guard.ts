@@ -8,9 +8,9 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { volumeAt } from '../mount-table.ts'
+import { CONNECTIONS } from '../background-limits.ts'
+import { connectionAt } from '../mount-table.ts'
 
-const CONNECTIONS = '/sys/fs/fuse/connections'
 /** The parent-death signal. Only the kernel sends it. */
 const DEATH = 'USR2'
 /**
@@ -38,8 +38,7 @@ export class ConnectionGuard {
 
   /** Best effort: without /proc or setpriv (util-linux) the mount works as well. */
   constructor(mountpoint: string, seconds: number) {
-    // The kernel names connections by the minor number of the file system's device.
-    const connection = volumeAt(mountpoint)?.device.split(':')[1]
+    const connection = connectionAt(mountpoint)
     if (connection === undefined) return
     const words = [
       '--pdeathsig',

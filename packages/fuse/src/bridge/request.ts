@@ -45,6 +45,11 @@ export class Request {
     return this.#at
   }
 
+  /** Decodes the struct after the header, without moving the cursor. */
+  head<V>(layout: Struct<V>): V {
+    return layout.decode(this.buffer, IN_HEADER_BYTES)
+  }
+
   take<V>(layout: Struct<V>): V {
     const value = layout.decode(this.buffer, this.#at)
     this.#at += layout.size

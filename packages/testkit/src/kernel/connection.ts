@@ -22,15 +22,16 @@ interface Request {
 export class Connection {
   /** Called when there is a new request to read. */
   readonly readers = new Set<() => void>()
-  /** INIT's `max_background`. */
-  slots = 1
+  /** `max_background`. */
+  #slots = 1
   readonly #clock: Clock
   readonly #latency: () => number
   readonly #unread: Request[] = []
   readonly #unanswered = new Map<number, Request>()
-  /** Starts each background request. The first `slots` of them have started. */
+  /** Starts each background request that is queued for a slot. */
   readonly #background: (() => void)[] = []
   readonly #slotWaiters: (() => void)[] = []
+  #usedSlots = 0
   #unique = 0
 
   constructor(clock: Clock, latency: () => number) {
@@ -62,9 +63,19 @@ export class Connection {
     return typeof outcome === 'number' ? fail(outcome) : outcome
   }
 
+  /** As in Linux, a queued request starts only when another one is sent or ends. */
+  setSlots(slots: number): void {
+    this.#slots = slots
+    if (!this.#isFull) for (const wake of this.#slotWaiters.splice(0)) wake()
+  }
+
+  get #isFull(): boolean {
+    return this.#usedSlots + this.#background.length >= this.#slots
+  }
+
   /** Waits until a background request would start immediately. */
   async awaitSlot(call: SystemCall): Promise<void> {
-    while (this.#background.length >= this.slots)
+    while (this.#isFull)
       await call.waitKillably('slot', new Promise<void>(wake => this.#slotWaiters.push(wake)))
   }
 
@@ -75,15 +86,19 @@ export class Connection {
     nodeid: number,
     ...parts: Buffer[]
   ): Promise<Outcome> {
-    let start = (): void => {}
     const outcome = await new Promise<Outcome>(end => {
-      start = () => this.#queue(this.#create(pid, opcode, nodeid, parts, end))
-      if (this.#background.push(start) <= this.slots) start()
+      this.#background.push(() => this.#queue(this.#create(pid, opcode, nodeid, parts, end)))
+      this.#startQueued()
     })
-    this.#background.splice(this.#background.indexOf(start), 1)
-    this.#background[this.slots - 1]?.()
-    if (this.#background.length < this.slots) for (const wake of this.#slotWaiters.splice(0)) wake()
+    this.#usedSlots -= 1
+    this.#startQueued()
+    this.setSlots(this.#slots)
     return outcome
+  }
+
+  #startQueued(): void {
+    for (; this.#usedSlots < this.#slots && this.#background.length > 0; this.#usedSlots++)
+      this.#background.shift()?.()
   }
 
   /** Sends a request that gets no reply. */

@@ -94,6 +94,10 @@ export class ModelDevice implements Device {
     return result
   }
 
+  async setBackgroundLimits({ slots }: { readonly slots: number }): Promise<void> {
+    if (this.isOpen) this.#connection.setSlots(slots)
+  }
+
   /** A simulated mount is always in use. */
   async unmount(): Promise<number> {
     return -Errno.EBUSY

@@ -84,7 +84,7 @@ export class Kernel {
     assert(typeof reply !== 'number', 'the bridge accepts INIT')
     const { flags, maxBackground } = INIT_OUT.decode(reply, 0)
     assert(flags === FEATURES, 'the bridge accepts every feature that the model assumes')
-    connection.slots = maxBackground
+    connection.setSlots(maxBackground)
   }
 
   spawn(): Process {
