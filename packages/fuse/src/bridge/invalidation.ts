@@ -6,7 +6,14 @@
  * bounds them by the number of inodes that the kernel knows.
  */
 
-import { Errno, type GraphEvent, type Inode, type Log, UpcallFlag } from '@ashlar/core'
+import {
+  type BrickWaits,
+  Errno,
+  type GraphEvent,
+  type Inode,
+  type Log,
+  UpcallFlag,
+} from '@ashlar/core'
 import type { Device } from '../device.ts'
 import { Notify } from '../protocol/constants.ts'
 import { INVAL_INODE_OUT } from '../protocol/table.ts'
@@ -38,6 +45,8 @@ const HARMLESS = new Set<number>([
 const SHARED_NAMES_MAX = 1000
 /** Maximum number of nodes that are evicted at a time. */
 const EVICTED_NODES_MAX = 1024
+/** Maximum number of pool threads that are left waiting for locked pages. */
+const STALLED_MAX = 6
 
 export class Invalidations {
   readonly uncertainRenames: UncertainRenames
@@ -47,9 +56,13 @@ export class Invalidations {
   readonly #log: Log
   readonly #pending = new Map<Inode, number>()
   readonly #dentries: Dentries
+  readonly #brickWaits: () => BrickWaits
+  /** The nodes whose invalidation waits in the kernel, for a page that is being read from an absent brick. */
+  readonly #stalled = new Map<Node, { isDue: boolean }>()
   #busy = false
 
-  constructor(options: DentriesDeps & { log: Log }) {
+  constructor(options: DentriesDeps & { log: Log; brickWaits: () => BrickWaits }) {
+    this.#brickWaits = options.brickWaits
     this.#device = options.device
     this.#nodes = options.nodes
     this.#log = options.log
@@ -168,7 +181,7 @@ export class Invalidations {
           cached !== 0 &&
           ((what & Drop.DUE) !== 0 || !this.attributeRequests.holds(node, cached))
         )
-          await this.#dropInode(node.id, (what & Drop.DATA) !== 0)
+          await this.#dropOrPass(node, (what & Drop.DATA) !== 0)
         if ((what & Drop.NAMES) !== 0)
           for (const { parent, name } of inode.dentries) this.name(parent, name)
         if ((what & Drop.INODE) !== 0) evicted.push(node)
@@ -179,10 +192,29 @@ export class Invalidations {
     this.#busy = false
   }
 
+  /** Resolves early if the file waits for a brick, or the kernel would keep other files' stale pages meanwhile. */
+  async #dropOrPass(node: Node, pages: boolean): Promise<void> {
+    const earlier = this.#stalled.get(node)
+    if (earlier !== undefined) {
+      earlier.isDue ||= pages
+      return this.attributesNow(node.inode)
+    }
+    const dropped = this.#dropInode(node.id, pages)
+    if (this.#stalled.size === STALLED_MAX) return dropped
+    if ((await this.#brickWaits().unlessStalled(dropped)) !== 'stalled') return
+    const stalled = { isDue: false }
+    this.#stalled.set(node, stalled)
+    void dropped.then(() => {
+      this.#stalled.delete(node)
+      if (stalled.isDue) this.data(node.inode)
+    })
+  }
+
   async #dropInode(nodeid: number, pages: boolean): Promise<void> {
-    this.#checkResult(
-      await this.#device.notify(Notify.INVAL_INODE, inodeInvalidation(nodeid, pages)),
-    )
+    const body = inodeInvalidation(nodeid, pages)
+    // `notify` would queue behind an invalidation that waits.
+    const [result = 0] = await this.#device.notifyEach(Notify.INVAL_INODE, [body])
+    this.#checkResult(result)
   }
 
   #checkResult(result: number): void {

@@ -130,6 +130,7 @@ export class BridgeState {
       clock: options.env.clock,
       log: options.env.log,
       session: () => this.session,
+      brickWaits: () => this.graph.info.brickWaits,
       lookup: (directory, name) => this.#lookupOnBricks(directory, name),
     })
     this.cache = new KernelCache({
