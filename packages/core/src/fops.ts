@@ -38,12 +38,17 @@ import type { Guard } from './lock-handle.ts'
 import type { Privileges } from './privileges.ts'
 
 /**
- * The caller's identity and the request's scheduling. Every field but `privileges` is always present,
+ * The caller's identity and the request's scheduling. Every field but the optional ones is always present,
  * in this order, so that contexts share one V8 hidden class.
  */
 export interface Ctx {
   /** Only for the rare caller that has any, and is not root. */
   readonly privileges?: Privileges
+  /**
+   * The call concerns only an entry, and must not wait for an absent brick that has the inode's contents. A set
+   * records here that sizes and times in its replies may therefore be wrong. They must reach no cache.
+   */
+  readonly entryOnly?: { isProvisional: boolean }
   readonly uid: number
   readonly gid: number
   /** Supplementary groups. */

@@ -109,6 +109,7 @@ export class Graph {
       leaves,
       brickCount: leaves.length - options.volfile.nodes.filter(isSnapdClient).length,
       watchedLeaves: new Map(),
+      absentLeaves: new Set(),
       outgrownLeaves: new Set(),
       lostWrites: options.lostWrites ?? new LostWrites(),
       brickWaits: new BrickWaits(options.env.clock, options.process),

@@ -141,6 +141,8 @@ export interface Xlator extends Partial<Fops> {
   forget?(inode: Inode): void
   /** The last reference to the fd is gone. */
   release?(fd: Fd): void
+  /** Of distribute: a lookup with `Ctx.entryOnly`, which bypasses the caches above. */
+  readonly lookUpEntry?: Fops['lookup']
   /** Of protocol/client: its brick serves fops. */
   isConnected?(): boolean
   /** Of a replica or disperse set: enough of its bricks are connected to serve files. */
@@ -198,6 +200,8 @@ export interface GraphInfo {
   readonly brickCount: number
   /** The leaves whose bricks currently send change notifications, with their `BrickRules`. */
   readonly watchedLeaves: Map<string, number>
+  /** The leaves that are down while the rest of their set has a quorum, which every change must reach. */
+  readonly absentLeaves: Set<string>
   /** The leaves whose bricks know of subvolumes that this graph lacks. */
   readonly outgrownLeaves: Set<string>
   readonly lostWrites: LostWrites

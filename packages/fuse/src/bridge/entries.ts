@@ -28,6 +28,7 @@ import {
 } from '../protocol/table.ts'
 import { addLateFile } from './graph-switch.ts'
 import { graphOpenFlags, kernelOpenFlags } from './open-flags.ts'
+import { lookUpOrReply } from './provisional-entries.ts'
 import type { Request } from './request.ts'
 import { type BridgeState, bypassingCaches } from './state.ts'
 import { lookupHandle } from './exported-handles.ts'
@@ -65,18 +66,20 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
     return
   }
   const ctx = state.callers.ctx(request)
-  const { top, inodes } = state.graph
+  const { graph } = state
+  const { inodes } = graph
   let loc = state.entry(parent, name)
   const known = loc.inode.linked
   const created = known && state.isJustCreated(loc.inode.gfid)
   const xdata = created ? bypassingCaches() : known ? undefined : identity(state)
-  let reply = await top.lookup(ctx, { loc, xdata })
-  if (!reply.ok && known) {
+  let reply = await lookUpOrReply(state, graph, request, ctx, { loc, xdata })
+  if (reply?.ok === false && known) {
     // Revalidation failed: retry as a fresh lookup.
     if (reply.errno === Errno.ENOENT) inodes.unlink(parent, name)
     loc = { ...loc, inode: inodes.create(), gfid: NULL_GFID }
-    reply = await top.lookup(ctx, { loc, xdata: identity(state) })
+    reply = await lookUpOrReply(state, graph, request, ctx, { loc, xdata: identity(state) })
   }
+  if (reply === undefined) return
   if (reply.ok) {
     state.entryReply(request, loc, reply.stat, false)
   } else if (parent.isRoot && state.virtualLookup(request, name)) {

@@ -1,8 +1,8 @@
 /** The handler of each FUSE opcode. */
 
 import { Errno } from '@ashlar/core'
-import { Opcode } from '../protocol/constants.ts'
-import { BATCH_FORGET_IN, FORGET_IN, FORGET_ONE } from '../protocol/table.ts'
+import { GETATTR_FH, Opcode } from '../protocol/constants.ts'
+import { BATCH_FORGET_IN, FORGET_IN, FORGET_ONE, GETATTR_IN } from '../protocol/table.ts'
 import * as attributes from './attributes.ts'
 import * as data from './data.ts'
 import * as directories from './directories.ts'
@@ -31,9 +31,18 @@ function batchForget(state: BridgeState, request: Request): void {
 
 function open(state: BridgeState, request: Request): Promise<void> | void {
   const node = state.nodes.get(request.nodeid)
-  if (!state.invalidations.uncertainRenames.needsLookup(node, request.pid))
+  const isProvisional = node?.cache.needsLookup(request.pid) === true
+  if (!state.invalidations.uncertainRenames.needsLookup(node, request.pid) && !isProvisional)
     return data.open(state, request)
   state.device.replyError(request.unique, Errno.ESTALE)
+}
+
+function getattr(state: BridgeState, request: Request): Promise<void> | void {
+  const node = state.nodes.get(request.nodeid)
+  if (node === undefined || (request.head(GETATTR_IN).flags & GETATTR_FH) === 0)
+    return attributes.getattr(state, request)
+  node.cache.sizeRequests += 1
+  return attributes.getattr(state, request).finally(() => (node.cache.sizeRequests -= 1))
 }
 
 /** Fails every request. After ENOSYS the kernel stops sending the opcode and uses a fallback. */
@@ -46,7 +55,7 @@ const nothing: Handler = () => {}
 const TABLE: readonly (readonly [number, Handler])[] = [
   [Opcode.LOOKUP, entries.lookup],
   [Opcode.FORGET, forget],
-  [Opcode.GETATTR, attributes.getattr],
+  [Opcode.GETATTR, getattr],
   [Opcode.SETATTR, attributes.setattr],
   [Opcode.READLINK, attributes.readlink],
   [Opcode.SYMLINK, entries.symlink],

@@ -90,6 +90,7 @@ export class KernelCache {
     const now = this.#clock.monotonic()
     const long = this.#isQuiet(request, node, now)
     this.#comparePages(node, stat)
+    cache.confirmed(request.receivedAt)
     cache.setAttributes(stat, long ? now + WATCHED_CACHE_MS : 0)
     if (long) this.#noteGrant(cache, now)
     return long
@@ -206,6 +207,7 @@ export class KernelCache {
     }
     const now = this.#clock.monotonic()
     cache.revoke()
+    cache.invalidated(now)
     invalidate()
     if (now - cache.grantedAt < REPEAT_MS) this.#clock.after(REPEAT_MS, invalidate)
   }

@@ -26,6 +26,10 @@ export class NodeCache {
   /** The number of running GETATTRs, and when the last one has ended. */
   getattrs = 0
   getattrEndedAt = Number.NEGATIVE_INFINITY
+  /** Those of them that precede a read or a seek. */
+  sizeRequests = 0
+  /** Set from a provisional entry until the kernel has real attributes, with the threads that repeat an open. */
+  #provisional: { at: number; readonly repeating: Set<number> } | undefined
   /** The kernel has read the file from its start up to this offset. */
   #readTo = 0
   /** The user whose open last succeeded. Only a brick can evaluate ACLs and squashing. */
@@ -35,6 +39,31 @@ export class NodeCache {
     if (this.stat !== undefined && !this.stat.hasVersionOf(stat)) this.#forgetContents()
     this.stat = stat
     this.attributesUntil = until
+  }
+
+  /** The kernel gets an entry without attributes (provisional-entries.ts). */
+  provisional(now: number): void {
+    this.changed(now)
+    this.#provisional = { at: now, repeating: this.#provisional?.repeating ?? new Set() }
+  }
+
+  /** An invalidation makes the kernel discard the attributes that it has requested so far. */
+  invalidated(now: number): void {
+    if (this.#provisional !== undefined) this.#provisional.at = now
+  }
+
+  /** The kernel gets real attributes. It discards those that it had requested before a provisional entry. */
+  confirmed(requestedAt: number): void {
+    if (this.#provisional !== undefined && requestedAt >= this.#provisional.at)
+      this.#provisional = undefined
+  }
+
+  /** True if this thread's open must fail with ESTALE, so that the kernel requests the attributes again. */
+  needsLookup(pid: number): boolean {
+    const repeating = this.#provisional?.repeating
+    if (repeating === undefined || repeating.delete(pid)) return false
+    repeating.add(pid)
+    return true
   }
 
   opened(uid: number): void {

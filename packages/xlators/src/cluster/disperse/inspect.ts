@@ -110,7 +110,10 @@ export class Inspector {
     if (resolved !== undefined) return this.#merge(replies, resolved)
     const locked = await set.withInode(reply.stat.gfid, reply.stat.type, inode =>
       this.#transactions.run(ctx, inode, Change.NONE, ATTRIBUTES, async lock => {
-        const again = await ask(lock.good)
+        // A brick with a current fragment may have missed a rename.
+        const again = await ((lock.good & ~agreeing) === NO_CHILDREN
+          ? ask(lock.good)
+          : set.onAll(lock.good, child => child.lookup(ctx, { ...request, loc: inodeLoc(inode) })))
         const found = vote(set, again, lock.good, gfidOf)
         if (!found.reply.ok) return found.reply
         if (found.reply.stat.gfid !== inode.gfid) return failure(Errno.ESTALE)

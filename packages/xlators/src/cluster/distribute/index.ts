@@ -30,6 +30,7 @@ import { LOCK_TRANSFER_DOMAIN, markedPhase } from '@ashlar/formats'
 import { asDirectory } from './directory-stats.ts'
 import { changeDirectory, mkdir, opendir, statDirectory } from './directories.ts'
 import { create, link, mknod, symlink } from './entries.ts'
+import { needingOnlyEntries } from './entry-only.ts'
 import * as file from './file-fops.ts'
 import { readdir, readdirp } from './listing.ts'
 import { isFailure, locate } from './locate.ts'
@@ -63,8 +64,11 @@ class Distribute implements Xlator {
     this.#transfers = new LockTransfers(this.#volume)
     this.#reported = self.children.map(() => false)
     this.distribution = this.#volume
-    this.top = layered<Xlator>(this, whileOutgrown(this.#volume), inner =>
-      this.#countingChanges(inner),
+    this.top = layered<Xlator>(
+      this,
+      whileOutgrown(this.#volume),
+      needingOnlyEntries(this.#volume),
+      inner => this.#countingChanges(inner),
     )
   }
 

@@ -106,6 +106,7 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
     this.up |= only(index)
     this.generation += 1
     this.arrivals += 1
+    this.#publishAbsent()
   }
 
   /** A child has disconnected, which releases its locks and may lose its unsynced data. */
@@ -114,6 +115,16 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
     this.generation += 1
     this.#losses[index] = (this.#losses[index] as number) + 1
     this.#lostAt = this.env.clock.monotonic()
+    this.#publishAbsent()
+  }
+
+  #publishAbsent(): void {
+    const { absentLeaves } = this.self.graph
+    const absent = this.suffices(this.up) ? without(this.all, this.up) : NO_CHILDREN
+    for (const { index, name } of this.children) {
+      if (has(absent, index)) absentLeaves.add(name)
+      else absentLeaves.delete(name)
+    }
   }
 
   /** Incremented when a child disconnects. */

@@ -15,6 +15,7 @@ import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashla
 import type { ChildSet } from '../child-set.ts'
 import { succeeded } from '../replies.ts'
 import { Absences } from './absences.ts'
+import { OPEN_FD_COUNT } from './entry-lookup.ts'
 import { TICK_MS } from './late-reads.ts'
 import { SilenceWatch } from './silence.ts'
 
@@ -29,6 +30,11 @@ const STOPPING_MS_MAX = 10_000
 
 /** `removal`: of a directory, whose emptiness only current copies can judge. */
 export type Use = 'read' | 'change' | 'removal'
+/**
+ * A file that is renamed (`entry`) or deleted (`unlink`) only has to exist on a quorum. But no heal finds a
+ * deleted file, so one that is open would lose its data.
+ */
+export type Need = Use | 'entry' | 'unlink'
 
 type Lookups = readonly (Reply<'lookup'> | undefined)[]
 
@@ -122,7 +128,7 @@ export class Failover {
   }
 
   /** True if the bricks that are up cannot serve the inodes now. */
-  async needsAbsent(gfids: readonly Gfid[], use: Use): Promise<boolean> {
+  async needsAbsent(gfids: readonly Gfid[], use: Need): Promise<boolean> {
     for (const gfid of gfids) this.#checks.delete(this.#keyOf(this.#set.up, gfid, use))
     return !(await this.#serve(this.#set.up, gfids, use))
   }
@@ -134,7 +140,7 @@ export class Failover {
   }
 
   /** Waits while the inodes need a brick that is awaited. Returns true if it had to. */
-  async ready(ctx: Ctx, gfids: readonly Gfid[], use: Use): Promise<boolean> {
+  async ready(ctx: Ctx, gfids: readonly Gfid[], use: Need): Promise<boolean> {
     await this.#resuming
     if (await this.isReady(gfids, use)) return false
     using _ = this.#set.self.graph.brickWaits.begin()
@@ -147,7 +153,7 @@ export class Failover {
   }
 
   /** False if the inodes need a brick that is awaited or leaving, or have needed one during the call. */
-  async isReady(gfids: readonly Gfid[], use: Use): Promise<boolean> {
+  async isReady(gfids: readonly Gfid[], use: Need): Promise<boolean> {
     const set = this.#set
     for (;;) {
       const { generation, awaited } = set
@@ -159,7 +165,7 @@ export class Failover {
     }
   }
 
-  async #serve(bricks: ChildMask, gfids: readonly Gfid[], use: Use): Promise<boolean> {
+  async #serve(bricks: ChildMask, gfids: readonly Gfid[], use: Need): Promise<boolean> {
     if (!this.#set.hasQuorum(bricks)) return false
     return !(await Promise.all(gfids.map(gfid => this.#check(bricks, gfid, use)))).includes(false)
   }
@@ -172,7 +178,7 @@ export class Failover {
     return this.#set.hasQuorum(rest) && !(await Promise.all(served)).includes(false)
   }
 
-  #check(bricks: ChildMask, gfid: Gfid, use: Use): Promise<boolean> {
+  #check(bricks: ChildMask, gfid: Gfid, use: Need): Promise<boolean> {
     const set = this.#set
     const now = set.env.clock.monotonic()
     if (now - this.#checksSince >= CHECKED_MS) {
@@ -183,9 +189,15 @@ export class Failover {
     const check =
       this.#checks.get(key) ??
       set.withInode(gfid, 0, async inode => {
-        const args = { loc: inodeLoc(inode), xdata: this.#rules.xdata }
+        const { xdata } = this.#rules
+        const args = {
+          loc: inodeLoc(inode),
+          xdata: use === 'unlink' ? xdata.clone().setUint(OPEN_FD_COUNT, 0) : xdata,
+        }
         const replies = await set.onAll(bricks, child => child.lookup(ROOT_CTX, args))
-        if (succeeded(replies) === NO_CHILDREN || this.#rules.serves(replies, use)) return true
+        // The next unlink may be that of the last link.
+        if (use === 'unlink') this.#checks.delete(key)
+        if (succeeded(replies) === NO_CHILDREN || this.#suffice(replies, use)) return true
         if (this.#rules.isSplit?.(replies) === true) return true
         this.#checks.delete(key)
         return false
@@ -194,7 +206,20 @@ export class Failover {
     return check
   }
 
-  #keyOf(bricks: ChildMask, gfid: Gfid, use: Use): string {
+  #suffice(replies: Lookups, use: Need): boolean {
+    if (use !== 'entry' && use !== 'unlink') return this.#rules.serves(replies, use)
+    const isOpen = replies.some(
+      reply =>
+        reply?.ok === true &&
+        reply.stat.nlink <= 1 &&
+        (reply.xdata?.getNumber(OPEN_FD_COUNT) ?? 0) > 0,
+    )
+    return (
+      (!isOpen && this.#set.suffices(succeeded(replies))) || this.#rules.serves(replies, 'change')
+    )
+  }
+
+  #keyOf(bricks: ChildMask, gfid: Gfid, use: Need): string {
     return `${this.#set.generation} ${bricks} ${use} ${gfid}`
   }
 

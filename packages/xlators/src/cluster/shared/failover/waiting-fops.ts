@@ -7,6 +7,7 @@ import {
   extendGuard,
   failure,
   FOP_NAMES,
+  type FopArgs,
   type FopName,
   type Gfid,
   isIdempotent,
@@ -18,9 +19,11 @@ import {
 import { NO_CHILDREN } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { NO_QUORUM } from '../replies.ts'
+import { lookUpEntry } from './entry-lookup.ts'
 import type { Failover, Use } from './index.ts'
 import { type AnyReply, type Args, isRepeatable, kindOf, withOutcome } from './repetition.ts'
 
+type EntryOnly = NonNullable<Ctx['entryOnly']>
 type AnyFop = (ctx: Ctx, args: Args) => Promise<AnyReply>
 
 /** One run of a fop. */
@@ -31,6 +34,8 @@ interface Attempt {
   readonly generation: number
   /** `Absences.returns` when it began. */
   readonly returns: number
+  /** Its reply is that of `lookUpEntry`. */
+  isProvisional?: true
 }
 
 /** A failed fop is repeated at least so often while a brick is awaited. */
@@ -115,7 +120,20 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
   }
 
   function reading(fop: FopName, call: AnyFop): AnyFop {
-    const run = ({ ctx, args }: Attempt): Promise<AnyReply> => call(ctx, args)
+    const runForEntry = async (attempt: Attempt, entryOnly: EntryOnly): Promise<AnyReply> => {
+      const { ctx, args } = attempt
+      const entry = await lookUpEntry(set, ctx, args as FopArgs['lookup'])
+      if (entry === undefined || (await failover.isReady([entry.stat.gfid], 'read')))
+        return call(ctx, args)
+      attempt.isProvisional = entryOnly.isProvisional = true
+      return entry
+    }
+    const run = (attempt: Attempt): Promise<AnyReply> => {
+      const { ctx, args } = attempt
+      return fop === 'lookup' && ctx.entryOnly !== undefined && set.awaited !== NO_CHILDREN
+        ? runForEntry(attempt, ctx.entryOnly)
+        : call(ctx, args)
+    }
     return repeating(run, (reply, attempt) => {
       // Only an EIO can also mean damage.
       if (!reply.ok)
@@ -126,23 +144,37 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
       // A lookup succeeds with stale attributes, so that a damaged file can be deleted.
       return (
         fop === 'lookup' &&
+        attempt.isProvisional !== true &&
         reply.stat?.isRegular === true &&
         failover.ready(attempt.ctx, [reply.stat.gfid], 'read')
       )
     })
   }
 
+  /** Waits until a change can begin. */
+  async function prepare(fop: FopName, ctx: Ctx, args: Args, subjects: Gfid[]): Promise<void> {
+    const removed = kindOf(fop) === 'removal' ? (args.loc ?? args.newloc)?.inode : undefined
+    if (removed?.isDirectory === true) await failover.ready(ctx, [removed.gfid], 'removal')
+    const spared: Gfid[] = []
+    for (const file of [args.oldloc?.inode, removed]) {
+      if (ctx.entryOnly === undefined || file?.linked !== true || file.isDirectory) continue
+      await failover.ready(ctx, [file.gfid], file === removed ? 'unlink' : 'entry')
+      ctx.entryOnly.isProvisional = true
+      spared.push(file.gfid)
+    }
+    const reads = fop === 'open' && ((args.flags ?? 0) & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) === 0
+    await failover.ready(
+      ctx,
+      subjects.filter(gfid => !spared.includes(gfid)),
+      reads ? 'read' : 'change',
+    )
+  }
+
   function changing(fop: FopName, call: AnyFop): AnyFop {
     const isLock = kindOf(fop) === 'lock'
     const run = async ({ ctx, args }: Attempt): Promise<AnyReply> => {
       const subjects = (): Gfid[] => (isLock ? [] : subjectsOf(fop, args))
-      if (failover.unsettled) {
-        const removed = fop === 'rmdir' ? args.loc?.inode : args.newloc?.inode
-        if (removed?.isDirectory === true) await failover.ready(ctx, [removed.gfid], 'removal')
-        const reads =
-          fop === 'open' && ((args.flags ?? 0) & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) === 0
-        await failover.ready(ctx, subjects(), reads ? 'read' : 'change')
-      }
+      if (failover.unsettled) await prepare(fop, ctx, args, subjects())
       const { disconnects } = set
       const extending = isLock ? undefined : extendGuard(ctx)
       if (extending !== undefined) await extending
