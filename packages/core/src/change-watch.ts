@@ -12,7 +12,7 @@
 
 import { crossing, extensionKey } from './extension-keys.ts'
 import { WATCHED_CACHE_MS } from './staleness.ts'
-import { UpcallFlag } from './xlator.ts'
+import { type GraphInfo, UpcallFlag } from './xlator.ts'
 
 /** The ipc op that subscribes a connection. Bricks of earlier releases fail it. */
 export const IPC_WATCH = 0x4157
@@ -51,3 +51,10 @@ export const WatchFlags = {
   /** One entry of a directory has been created or removed. */
   ENTRY: UpcallFlag.TIMES,
 } as const
+
+/** True if every change reaches a brick that notifies this client, and no other brick serves it. */
+export function isWatched({ watchedLeaves, absentLeaves, brickCount }: GraphInfo): boolean {
+  let covered = watchedLeaves.size
+  for (const leaf of absentLeaves) if (!watchedLeaves.has(leaf)) covered += 1
+  return covered === brickCount
+}

@@ -93,7 +93,7 @@ export type GraphEvent =
       /** The lease id. */
       readonly lease: string
     } & ForClient)
-  /** Change notifications may have been missed, or `GraphInfo.watchedLeaves` has changed. */
+  /** Change notifications may have been missed, or `GraphInfo.watchedLeaves` or `absentLeaves` has changed. */
   | ({ readonly kind: 'watches-lost' } & ForClient)
   /** To upcall, from a translator below it: the brick applies one of the `BrickRules`. */
   | { readonly kind: 'brick-rule'; readonly rule: number }

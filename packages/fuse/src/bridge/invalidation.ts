@@ -131,6 +131,19 @@ export class Invalidations {
     return this.#dentries.expire(directory, names)
   }
 
+  /**
+   * Call after `expireNames`. That needs the directory's lock, which a call may hold while it waits for a brick.
+   * Until then, an open of the name's previous file must look the path up again.
+   */
+  async distrustIfLocked(directory: Node, name: string): Promise<void> {
+    const previous = directory.inode.table.child(directory.inode, name)
+    const node = previous && this.#nodes.find(previous.gfid)
+    if (node === undefined) return
+    const expired = this.expireNames(directory, [])
+    if ((await this.#brickWaits().unlessStalled(expired)) === 'stalled')
+      await this.uncertainRenames.add(node, expired)
+  }
+
   /** The names of `expireNames` that the kernel may still have. */
   expiringNames(directory: Node): readonly string[] {
     return this.#dentries.expiry.pending(directory)

@@ -1,7 +1,7 @@
 /**
  * KernelCache: decides how long the kernel may cache, and revokes what it has granted.
  *
- * While every brick sends change notifications (core/change-watch.ts), attributes, entries and
+ * While every set sends change notifications (core/change-watch.ts), attributes, entries and
  * listings get a long timeout. Everything else gets the mount's short timeouts. So do entries while the
  * bricks apply access rules that the kernel does not, because all users of a mount share its dentries.
  *
@@ -19,6 +19,7 @@ import {
   type Graph,
   type Iatt,
   isSnapshotGfid,
+  isWatched,
   QUIET_MS,
   REQUEST_MS_MAX,
   UpcallFlag,
@@ -54,7 +55,7 @@ export class KernelCache {
   checksAcls = false
   /** The kernel's permission checks are as strict as those of the bricks. */
   #grantsNames = false
-  /** The time from which long timeouts are granted; Infinity while a brick sends no notifications. */
+  /** The time from which long timeouts are granted; Infinity while a set sends no notifications. */
   #activeFrom = Number.POSITIVE_INFINITY
   /** Something has been granted since the last `reset`. */
   #granted = false
@@ -73,9 +74,9 @@ export class KernelCache {
     this.#invalidations = deps.invalidations
   }
 
-  /** Revokes everything. Granting resumes after `QUIET_MS` if all bricks of `graph` are watched. */
+  /** Revokes everything. Granting resumes after `QUIET_MS` if all sets of `graph` are watched. */
   reset({ info }: Graph): void {
-    const watched = this.enabled && info.watchedLeaves.size === info.brickCount
+    const watched = this.enabled && isWatched(info)
     this.#activeFrom = watched ? this.#clock.monotonic() + QUIET_MS : Number.POSITIVE_INFINITY
     const unchecked = BrickRules.IDENTITY | (this.checksAcls ? 0 : BrickRules.ACL)
     this.#grantsNames = [...info.watchedLeaves.values()].every(rules => (rules & unchecked) === 0)
@@ -157,6 +158,7 @@ export class KernelCache {
     // The watch has ended, so a write that follows is not reported. Only a file that may have been
     // deleted keeps its pages, for the fds whose open was deferred.
     this.#revoke(node, names, !unlinked)
+    if (name !== '' && names.length > 0) void this.#invalidations.distrustIfLocked(node, name)
   }
 
   /** Revokes the names and the listing of a directory, and resolves when the kernel has done so. */

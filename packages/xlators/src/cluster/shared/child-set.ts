@@ -119,12 +119,15 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
   }
 
   #publishAbsent(): void {
-    const { absentLeaves } = this.self.graph
+    const { absentLeaves, process } = this.self.graph
+    const before = absentLeaves.size
     const absent = this.suffices(this.up) ? without(this.all, this.up) : NO_CHILDREN
     for (const { index, name } of this.children) {
       if (has(absent, index)) absentLeaves.add(name)
       else absentLeaves.delete(name)
     }
+    if (absentLeaves.size !== before && process.watchesChanges === true)
+      this.self.notify({ kind: 'watches-lost' })
   }
 
   /** Incremented when a child disconnects. */

@@ -22,6 +22,7 @@ import {
   type GraphEvent,
   type Inode,
   IPC_UPCALL,
+  isWatched,
   type Loc,
   onBug,
   type OnFd,
@@ -63,7 +64,7 @@ class MdCache implements Xlator {
       listings,
       usages: self.contextKey(),
       adopted: self.contextKey(),
-      isWatched: () => self.graph.watchedLeaves.size === self.graph.brickCount,
+      isWatched: () => isWatched(self.graph),
       namesSince: directory => this.#cache.namesSince(directory),
       openFd: inode => self.openFd(inode, { flags: OpenFlag.RDONLY, pid: 0 }),
       lookupXdata: () =>
