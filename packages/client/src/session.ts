@@ -9,9 +9,11 @@ import {
   Dict,
   type Env,
   Errno,
+  type Failure,
   GfidSource,
   type Graph,
   haltOnAssertion,
+  needsNextGraph,
   NextGraph,
 } from '@ashlar/core'
 import { FsError } from './errors.ts'
@@ -39,7 +41,7 @@ export class Session {
   readonly ctx: Ctx
   readonly umask: number
   readonly files = new Set<OpenFile>()
-  readonly nextGraph: NextGraph
+  readonly #nextGraph: NextGraph
   readonly #gfids: GfidSource
   #current: GraphUse
   #switching: Promise<void> | undefined
@@ -50,7 +52,7 @@ export class Session {
     this.env = options.env
     this.ctx = options.ctx
     this.umask = options.umask
-    this.nextGraph = new NextGraph(options.env, () => this.graph)
+    this.#nextGraph = new NextGraph(options.env, () => this.graph)
     this.#gfids = new GfidSource(options.env.random)
     this.#current = { graph: options.graph, running: 0, whenIdle: undefined }
   }
@@ -68,8 +70,15 @@ export class Session {
     return this.#switching !== undefined || graph !== this.graph
   }
 
-  /** Runs `work` on the current graph, which is not stopped meanwhile. Calls must not nest. */
-  async run<T>(work: (graph: Graph) => Promise<T>): Promise<T> {
+  /**
+   * Runs `work` on the current graph, which is not stopped meanwhile, and again on the next one if its
+   * failure asks for that. Calls must not nest.
+   */
+  run<T>(work: (graph: Graph) => Promise<T>): Promise<T> {
+    return this.#nextGraph.repeating(() => this.#runOnce(work), isRefused)
+  }
+
+  async #runOnce<T>(work: (graph: Graph) => Promise<T>): Promise<T> {
     while (this.#switching !== undefined) await this.#switching
     if (this.#closed) throw new FsError(Errno.EBADF, { syscall: 'volume' })
     if (this.#halted) throw new FsError(Errno.ENOTCONN, { syscall: 'volume' })
@@ -118,11 +127,15 @@ export class Session {
   async #move(next: Graph): Promise<void> {
     for (const file of this.files) await file.moveTo(next)
     this.#current = { graph: next, running: 0, whenIdle: undefined }
-    this.nextGraph.switched()
+    this.#nextGraph.switched()
   }
 
   /** xdata with the gfid for a new object, which the client chooses. */
   identity(): Dict {
     return new Dict().setGfid('gfid-req', this.#gfids.next())
   }
+}
+
+function isRefused(result: unknown): boolean {
+  return (result as Partial<Failure> | undefined)?.ok === false && needsNextGraph(result as Failure)
 }

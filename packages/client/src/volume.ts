@@ -12,7 +12,6 @@ import {
   type Graph,
   Iatt,
   inodeLoc,
-  needsNextGraph,
   OpenFlag,
   type Reply,
   SetAttr,
@@ -752,14 +751,8 @@ export class Volume implements AsyncDisposable {
     if (isFailure(result)) throw new FsError(result.errno, { syscall, path, dest })
   }
 
-  /** Retries `attempt` after ESTALE, up to `ATTEMPTS_MAX` attempts in all, and on the next graph if it needs that. */
-  async #retryStale<T>(once: (options: Attempt) => Promise<T | Failure>): Promise<T | Failure> {
-    const attempt = async (options: Attempt): Promise<T | Failure> => {
-      const { graph, nextGraph } = this.#session
-      const result = await once(options)
-      const isPostponed = isFailure(result) && needsNextGraph(result)
-      return isPostponed && (await nextGraph.after(graph)) ? attempt(options) : result
-    }
+  /** Retries `attempt` after ESTALE, up to `ATTEMPTS_MAX` attempts in all. */
+  async #retryStale<T>(attempt: (options: Attempt) => Promise<T | Failure>): Promise<T | Failure> {
     let result = await attempt({ fresh: false, last: false })
     for (let attempts = 2; isStale(result) && attempts <= ATTEMPTS_MAX; attempts++)
       result = await attempt({ fresh: true, last: attempts === ATTEMPTS_MAX })

@@ -13,6 +13,7 @@ import { type Ctx, type Failure, failure, type Fops, type Reply } from './fops.t
 import type { Gfid } from './gfid.ts'
 import type { Graph } from './graph.ts'
 import type { Inode } from './inode.ts'
+import { asFinal } from './next-graph.ts'
 import { type SavedErrors, UnreportedErrors } from './unreported-errors.ts'
 
 export interface CacheWatcher {
@@ -119,7 +120,8 @@ export class LostWrites {
   }
 
   /** A write that was acknowledged through `fd` has failed, or a sync that no program waits for. */
-  recordFailure(fd: Fd, error: Failure): void {
+  recordFailure(fd: Fd, failed: Failure): void {
+    const error = asFinal(failed)
     this.#isUnreportedToMount = true
     this.#failed.add(fd.inode.gfid, error)
     for (const each of [fd, ...fd.inode.fds]) each.writeError = error

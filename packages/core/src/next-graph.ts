@@ -6,19 +6,24 @@ import { Errno } from './errno.ts'
 import { type Failure, failure } from './fops.ts'
 import type { Graph } from './graph.ts'
 
-/** In the xdata of a failure: nothing was changed, and the volume has a newer volfile. */
+/** In the xdata of a failure: the call may run again, and the volume has a newer volfile. */
 const NEEDS_NEXT_GRAPH = 'needs-next-graph'
 /** Calls fail once a graph has made them wait for so long. */
 const WAIT_MS_MAX = 30_000
 /** So often a waiting call makes the process ask another server for the volfile. */
 const REMINDER_MS = 2000
 
-export function refusedUntilNextGraph(): Failure {
-  return failure(Errno.ENOTCONN, new Dict().setInt(NEEDS_NEXT_GRAPH, 1))
+export function refusedUntilNextGraph(errno: Errno = Errno.ENOTCONN): Failure {
+  return failure(errno, new Dict().setInt(NEEDS_NEXT_GRAPH, 1))
 }
 
 export function needsNextGraph({ xdata }: Failure): boolean {
   return xdata?.has(NEEDS_NEXT_GRAPH) === true
+}
+
+/** For a call that has changed something, and for the error of an earlier call, which a repetition would hide. */
+export function asFinal(failed: Failure): Failure {
+  return needsNextGraph(failed) ? failure(failed.errno) : failed
 }
 
 export class NextGraph {
@@ -36,8 +41,17 @@ export class NextGraph {
     return this.#waiters.size > 0
   }
 
+  /** Runs a call, and again on the next graph for as long as it `isRefused`. Returns its last result. */
+  async repeating<T>(call: () => Promise<T>, isRefused: (result: T) => boolean): Promise<T> {
+    for (;;) {
+      const graph = this.#current()
+      const result = await call()
+      if (!isRefused(result) || !(await this.#after(graph))) return result
+    }
+  }
+
   /** Resolves to true when `graph` has been replaced or is current again, and to false at its deadline. */
-  async after(graph: Graph): Promise<boolean> {
+  async #after(graph: Graph): Promise<boolean> {
     const { clock, log } = this.#env
     const deadline = this.#deadlines.get(graph) ?? clock.monotonic() + WAIT_MS_MAX
     this.#deadlines.set(graph, deadline)

@@ -22,7 +22,7 @@ import { BackgroundSlots } from './background-slots.ts'
 import { ConnectionGuard } from './connection-guard.ts'
 import { moveToGraph } from './graph-switch.ts'
 import { OpenFileCheck } from './open-file-check.ts'
-import { CHANGING, HANDLERS } from './handlers.ts'
+import { CHANGING, type Handler, HANDLERS } from './handlers.ts'
 import { allowsLongCaching, type BridgeOptions, completeOptions } from './options.ts'
 import { isPostponable } from './postponable.ts'
 import { raiseReadAhead } from './read-ahead.ts'
@@ -296,10 +296,14 @@ export class FuseBridge {
     }
     if (request.unique < 0 && !mayRepeat(request, this.#state.nodes.ledger))
       return this.#state.device.replyError(request.unique, Errno.EIO)
+    return isPostponable(request.opcode, this.#current.graph)
+      ? this.#handleRepeating(handler, request)
+      : this.#handle(handler, request)
+  }
+
+  #handle(handler: Handler, request: Request): Promise<void> | void {
     const use = this.#current
     if (CHANGING.has(request.opcode)) this.#state.changed(request.nodeid)
-    request.isPostponable = isPostponable(request.opcode, use.graph)
-    const message = request.isPostponable ? request.message() : undefined
     const running =
       request.nodeid >= FIRST_VIRTUAL_NODEID && this.#virtual.serves(request)
         ? this.#virtual.handle(request)
@@ -308,11 +312,7 @@ export class FuseBridge {
     use.running += 1
     this.#slots.begin(request)
     return running.then(
-      () => {
-        this.#done(request, use)
-        if (message !== undefined && this.#state.postponed.delete(request.unique))
-          void this.#repeat(message, use.graph)
-      },
+      () => this.#done(request, use),
       (error: unknown) => {
         this.#crashed(request, error)
         this.#done(request, use)
@@ -320,15 +320,26 @@ export class FuseBridge {
     )
   }
 
-  /** Runs a request again when `graph` has been replaced. */
-  async #repeat(message: Buffer, graph: Graph): Promise<void> {
-    const request = new Request(message, message.length, 0)
-    this.#requestLedger?.putRequest(request)
+  /** Runs a request again on the next graph, if this one refuses it. */
+  async #handleRepeating(handler: Handler, first: Request): Promise<void> {
+    const state = this.#state
+    const message = first.message()
+    const attempt = async (): Promise<boolean> => {
+      while (this.#held !== undefined) await this.#switching
+      const request = new Request(message, message.length, state.env.clock.monotonic(), true)
+      request.isPostponable = true
+      await this.#handle(handler, request)
+      const isRefused = state.postponed.delete(request.unique)
+      if (isRefused) this.#requestLedger?.putRequest(request)
+      return isRefused
+    }
     // A handover that has begun takes only blocked lock requests along.
-    const isReplaced = this.#state.handover === undefined && (await this.#nextGraph.after(graph))
-    this.#requestLedger?.dropRequest(request.unique)
-    if (isReplaced) this.#receive(message, message.length, true)
-    else this.#state.device.replyError(request.unique, Errno.ENOTCONN)
+    const hasFailed = await this.#nextGraph.repeating(
+      attempt,
+      isRefused => isRefused && state.handover === undefined,
+    )
+    if (hasFailed) state.device.replyError(first.unique, Errno.ENOTCONN)
+    this.#requestLedger?.dropRequest(first.unique)
   }
 
   #done(request: Request, begun: GraphUse): void {

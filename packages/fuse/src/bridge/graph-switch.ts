@@ -19,6 +19,7 @@ import {
   LOCK_CARRIED,
   LOCK_INFO,
   LockCommand,
+  needsNextGraph,
   ONLY_GRANTED,
   OpenFlag,
   type Reply,
@@ -151,7 +152,8 @@ async function sync(state: BridgeState, old: Graph, file: OpenFile): Promise<voi
   const { lostWrites } = old.info
   const args = { fd: fd.ref(), datasync: false, xdata }
   const failed = await lostWrites.syncInternally(fd, () => old.top.fsync(ROOT_CTX, args))
-  if (failed !== undefined && (dirty || failed.errno !== Errno.ENOTCONN))
+  // A migration has synced the data that this graph cannot reach.
+  if (failed !== undefined && !needsNextGraph(failed) && (dirty || failed.errno !== Errno.ENOTCONN))
     lostWrites.recordFailure(fd, failed)
   fd.unref()
   if (pendingError(file) !== undefined) state.files.record(file)

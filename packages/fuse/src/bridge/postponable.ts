@@ -1,7 +1,4 @@
-/**
- * The requests that wait for the next graph if distribute refuses them (core/next-graph.ts). A write
- * or a close is not among them: it may report the refusal of an earlier write, which a repetition would hide.
- */
+/** The requests that wait for the next graph if distribute refuses them (core/next-graph.ts). */
 
 import type { Graph } from '@ashlar/core'
 import { Opcode } from '../protocol/constants.ts'
@@ -19,6 +16,15 @@ const WHILE_OUTGROWN: ReadonlySet<number> = new Set([
   Opcode.OPENDIR,
   Opcode.READDIR,
   Opcode.READDIRPLUS,
+  // The file may have migrated, and shard looks up and creates blocks.
+  Opcode.GETATTR,
+  Opcode.OPEN,
+  Opcode.READ,
+  Opcode.WRITE,
+  Opcode.SETATTR,
+  Opcode.FALLOCATE,
+  Opcode.LSEEK,
+  Opcode.FSYNC,
 ])
 
 export function isPostponable(opcode: number, { info }: Graph): boolean {

@@ -10,6 +10,7 @@ import {
   type FopArgs,
   type FopName,
   type Inode,
+  isAppend,
   type Layer,
   type Loc,
   refusedUntilNextGraph,
@@ -33,6 +34,20 @@ const GUARDED: readonly FopName[] = [
   'rename',
 ]
 
+/** These fail with ESTALE if their open file has migrated to an unknown subvolume. */
+const ON_OPEN_FILES: readonly FopName[] = [
+  'fstat',
+  'readv',
+  'seek',
+  'writev',
+  'ftruncate',
+  'fallocate',
+  'discard',
+  'zerofill',
+  'fsync',
+  'finodelk',
+]
+
 type EntryArgs = Partial<Record<'loc' | 'oldloc' | 'newloc', Loc>>
 
 export function whileOutgrown(volume: Distribution): Layer {
@@ -43,8 +58,18 @@ export function whileOutgrown(volume: Distribution): Layer {
     }),
     ...wrapFops<FopArgs['lookup']>(inner, ['lookup'], call => async (ctx, args) => {
       const reply = await call(ctx, args)
-      const isMissing = !reply.ok && reply.errno === Errno.ENOENT
+      // A linkto file that leads to an unknown subvolume causes ENOTCONN.
+      const isMissing =
+        !reply.ok && (reply.errno === Errno.ENOENT || reply.errno === Errno.ENOTCONN)
       return isMissing && volume.isOutgrown ? checked(volume, ctx, args.loc.parent, reply) : reply
+    }),
+    ...wrapFops(inner, ON_OPEN_FILES, (call, fop) => (ctx, args) => {
+      // The migration may have copied an append already.
+      if (!volume.isOutgrown || (fop === 'writev' && isAppend(args as FopArgs['writev'])))
+        return call(ctx, args)
+      return call(ctx, args).then(reply =>
+        !reply.ok && reply.errno === Errno.ESTALE ? refusedUntilNextGraph(reply.errno) : reply,
+      )
     }),
     ...wrapFops<FopArgs['readdir']>(inner, ['readdir', 'readdirp'], call => async (ctx, args) => {
       const reply = await call(ctx, args)

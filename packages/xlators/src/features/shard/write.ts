@@ -4,6 +4,7 @@
  */
 
 import {
+  asFinal,
   type ChangeReply,
   type Ctx,
   Errno,
@@ -55,7 +56,7 @@ export async function writev(io: FdIo, args: FopArgs['writev']): Promise<Reply<'
   // Without its size, synced data beyond the old end would not survive a crash.
   const syncs = (flags & OpenFlag.DSYNC) !== 0 && io.file.resized
   const failed = syncs ? await syncBase(io, { fd: io.fd, datasync: false }) : undefined
-  if (failed?.ok === false) return failed
+  if (failed?.ok === false) return isAppend(args) ? asFinal(failed) : failed
   return { ok: true, prestat: reply.prestat, poststat: reply.poststat, written: data.length }
 }
 
@@ -129,7 +130,8 @@ export function truncate(caller: WriteIo, size: number): Promise<Reply<'truncate
     mayHaveResized = unready === undefined && io.tenure.lock.isHeld
     const failed =
       unready ?? (await file.resize(io, size)) ?? (changesBlocks ? await syncSize(io) : undefined)
-    return failed ?? changeReply(io, prestat)
+    if (failed === undefined) return changeReply(io, prestat)
+    return mayHaveResized ? asFinal(failed) : failed
   }
   return file.gate.run(true, () => file.locked(caller, resize, () => !mayHaveResized))
 }
@@ -273,7 +275,7 @@ async function fill(
     const reply = await file.gate.run(offset === undefined, change)
     if (abandoned > 0)
       await file.gate.run(true, () => file.locked(io, holder => cut(holder, file.size, abandoned)))
-    return reply
+    return mayHaveAppended && !reply.ok ? asFinal(reply) : reply
   } finally {
     file.growth.leave()
   }

@@ -421,8 +421,9 @@ class WriteBehind implements Xlator {
   }
 
   #mayAcknowledgeEarly(flags: number): boolean {
-    const { options } = this.#self
-    if (options['pass-through']) return false
+    const { options, graph } = this.#self
+    // Only a caller that still waits can repeat its write on the next graph.
+    if (options['pass-through'] || graph.outgrownLeaves.size > 0) return false
     // O_SYNC includes the bit of O_DSYNC.
     if ((flags & OpenFlag.DSYNC) !== 0) return false
     return !options['strict-O_DIRECT'] || (flags & OpenFlag.DIRECT) === 0
