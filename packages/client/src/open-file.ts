@@ -11,6 +11,7 @@ import {
   type Fd,
   type Graph,
   inodeLoc,
+  needsNextGraph,
   OpenFlag,
   type Reply,
   syncLateWrite,
@@ -163,18 +164,33 @@ export class OpenFile {
   /** Reopens the file on `next`. If it no longer exists, everything but close fails afterwards. */
   async moveTo(next: Graph): Promise<void> {
     if (this.#lost) return
-    if (this.#graph === this.session.graph && isWritable(this.flags)) {
-      const xdata = new Dict().setInt('last-fsync', 1)
-      // A close does not wait for the switch unless the file was written.
-      const args = { fd: this.#fd.ref(), datasync: false, xdata }
-      const { top, info } = this.#graph
-      const failed = await info.lostWrites.syncInternally(args.fd, () =>
-        top.fsync(this.session.ctx, args),
-      )
-      if (failed !== undefined && this.#written) info.lostWrites.recordFailure(args.fd, failed)
-      args.fd.unref()
-    }
+    if (this.#graph === this.session.graph) await this.#syncForMove()
     await this.#openOn(next)
+  }
+
+  /** Waits for each absent brick that `moveTo` would need, while other calls go on. */
+  async prepareMove(old: Graph): Promise<void> {
+    if (this.#lost || this.#closed || this.#graph !== old) return
+    const fd = this.#fd.ref()
+    await this.#syncForMove()
+    // No cache serves a request with xdata.
+    await old.top.fstat(this.session.ctx, { fd, xdata: new Dict() })
+    fd.unref()
+  }
+
+  async #syncForMove(): Promise<void> {
+    if (!isWritable(this.flags)) return
+    const xdata = new Dict().setInt('last-fsync', 1)
+    // A close does not wait for the switch unless the file was written.
+    const args = { fd: this.#fd.ref(), datasync: false, xdata }
+    const { top, info } = this.#graph
+    const failed = await info.lostWrites.syncInternally(args.fd, () =>
+      top.fsync(this.session.ctx, args),
+    )
+    // A migration has synced the data that this graph cannot reach.
+    if (failed !== undefined && !needsNextGraph(failed) && this.#written)
+      info.lostWrites.recordFailure(args.fd, failed)
+    args.fd.unref()
   }
 
   #reopenOnce(graph: Graph): Promise<Failure | undefined> {

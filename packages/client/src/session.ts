@@ -6,6 +6,7 @@
 
 import {
   type Ctx,
+  delaySwitch,
   Dict,
   type Env,
   Errno,
@@ -13,6 +14,7 @@ import {
   GfidSource,
   type Graph,
   haltOnAssertion,
+  mayDelaySwitch,
   needsNextGraph,
   NextGraph,
 } from '@ashlar/core'
@@ -98,6 +100,10 @@ export class Session {
   /** Switches to `next`. Resolves when the old graph is idle. */
   async switchTo(next: Graph): Promise<void> {
     const old = this.#current
+    if (mayDelaySwitch(old.graph, next))
+      await delaySwitch(this.env, old.graph, next, async () => {
+        for (const file of [...this.files]) await file.prepareMove(old.graph)
+      })
     this.#switching = this.#move(next)
     try {
       await this.#switching

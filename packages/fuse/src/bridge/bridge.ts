@@ -7,7 +7,18 @@
  * new graph.
  */
 
-import { delay, type Env, Errno, type Graph, type GraphEvent, NextGraph, onBug } from '@ashlar/core'
+import {
+  BRICK_WAIT_TICK_MS,
+  delay,
+  delaySwitch,
+  type Env,
+  Errno,
+  type Graph,
+  type GraphEvent,
+  mayDelaySwitch,
+  NextGraph,
+  onBug,
+} from '@ashlar/core'
 import type { Device } from '../device.ts'
 import { MountError } from '../mount.ts'
 import { Init, Init2, Opcode, OUT_HEADER_BYTES } from '../protocol/constants.ts'
@@ -15,7 +26,7 @@ import { INIT_OUT } from '../protocol/table.ts'
 import { Linger } from '../linger.ts'
 import { Arrival } from './succession/arrival.ts'
 import { mayRepeat, RECOVERY_SECONDS_MAX } from './succession/crash.ts'
-import { Departure, flushFiles } from './succession/departure.ts'
+import { Departure, prepareFiles } from './succession/departure.ts'
 import type { Ledger } from './succession/ledger.ts'
 import type { SavedMount } from './succession/saved-mount.ts'
 import { BackgroundSlots } from './background-slots.ts'
@@ -34,6 +45,8 @@ import { FIRST_VIRTUAL_NODEID, VirtualNodes } from './virtual-nodes.ts'
 /** How long a graph switch waits for running requests, and its polling interval. */
 const DRAIN_MS = 10_000
 const QUIET_POLL_MS = 2
+/** A handover is refused if calls wait for a brick for so long. */
+const BRIEF_WAIT_MS = 3000
 
 /** Counts the requests running on one graph. */
 interface GraphUse {
@@ -102,9 +115,17 @@ export class FuseBridge {
     void device.closed.then(() => this.#abandon())
   }
 
-  /** Syncs the open files while serving, which shortens the pause of a handover. */
+  /** Syncs the open files while serving, which shortens the pause of a handover. Throws MountError if that pause would wait for a brick. */
   async flush(): Promise<void> {
-    if (this.#held === undefined) await flushFiles(this.#state)
+    if (this.#held !== undefined) return
+    const { brickWaits } = this.graph.info
+    await brickWaits.unlessStalled(prepareFiles(this.#state))
+    // A change in progress can cause a brief wait.
+    for (let ms = 0; brickWaits.isActive; ms += BRICK_WAIT_TICK_MS) {
+      if (ms >= BRIEF_WAIT_MS)
+        throw new MountError('calls wait for a brick that is down; start it, and try again')
+      await delay(this.#state.env.clock, BRICK_WAIT_TICK_MS)
+    }
   }
 
   /** Stops reading requests, for a handover. Throws MountError during a graph switch or another handover. */
@@ -188,6 +209,13 @@ export class FuseBridge {
    * stopped.
    */
   async switchGraph(next: Graph): Promise<void> {
+    const state = this.#state
+    if (
+      this.#held === undefined &&
+      state.handover === undefined &&
+      mayDelaySwitch(state.graph, next)
+    )
+      await delaySwitch(state.env, state.graph, next, () => prepareFiles(state))
     while (this.#held !== undefined || this.#state.handover !== undefined) {
       if ((await this.#state.handover) === false) return
       await this.#switching

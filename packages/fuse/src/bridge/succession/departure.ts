@@ -19,11 +19,24 @@ import type { LockClaims, SavedFile, SavedMount } from './saved-mount.ts'
 /** Files that are flushed or reopened at a time. */
 export const FILES_AT_ONCE = 32
 
-export function flushFiles(state: BridgeState): Promise<void> {
+function flushFiles(state: BridgeState): Promise<void> {
   const { files, graph } = state
   return forEachConcurrently([...files], FILES_AT_ONCE, async file => {
     if (state.graph === graph && files.get(file.handle) === file)
       await flushWrites(state, graph, file)
+  })
+}
+
+/** Syncs the open files while the mount serves. It waits for each absent brick that a reopen would need. */
+export async function prepareFiles(state: BridgeState): Promise<void> {
+  const { files, graph } = state
+  await flushFiles(state)
+  if (graph.info.absentLeaves.size === 0) return
+  await forEachConcurrently([...files], FILES_AT_ONCE, async file => {
+    if (state.graph !== graph || files.get(file.handle) !== file) return
+    const fd = file.fd.ref()
+    await graph.top.fstat(ROOT_CTX, { fd, xdata: bypassingCaches() })
+    fd.unref()
   })
 }
 
