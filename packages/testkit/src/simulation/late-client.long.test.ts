@@ -1,9 +1,10 @@
 /** A client that has not received the volfile of an add-brick. */
 
 import { Volume } from '@ashlar/client'
-import { Dict, Errno, Iatt, needsNextGraph, Seek, SetAttr } from '@ashlar/core'
+import { Dict, Errno, Iatt, needsNextGraph, OpenFlag, Seek, SetAttr } from '@ashlar/core'
 import { changed } from '@ashlar/glusterd/volumes'
 import { describe, expect, it } from 'vitest'
+import { Task } from '../kernel/task.ts'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -103,3 +104,54 @@ describe.each([1, 2])('after the rebalance of %i subvolumes', sets => {
     expect(layouts()).toEqual(before)
   })
 })
+
+it.each(['library', 'mount'])(
+  'holds the reads and writes of new shards through the %s',
+  async via => {
+    const volumeOptions = { 'features.shard': 'on' }
+    const plan = {
+      ...makePlan(1, { shape: 'distribute' }),
+      sets: 1,
+      clients: 1,
+      options: {},
+      volumeOptions,
+    }
+    const rig = await DirectedVolume.start(plan)
+    const late = via === 'mount' ? await rig.mount() : rig.client(0)
+    const open = async path => {
+      if (via === 'library') {
+        const file = await new Volume({
+          session: late.process.session,
+          disconnect: async () => {},
+        }).open(path, 'w+')
+        return {
+          write: at => file.write(Buffer.from('data'), 0, 4, at),
+          read: async at => (await file.read(Buffer.alloc(4, 1), 0, 4, at)).buffer,
+          sync: () => file.sync(),
+        }
+      }
+      const task = new Task(late.mount.kernel)
+      const fd = await task.open(path, OpenFlag.RDWR | OpenFlag.CREAT)
+      return {
+        write: at => task.fork().write(fd, Buffer.from('data'), at),
+        read: at => task.fork().read(fd, 4, at),
+        sync: () => task.fsync(fd),
+      }
+    }
+    const files = await rig.finish(Promise.all(NAMES.slice(0, 6).map(name => open(`/${name}`))))
+    for (const file of files) await rig.finish(file.write(40_000))
+    await rig.pass(3000)
+    await rig.addSubvolume([])
+    await rig.rebalance()
+    const calls = Promise.allSettled(
+      files.flatMap(file => [file.write(10_000), file.read(20_000), file.sync()]),
+    )
+    await rig.pass(5000)
+    await rig.finish(rig.cluster.update(late))
+    expect((await rig.finish(calls)).flatMap(({ reason }) => reason?.message ?? [])).toEqual([])
+    for (const file of files) {
+      await rig.finish(file.sync())
+      expect(String(await rig.finish(file.read(10_000)))).toBe('data')
+    }
+  },
+)

@@ -476,3 +476,21 @@ test.each(PLANS)(
     expect(await rig.finish(reportedType(RIVAL))).toBe(LockType.UNLCK)
   },
 )
+
+test.each(PLANS)(
+  'on %s, two programs that always want the lock get it in turn',
+  async (_, plan) => {
+    const { rig, fds, request } = await start(plan)
+    const holders = []
+    const work = async who => {
+      while (holders.length < 30) {
+        expect(await request(who, 'WRLCK', { command: 'SETLKW' })).toBe(0)
+        holders.push(who)
+        for (let n = 0; n < 10; n++) good(await rig.client(who).volume.writeFd(fds[who], 'new'))
+        await request(who, 'UNLCK')
+      }
+    }
+    await rig.finish(Promise.all([HOLDER, RIVAL].map(work)))
+    expect(holders.filter((who, at) => who === holders[at - 1])).toEqual([])
+  },
+)
