@@ -22,11 +22,5 @@ export const KnownFault = {
   LONE_ARBITER:
     'a new file is never healed if both data bricks of an arbiter set fail before its sync',
   HALF_DELETED_STRIPE: 'a call on a striped file that is being deleted gets EIO',
-  FULL_SLOTS:
-    "reads that wait for a brick fill the kernel's background slots, and other files wait too",
-  LOCKED_DIRECTORY:
-    "a call that waits for a brick holds its directory's lock, and other entries wait too",
-  UNKILLABLE: 'SIGKILL does not end a program that waits behind another one, or that is exiting',
-  WAITING_SWITCH: 'all calls wait while a graph switch or a handover waits for a brick',
   OVERTAKEN_SIZE: 'a read keeps an old size if a write or an invalidation overtakes its GETATTR',
 } as const

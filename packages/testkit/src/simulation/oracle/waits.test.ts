@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { History } from './history.ts'
-import { KnownFault } from './known-faults.ts'
 import { judgeWaits } from './waits.ts'
 
 const [STALE, CURRENT] = ['0000000a', '0000000b']
@@ -40,18 +39,19 @@ test.each([
   ['another file', { gfid: CURRENT }, ['needless-wait']],
   ['another file, briefly', { gfid: CURRENT, to: 25_000 }, []],
   ['a file whose bricks are up', { gfid: STALE, isDown: false }, ['needless-wait']],
-  ['a slot', { gfid: CURRENT, cause: 'slot' }, [KnownFault.FULL_SLOTS]],
+  [
+    'a directory that no change has locked',
+    { gfid: CURRENT, cause: 'directory' },
+    ['needless-wait'],
+  ],
+  ['a slot', { gfid: CURRENT, cause: 'slot' }, ['needless-wait']],
   [
     'a slot while all bricks are up',
     { gfid: CURRENT, cause: 'slot', isDown: false },
     ['needless-wait'],
   ],
   ['a reply after SIGKILL', { gfid: STALE, killedAt: 21_000 }, ['needless-wait']],
-  [
-    "a file's lock after SIGKILL",
-    { gfid: STALE, cause: 'file', killedAt: 21_000 },
-    [KnownFault.UNKILLABLE],
-  ],
+  ["a file's lock after SIGKILL", { gfid: STALE, cause: 'file', killedAt: 21_000 }, []],
   ['a slot, for ever', { gfid: STALE, cause: 'slot', to: Number.POSITIVE_INFINITY }, ['hang']],
 ])('judges a wait for %s', (_, wait, expected) => {
   expect(verdicts(wait)).toEqual(expected)

@@ -1,6 +1,7 @@
 /**
  * Judges how long the system calls on a mount wait. A call may wait long only for another owner's lock, or for a brick
  * that its own objects need. A signal ends a wait for a lock, and SIGKILL also ends one for a brick that is down.
+ * docs/failover.md lists the exceptions, which the kernel imposes.
  */
 
 import type { Wait } from '../../kernel/process.ts'
@@ -13,14 +14,17 @@ import {
   type History,
   type ProgramCall,
 } from './history.ts'
-import { KnownFault } from './known-faults.ts'
 import { mayMeetGrace } from './locks.ts'
 
 /** A brick that stops this soon after a change can miss its post-op. */
 const POST_OP_MS = 3000
 /** The longest needless wait if no brick is silent, so that no ping timeout applies. */
 const PROMPT_MS = 15_000
+/** Two waits that overlap for less are unrelated. */
+const SHARED_MS = 1000
 const NEVER = Number.POSITIVE_INFINITY
+const KERNEL_LOCKS: readonly Wait['cause'][] = ['directory', 'file', 'page']
+const ENTRY_CHANGE = /^(link|unlink|rmdir|rename) /
 const CAUSES: Readonly<Record<Wait['cause'], string>> = {
   reply: 'a reply',
   slot: 'a background slot',
@@ -38,12 +42,11 @@ export function judgeWaits(history: History): Finding[] {
 function judgeWait(history: History, each: ProgramCall, wait: Wait): Finding | undefined {
   const { client, steps, call } = each
   const { from, to } = wait
-  const finding = (guarantee: Finding['guarantee'], reason: string, known?: string): Finding => ({
+  const finding = (guarantee: Finding['guarantee'], reason: string): Finding => ({
     guarantee,
     text: `${client} ${each.text} waits for ${CAUSES[wait.cause]} from ${from.toFixed(1)} to ${to.toFixed(1)}${reason} [${steps.slice(-1).map(callText).join()}]`,
     at: to,
     subjects: objectsOf(each),
-    known,
   })
   if (to === NEVER) return history.deaths.has(client) ? undefined : finding('hang', ', and hangs')
   if (to - from <= PROMPT_MS) return undefined
@@ -51,25 +54,21 @@ function judgeWait(history: History, each: ProgramCall, wait: Wait): Finding | u
   const limitMs =
     outages.length > 0 && outages.every(isAbsence) ? PROMPT_MS : history.waitLimit(client, from, to)
   if (to - from <= limitMs) return undefined
-  const isSwitching = history.during(client, from, to, 'switch', 'handover').length > 0
   const isLock = steps.some(step => step.lock?.waits === true || mayMeetGrace(history, step))
   const { signalledAt = NEVER, killedAt = NEVER } = call
   const isStuck = to - (isLock ? signalledAt : killedAt) > limitMs && outages.every(isAbsence)
-  if (isStuck && !(isLock && steps.every(step => step.lock?.waits !== true))) {
-    const known = isSwitching
-      ? KnownFault.WAITING_SWITCH
-      : waitsForAnother(history, each, wait)
-        ? KnownFault.UNKILLABLE
-        : undefined
-    return finding('needless-wait', ', long after a signal', outages.length > 0 ? known : undefined)
-  }
-  if (isLock || outages.some(outage => mayNeed(history, each, outage, to))) return undefined
-  const known = isSwitching ? KnownFault.WAITING_SWITCH : spreadOf(history, each, wait)
-  return finding(
-    'needless-wait',
-    ', but needs no absent brick',
-    outages.length > 0 ? known : undefined,
-  )
+  // The kernel's locks ignore signals, and it drops those for a process that is exiting.
+  const isDeaf =
+    outages.length > 0 && (KERNEL_LOCKS.includes(wait.cause) || (!isLock && !call.process.isKilled))
+  if (isStuck && !isDeaf && !(isLock && steps.every(step => step.lock?.waits !== true)))
+    return finding('needless-wait', ', long after a signal')
+  const needsBrick = (which: ProgramCall): boolean =>
+    outages.some(outage => mayNeed(history, which, outage, to))
+  if (isLock || needsBrick(each)) return undefined
+  // The kernel locks the directory for the whole of a change of its entries.
+  const changes = othersDuring(history, each, wait).filter(other => ENTRY_CHANGE.test(other.text))
+  if (wait.cause === 'directory' && changes.some(needsBrick)) return undefined
+  return finding('needless-wait', ', but needs no absent brick')
 }
 
 /** The bricks are down, and their clients know it. Any call can run into a brick that is silent or hangs. */
@@ -95,41 +94,16 @@ function mayNeed(history: History, each: ProgramCall, outage: Disturbance, until
   return history.calls.some(call => isChange(call) && objects.some(id => call.text.includes(id)))
 }
 
-/** The known fault by which another call's wait has spread to this one. */
-function spreadOf(history: History, each: ProgramCall, wait: Wait): string | undefined {
-  if (othersDuring(history, each, wait).length === 0 && wait.cause !== 'slot') return undefined
-  if (wait.cause === 'directory') return KnownFault.LOCKED_DIRECTORY
-  const isForSlot = ({ call }: ProgramCall): boolean =>
-    call.waits.some(({ cause, from, to }) => cause === 'slot' && from < wait.to && to > wait.from)
-  const lacksSlot =
-    wait.cause === 'slot' ||
-    (wait.cause === 'page' && othersDuring(history, each, wait).some(isForSlot))
-  return lacksSlot ? KnownFault.FULL_SLOTS : undefined
-}
-
-/** The process is exiting, or waits behind a lock of the kernel or a write of another process. */
-function waitsForAnother(history: History, each: ProgramCall, wait: Wait): boolean {
-  const { client, steps, call } = each
-  if (wait.cause !== 'reply' || !call.process.isKilled) return true
-  const objects = objectsOf(each)
-  const isListing = steps.some(({ fop }) => fop === 'readdirp')
-  return history.calls.some(
-    other =>
-      other.client === client &&
-      other.buffered &&
-      other.owner !== steps[0]?.owner &&
-      other.started < wait.to &&
-      (isListing || objects.includes(other.gfid ?? '')),
-  )
-}
-
-/** The mount's other calls that have waited at the same time. */
+/** The mount's other calls that have waited at the same time, but not for a directory. */
 function othersDuring(history: History, each: ProgramCall, wait: Wait): ProgramCall[] {
   return history.programCalls.filter(
     other =>
       other !== each &&
       other.client === each.client &&
-      other.call.waits.some(({ from, to }) => from < wait.to && to > wait.from),
+      other.call.waits.some(
+        ({ cause, from, to }) =>
+          cause !== 'directory' && Math.min(to, wait.to) - Math.max(from, wait.from) > SHARED_MS,
+      ),
   )
 }
 
