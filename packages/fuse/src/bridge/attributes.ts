@@ -80,7 +80,7 @@ function unlinkedAttributes(node: Node, { errno }: Failure): Iatt | undefined {
 
 /** The first use of an inode needs a lookup, which also returns the attributes. */
 async function getattrByLookup(state: BridgeState, request: Request): Promise<void> {
-  const reply = await state.refresh(request.nodeid)
+  const reply = await state.refresh(request.nodeid, false, request.pid)
   if (reply.ok) state.attributesReply(request, reply.stat)
   else state.failInode(request, reply)
 }
@@ -166,7 +166,7 @@ const GRAPH_BITS =
 
 export async function setattr(state: BridgeState, request: Request): Promise<void> {
   const wanted = request.take(SETATTR_IN)
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid))
+  const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request))
   const node = state.nodes.get(request.nodeid)
   if ('ok' in inode || node === undefined) {
     state.failInode(request, 'ok' in inode ? inode : failure(Errno.ESTALE))
@@ -259,7 +259,7 @@ async function truncate(
 }
 
 export async function readlink(state: BridgeState, request: Request): Promise<void> {
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid))
+  const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request))
   if ('ok' in inode) return state.failInode(request, inode)
   const args = { loc: inodeLoc(inode), size: TARGET_BYTES_MAX }
   const reply = await state.graph.top.readlink(state.callers.ctx(request), args)
@@ -268,7 +268,7 @@ export async function readlink(state: BridgeState, request: Request): Promise<vo
 }
 
 export async function statfs(state: BridgeState, request: Request): Promise<void> {
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid))
+  const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request))
   if ('ok' in inode) return state.failInode(request, inode)
   const args = { loc: inodeLoc(inode) }
   const reply = await state.graph.top.statfs(state.callers.ctx(request), args)

@@ -3,6 +3,7 @@
 import {
   type BufferLoan,
   BufferPool,
+  type Ctx,
   Errno,
   type Failure,
   failure,
@@ -10,7 +11,9 @@ import {
   inodeLoc,
   LOCK_LOST,
   lockVerdict,
+  needsNextGraph,
   OpenFlag,
+  type Reply,
   syncLateWrite,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -59,7 +62,7 @@ const copies = new BufferPool(SPARE_COPIES_MAX)
 export async function open(state: BridgeState, request: Request): Promise<void> {
   const { flags, openFlags } = request.take(OPEN_IN)
   const reads = (flags & (OpenFlag.ACCMODE | OpenFlag.TRUNC)) === OpenFlag.RDONLY
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid, reads))
+  const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request, reads))
   const node = state.nodes.get(request.nodeid)
   if ('ok' in inode || node === undefined) {
     state.failInode(request, 'ok' in inode ? inode : failure(Errno.ESTALE))
@@ -187,9 +190,18 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   const { acknowledged } = file
   if (!file.dirty && file.flushing === 0 && !file.node.locked && acknowledged === file.flushed)
     return replyWithWriteError(state, request, file, { ok: true })
+  const ctx = state.callers.ctx(request, lockOwner)
+  const flushing = flushOnGraph(state, ctx, file)
+  file.lastFlush = flushing
+  const reply = await state.outlasting(request, ctx, flushing)
+  if (reply !== undefined) replyWithWriteError(state, request, file, reply)
+}
+
+async function flushOnGraph(state: BridgeState, ctx: Ctx, file: OpenFile): Promise<Reply<'flush'>> {
+  const { acknowledged } = file
+  const lockOwner = ctx.lkOwner
   file.dirty = false
   file.flushing += 1
-  const ctx = state.callers.ctx(request, lockOwner)
   const reply = await onCurrentGraph(state, file, ({ top }, fd) => {
     // No later graph may request the owner's locks again.
     state.files.closed(file.node, lockOwner)
@@ -200,7 +212,7 @@ export async function flush(state: BridgeState, request: Request): Promise<void>
   state.files.closed(file.node, lockOwner)
   if (file.syncing !== undefined) await file.syncing
   if (reply.ok) state.files.markFlushed(file, acknowledged)
-  replyWithWriteError(state, request, file, reply)
+  return reply
 }
 
 function fileToSync(state: BridgeState, request: Request, handle: number): OpenFile | undefined {
@@ -243,6 +255,8 @@ function replyWithWriteError(
 export async function release(state: BridgeState, request: Request): Promise<void> {
   const { fh, releaseFlags, lockOwner } = request.take(RELEASE_IN)
   const file = state.files.get(fh)
+  // A graph switch or a syncfs finds cached writes only through their open file.
+  if (file !== undefined && file.flushing > 0) await file.lastFlush
   if (file !== undefined && (releaseFlags & RELEASE_FLOCK_UNLOCK) !== 0)
     await unlockAll(state, request, file, lockOwner)
   if (file !== undefined && file.acknowledged > file.flushed)
@@ -280,8 +294,12 @@ export async function fsync(state: BridgeState, request: Request): Promise<void>
   const fd = file.fd.ref()
   const datasync = (fsyncFlags & FSYNC_FDATASYNC) !== 0
   const { acknowledged } = file
-  const reply = await state.graph.top.fsync(state.callers.ctx(request), { fd, datasync })
+  const ctx = state.callers.ctx(request)
+  const reply = await state.graph.top.fsync(ctx, { fd, datasync })
   fd.unref()
+  // The request is repeated, or its caller must not wait for the bridge's own sync.
+  if (!reply.ok && (needsNextGraph(reply) || state.graph.info.brickWaits.hasGivenUp(ctx)))
+    return state.failInode(request, reply)
   if (file.syncing !== undefined) await file.syncing
   if (reply.ok) state.files.markFlushed(file, acknowledged)
   replyWithWriteError(state, request, file, reply)

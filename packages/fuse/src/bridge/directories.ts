@@ -34,7 +34,7 @@ import type { BridgeState } from './state.ts'
 
 export async function opendir(state: BridgeState, request: Request): Promise<void> {
   const { flags } = request.take(OPEN_IN)
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid, true))
+  const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request, true))
   const node = state.nodes.get(request.nodeid)
   if ('ok' in inode || node === undefined) {
     state.failInode(request, 'ok' in inode ? inode : failure(Errno.ESTALE))

@@ -48,7 +48,7 @@ async function parentOf(
   request: Request,
   nodeid: number,
 ): Promise<Inode | undefined> {
-  const parent = await state.resolve(nodeid)
+  const parent = await state.resolve(nodeid, false, request.pid)
   if (!('ok' in parent)) return parent
   state.failInode(request, parent)
   return undefined
@@ -187,7 +187,7 @@ export async function create(state: BridgeState, request: Request): Promise<void
 export async function link(state: BridgeState, request: Request): Promise<void> {
   const { oldnodeid } = request.take(LINK_IN)
   const name = request.name()
-  const old = state.ready(oldnodeid) ?? (await state.resolve(oldnodeid))
+  const old = state.ready(oldnodeid) ?? (await state.resolve(oldnodeid, false, request.pid))
   if ('ok' in old) {
     state.failInode(request, old)
     return

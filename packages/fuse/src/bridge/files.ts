@@ -23,6 +23,8 @@ export interface OpenFile {
   dirty: boolean
   /** The flushes in progress. Their writes can still fail, although `dirty` is no longer set. */
   flushing: number
+  /** The end of the last one. That of a killed program can outlast the file's RELEASE. */
+  lastFlush: Promise<unknown> | undefined
   /** With `recover`: the number of acknowledged changes, and how many of them the bricks are known to have. */
   acknowledged: number
   flushed: number
@@ -69,6 +71,7 @@ export class FileTable {
       syncing: undefined,
       dirty: false,
       flushing: 0,
+      lastFlush: undefined,
       acknowledged: 0,
       flushed: 0,
       damaged: false,

@@ -104,11 +104,13 @@ async function setNonBlocking(
     return reply
   }
   // To the bricks, the previous graph is a rival.
-  const reply = await onCurrentGraph(state, file, send, ({ top }, fd, { ok }) =>
+  const sending = onCurrentGraph(state, file, send, ({ top }, fd, { ok }) =>
     ok && !unlocks
       ? top.lk(ctx, { fd, command, flock: { ...flock, type: LockType.UNLCK } })
       : undefined,
   )
+  const reply = await (unlocks ? state.outlasting(request, ctx, sending) : sending)
+  if (reply === undefined) return
   if (!reply.ok) return state.failInode(request, reply)
   await replyGranted(state, request, wanted)
 }

@@ -4,6 +4,7 @@
  */
 
 import {
+  type Ctx,
   Dict,
   encodeName,
   entryLoc,
@@ -162,7 +163,7 @@ export class BridgeState {
    * The inode behind a node, looked up by its gfid when the present graph does not know it, or only
    * from a listing. `opening`: for a read-only open or an opendir, which a recent listing suffices for.
    */
-  async resolve(nodeid: number, opening = false): Promise<Inode | Failure> {
+  async resolve(nodeid: number, opening = false, pid = 0): Promise<Inode | Failure> {
     const node = this.nodes.get(nodeid)
     if (node === undefined) return failure(Errno.ESTALE)
     const { root } = this.graph.inodes
@@ -170,19 +171,24 @@ export class BridgeState {
       if (node.inode !== root) this.nodes.rebind(node, root)
       return root
     }
-    const reply = await this.refresh(nodeid, opening)
+    const reply = await this.refresh(nodeid, opening, pid)
     return reply.ok ? node.inode : reply
   }
 
+  /** Resolves a request's node. SIGKILL for its caller ends a wait for a brick. */
+  resolveFor({ nodeid, pid }: Request, opening = false): Promise<Inode | Failure> {
+    return this.resolve(nodeid, opening, pid)
+  }
+
   /** Looks a node up by its gfid in the graph in use, and binds it to what is found. */
-  async refresh(nodeid: number, opening = false): Promise<Reply<'lookup'>> {
+  async refresh(nodeid: number, opening = false, pid = 0): Promise<Reply<'lookup'>> {
     const node = this.nodes.get(nodeid)
     if (node === undefined) return failure(Errno.ESTALE)
     const { inodes, top } = this.graph
     const inode =
       node.inode.table === inodes ? node.inode : (inodes.find(node.gfid) ?? inodes.create())
     const loc = { ...inodeLoc(inode), gfid: node.gfid }
-    let reply = await top.lookup(ROOT_CTX, { loc, opening })
+    let reply = await top.lookup({ ...ROOT_CTX, pid }, { loc, opening })
     if (
       !reply.ok &&
       node.opened > 0 &&
@@ -236,6 +242,22 @@ export class BridgeState {
     }
     removed.nlink = 0
     this.removedDirectories.set(node, removed)
+  }
+
+  /**
+   * Awaits work that must be finished even if its caller is killed during a wait for a brick. That caller
+   * gets EINTR immediately, and the result is then undefined.
+   */
+  async outlasting<T extends object>(
+    request: Request,
+    ctx: Ctx,
+    work: Promise<T>,
+  ): Promise<T | undefined> {
+    const result = await this.graph.info.brickWaits.unlessGivenUp(ctx, work)
+    if (result !== 'given-up') return result
+    this.device.replyError(request.unique, Errno.EINTR)
+    await work
+    return undefined
   }
 
   fail(request: Request, problem: Failure): void {

@@ -61,7 +61,7 @@ export async function setxattr(state: BridgeState, request: Request): Promise<vo
     if (node !== undefined) state.invalidations.everything(node.inode)
     return state.ok(request)
   }
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid))
+  const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request))
   if ('ok' in inode) return state.failInode(request, inode)
   const ctx = state.callers.ctx(request)
   const { top } = state.graph
@@ -83,7 +83,7 @@ export async function removexattr(state: BridgeState, request: Request): Promise
   const name = request.name()
   const refused = IDENTITIES.has(name) ? Errno.EPERM : refusal(name, state.options)
   if (refused !== undefined) return state.fail(request, failure(refused))
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid))
+  const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request))
   if ('ok' in inode) return state.failInode(request, inode)
   const ctx = state.callers.ctx(request)
   const { top } = state.graph
@@ -105,7 +105,7 @@ export async function getxattr(state: BridgeState, request: Request): Promise<vo
     const errno = name.startsWith(ACL_PREFIX) ? Errno.EOPNOTSUPP : Errno.ENODATA
     return state.fail(request, failure(errno))
   }
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid))
+  const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request))
   if ('ok' in inode) return state.failInode(request, inode)
   if (name === 'glusterfs.gfid') return answer(state, request, size, gfidToBytes(inode.gfid))
   if (name === 'glusterfs.gfid.string')
@@ -133,7 +133,7 @@ async function fetch(
 
 export async function listxattr(state: BridgeState, request: Request): Promise<void> {
   const { size } = request.take(GETXATTR_IN)
-  const inode = state.ready(request.nodeid) ?? (await state.resolve(request.nodeid))
+  const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request))
   if ('ok' in inode) return state.failInode(request, inode)
   const reply = await fetch(state, state.callers.ctx(request), inode, '')
   if (!reply.ok) return state.failInode(request, reply)
