@@ -51,8 +51,6 @@ const CASES: Case[] = [
   ({ h }) => h.read(B(4), { offset: 1, length: 2, position: null }),
   ({ h }) => h.read({ buffer: B(4), position: -1 }),
   ({ h }) => h.read(B(4), 0, 4, -1),
-  ({ h }) => h.read(B(4), 0, 4, 1.5),
-  ({ h }) => h.read(B(4), 0, 4, '3'),
   ({ h }) => h.read(B(4), 0, -1),
   ({ h }) => h.read(B(4), 0, 5),
   ({ h }) => h.read(B(4), null, null, 2),
@@ -169,7 +167,6 @@ const CASES: Case[] = [
       .mkdir(`${f}2`, { mode: null })
       .then(() => fs.stat(`${f}2`))
       .then(s => s.mode),
-  ({ fs, f }) => fs.symlink(f, `${f}2`, 'x'),
   ({ fs, f }) => fs.symlink('ab', `${f}2`).then(() => fs.readlink(`${f}2`, 'hex')),
   ({ fs, f }) => fs.unlink(new URL(`http://host${f}`)),
   ({ fs }) => fs.unlink(5),
@@ -217,6 +214,25 @@ it.each(
 )('%s', async (_, run) => {
   const expected = await outcome(nodeFs as unknown as Fs, `${local}/`, run)
   expect(await outcome(volume as unknown as Fs, '/', run)).toEqual(expected)
+})
+
+const FIRST_BYTES = { bytesRead: 4, buffer: Buffer.from('0123') }
+
+// Node 24 has changed these results. Programs that were written against a release may rely on those of Node 20.
+it.each<[string, Case, unknown]>([
+  ['a fractional position', ({ h }) => h.read(B(4), 0, 4, 1.5), FIRST_BYTES],
+  ['a position as text', ({ h }) => h.read(B(4), 0, 4, '3'), FIRST_BYTES],
+  [
+    'an unknown type of link',
+    ({ fs, f }) => fs.symlink(f, `${f}2`, 'x'),
+    'ERR_FS_INVALID_SYMLINK_TYPE',
+  ],
+])('%s has the result of Node 20', async (_, run, result) => {
+  expect(await outcome(volume as unknown as Fs, '/', run)).toEqual({
+    result,
+    content: '0123456789',
+    mode: 0o100_644,
+  })
 })
 
 it.each([
