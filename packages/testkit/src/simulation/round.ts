@@ -20,6 +20,8 @@ const RETAINED_MS = 40_000
 /** The hurried operations have ended by then. */
 const RACE_MS = 200
 const SHORT_MS_MAX = 9000
+/** Longer than the oracle lets a call wait without need. */
+const ABSENCE_MS = 30_000
 /** Of the faults of one round together, but for short ones. */
 const FAULTS_MS_MAX = 700_000
 /** For calls that wait for a dead client's lock. */
@@ -132,12 +134,14 @@ export class Round {
     const stage = this.#stage
     // More operations would change every file and directory.
     stage.pace.allow(OPENING_OPERATIONS)
+    // No file needs an arbiter.
+    if (stage.scenario.plan.arbiter) this.#position = 0
     await this.#strike('kill', false, SHORT_MS_MAX)
     await stage.until(() => stage.isConnected(), RECONNECT_MS_MAX)
     stage.pace.burst(OPERATIONS_MAX / 2)
     stage.pace.hurry(0)
     this.#position += 1
-    await this.#strike('kill', false)
+    await this.#strike('kill', false, ABSENCE_MS)
   }
 
   async #overlap(): Promise<void> {
@@ -238,6 +242,7 @@ export class Round {
     // Without further calls, nothing covers up what the fault has done to the last ones.
     const races = isHealing && stage.scenario.habits.includes('racing') && rng.chance(0.7)
     if (races) stage.pace.rest(Number.POSITIVE_INFINITY)
+    else if (this.#course === 'absence') stage.pace.burst(STRUCK_OPERATIONS)
     else if (rng.chance(0.25)) stage.pace.rest(ms)
     else stage.pace.hurry(STRUCK_OPERATIONS)
     if (ms > RETAINED_MS) stage.history.reopenings.push(stage.history.now())
@@ -300,6 +305,7 @@ export class Round {
     }
     const strike = (): SimulatedBrick[] => {
       stage.note(power ? 'all servers lose power' : "all the servers' processes are killed")
+      stage.focus.phase += 1
       this.#damage.blackout(power)
       const count = scenario.sparesClients ? Number(scenario.takesOneClient) : undefined
       for (const client of stage.liveClients.slice(0, count)) stage.killClient(client, !power)
@@ -335,6 +341,7 @@ export class Round {
       await stage.fillClients()
     }
     await Promise.all([...bricks.map(start), startOthers()])
+    stage.focus.phase += 1
     this.#damage.repaired()
     if (!scenario.isSpread) return
     await stage.until(() => stage.isConnected(), RECONNECT_MS_MAX)

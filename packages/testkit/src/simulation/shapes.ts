@@ -82,7 +82,7 @@ export const SHAPES = {
   'locks-blackout': { weight: 2, layouts: [...THREE, DISPERSE_3, ...DISTRIBUTE], courses: ['blackout'], commands: [], clients: 3, faults: ['power', 'power', 'kill'], operations: ['lock', 'create'], habits: ['holding'] },
   'cut-off': { weight: 3, layouts: [...DISTRIBUTE, ...STRIPES, ...twice([REPLICA_3])], courses: ['one-brick'], commands: [], clients: 2, faults: ['partition'], outages: 'medium', operations: ['append', 'write', 'truncate'], volumeOptions: SHARDED },
   stalls: { weight: 2, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'overlapping'], commands: [], faults: ['pause', 'pause', 'late-message'], outages: 'medium', socketBytes: 512, operations: ['write', 'scratch'] },
-  'sparse-power': { weight: 2, layouts: [...DISTRIBUTE, ...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['blackout'], commands: [], faults: ['power'], operations: ['write'], habits: ['narrow'], volumeOptions: SHARDED, traits: { isSpread: true, sparesClients: true } },
+  'sparse-power': { weight: 2, layouts: [...DISTRIBUTE, ...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['blackout'], commands: [], faults: ['power'], operations: ['write', 'write', 'truncate'], habits: ['narrow', 'phased'], volumeOptions: SHARDED, traits: { isSpread: true, sparesClients: true } },
   'sparse-cut': { weight: 2, layouts: [...THREE, DISPERSE_3, ...twice([REPLICA_3])], courses: ['storm'], commands: [], clients: 2, faults: ['cut', 'cut', 'full'], operations: ['write', 'truncate'], habits: ['narrow', 'focused'], volumeOptions: SHARDED },
   crowd: { weight: 1, layouts: [REPLICA_3], clients: 5, faults: ['kill'], operations: ['create', 'rename', 'mkdir'] },
   replaced: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['replace-brick'] },

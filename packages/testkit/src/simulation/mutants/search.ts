@@ -81,7 +81,7 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/a-hole/, has('sparse-cut')],
   [/a-hole/, ({ isSpread, plan }) => !isSpread && plan.sets > 1],
   [/-loss$|no-error/, ({ isSpread }) => isSpread],
-  [/vanished-block|hides-the-shards/, has('sparse-power')],
+  [/-loss$|hides-the-shards/, has('sparse-power')],
   [/vanished-block|hides-the-shards|no-error|the-reach/, ({ plan }) => plan.setSize === 1],
   [/no-error/, strikes('full')],
   [/no-error/, favours('write', 'create')],
