@@ -1,6 +1,7 @@
 /**
  * Feeder: keeps this server's bricks supplied with totals. Each brick holds one request until it needs
- * new totals or the interval has passed. The reply starts the next sum.
+ * new totals or the interval has passed. The reply starts the next sum, unless no fop waits and this server has a
+ * fresh one: its own, or the leader's (rounds.ts).
  */
 
 import { delay, onBug } from '@ashlar/core'
@@ -12,9 +13,11 @@ import type { CommandContext } from '../shared/command-context.ts'
 import { totalFor } from './sum.ts'
 import type { Sum, Summer } from './summer.ts'
 
-const INTERVAL_MS = 2000
+export const INTERVAL_MS = 2000
 /** Bricks without waiting fops share a sum of this age. */
 const SHARED_MS = 1500
+/** Bricks are fed at most so long after the start of the leader's round, while its sum is still fresh. */
+const AFTER_ROUND_MS = 900
 const REPLY_MS_MAX = INTERVAL_MS + 3000
 const RETRY_MS = 250
 
@@ -24,8 +27,10 @@ export class Feeder {
   readonly #onSum: (sum: Sum) => void
   /** The paths of the bricks that are being fed. */
   readonly #fed = new Set<string>()
-  /** By volume id: the latest sum that was started here. */
+  /** By volume id: the latest sum that was started here or by the leader. */
   readonly #rounds = new Map<string, { startedAt: number; volume: Volume; sum: Promise<Sum> }>()
+  /** By volume id: the start of the leader's last round. */
+  readonly #ledAt = new Map<string, number>()
   #stopped = false
 
   constructor(context: CommandContext, summer: Summer, onSum: (sum: Sum) => void) {
@@ -44,7 +49,9 @@ export class Feeder {
         this.#feed(path)
           .finally(() => {
             this.#fed.delete(path)
-            if (this.#fed.size === 0) this.#rounds.clear()
+            if (this.#fed.size > 0) return
+            this.#rounds.clear()
+            this.#ledAt.clear()
           })
           .catch(onBug(env, 'summing the usage'))
       }
@@ -53,6 +60,15 @@ export class Feeder {
 
   stop(): void {
     this.#stopped = true
+  }
+
+  /** Takes a sum of the leader, unless a brick may have got a newer one. */
+  offer(sum: Sum): void {
+    const { volume, startedAt } = sum
+    this.#ledAt.set(volume.id, startedAt)
+    if (startedAt < (this.#rounds.get(volume.id)?.startedAt ?? -Infinity)) return
+    this.#rounds.set(volume.id, { startedAt, volume, sum: Promise.resolve(sum) })
+    this.#onSum(sum)
   }
 
   async #feed(path: string): Promise<void> {
@@ -77,7 +93,7 @@ export class Feeder {
         ticket: demand?.ticket ?? '',
         totals: [...sum.objects.values()].map(summed => totalFor(volume, index, summed)),
         complete: sum.silent.length === 0,
-        waitMs: included ? INTERVAL_MS : RETRY_MS,
+        waitMs: included ? this.#intervalMs(volume) : RETRY_MS,
       }
       const spec = bricks.spec(volume, brick)
       const reply = await callBrick(
@@ -89,6 +105,17 @@ export class Feeder {
       demand = reply.ok ? reply.result : undefined
       if (demand === undefined) await delay(pool.env.clock, RETRY_MS)
     }
+  }
+
+  /**
+   * Shortens the interval until the feeds follow the leader's rounds. Each feed renews a brick's share of the room,
+   * so the interval stays long enough that the next sum is one that has started after this feed.
+   */
+  #intervalMs({ id }: Volume): number {
+    const sinceMs = this.#context.pool.env.clock.monotonic() - (this.#ledAt.get(id) ?? -Infinity)
+    if (sinceMs > 2 * INTERVAL_MS) return INTERVAL_MS
+    const lateMs = (sinceMs % INTERVAL_MS) - AFTER_ROUND_MS
+    return Math.max(SHARED_MS, INTERVAL_MS - Math.max(0, Math.round(lateMs)))
   }
 
   #sharedSum(volume: Volume): Promise<Sum> {

@@ -10,7 +10,8 @@ import type { Feature } from '../shared/feature.ts'
 import { QuotaCommands } from './commands.ts'
 import { Feeder } from './feeder.ts'
 import { Monitor } from './monitor.ts'
-import { QUOTA_LOCATE, QUOTA_USAGE } from './procedures.ts'
+import { QUOTA_COLLECT, QUOTA_LOCATE, QUOTA_SHARE, QUOTA_USAGE } from './procedures.ts'
+import { Rounds } from './rounds.ts'
 import { Summer } from './summer.ts'
 
 /** glusterd does the quota daemon's work itself. This row starts nothing, and gives it a status line. */
@@ -39,6 +40,11 @@ export function quotaFeature(
   const summer = new Summer(context)
   const monitor = new Monitor(context, summer, record)
   const feeder = new Feeder(context, summer, sum => monitor.observe(sum))
+  const rounds = new Rounds(context, summer, sum => feeder.offer(sum))
+  const follow = (): void => {
+    feeder.follow()
+    rounds.follow()
+  }
   const commands = new QuotaCommands(context, summer, record)
   return {
     routes: {
@@ -50,13 +56,18 @@ export function quotaFeature(
     },
     procedures: [
       handle(QUOTA_USAGE, request => summer.local(request)),
+      handle(QUOTA_COLLECT, request => rounds.collect(request)),
+      handle(QUOTA_SHARE, request => rounds.receive(request)),
       handle(QUOTA_LOCATE, request => summer.locate(request)),
     ],
     services: [QUOTA_DAEMON],
     problems: () => monitor.problems(),
     figures: () => monitor.figures(),
-    start: () => feeder.follow(),
-    follow: async () => feeder.follow(),
-    stop: async () => feeder.stop(),
+    start: follow,
+    follow: async () => follow(),
+    stop: async () => {
+      feeder.stop()
+      rounds.stop()
+    },
   }
 }

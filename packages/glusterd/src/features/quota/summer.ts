@@ -16,11 +16,11 @@ import type { ReplyOf, RequestOf } from '../../pool/transport/procedure.ts'
 import { callBrick } from '../../system/brick-call.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { QUOTA_LOCATE, QUOTA_USAGE } from './procedures.ts'
-import { brickSettings, type Summed, sumReports } from './sum.ts'
+import { brickSettings, type Reports, type Summed, sumReports } from './sum.ts'
 
 /** Writes can be waiting for a sum, so a hung brick or server is soon left out. */
 const BRICK_MS_MAX = 1000
-const SERVER_MS_MAX = 1500
+export const SERVER_MS_MAX = 1500
 /** A brick fetches its volfile a moment after the commit, and rejects requests until then. */
 const VOLFILE_ATTEMPTS = 20
 const VOLFILE_PAUSE_MS = 50
@@ -54,8 +54,7 @@ export class Summer {
   }
 
   async sum(volume: Volume, request: SumRequest): Promise<Sum> {
-    const { env, state } = this.#context.pool
-    const startedAt = env.clock.monotonic()
+    const startedAt = this.#context.pool.env.clock.monotonic()
     const outcomes = await this.#context.callAll(
       serversOf(volume.bricks),
       QUOTA_USAGE,
@@ -65,6 +64,13 @@ export class Summer {
     const reports = new Map<string, readonly UsageReport[]>(
       outcomes.flatMap(({ reply }) => Object.entries(reply?.bricks ?? {})),
     )
+    return this.sumOf(volume, startedAt, reports, request.only === undefined)
+  }
+
+  /** Sums reports that were requested at `startedAt`. Only a sum with all limits is remembered. */
+  sumOf(volume: Volume, startedAt: number, received: Reports, hasAllLimits = true): Sum {
+    const { state } = this.#context.pool
+    const reports = new Map(received)
     const replied = volume.bricks.filter(({ id }) => reports.has(id))
     const silent = inSets(volume.bricks, setWidth(volume)).filter(
       set => !set.some((brick, index) => reports.has(brick.id) && !isArbiter(volume, index)),
@@ -73,7 +79,7 @@ export class Summer {
       this.last(volume) === undefined ? undefined : this.#known.get(volume.id)?.reports
     for (const { id } of silent.flat()) reports.set(id, reports.get(id) ?? earlier?.get(id) ?? [])
     const sum = { volume, startedAt, objects: sumReports(volume, reports), replied, silent }
-    if (request.only === undefined && startedAt >= (this.last(volume)?.startedAt ?? 0))
+    if (hasAllLimits && startedAt >= (this.last(volume)?.startedAt ?? 0))
       this.#known.set(volume.id, { sum, reports })
     for (const [id, { sum: kept }] of this.#known)
       if (state.volume(kept.volume.name)?.id !== id) this.#known.delete(id)
