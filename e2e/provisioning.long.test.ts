@@ -245,7 +245,7 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     const estimate = String.raw`A rebalance is expected to move .+ \(50\.0% of the data\).*\n`
     expect(await gluster(`${grow} dry-run`)).toMatch(RegExp(`(New brick: .+\n){2}${estimate}$`))
     expect(await gluster(`--xml ${grow} dry-run`)).toMatch(/<expectedMove>\s*<share>0\.5</)
-    expect((await pool.call('GET', '/v1/volumes/waited')).bricks).toHaveLength(2)
+    expect(await gluster('volume info waited')).toContain('Number of Bricks: 2\n')
     expect(await gluster(`--wait ${grow}`)).toMatch(
       RegExp(`^${estimate}volume grow: waited: success`),
     )
