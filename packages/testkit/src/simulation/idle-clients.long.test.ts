@@ -64,18 +64,27 @@ it.each(TYPES.flatMap(([type, plan]) => Object.keys(CHANGES).map(name => [name, 
 )
 
 it('the late write of a client that was idle does not undo a heal', async () => {
-  const { rig, writer, idle, fd } = await healBesideIdleClient(REPLICA)
+  // Caches would serve the reads, and let the two writes reach the bricks in either order.
+  const caches = ['write-behind', 'open-behind', 'quick-read', 'stat-prefetch']
+  const volumeOptions = Object.fromEntries(caches.map(name => [`performance.${name}`, 'off']))
+  const { rig, writer, idle, fd } = await healBesideIdleClient({ ...REPLICA, volumeOptions })
   const { cluster } = rig
-  const { top, ctx } = idle.volume
-  // Fills the caches, so that the write is the first request that the silent link holds back.
-  good(await rig.finish(top.readv(ctx, { fd, offset: 0, size: 3, flags: 0 })))
+  const {
+    ctx,
+    graph: { top },
+  } = idle.volume
+  const other = await rig.finish(writer.volume.open('/a'))
+  // Refreshes the replicas' state, so that the write is the first request that the silent link holds back.
+  for (let n = 0; n < 2; n++) {
+    good(await rig.finish(top.readv(ctx, { fd, offset: 0, size: 3, flags: 0 })))
+    await rig.pass(50)
+  }
   cluster.network.set(idle.name, 'brick-0', 'silent')
   good(await rig.finish(idle.volume.writeFd(fd, 'bad')))
-  await rig.pass(4000)
-  await rig.finish(writer.volume.write('/a', 'two'))
-  await rig.pass(2000)
+  good(await rig.finish(writer.volume.writeFd(other, 'two')))
+  await rig.pass(3000)
   await rig.finish(cluster.healers[0].healInode(fd.inode.gfid))
-  await rig.pass(2000)
+  await rig.pass(3000)
   expect(differences(cluster)).toEqual([])
   cluster.network.set(idle.name, 'brick-0', 'good')
   await rig.pass(100)
