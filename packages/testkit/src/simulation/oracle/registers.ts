@@ -224,8 +224,11 @@ export class Registers {
       const own = onFile.filter(({ open, ended }) => open === call.open && ended > call.started)
       const following = own.filter(({ started }) => started > call.ended)
       const flush = following.find(({ fop }) => fop === 'flush' || fop === 'fsync')
-      // A lock request waits for the writes too, but does not report their failure.
-      const sent = following.find(each => each === flush || each.lock !== undefined)
+      // A lock request waits for the writes too, but does not report their failure. A signal ends such a wait.
+      const sent = following.find(
+        ({ fop, lock, errno }) =>
+          errno !== Errno.EINTR && (fop === 'flush' || fop === 'fsync' || lock !== undefined),
+      )
       const failed = own.some(each => each.errno !== 0 && each.started <= (flush?.ended ?? NEVER))
       const dueAt = this.#dueAt(call)
       const isSent = dueAt < NEVER && !own.some(each => each.errno !== 0 && each.started < dueAt)
