@@ -78,7 +78,7 @@ function isAbsence({ hasOnlyStops }: Disturbance): boolean {
 
 /** A brick that is down has the only current replica of an object only if a call has changed that since the last heal. */
 function mayNeed(history: History, each: ProgramCall, outage: Disturbance, until: number): boolean {
-  const objects = objectsOf(each)
+  const objects = [each, ...sameLookups(history, each)].flatMap(objectsOf)
   const isMigrating = history.during(each.client, outage.from, until, 'migration').length > 0
   if (isMigrating) return true
   if (objects.every(id => outage.spares?.(id) === true)) return false
@@ -92,6 +92,15 @@ function mayNeed(history: History, each: ProgramCall, outage: Disturbance, until
     call.ended > faultyFrom - POST_OP_MS &&
     !each.steps.includes(call)
   return history.calls.some(call => isChange(call) && objects.some(id => call.text.includes(id)))
+}
+
+/** A lookup that SIGKILL has ended shows no file. The other calls that have looked that entry up do. */
+function sameLookups(history: History, { steps, call }: ProgramCall): ProgramCall[] {
+  const last = steps.at(-1)
+  if (last?.fop !== 'lookup' || last.errno === 0 || !call.process.isKilled) return []
+  return history.programCalls.filter(other =>
+    other.steps.some(({ fop, text }) => fop === 'lookup' && text === last.text),
+  )
 }
 
 /** The mount's other calls that have waited at the same time, but not for a directory. */
