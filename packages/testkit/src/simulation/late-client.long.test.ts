@@ -1,7 +1,17 @@
 /** A client that has not received the volfile of an add-brick. */
 
 import { Volume } from '@ashlar/client'
-import { Dict, Errno, Iatt, needsNextGraph, OpenFlag, Seek, SetAttr } from '@ashlar/core'
+import {
+  Dict,
+  Errno,
+  failure,
+  Iatt,
+  needsNextGraph,
+  OpenFlag,
+  refusedUntilNextGraph,
+  Seek,
+  SetAttr,
+} from '@ashlar/core'
 import { changed } from '@ashlar/glusterd/volumes'
 import { describe, expect, it } from 'vitest'
 import { Task } from '../kernel/task.ts'
@@ -153,5 +163,32 @@ it.each(['library', 'mount'])(
       await rig.finish(file.sync())
       expect(String(await rig.finish(file.read(10_000)))).toBe('data')
     }
+  },
+)
+
+it.each([0, 2])(
+  "repeats no sharded fsync that has got a disk's error for block %i",
+  async failing => {
+    const plan = makePlan(1, { shape: 'distribute' })
+    const rig = await DirectedVolume.start({
+      ...plan,
+      sets: 1,
+      volumeOptions: { ...plan.volumeOptions, 'features.shard': 'on' },
+    })
+    const { volume, process } = rig.client(0)
+    const { fd } = await rig.finish(volume.create('/f'))
+    good(await rig.finish(volume.writeFd(fd, 'x'.repeat(3 * plan.blockBytes))))
+    const [child] = process.graph.xlator(`${rig.cluster.definition.name}-dht`).distribution.children
+    const { fsync } = child
+    let blocks = 0
+    child.fsync = async (ctx, args) => {
+      const index = args.fd === fd ? 0 : ++blocks
+      if (index === 1) return refusedUntilNextGraph()
+      const reply = await fsync(ctx, args)
+      return index === failing ? failure(Errno.EIO) : reply
+    }
+    expect(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false }))).toEqual(
+      failure(Errno.EIO),
+    )
   },
 )

@@ -1,11 +1,26 @@
 /** Helpers for the fops that features/shard sends on its own behalf. */
 
-import type { Ctx, Failure, Iatt, Inode, InodeTable } from '@ashlar/core'
+import {
+  type Ctx,
+  type Failure,
+  type Iatt,
+  type Inode,
+  type InodeTable,
+  needsNextGraph,
+} from '@ashlar/core'
 import { onBehalfOf } from '@ashlar/formats'
 
 /** Root, on behalf of the caller. It has no signal: an interrupt must not leave half a change. */
 export function asRoot(ctx: Ctx): Ctx {
   return { ...ctx, uid: 0, gid: 0, groups: onBehalfOf(ctx), signal: undefined }
+}
+
+/** The first failure, unless it would repeat the call and so hide the second. A disk reports a failed sync only once. */
+export function decisive(
+  first: Failure | undefined,
+  second: Failure | undefined,
+): Failure | undefined {
+  return first === undefined || needsNextGraph(first) ? (second ?? first) : first
 }
 
 export function isFailure(value: object | undefined): value is Failure {
@@ -32,7 +47,7 @@ export async function untilFailure<T>(
   const worker = async (first: T): Promise<void> => {
     for (let next: IteratorResult<T> = { value: first }; next.done !== true; ) {
       const result = await work(next.value)
-      failed ??= result
+      failed = decisive(failed, result)
       if (failed !== undefined) return
       next = iterator.next()
     }

@@ -27,7 +27,7 @@ import {
 import { blockCount, type Piece, piecesOf } from '@ashlar/formats'
 import { syncBricks } from '../../barriers.ts'
 import type { Allocation } from './allocation.ts'
-import { asRoot, isFailure, untilFailure } from './calls.ts'
+import { asRoot, decisive, isFailure, untilFailure } from './calls.ts'
 import { type Io, onBlock } from './read.ts'
 import type { Removals } from './removals.ts'
 import type { Locked } from './sharded-file.ts'
@@ -174,7 +174,8 @@ export async function fsync(io: FdIo, args: FopArgs['fsync']): Promise<Reply<'fs
       (async () => (datasync ? undefined : await file.settle(io)) ?? syncBase(io, args))(),
     ])
     if (failed !== undefined) for (const index of indices) file.unsynced.add(index)
-    if (base !== WRITES_LOST && (failed !== undefined || !base.ok)) return failed ?? base
+    const error = decisive(failed, base.ok ? undefined : base)
+    if (base !== WRITES_LOST && error !== undefined) return error
     // The loss of a write to a block is recorded for the file, possibly after the base file's sync.
     const { lostWrites } = self.graph
     if (failed === undefined) lostWrites.loseVanishedParts(file.inode.gfid, since)
