@@ -17,13 +17,13 @@ const sum = values => values.reduce((a, b) => a + b, 0)
 /** Three directories, with three subdirectories each. */
 const TREE = many(3).flatMap(a => [`/d${a}`, ...many(3, b => `/d${a}/e${b}`)])
 
-async function start(sets, directories, filesInEach) {
+async function start(sets, directories, filesInEach, nameOf = (d, n) => `f${d}-${n}`) {
   const plan = { ...makePlan(1, { shape: 'distribute' }), sets, clients: 1 }
   const volumeOptions = { ...plan.volumeOptions, 'diagnostics.count-fop-hits': 'on' }
   const rig = await DirectedVolume.start({ ...plan, volumeOptions })
   const { cluster } = rig
   const { volume } = rig.client(0)
-  const paths = directories.flatMap((path, d) => many(filesInEach, n => `${path}/f${d}-${n}`))
+  const paths = directories.flatMap((path, d) => many(filesInEach, n => `${path}/${nameOf(d, n)}`))
   for (const path of directories) good(await rig.finish(volume.mkdir(path)))
   for (const path of paths) good(await rig.finish(volume.mknod(path)))
   const daemon = async () => {
@@ -42,11 +42,19 @@ async function start(sets, directories, filesInEach) {
 
   return {
     rig,
+    paths,
     ranges,
     held,
     async addSet() {
       await rig.addSubvolume([rig.client(0)])
       await rig.finish(newSubvolumesOf((await daemon()).process.graph, sets).createAll(60_000))
+    },
+    decommission(set) {
+      const bricks = cluster.definition.bricks.map((brick, n) => ({
+        ...brick,
+        decommissioned: n === set,
+      }))
+      cluster.publish(changed(cluster.definition, { bricks }))
     },
     /** Starts a server's process. */
     async run(job, checkpoint?) {
@@ -163,16 +171,66 @@ it.each([
   ['other files too if one directory holds all', ['/large'], 72, true],
 ])('drains by moving %s', async (_, directories, files, movesOthers) => {
   const site = await start(6, directories, files)
-  const { cluster } = site.rig
   const before = site.held()
-  const bricks = cluster.definition.bricks.map((brick, n) => ({
-    ...brick,
-    decommissioned: n === 2,
-  }))
-  cluster.publish(changed(cluster.definition, { bricks }))
+  site.decommission(2)
   const servers = await runAll(site, jobsOf([2], 2, 'remove-brick', 2))
   const moved = await site.finish(servers)
   expect([site.held()[2], sum(moved) > before[2]]).toEqual([0, movesOthers])
   expect(servers.map(({ rebalancer }) => rebalancer.checkpoint.tally.filesFound)).toEqual(moved)
   await site.expectAllFiles()
 })
+
+it.each(['disk.img', 'data'])(
+  'gives a new set its share if each directory has only a file %s',
+  async name => {
+    const site = await start(
+      2,
+      many(48, d => `/d${d}`),
+      1,
+      () => name,
+    )
+    await site.addSet()
+    const moved = await site.finish(await runAll(site, jobsOf(many(3), 1)))
+    expect(moved).toEqual([site.held()[2]])
+    expect(site.held().filter(files => Math.abs(files / 16 - 1) > 0.1)).toEqual([])
+  },
+)
+
+it('evens out a drain whose layouts an earlier planner has written', async () => {
+  const site = await start(6, ['/large'], 300)
+  // The first range of the ring has only one neighbour.
+  const set = site.ranges('/large').findIndex(range => range.readUInt32BE(8) === 0)
+  site.decommission(set)
+  for (const kind of ['fix-layout', 'remove-brick'])
+    await site.finish(await runAll(site, jobsOf([set], 1, kind)))
+  expect(site.held()[set]).toBe(0)
+  expect(Math.max(...site.held())).toBeLessThan(75)
+})
+
+it.each(['rebalance', 'remove-brick'])(
+  'completes a %s beside a rename, a mkdir and an outage of the set with the plan',
+  async kind => {
+    const site = await start(3, TREE, 2)
+    const { rig, paths } = site
+    const isDrain = kind === 'remove-brick'
+    await site.addSet()
+    if (isDrain) site.decommission(0)
+    await rig.finish(rig.cluster.update(rig.client(0)))
+    const servers = await runAll(site, isDrain ? jobsOf([0], 2, kind, 2) : jobsOf(many(4), 2))
+    const { volume } = rig.client(0)
+    while (site.ranges('/d0/e1')[3] === undefined) await rig.pass(1)
+    good(await rig.finish(volume.rename('/d2/e2', '/d0/behind')))
+    paths.forEach((path, n) => (paths[n] = path.replace('/d2/e2', '/d0/behind')))
+    good(await rig.finish(volume.mkdir('/a')))
+    good(await rig.finish(volume.mknod('/a/new')))
+    paths.push('/a/new')
+    rig.cluster.stopBrick(3, false)
+    await rig.pass(5000)
+    for (const { rebalancer } of servers)
+      expect(rebalancer.progress.reason).toContain('gv0-client-3 is down')
+    await rig.cluster.startBrick(3)
+    await site.finish(servers)
+    expect(site.held()[0] === 0).toBe(isDrain)
+    await site.expectAllFiles()
+  },
+)

@@ -9,7 +9,18 @@
  */
 
 import { COMMIT_HASH_INVALID, type Layout } from '../layout.ts'
-import { forEachTransfer, layoutOf, movedShare, recut, type Ring, ringOf, sum } from './ring.ts'
+import type { Contents } from './contents.ts'
+import {
+  added,
+  forEachTransfer,
+  layoutOf,
+  movedShare,
+  recut,
+  type Ring,
+  ringOf,
+  sum,
+} from './ring.ts'
+import type { Skew } from './skew.ts'
 
 /** Of a subvolume's share. The hashes of the actual names add to this error. */
 const TOLERANCE = 0.05
@@ -26,6 +37,7 @@ const EVEN_MOVE_FACTOR_MAX = 1.2
 /** Relative to the cost of moving data, which a drift at the tolerance equals. */
 const INHERITANCE_COST = 3
 const UNEVENNESS_COST = 0.1
+const NEGLIGIBLE_COST = 1e-6
 
 /** In bytes, by subvolume. */
 export interface BalanceState {
@@ -65,8 +77,16 @@ export class Balance {
     this.state = { ...this.state, surveyed }
   }
 
-  /** Returns the next layout of a directory: `current` itself, `even`, or one without a commit hash. */
-  choose(current: Layout, bytes: number, even: Layout): Layout {
+  /**
+   * Returns the next layout of a directory: `current` itself, `even`, or one without a commit hash.
+   * Without `actual`, its bytes are taken to be spread evenly over the ring.
+   */
+  choose(
+    current: Layout,
+    bytes: number,
+    even: Layout,
+    actual?: { readonly skew: Skew; readonly contents: Contents },
+  ): Layout {
     if (bytes === 0) return even
     const shares = this.#shares
     const old = ringOf(current)
@@ -80,14 +100,18 @@ export class Balance {
     }
     const least = shares.map((_, n) => limit(n, -1))
     const most = shares.map((_, n) => limit(n, 1))
-    const cost = (ring: Ring): number => this.#cost(old, ring, { quotas, bytes, tolerated })
-    const next = recut(old, { shares, least, most, cost })
+    const skewCost = (ring: Ring): number => actual?.skew.cost(actual.contents, ring) ?? 0
+    const cost = (ring: Ring): number =>
+      this.#cost(old, ring, { quotas, bytes, tolerated }) + skewCost(ring)
+    const triesOneSided = actual?.skew.isSignificant === true
+    const next = recut(old, { shares, least, most, cost, triesOneSided })
     if (next === old) return current
 
     const evenRing = ringOf(even)
     const ideal = sum(gains(old.sizes, quotas))
     const prefersEven =
       movedShare(old, evenRing) <= EVEN_MOVE_FACTOR_MAX * ideal &&
+      skewCost(evenRing) <= skewCost(next) + NEGLIGIBLE_COST &&
       evenRing.sizes.every((size, n) => size >= (least[n] as number) && size <= (most[n] as number))
     return prefersEven ? even : layoutOf(next, COMMIT_HASH_INVALID)
   }
@@ -182,8 +206,4 @@ export function expectedMovement(
 
 function gains(before: readonly number[], after: readonly number[]): number[] {
   return added(after, before, -1).map(change => Math.max(0, change))
-}
-
-function added(values: readonly number[], others: readonly number[], factor: number): number[] {
-  return values.map((value, n) => value + factor * (others[n] as number))
 }

@@ -4,6 +4,7 @@ import type { Ctx } from '@ashlar/core'
 import type { Distribution } from '../volume.ts'
 import type { BalanceState } from './balance.ts'
 import type { Retrier } from './retry.ts'
+import type { SkewState } from './skew.ts'
 
 /** A server's part of the files of one subvolume. */
 export interface Share {
@@ -65,6 +66,7 @@ export interface Planning extends Pick<Plan, 'found'> {
   readonly foundInAll: readonly Count[]
   readonly surveys: boolean
   readonly balance: BalanceState
+  readonly skew: SkewState
   /** The directories with the most work, in bytes. */
   readonly largest: readonly { readonly hash: number; readonly work: number }[]
 }

@@ -6,10 +6,13 @@
 import type { DirentPlus, Gfid, Inode, Subvolume } from '@ashlar/core'
 import { isLinktoEntry } from '../linkto.ts'
 import { Balance } from './balance.ts'
+import { Contents } from './contents.ts'
 import { healSubdirectories, type ListedDirectory, listSubdirectories } from './directories.ts'
 import { Division, gfidHash } from './division.ts'
 import type { Count, JobDeps, Plan, Planning } from './job.ts'
 import { fixedLayout, fixLayout, isAdjustable, type LayoutChoice, weightsOf } from './layouts.ts'
+import { ringOf } from './ring.ts'
+import { Skew } from './skew.ts'
 import { throwIfStopped } from './steps.ts'
 import { FILE_COST_BYTES } from './tally.ts'
 
@@ -36,6 +39,7 @@ export class Planner {
   surveys: boolean
   readonly #deps: JobDeps
   readonly #balance: Balance
+  readonly #skew: Skew
   #largest: Planning['largest']
   #found: readonly Count[]
   #foundInAll: readonly Count[]
@@ -46,6 +50,7 @@ export class Planner {
     const { team } = deps.job
     this.#deps = deps
     this.#balance = new Balance(weightsOf(deps.volume), saved?.balance)
+    this.#skew = new Skew(weightsOf(deps.volume), saved?.skew)
     this.surveys = saved?.surveys ?? team !== undefined
     this.#largest = saved?.largest ?? []
     this.#found = saved?.found ?? Array.from({ length: team?.shares.length ?? 1 }, () => [0, 0])
@@ -57,6 +62,7 @@ export class Planner {
     return {
       surveys,
       balance: this.#balance.state,
+      skew: this.#skew.state,
       largest: this.#largest,
       found: this.#found,
       foundInAll: this.#foundInAll,
@@ -64,7 +70,7 @@ export class Planner {
   }
 
   get plan(): Plan {
-    const evensOut = this.#mayEvenOut && this.#balance.drainsUnevenly
+    const evensOut = this.#mayEvenOut && this.#skew.needsEvening(this.#balance.drainsUnevenly)
     const found = evensOut ? this.#foundInAll : this.#found
     return {
       evensOut,
@@ -82,14 +88,16 @@ export class Planner {
     found: (listed: readonly ListedDirectory[]) => void,
   ): Promise<() => void> {
     const remembered: ListedFile[] = []
-    let [files, bytes] = [0, 0]
+    const { volume } = this.#deps
+    const contents = new Contents(weightsOf(volume))
+    let files = 0
     const listed = await this.#list(directory, file => {
-      bytes += file.bytes
+      contents.add(volume.names.hash(file.name), file.on.index, file.bytes)
       if (++files <= REMEMBERED_FILES_MAX) remembered.push(file)
     })
     found(listed)
-    if (this.surveys) return this.#survey(directory, files, bytes)
-    await this.#fixLayout(directory, listed, bytes)
+    if (this.surveys) return this.#survey(directory, files, contents)
+    await this.#fixLayout(directory, listed, contents)
     return this.#count(directory, files === remembered.length ? remembered : undefined)
   }
 
@@ -111,12 +119,15 @@ export class Planner {
     return listSubdirectories(volume, ctx, directory, { visitFile })
   }
 
-  #survey(directory: Inode, files: number, bytes: number): () => void {
+  #survey(directory: Inode, files: number, { bytes, stored, squares }: Contents): () => void {
     const { volume } = this.#deps
     const layout = volume.states.get(directory)?.layout
     const weighed = { hash: gfidHash(directory.gfid), work: files * FILE_COST_BYTES + bytes }
     return () => {
-      if (layout !== undefined && isAdjustable(volume, layout)) this.#balance.survey(layout, bytes)
+      if (layout !== undefined && isAdjustable(volume, layout)) {
+        this.#balance.survey(layout, bytes)
+        this.#skew.survey({ stored, squares })
+      }
       if (weighed.work < SHARED_WORK_BYTES_MIN * volume.children.length) return
       const sorted = [...this.#largest, weighed].sort((a, b) => b.work - a.work)
       this.#largest = sorted.slice(0, SHARED_DIRECTORIES_MAX)
@@ -126,12 +137,13 @@ export class Planner {
   async #fixLayout(
     directory: Inode,
     listed: readonly ListedDirectory[],
-    bytes: number,
+    contents: Contents,
   ): Promise<void> {
     const { volume, ctx, job } = this.#deps
-    const balance = this.#balance
+    const [balance, skew] = [this.#balance, this.#skew]
+    const { bytes } = contents
     const choose: LayoutChoice | undefined =
-      job.team && ((current, even) => balance.choose(current, bytes, even))
+      job.team && ((current, even) => balance.choose(current, bytes, even, { skew, contents }))
     const before = volume.states.get(directory)?.layout
     let after = before
     if (before === undefined || fixedLayout(volume, directory, before, choose) !== before) {
@@ -139,7 +151,9 @@ export class Planner {
       await healSubdirectories(volume, ctx, directory, incomplete)
       after = await fixLayout(volume, ctx, directory, choose)
     }
-    if (before && after && isAdjustable(volume, before)) balance.record(before, after, bytes)
+    if (!before || !after || !isAdjustable(volume, before)) return
+    balance.record(before, after, bytes)
+    skew.record(contents, ringOf(after))
   }
 
   async #count(directory: Inode, remembered: ListedFile[] | undefined): Promise<() => void> {

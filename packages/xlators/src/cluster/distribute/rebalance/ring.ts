@@ -5,7 +5,7 @@
 
 import { emptyRange, Layout } from '../layout.ts'
 
-const RING_HASHES = 2 ** 32
+export const RING_HASHES = 2 ** 32
 /** Smaller parts of the ring are rounding errors. */
 const NEGLIGIBLE = 1 / RING_HASHES
 /** Places that are compared for one directory, and for each range if many are added or removed. */
@@ -27,6 +27,8 @@ export interface RingGoal {
   readonly most: readonly number[]
   /** Of several possible rings, the cheapest is chosen. */
   readonly cost: (ring: Ring) => number
+  /** Also try new ranges at the expense of one neighbour, which reach the middle of its range. */
+  readonly triesOneSided: boolean
 }
 
 /** `layout` must have neither holes nor overlaps. */
@@ -100,13 +102,25 @@ export function recut(old: Ring, goal: RingGoal): Ring {
     const inherited = heirs.map(heir => inherit(ring, leaving, heir, goal))
     ring = cheapest(ring.order.length > 1 ? [remove(ring, leaving, goal), ...inherited] : inherited)
   }
-  for (const added of unplaced()) {
-    const { order, sizes } = ring
-    const insertAt = (at: number): Ring =>
-      fit({ order: order.toSpliced(at, 0, added), sizes }, added, goal, shares[added])
-    ring = cheapest(sample([...order.keys(), order.length], added).map(insertAt))
+  for (const joining of unplaced()) {
+    const places = sample([...ring.order.keys(), ring.order.length], joining)
+    ring = cheapest(places.flatMap(at => insertions(ring, at, joining, goal)))
   }
   return staying.reduce((fitted, subvolume) => fit(fitted, subvolume, goal), ring)
+}
+
+/** The rings in which `joining` has a new range at this position. */
+function insertions({ order, sizes }: Ring, at: number, joining: number, goal: RingGoal): Ring[] {
+  const share = goal.shares[joining] as number
+  const donors = goal.triesOneSided ? order.slice(Math.max(0, at - 1), at + 1) : []
+  const oneSided = donors.map(donor => {
+    const size = sizes[donor] as number
+    const taken = Math.max(0, Math.min(share, size - (goal.least[donor] as number)))
+    return sizes.with(donor, size - taken).with(joining, taken)
+  })
+  return [sizes, ...oneSided].map(each =>
+    fit({ order: order.toSpliced(at, 0, joining), sizes: each }, joining, goal, share),
+  )
 }
 
 /** `heir` takes the range of `leaving`, and leaves its own to its neighbours. */
@@ -158,4 +172,12 @@ function resize(ring: Ring, subvolume: number, size: number, { least, most }: Ri
 
 export function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0)
+}
+
+export function added(
+  values: readonly number[],
+  others: readonly number[],
+  factor: number,
+): number[] {
+  return values.map((value, n) => value + factor * (others[n] as number))
 }
