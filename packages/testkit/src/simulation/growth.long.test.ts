@@ -1,6 +1,6 @@
 /** Rebalances and drains on several servers: what they move and cost, and how they survive their planner. */
 
-import { SpecialPid } from '@ashlar/core'
+import { Errno, SpecialPid } from '@ashlar/core'
 import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { controlOf } from '@ashlar/host'
 import { newSubvolumesOf, rebalancerOf } from '@ashlar/xlators'
@@ -234,3 +234,20 @@ it.each(['rebalance', 'remove-brick'])(
     await site.expectAllFiles()
   },
 )
+
+it('shares the plan if the last set has no room for it', async () => {
+  const site = await start(2, TREE, 1)
+  const { cluster } = site.rig
+  await site.addSet()
+  const full = { accesses: ['change'], errno: Errno.ENOSPC, chance: 1 }
+  const offers = []
+  cluster.network.filter = (_, to, bytes) => {
+    if (!to.startsWith('brick') || !bytes.includes('evensOut')) return true
+    offers.push(to)
+    cluster.bricks[2].disk.troubles.errors = to === 'brick-2' ? full : undefined
+    return true
+  }
+  await site.finish(await runAll(site, jobsOf(many(3), 2)))
+  expect(offers).toEqual(['brick-2', 'brick-1'])
+  site.expectSettled()
+})
