@@ -19,8 +19,11 @@ const IN_USE_MS = 20_000
 /** A reader waits for a refresh rather than get a snapshot that was finished longer ago. */
 const SNAPSHOT_AGE_MS_MAX = 2_500
 const SURVEY_MS_MAX = 2_000
-/** A connected server that is too busy to reply is represented by a report up to this old. */
-const REPORT_AGE_MS_MAX = 10_000
+/**
+ * A connected server that is too busy to reply is represented by a report up to this old. It exceeds
+ * the 15 s between two scrapes, or one missed survey would show that server's bricks as down.
+ */
+const REPORT_AGE_MS_MAX = 20_000
 /** Quorum is checked with a request to etcd, which takes seconds to fail. */
 const QUORUM_AGE_MS_MAX = 3_000
 const QUORUM_WAIT_MS_MAX = 1_000
