@@ -112,7 +112,8 @@ export interface Checkpoint {
   /** The crawler's checkpoint. */
   readonly after: readonly string[] | null
   readonly tally: Tally
-  /** Release 0.4.0 saved neither of these. */
+  /** Release 0.4.0 saved none of these three. */
+  readonly team?: Team | undefined
   readonly planning?: Planning | undefined
   readonly scope?: Scope
   readonly files: number

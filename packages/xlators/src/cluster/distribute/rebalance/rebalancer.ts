@@ -94,9 +94,12 @@ export class Rebalancer {
   #baseline: { readonly at: number; readonly work: number } | undefined
 
   /** A checkpoint of other layouts is ignored. */
-  constructor({ volume, job, uncertainSets }: RebalancerDeps, checkpoint?: Checkpoint) {
+  constructor({ volume, job: given, uncertainSets }: RebalancerDeps, checkpoint?: Checkpoint) {
     const isResumable = checkpoint?.pass !== 0 || checkpoint.planning !== undefined
-    const saved = checkpoint?.commitHash === job.commitHash && isResumable ? checkpoint : undefined
+    const saved =
+      checkpoint?.commitHash === given.commitHash && isResumable ? checkpoint : undefined
+    // A server of 0.4.0 that was down at the job's start omits `planned` from the records that it passes on.
+    const job = { ...given, team: given.team ?? saved?.team }
     const { signal } = this.#stop
     this.#volume = volume
     this.#job = job
@@ -144,11 +147,11 @@ export class Rebalancer {
 
   get checkpoint(): Checkpoint {
     const { files, bytes } = this.#mover
-    const { commitHash } = this.#job
+    const { commitHash, team } = this.#job
     const position = { pass: this.#pass, after: this.#crawler.checkpoint, tally: this.#tally }
     const planning = this.#pass === 0 ? (this.#planner?.state ?? this.#savedPlanning) : undefined
     const { scope } = this.#division
-    return { commitHash, ...position, planning, scope, files, bytes, seconds: this.#seconds }
+    return { commitHash, ...position, team, planning, scope, files, bytes, seconds: this.#seconds }
   }
 
   get progress(): RebalanceProgress {
