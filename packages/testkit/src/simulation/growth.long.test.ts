@@ -17,8 +17,13 @@ const sum = values => values.reduce((a, b) => a + b, 0)
 /** Three directories, with three subdirectories each. */
 const TREE = many(3).flatMap(a => [`/d${a}`, ...many(3, b => `/d${a}/e${b}`)])
 
-async function start(sets, directories, filesInEach, nameOf = (d, n) => `f${d}-${n}`) {
-  const plan = { ...makePlan(1, { shape: 'distribute' }), sets, clients: 1 }
+async function start(
+  sets,
+  directories,
+  filesInEach,
+  { nameOf = (d, n) => `f${d}-${n}`, shape = 'distribute' } = {},
+) {
+  const plan = { ...makePlan(1, { shape }), sets, clients: 1 }
   const volumeOptions = { ...plan.volumeOptions, 'diagnostics.count-fop-hits': 'on' }
   const rig = await DirectedVolume.start({ ...plan, volumeOptions })
   const { cluster } = rig
@@ -187,7 +192,7 @@ it.each(['disk.img', 'data'])(
       2,
       many(48, d => `/d${d}`),
       1,
-      () => name,
+      { nameOf: () => name },
     )
     await site.addSet()
     const moved = await site.finish(await runAll(site, jobsOf(many(3), 1)))
@@ -265,4 +270,16 @@ it('resumes with its plan after a server of 0.4.0 has rewritten the record of th
   await site.finish([await site.run({ ...job, team: undefined }, checkpoint)])
   expect(planned()).toEqual(before)
   site.expectSettled()
+})
+
+it('weighs the files of a set that lacks a brick, whose listings have no sizes', async () => {
+  const site = await start(1, [], 0, { shape: 'replica-3' })
+  const { rig } = site
+  for (const n of many(10)) await rig.finish(rig.client(0).volume.write(`/f${n}`, 'seven b'))
+  await site.addSet()
+  rig.cluster.stopBrick(2, false)
+  const servers = await runAll(site, jobsOf(many(2), 1))
+  const [moved] = await site.finish(servers)
+  expect(moved).toBeGreaterThan(0)
+  expect(servers[0].rebalancer.checkpoint.tally.bytesFound).toBe(7 * moved)
 })

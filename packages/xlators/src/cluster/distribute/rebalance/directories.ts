@@ -9,6 +9,7 @@ import {
   entryLoc,
   forEachConcurrently,
   type Gfid,
+  type Iatt,
   type Inode,
   inodeLoc,
   isGone,
@@ -17,6 +18,8 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { directoryNames } from '../../shared/paths-on-brick.ts'
+import { lookupXdata } from '../directory-view.ts'
+import { isLinkto, isLinktoEntry } from '../linkto.ts'
 import { lookup } from '../lookup.ts'
 import { listSubvolume } from '../subvolume-listing.ts'
 import { type Distribution, namelessLoc } from '../volume.ts'
@@ -38,11 +41,18 @@ export interface ListedDirectory {
   readonly subvolumes: number
 }
 
+export interface DescribedEntry {
+  readonly name: string
+  /** Empty if its lookup has failed. */
+  readonly stat: Iatt
+  readonly isStub: boolean
+}
+
 export interface ListingOptions {
   /** Default: all subvolumes. */
   readonly on?: readonly Subvolume[]
   /** Called for each other entry, with its attributes. */
-  readonly visitFile?: (entry: DirentPlus, on: Subvolume) => void
+  readonly visitFile?: (entry: DescribedEntry, on: Subvolume) => void
 }
 
 /** The subdirectories on any of the subvolumes. */
@@ -70,10 +80,16 @@ export async function listSubdirectories(
     else if (reply.stat.isDirectory)
       found.set(name, { name, gfid: reply.stat.gfid, isLeaf: reply.stat.nlink === 2 })
   }
-  const count = (child: Subvolume, entry: Dirent & Partial<DirentPlus>): void => {
+  const count = async (child: Subvolume, entry: Dirent & Partial<DirentPlus>): Promise<void> => {
     if (entry.type === TYPE_DIRECTORY || entry.stat?.isDirectory === true)
       listings.set(entry.name, (listings.get(entry.name) ?? 0) + 1)
-    else visitFile?.(entry as DirentPlus, child)
+    else if (visitFile !== undefined) {
+      const file = await describeEntry(volume, ctx, directory, {
+        entry: entry as DirentPlus,
+        on: child,
+      })
+      if (file !== undefined && !file.stat.isDirectory) visitFile(file, child)
+    }
   }
   const loc = inodeLoc(directory)
   for (let round = 0; renamed && round < LISTINGS_MAX; round++) {
@@ -87,7 +103,10 @@ export async function listSubdirectories(
         for await (const page of pages) {
           if ('ok' in page && isGone(page)) return
           if ('ok' in page) throw stepError('readdir', page)
-          if (round === 0) for (const entry of page) count(child, entry)
+          if (round === 0)
+            await forEachConcurrently<Dirent>(page, CONCURRENT_LOOKUPS, entry =>
+              count(child, entry),
+            )
           await forEachConcurrently<Dirent>(page, CONCURRENT_LOOKUPS, entry =>
             identify(child, entry),
           )
@@ -96,6 +115,24 @@ export async function listSubdirectories(
     )
   }
   return [...found.values()].map(each => ({ ...each, subvolumes: listings.get(each.name) ?? 0 }))
+}
+
+/**
+ * A listing omits the attributes of a file that is striped, is being changed, or may need a heal.
+ * Returns undefined if the entry was deleted.
+ */
+export async function describeEntry(
+  volume: Distribution,
+  ctx: Ctx,
+  directory: Inode,
+  { entry, on }: { readonly entry: DirentPlus; readonly on: Subvolume },
+): Promise<DescribedEntry | undefined> {
+  const { name, stat } = entry
+  if (!stat.isEmpty) return { name, stat, isStub: isLinktoEntry(volume, entry) }
+  const loc = entryLoc(directory, name, volume.self.inodes.create())
+  const reply = await on.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
+  if (reply.ok) return { name, stat: reply.stat, isStub: isLinkto(volume, reply.stat, reply.xdata) }
+  return isGone(reply) ? undefined : { name, stat, isStub: false }
 }
 
 /**

@@ -1,7 +1,6 @@
 /** FileMover: finds the files of a directory that this server must move, and moves them. */
 
 import {
-  type DirentPlus,
   entryLoc,
   Errno,
   type Gfid,
@@ -14,9 +13,10 @@ import {
 } from '@ashlar/core'
 import { listSubvolume } from '../subvolume-listing.ts'
 import { lookupXdata } from '../directory-view.ts'
-import { isLinkto, isLinktoEntry } from '../linkto.ts'
+import { isLinkto } from '../linkto.ts'
 import { repairName } from '../lookup.ts'
 import { type Distribution, namelessLoc, newInodeLoc } from '../volume.ts'
+import { describeEntry } from './directories.ts'
 import { isInShare } from './division.ts'
 import { handOverDirectory } from './hand-over.ts'
 import type { JobDeps, RebalanceJob, Share, Tally } from './job.ts'
@@ -140,36 +140,16 @@ export class FileMover {
       }
       for (const entry of entries) {
         if (signal.aborted) throw new MigrationError('retry', 'the job was stopped')
-        const candidate = await this.#describe(directory, source, entry)
-        if (candidate === undefined || candidate.stat.isDirectory) continue
-        const { stat, isStub, name } = candidate
+        const described = await describeEntry(volume, ctx, directory, { entry, on: source })
+        if (described === undefined || described.stat.isDirectory) continue
+        const { stat, isStub, name } = described
         if (job.kind === 'remove-brick' && !isInShare(stat.gfid, share)) continue
         if (!isStub) tally.scanned += 1
         const misplaced = volume.hashedChild(directory, name) !== source
         const interrupted = !isStub && entry.dict?.has(volume.linktoKey) === true
-        if (misplaced || interrupted) await visit(candidate)
+        if (misplaced || interrupted) await visit({ directory, source, ...described })
       }
     }
-  }
-
-  /** A listing omits the attributes of a file that is being changed or healed. */
-  async #describe(
-    directory: Inode,
-    source: Subvolume,
-    entry: DirentPlus,
-  ): Promise<Candidate | undefined> {
-    const { volume, ctx } = this.#deps
-    const { name, stat } = entry
-    if (!stat.isEmpty)
-      return { directory, name, stat, source, isStub: isLinktoEntry(volume, entry) }
-    const loc = entryLoc(directory, name, volume.self.inodes.create())
-    const reply = await source.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
-    if (reply.ok) {
-      const isStub = isLinkto(volume, reply.stat, reply.xdata)
-      return { directory, name, stat: reply.stat, source, isStub }
-    }
-    if (isGone(reply)) return undefined
-    return { directory, name, stat, source, isStub: false }
   }
 
   /** False also for a remaining subvolume, from which a drain moves files as a rebalance does. */

@@ -3,11 +3,15 @@
  * gives them their layouts, and counts the files that each server must move.
  */
 
-import type { DirentPlus, Gfid, Inode, Subvolume } from '@ashlar/core'
-import { isLinktoEntry } from '../linkto.ts'
+import type { Gfid, Inode, Subvolume } from '@ashlar/core'
 import { Balance } from './balance.ts'
 import { Contents } from './contents.ts'
-import { healSubdirectories, type ListedDirectory, listSubdirectories } from './directories.ts'
+import {
+  type DescribedEntry,
+  healSubdirectories,
+  type ListedDirectory,
+  listSubdirectories,
+} from './directories.ts'
 import { Division, gfidHash } from './division.ts'
 import type { Count, JobDeps, Plan, Planning } from './job.ts'
 import { fixedLayout, fixLayout, isAdjustable, type LayoutChoice, weightsOf } from './layouts.ts'
@@ -108,9 +112,9 @@ export class Planner {
 
   #list(directory: Inode, visit: (file: ListedFile) => void): Promise<ListedDirectory[]> {
     const { volume, ctx } = this.#deps
-    const visitFile = (entry: DirentPlus, on: Subvolume): void => {
+    const visitFile = (entry: DescribedEntry, on: Subvolume): void => {
       throwIfStopped(this.#deps)
-      if (isLinktoEntry(volume, entry)) return
+      if (entry.isStub) return
       const { gfid, size, blocks, nlink } = entry.stat
       const links = Math.max(1, nlink)
       const bytes = (INODE_BYTES + Math.min(size, blocks * 512)) / links
