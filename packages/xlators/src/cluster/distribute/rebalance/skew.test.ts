@@ -1,5 +1,6 @@
 /** Growths and drains of volumes whose files have natural names, without bricks. */
 
+import { SeededRandom, sized } from '@ashlar/testkit'
 import { expect, it } from 'vitest'
 import { hashBytes } from '../hash.ts'
 import { absentRange, Layout, NO_LAYOUT, planLayout } from '../layout.ts'
@@ -49,7 +50,31 @@ function change(directories, weights, isDrain) {
 
 const photos = count => d => many(count, n => `IMG_${d}_${n}.jpg`)
 
-// A step adds a set of that size, or drains the set at the negated position.
+function volumeOf(weights, count, namesOf) {
+  return many(count, d => {
+    const layout = evenLayout(weights, d)
+    return {
+      layout,
+      files: namesOf(d)
+        .map(hashOf)
+        .map(hash => ({ hash, on: layout.search(hash) })),
+    }
+  })
+}
+
+/** `step` adds a set of that size, or drains the set at the negated position. Returns the new weights. */
+function expectBounds(directories, before, step) {
+  const all = directories.flatMap(({ files }) => files)
+  const weights = step < 0 ? before.with(-step, 0) : [...before, step]
+  const ideal = step < 0 ? before[-step] / sum(before) : step / sum(weights)
+  expect(change(directories, weights, step < 0) / all.length / ideal).toBeLessThan(1.5)
+  const held = weights.map(() => 0)
+  const unit = sum(weights) / all.length
+  for (const { on } of all) held[on] += unit
+  expect(weights.filter((weight, n) => Math.abs(held[n] - weight) > 0.1 * weight)).toEqual([])
+  return weights
+}
+
 it.each([
   ['one name, which even layouts never move', 3, 300, () => ['disk.img'], [1000, 1000, -1]],
   ['one name, which even layouts always move', 2, 300, () => ['data'], [1000, 1000, -1]],
@@ -59,23 +84,24 @@ it.each([
   ['distinct names, on a wide volume', 100, 30, photos(4000), [1000]],
 ])('keeps both bounds for directories with %s', (_, sets, count, namesOf, steps) => {
   let weights = many(sets, () => 1000)
-  const directories = many(count, d => {
-    const layout = evenLayout(weights, d)
-    return {
-      layout,
-      files: namesOf(d)
-        .map(hashOf)
-        .map(hash => ({ hash, on: layout.search(hash) })),
-    }
-  })
-  const all = directories.flatMap(({ files }) => files)
-  for (const step of steps) {
-    const ideal = step < 0 ? weights[-step] / sum(weights) : step / (sum(weights) + step)
-    weights = step < 0 ? weights.with(-step, 0) : [...weights, step]
-    expect(change(directories, weights, step < 0) / all.length / ideal).toBeLessThan(1.5)
-    const held = weights.map(() => 0)
-    const unit = sum(weights) / all.length
-    for (const { on } of all) held[on] += unit
-    expect(weights.filter((weight, n) => Math.abs(held[n] - weight) > 0.1 * weight)).toEqual([])
-  }
+  const directories = volumeOf(weights, count, namesOf)
+  for (const step of steps) weights = expectBounds(directories, weights, step)
 })
+
+it.each(many(sized(2, 20), n => n + 1))(
+  'keeps both bounds through the history of seed %d',
+  seed => {
+    const rng = new SeededRandom(seed, 'skew')
+    const weight = () => 500 + rng.integer(1500)
+    let weights = many(3 + rng.integer(10), weight)
+    const directories = volumeOf(weights, 100, d =>
+      photos(Math.round(10 * 100 ** rng.between(0, 1)))(d),
+    )
+    for (let step = 0; step < 5; step++) {
+      const present = [...weights.keys()].filter(n => n > 0 && weights[n] > 0)
+      const removes = present.length > 1 && rng.chance(0.35)
+      weights = expectBounds(directories, weights, removes ? -rng.pick(present) : weight())
+      if (removes) change(directories, weights, false)
+    }
+  },
+)
