@@ -183,8 +183,6 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
   }
   if ((wanted.valid & Fattr.SIZE) !== 0) {
     const byHandle = (wanted.valid & Fattr.FH) !== 0
-    if (!byHandle && state.invalidations.uncertainRenames.needsLookup(node, request.pid))
-      return state.failInode(request, failure(Errno.ESTALE))
     if ((wanted.valid & Fattr.KILL_SUIDGID) !== 0) {
       const problem = await dropPrivileges(state, request, node)
       if (problem !== undefined) return state.failInode(request, problem)

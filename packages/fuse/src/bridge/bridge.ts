@@ -39,6 +39,7 @@ import { isPostponable } from './postponable.ts'
 import { raiseReadAhead } from './read-ahead.ts'
 import { Request } from './request.ts'
 import { canResend, negotiate, type Session } from './session.ts'
+import { needsPathLookup } from './stale-paths.ts'
 import { BridgeState } from './state.ts'
 import { FIRST_VIRTUAL_NODEID, VirtualNodes } from './virtual-nodes.ts'
 
@@ -324,6 +325,8 @@ export class FuseBridge {
     }
     if (request.unique < 0 && !mayRepeat(request, this.#state.nodes.ledger))
       return this.#state.device.replyError(request.unique, Errno.EIO)
+    if (needsPathLookup(this.#state, request))
+      return this.#state.device.replyError(request.unique, Errno.ESTALE)
     return isPostponable(request.opcode, this.#current.graph)
       ? this.#handleRepeating(handler, request)
       : this.#handle(handler, request)

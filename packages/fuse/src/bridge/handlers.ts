@@ -29,14 +29,6 @@ function batchForget(state: BridgeState, request: Request): void {
   }
 }
 
-function open(state: BridgeState, request: Request): Promise<void> | void {
-  const node = state.nodes.get(request.nodeid)
-  const isProvisional = node?.cache.needsLookup(request.pid) === true
-  if (!state.invalidations.uncertainRenames.needsLookup(node, request.pid) && !isProvisional)
-    return data.open(state, request)
-  state.device.replyError(request.unique, Errno.ESTALE)
-}
-
 function getattr(state: BridgeState, request: Request): Promise<void> | void {
   const node = state.nodes.get(request.nodeid)
   if (node === undefined || (request.head(GETATTR_IN).flags & GETATTR_FH) === 0)
@@ -65,7 +57,7 @@ const TABLE: readonly (readonly [number, Handler])[] = [
   [Opcode.RMDIR, entries.rmdir],
   [Opcode.RENAME, entries.rename],
   [Opcode.LINK, entries.link],
-  [Opcode.OPEN, open],
+  [Opcode.OPEN, data.open],
   [Opcode.READ, data.read],
   [Opcode.WRITE, data.write],
   [Opcode.STATFS, attributes.statfs],

@@ -20,6 +20,7 @@ import { INVAL_INODE_OUT } from '../protocol/table.ts'
 import { AttributeRequests } from './attribute-requests.ts'
 import { Dentries, type DentriesDeps } from './dentries.ts'
 import type { Node, NodeTable } from './nodes.ts'
+import { StalledNames } from './stalled-names.ts'
 import { UncertainRenames } from './uncertain-renames.ts'
 
 /** What of an inode the kernel is to drop. `DUE`: the invalidation has been held back once. */
@@ -50,6 +51,7 @@ const STALLED_MAX = 6
 
 export class Invalidations {
   readonly uncertainRenames: UncertainRenames
+  readonly stalledNames: StalledNames
   readonly attributeRequests: AttributeRequests
   readonly #device: Device
   readonly #nodes: NodeTable
@@ -67,6 +69,7 @@ export class Invalidations {
     this.#nodes = options.nodes
     this.#log = options.log
     this.uncertainRenames = new UncertainRenames(options.clock)
+    this.stalledNames = new StalledNames(options.clock)
     this.attributeRequests = new AttributeRequests(options.clock, ({ inode }, what) => {
       this.attributesNow(inode)
       if ((what & Drop.DATA) !== 0) this.#add(inode, Drop.DATA | Drop.DUE)
@@ -128,20 +131,15 @@ export class Invalidations {
 
   /** Makes the kernel look the names up again, and resolves when that is done. */
   expireNames(directory: Node, names: readonly string[]): Promise<void> {
-    return this.#dentries.expire(directory, names)
+    const expired = this.#dentries.expire(directory, names)
+    const cached = names.flatMap(name => directory.inode.children.get(name)?.inode ?? [])
+    if (cached.length > 0) void this.#distrustIfStalled(cached, expired)
+    return expired
   }
 
-  /**
-   * Call after `expireNames`. That needs the directory's lock, which a call may hold while it waits for a brick.
-   * Until then, an open of the name's previous file must look the path up again.
-   */
-  async distrustIfLocked(directory: Node, name: string): Promise<void> {
-    const previous = directory.inode.table.child(directory.inode, name)
-    const node = previous && this.#nodes.find(previous.gfid)
-    if (node === undefined) return
-    const expired = this.expireNames(directory, [])
+  async #distrustIfStalled(cached: readonly Inode[], expired: Promise<void>): Promise<void> {
     if ((await this.#brickWaits().unlessStalled(expired)) === 'stalled')
-      await this.uncertainRenames.add(node, expired)
+      await this.stalledNames.add(cached, expired)
   }
 
   /** The names of `expireNames` that the kernel may still have. */

@@ -158,7 +158,6 @@ export class KernelCache {
     // The watch has ended, so a write that follows is not reported. Only a file that may have been
     // deleted keeps its pages, for the fds whose open was deferred.
     this.#revoke(node, names, !unlinked)
-    if (name !== '' && names.length > 0) void this.#invalidations.distrustIfLocked(node, name)
   }
 
   /** Revokes the names and the listing of a directory, and resolves when the kernel has done so. */

@@ -73,6 +73,7 @@ function reply(state: BridgeState, request: Request, loc: Loc, found: Iatt): voi
   node.inode.needsLookup = !isReady
   node.cache.provisional(state.env.clock.monotonic())
   state.invalidations.attributesNow(node.inode)
+  state.invalidations.stalledNames.found(request.pid, node.gfid)
   ENTRY_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, {
     nodeid: node.id,
     generation: generationOf(node),

@@ -291,6 +291,7 @@ export class BridgeState {
       this.device.replyError(request.unique, Errno.EIO)
       return
     }
+    this.invalidations.stalledNames.found(request.pid, node.gfid)
     this.writeEntry(this.device.scratch, OUT_HEADER_BYTES, request, { name: loc.name, node, stat })
     if (!this.device.reply(request.unique, ENTRY_OUT.size)) this.nodes.forget(node.id, 1)
   }

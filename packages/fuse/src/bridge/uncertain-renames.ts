@@ -11,7 +11,7 @@ import type { Clock } from '@ashlar/core'
 import type { Node } from './nodes.ts'
 
 /** A call that has resolved its path before the invalidation can arrive after it. */
-const LATE_CALL_MS_MAX = 1000
+export const LATE_CALL_MS_MAX = 1000
 
 interface Doubt {
   /** By the monotonic clock. */

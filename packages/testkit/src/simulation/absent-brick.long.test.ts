@@ -263,3 +263,60 @@ test.each(WIDE_PLANS)(
     expect(await rig.finish(scan())).toEqual({ a: 8, c: 4 })
   },
 )
+
+describe('while a waiting call has locked the parent of a cached directory', () => {
+  async function withLockedParent() {
+    const context = await withAbsentBrick(ARBITER)
+    const { rig, one, two, waits, newTask } = context
+    const remote = await newTask()
+    const fill = async () => {
+      await remote.mkdir('/sub/deep')
+      const fd = await remote.open('/sub/deep/file', RDWR | CREAT)
+      await remote.write(fd, DATA, 0)
+      await remote.close(fd)
+    }
+    await rig.finish(fill())
+    await rig.pass(5000)
+    await rig.finish(two.stat('/sub/deep/file'))
+    await waits(one.unlink('/needy'))
+    const replace = () =>
+      remote
+        .rename('/sub', '/old')
+        .then(() => remote.mkdir('/sub'))
+        .then(fill)
+    return { ...context, remote, replace }
+  }
+
+  test.each(
+    Object.entries({
+      open: task => task.open('/sub/deep/file', RDWR | OpenFlag.TRUNC),
+      truncate: task => task.truncate('/sub/deep/file', 0),
+      chmod: task => task.chmod('/sub/deep/file', 0o400),
+      create: task => task.open('/sub/deep/new', RDWR | CREAT),
+      unlink: task => task.unlink('/sub/deep/file'),
+      rename: task => task.rename('/sub/deep/file', '/sub/deep/new'),
+    }),
+  )('%s does not reach a renamed tree by its old path', async (_, begin) => {
+    const { rig, two, remote, replace, promptly, restart } = await withLockedParent()
+    const { mode } = await promptly(remote.stat('/sub/deep/file'))
+    await promptly(replace())
+    await rig.pass(1000)
+    const call = begin(two)
+    await rig.pass(1000)
+    await restart()
+    await promptly(call)
+    expect(await promptly(remote.readdir('/old/deep'))).toEqual(['file'])
+    expect(await promptly(remote.stat('/old/deep/file'))).toMatchObject({ size: 4, mode })
+  })
+
+  test('calls succeed below a name that was changed back', async () => {
+    const { rig, two, remote, promptly } = await withLockedParent()
+    await promptly(remote.rename('/sub', '/old').then(() => remote.rename('/old', '/sub')))
+    await rig.pass(1000)
+    await promptly(two.mkdir('/sub/deep/new'))
+    const fd = await promptly(two.open('/sub/deep/file', RDWR))
+    await promptly(two.chmod(fd, 0o600))
+    await promptly(two.truncate(fd, 2))
+    expect(String(await promptly(two.read(fd, 4, 0)))).toBe('da')
+  })
+})
