@@ -83,7 +83,7 @@ export class OpenFile {
     if ((this.flags & OpenFlag.ACCMODE) === OpenFlag.WRONLY) return failure(Errno.EBADF)
     if (this.#fd.inode.isDirectory) return failure(Errno.EISDIR)
     return this.use((graph, fd) =>
-      inPieces(target.length, async (start, size) => {
+      inPieces(target.length, 'read', async (start, size) => {
         let done = 0
         while (done < size) {
           const args = { fd, size: size - done, offset: offset + start + done, flags: 0 }
@@ -126,7 +126,7 @@ export class OpenFile {
         }
         return done
       }
-      const count = await inPieces(bytes.length, piece, append ? 1 : PIECES_MAX)
+      const count = await inPieces(bytes.length, append ? 'append' : 'write', piece)
       if (this.session.isLeaving(graph)) await syncLateWrite(graph, ctx, fd)
       if (append && typeof count === 'number') this.appendedTo = base + count
       return count
@@ -237,14 +237,16 @@ export class OpenFile {
 
 /**
  * Transfers `length` bytes in chunks, several in parallel. Returns the byte count up to the first
- * short or failed chunk, or the failure if no byte was transferred.
+ * short or failed chunk, or the failure if no byte was transferred. A read always returns the failure, because
+ * its short count means the end of the file. So does a write that can be repeated on the next graph.
  */
 async function inPieces(
   length: number,
+  kind: 'read' | 'write' | 'append',
   piece: (start: number, size: number) => Promise<number | Failure>,
-  concurrency = PIECES_MAX,
 ): Promise<number | Failure> {
   if (length <= PIECE_BYTES) return length === 0 ? 0 : piece(0, length)
+  const concurrency = kind === 'append' ? 1 : PIECES_MAX
   let total = 0
   for (let start = 0; start < length; ) {
     const batch: { size: number; result: Promise<number | Failure> }[] = []
@@ -254,7 +256,10 @@ async function inPieces(
     }
     const results = await Promise.all(batch.map(each => each.result))
     for (const [i, result] of results.entries()) {
-      if (typeof result !== 'number') return total > 0 ? total : result
+      if (typeof result !== 'number') {
+        const fails = total === 0 || kind === 'read' || (kind === 'write' && needsNextGraph(result))
+        return fails ? result : total
+      }
       total += result
       if (result < (batch[i] as { size: number }).size) return total
     }

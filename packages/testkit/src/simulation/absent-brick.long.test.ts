@@ -1,6 +1,14 @@
 /** On a mount, a brick that is down delays only the calls that need it. */
 
-import { Errno, LockCommand, LockType, OpenFlag } from '@ashlar/core'
+import { Volume } from '@ashlar/client'
+import {
+  Errno,
+  failure,
+  LockCommand,
+  LockType,
+  OpenFlag,
+  refusedUntilNextGraph,
+} from '@ashlar/core'
 import { describe, expect, test } from 'vitest'
 import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
@@ -318,5 +326,31 @@ describe('while a waiting call has locked the parent of a cached directory', () 
     await promptly(two.chmod(fd, 0o600))
     await promptly(two.truncate(fd, 2))
     expect(String(await promptly(two.read(fd, 4, 0)))).toBe('da')
+  })
+})
+
+describe('when the second request of a large transfer of the library fails once', () => {
+  const content = Buffer.alloc(1024 * 1024 + 1, 1)
+  async function failingOnce(fop, failed) {
+    const rig = await DirectedVolume.start({ ...ARBITER, clients: 1 })
+    const { session } = rig.client(0).process
+    const file = await rig.finish(
+      new Volume({ session, disconnect: async () => {} }).open('/large', 'w+'),
+    )
+    const { top } = session.graph
+    const [call, failures] = [top[fop].bind(top), [failed]]
+    top[fop] = async (ctx, args) => (args.offset > 0 && failures.pop()) || call(ctx, args)
+    const { bytesWritten } = await rig.finish(file.write(content, 0, content.length, 0))
+    return { bytesWritten, read: () => rig.finish(file.readFile().then(({ length }) => length)) }
+  }
+
+  test('readFile fails, instead of returning a part of the file', async () => {
+    const { read } = await failingOnce('readv', failure(Errno.EIO))
+    await expect(read()).rejects.toMatchObject({ code: 'EIO' })
+  })
+
+  test.each(['readv', 'writev'])('a %s that needs the next graph is repeated', async fop => {
+    const { bytesWritten, read } = await failingOnce(fop, refusedUntilNextGraph())
+    expect([bytesWritten, await read()]).toEqual([content.length, content.length])
   })
 })
