@@ -64,6 +64,26 @@ describe('write-behind', () => {
     expect(world.outstanding).toEqual(['writev'])
   })
 
+  test('a write that may be acknowledged in transit outlasts its killed caller', async () => {
+    start({ 'cache-size': '512KB' })
+    const { top, info } = world.graph
+    const data = Buffer.alloc(MIB)
+    const replies = [0, 1, 2, 3, 4, 5, 6].map(at =>
+      top.writev({ ...ROOT_CTX, pid: 7 }, { fd, data, offset: at * MIB, flags: 0 }),
+    )
+    expect(await now(replies[5])).toBeUndefined()
+    await world.waiting('writev').answer(wrote(MIB))
+    expect(await now(replies[5])).toMatchObject({ written: MIB })
+    expect(await now(replies[6])).toBeUndefined()
+    Object.assign(info.process, { isKilled: pid => pid === 7 })
+    info.brickWaits.begin()
+    world.clock.advance(1000)
+    expect(world.calls.map(({ ctx }) => info.brickWaits.hasGivenUp(ctx))).toEqual(
+      replies.map(() => false),
+    )
+    expect(await now(replies[6])).toMatchObject({ written: MIB })
+  })
+
   test('merges adjacent writes while a write is in transit', async () => {
     await write(0, 'a')
     await write(1, 'b')

@@ -247,14 +247,21 @@ export class WriteQueue {
     return reply
   }
 
-  /** Fails the writes of killed callers that are neither acknowledged nor sent. */
+  /**
+   * Replies to the writes of killed callers. One that is not sent fails. One that was sent without its caller
+   * cannot be recalled, and is acknowledged beyond the window.
+   */
   withdraw(hasGivenUp: (ctx: Ctx) => boolean): void {
     const killed = new Map<number, boolean>()
     for (const write of this.#writes) {
       const { ctx, answer } = write
-      if (write.sent || write.withdrawn || answer === undefined) continue
+      if ((write.sent && !write.early) || write.replied || answer === undefined) continue
       if (!killed.has(ctx.pid)) killed.set(ctx.pid, hasGivenUp(ctx))
       if (killed.get(ctx.pid) !== true) continue
+      if (write.sent) {
+        this.#acknowledge(write)
+        continue
+      }
       write.withdrawn = write.replied = true
       write.parts.splice(0, write.parts.length, NO_DATA)
       write.loans = undefined
@@ -366,7 +373,8 @@ export class WriteQueue {
     this.#inFlight += 1
     if (write.withdrawn) return void Promise.resolve().then(() => this.#done(write, GIVEN_UP))
     const { fd, flags, xdata, attributes } = write
-    const ctx = write.answer === undefined ? withoutCaller(write.ctx) : write.ctx
+    // The window may open, and acknowledge the write, while it is in transit.
+    const ctx = write.early ? withoutCaller(write.ctx) : write.ctx
     const args = { fd, data, offset: write.start, flags, xdata }
     const acknowledged = (): boolean => {
       write.replied = write.answer !== undefined
@@ -435,11 +443,15 @@ export class WriteQueue {
     for (const write of this.#writes) {
       if (!write.early || write.replied || write.answer === undefined) continue
       if (!this.#hasRoom()) return
-      const { answer } = write
-      write.answer = undefined
-      this.#acknowledged += write.size
-      answer(early(write.size))
+      this.#acknowledge(write)
     }
+  }
+
+  #acknowledge(write: Write): void {
+    const { answer } = write
+    write.answer = undefined
+    this.#acknowledged += write.size
+    answer?.(early(write.size))
   }
 
   #hasRoom(): boolean {
