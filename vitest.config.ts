@@ -96,6 +96,7 @@ export default defineConfig({
   test: {
     testTimeout: 30_000,
     hookTimeout: 60_000,
+    expect: { poll: { timeout: 20_000 } },
     server: { deps: { external: [/\/packages\/\w+\/(dist|programs)\//] } },
     setupFiles: ['vitest.setup.ts'],
     // Tests spend much of their time waiting for timers, disks and daemons.

@@ -128,7 +128,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     const data = env.random.bytes(5_000_003)
     await fs.writeFile(at('large'), data)
     expect((await fs.readFile(at('large'))).equals(data)).toBe(true)
-    const handle = await fs.open(at('large'), constants.O_RDWR)
+    await using handle = await fs.open(at('large'), constants.O_RDWR)
     await handle.write(Buffer.from('XYZ'), 0, 3, 3_000_001)
     const batch = Buffer.alloc(5)
     await handle.read(batch, 0, 5, 3_000_000)
@@ -253,7 +253,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
   })
 
   test('a file without a name lives on while it is open', async () => {
-    const handle = await fs.open(at('brief'), 'w+')
+    await using handle = await fs.open(at('brief'), 'w+')
     await handle.write('kept')
     await fs.unlink(at('brief'))
     expect((await handle.stat()).nlink).toBe(0)
@@ -439,7 +439,7 @@ EOF`)
 
   test('the kernel drops invalidated entries and pages', async () => {
     await fs.writeFile(at('watched'), 'before')
-    const handle = await fs.open(at('watched'), 'r')
+    await using handle = await fs.open(at('watched'), 'r')
     expect(await handle.readFile('utf8')).toBe('before')
     // Somebody else changes the file, keeping size and time: only the news can tell.
     const file = store.root.entries.get('watched')?.file
@@ -478,7 +478,7 @@ EOF`)
 
   test('open files, locks and entries survive a graph switch', async () => {
     await fs.mkdir(at('deep'))
-    const handle = await fs.open(at('deep', 'file'), 'w+')
+    await using handle = await fs.open(at('deep', 'file'), 'w+')
     await handle.write('one ')
     const next = memoryGraph(store, { env, id: 1 })
     await next.start()
@@ -498,7 +498,7 @@ EOF`)
   })
 
   test('a file whose brick is down during a graph switch is usable when the brick returns', async () => {
-    const handle = await fs.open(at('afar'), 'w+')
+    await using handle = await fs.open(at('afar'), 'w+')
     await handle.write('before')
     await handle.sync()
     const failing = new Map<FopName, Errno>([['lookup', Errno.ENOTCONN]])
@@ -522,7 +522,7 @@ EOF`)
     const full = memoryGraph(store, { env, id: 3, failing })
     await full.start()
     await bridge.switchGraph(full)
-    const handle = await fs.open(at('late'), 'w')
+    await using handle = await fs.open(at('late'), 'w')
     await handle.write('lost')
     failing.set('fsync', Errno.ENOSPC)
     const next = memoryGraph(store, { env, id: 4 })
@@ -534,7 +534,7 @@ EOF`)
   })
 
   test('unmounting fails for a busy mount, and succeeds for an idle one', async () => {
-    const handle = await fs.open(at('large'), 'r')
+    await using handle = await fs.open(at('large'), 'r')
     if (sys.geteuid() === 0) expect(await bridge.unmount()).toBe(-16)
     await handle.close()
     await expect.poll(() => bridge.unmount()).toBe(0)
