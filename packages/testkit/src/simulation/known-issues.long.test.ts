@@ -375,16 +375,3 @@ knownFault(KnownFault.HALF_DELETED_STRIPE, Errno.ESTALE, async () => {
   expect(bricks.filter(isGone)).toHaveLength(2)
   return errnoOf(await rig.finish(other.volume.top.truncate(other.volume.ctx, { loc, offset: 1 })))
 })
-
-knownFault('two renames onto one name leak the blocks of the file that loses', 1, async () => {
-  const volumeOptions = { ...REPLICATED.volumeOptions, 'features.shard': 'on' }
-  const rig = await DirectedVolume.start({ ...REPLICATED, clients: 2, volumeOptions })
-  const { clients, plan } = rig.cluster
-  for (const { volume, name } of clients)
-    await rig.finish(volume.write(`/${name}`, 'x'.repeat(2 * plan.blockBytes)))
-  const renames = clients.map(({ volume, name }) => volume.rename(`/${name}`, '/f').then(good))
-  await rig.finish(Promise.all(renames))
-  await rig.pass()
-  const blocks = rootOf(rig.cluster.brick(0)).child('.shard').entries.keys()
-  return [...blocks].filter(name => name.endsWith('.1')).length
-})

@@ -161,3 +161,18 @@ it.each([0, 1, 2])(
     for (const index of blocks) expect(await read(rig.client(0), index)).toBe('\0\0\0\0')
   },
 )
+
+it.each(['/f', '/missing'])(
+  'two renames onto %s free the blocks of the file that loses',
+  async target => {
+    const { rig, cluster, blocksOn } = await start('replica-3')
+    const { clients, plan } = cluster
+    for (const { volume, name } of clients)
+      await rig.finish(volume.write(`/${name}`, 'x'.repeat(2 * plan.blockBytes)))
+    await rig.finish(
+      Promise.all(clients.map(({ volume, name }) => volume.rename(`/${name}`, target).then(good))),
+    )
+    await rig.pass()
+    expect(blocksOn(0)).toEqual([1])
+  },
+)

@@ -6,6 +6,7 @@ import {
   type EntryReply,
   Errno,
   type Failure,
+  failure,
   type FopArgs,
   type Gfid,
   type Loc,
@@ -32,22 +33,54 @@ export async function createSharded(
   return reply
 }
 
+/** Of a removal whose name other clients keep changing. The last attempt removes whatever is there. */
+const ATTEMPTS_MAX = 8
+
+interface Parts {
+  readonly files: Files
+  readonly removals: Removals
+}
+
+interface Removal<R> {
+  readonly loc: Loc
+  readonly kept?: Gfid
+  readonly call: () => Promise<R | Failure>
+  /** Runs in place of `call` for a missing name. EEXIST means that a file has arrived. */
+  readonly ifMissing: () => Promise<R | Failure>
+}
+
 /**
  * Runs `call`, which removes the entry `loc` unless that leads to `kept`. If it is the last link of a
  * file with blocks, the file gets its marker first.
  */
 export async function removing<R extends { readonly ok: true }>(
-  { files, removals }: { readonly files: Files; readonly removals: Removals },
+  parts: Parts,
   ctx: Ctx,
-  { loc, kept }: { readonly loc: Loc; readonly kept?: Gfid },
-  call: () => Promise<R | Failure>,
+  removal: Removal<R>,
 ): Promise<R | Failure> {
+  for (let attempt = 1; attempt < ATTEMPTS_MAX; attempt++) {
+    const reply = await removeFound(parts, ctx, removal)
+    if (reply !== undefined) return reply
+  }
+  return removal.call()
+}
+
+/** Undefined if the name may lead to another file by now, whose blocks no marker would free. */
+async function removeFound<R extends { readonly ok: true }>(
+  { files, removals }: Parts,
+  ctx: Ctx,
+  { loc, kept, call, ifMissing }: Removal<R>,
+): Promise<R | Failure | undefined> {
   const { child, inodes } = files.self
   // The name may lead to another file than the cached one by now.
   const fresh = { ...loc, gfid: NULL_GFID, inode: inodes.create() }
   const ticket = files.tickets.next()
   const found = await child.lookup(ctx, { loc: fresh, xdata: requestingXattrs(undefined) })
-  if (!found.ok) return found.errno === Errno.ENOENT || found.errno === Errno.EIO ? call() : found
+  if (!found.ok && found.errno === Errno.ENOENT) {
+    const reply = await ifMissing()
+    return !reply.ok && reply.errno === Errno.EEXIST ? undefined : reply
+  }
+  if (!found.ok) return found.errno === Errno.EIO ? call() : found
   if (!found.stat.isRegular || found.stat.gfid === kept) return call()
   const inode = hold(inodes, fresh.inode, found.stat)
   const valid = !isFailure(files.learn(ticket, inode, found.stat, found.xdata))
@@ -59,6 +92,7 @@ export async function removing<R extends { readonly ok: true }>(
     let isSent = false
     const remove = async (holder: Caller): Promise<R | Failure> => {
       let result: R | Failure | undefined = wasHeld ? await file.refresh(holder) : undefined
+      if (file.base.nlink < found.stat.nlink) result ??= failure(Errno.ESTALE)
       const { blockSize, extent: size } = file
       marked = result === undefined && file.base.nlink <= 1 && size > blockSize
       const xattrs = { blockSize, size, sectors: 0 }
@@ -74,7 +108,7 @@ export async function removing<R extends { readonly ok: true }>(
     const reply = await file.gate.run(true, () => file.locked({ ctx }, remove, () => !isSent))
     if (marked) removals.wake()
     // Another client has removed the file during the wait for its lock.
-    return !reply.ok && reply.errno === Errno.ESTALE && !marked ? await call() : reply
+    return !reply.ok && reply.errno === Errno.ESTALE && !isSent ? undefined : reply
   } finally {
     inodes.unref(inode)
   }

@@ -12,6 +12,7 @@ import {
   type Dirent,
   EMPTY_IATT,
   Errno,
+  exclusiveXdata,
   type Failure,
   failure,
   type Fd,
@@ -214,7 +215,8 @@ class Shard implements Xlator {
   unlink: Fops['unlink'] = (ctx, args) => {
     if (isHidden(ctx, args.loc)) return denied()
     const parts = { files: this.#files, removals: this.#removals }
-    return removing(parts, ctx, { loc: args.loc }, () => this.#child.unlink(ctx, args))
+    const call = (): Promise<Reply<'unlink'>> => this.#child.unlink(ctx, args)
+    return removing(parts, ctx, { loc: args.loc, call, ifMissing: call })
   }
 
   rename: Fops['rename'] = async (ctx, args) => {
@@ -223,7 +225,14 @@ class Shard implements Xlator {
     const call = (): Promise<Reply<'rename'>> => this.#child.rename(ctx, args)
     if (oldloc.inode.isDirectory) return call()
     const parts = { files: this.#files, removals: this.#removals }
-    const reply = await removing(parts, ctx, { loc: newloc, kept: oldloc.inode.gfid }, call)
+    const ifMissing = (): Promise<Reply<'rename'>> =>
+      this.#child.rename(ctx, { ...args, xdata: exclusiveXdata(args.xdata) })
+    const reply = await removing(parts, ctx, {
+      loc: newloc,
+      kept: oldloc.inode.gfid,
+      call,
+      ifMissing,
+    })
     if (!reply.ok) return reply
     return { ...reply, stat: await this.#files.complete({ ctx }, oldloc.inode, reply.stat) }
   }
