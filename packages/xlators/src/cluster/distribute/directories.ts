@@ -99,7 +99,9 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
     if (!mayBeMisplaced(volume, loc)) await confirmCommitHash(volume, ctx, hashed)
     const taken = mayBeMisplaced(volume, loc) ? await refuseMisplaced(volume, ctx, loc) : undefined
     if (taken !== undefined) return taken
-    const reply = await operation(hashed)
+    // The brick would accept a layout that has been refreshed meanwhile, although the name now hashes elsewhere.
+    const isOutdated = volume.hashedChild(loc.parent, loc.name) !== hashed
+    const reply = isOutdated ? outdatedLayout() : await operation(hashed)
     if (reply.ok || reply.errno !== Errno.EIO || reply.xdata?.has(PREOP_FAILED) !== true)
       return reply
     if (attempt === LAYOUT_RETRIES_MAX || loc.parent === undefined) return reply
@@ -122,8 +124,12 @@ export function onVerifiedHashed<R extends { ok: true; xdata?: Dict | undefined 
   return onHashed<R>(volume, ctx, loc, async hashed => {
     const range = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
     if (!hashesElsewhere(volume, name, hashed, range)) return operation(hashed)
-    return failure(Errno.EIO, new Dict().setInt(PREOP_FAILED, 1))
+    return outdatedLayout()
   })
+}
+
+function outdatedLayout(): Failure {
+  return failure(Errno.EIO, new Dict().setInt(PREOP_FAILED, 1))
 }
 
 export function parentLoc(loc: Loc): Loc {

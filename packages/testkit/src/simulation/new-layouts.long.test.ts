@@ -1,0 +1,50 @@
+/** Files that are created just after their directory has got a new layout. */
+
+import { Dict, entryLoc, S_IFREG, SpecialPid } from '@ashlar/core'
+import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { rebalancerOf } from '@ashlar/xlators'
+import { expect, it } from 'vitest'
+import { SeededRandom } from '../seeded-random.ts'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan } from './plan.ts'
+import { rootOf } from './stored.ts'
+
+const NAMES = 'a b c d e f g h'.split(' ')
+const LAYOUT = 'trusted.glusterfs.dht'
+
+it('places a file by the layout that its client has learned while the create waited', async () => {
+  const rig = await DirectedVolume.start({
+    ...makePlan(1, { shape: 'distribute' }),
+    sets: 1,
+    clients: 1,
+  })
+  const { cluster } = rig
+  good(await rig.finish(rig.client(0).volume.mkdir('/d')))
+  await rig.addSubvolume(cluster.clients)
+  const { volume, process } = rig.client(0)
+  const directory = await rig.finish(volume.inode('/d'))
+  await rig.rebalance()
+  const { graph } = process
+  const [first] = graph.xlator(`${cluster.definition.name}-dht`).distribution.children
+  const { lookup } = first
+  const random = new SeededRandom(1, 'gfids')
+  const waiting = []
+  first.lookup = (ctx, args) =>
+    new Promise(resolve => waiting.push(() => resolve(lookup(ctx, args))))
+  const creates = NAMES.map(name => {
+    const loc = entryLoc(directory, name, graph.inodes.create())
+    const xdata = new Dict().setGfid('gfid-req', random.uuid())
+    return graph.top.mknod(volume.ctx, { loc, mode: S_IFREG | 0o644, rdev: 0, umask: 0, xdata })
+  })
+  await rig.pass(10)
+  first.lookup = lookup
+  good(await rig.finish(volume.lookup('/d')))
+  expect(waiting).toHaveLength(NAMES.length)
+  for (const resume of waiting) resume()
+  for (const reply of await rig.finish(Promise.all(creates))) good(reply)
+  expect(NAMES.filter(name => rootOf(cluster.brick(1)).child('d').entries.has(name))).not.toEqual(
+    [],
+  )
+  for (const name of NAMES) good(await rig.finish(volume.lookup(`/d/${name}`)))
+})
