@@ -32,6 +32,7 @@ import { COMMIT_HASH_INVALID, type Layout, NO_LAYOUT, printRange, type Range } f
 import { isFailure, locate } from './locate.ts'
 import { acquire, type Work } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
+import { syncUnsettledLayout } from './layout-sync.ts'
 import { isLinkto, makeLinkto } from './linkto.ts'
 import { namespaceLocks } from './locks.ts'
 import { confirmCommitHash, mayBeMisplaced, refreshLayout, refuseMisplaced } from './lookup.ts'
@@ -97,6 +98,8 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
     if ('ok' in hashed) return hashed
     // A layout keeps its commit hash through a fix-layout, so an outdated hash of the volume would match it.
     if (!mayBeMisplaced(volume, loc)) await confirmCommitHash(volume, ctx, hashed)
+    const syncing = syncUnsettledLayout(volume, ctx, loc)
+    if (syncing !== undefined) await syncing
     const taken = mayBeMisplaced(volume, loc) ? await refuseMisplaced(volume, ctx, loc) : undefined
     if (taken !== undefined) return taken
     // The brick would accept a layout that has been refreshed meanwhile, although the name now hashes elsewhere.

@@ -64,6 +64,8 @@ export class Distribution {
   /** How often a brick or subvolume has gone down, which releases this client's locks there. */
   outages = 0
   readonly states: ContextKey<InodeState>
+  /** By directory; see layout-sync.ts. */
+  readonly syncedLayouts: ContextKey<Layout>
   readonly files: OpenFiles
   readonly space: FreeSpace
   readonly ahead: ListingPrefetch
@@ -94,6 +96,7 @@ export class Distribution {
     this.self = self
     this.children = self.children
     this.childUp = self.children.map(() => false)
+    this.syncedLayouts = self.contextKey()
     this.states = self.contextKey<InodeState>()
     this.files = new OpenFiles(self.contextKey(), self.env.log)
     this.space = new FreeSpace(this)
