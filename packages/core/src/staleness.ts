@@ -30,7 +30,7 @@ export const OUT_OF_SYNC_MS_MAX = 1000
 
 /** How long the kernel may cache an object that the bricks watch (change-watch.ts). */
 export const WATCHED_CACHE_MS = 600_000
-/** The reply to a request of the kernel that has taken longer gets a short timeout. */
+/** The kernel must not cache the reply to a request that has taken longer, because it can be as old as the request. */
 export const REQUEST_MS_MAX = 1000
 /** No reply is older than this, so an object without a change for so long may get the long timeout. */
 export const QUIET_MS = REQUEST_MS_MAX + LISTED_MS_MAX + DIRECTORY_BATCH_MS_MAX

@@ -284,7 +284,7 @@ export class KernelCache {
   }
 }
 
-function isSlow(request: Request, now: number): boolean {
+export function isSlow(request: Request, now: number): boolean {
   return now - request.receivedAt > REQUEST_MS_MAX
 }
 

@@ -35,7 +35,7 @@ import { ATTR_OUT, ENTRY_OUT } from '../protocol/table.ts'
 import { Callers } from './callers.ts'
 import { FileTable, type OpenFile } from './files.ts'
 import { Invalidations } from './invalidation.ts'
-import { KernelCache } from './kernel-cache.ts'
+import { isSlow, KernelCache } from './kernel-cache.ts'
 import { LateGrants } from './late-grants.ts'
 import { generationOf, type Node, NodeTable } from './nodes.ts'
 import type { FullBridgeOptions } from './options.ts'
@@ -359,7 +359,7 @@ export class BridgeState {
     let attribute = this.attributeTimeout
     // Both are long or both are short: md-cache prefetches for lookups, but not for GETATTR.
     const long = this.cache.grantAttributes(request, node, stat)
-    if (parent?.shared === true) {
+    if (parent?.shared === true || isSlow(request, this.env.clock.monotonic())) {
       node.cache.attributesUntil = 0
       entry = attribute = NO_TIME
     } else if (long && parent !== undefined && this.cache.grantName(request, parent, name)) {
@@ -379,7 +379,8 @@ export class BridgeState {
   attributesReply(request: Request, stat: Iatt): void {
     const node = this.#recordOwner(request, stat)
     const long = node !== undefined && this.cache.grantAttributes(request, node, stat)
-    this.#sendAttributes(request, stat, long ? LONG_TIME : this.attributeTimeout)
+    const short = isSlow(request, this.env.clock.monotonic()) ? NO_TIME : this.attributeTimeout
+    this.#sendAttributes(request, stat, long ? LONG_TIME : short)
   }
 
   /** Replies with attributes that the bricks do not have yet, and that the kernel must not cache. */

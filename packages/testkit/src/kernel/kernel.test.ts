@@ -44,8 +44,8 @@ skipReason("the comparison of the kernel's model", obstacle)
 
 const { APPEND, CREAT, DSYNC, EXCL, RDWR, TRUNC } = OpenFlag
 let writtenAt = 1_700_000_000
-/** The kernel keeps its pages if two writes get the same mtime, so that must not depend on the machine's speed. */
-const clock = { ...systemClock, wall: () => ({ sec: ++writtenAt, nsec: 0 }) }
+/** Equal mtimes and slow requests change what the kernel caches, so neither may depend on the machine's speed. */
+const clock = { ...systemClock, monotonic: () => 1, wall: () => ({ sec: ++writtenAt, nsec: 0 }) }
 const env = { clock, random: systemRandom(), log: silentLog, network: offlineNetwork }
 const [A, B, C, CHILD] = [0, 1, 2, 3]
 

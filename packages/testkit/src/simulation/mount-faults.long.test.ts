@@ -132,3 +132,20 @@ test('a write reaches the renamed file although the kernel had cached another as
   expect(stats.map(({ size }) => size)).toEqual([0, DATA.length])
   expect(cluster.hosts.bugs).toEqual([])
 })
+
+test('the kernel does not cache an entry whose lookup has taken seconds', async () => {
+  const { rig, cluster, client, local, remote } = await start()
+  await rig.finish(remote.mkdir('/d'))
+  const { top } = client.process.graph
+  const { lookup } = top
+  top.lookup = async (ctx, args) => {
+    const reply = await lookup(ctx, args)
+    if (args.loc.name !== 'd') return reply
+    top.lookup = lookup
+    await remote.rename('/d', '/e')
+    await cluster.timeline.sleep(5000)
+    return reply
+  }
+  await rig.finish(local.stat('/d'))
+  expect(await rig.finish(outcomeOf(local.stat('/d')))).toBe(Errno.ENOENT)
+})
