@@ -43,7 +43,7 @@ export class Session {
   readonly ctx: Ctx
   readonly umask: number
   readonly files = new Set<OpenFile>()
-  readonly #nextGraph: NextGraph
+  readonly nextGraph: NextGraph
   readonly #gfids: GfidSource
   #current: GraphUse
   #switching: Promise<void> | undefined
@@ -54,7 +54,7 @@ export class Session {
     this.env = options.env
     this.ctx = options.ctx
     this.umask = options.umask
-    this.#nextGraph = new NextGraph(options.env, () => this.graph)
+    this.nextGraph = new NextGraph(options.env, () => this.graph)
     this.#gfids = new GfidSource(options.env.random)
     this.#current = { graph: options.graph, running: 0, whenIdle: undefined }
   }
@@ -77,7 +77,7 @@ export class Session {
    * failure asks for that. Calls must not nest.
    */
   run<T>(work: (graph: Graph) => Promise<T>): Promise<T> {
-    return this.#nextGraph.repeating(() => this.#runOnce(work), isRefused)
+    return this.nextGraph.repeating(() => this.#runOnce(work), isRefused)
   }
 
   async #runOnce<T>(work: (graph: Graph) => Promise<T>): Promise<T> {
@@ -133,7 +133,7 @@ export class Session {
   async #move(next: Graph): Promise<void> {
     for (const file of this.files) await file.moveTo(next)
     this.#current = { graph: next, running: 0, whenIdle: undefined }
-    this.#nextGraph.switched()
+    this.nextGraph.switched()
   }
 
   /** xdata with the gfid for a new object, which the client chooses. */

@@ -46,12 +46,12 @@ export class NextGraph {
     for (;;) {
       const graph = this.#current()
       const result = await call()
-      if (!isRefused(result) || !(await this.#after(graph))) return result
+      if (!isRefused(result) || !(await this.after(graph))) return result
     }
   }
 
   /** Resolves to true when `graph` has been replaced or is current again, and to false at its deadline. */
-  async #after(graph: Graph): Promise<boolean> {
+  async after(graph: Graph): Promise<boolean> {
     const { clock, log } = this.#env
     const deadline = this.#deadlines.get(graph) ?? clock.monotonic() + WAIT_MS_MAX
     this.#deadlines.set(graph, deadline)
