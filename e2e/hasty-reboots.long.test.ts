@@ -42,30 +42,33 @@ async function daemonConnected(server: TestServer) {
 }
 
 describe.skipIf(diskPoolSkipReason() !== undefined)('hasty reboots', { timeout: 600_000 }, () => {
-  test.each(sampled(['replica'], Object.entries(TYPES)))('fail no call on %s', async (_, type) => {
-    await using pool = await TestPool.create({ fileSystem: 'xfs' })
-    const { servers, client } = await start(pool, type)
-    await client.sh(
-      `(set +e; ${PROGRAMS} work /mnt /data/ledger; echo $? > /data/status) > /data/errors 2>&1 &`,
-    )
-    const steps = async () => Number(await client.sh('cat /data/ledger.image'))
-    await until('the programs work', WAIT_MS, async () => (await steps()) > 0)
-    for (const server of servers) {
-      const before = await steps()
-      await server.shutDown()
-      // Later, the image can need the server that is down.
-      if (server === servers[0])
-        await until('the programs go on', WAIT_MS, async () => (await steps()) > before + 30)
-      await bootUntilOnline(server)
-    }
-    await client.sh('touch /data/ledger.stop')
-    await until('the programs end', WAIT_MS, () => client.sh('test -s /data/status'))
-    expect(await client.sh('cat /data/errors /data/status')).toBe('0\n')
+  test.each(sampled(['replica', 'disperse'], Object.entries(TYPES)))(
+    'fail no call on %s',
+    async (_, type) => {
+      await using pool = await TestPool.create({ fileSystem: 'xfs' })
+      const { servers, client } = await start(pool, type)
+      await client.sh(
+        `(set +e; ${PROGRAMS} work /mnt /data/ledger; echo $? > /data/status) > /data/errors 2>&1 &`,
+      )
+      const steps = async () => Number(await client.sh('cat /data/ledger.image'))
+      await until('the programs work', WAIT_MS, async () => (await steps()) > 0)
+      for (const server of servers) {
+        const before = await steps()
+        await server.shutDown()
+        // Later, the image can need the server that is down.
+        if (server === servers[0])
+          await until('the programs go on', WAIT_MS, async () => (await steps()) > before + 30)
+        await bootUntilOnline(server)
+      }
+      await client.sh('touch /data/ledger.stop')
+      await until('the programs end', WAIT_MS, () => client.sh('test -s /data/status'))
+      expect(await client.sh('cat /data/errors /data/status')).toBe('0\n')
 
-    await servers[0].healed('gv0')
-    await (await pool.client('gv0')).sh(`${PROGRAMS} verify /mnt /data/ledger`)
-    await servers[0].gluster('volume check gv0')
-  })
+      await servers[0].healed('gv0')
+      await (await pool.client('gv0')).sh(`${PROGRAMS} verify /mnt /data/ledger`)
+      await servers[0].gluster('volume check gv0')
+    },
+  )
 
   test('a signal ends a wait, and a shutdown waits for the heals that need it', async () => {
     await using pool = await TestPool.create({ fileSystem: 'xfs' })

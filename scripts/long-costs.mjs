@@ -59,7 +59,7 @@ export const LONG_COSTS = {
   'e2e/power-heals.long.test.ts': { 'on btrfs': 90, rest: 150 },
   'e2e/power-entries.long.test.ts': 110,
   'e2e/absent-brick.long.test.ts': 25,
-  'e2e/hasty-reboots.long.test.ts': 140,
+  'e2e/hasty-reboots.long.test.ts': 210,
   'e2e/power-stripes.long.test.ts': 40,
   'e2e/power.long.test.ts': 60,
   'e2e/prometheus.long.test.ts': 'it needs Prometheus',
