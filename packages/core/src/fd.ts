@@ -31,6 +31,8 @@ export class Fd {
   lockGuards: Set<LockGuard> | undefined = undefined
   /** Another program may have held one of its locks. Its writes, syncs and locks fail from then on. */
   lockLost = false
+  /** open-behind has acknowledged the open, and no brick has the file open yet. */
+  isDeferred = false
   /** A power failure has undone writes to the file. The next fsync fails, and clears this. */
   writesLost = false
   /** An acknowledged write to the file has failed. Each close fails until an fsync has, which clears this. */

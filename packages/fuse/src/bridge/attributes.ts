@@ -17,7 +17,7 @@ import {
 } from '@ashlar/core'
 import { Fattr, GETATTR_FH, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { GETATTR_IN, SETATTR_IN, STATFS_OUT } from '../protocol/table.ts'
-import { isWritable } from './files.ts'
+import { dependsOnPages } from './files.ts'
 import type { Node } from './nodes.ts'
 import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
@@ -66,13 +66,12 @@ async function replyAttributes(state: BridgeState, request: Request, node: Node)
 
 /**
  * The last attributes of a file that another client has removed while its open was deferred. With
- * them the kernel goes on serving reads from its cache. An open for writing is never deferred: its file
- * has been lost in another way, and the pages can hold writes that have failed.
+ * them the kernel goes on serving reads from its cache.
  */
 function unlinkedAttributes(node: Node, { errno }: Failure): Iatt | undefined {
   if (!node.cache.mayBeUnlinked) return undefined
   if (errno !== Errno.ENOENT && errno !== Errno.ESTALE) return undefined
-  if ([...node.inode.fds].some(isWritable)) return undefined
+  if (!dependsOnPages(node.inode)) return undefined
   const stat = node.cache.stat?.clone()
   if (stat !== undefined) stat.nlink = 0
   return stat

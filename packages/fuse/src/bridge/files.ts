@@ -2,7 +2,16 @@
  * Open files and directories by FUSE handle, with the locks granted through each.
  */
 
-import { type Ctx, Errno, type Fd, type Flock, HeldLocks, LockType, OpenFlag } from '@ashlar/core'
+import {
+  type Ctx,
+  Errno,
+  type Fd,
+  type Flock,
+  HeldLocks,
+  type Inode,
+  LockType,
+  OpenFlag,
+} from '@ashlar/core'
 import type { Ledger } from './succession/ledger.ts'
 import type { DirectoryStream } from './directory-stream.ts'
 import type { LeafOrder } from './listing-offsets.ts'
@@ -40,6 +49,11 @@ export interface OpenFile {
 
 export function isWritable({ flags }: { readonly flags: number }): boolean {
   return (flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
+}
+
+/** True if the file's pages must survive its deletion, because they are all that a deferred open can still read. */
+export function dependsOnPages({ fds }: Inode): boolean {
+  return [...fds].some(fd => fd.isDeferred) && ![...fds].some(isWritable)
 }
 
 /** The error that the file's next fsync will report. */

@@ -27,6 +27,7 @@ import {
 } from '@ashlar/core'
 import { Fopen } from '../protocol/constants.ts'
 import { APPLIED_MS } from './attribute-requests.ts'
+import { dependsOnPages } from './files.ts'
 import type { Invalidations } from './invalidation.ts'
 import type { NodeCache } from './node-cache.ts'
 import type { Node, NodeTable } from './nodes.ts'
@@ -157,7 +158,7 @@ export class KernelCache {
     if (unlinked) cache.mayBeUnlinked = true
     // The watch has ended, so a write that follows is not reported. Only a file that may have been
     // deleted keeps its pages, for the fds whose open was deferred.
-    this.#revoke(node, names, !unlinked)
+    this.#revoke(node, names, !unlinked || !dependsOnPages(inode))
   }
 
   /** Revokes the names and the listing of a directory, and resolves when the kernel has done so. */
@@ -229,8 +230,7 @@ export class KernelCache {
   #comparePages({ cache, inode, opened }: Node, stat: Iatt): void {
     const last = cache.stat
     if (last === undefined || !stat.isRegular || !this.#validatesPages) return
-    // The pages of a deleted file may be all that a deferred open can still read.
-    if (stat.nlink === 0 || last.hasVersionOf(stat)) return
+    if ((stat.nlink === 0 && dependsOnPages(inode)) || last.hasVersionOf(stat)) return
     cache.pagesOutdated = true
     const sameMtime = last.mtime === stat.mtime && last.mtimeNsec === stat.mtimeNsec
     if (opened > 0 && sameMtime && last.size === stat.size) this.#invalidations.data(inode)

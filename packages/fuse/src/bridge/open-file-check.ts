@@ -16,6 +16,7 @@ import {
   type Timer,
   WATCHED_CACHE_MS,
 } from '@ashlar/core'
+import { dependsOnPages } from './files.ts'
 import type { Node } from './nodes.ts'
 import type { BridgeState } from './state.ts'
 
@@ -91,9 +92,8 @@ export class OpenFileCheck {
     const loc = { ...inodeLoc(graph.inodes.find(gfid) ?? graph.inodes.create()), gfid }
     const reply = await graph.top.lookup(ROOT_CTX, { loc })
     if (!reply.ok) return !isOutcomeUnknown('lookup', reply)
-    // The pages of a deleted file may be all that a deferred open can still read.
-    if (reply.stat.nlink > 0 && cache.stat?.hasVersionOf(reply.stat) === false)
-      invalidations.data(inode)
+    const keepsPages = reply.stat.nlink === 0 && dependsOnPages(inode)
+    if (!keepsPages && cache.stat?.hasVersionOf(reply.stat) === false) invalidations.data(inode)
     return true
   }
 }

@@ -1,9 +1,10 @@
 /** Directed tests of the faults that seeds have found in the FUSE bridge. */
 
-import { Errno, failure, OpenFlag } from '@ashlar/core'
+import { Errno, failure, OpenFlag, SetAttr } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
+import { good } from '../test-volume.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -148,4 +149,19 @@ test('the kernel does not cache an entry whose lookup has taken seconds', async 
   }
   await rig.finish(local.stat('/d'))
   expect(await rig.finish(outcomeOf(local.stat('/d')))).toBe(Errno.ENOENT)
+})
+
+test("a read of a deleted file shows another client's write that has left the mtime as it was", async () => {
+  const { rig, local, fd } = await start({ clients: 1 })
+  await rig.finish(local.write(fd, DATA, 0))
+  await rig.pass(5000)
+  expect(await rig.finish(local.read(fd, 10, 0))).toEqual(DATA)
+  const { volume } = rig.client(0)
+  const other = await rig.finish(volume.open('/f'))
+  const stat = await rig.finish(volume.stat('/f'))
+  good(await rig.finish(volume.unlink('/f')))
+  good(await rig.finish(volume.writeFd(other, 'news')))
+  good(await rig.finish(volume.top.fsetattr(volume.ctx, { fd: other, stat, valid: SetAttr.MTIME })))
+  await rig.pass(5000)
+  expect(String(await rig.finish(local.read(fd, 10, 0)))).toBe('news')
 })

@@ -110,6 +110,7 @@ class OpenBehind implements Xlator {
 
   #defer(delayed: DeferredOpen): Reply<'open'> {
     this.#early += 1
+    delayed.args.fd.isDeferred = true
     this.#delayed.set(delayed.args.fd, delayed)
     if (this.#self.options['lazy-open']) this.#hold(delayed)
     else void this.#send(delayed)
@@ -262,6 +263,7 @@ class OpenBehind implements Xlator {
       delayed.sent = open(delayed.ctx, delayed.args).then(reply => {
         // A failed open stays recorded, so that every later fop on the fd gets its error.
         if (reply.ok) this.#delayed.set(fd, undefined)
+        fd.isDeferred = !reply.ok
         fd.unref()
         return reply
       })
