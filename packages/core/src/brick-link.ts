@@ -6,7 +6,7 @@ export interface LinkSample {
   readonly idle: boolean
   /** A call is outstanding, and the brick has neither sent nor taken any data. */
   readonly silent: boolean
-  /** A call has outlasted two samples. `lock`: only applications' locks, which may wait for ever. */
+  /** A call has outlasted two samples. `lock`: only applications' blocking locks, which may wait for ever. */
   readonly overdue: 'fop' | 'lock' | undefined
 }
 

@@ -101,6 +101,8 @@ export interface RpcClientOptions {
   readonly retryMaxMs?: number
   /** The ping timeout is about to close the connection. A last `cast` is still sent. */
   readonly timingOut?: () => void
+  /** True for a call that may wait for ever although the server works. */
+  readonly mayBlock?: (row: unknown, args: unknown) => boolean
   /** Keepalive settings, which detect a dead server while no call is outstanding. */
   readonly keepalive?: () => KeepaliveOptions
   /** True: connect from a port below 1024. A process without that privilege uses any port. */
@@ -115,6 +117,7 @@ class Pending {
   readonly started: number
   /** The calls of `sample` that it has outlasted. */
   samples = 0
+  mayBlock = false
 
   constructor(row: Procedure<never, unknown>, resolve: (reply: never) => void, started: number) {
     this.row = row
@@ -165,8 +168,8 @@ export class RpcClient {
     return this.#connection?.stream?.remote
   }
 
-  /** Describes the time since the previous sample. Calls of `blocking` may wait for ever. */
-  sample(blocking: unknown): LinkSample {
+  /** Describes the time since the previous sample. */
+  sample(): LinkSample {
     const before = this.#sampled
     const { activity = 0, bytesSent = 0, stream } = this.#connection ?? {}
     const queued = stream?.queued ?? 0
@@ -175,8 +178,7 @@ export class RpcClient {
     let overdue: LinkSample['overdue']
     for (const pending of this.#pending.values()) {
       pending.samples += 1
-      if (pending.samples > 2 && overdue !== 'fop')
-        overdue = pending.row === blocking ? 'lock' : 'fop'
+      if (pending.samples > 2 && overdue !== 'fop') overdue = pending.mayBlock ? 'lock' : 'fop'
     }
     const waits = this.#pending.size > 0
     // Only a full socket buffer that makes room proves that the peer takes data.
@@ -258,7 +260,9 @@ export class RpcClient {
       return answer(refused(connection, error))
     }
     if (this.#tick === undefined) this.#armTick()
-    this.#pending.set(xid, new Pending(row as never, answer, this.#elapsed))
+    const pending = new Pending(row as never, answer, this.#elapsed)
+    pending.mayBlock = this.#options.mayBlock?.(row, args) === true
+    this.#pending.set(xid, pending)
     const { onNextCall } = this
     if (onNextCall === undefined) return
     this.onNextCall = undefined

@@ -97,6 +97,14 @@ async function start(plan: Plan) {
 }
 
 describe.each(TYPES)('%s', (_, plan) => {
+  it('grants a lock without a brick whose disk hangs', async () => {
+    const { cluster, timeline, one } = await start(plan)
+    const began = timeline.now
+    cluster.brick(1).disk.hangsUntil = began + 60_000
+    good(await one.lock())
+    expect(timeline.now - began).toBeLessThan(6000)
+  })
+
   it.each(BRICKS)('goes on without brick %i, which is silent', async victim => {
     const { one, finish, heals, drops } = await start(plan)
     one.link('silent', [victim])

@@ -5,6 +5,7 @@ import {
   type Dropout,
   type LinkEvents,
   type LinkSample,
+  LockCommand,
   onBug,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -31,6 +32,13 @@ export interface LivenessEvents {
   drop(): void
   /** `fenced` has changed. */
   fenceChanged(): void
+}
+
+/** Any other lock request waits only for the brick's disk, which stores its grant and may hang. */
+export function isBlockingLock(row: unknown, args: unknown): boolean {
+  return (
+    row === fopProgram.procedures.LK && (args as { command: number }).command === LockCommand.SETLKW
+  )
 }
 
 export class Liveness implements BrickLink {
@@ -76,7 +84,7 @@ export class Liveness implements BrickLink {
   }
 
   sample(): LinkSample {
-    return this.#rpc.sample(fopProgram.procedures.LK)
+    return this.#rpc.sample()
   }
 
   sleep(): void {

@@ -55,7 +55,7 @@ import { BrickCache } from './brick-cache.ts'
 import { ClientState } from './client-state.ts'
 import { capabilitiesOf, type Serves } from './earlier-releases.ts'
 import { LastPort } from './last-port.ts'
-import { Liveness } from './liveness.ts'
+import { isBlockingLock, Liveness } from './liveness.ts'
 import type { ClientOptions } from './options.ts'
 import { setvolumeRequest } from './setvolume.ts'
 
@@ -147,6 +147,7 @@ export class Peer {
       connected: () => this.#connected(),
       disconnected: reason => this.#disconnected(reason),
       timingOut: () => this.state.closing({ forGood: false }),
+      mayBlock: isBlockingLock,
       tls: () => this.#nextTls(),
       callback: (program, procedure, reader) => {
         // glusterd's FETCHSPEC must not be taken for a brick's, which means that the volfile is outdated.
