@@ -97,6 +97,26 @@ async function start(plan: Plan) {
 }
 
 describe.each(TYPES)('%s', (_, plan) => {
+  it('goes on without a brick whose disk hangs after a power failure, and takes it back', async () => {
+    const { cluster, timeline, one, other, finish, pass, heals } = await start(plan)
+    // The client notices the kill, so it does not drop the brick, or test its disk when it reconnects.
+    cluster.stopBrick(1, false)
+    cluster.brick(1).disk.losePower()
+    await finish(one.write('new'))
+    for (const host of [cluster.healer, other.host]) cluster.stopClient(host, true)
+    await cluster.startBrick(1)
+    await timeline.run(timeline.now + 10_000, () => cluster.reaches(one.host, 1))
+    cluster.brick(1).disk.hangsUntil = timeline.now + 60_000
+    await pass(1000)
+    const began = timeline.now
+    good(await one.lock())
+    expect(timeline.now - began).toBeLessThan(6000)
+    await cluster.startHealer()
+    await pass(120_000)
+    await heals()
+    expect(cluster.reaches(one.host, 1)).toBe(true)
+  })
+
   it('grants a lock without a brick whose disk hangs', async () => {
     const { cluster, timeline, one } = await start(plan)
     const began = timeline.now

@@ -77,10 +77,19 @@ export class SilenceWatch {
 
   /** The connected bricks that have the liveness program, and are not troubled. */
   get working(): ChildMask {
-    const set = this.#set
-    const works = (index: number): boolean =>
-      this.waitedMs(index) < this.#timeoutMs(index) * TROUBLED_PART
-    return set.up & where(set.count, works)
+    return this.#set.up & this.#responsive
+  }
+
+  get #responsive(): ChildMask {
+    return where(
+      this.#set.count,
+      index => this.waitedMs(index) < this.#timeoutMs(index) * TROUBLED_PART,
+    )
+  }
+
+  /** A brick that is catching up after a power failure is not up yet, but already gets lock requests. */
+  get #inUse(): ChildMask {
+    return this.#set.up | this.#set.arriving
   }
 
   #timeoutMs(index: number): number {
@@ -95,8 +104,9 @@ export class SilenceWatch {
   #tick(): void {
     const set = this.#set
     this.checkPause()
+    const inUse = this.#inUse
     const samples = set.children.map(({ brickLink: link, index }) =>
-      set.isUp(index) ? link?.sample() : undefined,
+      has(inUse, index) ? link?.sample() : undefined,
     )
     for (const [index, sample] of samples.entries())
       this.#silentMs[index] = sample?.silent === true ? (this.#silentMs[index] ?? 0) + TICK_MS : 0
@@ -115,7 +125,7 @@ export class SilenceWatch {
 
   /** Probes all bricks: the overdue call may wait for a lock whose holder waits for another brick. */
   #probe(testsDisk: boolean): void {
-    for (const link of this.#links(this.#set.up)) link.probe(testsDisk)
+    for (const link of this.#links(this.#inUse)) link.probe(testsDisk)
   }
 
   #links(bricks: ChildMask): BrickLink[] {
@@ -126,7 +136,7 @@ export class SilenceWatch {
     const set = this.#set
     const { working } = this
     const troubled =
-      without(set.up, working) & where(set.count, index => this.#timeoutMs(index) > 0)
+      without(this.#inUse, this.#responsive) & where(set.count, index => this.#timeoutMs(index) > 0)
     const alone = set.suffices(working) ? troubled : NO_CHILDREN
     let due = NO_CHILDREN
     for (const [index, ms] of this.#aloneMs.entries()) {
