@@ -6,6 +6,7 @@
 import {
   type Ctx,
   delay,
+  type Dict,
   Errno,
   inodeLoc,
   isGone,
@@ -14,6 +15,7 @@ import {
   parseVolfile,
   type Subvolume,
 } from '@ashlar/core'
+import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
@@ -80,6 +82,11 @@ export async function dropStaleLinks(
   }
 }
 
+/** One replica may have just missed a rename. A repair on its word would hide the renamed file for good. */
+function decidingXdata(volume: Distribution): Dict {
+  return lookupXdata(volume, fenceXdata(ReadFence.OWN_READS))
+}
+
 /** After a fix-layout, a repair by the cached layout would remove the linkto file that is needed. */
 async function layoutIsStale(
   volume: Distribution,
@@ -104,7 +111,7 @@ async function isStale(
   loc: Loc,
   { child, hashed }: { child: Subvolume; hashed: Subvolume },
 ): Promise<boolean> {
-  const args = { loc: newInodeLoc(loc), xdata: lookupXdata(volume, undefined) }
+  const args = { loc: newInodeLoc(loc), xdata: decidingXdata(volume) }
   const link = await child.lookup(internalCtx(ctx), args)
   if (!link.ok || !isLinkto(volume, link.stat, link.xdata)) return false
   const target = linktoTarget(volume, link.xdata)
@@ -145,7 +152,7 @@ export async function repairLinkto(
   if (!locks.ok) return
   try {
     if (await layoutIsStale(volume, ctx, loc, hashed)) return
-    const args = { loc, xdata: lookupXdata(volume, undefined) }
+    const args = { loc, xdata: decidingXdata(volume) }
     const [there, still] = await Promise.all([
       hashed.lookup(internalCtx(ctx), args),
       file.child.lookup(internalCtx(ctx), args),

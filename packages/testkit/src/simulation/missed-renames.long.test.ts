@@ -1,0 +1,28 @@
+/** Another client looks a file up just after one replica has missed its rename. */
+
+import { expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { patientPlan } from './lost-locks.ts'
+
+const NAMES = ['/a', '/b', '/c', '/d', '/e', '/f']
+
+it.each([0, 1, 2])(
+  'keeps the linkto file although replica %i lacks the new name',
+  async missing => {
+    const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 2 })
+    const { cluster } = rig
+    const [renamer, { volume: other }] = [rig.client(0), rig.client(1)]
+    cluster.stopClient(cluster.healer, true)
+    for (const name of NAMES) await rig.finish(renamer.volume.write(name, 'data'))
+    await rig.pass(3000)
+    cluster.network.set(renamer.name, cluster.brick(missing).name, 'cut')
+    await rig.pass(10_000)
+    // The other client has just found both sets in sync.
+    for (const name of NAMES) good(await rig.finish(other.lookup(name)))
+    for (const name of NAMES) good(await rig.finish(renamer.volume.rename(name, `${name}-new`)))
+    for (const name of NAMES) await rig.finish(other.lookup(`${name}-new`))
+    await rig.pass(3000)
+    for (const name of NAMES) good(await rig.finish(other.lookup(`${name}-new`)))
+  },
+)
