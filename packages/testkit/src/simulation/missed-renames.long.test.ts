@@ -4,25 +4,43 @@ import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
+import { conflicts } from './placement.ts'
 
-const NAMES = ['/a', '/b', '/c', '/d', '/e', '/f']
+const NAMES = ['/a', '/b', '/c', '/d', '/e', '/f', '/g', '/h', '/i', '/j']
+
+/** The first client gives each file the suffix `-new`, while it cannot reach one brick. */
+async function missRenames(missing: number) {
+  const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 2 })
+  const { cluster } = rig
+  const [renamer, { volume: other }] = [rig.client(0), rig.client(1)]
+  cluster.stopClient(cluster.healer, true)
+  for (const name of NAMES.flatMap(each => [each, `${each}-rival`]))
+    await rig.finish(renamer.volume.write(name, name))
+  await rig.pass(3000)
+  cluster.network.set(renamer.name, cluster.brick(missing).name, 'cut')
+  await rig.pass(10_000)
+  // The other client has just found both sets in sync.
+  for (const name of NAMES) good(await rig.finish(other.lookup(name)))
+  for (const name of NAMES) good(await rig.finish(renamer.volume.rename(name, `${name}-new`)))
+  return { rig, cluster, other }
+}
 
 it.each([0, 1, 2])(
   'keeps the linkto file although replica %i lacks the new name',
   async missing => {
-    const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 2 })
-    const { cluster } = rig
-    const [renamer, { volume: other }] = [rig.client(0), rig.client(1)]
-    cluster.stopClient(cluster.healer, true)
-    for (const name of NAMES) await rig.finish(renamer.volume.write(name, 'data'))
-    await rig.pass(3000)
-    cluster.network.set(renamer.name, cluster.brick(missing).name, 'cut')
-    await rig.pass(10_000)
-    // The other client has just found both sets in sync.
-    for (const name of NAMES) good(await rig.finish(other.lookup(name)))
-    for (const name of NAMES) good(await rig.finish(renamer.volume.rename(name, `${name}-new`)))
+    const { rig, other } = await missRenames(missing)
     for (const name of NAMES) await rig.finish(other.lookup(`${name}-new`))
     await rig.pass(3000)
     for (const name of NAMES) good(await rig.finish(other.lookup(`${name}-new`)))
   },
 )
+
+it.each([1, 4])('replaces the file although replica %i lacks the new name', async missing => {
+  const { rig, cluster, other } = await missRenames(missing)
+  await rig.finish(
+    Promise.all(NAMES.map(name => other.rename(`${name}-rival`, `${name}-new`).then(good))),
+  )
+  await cluster.startHealer()
+  await rig.pass()
+  expect(conflicts(cluster)).toEqual([])
+})

@@ -6,7 +6,6 @@
 import {
   type Ctx,
   delay,
-  type Dict,
   Errno,
   inodeLoc,
   isGone,
@@ -15,8 +14,7 @@ import {
   parseVolfile,
   type Subvolume,
 } from '@ashlar/core'
-import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
-import { lookupXdata } from './directory-view.ts'
+import { decidingXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget, makeLinkto, removeStaleLinkto } from './linkto.ts'
@@ -80,11 +78,6 @@ export async function dropStaleLinks(
   } finally {
     locks.release()
   }
-}
-
-/** One replica may have just missed a rename. A repair on its word would hide the renamed file for good. */
-function decidingXdata(volume: Distribution): Dict {
-  return lookupXdata(volume, fenceXdata(ReadFence.OWN_READS))
 }
 
 /** After a fix-layout, a repair by the cached layout would remove the linkto file that is needed. */
