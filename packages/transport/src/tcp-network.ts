@@ -117,7 +117,8 @@ class SocketStream implements Stream {
 
   readonly #onWritten = (error?: Error | null): void => {
     // After a failure the system may still reference the buffers.
-    if (error instanceof Error) return
+    // Node reports an earlier write's success even if the next one has already failed.
+    if (error instanceof Error || this.#socket.errored !== null) return
     if (this.#socket.writableLength === 0 && !this.#socket.destroyed) this.#handler.drained()
   }
 
