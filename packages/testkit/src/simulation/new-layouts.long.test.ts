@@ -1,6 +1,6 @@
 /** Files that are created just after their directory has got a new layout. */
 
-import { Dict, entryLoc, S_IFREG, SpecialPid } from '@ashlar/core'
+import { Dict, entryLoc, Errno, failure, S_IFREG, SpecialPid } from '@ashlar/core'
 import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { rebalancerOf } from '@ashlar/xlators'
 import { expect, it } from 'vitest'
@@ -13,57 +13,86 @@ import { rootOf } from './stored.ts'
 const NAMES = 'a b c d e f g h'.split(' ')
 const LAYOUT = 'trusted.glusterfs.dht'
 
+/** Rebalance has given `/d` a new layout. A client has deleted its files before, without a sync. */
+async function withNewLayout(moment) {
+  const rig = await DirectedVolume.start({
+    ...makePlan(1, { shape: 'distribute' }),
+    sets: 1,
+    clients: 1,
+    fileSystem: 'xfs',
+  })
+  const { cluster } = rig
+  await rig.finish(rig.client(0).volume.mkdir('/d'))
+  for (const name of NAMES) await rig.finish(rig.client(0).volume.write(`/d/${name}`, 'old'))
+  for (const name of NAMES) await rig.finish(rig.client(0).volume.write(`/new-${name}`, 'new'))
+  await rig.addSubvolume(cluster.clients)
+  const { volume } = rig.client(0)
+  const [old, added] = cluster.bricks
+  const rangeOn = brick => rootOf(brick).child('d')?.xattrs.get(LAYOUT) ?? Buffer.alloc(16)
+  const daemon = await cluster.addDaemon(
+    'rebalance',
+    rebalanceVolfile(cluster.definition),
+    SpecialPid.DEFRAG,
+  )
+  await rig.pass(1000)
+  old.disk.files.syncAll()
+  for (const name of NAMES) good(await rig.finish(volume.unlink(`/d/${name}`)))
+
+  const shares = [0, 1].map(subvolume => ({ subvolume, part: 0, parts: 1 }))
+  void rebalancerOf(daemon.process.graph, {
+    kind: 'rebalance',
+    force: true,
+    commitHash: 7,
+    shares,
+  }).run()
+  const isDue = brick => {
+    const [hash, start, stop] = [0, 8, 12].map(at => rangeOn(brick).readUInt32BE(at))
+    return moment === 'settled' ? hash === 7 : stop > start && stop - start < 2 ** 32 - 1
+  }
+  expect(
+    await cluster.timeline.run(cluster.timeline.now + 20_000, () => cluster.bricks.every(isDue)),
+  ).toBe(true)
+  cluster.stopClient(daemon, true)
+
+  const range = rangeOn(old)
+  const placed = () => [...rootOf(added).child('d').entries.keys()]
+  const expectNoReturn = () => {
+    added.disk.files.syncAll()
+    cluster.stopBrick(old, true)
+    expect(placed()).not.toEqual([])
+    expect(placed().filter(name => rootOf(old).child('d').entries.has(name))).toEqual([])
+    expect(rangeOn(old).subarray(8)).toEqual(range.subarray(8))
+  }
+  return { rig, volume, placed, expectNoReturn }
+}
+
 it.each(['written', 'settled'])(
   'no deleted file returns to hide a synced one, once the layout is %s',
   async moment => {
-    const rig = await DirectedVolume.start({
-      ...makePlan(1, { shape: 'distribute' }),
-      sets: 1,
-      clients: 1,
-      fileSystem: 'xfs',
-    })
-    const { cluster } = rig
-    await rig.finish(rig.client(0).volume.mkdir('/d'))
-    for (const name of NAMES) await rig.finish(rig.client(0).volume.write(`/d/${name}`, 'old'))
-    await rig.addSubvolume(cluster.clients)
-    const { volume } = rig.client(0)
-    const [old, added] = cluster.bricks
-    const rangeOn = brick => rootOf(brick).child('d')?.xattrs.get(LAYOUT) ?? Buffer.alloc(16)
-    const daemon = await cluster.addDaemon(
-      'rebalance',
-      rebalanceVolfile(cluster.definition),
-      SpecialPid.DEFRAG,
-    )
-    await rig.pass(1000)
-    old.disk.files.syncAll()
-    for (const name of NAMES) good(await rig.finish(volume.unlink(`/d/${name}`)))
-
-    const shares = [0, 1].map(subvolume => ({ subvolume, part: 0, parts: 1 }))
-    void rebalancerOf(daemon.process.graph, {
-      kind: 'rebalance',
-      force: true,
-      commitHash: 7,
-      shares,
-    }).run()
-    const isDue = brick => {
-      const [hash, start, stop] = [0, 8, 12].map(at => rangeOn(brick).readUInt32BE(at))
-      return moment === 'settled' ? hash === 7 : stop > start && stop - start < 2 ** 32 - 1
-    }
-    expect(
-      await cluster.timeline.run(cluster.timeline.now + 20_000, () => cluster.bricks.every(isDue)),
-    ).toBe(true)
-    cluster.stopClient(daemon, true)
-    const range = rangeOn(old)
+    const { rig, volume, expectNoReturn } = await withNewLayout(moment)
     for (const name of NAMES) await rig.finish(volume.write(`/d/${name}`, 'new'))
-    const placed = [...rootOf(added).child('d').entries.keys()]
-    added.disk.files.syncAll()
-    cluster.stopBrick(old, true)
-
-    expect(placed).not.toEqual([])
-    expect(placed.filter(name => rootOf(old).child('d').entries.has(name))).toEqual([])
-    expect(rangeOn(old).subarray(8)).toEqual(range.subarray(8))
+    expectNoReturn()
   },
 )
+
+it.each(['mkdir', 'rename'])('a %s places no entry by a layout whose sync fails', async fop => {
+  const { rig, volume, placed, expectNoReturn } = await withNewLayout('written')
+  const { graph } = rig.client(0).process
+  const [first] = graph.xlator(`${rig.cluster.definition.name}-dht`).distribution.children
+  const { fsyncdir } = first
+  const place = name =>
+    fop === 'mkdir' ? volume.mkdir(`/d/${name}`) : volume.rename(`/new-${name}`, `/d/${name}`)
+  first.fsyncdir = async () => failure(Errno.EIO)
+  for (const reply of await rig.finish(Promise.all(NAMES.map(place))))
+    expect(reply.errno).toBe(Errno.EIO)
+  expect(placed()).toEqual([])
+
+  let syncs = 0
+  first.fsyncdir = (ctx, args) => (syncs++, fsyncdir(ctx, args))
+  await rig.finish(Promise.all(NAMES.map(name => volume.write(`/d/${name}`, 'new'))))
+  expect(syncs).toBe(1)
+  expectNoReturn()
+})
 
 it('places a file by the layout that its client has learned while the create waited', async () => {
   const rig = await DirectedVolume.start({

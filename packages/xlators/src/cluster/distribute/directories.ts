@@ -99,7 +99,8 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
     // A layout keeps its commit hash through a fix-layout, so an outdated hash of the volume would match it.
     if (!mayBeMisplaced(volume, loc)) await confirmCommitHash(volume, ctx, hashed)
     const syncing = syncUnsettledLayout(volume, ctx, loc)
-    if (syncing !== undefined) await syncing
+    const unsynced = syncing && (await syncing)
+    if (unsynced !== undefined) return unsynced
     const taken = mayBeMisplaced(volume, loc) ? await refuseMisplaced(volume, ctx, loc) : undefined
     if (taken !== undefined) return taken
     // The brick would accept a layout that has been refreshed meanwhile, although the name now hashes elsewhere.

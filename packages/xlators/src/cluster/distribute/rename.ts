@@ -20,6 +20,7 @@ import {
 import { markedPhase } from '@ashlar/formats'
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire } from './held-locks.ts'
+import { syncUnsettledLayout } from './layout-sync.ts'
 import { removeStaleLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks, namespaceOrder } from './locks.ts'
@@ -96,6 +97,9 @@ async function placeAndRename(
   if ('ok' in sourceHashed) return sourceHashed
   const targetHashed = await placeOf(volume, ctx, args.newloc)
   if ('ok' in targetHashed) return targetHashed
+  const syncing = syncUnsettledLayout(volume, ctx, args.newloc)
+  const unsynced = syncing && (await syncing)
+  if (unsynced !== undefined) return unsynced
   let targetCached: Subvolume | undefined
   if (args.newloc.inode.linked) {
     const target = await locate(volume, ctx, args.newloc.inode)

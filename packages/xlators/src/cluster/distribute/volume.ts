@@ -65,7 +65,7 @@ export class Distribution {
   outages = 0
   readonly states: ContextKey<InodeState>
   /** By directory; see layout-sync.ts. */
-  readonly syncedLayouts: ContextKey<Layout>
+  readonly layoutSyncs: ContextKey<{ layout: Layout; ended: Promise<Failure | undefined> }>
   readonly files: OpenFiles
   readonly space: FreeSpace
   readonly ahead: ListingPrefetch
@@ -96,7 +96,7 @@ export class Distribution {
     this.self = self
     this.children = self.children
     this.childUp = self.children.map(() => false)
-    this.syncedLayouts = self.contextKey()
+    this.layoutSyncs = self.contextKey()
     this.states = self.contextKey<InodeState>()
     this.files = new OpenFiles(self.contextKey(), self.env.log)
     this.space = new FreeSpace(this)

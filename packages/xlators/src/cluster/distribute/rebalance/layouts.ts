@@ -17,6 +17,7 @@ import {
   isGone,
   type Subvolume,
 } from '@ashlar/core'
+import { syncEntries } from '../../../barriers.ts'
 import { lookupAgain, writeLayout } from '../heal.ts'
 import { acquire } from '../held-locks.ts'
 import {
@@ -29,7 +30,7 @@ import {
 } from '../layout.ts'
 import { layoutWriteLocks } from '../locks.ts'
 import type { Distribution } from '../volume.ts'
-import { MigrationError, must, together, unlessGone } from './steps.ts'
+import { MigrationError, must, stepError, together, unlessGone } from './steps.ts'
 
 /** A range within this fraction of the ring of its planned size is not worth moving files for. */
 const SIZE_TOLERANCE = 0.002 * 2 ** 32
@@ -92,6 +93,10 @@ export async function settleLayout(
   const unsettled = ({ ranges }: Layout): Subvolume[] =>
     children.filter(({ index }) => ranges[index]?.commitHash !== hash)
   if (unsettled(scanned).length === 0) return
+  // Clients take a settled layout for durable (../layout-sync.ts).
+  const syncs = children.map(child => syncEntries(volume.self, ctx, child, directory))
+  const unsynced = (await together(syncs)).find(failed => failed !== undefined && !isGone(failed))
+  if (unsynced !== undefined) throw stepError('fsyncdir', unsynced)
   const isWhole = children.length === volume.children.length
   await underLayoutLock(volume, ctx, directory, children, async current => {
     const marked = current.withCommitHash(isWhole ? hash : mark)

@@ -216,11 +216,7 @@ export class Rebalancer {
     this.#adopted ??= await this.#election?.wait()
     // After a failure a subvolume may lack directories, and a server that lists only there would miss them.
     const own: Plan = { ...planner.plan, ...(this.#tally.failures > 0 && { shared: 'all' }) }
-    if (this.#adopted === undefined) {
-      // Clients take a settled layout for durable (../layout-sync.ts).
-      if (this.#job.kind === 'rebalance') await this.#sync()
-      await this.#election?.publish(own)
-    }
+    if (this.#adopted === undefined) await this.#election?.publish(own)
     if (this.#job.kind === 'fix-layout') return
     const { found, ...scope } = this.#adopted ?? own
     this.#division = new Division(this.#deps, scope)
