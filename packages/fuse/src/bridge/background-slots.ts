@@ -1,11 +1,13 @@
 /**
- * BackgroundSlots: gives the kernel another slot for each request that waits for a brick.
+ * BackgroundSlots: gives the kernel more slots while requests wait for a brick.
  *
  * Read-ahead, asynchronous I/O, write-back and releases of all files share `max_background` slots, and keep one until
  * their reply. A high fixed limit would also let a healthy mount queue that many large writes in this process.
  */
 
 import { BRICK_WAIT_TICK_MS, delay } from '@ashlar/core'
+import type { BackgroundLimits } from '../background-limits.ts'
+import { MAX_REQUEST_BYTES } from '../device.ts'
 import { Opcode } from '../protocol/constants.ts'
 import { READ_IN } from '../protocol/table.ts'
 import type { Request } from './request.ts'
@@ -16,6 +18,7 @@ const EXTRA_SLOTS_MAX = 1024
 const EXTRA_BYTES_MAX = 256 * 1024 * 1024
 /** The pause after the limits could not be changed. */
 const REFUSED_MS = 60_000
+const NONE: BackgroundLimits = { slots: 0, congestion: 0 }
 
 export class BackgroundSlots {
   readonly #state: BridgeState
@@ -45,11 +48,15 @@ export class BackgroundSlots {
     const { device, env, options } = this.#state
     this.#isAdjusting = true
     try {
-      for (let extra = 0, wanted = this.#wanted(); extra + wanted > 0; wanted = this.#wanted()) {
-        if (wanted !== extra)
+      for (
+        let extra = NONE, wanted = this.#wanted();
+        extra !== NONE || wanted !== NONE;
+        wanted = this.#wanted()
+      ) {
+        if (wanted.slots !== extra.slots || wanted.congestion !== extra.congestion)
           await device.setBackgroundLimits({
-            slots: options.backgroundQueueLength + wanted,
-            congestion: options.congestionThreshold + wanted,
+            slots: options.backgroundQueueLength + wanted.slots,
+            congestion: options.congestionThreshold + wanted.congestion,
           })
         extra = wanted
         await delay(env.clock, BRICK_WAIT_TICK_MS)
@@ -64,9 +71,10 @@ export class BackgroundSlots {
     this.#isAdjusting = false
   }
 
-  #wanted(): number {
+  /** The additions to both limits. */
+  #wanted(): BackgroundLimits {
     const { env, graph } = this.#state
-    if (!graph.info.brickWaits.isActive) return 0
+    if (!graph.info.brickWaits.isActive) return NONE
     const overdue = env.clock.monotonic() - BRICK_WAIT_TICK_MS
     let [count, bytes] = [0, 0]
     for (const [{ receivedAt }, size] of this.#requests) {
@@ -74,6 +82,9 @@ export class BackgroundSlots {
       if (receivedAt > overdue || bytes > EXTRA_BYTES_MAX || count === EXTRA_SLOTS_MAX) break
       count += 1
     }
-    return count
+    if (count === 0) return NONE
+    // Requests that the kernel has queued count too, and a higher limit alone does not start them.
+    const unseen = Math.max(0, Math.floor((EXTRA_BYTES_MAX - bytes) / MAX_REQUEST_BYTES))
+    return { slots: Math.min(count + unseen, EXTRA_SLOTS_MAX), congestion: count }
   }
 }

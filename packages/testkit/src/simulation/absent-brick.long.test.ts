@@ -107,6 +107,19 @@ describe('beside a read that waits', () => {
     expect(await promptly(reading)).toEqual(DATA)
   })
 
+  test('another file is read, although the kernel has queued releases behind that read', async () => {
+    const { rig, one, two, needy, other, promptly, waits } = await withAbsentBrick(ARBITER, {
+      backgroundQueueLength: 1,
+      attributeTimeout: 60,
+    })
+    const fds = [await promptly(two.open('/other', 0)), await promptly(two.open('/other', 0))]
+    const reading = one.read(needy, 4, 0)
+    await rig.pass(20)
+    for (const fd of fds) await promptly(two.close(fd))
+    await waits(reading)
+    expect(await promptly(two.read(other, 4, 0))).toEqual(DATA)
+  })
+
   test("another file is locked, although the first one's pages cannot be invalidated", async () => {
     const { one, two, needy, other, promptly, waits } = await withAbsentBrick(ARBITER, {
       attributeTimeout: 60,
