@@ -43,7 +43,10 @@ export const LOCK_RECLAIM = extensionKey('lock-reclaim', OF_OWN_LOCKS)
 export const LOCK_UNBROKEN = extensionKey('lock-unbroken', OF_OWN_LOCKS)
 /** Its value if no conflicting query has found the range free either. A brick of 0.4.0 cannot tell, and sends 1. */
 export const UNBROKEN_BY_QUERIES = 2
-/** On a refusal: the brick has just started, and waits for earlier holders. */
+/**
+ * On a refusal: the brick has just started, and waits for earlier holders. On a migrator's unlock with
+ * `LOCK_FREEZE`, which changes nothing: the brick replies when that wait has ended.
+ */
 export const LOCK_GRACE = extensionKey('lock-grace', OF_OWN_LOCKS)
 /** On GETLK: the owner's blocked requests for this range fail with ECANCELED. */
 export const LOCK_CANCEL = extensionKey('lock-cancel', OF_OWN_LOCKS)

@@ -149,3 +149,33 @@ describe('a client whose notice is lost with its connection', () => {
     expect(deletedOn(cluster.brick(0))).toEqual([])
   })
 })
+
+test('a migration delays no unlock while one brick waits for an earlier holder', async () => {
+  const rig = await DirectedVolume.start(REPLICA)
+  const { cluster } = rig
+  const names = ['/a', '/b', '/c', '/d', '/e', '/f']
+  for (const name of names) await rig.finish(rig.client(HOLDER).volume.write(name, 'old'))
+  await rig.addSubvolume(cluster.clients)
+  const lockerOf = async ({ volume }) => {
+    const { top, ctx } = volume
+    const fds = await rig.finish(Promise.all(names.map(name => volume.open(name))))
+    return type => {
+      const flock = { type, whence: 0, start: 0n, len: 1n, pid: 1, lkOwner: ctx.lkOwner }
+      return Promise.all(
+        fds.map(fd => top.lk(ctx, { fd, command: LockCommand.SETLK, flock }).then(good)),
+      )
+    }
+  }
+  const lockers = [await lockerOf(rig.client(HOLDER)), await lockerOf(rig.client(RIVAL))]
+  for (const set of lockers) await rig.finish(set(LockType.RDLCK))
+  cluster.stopBrick(2, true)
+  cluster.stopClient(rig.client(RIVAL), true)
+  await cluster.startBrick(2)
+  const rebalancer = await rig.newRebalancer()
+  const running = rebalancer.run()
+  await rig.pass(15_000)
+  expect(await rig.endsWithin(2000, lockers[HOLDER](LockType.UNLCK))).toBe(true)
+  await rig.finish(running)
+  expect(rebalancer.progress).toMatchObject({ state: 'completed', failures: 0, skipped: 0 })
+  expect(rebalancer.progress.files).toBeGreaterThan(0)
+})

@@ -72,7 +72,7 @@ export class DirectedVolume {
     for (const client of informed) await this.finish(cluster.update(client))
   }
 
-  async rebalance(): Promise<void> {
+  async newRebalancer(): Promise<NonNullable<ReturnType<typeof rebalancerOf>>> {
     const { cluster } = this
     const volfile = rebalanceVolfile(cluster.definition)
     const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
@@ -81,7 +81,11 @@ export class DirectedVolume {
     const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
     const rebalancer = rebalancerOf(process.graph, job)
     assert(rebalancer !== undefined, 'the graph has a distribute translator')
-    await this.finish(rebalancer.run())
+    return rebalancer
+  }
+
+  async rebalance(): Promise<void> {
+    await this.finish((await this.newRebalancer()).run())
     await this.pass(5000)
   }
 

@@ -90,6 +90,7 @@ export class PosixRequests {
     if (flock.type === LockType.UNLCK) {
       // A replica set unlocks after one brick's EAGAIN. That must not end the freeze on the others.
       if (destination === undefined) this.#unlock(ctx, args, lock)
+      else if (xdata?.has(LOCK_GRACE) === true) await records.grace
       return { ok: true, flock: echo }
     }
     const unbroken =

@@ -11,6 +11,7 @@ import {
   inodeLoc,
   type Loc,
   type LookupReply,
+  S_IFREG,
   type Subvolume,
 } from '@ashlar/core'
 import { finishAbandoned } from '../abandoned-migration.ts'
@@ -20,7 +21,7 @@ import { acquire } from '../held-locks.ts'
 import { isLinkto, linktoTarget } from '../linkto.ts'
 import { entryLock, migrateLock } from '../locks.ts'
 import { type Distribution, newInodeLoc } from '../volume.ts'
-import { requireMovableLocks } from './posix-locks.ts'
+import { awaitGrace, requireMovableLocks } from './posix-locks.ts'
 import { migrateRegular, recoverRegular, removeStub } from './regular-file.ts'
 import { migrateSpecial } from './special-file.ts'
 import { ArrivingError, MissingLinksError, type Move, unlessGone } from './steps.ts'
@@ -81,6 +82,7 @@ async function lockAndMigrate(
   const { inode, source, hashed, names } = request
   const [name] = names
   const ctx = { ...caller, lkOwner: volume.transactionOwner() }
+  if (inode.type === S_IFREG) await awaitGrace({ volume, ctx, source, inode })
   const locks = await unlessGone(
     'locking',
     acquire(volume, ctx, [

@@ -10,7 +10,7 @@ import {
   OpenFlag,
   type Reply,
 } from '@ashlar/core'
-import { LOCK_FREEZE, LOCK_MOVABLE, LOCK_MOVED } from '@ashlar/formats'
+import { LOCK_FREEZE, LOCK_GRACE, LOCK_MOVABLE, LOCK_MOVED } from '@ashlar/formats'
 import { MigrationError, type Move, must, stepError, throwIfStopped } from './steps.ts'
 
 /**
@@ -21,7 +21,7 @@ const FREEZES_MS = [100, 100, 200, 200, 400, 1000, 4000]
 const POLL_MS = 20
 
 function lk(
-  { ctx, source }: Move,
+  { ctx, source }: Pick<Move, 'ctx' | 'source'>,
   fd: Fd,
   command: number,
   type: number,
@@ -29,6 +29,18 @@ function lk(
 ): Promise<Reply<'lk'>> {
   const flock = { type, whence: 0, start: 0n, len: 0n, pid: ctx.pid, lkOwner: ctx.lkOwner }
   return source.lk(ctx, { fd, command, flock, xdata })
+}
+
+/**
+ * A brick that has just started delays a freeze for up to 30 s. The migrator waits for that before it takes its
+ * locks, which block closes and renames of the file. A failure here recurs in the next step.
+ */
+export async function awaitGrace(
+  move: Pick<Move, 'volume' | 'ctx' | 'source' | 'inode'>,
+): Promise<void> {
+  const fd = move.volume.self.anonymousFd(move.inode, OpenFlag.RDWR)
+  const xdata = new Dict().setString(LOCK_FREEZE, move.source.name).setInt(LOCK_GRACE, 1)
+  await lk(move, fd, LockCommand.SETLK, LockType.UNLCK, xdata).finally(() => fd.unref())
 }
 
 /** Throws if the file has a lock of a client, or on a brick, that cannot move it. */
