@@ -1,10 +1,13 @@
 /** Another client looks a file up just after one replica has missed its rename. */
 
+import { entryLoc, SpecialPid } from '@ashlar/core'
+import { onBehalfOf } from '@ashlar/formats'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { conflicts } from './placement.ts'
+import { rootOf } from './stored.ts'
 
 const NAMES = ['/a', '/b', '/c', '/d', '/e', '/f', '/g', '/h', '/i', '/j']
 
@@ -44,3 +47,22 @@ it.each([1, 4])('replaces the file although replica %i lacks the new name', asyn
   await rig.pass()
   expect(conflicts(cluster)).toEqual([])
 })
+
+it.each([0, 1, 2])(
+  'an internal lookup finds the file although replica %i lacks the new name',
+  async missing => {
+    const { rig, cluster, other } = await missRenames(missing)
+    const { graph } = rig.client(1).process
+    const { children } = graph.xlator(`${cluster.definition.name}-dht`).distribution
+    const internal = { ...other.ctx, groups: onBehalfOf(other.ctx) }
+    const stored = [...rootOf(cluster.brick((missing + 1) % 3)).entries.keys()].filter(name =>
+      name.endsWith('-new'),
+    )
+    expect(stored).not.toEqual([])
+    for (const [index, name] of stored.entries()) {
+      const ctx = index % 2 === 0 ? internal : { ...other.ctx, pid: SpecialPid.DEFRAG }
+      const loc = entryLoc(graph.inodes.root, name, graph.inodes.create())
+      good(await rig.finish(children[0].lookup(ctx, { loc })))
+    }
+  },
+)

@@ -4,7 +4,6 @@
  */
 
 import { Dict, Errno, type Gfid, type Iatt, type Reply, type Subvolume } from '@ashlar/core'
-import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { absentRange, Layout, LAYOUT_BYTES, NO_LAYOUT, parseRange, type Range } from './layout.ts'
 import { LINKTO_BYTES_MAX } from './linkto.ts'
 import type { Distribution } from './volume.ts'
@@ -64,12 +63,4 @@ export function viewDirectory(
     if (counter?.length === MDS_BYTES) counted = counter.readInt32BE(0)
   }
   return { gfid, layout: new Layout(ranges), stats, mds, counted }
-}
-
-/**
- * For a lookup whose reply decides a change. It goes to all replicas, because one may have just missed a rename.
- * A change on its word would hide the renamed file, or leave two files under one name.
- */
-export function decidingXdata(volume: Distribution): Dict {
-  return lookupXdata(volume, fenceXdata(ReadFence.OWN_READS))
 }

@@ -14,7 +14,7 @@ import {
   parseVolfile,
   type Subvolume,
 } from '@ashlar/core'
-import { decidingXdata } from './directory-view.ts'
+import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget, makeLinkto, removeStaleLinkto } from './linkto.ts'
@@ -104,7 +104,7 @@ async function isStale(
   loc: Loc,
   { child, hashed }: { child: Subvolume; hashed: Subvolume },
 ): Promise<boolean> {
-  const args = { loc: newInodeLoc(loc), xdata: decidingXdata(volume) }
+  const args = { loc: newInodeLoc(loc), xdata: lookupXdata(volume, undefined) }
   const link = await child.lookup(internalCtx(ctx), args)
   if (!link.ok || !isLinkto(volume, link.stat, link.xdata)) return false
   const target = linktoTarget(volume, link.xdata)
@@ -145,7 +145,7 @@ export async function repairLinkto(
   if (!locks.ok) return
   try {
     if (await layoutIsStale(volume, ctx, loc, hashed)) return
-    const args = { loc, xdata: decidingXdata(volume) }
+    const args = { loc, xdata: lookupXdata(volume, undefined) }
     const [there, still] = await Promise.all([
       hashed.lookup(internalCtx(ctx), args),
       file.child.lookup(internalCtx(ctx), args),

@@ -39,6 +39,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { hideMarks, markedPhase } from '@ashlar/formats'
+import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { leadingStat } from './directory-leader.ts'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
@@ -302,8 +303,11 @@ async function lookupEverywhere(
       failures.every(each => (args.loc.name === '' ? isGone(each) : each.errno === Errno.ENOENT))
     // A migration can finish between the replies of its destination and its source.
     const missed = attempts === 1 && volume.volumeCommitHash !== 0 && failures.every(isGone)
-    if (missed || (moving && attempts < ATTEMPTS_MAX))
-      return lookupEverywhere(volume, ctx, args, [], attempts + 1)
+    if (missed || (moving && attempts < ATTEMPTS_MAX)) {
+      // A create relies on `absent`, so no single replica may rule the name out.
+      const xdata = (args.xdata?.clone() ?? new Dict()).merge(fenceXdata(ReadFence.OWN_READS))
+      return lookupEverywhere(volume, ctx, { loc: args.loc, xdata }, [], attempts + 1)
+    }
     if (await mayLeadToNewSubvolume(volume, links)) return failure(Errno.ENOTCONN)
     await dropStaleLinks(volume, ctx, args.loc, links)
     if (failures.every(isGone)) volume.absent.add(args.loc, layout)

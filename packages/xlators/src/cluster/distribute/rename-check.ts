@@ -27,7 +27,7 @@ import {
 } from '@ashlar/core'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { parentLoc } from './directories.ts'
-import { decidingXdata } from './directory-view.ts'
+import { lookupXdata } from './directory-view.ts'
 import type { HeldLocks, Work } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto } from './linkto.ts'
@@ -75,7 +75,7 @@ export class RenameChecks {
     this.#ctx = ctx
     this.target = newInodeLoc(args.newloc)
     const root = internalCtx(ctx)
-    const xdata = decidingXdata(volume)
+    const xdata = lookupXdata(volume, undefined)
     const { sourceCached, sourceHashed, targetHashed } = places
     const there = places.targetCached ?? targetHashed
     this.#source = {
@@ -200,7 +200,7 @@ async function isSameFile(
 ): Promise<boolean> {
   const reply = await lookup(volume, ctx, {
     loc: { ...target, inode: target.inode.table.create() },
-    xdata: decidingXdata(volume),
+    xdata: lookupXdata(volume, undefined),
   })
   return reply.ok && reply.stat.gfid === args.oldloc.gfid
 }
@@ -241,7 +241,7 @@ async function followTarget(
   target: Loc,
   places: Places,
 ): Promise<Places | Failure> {
-  const reply = await lookup(volume, ctx, { loc: target, xdata: decidingXdata(volume) })
+  const reply = await lookup(volume, ctx, { loc: target, xdata: lookupXdata(volume, undefined) })
   if (!reply.ok)
     return reply.errno === Errno.ENOENT ? { ...places, targetCached: undefined } : reply
   if (reply.stat.isDirectory) return overDirectory(args)

@@ -27,7 +27,7 @@ import {
 import { parentLoc } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { isLinkto, linktoTarget, makeLinkto } from './linkto.ts'
-import { decidingXdata } from './directory-view.ts'
+import { lookupXdata } from './directory-view.ts'
 import { namespaceLocks, namespaceOrder } from './locks.ts'
 import { repairName } from './lookup.ts'
 import type { Places } from './rename-check.ts'
@@ -145,7 +145,7 @@ async function tryRecovery(
   const guarded = locks.guard(root)
   try {
     const look = (on: Subvolume, loc: Loc): Promise<Reply<'lookup'>> =>
-      on.lookup(root, { loc: newInodeLoc(loc), xdata: decidingXdata(volume) })
+      on.lookup(root, { loc: newInodeLoc(loc), xdata: lookupXdata(volume, undefined) })
     const [moved, before, old, hashed] = await Promise.all([
       look(sourceCached, newloc),
       look(replaced.on, newloc),

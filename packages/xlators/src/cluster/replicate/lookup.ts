@@ -25,10 +25,12 @@ import {
   NULL_GFID,
   ownHandle,
   type Reply,
+  SpecialPid,
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import {
   type ChildMask,
+  delegatorOf,
   first,
   has,
   indices,
@@ -172,10 +174,14 @@ async function lookupOne(
   return reply
 }
 
-/** A translator above holds a lock, and will change other subvolumes according to the reply. */
+/**
+ * A translator above, or rebalance, may change other subvolumes according to the reply. On the word of a replica
+ * that has just missed a rename, it would hide the renamed file, or leave two files under one name.
+ */
 function decidesChange(ctx: Ctx, { xdata }: FopArgs['lookup']): boolean {
   const isGuarded = ctx.guard?.lock.scope === 'volume' && ownHandle(ctx) === undefined
-  return isGuarded || xdata?.has(READ_FENCE_KEY) === true
+  const isInternal = ctx.pid === SpecialPid.DEFRAG || delegatorOf(ctx) !== undefined
+  return isGuarded || isInternal || xdata?.has(READ_FENCE_KEY) === true
 }
 
 /** One lookup on all bricks that are up. */
