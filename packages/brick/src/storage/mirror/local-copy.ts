@@ -1,12 +1,11 @@
 /** Copies file data within one file system: by reflink where it has them, else in the kernel. */
 
-import { Errno, extentsOf, failure, type Seeker } from '@ashlar/core'
+import { Errno, extentsOf, failure, type Range, type Seeker } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../throttle.ts'
 import { must } from '../disk.ts'
 import { seekIn } from '../posix/allocate.ts'
 import { PUNCH } from './destination.ts'
-import type { Range } from './range-set.ts'
 
 /** A reflink locks the source against the brick's writes, so one call must be short. */
 export const STEP_BYTES = 4 * 1024 * 1024

@@ -1,6 +1,6 @@
 /** LocalMirror: a session whose destination is a directory on the source's file system. */
 
-import { type Env, type Gfid, gfidText, LOST_AND_FOUND, ROOT_GFID } from '@ashlar/core'
+import { type Env, type Gfid, gfidText, LOST_AND_FOUND, type Range, ROOT_GFID } from '@ashlar/core'
 import { UNKNOWN_LOSS } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../throttle.ts'
@@ -23,7 +23,6 @@ import { Destination } from './destination.ts'
 import { copyRange } from './local-copy.ts'
 import type { ObjectCopy } from './object-copy.ts'
 import { rangesOf } from './pending-changes.ts'
-import type { Range } from './range-set.ts'
 import { Session } from './session.ts'
 
 /** The mirror lets the brick's fops run after this much work. */

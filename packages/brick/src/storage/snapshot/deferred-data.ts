@@ -3,7 +3,7 @@
  * so that the pause does not depend on it. A fop that would destroy such data waits for its copy.
  */
 
-import { Errno, type Gfid, gfidText, Mutex, NULL_GFID } from '@ashlar/core'
+import { Errno, type Gfid, gfidText, Mutex, NULL_GFID, type Range, RangeSet } from '@ashlar/core'
 import type { Item } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { openFile, statOf } from '../disk.ts'
@@ -11,7 +11,6 @@ import type { Attributes } from '../mirror/commands.ts'
 import { copyRange, STEP_BYTES } from '../mirror/local-copy.ts'
 import type { FileChange, LocalMirror } from '../mirror/local-mirror.ts'
 import { BLOCK_BYTES } from '../mirror/pending-changes.ts'
-import { type Range, RangeSet } from '../mirror/range-set.ts'
 import type { Tree } from '../posix/tree.ts'
 
 /** Beyond either limit some data is copied before the cut, which bounds the memory. */

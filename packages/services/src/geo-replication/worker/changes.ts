@@ -1,7 +1,6 @@
 /** Changes: a part of the bricks' journals, merged by entry and by object. */
 
-import { type Gfid, NULL_GFID } from '@ashlar/core'
-import { Ranges } from './ranges.ts'
+import { type Gfid, NULL_GFID, RangeSet } from '@ashlar/core'
 
 export interface EntryChange {
   /** The object that had the entry before the first change, or NULL_GFID. */
@@ -13,9 +12,9 @@ export interface EntryChange {
 /** Its attributes have changed, and perhaps its data. */
 export class ObjectChange {
   /** Ranges that a client has written. */
-  readonly send = new Ranges()
+  readonly send = new RangeSet()
   /** Ranges that the secondary probably has. They are compared by digest first. */
-  readonly verify = new Ranges()
+  readonly verify = new RangeSet()
   /** Nothing is known of the object: all its data, or its whole tree, is compared. */
   whole = false
 }

@@ -8,6 +8,8 @@ import {
   GFID_TO_PATH,
   inodeLoc,
   NULL_GFID,
+  type Range,
+  type RangeSet,
   SHARD_DIRECTORY,
   SHARD_DIRECTORY_GFID,
   type Subvolume,
@@ -26,7 +28,6 @@ import type { RemoteJournal } from '../../remote-journal.ts'
 import { FopError, GEO_CTX, GfidVolume, succeeded } from '../volume.ts'
 import { type Changes, ObjectChange } from './changes.ts'
 import type { Failures } from './failures.ts'
-import { clip, type Range, type Ranges } from './ranges.ts'
 import { traceBlocks } from './untraced.ts'
 
 /** Sending a range of up to this size is cheaper than comparing it. */
@@ -128,7 +129,7 @@ async function labelOf({ graph }: GfidVolume, { journal, layout }: Brick, gfid: 
   return reply.ok ? readLabel(reply.xdata, layout.stripe ?? '') : undefined
 }
 
-function addPiece(file: Ranges, label: Geometry & { index: number }, [start, end]: Range): void {
+function addPiece(file: RangeSet, label: Geometry & { index: number }, [start, end]: Range): void {
   const { index, blockSize, coalesce } = label
   if (!coalesce || end === Number.POSITIVE_INFINITY) file.add(toFile(label, index, start), end)
   else if (end - start > PIECE_BLOCKS_MAX * blockSize)
@@ -178,7 +179,7 @@ async function mapShards(volume: GfidVolume, changes: Changes, failures: Failure
       for (const [index, change] of parts) {
         if (change.whole) change.verify.add(0, size)
         for (const kind of ['send', 'verify'] as const)
-          for (const [start, end] of clip(change[kind].list(), 0, size))
+          for (const [start, end] of change[kind].list(0, size))
             file[kind].add(index * size + start, index * size + end)
       }
     })

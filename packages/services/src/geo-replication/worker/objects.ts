@@ -5,6 +5,8 @@ import {
   type Iatt,
   isGone,
   KeyedMutex,
+  type Range,
+  RangeSet,
   S_IFMT,
   Semaphore,
   UNSEALED_KEY,
@@ -14,7 +16,6 @@ import { FopError, type Found, type GfidVolume } from '../volume.ts'
 import type { ObjectChange } from './changes.ts'
 import type { Failures } from './failures.ts'
 import type { Link } from './link.ts'
-import { clip, type Range, Ranges, subtract } from './ranges.ts'
 import { CHUNK_BYTES, Transfer } from './transfer.ts'
 
 /** Fills a link of 300 MB/s with round trips of 50 ms. */
@@ -133,16 +134,15 @@ export class Objects {
   #plan({ gfid, stat }: Found, theirSize: number, work: Work | undefined) {
     const common = Math.min(stat.size, theirSize)
     const change = typeof work === 'object' ? work : undefined
-    const written = clip(change?.send.list() ?? [], 0, common)
+    const written = change?.send.list(0, common) ?? []
     const ahead = this.#ahead[1].get(gfid)
-    const send = ahead === undefined ? written : subtract(written, [ahead])
+    const send = new RangeSet().addAll(written)
+    if (ahead !== undefined) send.take(...ahead)
     const doubted = work === undefined ? EVERYTHING : (change?.verify.list() ?? [])
-    const verify = subtract(
-      clip(new Ranges().addAll(doubted).addAll(written).list(), 0, common),
-      send,
-    )
+    const changed = new RangeSet().addAll(doubted).addAll(written).list(0, common)
+    const verify = changed.flatMap(range => send.gaps(...range))
     if (stat.size - common > CHUNK_BYTES) this.#ahead[0].set(gfid, [common, stat.size])
-    return { send: new Ranges().addAll(send).add(common, stat.size).list(), verify }
+    return { send: send.add(common, stat.size).list(), verify }
   }
 
   async #xattrs(object: Found): Promise<Attributes['xattrs']> {

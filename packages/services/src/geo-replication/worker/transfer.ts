@@ -7,6 +7,7 @@ import {
   extentsOf,
   isSparse,
   OpenFlag,
+  type Range,
   seekerOf,
   type Semaphore,
 } from '@ashlar/core'
@@ -21,7 +22,6 @@ import {
 } from '../protocol.ts'
 import { type Found, GEO_CTX, type GfidVolume } from '../volume.ts'
 import type { Link } from './link.ts'
-import type { Range } from './ranges.ts'
 
 /** The data of one command. */
 export const CHUNK_BYTES = 256 * 1024
