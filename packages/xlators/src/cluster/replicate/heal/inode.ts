@@ -23,7 +23,6 @@ import { CLEAN, HEALED, HealJob, type Outcome, type Unhealed, unhealed } from '.
 import { requestLockCounts, isInTransaction } from './lock-counts.ts'
 import { requestXattrs, healMetadata } from './metadata.ts'
 import { type Needs, needsOf } from './needs.ts'
-import { healNewFile, maybeNewFile } from './new-file.ts'
 import { canHealAmong, waitsForAbsent } from './partial.ts'
 
 /** `gone`: no brick has the inode. `busy`: a transaction is in flight, and nothing is pending. */
@@ -94,11 +93,6 @@ async function healJob(
     return prefetched === undefined ? { kind: 'busy' } : healJob(job, wanted, undefined)
   // Each brick has its own anonymous inode directory, or none: a heal would merge them, or never end.
   if (job.inode.gfid === anonymousDirectoryOf(set)?.gfid) return resetChangelog(job)
-  const both = needs.data && needs.metadata && wanted.data && wanted.metadata
-  if (both && maybeNewFile(set, replicas)) {
-    const outcome = await healNewFile(job)
-    if (outcome !== undefined) return outcome
-  }
   const heals: (() => Promise<Outcome>)[] = []
   if (needs.data && wanted.data) heals.push(() => healData(job))
   if (needs.metadata && wanted.metadata) heals.push(() => healMetadata(job, { before: replicas }))

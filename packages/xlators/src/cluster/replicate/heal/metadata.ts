@@ -109,7 +109,7 @@ interface MetadataPlan extends Plan {
 }
 
 /** Chooses the heal source and the sinks of a metadata heal. */
-export function planMetadata(
+function planMetadata(
   job: HealJob,
   replicas: Replicas,
   options: MetadataOptions = {},
@@ -206,12 +206,7 @@ async function apply(job: HealJob, plan: Plan, replicas: Replicas): Promise<Map<
  * Sets the owner first, because chown drops other attributes, and the times last, because all other
  * changes touch them.
  */
-export function attributeSteps(
-  job: HealJob,
-  source: Replica,
-  sink: Replica,
-  times: Iatt = source.stat,
-): Step[] {
+function attributeSteps(job: HealJob, source: Replica, sink: Replica, times: Iatt): Step[] {
   const { loc } = job
   const steps: Step[] = [
     { fop: 'setattr', args: { loc, stat: source.stat, valid: ownership(source.stat) } },

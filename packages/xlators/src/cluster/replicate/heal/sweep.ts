@@ -11,11 +11,10 @@ import { type Indexed, IndexKind, IndexView } from '../../shared/heal/index-view
 import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { clearIndex } from './clear-index.ts'
-import type { Replicas } from './replicas.ts'
+import { isReplica, type Replicas } from './replicas.ts'
 import { healInode, isGoneEverywhere } from './inode.ts'
 import { LookupPrefetcher } from './lookup-prefetcher.ts'
 import { healMissingReplica } from './missing-replica.ts'
-import { maybeNewFile } from './new-file.ts'
 import { HealQueue } from './heal-queue.ts'
 
 /** Most passes in one sweep. A pass is repeated only if it healed something. */
@@ -23,6 +22,8 @@ const PASSES_MAX = 1000
 
 /** Levels of nested directories that are healed before the files are. */
 const DEPTH_MAX = 32
+
+const SMALL_BYTES_MAX = 1024 * 1024
 
 /** One pass. */
 interface Pass extends Tally {
@@ -41,7 +42,7 @@ export interface Sweeper {
   readonly memory: HealMemory
   /** Files that are healed in parallel. */
   readonly parallel: number
-  /** The same for small new files, which mostly wait for fsyncs and share them. */
+  /** The same for small new files, which mostly wait for round trips and syncs. */
   readonly newParallel: number
   readonly stopped: () => boolean
 }
@@ -166,7 +167,7 @@ async function healAll(
         if (!sweeper.stopped())
           await healEntry(index, gfid, prefetch.isFresh() ? prefetch.replicas : undefined, tally)
       }
-      await (maybeNewFile(sweeper.set, prefetch.replicas) ? heal() : others.run(n, heal))
+      await (isSmallAndNew(prefetch.replicas) ? heal() : others.run(n, heal))
     })
     return !sweeper.stopped()
   })
@@ -175,6 +176,12 @@ async function healAll(
       brick: view.brick,
       errno: failed.errno,
     })
+}
+
+function isSmallAndNew(replicas: Replicas): boolean {
+  const stats = replicas.filter(isReplica).map(({ stat }) => stat)
+  const areSmall = stats.every(({ isRegular, size }) => isRegular && size <= SMALL_BYTES_MAX)
+  return areSmall && stats.some(({ size }) => size === 0)
 }
 
 async function healEntry(

@@ -51,9 +51,9 @@ it.each([
       (await healer?.counts())?.every(count => count === 0),
     )
     const requests = [0, 1, 2].map(index => graph.faultInjector(index).requests / FILES)
-    // The brick that gets the files: 8, each of the others: 5.
-    expect(Math.max(...requests)).toBeLessThan(9)
-    expect(Math.min(...requests)).toBeLessThan(6)
+    // These bricks offer no batches. The brick that gets the files: 12, each of the others: 8.
+    expect(Math.max(...requests)).toBeLessThan(14)
+    expect(Math.min(...requests)).toBeLessThan(9)
     expect(await bricks.brick(2).read(`/top/d/f${FILES - 1}`)).toBe(content.toString())
   },
   120_000,
