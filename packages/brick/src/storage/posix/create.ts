@@ -139,6 +139,7 @@ function createObject(
     fd === undefined
       ? sys.statat(entry.directoryFd, entry.name, brick.stat)
       : sys.fstat(fd, brick.stat)
+  if (statted < 0 && fd !== undefined) sys.close(fd)
   if (statted < 0) return failure(-statted)
   return { entry, gfid, inode, preparent, fd, stat: brick.iatt(inode, entry) }
 }
@@ -177,18 +178,20 @@ function describe(
   { entry, fd }: Created,
   as: { mode: number; gid: number; directory: boolean },
 ): number {
-  if (brick.isRoot && (ctx.uid !== 0 || as.gid !== 0)) {
+  const changesOwner = brick.isRoot && (ctx.uid !== 0 || as.gid !== 0)
+  if (changesOwner) {
     const owned =
       fd === undefined
         ? sys.fchownat(entry.directoryFd, entry.name, ctx.uid, as.gid)
         : sys.fchown(fd, ctx.uid, as.gid)
     if (owned < 0) return owned
-    // chown clears the set-id bits.
-    if ((as.mode & 0o6000) !== 0 && !as.directory) {
-      const restored = addSetIdBits(brick, entry, as.mode)
-      if (restored < 0) return restored
-    }
   }
+  // chown(2) clears a file's set-id bits, and mkdir(2) ignores them.
+  const restored =
+    (as.mode & 0o6000) !== 0 && (changesOwner || as.directory)
+      ? addSetIdBits(brick, entry, as.mode)
+      : 0
+  if (restored < 0) return restored
   if (isUserPid(ctx.pid) && !fitsNewInode(creator.xdata)) return -Errno.ENOSPC
   return storeGiven(brick, fd ?? entry, creator.xdata)
 }
@@ -389,12 +392,7 @@ export function mkdir(brick: Brick, ctx: Ctx, args: FopArgs['mkdir']): Reply<'mk
     loc: args.loc,
     xdata: args.xdata,
     mode: S_IFDIR | (args.mode & ~(args.umask & 0o777) & PERMISSION_BITS),
-    make: (entry, mode) => {
-      const result = sys.mkdirat(entry.directoryFd, entry.name, mode & PERMISSION_BITS)
-      // mkdir(2) ignores set-id bits.
-      if (result === 0 && (mode & 0o6000) !== 0) addSetIdBits(brick, entry, mode)
-      return result
-    },
+    make: (entry, mode) => sys.mkdirat(entry.directoryFd, entry.name, mode & PERMISSION_BITS),
   })
   return 'errno' in created ? created : entryReply(brick, created, args.xdata)
 }

@@ -19,7 +19,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { DirectoryCache } from './directory-cache.ts'
-import type { XattrSpace } from './xattr-space.ts'
+import { isReadError, type XattrSpace } from './xattr-space.ts'
 
 const TARGET_BYTES_MAX = 512
 /** A chain of parents longer than this is a loop. */
@@ -151,15 +151,12 @@ export class Handles {
     const path = this.path(gfid)
     const target = targetOf(parent, name)
     let result = sys.symlinkat(target, sys.AT_FDCWD, path)
-    if (result === -Errno.ENOENT) {
-      this.#makeHome(gfid)
-      result = sys.symlinkat(target, sys.AT_FDCWD, path)
-    }
+    if (result === -Errno.ENOENT)
+      result = this.#makeHome(gfid) || sys.symlinkat(target, sys.AT_FDCWD, path)
     if (result === -Errno.EEXIST) {
       // The cached descriptor is of another directory, or of the same one under an older name.
       this.dropDirectory(gfid)
-      sys.unlinkat(sys.AT_FDCWD, path)
-      result = sys.symlinkat(target, sys.AT_FDCWD, path)
+      result = sys.unlinkat(sys.AT_FDCWD, path) || sys.symlinkat(target, sys.AT_FDCWD, path)
     }
     return result
   }
@@ -182,9 +179,7 @@ export class Handles {
       sys.renameat2(sys.AT_FDCWD, `${this.root}/${STAGED_HANDLE}`, sys.AT_FDCWD, this.path(gfid))
     this.dropDirectory(gfid)
     const result = replace()
-    if (result !== -Errno.ENOENT) return result
-    this.#makeHome(gfid)
-    return replace()
+    return result === -Errno.ENOENT ? this.#makeHome(gfid) || replace() : result
   }
 
   /** One link means no handle: the file was copied here with its xattrs, or a power failure has lost it. Updates `stat`. */
@@ -198,10 +193,8 @@ export class Handles {
     if (this.#readOnly) return -Errno.EROFS
     const path = this.path(gfid)
     let result = sys.linkat(directoryFd, name, sys.AT_FDCWD, path)
-    if (result === -Errno.ENOENT) {
-      this.#makeHome(gfid)
-      result = sys.linkat(directoryFd, name, sys.AT_FDCWD, path)
-    }
+    if (result === -Errno.ENOENT)
+      result = this.#makeHome(gfid) || sys.linkat(directoryFd, name, sys.AT_FDCWD, path)
     if (result !== -Errno.EEXIST) return result
     const here = new sys.Stat()
     const there = new sys.Stat()
@@ -260,21 +253,23 @@ export class Handles {
       const stored = this.#xattrs.get(place, GFID_KEY)
       if (typeof stored === 'number' || stored.latin1Slice() !== step.gfid) {
         sys.close(fd)
-        return -Errno.ESTALE
+        return isReadError(stored) ? stored : -Errno.ESTALE
       }
       this.#directories.set(step.gfid, fd)
     }
     return fd
   }
 
-  #makeHome(gfid: Gfid): void {
+  /** 0 or −errno. */
+  #makeHome(gfid: Gfid): number {
     const text = gfidText(gfid)
     const first = `${this.root}/.glusterfs/${text.slice(0, 2)}`
     const second = `${first}/${text.slice(2, 4)}`
+    const create = (path: string): number => sys.mkdirat(sys.AT_FDCWD, path, 0o700)
+    const result = create(second)
     // The first level is created when the brick is opened, but may have been removed since.
-    if (sys.mkdirat(sys.AT_FDCWD, second, 0o700) !== -Errno.ENOENT) return
-    sys.mkdirat(sys.AT_FDCWD, first, 0o700)
-    sys.mkdirat(sys.AT_FDCWD, second, 0o700)
+    if (result === -Errno.ENOENT) return create(first) || create(second)
+    return result === -Errno.EEXIST ? 0 : result
   }
 }
 
