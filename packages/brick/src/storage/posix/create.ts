@@ -315,13 +315,10 @@ export function mknod(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
     loc: args.loc,
     xdata: args.xdata,
     mode: args.mode & ~(args.umask & 0o777),
-    make: (entry, mode) => {
-      const result = sys.mknodat(entry.directoryFd, entry.name, mode, args.rdev)
-      if (result !== -Errno.EEXIST || args.xdata?.has('force-replace') !== true) return result
-      return replaceLinkto(brick, entry)
-        ? sys.mknodat(entry.directoryFd, entry.name, mode, args.rdev)
-        : result
-    },
+    make: (entry, mode) =>
+      replacingLinkto(brick, entry, args.xdata, () =>
+        sys.mknodat(entry.directoryFd, entry.name, mode, args.rdev),
+      ),
   })
   return 'errno' in created ? created : entryReply(brick, created, args.xdata)
 }
@@ -340,14 +337,26 @@ function createWhole(
   return entryReply(brick, created, undefined)
 }
 
-/** Removes an entry that is a linkto file (mode 01000), so that another can take its name. */
-export function replaceLinkto(brick: Brick, entry: Entry): boolean {
+/**
+ * Runs `make`. If it fails because a linkto file (mode 01000) has the name, and the request may replace
+ * that, removes the file and runs `make` again. 0 or −errno.
+ */
+export function replacingLinkto(
+  brick: Brick,
+  entry: Entry,
+  xdata: Dict | undefined,
+  make: () => number,
+): number {
+  const result = make()
+  if (result !== -Errno.EEXIST || xdata?.has('force-replace') !== true) return result
   const stat = new sys.Stat()
-  if (sys.statat(entry.directoryFd, entry.name, stat) < 0) return false
-  if (!hasLinktoMode(stat)) return false
-  const gfid = brick.storedGfid(entry)
-  if (gfid !== NULL_GFID && stat.nlink <= 2) brick.handles.unlink(gfid)
-  return sys.unlinkat(entry.directoryFd, entry.name) === 0
+  const gfid = sys.statat(entry.directoryFd, entry.name, stat) || brick.readGfid(entry)
+  if (typeof gfid === 'number') return gfid
+  if (!hasLinktoMode(stat)) return result
+  // The entry is removed first, so that a crash cannot leave it without its handle.
+  const removed = sys.unlinkat(entry.directoryFd, entry.name)
+  if (removed === 0 && gfid !== NULL_GFID && stat.nlink <= 2) brick.handles.unlink(gfid)
+  return removed || make()
 }
 
 /** An internal mknod of an existing gfid creates a hard link to it (linkto files, heals). */
@@ -366,14 +375,9 @@ function linkToHandle(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
   if ((brick.stat.mode & S_IFMT) !== (args.mode & S_IFMT)) return undefined
   const links = brick.stat.nlink
   const preparent = brick.directoryIatt(entry.parent)
-  let result = sys.linkat(sys.AT_FDCWD, handle, entry.directoryFd, entry.name)
-  if (
-    result === -Errno.EEXIST &&
-    args.xdata?.has('force-replace') === true &&
-    replaceLinkto(brick, entry)
-  ) {
-    result = sys.linkat(sys.AT_FDCWD, handle, entry.directoryFd, entry.name)
-  }
+  const result = replacingLinkto(brick, entry, args.xdata, () =>
+    sys.linkat(sys.AT_FDCWD, handle, entry.directoryFd, entry.name),
+  )
   if (result < 0) return failure(-result)
   recordName(brick, handle, { parent: entry.parent, name: entry.name, links })
   brick.touchParent(ctx, entry.parent, ENTRY_TOUCH)

@@ -26,7 +26,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
-import { isReserveReached, replaceLinkto } from './create.ts'
+import { isReserveReached, replacingLinkto } from './create.ts'
 import { eraseName, recordName } from './names-record.ts'
 import { forgetDirectory, retireHandle } from './remove.ts'
 
@@ -202,14 +202,9 @@ export function link(brick: Brick, ctx: Ctx, args: FopArgs['link']): Reply<'link
   const limit = brick.self.options['max-hardlinks']
   if (limit > 0 && links >= limit) return failure(Errno.EMLINK)
   const preparent = brick.directoryIatt(entry.parent)
-  let result = sys.linkat(sys.AT_FDCWD, object.path, entry.directoryFd, entry.name)
-  if (
-    result === -Errno.EEXIST &&
-    args.xdata?.has('force-replace') === true &&
-    replaceLinkto(brick, entry)
-  ) {
-    result = sys.linkat(sys.AT_FDCWD, object.path, entry.directoryFd, entry.name)
-  }
+  const result = replacingLinkto(brick, entry, args.xdata, () =>
+    sys.linkat(sys.AT_FDCWD, object.path, entry.directoryFd, entry.name),
+  )
   if (result < 0) return failure(-result)
   recordName(brick, object.path, { parent: entry.parent, name: entry.name, links: links + 1 })
   brick.touch(ctx, inode, object.path, RENAME_TOUCH)
