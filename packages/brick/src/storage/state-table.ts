@@ -82,6 +82,8 @@ export const STATE_XATTRS: Readonly<Record<string, Fates>> = {
   'trusted.start_time': MIRRORED,
   'trusted.reten_state': MIRRORED,
   'trusted.ashlar.creator': MIRRORED,
+  // Only on `changing-name`.
+  'trusted.ashlar.entry': DROPPED,
   'trusted.ashlar.migration.*': MIRRORED,
   'trusted.ashlar.geo-replication': MIRRORED,
   'trusted.ashlar.unsealed': MIRRORED,

@@ -62,11 +62,12 @@ it('removes a directory that a power failure has left without its gfid', async (
   const { disk } = brick
   const failAfterEntry = () => {
     if (!rootOf(brick).entries.has('d')) return disk.trap(0, failAfterEntry)
-    // The record of the unfinished mkdir is never synced.
-    disk.files.edit(rootOf(brick).child('.glusterfs').child('changing-name'), {
-      kind: 'resize',
-      size: 0,
-    })
+    // As on a file system that does not commit its metadata in order.
+    disk.files.setXattr(
+      rootOf(brick).child('.glusterfs').child('changing-name'),
+      'trusted.ashlar.entry',
+      undefined,
+    )
     disk.files.syncAll()
     rig.cluster.stopBrick(brick, true)
   }

@@ -391,10 +391,11 @@ it('heals the xattrs of a directory that an earlier power failure has left witho
   )
   for (const name of [...directory.xattrs.keys()])
     brick.disk.files.setXattr(directory, name, undefined)
-  brick.disk.files.edit(rootOf(brick).child('.glusterfs').child('changing-name'), {
-    kind: 'resize',
-    size: 0,
-  })
+  brick.disk.files.setXattr(
+    rootOf(brick).child('.glusterfs').child('changing-name'),
+    'trusted.ashlar.entry',
+    undefined,
+  )
   cluster.stopBrick(brick, false)
   await rig.finish(one.write('/f', 'new'))
   await cluster.startBrick(brick)

@@ -11,7 +11,6 @@ import {
   failure,
   type Fd,
   type Gfid,
-  gfidFromBytes,
   gfidText,
   Iatt,
   IATT_FLAGS_STAT,
@@ -37,7 +36,7 @@ import { CarriedFiles } from './carried-files.ts'
 import { ChangingName } from './changing-name.ts'
 import { Custody } from './custody.ts'
 import { Disk } from './disk/index.ts'
-import { GFID_KEY, type OpenedBrick } from './handles.ts'
+import type { OpenedBrick } from './handles.ts'
 import { restoreLostHandles } from './lost-handles.ts'
 import {
   applyTouch,
@@ -153,15 +152,15 @@ export class Brick extends Tree {
     this.fds = self.contextKey<FdState>()
     this.removed = new RemovedFiles(self.env.clock)
     this.custody = new Custody(opened.root, self.env.random, opened.readOnly)
-    const restored = this.custody.behind ? restoreLostHandles(this) : 0
+    const restored = this.custody.behind ? restoreLostHandles(this, this.custody) : 0
     if (restored < 0)
       self.env.log.warning("gfid handles may be missing: run 'volume check'", {
         error: errnoText(-restored),
       })
     this.unsynced = new UnsyncedFiles(this)
     if (!opened.readOnly) this.unsynced.recover()
-    this.changing = new ChangingName(opened.root, opened.readOnly)
-    this.#recoverName()
+    this.changing = new ChangingName(this, self.env.log)
+    if (!opened.readOnly) this.changing.repair()
     this.#unstored = new UnstoredTimes(opened.root, opened.readOnly)
     this.#recoverTimes()
   }
@@ -369,30 +368,6 @@ export class Brick extends Tree {
   #store(gfid: Gfid, subject: Subject, mdata: Mdata): number {
     this.#unstored.amend(gfid, mdata)
     return this.xattrs.set(subject, MDATA_KEY, printMdata(mdata), 0)
-  }
-
-  /**
-   * Crash recovery of the last create or directory rename. Repairs the gfid handle, or removes an
-   * object that never got its owner and gfid, since that create was not acknowledged. A file with
-   * data is left alone: it was put on the brick directly.
-   */
-  #recoverName(): void {
-    const changed = this.changing.read()
-    if (changed === undefined) return
-    const { gfid, parent, name } = changed
-    const directoryFd = this.handles.directory(parent)
-    if (directoryFd < 0 || sys.statat(directoryFd, name, this.stat) < 0) return
-    const directory = (this.stat.mode & S_IFMT) === S_IFDIR
-    const subject = { directoryFd, name }
-    const stored = this.xattrs.get(subject, GFID_KEY)
-    if (stored === -Errno.ENODATA) {
-      if (isRegular(this.stat.mode) && this.stat.size > 0) return
-      this.xattrs.forget(subject)
-      sys.unlinkat(directoryFd, name, directory ? sys.AT_REMOVEDIR : 0)
-    } else if (typeof stored !== 'number' && gfidFromBytes(stored) === gfid) {
-      if (directory) this.handles.repairDirectory(gfid, parent, name)
-      else if (this.stat.nlink === 1) this.handles.linkFile(gfid, directoryFd, name)
-    }
   }
 
   /**

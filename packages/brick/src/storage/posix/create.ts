@@ -112,9 +112,13 @@ function createObject(
   const inherited = (preparent.mode & S_ISGID) !== 0
   const gid = inherited ? preparent.gid : ctx.gid
   const mode = limitMode(brick, creator.mode, directory) | (directory && inherited ? S_ISGID : 0)
-  brick.changing.note(gfid, entry)
-  const result = creator.make(entry, mode)
+  const recorded = brick.changing.record(entry)
+  // An existing file must open on a full disk too.
+  if (recorded < 0 && sys.statat(entry.directoryFd, entry.name, brick.stat) === 0)
+    return failure(creator.xdata?.has('force-replace') === true ? -recorded : Errno.EEXIST)
+  const result = recorded || creator.make(entry, mode)
   if (result < 0) {
+    brick.changing.clear()
     if (result === -Errno.ENOENT && preparent.nlink === 0) return failure(Errno.ESTALE)
     return failure(-result)
   }
@@ -212,13 +216,14 @@ function undo(brick: Brick, created: Created, directory: boolean): void {
   brick.forgetTimes(created.inode)
   brick.xattrs.forget(entry)
   const removed = sys.unlinkat(entry.directoryFd, entry.name, directory ? sys.AT_REMOVEDIR : 0)
-  brick.changing.setAbandoned(entry, removed < 0)
+  if (removed < 0) return void brick.changing.repair()
   const handle = new sys.Stat()
   // The handle may be another object's that has this gfid already: it stays.
   if (
     !directory &&
     sys.statat(sys.AT_FDCWD, brick.handles.path(created.gfid), handle) === 0 &&
-    handle.nlink === 1
+    handle.nlink === 1 &&
+    typeof brick.handles.readDirectoryHandle(created.gfid) === 'number'
   ) {
     brick.handles.unlink(created.gfid)
   }
@@ -371,7 +376,8 @@ function linkToHandle(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
     sys.renameat2(sys.AT_FDCWD, brick.handles.unlinkedPath(gfid), sys.AT_FDCWD, handle)
     brick.state(inode).unlinked = false
   }
-  if (sys.statat(sys.AT_FDCWD, handle, brick.stat) < 0) return undefined
+  const found = sys.statat(sys.AT_FDCWD, handle, brick.stat)
+  if (found < 0) return found === -Errno.ENOENT ? undefined : failure(-found)
   if ((brick.stat.mode & S_IFMT) !== (args.mode & S_IFMT)) return undefined
   const links = brick.stat.nlink
   const preparent = brick.directoryIatt(entry.parent)
@@ -381,7 +387,8 @@ function linkToHandle(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
   if (result < 0) return failure(-result)
   recordName(brick, handle, { parent: entry.parent, name: entry.name, links })
   brick.touchParent(ctx, entry.parent, ENTRY_TOUCH)
-  if (sys.statat(sys.AT_FDCWD, handle, brick.stat) < 0) return failure(Errno.ESTALE)
+  const statted = sys.statat(sys.AT_FDCWD, handle, brick.stat)
+  if (statted < 0) return failure(-statted)
   return {
     ok: true,
     stat: brick.iattOf(gfid, handle),

@@ -51,6 +51,8 @@ type Section<F extends FopName> = (
   args: FopArgs[F],
 ) => Reply<F> | Promise<Reply<F>>
 
+const UNREPAIRED = Promise.resolve(failure(Errno.EIO))
+
 /** Binds a fop to the brick. Most are one synchronous section, which makes them atomic. */
 function bind<F extends FopName>(
   brick: Brick,
@@ -58,6 +60,7 @@ function bind<F extends FopName>(
 ): (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>> {
   const { clock } = brick.self.env
   return async (ctx, args) => {
+    if (!brick.changing.mayServe()) return UNREPAIRED
     const start = clock.monotonic()
     const reply = section(brick, ctx, args)
     brick.disk.called(start)
@@ -153,7 +156,7 @@ function storageOf(self: Self, brick: Brick): Xlator {
     fsyncdir: (ctx, args) => data.fsyncdir(ctx, args),
     opendir: bind<'opendir'>(brick, (_, ctx, args) => listing.opendir(ctx, args)),
     readdir: bind<'readdir'>(brick, (_, ctx, args) => listing.readdir(ctx, args)),
-    readdirp: (ctx, args) => listing.readdirp(ctx, args),
+    readdirp: (ctx, args) => (brick.changing.mayServe() ? listing.readdirp(ctx, args) : UNREPAIRED),
     // The translators that use ipc (upcall, changelog) handle it before it gets here.
     ipc: async () => failure(Errno.EOPNOTSUPP),
     reconfigure: () => applyOwner(brick),

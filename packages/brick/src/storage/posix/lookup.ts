@@ -22,7 +22,8 @@ import {
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { type Brick, type Entry, isRegular } from './brick.ts'
+import type { Brick, Entry } from './brick.ts'
+import { removeUnfinished } from './changing-name.ts'
 import { withContent } from './content.ts'
 import { answer } from './requested.ts'
 import { unreadable } from './xattr-space.ts'
@@ -54,7 +55,7 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   let gfid = brick.readGfid(entry)
   if (typeof gfid === 'number') return failure(-gfid)
   if (gfid === NULL_GFID) {
-    const unfinished = removeUnfinished(brick, entry)
+    const unfinished = hideUnfinished(brick, entry)
     if (unfinished !== undefined) return failure(unfinished)
     if (args.xdata?.has('gfidless-lookup') === true) gfid = NULL_GFID
     else {
@@ -81,19 +82,15 @@ function attributes(brick: Brick, gfid: Gfid, entry: Entry, directory: boolean):
 }
 
 /**
- * Removes an empty object that a power failure or a failing disk has left without its gfid, and so perhaps without
- * its owner and xattrs. No sync has covered its create. Returns the lookup's errno, or undefined for any other
- * object without a gfid, which was put on the brick directly.
+ * For an object without a gfid that `ChangingName` has not removed: the disk is full, or a power failure has lost the
+ * record, as it can on ZFS or under 0.4.0. Returns the lookup's errno, or undefined if the object was put on the brick directly.
  */
-function removeUnfinished(brick: Brick, entry: Entry): Errno | undefined {
-  const { mode, size, ctime } = brick.stat
-  const isUnfinished = brick.custody.mayBeCutShort(ctime) || brick.changing.isAbandoned(entry)
-  if (!isUnfinished || (isRegular(mode) && size > 0)) return undefined
-  const flags = (mode & S_IFMT) === S_IFDIR ? sys.AT_REMOVEDIR : 0
-  const removed = sys.unlinkat(entry.directoryFd, entry.name, flags)
-  if (removed < 0) return causeOf('rmdir', -removed) === 'request' ? undefined : Errno.EIO
-  brick.changing.setAbandoned(entry, false)
-  return Errno.ENOENT
+function hideUnfinished(brick: Brick, entry: Entry): Errno | undefined {
+  if (brick.changing.isUnrepaired) return Errno.EIO
+  if (!brick.custody.mayBeCutShort(brick.stat.ctime)) return undefined
+  const removed = removeUnfinished(brick, entry, brick.stat)
+  if (removed === 0) return Errno.ENOENT
+  return causeOf('rmdir', -removed) === 'request' ? undefined : Errno.EIO
 }
 
 /** Gives an object without a gfid the one in `gfid-req`. */

@@ -16,16 +16,18 @@ import {
   S_IFMT,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { CHANGING_NAME_FILE, removeUnfinished } from './changing-name.ts'
+import type { Custody } from './custody.ts'
 import { GFID_KEY } from './handles.ts'
 import type { Tree } from './tree.ts'
 
 /** Only a running brick writes these, so the replay is not older than their last change. */
-const MARKERS = ['.glusterfs/changing-name', '.glusterfs/health_check']
+const MARKERS = [CHANGING_NAME_FILE, '.glusterfs/health_check']
 /** An object without a gfid needs no handle, and other programs may delete theirs meanwhile. */
-const HARMLESS: ReadonlySet<number> = new Set([0, -Errno.ENODATA, -Errno.ENOENT])
+const HARMLESS: ReadonlySet<number> = new Set([0, -Errno.ENODATA, -Errno.ENOENT, -Errno.ENOTEMPTY])
 
 /** Also fills `tree.replayed`. Call before the brick writes a marker. 0, or the first −errno. */
-export function restoreLostHandles(tree: Tree): number {
+export function restoreLostHandles(tree: Tree, custody: Custody): number {
   if (!sys.isOnBtrfs(tree.root)) return 0
   const { rootFd } = tree.handles
   const stat = new sys.Stat()
@@ -45,7 +47,7 @@ export function restoreLostHandles(tree: Tree): number {
     else if (path !== root && path.startsWith(root)) paths.push(path.slice(root.length, -1))
   }
   // Parents first: a directory's handle leads through that of its parent.
-  for (const path of paths.sort()) results.add(restoreHandle(tree, path))
+  for (const path of paths.sort()) results.add(restoreHandle(tree, custody, path))
   // At the next power failure, the markers will be newer than these changes.
   results.add(syncAll(rootFd))
   return [...results].find(result => !HARMLESS.has(result)) ?? 0
@@ -60,12 +62,15 @@ function syncAll(rootFd: number): number {
   return result
 }
 
-function restoreHandle(tree: Tree, path: string): number {
+function restoreHandle(tree: Tree, custody: Custody, path: string): number {
   const { handles } = tree
   const stat = new sys.Stat()
   const gfid = sys.statat(handles.rootFd, path, stat) || gfidAt(tree, path)
   if (typeof gfid !== 'number') tree.replayed.push(gfid)
   if (isBrickEntry(ROOT_GFID, path.split('/')[0] as string)) return 0
+  // A sync of the directory has logged an object during its create, but not the record of that.
+  if (gfid === -Errno.ENODATA && custody.mayBeCutShort(stat.ctime))
+    return removeUnfinished(tree, { directoryFd: handles.rootFd, name: path }, stat)
   if (typeof gfid === 'number') return gfid
   if ((stat.mode & S_IFMT) !== S_IFDIR) return handles.linkFile(gfid, handles.rootFd, path)
   const parent = gfidAt(tree, dirname(path))

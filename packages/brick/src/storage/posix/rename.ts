@@ -83,20 +83,20 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
   const same = target !== undefined && target.gfid === gfid
   const last = !same && target?.inode !== undefined && !target.directory && target.links === 1
   if (directory && !same) {
-    const staged = brick.handles.stageDirectory(to.parent, to.name)
+    const staged = brick.handles.stageDirectory(to.parent, to.name) || brick.changing.record(to)
     if (staged < 0) return failure(-staged)
-    brick.changing.note(gfid, to)
   }
   const renamed = exclusive
     ? renameExclusively(from, to)
     : sys.renameat2(from.directoryFd, from.name, to.directoryFd, to.name)
+  if (renamed < 0 && directory) brick.changing.clear()
   if (renamed < 0) return failure(-renamed)
   const inode = brick.self.inodes.obtain(gfid)
   if (!same) {
     if (target !== undefined) settleTarget(brick, ctx, to, target, last)
     if (directory) {
       const replaced = brick.handles.replaceByStaged(gfid)
-      if (replaced < 0) return failure(-replaced)
+      if (replaced < 0 && brick.changing.repair() < 0) return failure(-replaced)
     } else {
       eraseName(brick, to, from)
       recordName(brick, to, { parent: to.parent, name: to.name, links })
