@@ -14,8 +14,6 @@ export const LISTED_MS_MAX = 1000
 export const PREFETCHED_PAGE_MS_MAX = 500
 /** A batch of entries that the FUSE bridge has not yet returned to the kernel. */
 export const DIRECTORY_BATCH_MS_MAX = 1000
-/** The data of read-ahead. */
-export const READ_AHEAD_MS_MAX = 1000
 /** The attributes that shard uses for the replies of reads and writes. */
 export const SHARD_ATTRIBUTES_MS_MAX = 1000
 

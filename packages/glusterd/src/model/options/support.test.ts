@@ -22,14 +22,15 @@ const WITHOUT_SCHEMA = `auth.allow auth.reject auth.ssl-allow
   features.inode-quota features.quota features.scrub
   features.scrub-freq features.scrub-throttle features.shard features.signer-threads features.uss
   performance.open-behind
-  performance.quick-read performance.read-ahead performance.stat-prefetch performance.write-behind
+  performance.quick-read performance.stat-prefetch performance.write-behind
   ssl.ca-list ssl.certificate-depth ssl.cipher-list ssl.crl-path ssl.dh-param ssl.ec-curve
   ssl.own-cert ssl.private-key transport.address-family`.split(/\s+/)
 /** Keys that a schema declares only to accept or refuse a volfile. */
 const DECLARED_ONLY = `cluster.consistent-metadata cluster.shd-wait-qlength
   dht.force-readdirp locks.trace performance.cache-max-file-size performance.cache-min-file-size
   performance.cache-priority performance.cache-refresh-timeout performance.io-cache-pass-through
-  performance.io-cache-size performance.resync-failed-syncs-after-fsync`.split(/\s+/)
+  performance.io-cache-size performance.read-ahead-page-count performance.read-ahead-pass-through
+  performance.resync-failed-syncs-after-fsync`.split(/\s+/)
 
 const inSchema = (key: string) =>
   rowsOf(key).some(row => xlators.get(row.xlator)?.options[row.option] !== undefined)

@@ -72,6 +72,7 @@ const ABSENT_TRANSLATORS: ReadonlySet<string> = new Set([
   'performance/io-cache',
   'performance/io-threads',
   'performance/nl-cache',
+  'performance/read-ahead',
   'performance/readdir-ahead',
 ])
 
@@ -99,7 +100,7 @@ const NO_EFFECT: ReadonlySet<string> = new Set(
   features.locks-revocation-clear-all glusterd.vol_count_per_thread
   network.remote-dio network.tcp-window-size
   performance.md-cache-statfs performance.nfs.io-cache performance.nfs.quick-read
-  performance.nfs.read-ahead performance.nfs.stat-prefetch performance.nfs.write-behind
+  performance.nfs.stat-prefetch performance.nfs.write-behind
   rebalance.ensure-durability server.event-threads server.own-thread
   storage.batch-fsync-delay-usec storage.batch-fsync-mode storage.health-check-timeout
   storage.linux-aio storage.linux-io_uring storage.xattr-user-namespace-mode
