@@ -1,13 +1,12 @@
-/** The files of a brick's history of changes, in `.glusterfs/history`. */
+/** The files of a brick's history of changes, in `.glusterfs/history`. Numbers are 0 or −errno. */
 
 import { Errno } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import type { HistoryMedium } from './history.ts'
 import { entriesOf, syncPaths } from './link-directory.ts'
 
 const APPENDING = sys.O.WRONLY | sys.O.CREAT | sys.O.APPEND | sys.O.NOFOLLOW | sys.O.CLOEXEC
 
-export class HistoryDirectory implements HistoryMedium {
+export class HistoryDirectory {
   readonly #path: string
   #open: { readonly name: string; readonly fd: number } | undefined
 

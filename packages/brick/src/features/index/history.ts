@@ -8,6 +8,7 @@
 
 import { type Env, errnoText, type Gfid, GFID_BYTES, gfidToBytes } from '@ashlar/core'
 import { isPeerName, PEERS_MAX } from '@ashlar/formats'
+import type { HistoryDirectory } from './history-directory.ts'
 
 /** XFS commits its log after 30 s, and a client needs up to two ping timeouts to blame a brick. */
 export const HISTORY_KEPT_MS = 120_000
@@ -22,18 +23,6 @@ const SEGMENTS_USUAL = 2048
 const HELD = 'held.'
 const ABSENT = 'absent.'
 const EMPTY = Buffer.alloc(0)
-
-/** A directory of files. Numbers are 0 or −errno. */
-export interface HistoryMedium {
-  names(): string[]
-  read(name: string): Buffer | number
-  /** Creates the file if it is missing. */
-  append(name: string, bytes: Buffer): number
-  remove(name: string): void
-  /** Makes these files and the directory's entries durable. */
-  sync(names: readonly string[]): Promise<number>
-  close(): void
-}
 
 interface Segment {
   readonly number: number
@@ -54,7 +43,7 @@ export interface HistoryPage {
 
 export class History {
   readonly #env: Env
-  readonly #medium: HistoryMedium
+  readonly #medium: HistoryDirectory
   readonly #isHealed: () => boolean
   #segments: Segment[]
   #current: Segment | undefined
@@ -68,7 +57,7 @@ export class History {
   #changedAt: number
 
   /** `isHealed`: this brick blames no other. */
-  constructor(env: Env, medium: HistoryMedium, isHealed: () => boolean) {
+  constructor(env: Env, medium: HistoryDirectory, isHealed: () => boolean) {
     this.#env = env
     this.#medium = medium
     this.#isHealed = isHealed

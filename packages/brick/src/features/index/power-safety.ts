@@ -9,12 +9,13 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { Evidence, type EvidenceDeps } from './evidence.ts'
-import { History, type HistoryMedium } from './history.ts'
+import { History } from './history.ts'
+import type { HistoryDirectory } from './history-directory.ts'
 import { type BehindFlag, Standing } from './standing.ts'
 
 export interface PowerSafetyDeps extends Pick<EvidenceDeps, 'roleOf' | 'syncIndex' | 'syncNames'> {
   readonly self: Omit<XlatorSelf, 'options'>
-  readonly medium: HistoryMedium
+  readonly medium: HistoryDirectory
   readonly flag: BehindFlag
   /** The brick blames no other. */
   readonly isHealed: () => boolean

@@ -11,8 +11,22 @@ import {
   type JournalRecord,
   RECORD_BYTES_MAX,
 } from '@ashlar/formats'
-import { attempt, type Custody } from '../posix/custody.ts'
-import { cursorsFile, diskStore, type JournalStore } from './store.ts'
+import * as sys from '@ashlar/sys'
+import * as z from 'zod/mini'
+import { attempt, type Custody, writeAtomically } from '../posix/custody.ts'
+import { StateFile } from '../state-file.ts'
+import { Segments } from './segments.ts'
+
+const cursorsFile = new StateFile(
+  '.glusterfs/journal/state.json',
+  z.object({
+    id: z.string(),
+    custody: z.optional(z.string()),
+    end: z.int(),
+    cursors: z.record(z.string(), z.int()),
+    notes: z.optional(z.record(z.string(), z.string())),
+  }),
+)
 
 export interface JournalLimits {
   /** A consumer that is further behind loses its cursor. */
@@ -37,8 +51,9 @@ export class Journal {
   readonly #env: Env
   readonly #custody: JournalCustody
   readonly #limits: JournalLimits
-  readonly #store: JournalStore
-  readonly #segments: JournalStore['segments']
+  readonly #directory: string
+  readonly #stateFile: string
+  readonly #segments: Segments
   readonly #cursors = new Map<string, number>()
   readonly #notes = new Map<string, string>()
   #id = ''
@@ -51,13 +66,13 @@ export class Journal {
   #saved = false
   #claimed = false
 
-  /** `place` is the brick's root, or another store. */
-  constructor(env: Env, place: string | JournalStore, custody: JournalCustody, limits = LIMITS) {
+  constructor(env: Env, root: string, custody: JournalCustody, limits = LIMITS) {
     this.#env = env
     this.#custody = custody
     this.#limits = limits
-    this.#store = typeof place === 'string' ? diskStore(place, limits.segmentBytes) : place
-    this.#segments = this.#store.segments
+    this.#directory = `${root}/.glusterfs/journal`
+    this.#stateFile = cursorsFile.path(root)
+    this.#segments = new Segments(this.#directory, limits.segmentBytes)
     const obstacle = this.#load()
     if (obstacle !== undefined) env.log.warning('the journal starts again', { reason: obstacle })
     this.#batch = { start: this.#segments.end, running: 0 }
@@ -111,7 +126,7 @@ export class Journal {
   subscribe(consumer: string, transient = false): number {
     if (!this.active) {
       this.#id = gfidText(this.#env.random.uuid())
-      this.#store.create()
+      attempt(() => sys.mkdirSync(this.#directory, { mode: 0o700, recursive: true }))
       this.#claimed = false
     }
     if (!transient && !this.#claimed) attempt(() => this.#custody.claim())
@@ -198,7 +213,9 @@ export class Journal {
   /** Returns why the cursors are lost, if they are. */
   #load(): string | undefined {
     try {
-      const text = this.#store.readState()
+      const text = sys.existsSync(this.#stateFile)
+        ? sys.readFileSync(this.#stateFile, 'utf8')
+        : undefined
       if (text === undefined) return undefined
       if (this.#custody.lastStop === 'power-failure') return 'the server went down'
       const state = cursorsFile.parse(text)
@@ -256,7 +273,7 @@ export class Journal {
     if (!this.active) {
       this.#forgetState()
       segments.clear()
-      this.#store.destroy()
+      attempt(() => sys.rmSync(this.#directory, { recursive: true, force: true }))
       return
     }
     if (segments.unwritten > 0) segments.dropBefore(this.#oldest)
@@ -269,14 +286,17 @@ export class Journal {
     const cursors = Object.fromEntries(this.#cursors)
     const notes = Object.fromEntries(this.#notes)
     const state = { id: this.#id, custody: this.#custody.id, end, cursors, notes }
-    this.#saved = unwritten === 0 && this.#store.writeState(cursorsFile.print(state), flush)
+    this.#saved =
+      unwritten === 0 &&
+      attempt(() => (writeAtomically(this.#stateFile, cursorsFile.print(state), flush), true)) ===
+        true
     return this.#saved
   }
 
   /** The next process must not trust the cursors, because records are not on the disk. */
   #forgetState(): void {
     this.#saved = false
-    this.#store.forgetState()
+    attempt(() => sys.rmSync(this.#stateFile))
   }
 }
 

@@ -45,7 +45,7 @@ import {
   UndoFlag,
 } from '@ashlar/formats'
 import { type Change, type FileLog, type LoggedChange, Logs } from './logs.ts'
-import type { Medium } from './medium.ts'
+import type { FileMedium } from './medium.ts'
 import { checkWrites, NO_CHECKSUM, pageOf } from './pages.ts'
 import { type FragmentXattrs, SyncedSizes } from './synced-sizes.ts'
 
@@ -60,7 +60,7 @@ const NO_SPACE: ReadonlySet<Errno> = new Set([Errno.ENOSPC, Errno.EDQUOT])
 export interface UndoLogDeps {
   readonly self: Pick<XlatorSelf, 'env' | 'inodes' | 'anonymousFd'>
   readonly brick: FragmentXattrs
-  readonly medium: Medium
+  readonly medium: FileMedium
   /** `on`, `sync` or `off`. */
   readonly mode: () => string
 }

@@ -17,7 +17,7 @@ import {
   LIMITS,
 } from '@ashlar/core'
 import { type ChangeTag, CHUNK_BYTES, NO_SESSION, RecordKind, UndoFlag } from '@ashlar/formats'
-import type { Medium } from './medium.ts'
+import type { FileMedium } from './medium.ts'
 import { type Occupant, Shares } from './shares.ts'
 import { type Entry, LOG_BYTES_MAX, type Slot, Slots, spaceOf } from './slots.ts'
 
@@ -111,7 +111,7 @@ function coveredBytes({ kind, length }: Change): number {
 export class Logs {
   readonly files = new Map<Gfid, FileLog>()
   readonly slots: Slots
-  readonly #medium: Medium
+  readonly #medium: FileMedium
   readonly #env: Env
   readonly #shares: Shares
   /** The logs that have never had a session, in the order of their last changes. */
@@ -123,7 +123,7 @@ export class Logs {
   #nextFlush: Promise<Failure | undefined> | undefined
   #beginningRun: Promise<Failure | undefined> | undefined
 
-  constructor(medium: Medium, env: Env) {
+  constructor(medium: FileMedium, env: Env) {
     this.#medium = medium
     this.#env = env
     this.#shares = new Shares(env)

@@ -1,4 +1,4 @@
-/** Medium: the storage of a brick's undo log. */
+/** FileMedium: the storage of a brick's undo log. */
 
 import { createHash } from 'node:crypto'
 import { type Failure, failure } from '@ashlar/core'
@@ -15,24 +15,6 @@ export const UNDO_LOG_NAME = 'undo-log'
 const PREALLOCATED_BYTES = 1024 * 1024
 const BOOT_DIGITS = 32
 
-export interface Medium {
-  /** Differs after the brick has lost its page cache. At most 36 ASCII characters. */
-  readonly boot: string
-  /** True if the page cache has survived since a log was marked with `boot`. */
-  hasCacheOf(boot: string): boolean
-  /** Fewer bytes at the end, and none if the log does not exist. */
-  read(offset: number, length: number): Buffer | Failure
-  /** Creates the log if necessary. */
-  write(offset: number, parts: readonly Buffer[]): Failure | undefined
-  /** Returns the space beyond `bytes` to the file system. */
-  truncate(bytes: number): Failure | undefined
-  /** Makes the log durable. */
-  sync(): Promise<Failure | undefined>
-  /** Makes the log and all fragments durable. */
-  syncBrick(): Promise<Failure | undefined>
-  close(): void
-}
-
 /** The part of `Custody` that is needed here. It also notices a disk that was mounted again. */
 export interface CacheLosses {
   readonly lastStop: string
@@ -43,7 +25,8 @@ function failed(result: number): Failure | undefined {
   return result < 0 ? failure(-result) : undefined
 }
 
-export class FileMedium implements Medium {
+export class FileMedium {
+  /** Differs after the brick has lost its page cache. At most 36 ASCII characters. */
   readonly boot: string
   readonly #hasJustLost: boolean
   readonly #directory: string
@@ -60,11 +43,13 @@ export class FileMedium implements Medium {
     this.#fd = this.#open(0)
   }
 
+  /** True if the page cache has survived since a log was marked with `boot`. */
   hasCacheOf(boot: string): boolean {
     // Ashlar 0.4.0 stored the boot id alone.
     return boot === this.boot || (boot === sys.bootId() && !this.#hasJustLost)
   }
 
+  /** Fewer bytes at the end, and none if the log does not exist. */
   read(offset: number, length: number): Buffer | Failure {
     if (this.#fd < 0) return Buffer.alloc(0)
     const bytes = Buffer.allocUnsafe(length)
@@ -104,6 +89,7 @@ export class FileMedium implements Medium {
     )
   }
 
+  /** Makes the log and all fragments durable. */
   async syncBrick(): Promise<Failure | undefined> {
     return this.#fd < 0 ? undefined : failed(await sys.syncfsAsync(this.#fd))
   }

@@ -19,7 +19,7 @@ import {
   writeGfid,
 } from '@ashlar/core'
 import { decodeNumbers, encodeNumbers } from '@ashlar/formats'
-import type { Medium } from './medium.ts'
+import type { FileMedium } from './medium.ts'
 
 /** Beyond the space that writers share, it takes the writes that were already sent, and the logs that wait for a recovery. */
 export const LOG_BYTES_MAX = 1024 * 1024 * 1024
@@ -102,7 +102,7 @@ export class Slots {
    */
   run = 0
   lostRuns: readonly number[] = []
-  readonly #medium: Medium
+  readonly #medium: FileMedium
   readonly #random: Random
   /** Undefined until the log exists. */
   #secret: Buffer | undefined
@@ -114,7 +114,7 @@ export class Slots {
   /** The file is no longer than this number of units, unless it is preallocated. */
   #end = 0
 
-  constructor(medium: Medium, random: Random) {
+  constructor(medium: FileMedium, random: Random) {
     this.#medium = medium
     this.#random = random
   }
