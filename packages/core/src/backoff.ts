@@ -16,8 +16,14 @@ export class Backoff {
   }
 
   pause(now: number): void {
-    this.#until = now + this.#nextMs
-    this.#nextMs = Math.min(this.#nextMs * 2, this.#maxMs)
+    this.#until = now + this.next()
+  }
+
+  /** Returns the length of the next pause, for a caller that has its own timer. */
+  next(): number {
+    const ms = this.#nextMs
+    this.#nextMs = Math.min(2 * ms, this.#maxMs)
+    return ms
   }
 
   /** The next pause is the shortest again. One that has begun goes on. */

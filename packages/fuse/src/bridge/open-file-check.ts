@@ -8,6 +8,7 @@
  */
 
 import {
+  Backoff,
   forEachConcurrently,
   inodeLoc,
   isOutcomeUnknown,
@@ -33,7 +34,7 @@ export class OpenFileCheck {
   /** When all files must be checked again. Until then, only those that were unreachable are. */
   #allDueAt = 0
   #unreachable = new Set<Node>()
-  #retryMs = RETRY_FIRST_MS
+  readonly #backoff = new Backoff(RETRY_FIRST_MS, WATCHED_CACHE_MS)
   #running = false
   #stopped = false
 
@@ -44,7 +45,7 @@ export class OpenFileCheck {
   /** Call when the mount begins to serve, and whenever it may have missed a notification. */
   request(): void {
     this.#allDueAt = 0
-    this.#retryMs = RETRY_FIRST_MS
+    this.#backoff.reset()
     this.#schedule(GATHER_MS)
   }
 
@@ -80,8 +81,7 @@ export class OpenFileCheck {
     }).finally(() => (this.#running = false))
     this.#schedule(Math.max(GATHER_MS, this.#allDueAt - env.clock.monotonic()))
     if (this.#unreachable.size === 0) return
-    this.#schedule(this.#retryMs)
-    this.#retryMs = Math.min(2 * this.#retryMs, WATCHED_CACHE_MS)
+    this.#schedule(this.#backoff.next())
   }
 
   /** Returns false if the file's bricks cannot be reached. */

@@ -1,7 +1,7 @@
 /** ServiceRunner: starts, restarts and stops the processes of one service. */
 
 import { type Env, Mutex } from '@ashlar/core'
-import { Backoff } from '../system/backoff.ts'
+import { RestartLimiter } from '../system/restart-limiter.ts'
 import { endProcess } from '../system/end-process.ts'
 import type { Launcher } from '../system/launcher.ts'
 import { Periodic } from '../system/periodic.ts'
@@ -27,7 +27,7 @@ export class ServiceRunner {
   readonly #known = new Map<string, Instance>()
   /** The instances whose start was attempted since they became wanted. */
   readonly #attempted = new Set<string>()
-  readonly #backoffs = new Map<string, Backoff>()
+  readonly #backoffs = new Map<string, RestartLimiter>()
   readonly #env: Env
   readonly #launcher: Launcher
   readonly #mutex = new Mutex()
@@ -137,7 +137,7 @@ export class ServiceRunner {
       return false
     }
     if (restart === undefined) return !this.#attempted.has(id)
-    const backoff = this.#backoffs.get(id) ?? new Backoff(this.#env.clock, restart)
+    const backoff = this.#backoffs.get(id) ?? new RestartLimiter(this.#env.clock, restart)
     this.#backoffs.set(id, backoff)
     if (changed && restart.failuresMax === undefined) backoff.reset()
     if (this.failures.get(id)?.step === 'abandoned' || !backoff.due) return false

@@ -3,7 +3,7 @@
 import { type DaemonKind, ManagementError } from '@ashlar/contract'
 import { Dict } from '@ashlar/core'
 import type { Volume } from '../model/volume/volume.ts'
-import type { BackoffPolicy } from '../system/backoff.ts'
+import type { RestartLimits } from '../system/restart-limiter.ts'
 import type { ProcessSpec } from '../system/launcher.ts'
 
 /** One process that a service wants, or has found running. */
@@ -15,7 +15,7 @@ export interface Instance {
   readonly volumes: readonly string[]
 }
 
-export interface RestartPolicy extends BackoffPolicy {
+export interface RestartPolicy extends RestartLimits {
   /** After this many failures in a row the process stays down. Without it, a change retries immediately. */
   readonly failuresMax?: number
 }

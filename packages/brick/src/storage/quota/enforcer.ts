@@ -5,6 +5,7 @@
 
 import {
   assert,
+  Backoff,
   type Ctx,
   delay,
   type Gfid,
@@ -118,10 +119,10 @@ export class Enforcer {
   /** The other bricks start their scans of a directory only with the first sum that requests it. */
   async #measure(gfid: Gfid, deadline: number): Promise<Total | undefined> {
     const { clock } = this.#self.env
-    for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, MOVE_PAUSE_MS_MAX)) {
+    for (const backoff = new Backoff(1, MOVE_PAUSE_MS_MAX); ; ) {
       const total = await this.#totals.refresh(gfid)
       if (total?.counting !== true || clock.monotonic() >= deadline) return total
-      await delay(clock, pauseMs)
+      await delay(clock, backoff.next())
     }
   }
 

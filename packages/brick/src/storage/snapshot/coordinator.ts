@@ -1,6 +1,6 @@
 /** Takes one snapshot on all bricks of a volume, at one point in time. It runs in glusterd. */
 
-import { type Clock, delay } from '@ashlar/core'
+import { Backoff, type Clock, delay } from '@ashlar/core'
 import {
   DRAIN_MS_MAX,
   HOLD_MS_MAX,
@@ -111,11 +111,11 @@ class Coordinator<B extends SnapshotBrick> {
 
   async #poll(working: SnapshotPhase, wanted: SnapshotPhase): Promise<void> {
     const { clock, signal } = this.#plan
-    for (let wait = POLL_MS_MIN; ; wait = Math.min(POLL_MS_MAX, wait * 2)) {
+    for (const backoff = new Backoff(POLL_MS_MIN, POLL_MS_MAX); ; ) {
       this.#plan.onProgress?.(this.#reports)
       if (signal?.aborted === true) throw new Error('the snapshot was cancelled')
       if ([...this.#reports.values()].every(({ phase }) => phase === wanted)) return
-      await delay(clock, wait, signal)
+      await delay(clock, backoff.next(), signal)
       await this.#send({ action: 'report' }, [working, wanted])
     }
   }

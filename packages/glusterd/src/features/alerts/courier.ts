@@ -6,7 +6,7 @@
 
 import type { PoolEvent } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
-import { Backoff } from '../../system/backoff.ts'
+import { RestartLimiter } from '../../system/restart-limiter.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { Journal } from '../events/journal.ts'
 import { closedBy, isAlertEvent, openAlerts, severityOf } from './alert.ts'
@@ -37,7 +37,7 @@ export class Courier {
   readonly #deps: CourierDeps
   readonly #destination: Destination
   readonly #task: Periodic
-  readonly #backoff: Backoff
+  readonly #backoff: RestartLimiter
   readonly #stopped = new AbortController()
   readonly #recipients: readonly string[]
   /** The recipients that wait for a retry. */
@@ -49,7 +49,7 @@ export class Courier {
     this.#deps = deps
     this.#destination = destination
     this.#recipients = recipientsOf(destination.settings)
-    this.#backoff = new Backoff(deps.env.clock, RETRIES)
+    this.#backoff = new RestartLimiter(deps.env.clock, RETRIES)
     const name = `sending alerts to ${destination.id}`
     this.#task = new Periodic(deps.env, name, INTERVAL_MS, () => this.#run())
     this.#task.wake(INTERVAL_MS)

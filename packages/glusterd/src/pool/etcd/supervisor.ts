@@ -9,7 +9,7 @@ import { assert, type Env, Mutex } from '@ashlar/core'
 import type { Peer } from '../../model/definition/definition.ts'
 import type { Epoch } from '../../model/definition/epoch.ts'
 import type { LocalState } from '../../store/local-state.ts'
-import { Backoff, type BackoffPolicy } from '../../system/backoff.ts'
+import { RestartLimiter, type RestartLimits } from '../../system/restart-limiter.ts'
 import { commitFile, readIfPresent } from '../../system/files.ts'
 import { poolPorts, type Settings } from '../../system/settings.ts'
 import { Hosts } from '../hosts.ts'
@@ -19,7 +19,7 @@ import type { EtcdCluster, Member } from './cluster.ts'
 import { type EtcdLaunch, EtcdProcess, writeCertificate } from './process.ts'
 import { findEtcd } from './program.ts'
 
-const RESTARTS: BackoffPolicy = { healthyMs: 60_000, pauseMsMin: 1_000, pauseMsMax: 30_000 }
+const RESTARTS: RestartLimits = { healthyMs: 60_000, pauseMsMin: 1_000, pauseMsMax: 30_000 }
 /** After this many failures in a row its data counts as damaged, and it rejoins without it. */
 const FAILURES_MAX = 5
 
@@ -36,13 +36,13 @@ export class EtcdSupervisor {
   readonly #deps: EtcdSupervisorDeps
   readonly #process: EtcdProcess
   readonly #mutex = new Mutex()
-  readonly #backoff: Backoff
+  readonly #backoff: RestartLimiter
   /** The names in the running member's certificate, if this glusterd has issued it. */
   #certified: string | undefined
 
   constructor(deps: EtcdSupervisorDeps) {
     this.#deps = deps
-    this.#backoff = new Backoff(deps.env.clock, RESTARTS)
+    this.#backoff = new RestartLimiter(deps.env.clock, RESTARTS)
     this.#process = new EtcdProcess(deps.settings, deps.env, deps.state)
     if (this.#directories().length > 0) this.#process.adopt()
   }

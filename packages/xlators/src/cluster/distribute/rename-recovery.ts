@@ -8,6 +8,7 @@
  */
 
 import {
+  Backoff,
   type Ctx,
   Dict,
   delay,
@@ -114,11 +115,10 @@ interface Unanswered extends Places {
 function watch(volume: Distribution, isDone: () => Promise<boolean>, ended?: () => void): void {
   const { signal } = volume.ended
   const look = async (): Promise<void> => {
-    let wait = POLL_MS
+    const backoff = new Backoff(POLL_MS, POLL_MS_MAX)
     for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
-      await delay(volume.self.env.clock, wait, signal)
+      await delay(volume.self.env.clock, backoff.next(), signal)
       if (signal.aborted || (await isDone())) return
-      wait = Math.min(2 * wait, POLL_MS_MAX)
     }
   }
   look().catch(onBug(volume.self.env, 'the recovery of a rename')).finally(ended)

@@ -4,6 +4,7 @@
  */
 
 import {
+  Backoff,
   type Ctx,
   Dict,
   EntrylkCommand,
@@ -54,7 +55,7 @@ export class Removals {
   readonly #blocks: Blocks
   readonly #directory: InternalDirectory
   #timer: Timer | undefined
-  #retryMs = RETRY_MS
+  readonly #backoff = new Backoff(RETRY_MS, SWEEP_MS)
   #sweeping = false
   #again = false
   #stopped = false
@@ -91,7 +92,7 @@ export class Removals {
 
   /** Starts a sweep, or another one after the one that is running. */
   wake(): void {
-    this.#retryMs = RETRY_MS
+    this.#backoff.reset()
     this.#run()
   }
 
@@ -110,8 +111,7 @@ export class Removals {
       .then(complete => {
         this.#sweeping = false
         if (this.#again || this.#stopped) return this.#run()
-        this.#timer = env.clock.after(complete ? SWEEP_MS : this.#retryMs, () => this.#run())
-        this.#retryMs = Math.min(2 * this.#retryMs, SWEEP_MS)
+        this.#timer = env.clock.after(complete ? SWEEP_MS : this.#backoff.next(), () => this.#run())
       })
       .catch(onBug(env, 'deleting the blocks of removed files'))
   }

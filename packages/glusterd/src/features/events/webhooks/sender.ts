@@ -6,7 +6,7 @@
 import { mkdirSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { PoolEvent, WebhookDelivery } from '@ashlar/contract'
-import { delay, type Env } from '@ashlar/core'
+import { Backoff, delay, type Env } from '@ashlar/core'
 import { Periodic } from '../../../system/periodic.ts'
 import { readIfPresent, replaceFile } from '../../../system/files.ts'
 import type { Entry, Journal } from '../journal.ts'
@@ -73,7 +73,7 @@ export class Sender {
   async #drain(): Promise<void> {
     const { clock, log } = this.#env
     const { signal } = this.#stopped
-    let pauseMs = RETRY_MS_MIN
+    const backoff = new Backoff(RETRY_MS_MIN, RETRY_MS_MAX)
     for (let [entry] = this.#pending(); entry !== undefined; [entry] = this.#pending()) {
       const failure = await postEvent(clock, this.#webhook, entry.event, signal)
       if (failure !== undefined && signal.aborted) return
@@ -86,11 +86,10 @@ export class Sender {
       else if (failure.permanent || clock.wall().sec - entry.event.ts > EVENT_SECONDS_MAX) {
         this.#dropped += 1
       } else {
-        await delay(clock, Math.max(pauseMs, failure.retryAfterMs ?? 0), signal)
-        pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)
+        await delay(clock, Math.max(backoff.next(), failure.retryAfterMs ?? 0), signal)
         continue
       }
-      pauseMs = RETRY_MS_MIN
+      backoff.reset()
       this.#position = entry.sequence
       this.#save()
     }

@@ -6,6 +6,7 @@
  */
 
 import {
+  Backoff,
   Errno,
   errnoText,
   type Failure,
@@ -48,7 +49,7 @@ export class Admission {
   #stopped = false
   #retry: Timer | undefined
   #start: Timer | undefined
-  #retryMs = RETRY_FIRST_MS
+  readonly #backoff = new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
   #problem: string | undefined
 
   constructor(set: ChildSet, rules: CatchUpRules, events: AdmissionEvents) {
@@ -98,7 +99,7 @@ export class Admission {
 
   #changed(brick: ChildMask): void {
     this.#heard |= brick
-    this.#retryMs = RETRY_FIRST_MS
+    this.#backoff.reset()
     this.#wake()
   }
 
@@ -153,8 +154,7 @@ export class Admission {
         error: this.#problem,
       })
     }
-    this.#retry = clock.after(this.#retryMs, () => this.#wake())
-    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MAX_MS)
+    this.#retry = clock.after(this.#backoff.next(), () => this.#wake())
   }
 
   #admit(bricks: ChildMask): void {

@@ -1,8 +1,8 @@
-/** Backoff: spaces the restarts of a process that keeps exiting. */
+/** RestartLimiter: spaces the restarts of a process that keeps exiting. */
 
 import type { Clock } from '@ashlar/core'
 
-export interface BackoffPolicy {
+export interface RestartLimits {
   /** A process that needs a restart sooner than this after its start has failed. */
   readonly healthyMs: number
   /** The least time between two starts. It doubles with each failure in a row. */
@@ -10,14 +10,14 @@ export interface BackoffPolicy {
   readonly pauseMsMax: number
 }
 
-export class Backoff {
+export class RestartLimiter {
   /** In a row. */
   failures = 0
   readonly #clock: Clock
-  readonly #policy: BackoffPolicy
+  readonly #policy: RestartLimits
   #startedAt = -Infinity
 
-  constructor(clock: Clock, policy: BackoffPolicy) {
+  constructor(clock: Clock, policy: RestartLimits) {
     this.#clock = clock
     this.#policy = policy
   }
