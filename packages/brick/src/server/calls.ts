@@ -1,6 +1,7 @@
 /** Runs the calls of admitted clients: as whom, in which turn, and within which limits. */
 
 import {
+  assert,
   BrickRules,
   type Ctx,
   type Dict,
@@ -131,6 +132,10 @@ export class Calls {
    * slow disk could land after a heal, or after the next lock holder's write.
    */
   dropLocks(session: Session): void {
+    assert(
+      session.closed,
+      'a connected client loses locks only by a fence, of which it is notified',
+    )
     session.whenIdle(() => this.#self.clientGone(session.client))
   }
 
@@ -284,6 +289,7 @@ export class Calls {
   #waited(call: IncomingCall, session: Session, result: object): void {
     session.waiting -= 1
     session.waitingBytes -= call.size
+    assert(session.waiting >= 0 && session.waitingBytes >= 0, 'a lock request ends once')
     // The lock was granted after the client disconnected or was fenced.
     if (session.closed && !isFailure(result)) this.dropLocks(session)
     else if (session.fenced && !isFailure(result))

@@ -4,7 +4,7 @@
  * rations.
  */
 
-import type { Fd } from '@ashlar/core'
+import { assert, type Fd } from '@ashlar/core'
 
 /**
  * The open file limit shared by all clients of a brick. A client may hold as many as remain free:
@@ -95,6 +95,7 @@ export class FdTable {
   /** Removes and returns all fds. */
   clear(): Fd[] {
     const all = this.#fds.filter(fd => fd !== undefined)
+    assert(all.length === this.#count, 'the share gets back every descriptor that it has given')
     this.#fds.length = 0
     this.#lowest = 0
     this.#share.give(this.#count)

@@ -3,6 +3,8 @@
  * written to the socket. Reads beyond the limit wait in FIFO order.
  */
 
+import { assert } from '@ashlar/core'
+
 /** Limit for all reads of a client. A single read may exceed it. */
 const BYTES_MAX = 64 * 1024 * 1024
 
@@ -29,6 +31,7 @@ export class ReadBudget {
 
   give(bytes: number): void {
     this.#taken -= bytes
+    assert(this.#taken >= 0, "a read's buffer is released once")
     for (;;) {
       const [next] = this.#waiting
       if (next === undefined || !this.#fits(next.bytes)) return

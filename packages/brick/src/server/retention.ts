@@ -4,6 +4,7 @@
  */
 
 import {
+  assert,
   DEFAULT_KEEPALIVE,
   type Fd,
   type Gfid,
@@ -71,6 +72,7 @@ export class Retention {
   /** Takes the fds of a closed session, none of whose fops is running. */
   take(client: Client): void {
     const { session } = client
+    assert(session.isDrained, 'no fop uses the fds that are retained or closed')
     const all = session.fds.clear()
     const keeps = !hasLeftForGood(session) && !this.#records.stopped
     const files = keeps ? this.#select(all.filter(({ inode }) => !inode.isDirectory)) : []
@@ -117,6 +119,7 @@ export class Retention {
 
   #release(kept: Kept): void {
     for (const timer of kept.timers) timer.cancel()
+    assert(this.#kept.has(kept), 'retained fds are released once')
     this.#kept.delete(kept)
     this.#shares.retained.give(kept.fds.length - kept.excess)
     this.#shares.open.give(kept.excess)

@@ -4,6 +4,7 @@
 
 import {
   type Address,
+  assert,
   CAPABILITIES_KEY,
   CAPABILITY_NAMES,
   type Dropout,
@@ -429,6 +430,10 @@ export class Server implements Xlator {
       call.reply({ ret: -1, errno: Errno.EINVAL, dict: undefined })
       return
     }
+    assert(
+      !this.#clients.has(client),
+      "a client's earlier session has ended before its next begins",
+    )
     connection.session = result
     connection.trusted()
     result.session.healSerial = this.#liveness.heals.publish()

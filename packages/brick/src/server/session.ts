@@ -4,6 +4,7 @@
 
 import { setMaxListeners } from 'node:events'
 import {
+  assert,
   type Ctx,
   type Fd,
   type Gfid,
@@ -119,8 +120,14 @@ export class Session {
     return this.#closed
   }
 
+  /** The client has disconnected, and none of its fops is running. */
+  get isDrained(): boolean {
+    return this.#closed && this.#running === 0
+  }
+
   /** Marks the client as disconnected. */
   close(): void {
+    assert(!this.#closed, 'a session is cleaned up once')
     this.reads.end()
     this.expiry?.cancel()
     this.#closed = true
@@ -149,10 +156,12 @@ export class Session {
 
   /** Counts a running fop. `ended` must follow. */
   begun(): void {
+    assert(!this.#closed, 'no fop begins after its client has lost its locks by a disconnect')
     this.#running += 1
   }
 
   ended(): void {
+    assert(this.#running > 0, 'a fop ends once, or locks would be dropped under a running one')
     this.#running -= 1
     if (this.#running > 0 || this.#idleActions.length === 0) return
     const actions = this.#idleActions
