@@ -9,6 +9,7 @@
 
 import {
   type Change,
+  type ChangeOutcome,
   ChangeRecord,
   type ChangeSubscriber,
   type Ctx,
@@ -33,6 +34,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { parentGfid, ReplyGate, type Sent } from './reply-gate.ts'
 
 /** Further contents are not stored. */
 const CONTENT_BYTES_MAX = 32 * 1024 * 1024
@@ -54,6 +56,9 @@ export interface Prefetcher {
 }
 
 export class ListingCache {
+  readonly gate: ReplyGate
+  /** Called when a change of this client has ended, while the gate can admit its reply. */
+  readonly onChange: ((change: Change, outcome: ChangeOutcome, sent: Sent) => void)[] = []
   prefetcher: Prefetcher | undefined
   /** Gets the number of contents that have expired unread. */
   onUnread: ((files: number) => void) | undefined
@@ -66,7 +71,8 @@ export class ListingCache {
   #contentBytes = 0
   #expiry: Timer | undefined
 
-  constructor(env: Env) {
+  constructor(env: Env, gate: ReplyGate) {
+    this.gate = gate
     this.#env = env
   }
 
@@ -97,6 +103,12 @@ export class ListingCache {
 
   /** Records that this or another client has changed the object, or may have. */
   changed(gfid: Gfid): void {
+    if (gfid !== NULL_GFID) this.gate.changed(gfid)
+    this.#outdate(gfid)
+  }
+
+  /** A prefetched page has only a time, and is checked when it is served. */
+  #outdate(gfid: Gfid): void {
     if (gfid === NULL_GFID) return
     this.#changes.add(gfid, this.#env.clock.monotonic())
     this.#remove(gfid)
@@ -108,12 +120,22 @@ export class ListingCache {
 
   /** The fops of `child` that store their replies or record their changes. */
   feeding(child: Fops): Partial<Fops> {
-    const recording: ChangeSubscriber = (_, change) => {
+    const { gate } = this
+    const recording: ChangeSubscriber = (_, change, fop) => {
+      const sent = gate.sendChange(change, fop === 'writev')
+      const parts = gate.partsOf(change)
+      for (const [part, gfid] of parts) part.begin(gfid)
       this.#record(change)
       return outcome => {
+        for (const [part, gfid] of parts) part.end(gfid)
+        for (const listener of this.onChange) listener(change, outcome, sent)
         this.#record(change)
-        // A create may have opened an existing file whose gfid the caller did not know.
-        if (outcome.ok && outcome.stat !== undefined) this.changed(outcome.stat.gfid)
+        // A create or a rename may have acted on a file whose gfid the caller did not know.
+        if (outcome.ok && outcome.stat !== undefined) {
+          parts.push(...gate.partsOf(change, outcome.stat.gfid))
+          this.#outdate(outcome.stat.gfid)
+        }
+        for (const [part, gfid] of parts) part.changed(gfid)
       }
     }
     return {
@@ -152,14 +174,14 @@ export class ListingCache {
   }
 
   #record(change: Change): void {
-    if ('inode' in change) this.changed(change.inode.gfid)
+    if ('inode' in change) this.#outdate(change.inode.gfid)
     if ('loc' in change) this.#recordEntry(change.loc)
     if ('oldloc' in change) this.#recordEntry(change.oldloc)
   }
 
   #recordEntry(loc: Loc): void {
-    this.changed(loc.inode.gfid)
-    this.changed(loc.parent?.gfid ?? loc.pargfid)
+    this.#outdate(loc.inode.gfid)
+    this.#outdate(parentGfid(loc))
     this.prefetcher?.entryChanges(loc)
   }
 
@@ -222,9 +244,11 @@ export function mayMissChanges({ kind }: GraphEvent): boolean {
 export class ListingCaches {
   /** By the leaves below them. */
   readonly caches = new Map<string, ListingCache>()
+  readonly gate: ReplyGate
   readonly #env: Env
 
   constructor(env: Env) {
+    this.gate = new ReplyGate(env.clock)
     this.#env = env
   }
 
@@ -238,7 +262,7 @@ export class ListingCaches {
     const isAdjacent = type.startsWith('performance/') && type !== 'performance/write-behind'
     const shared = isAdjacent ? this.caches.get(leaves.join()) : undefined
     if (shared !== undefined) return create(self, shared)
-    const cache = new ListingCache(this.#env)
+    const cache = new ListingCache(this.#env, this.gate)
     this.caches.set(leaves.join(), cache)
     const feeding = cache.feeding(self.child)
     return layered(create({ ...self, child: { ...self.child, ...feeding } }, cache), inner => ({

@@ -139,16 +139,18 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     unordered('ftruncate', 'fd'),
     ['unlock-overtakes-writes', 'await this.#behind(caller, args.fd.inode)', 'void (this.#queueOf(args.fd.inode).locked = false)'],
   ],
+  [`${CACHES}/reply-gate.ts`]: [
+    ['rename-reply-hides-a-write', 'return !this.isPending(gfid) && !this.#ended.hasSince(gfid, serial)', 'return true'],
+  ],
   [`${CACHES}/md-cache/index.ts`]: [
-    ['rename-reply-hides-a-write', 'reply, ticket)\n    this.#distrustIfOpen(reply)\n    return reply\n  }\n\n  // Extended', 'reply, Infinity)\n    return reply\n  }\n\n  // Extended'],
     ['lock-keeps-attributes', 'this.#cache.locked(args.fd.inode)', 'void 0'],
   ],
   [`${CACHES}/md-cache/attribute-cache.ts`]: [
-    ['change-keeps-attributes', 'metadata.changed(poststat, ticket.at, this.#since(ticket.at))', 'void 0'],
-    ['removal-keeps-the-name', 'metadata.invalidate()\n    metadata.unname(++this.#serial)', ''],
+    ['change-keeps-attributes', '!this.#store(inode, reply?.poststat ?? EMPTY_IATT, sent, reply?.prestat)', 'false'],
+    ['removal-keeps-the-name', 'metadata?.invalidate()\n    metadata?.unname()', ''],
   ],
   [`${CACHES}/quick-read/index.ts`]: [
-    ['write-keeps-content', 'file.generation += 1\n    this.#files.drop(file)', ''],
+    ['write-keeps-content', 'if (file !== undefined) this.#files.drop(file)', ''],
   ],
   'formats/src/lock-domains.ts': [
     ['renamed-set-has-another-lock-domain', "isSetDomain(domain) ? domain.replace(", 'false ? domain.replace('],

@@ -1,11 +1,6 @@
 /**
  * AttributeCache: the attributes, dentries and xattrs that md-cache has from replies and upcalls,
- * and the set of xattrs to request with each lookup. The calls around a fop are:
- *
- *   read-only            `tickets` before; `seen` or `found` after
- *   changes attributes   `begin` before; `end` after
- *   creates an entry     `entryTicket` before; `created` after
- *   removes an entry     `entryTicket` and `beginRemoval` before; `renamed` or `removed` after
+ * and the set of xattrs to request with each lookup. It stores a reply only if the `ReplyGate` admits it.
  *
  * Invariant: nothing is served that predates the timeout, a brick disconnect, or a change that this
  * client has made or been notified of.
@@ -13,13 +8,15 @@
 
 import {
   type CacheInvalidation,
+  type Change,
+  type ChangeOutcome,
   type ContextKey,
   Dict,
-  type DictValue,
   type DirentPlus,
   EMPTY_IATT,
   Errno,
   failure,
+  type FopArgs,
   type Gfid,
   type Iatt,
   type Inode,
@@ -31,8 +28,10 @@ import {
   UpcallFlag,
   type XlatorSelf,
 } from '@ashlar/core'
+import type { ListingCache } from '../listing-cache.ts'
+import { changesXattrs, parentGfid, type ReplyGate, type Sent } from '../reply-gate.ts'
 import type { Listed } from './listed.ts'
-import { Metadata, sameContent } from './metadata.ts'
+import { isOlder, Metadata, sameContent } from './metadata.ts'
 import type { mdCacheOptions } from './options.ts'
 
 export type Self = XlatorSelf<typeof mdCacheOptions>
@@ -49,25 +48,6 @@ const ATTRIBUTES =
   UpcallFlag.PERM
 const XATTRS = UpcallFlag.XATTR | UpcallFlag.XATTR_RM
 
-/** Generation numbers taken before a request. Its reply is cached only if they are unchanged. */
-interface Tickets {
-  readonly stat: number
-  readonly xattrs: number
-  readonly names: number
-  /** The monotonic time of the request. The reply may be as old as that, however late it arrives. */
-  readonly at: number
-}
-
-/** Like `Tickets`, for a change. */
-interface Ticket {
-  readonly number: number
-  readonly at: number
-}
-
-export type Changed = { ok: true; prestat: Iatt; poststat: Iatt } | { ok: false }
-type CreateResult = { ok: true; stat: Iatt; postparent: Iatt } | { ok: false }
-type RemoveResult = { ok: true; postparent: Iatt } | { ok: false }
-
 export class AttributeCache {
   readonly #self: Self
   readonly #key: ContextKey<Metadata>
@@ -75,17 +55,26 @@ export class AttributeCache {
   readonly #wanted = new Set<string>()
   /** Time of the last brick disconnect. Older entries are invalid. */
   #downAt = -Infinity
-  /** Counts the invalidations of dentries, and this client's changes of attributes. */
-  #serial = 0
+  readonly #listings: ListingCache
+  readonly #gate: ReplyGate
 
-  constructor(self: Self) {
+  constructor(self: Self, listings: ListingCache) {
+    this.#listings = listings
+    this.#gate = listings.gate
+    listings.onChange.push((change, outcome, sent) => this.#changed(change, outcome, sent))
     this.#self = self
     this.#key = self.contextKey<Metadata>()
   }
 
   /** Returns the inode's cache entry, creating an empty one if needed. */
-  of(inode: Inode): Metadata {
+  #of(inode: Inode): Metadata {
     return this.#key.get(inode) ?? this.#key.obtain(inode, () => new Metadata())
+  }
+
+  /** Drops the attributes, and those of the replies in flight. */
+  invalidate(inode: Inode): void {
+    this.#gate.attributes.changed(inode.gfid)
+    this.#key.get(inode)?.invalidate()
   }
 
   /** Invalidates everything after a brick disconnect. */
@@ -106,7 +95,7 @@ export class AttributeCache {
     const { inode, parent } = loc
     if (!inode.linked || loc.name === '' || parent === undefined) return undefined
     const metadata = this.#key.get(inode)
-    if (metadata === undefined) return undefined
+    if (metadata === undefined || this.#gate.names.isPending(inode.gfid)) return undefined
     const since = this.namesSince(parent)
     const stat = metadata.statSince(since)
     if (stat === undefined || !metadata.isNamed(parent.gfid, loc.name, since)) return undefined
@@ -127,17 +116,17 @@ export class AttributeCache {
     const { gfid } = entry.stat
     if (loc.inode.linked && loc.inode.gfid !== gfid) return undefined
     const inode = this.#inodeOf(loc.inode, gfid)
-    if (this.of(inode).changing > 0) return undefined
     // Backdate it to expire with the listing: bricks may send no upcalls for it.
     const timeout = this.#self.options['md-cache-timeout'] * 1000
     const at = entry.at - Math.max(0, timeout - LISTED_MS_MAX)
-    const metadata = this.seen(inode, entry.stat, this.tickets(inode), at)
+    if (!this.seen(inode, entry.stat, { ...this.#gate.send(), at })) return undefined
+    const metadata = this.#of(inode)
     if (parent !== undefined) metadata.named(parent.gfid, loc.name, at)
     // An xattr that has become wanted since the request is unknown, not absent.
     let requested = entry.xattrs ?? 0
     for (const name of this.#wanted) {
       if (requested-- === 0) break
-      metadata.storeXattr(name, entry.dict?.get(name), at, since, metadata.xattrTicket)
+      metadata.storeXattr(name, entry.dict?.get(name), at, since)
     }
     return {
       ok: true,
@@ -155,150 +144,82 @@ export class AttributeCache {
 
   // Read-only fops.
 
-  tickets(inode: Inode): Tickets {
-    const metadata = this.of(inode)
-    return {
-      stat: metadata.ticket,
-      xattrs: metadata.xattrTicket,
-      names: this.#serial,
-      at: this.#now(),
-    }
+  /** Stores the attributes from a read-only fop. Returns false if they are not admitted. */
+  seen(inode: Inode, stat: Iatt, sent: Sent): boolean {
+    if (this.#store(inode, stat, sent, stat)) return true
+    // The caller gets these attributes, so the cache must not serve older ones afterwards.
+    const metadata = this.#of(inode)
+    const isNewer = !stat.isDirectory && isOlder(metadata.lastStat ?? stat, stat)
+    if (isNewer || stat.isEmpty || this.#gate.attributes.isPending(stat.gfid)) metadata.invalidate()
+    return false
   }
 
-  /** Stores the attributes from a read-only fop. A difference means that another client wrote. */
-  seen(inode: Inode, stat: Iatt, before: Tickets, at = before.at): Metadata {
-    const metadata = this.of(inode)
-    const last = metadata.lastStat
-    if (
-      last !== undefined &&
-      metadata.changing === 0 &&
-      metadata.ticket === before.stat &&
-      stat.isRegular &&
-      !sameContent(last, stat)
-    )
-      this.#notifyExternalChange(inode)
-    metadata.store(stat, at, this.#since(at), before.stat)
-    return metadata
-  }
-
-  /** Stores a successful lookup. `before` belongs to the inode in the request's loc. */
-  found(loc: Loc, reply: LookupReply, before: Tickets): void {
-    const inode = this.#inodeOf(loc.inode, reply.stat.gfid)
-    const { at } = before
-    const metadata = this.seen(inode, reply.stat, before)
+  /** Stores a successful lookup, whose request had `xdata`. */
+  found({ loc, xdata }: FopArgs['lookup'], reply: LookupReply, sent: Sent): void {
+    const { gfid } = reply.stat
+    const inode = this.#inodeOf(loc.inode, gfid)
     // The parent's attributes are not cached: the brick that replied may be stale for the parent.
-    if (loc.name !== '' && metadata.unnamedBy <= before.names)
-      metadata.named(parentGfid(loc), loc.name, at)
-    if (inode === loc.inode || metadata.xattrTicket === before.xattrs)
-      for (const name of this.#wanted)
-        metadata.storeXattr(name, reply.xdata?.get(name), at, this.#since(at), before.xattrs)
+    this.seen(inode, reply.stat, sent)
+    if (loc.name !== '') this.#storeName(inode, gfid, loc, sent)
+    if (!this.#gate.xattrs.admits(gfid, sent)) return
+    // An xattr that has become wanted since the request is unknown, not absent.
+    for (const name of this.#wanted)
+      if (xdata?.has(name) === true)
+        this.#of(inode).storeXattr(name, reply.xdata?.get(name), sent.at, this.#since(sent.at))
   }
 
-  /** Stores the attributes from a readdirp that was sent at `started`. */
-  seenEntries(entries: readonly DirentPlus[], started: number): void {
-    const { inodes } = this.#self
+  /** Renews cached attributes from a readdirp, whose page was requested at `at`. */
+  seenEntries(entries: readonly DirentPlus[], at: number): void {
+    const sent = { ...this.#gate.send(), at }
     for (const { stat } of entries) {
-      const inode = stat.gfid === NULL_GFID ? undefined : inodes.find(stat.gfid)
-      // There are no tickets for the entries, so keep anything cached since the request.
-      if (inode === undefined || this.of(inode).statSince(started) !== undefined) continue
-      const metadata = this.of(inode)
-      if (metadata.lastStat !== undefined && metadata.changing === 0)
-        this.#store(inode, stat, started)
+      const inode = stat.gfid === NULL_GFID ? undefined : this.#self.inodes.find(stat.gfid)
+      if (inode === undefined || this.#listings.hasChangedSince(stat.gfid, at)) continue
+      const metadata = this.#of(inode)
+      if (metadata.lastStat !== undefined && metadata.statSince(at) === undefined)
+        this.#store(inode, stat, sent)
     }
   }
 
   // Changes by this client.
 
-  /** Returns the ticket for `end`. */
-  begin(inode: Inode): Ticket {
-    const metadata = this.of(inode)
-    metadata.changing += 1
-    return { number: metadata.ticket, at: this.#now() }
-  }
-
-  end(inode: Inode, reply: Changed, ticket: Ticket): void {
-    const metadata = this.of(inode)
-    metadata.changing -= 1
-    metadata.changedBy = ++this.#serial
-    if (!reply.ok) {
-      metadata.invalidate()
+  /** Replaces what a fop has changed by its reply, or drops it. */
+  #changed(change: Change, outcome: ChangeOutcome, sent: Sent): void {
+    const reply = outcome.ok ? outcome : undefined
+    if (!('loc' in change)) {
+      const { inode } = change
+      if (changesXattrs(change)) this.#of(inode).invalidateXattrs()
+      if (!this.#store(inode, reply?.poststat ?? EMPTY_IATT, sent, reply?.prestat))
+        this.#of(inode).invalidate()
       return
     }
-    const { prestat, poststat } = reply
-    const last = metadata.lastStat
-    const alone = metadata.changing === 0 && metadata.ticket === ticket.number
-    if (last !== undefined && alone && prestat.isRegular && !sameContent(last, prestat))
-      this.#notifyExternalChange(inode)
-    // With concurrent changes it is unknown which reply has the latest attributes.
-    if (!alone) metadata.invalidate()
-    else metadata.changed(poststat, ticket.at, this.#since(ticket.at))
-  }
-
-  /** The ticket for `created`, `renamed` and `removed`. */
-  entryTicket(): Ticket {
-    return { number: this.#serial, at: this.#now() }
-  }
-
-  /**
-   * Caches a new entry, unless a removal has overtaken the reply. A create without O_EXCL can open an
-   * existing file, which another thread is renaming.
-   */
-  created(loc: Loc, reply: CreateResult, ticket: Ticket): void {
-    if (!reply.ok) {
-      this.#forgetParent(loc)
-      return
+    const { kind, loc } = change
+    this.#storeParent(loc, reply?.postparent ?? reply?.postnewparent, sent)
+    if (kind === 'link') this.#of(change.inode).invalidate()
+    if (kind === 'remove' || kind === 'rename') this.#unname(loc.inode)
+    if (kind === 'rename') {
+      this.#storeParent(change.oldloc, reply?.postoldparent, sent)
+      this.#unname(change.oldloc.inode)
     }
-    const { at } = ticket
-    if (loc.parent !== undefined) this.#storeParent(loc.parent, reply.postparent, at)
-    if (reply.stat.gfid === NULL_GFID) return
-    const inode = this.#inodeOf(loc.inode, reply.stat.gfid)
-    this.#storeUnlessChanged(inode, reply.stat, ticket)
-    if (this.of(inode).unnamedBy > ticket.number) this.of(inode).invalidate()
-    else this.of(inode).named(parentGfid(loc), loc.name, at)
-  }
-
-  /** Called before an unlink, rmdir or rename removes the entry. */
-  beginRemoval(loc: Loc): void {
-    this.of(loc.inode).removals += 1
-  }
-
-  #endRemoval(loc: Loc): void {
-    const metadata = this.of(loc.inode)
-    metadata.removals -= 1
-    metadata.invalidate()
-    metadata.unname(++this.#serial)
-  }
-
-  renamed(oldloc: Loc, newloc: Loc, reply: Reply<'rename'>, ticket: Ticket): void {
-    const metadata = this.of(oldloc.inode)
-    this.#endRemoval(oldloc)
-    this.#endRemoval(newloc)
-    if (!reply.ok) {
-      this.#forgetParent(oldloc)
-      this.#forgetParent(newloc)
-      return
-    }
-    const { at } = ticket
+    const stat = reply?.stat
+    if (stat === undefined || stat.gfid === NULL_GFID) return
+    const inode = this.#inodeOf((kind === 'rename' ? change.oldloc : loc).inode, stat.gfid)
     // Bricks rename whatever the name leads to, and another client may have replaced the file.
-    if (reply.stat.gfid === oldloc.inode.gfid) {
-      if (!reply.stat.isEmpty) this.#storeUnlessChanged(oldloc.inode, reply.stat, ticket)
-      metadata.named(parentGfid(newloc), newloc.name, at)
-    }
-    if (oldloc.parent !== undefined) this.#storeParent(oldloc.parent, reply.postoldparent, at)
-    if (newloc.parent !== undefined) this.#storeParent(newloc.parent, reply.postnewparent, at)
+    if (kind === 'rename' && stat.gfid !== change.oldloc.inode.gfid) return this.#unname(inode)
+    if (!this.#store(inode, stat, sent)) this.#of(inode).invalidate()
+    this.#storeName(inode, stat.gfid, loc, sent)
   }
 
-  removed(loc: Loc, reply: RemoveResult, { at }: Ticket): void {
-    this.#endRemoval(loc)
-    if (!reply.ok) this.#forgetParent(loc)
-    else if (loc.parent !== undefined) this.#storeParent(loc.parent, reply.postparent, at)
+  #unname(inode: Inode): void {
+    const metadata = this.#key.get(inode)
+    metadata?.invalidate()
+    metadata?.unname()
   }
 
   /** After a lock is granted: other clients may have changed the file and its sibling entries. */
   locked(inode: Inode): void {
-    this.of(inode).invalidate()
+    this.#of(inode).invalidate()
     const now = this.#now()
-    for (const { parent } of inode.dentries) this.of(parent).lockedAt = now
+    for (const { parent } of inode.dentries) this.#of(parent).lockedAt = now
   }
 
   /**
@@ -311,7 +232,7 @@ export class AttributeCache {
     metadata?.invalidateXattrs()
     const path = new Set([inode])
     for (const each of path) {
-      this.#key.get(each)?.unname(++this.#serial)
+      this.#key.get(each)?.unname()
       for (const { parent } of each.dentries) path.add(parent)
     }
     return path
@@ -357,22 +278,12 @@ export class AttributeCache {
     ask: () => Promise<Reply<'getxattr'>>,
   ): Promise<Reply<'getxattr'>> {
     if (this.#wanted.size < WANTED_MAX) this.#wanted.add(name)
-    const metadata = this.of(inode)
-    const ticket = metadata.xattrTicket
-    const at = this.#now()
+    const sent = this.#gate.send()
     const reply = await ask()
-    const keep = (value: DictValue | undefined): void =>
-      metadata.storeXattr(name, value, at, this.#since(at), ticket)
-    if (reply.ok) keep(reply.dict.get(name))
-    else if (reply.errno === Errno.ENODATA) keep(undefined)
+    const value = reply.ok ? reply.dict.get(name) : undefined
+    if ((reply.ok || reply.errno === Errno.ENODATA) && this.#gate.xattrs.admits(inode.gfid, sent))
+      this.#of(inode).storeXattr(name, value, sent.at, this.#since(sent.at))
     return reply
-  }
-
-  /** An xattr change also changes the ctime and, for an ACL, the mode. */
-  xattrsChanged(inode: Inode): void {
-    const metadata = this.of(inode)
-    metadata.invalidateXattrs()
-    metadata.invalidate()
   }
 
   // Applies a cache-invalidation upcall.
@@ -384,7 +295,7 @@ export class AttributeCache {
       for (const stat of [change.parentStat, change.oldParentStat]) this.#storeUpcall(stat)
     const metadata = inode === undefined ? undefined : this.#key.get(inode)
     if (metadata === undefined) return
-    if ((flags & (LOST | UpcallFlag.EXPLICIT_LOOKUP)) !== 0) metadata.unname(++this.#serial)
+    if ((flags & (LOST | UpcallFlag.EXPLICIT_LOOKUP)) !== 0) metadata.unname()
     if ((flags & LOST) !== 0) {
       metadata.invalidate()
       metadata.invalidateXattrs()
@@ -401,21 +312,23 @@ export class AttributeCache {
   #storeUpcall(stat: Iatt): void {
     const inode = stat.isEmpty ? undefined : this.#self.inodes.find(stat.gfid)
     if (inode === undefined) return
-    this.of(inode).invalidate()
+    this.#of(inode).invalidate()
     // A directory exists on every subvolume, so one brick's attributes are incomplete.
-    // Those of an open file can lack a write that write-behind has acknowledged.
-    if (!stat.isDirectory && inode.fdCount === 0) this.#store(inode, stat, this.#now())
+    // An upcall has no request, so the gate cannot tell whether it predates a write to an open file.
+    if (!stat.isDirectory && inode.fdCount === 0) this.#store(inode, stat, this.#gate.send())
   }
 
   // Internals.
 
-  /** The reply of an entry fop can be older than a chmod or chown of its directory that has ended meanwhile. */
-  #storeParent(parent: Inode, stat: Iatt, now: number): void {
-    const metadata = this.of(parent)
-    const { mode, uid, gid } = metadata.everStored ?? stat
-    if (stat.isEmpty || (mode === stat.mode && uid === stat.uid && gid === stat.gid))
-      this.#store(parent, stat, now)
-    else metadata.invalidate()
+  /**
+   * Other changes of entries do not count here, because the ctime orders their replies. Parallel
+   * creates would otherwise keep their directory out of the cache.
+   */
+  #storeParent({ parent }: Loc, stat: Iatt | undefined, sent: Sent): void {
+    if (parent === undefined) return
+    if (stat === undefined || stat.isEmpty) this.invalidate(parent)
+    else if (!this.#gate.attributes.admits(parent.gfid, sent)) this.#of(parent).invalidate()
+    else this.#of(parent).store(stat, sent.at, this.#since(sent.at))
   }
 
   #now(): number {
@@ -434,19 +347,23 @@ export class AttributeCache {
     return inode.gfid === gfid ? inode : (this.#self.inodes.find(gfid) ?? inode)
   }
 
-  #store(inode: Inode, stat: Iatt, now: number): void {
-    const metadata = this.of(inode)
-    metadata.store(stat, now, this.#since(now), metadata.ticket)
+  /**
+   * Returns false if the attributes are unknown or not admitted. `before` has those from before the fop: if
+   * they differ from the cached ones, another client has written.
+   */
+  #store(inode: Inode, stat: Iatt, sent: Sent, before?: Iatt): boolean {
+    if (stat.isEmpty || !this.#gate.admitsStat(inode.linked ? inode.gfid : stat.gfid, sent))
+      return false
+    const metadata = this.#of(inode)
+    if (before?.isRegular === true && !sameContent(metadata.lastStat ?? before, before))
+      this.#notifyExternalChange(inode)
+    metadata.store(stat, sent.at, this.#since(sent.at))
+    return true
   }
 
-  /** The reply of an entry fop can be older than a change of its inode that has ended meanwhile. */
-  #storeUnlessChanged(inode: Inode, stat: Iatt, ticket: Ticket): void {
-    if (this.of(inode).changedBy > ticket.number) this.of(inode).invalidate()
-    else this.#store(inode, stat, ticket.at)
-  }
-
-  #forgetParent(loc: Loc): void {
-    if (loc.parent !== undefined) this.of(loc.parent).invalidate()
+  #storeName(inode: Inode, gfid: Gfid, loc: Loc, sent: Sent): void {
+    if (this.#gate.names.admits(gfid, sent))
+      this.#of(inode).named(parentGfid(loc), loc.name, sent.at)
   }
 
   /** Notifies the caches above that another client has changed the file. */
@@ -454,8 +371,4 @@ export class AttributeCache {
     if (inode.linked && this.#self.options['global-cache-invalidation'])
       this.#self.notify({ kind: 'inode-invalidate', inode })
   }
-}
-
-function parentGfid(loc: Loc): Gfid {
-  return loc.parent?.gfid ?? loc.pargfid
 }

@@ -23,21 +23,23 @@ import {
   type Inode,
   IPC_UPCALL,
   isWatched,
+  layered,
   type Loc,
+  MODIFYING_FOPS,
   onBug,
   type OnFd,
   type OnLoc,
   OpenFlag,
   type Reply,
   ROOT_CTX,
-  SetAttr,
   type Subvolume,
   takesLock,
   targetOf,
+  wrapFops,
   type Xlator,
 } from '@ashlar/core'
 import { type ListingCache, ListingCaches, mayMissChanges } from '../listing-cache.ts'
-import { AttributeCache, type Changed, type Self } from './attribute-cache.ts'
+import { AttributeCache, type Self } from './attribute-cache.ts'
 import { LookAhead } from './look-ahead.ts'
 import { watchStale } from './stale-inodes.ts'
 import { CachedNames, mdCacheOptions } from './options.ts'
@@ -54,7 +56,7 @@ class MdCache implements Xlator {
     this.#self = self
     this.#listings = listings
     this.#child = watchStale(self.child, inode => this.#onStale(inode))
-    this.#cache = new AttributeCache(self)
+    this.#cache = new AttributeCache(self, listings)
     this.#names = new CachedNames(self.options)
     this.#ahead = new LookAhead({
       clock: self.env.clock,
@@ -72,6 +74,11 @@ class MdCache implements Xlator {
       timeout: () => (self.options['pass-through'] ? 0 : self.options['md-cache-timeout'] * 1000),
     })
     listings.prefetcher = this.#ahead
+  }
+
+  /** The listing cache reports the changing fops. They pass here only to reveal stale inodes. */
+  layered(): Xlator {
+    return { ...wrapFops(this.#child, MODIFYING_FOPS, call => call), ...layered<Xlator>(this) }
   }
 
   /** Invalidates a stale inode and every cached entry on the path to it. */
@@ -145,19 +152,18 @@ class MdCache implements Xlator {
     const walked = this.#walked(ctx, args)
     const ahead = walked === undefined ? undefined : await walked
     if (ahead !== undefined) return ahead
-    const before = this.#cache.tickets(loc.inode)
-    const reply = await this.#child.lookup(
-      ctx,
-      this.#cache.wanted.size === 0 ? args : { ...args, xdata: this.#cache.lookupXdata(xdata) },
-    )
+    const sent = this.#listings.gate.send(loc.inode.gfid)
+    const request =
+      this.#cache.wanted.size === 0 ? args : { ...args, xdata: this.#cache.lookupXdata(xdata) }
+    const reply = await this.#child.lookup(ctx, request)
     this.#ahead.answered(loc, reply.ok ? reply.stat : undefined)
     if (!reply.ok) {
-      if (loc.inode.linked) this.#cache.of(loc.inode).invalidate()
+      if (loc.inode.linked) this.#cache.invalidate(loc.inode)
       if (reply.errno === Errno.ENOENT) this.#ahead.asked(ctx, loc, false)
       return reply
     }
     this.#ahead.asked(ctx, loc, true)
-    this.#cache.found(loc, reply, before)
+    this.#cache.found(request, reply, sent)
     return reply
   }
 
@@ -202,10 +208,10 @@ class MdCache implements Xlator {
     const inode = targetOf(args)
     const stat = args.xdata === undefined ? this.#cache.fresh(inode) : undefined
     if (stat !== undefined) return { ok: true, stat }
-    const before = this.#cache.tickets(inode)
+    const sent = this.#listings.gate.send(inode.gfid)
     const reply = await send()
-    if (reply.ok) this.#cache.seen(inode, reply.stat, before)
-    else this.#cache.of(inode).invalidate()
+    if (reply.ok) this.#cache.seen(inode, reply.stat, sent)
+    else this.#cache.invalidate(inode)
     return reply
   }
 
@@ -225,16 +231,11 @@ class MdCache implements Xlator {
     return reply
   }
 
-  // Opening.
+  // Open files.
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
-    // O_TRUNC changes the attributes, and the reply does not return them.
-    const truncates = (args.flags & OpenFlag.TRUNC) !== 0
-    const metadata = this.#cache.of(args.loc.inode)
-    if (truncates) metadata.changing += 1
     const reply = await this.#child.open(ctx, args)
-    if (truncates) metadata.changing -= 1
-    if (truncates || !reply.ok) metadata.invalidate()
+    if (!reply.ok) this.#cache.invalidate(args.loc.inode)
     if (!reply.ok) this.#listings.changed(args.loc.inode.gfid)
     return reply
   }
@@ -243,64 +244,28 @@ class MdCache implements Xlator {
     const adopting = this.#ahead.walk.opendir(ctx, args)
     if (adopting !== false && (await adopting)) this.#listings.servedFds.add(args.fd)
     const reply = await this.#child.opendir(ctx, args)
-    if (!reply.ok) this.#cache.of(args.loc.inode).invalidate()
+    if (!reply.ok) this.#cache.invalidate(args.loc.inode)
     return reply
   }
 
   async readlink(ctx: Ctx, args: FopArgs['readlink']): Promise<Reply<'readlink'>> {
     const reply = await this.#child.readlink(ctx, args)
-    if (!reply.ok) this.#cache.of(args.loc.inode).invalidate()
+    if (!reply.ok) this.#cache.invalidate(args.loc.inode)
     return reply
   }
-
-  // Data: it changes size and times.
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
-    const before = this.#cache.tickets(args.fd.inode)
+    const sent = this.#listings.gate.send()
     const reply = await this.#child.readv(ctx, args)
-    // The attributes are unknown while write-behind holds a write, which a read of another range overtakes.
-    const isKnown = this.#cache.of(args.fd.inode).lastStat !== undefined
-    if (reply.ok && !reply.stat.isEmpty && isKnown)
-      this.#cache.seen(args.fd.inode, reply.stat, before)
-    return reply
-  }
-
-  writev: Fops['writev'] = (ctx, args) =>
-    this.#change(args.fd.inode, () => this.#child.writev(ctx, args))
-
-  truncate: Fops['truncate'] = (ctx, args) =>
-    this.#change(args.loc.inode, () => this.#child.truncate(ctx, args))
-
-  ftruncate: Fops['ftruncate'] = (ctx, args) =>
-    this.#change(args.fd.inode, () => this.#child.ftruncate(ctx, args))
-
-  fallocate: Fops['fallocate'] = (ctx, args) =>
-    this.#change(args.fd.inode, () => this.#child.fallocate(ctx, args))
-
-  discard: Fops['discard'] = (ctx, args) =>
-    this.#change(args.fd.inode, () => this.#child.discard(ctx, args))
-
-  zerofill: Fops['zerofill'] = (ctx, args) =>
-    this.#change(args.fd.inode, () => this.#child.zerofill(ctx, args))
-
-  copy_file_range: Fops['copy_file_range'] = (ctx, args) =>
-    this.#change(args.target.inode, () => this.#child.copy_file_range(ctx, args))
-
-  /** Runs a fop that changes the attributes. `valid`: the `SetAttr` bits of a setattr. */
-  async #change<R extends Changed>(inode: Inode, change: () => Promise<R>, valid = 0): Promise<R> {
-    const ticket = this.#cache.begin(inode)
-    const reply = await change()
-    // A mode is a part of the ACL.
-    if ((valid & SetAttr.MODE) !== 0) this.#cache.of(inode).invalidateXattrs()
-    this.#cache.end(inode, reply, ticket)
+    if (reply.ok && !reply.stat.isEmpty) this.#cache.seen(args.fd.inode, reply.stat, sent)
     return reply
   }
 
   async fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
     const { inode } = args.fd
-    const before = this.#cache.tickets(inode)
+    const sent = this.#listings.gate.send(inode.gfid)
     const reply = await this.#child.fsync(ctx, args)
-    if (reply.ok && !reply.poststat.isEmpty) this.#cache.seen(inode, reply.poststat, before)
+    if (reply.ok && !reply.poststat.isEmpty) this.#cache.seen(inode, reply.poststat, sent)
     return reply
   }
 
@@ -314,85 +279,9 @@ class MdCache implements Xlator {
     return reply
   }
 
-  setattr: Fops['setattr'] = (ctx, args) =>
-    this.#change(args.loc.inode, () => this.#child.setattr(ctx, args), args.valid)
-
-  fsetattr: Fops['fsetattr'] = (ctx, args) =>
-    this.#change(args.fd.inode, () => this.#child.fsetattr(ctx, args), args.valid)
-
-  // Entries.
-
-  async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
-    const ticket = this.#cache.entryTicket()
-    const reply = await this.#child.create(ctx, args)
-    this.#cache.created(args.loc, reply, ticket)
-    this.#distrustIfOpen(reply)
-    return reply
-  }
-
-  /**
-   * The reply to a create, link or rename of an existing file can be older than a write that
-   * write-behind has acknowledged meanwhile. Its attributes would hide that write.
-   */
-  #distrustIfOpen(reply: Reply<'create' | 'link' | 'rename'>): void {
-    const inode = reply.ok ? this.#self.inodes.find(reply.stat.gfid) : undefined
-    if (inode !== undefined && inode.fdCount > 0) this.#cache.of(inode).invalidate()
-  }
-
-  async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
-    const ticket = this.#cache.entryTicket()
-    const reply = await this.#child.mknod(ctx, args)
-    this.#cache.created(args.loc, reply, ticket)
-    return reply
-  }
-
   async mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
-    const ticket = this.#cache.entryTicket()
     const reply = await this.#child.mkdir(ctx, args)
-    this.#cache.created(args.loc, reply, ticket)
     if (reply.ok) this.#ahead.made(args.loc.inode)
-    return reply
-  }
-
-  async symlink(ctx: Ctx, args: FopArgs['symlink']): Promise<Reply<'symlink'>> {
-    const ticket = this.#cache.entryTicket()
-    const reply = await this.#child.symlink(ctx, args)
-    this.#cache.created(args.loc, reply, ticket)
-    return reply
-  }
-
-  async link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
-    this.#cache.of(args.oldloc.inode).invalidate()
-    const ticket = this.#cache.entryTicket()
-    const reply = await this.#child.link(ctx, args)
-    this.#cache.created(args.newloc, reply, ticket)
-    this.#distrustIfOpen(reply)
-    return reply
-  }
-
-  async unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    const ticket = this.#cache.entryTicket()
-    this.#cache.beginRemoval(args.loc)
-    const reply = await this.#child.unlink(ctx, args)
-    this.#cache.removed(args.loc, reply, ticket)
-    return reply
-  }
-
-  async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
-    const ticket = this.#cache.entryTicket()
-    this.#cache.beginRemoval(args.loc)
-    const reply = await this.#child.rmdir(ctx, args)
-    this.#cache.removed(args.loc, reply, ticket)
-    return reply
-  }
-
-  async rename(ctx: Ctx, args: FopArgs['rename']): Promise<Reply<'rename'>> {
-    this.#cache.beginRemoval(args.oldloc)
-    this.#cache.beginRemoval(args.newloc)
-    const ticket = this.#cache.entryTicket()
-    const reply = await this.#child.rename(ctx, args)
-    this.#cache.renamed(args.oldloc, args.newloc, reply, ticket)
-    this.#distrustIfOpen(reply)
     return reply
   }
 
@@ -415,35 +304,12 @@ class MdCache implements Xlator {
       this.#cache.learn(fd.inode, name, () => this.#child.fgetxattr(ctx, args))
     )
   }
-
-  async setxattr(ctx: Ctx, args: FopArgs['setxattr']): Promise<Reply<'setxattr'>> {
-    const reply = await this.#child.setxattr(ctx, args)
-    this.#cache.xattrsChanged(args.loc.inode)
-    return reply
-  }
-
-  async fsetxattr(ctx: Ctx, args: FopArgs['fsetxattr']): Promise<Reply<'fsetxattr'>> {
-    const reply = await this.#child.fsetxattr(ctx, args)
-    this.#cache.xattrsChanged(args.fd.inode)
-    return reply
-  }
-
-  async removexattr(ctx: Ctx, args: FopArgs['removexattr']): Promise<Reply<'removexattr'>> {
-    const reply = await this.#child.removexattr(ctx, args)
-    this.#cache.xattrsChanged(args.loc.inode)
-    return reply
-  }
-
-  async fremovexattr(ctx: Ctx, args: FopArgs['fremovexattr']): Promise<Reply<'fremovexattr'>> {
-    const reply = await this.#child.fremovexattr(ctx, args)
-    this.#cache.xattrsChanged(args.fd.inode)
-    return reply
-  }
 }
 
 export const mdCache = defineXlator({
   type: 'performance/md-cache',
   options: mdCacheOptions,
   services: ListingCaches,
-  create: (self, caches) => caches.share(self, (fed, listings) => new MdCache(fed, listings)),
+  create: (self, caches) =>
+    caches.share(self, (fed, listings) => new MdCache(fed, listings).layered()),
 })

@@ -263,7 +263,8 @@ export class LookAhead implements Prefetcher {
     if (listing === undefined) return
     // The old object loses a link, so the nlink listed under its other names is stale.
     const before = listing.entries.get(loc.name)
-    if (before !== undefined) this.#deps.listings.changed(before.stat.gfid)
+    if (before !== undefined && before.stat.gfid !== loc.inode.gfid)
+      this.#deps.listings.changed(before.stat.gfid)
     this.#supersede(listing, loc.name)
     this.#know(listing, loc.name)
   }

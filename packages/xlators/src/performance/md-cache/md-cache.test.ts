@@ -75,6 +75,65 @@ describe('md-cache', () => {
     expect(world.outstanding).toEqual(['stat'])
   })
 
+  const capability = () =>
+    world.graph.top.getxattr(ROOT_CTX, { loc: inodeLoc(file), name: 'security.capability' })
+
+  test('a lookup does not show the absence of an xattr that it has not requested', async () => {
+    void lookup()
+    void capability()
+    await world
+      .waiting('lookup')
+      .answer({ ok: true, stat: fileStat('f', 10), postparent: EMPTY_IATT })
+    void capability()
+    expect(world.outstanding).toEqual(['getxattr', 'getxattr'])
+  })
+
+  test('xattrs are cached during writes', async () => {
+    void write()
+    void capability()
+    await world.waiting('getxattr').answer(failure(Errno.ENODATA))
+    void capability()
+    expect(world.outstanding).toEqual(['writev'])
+  })
+
+  test("a rename's reply does not undo the removal of its new name", async () => {
+    const { top, inodes } = world.graph
+    const loc = entryLoc(inodes.root, 'g', file)
+    void top.rename(ROOT_CTX, {
+      oldloc: entryLoc(inodes.root, 'f', file),
+      newloc: entryLoc(inodes.root, 'g', inodes.create()),
+    })
+    void top.unlink(ROOT_CTX, { loc, xflags: 0 })
+    const parent = rootStat(11)
+    await world.waiting('unlink').answer({ ok: true, preparent: parent, postparent: parent })
+    await world.waiting('rename').answer({
+      ...{ ok: true, stat: fileStat('f', 11), preoldparent: parent, prenewparent: parent },
+      ...{ postoldparent: parent, postnewparent: parent },
+    })
+    void top.lookup(ROOT_CTX, { loc })
+    void stat()
+    expect(world.outstanding).toEqual(['lookup', 'stat'])
+  })
+
+  test('parallel creates keep the newest attributes of their directory cached', async () => {
+    const { top, inodes } = world.graph
+    for (const name of ['a', 'b'])
+      void top.mknod(ROOT_CTX, {
+        loc: entryLoc(inodes.root, name, inodes.create()),
+        mode: 0,
+        rdev: 0,
+        umask: 0,
+      })
+    for (const [at, call] of world.calls.entries())
+      await call.answer({
+        ok: true,
+        stat: fileStat(`${at}`, 1),
+        preparent: EMPTY_IATT,
+        postparent: rootStat(12 - at),
+      })
+    expect(await stat(inodes.root)).toMatchObject({ stat: { mtime: 12 } })
+  })
+
   test("a rename's reply does not undo a later chmod of its directory", async () => {
     const { top, inodes } = world.graph
     const { root } = inodes

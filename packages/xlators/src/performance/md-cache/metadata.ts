@@ -1,26 +1,10 @@
-/**
- * Metadata: md-cache's entry for one inode, and its validity.
- *
- * Invariant: a reply requested before an invalidation is never stored after it. The caller takes a
- * `ticket` (a generation number) before the request and passes it with the reply.
- */
+/** Metadata: md-cache's entry for one inode. Its caller stores only what the `ReplyGate` admits. */
 
 import type { DictValue, Gfid, Iatt } from '@ashlar/core'
 
 export class Metadata {
-  /** The attributes that were stored last, even if they have been invalidated since. */
-  everStored: Iatt | undefined = undefined
   #stat: Iatt | undefined
   #statAt = -Infinity
-  #ticket = 0
-  /** This client's changes in flight. Their effects must not be attributed to another client. */
-  changing = 0
-  /** Fops in flight that remove a dentry of the inode. Meanwhile lookups go to the bricks. */
-  removals = 0
-  /** The argument of the last `unname`. */
-  unnamedBy = 0
-  /** The cache's serial when this client's last change of the attributes ended. */
-  changedBy = 0
   /** For a directory: when a file in it was last locked. Older dentries are invalid. */
   lockedAt = -Infinity
   /** The name under which the inode was last found, and when. */
@@ -30,16 +14,6 @@ export class Metadata {
   /** undefined as a value: the file has no such xattr. */
   #xattrs: Map<string, DictValue | undefined> | undefined
   #xattrsAt = -Infinity
-  #xattrTicket = 0
-
-  /** To be taken before a request is sent whose reply is to be stored. */
-  get ticket(): number {
-    return this.#ticket
-  }
-
-  get xattrTicket(): number {
-    return this.#xattrTicket
-  }
 
   /** The attributes, when they are younger than `since`. */
   statSince(since: number): Iatt | undefined {
@@ -55,28 +29,14 @@ export class Metadata {
    * Stores attributes from a reply, unless their ctime is older than that of fresh cached ones,
    * which means that the replies were reordered.
    */
-  store(stat: Iatt, now: number, since: number, ticket: number): void {
-    if (stat.isEmpty) {
-      this.invalidate()
-      return
-    }
-    if (ticket !== this.#ticket) return
+  store(stat: Iatt, now: number, since: number): void {
     const held = this.statSince(since)
     if (held !== undefined && isOlder(stat, held)) return
     this.#stat = stat
-    this.everStored = stat
     this.#statAt = now
   }
 
-  /** Stores the result of this client's change, and invalidates the replies in flight. */
-  changed(stat: Iatt, now: number, since: number): void {
-    this.store(stat, now, since, this.#ticket)
-    this.#ticket += 1
-  }
-
-  /** Drops the attributes, and invalidates the replies in flight. */
   invalidate(): void {
-    this.#ticket += 1
     this.#stat = undefined
     this.#statAt = -Infinity
   }
@@ -88,14 +48,12 @@ export class Metadata {
     this.#namedAt = now
   }
 
-  /** `serial` counts these calls for all inodes, because a lookup may not know its inode in advance. */
-  unname(serial: number): void {
+  unname(): void {
     this.#namedAt = -Infinity
-    this.unnamedBy = serial
   }
 
   isNamed(parent: Gfid, name: string, since: number): boolean {
-    if (this.removals > 0 || this.#namedAt <= since) return false
+    if (this.#namedAt <= since) return false
     return this.#name === name && this.#parent === parent
   }
 
@@ -110,14 +68,8 @@ export class Metadata {
   }
 
   /** Stores an xattr from a reply, unless the cached xattrs are newer. */
-  storeXattr(
-    name: string,
-    value: DictValue | undefined,
-    now: number,
-    since: number,
-    ticket: number,
-  ): void {
-    if (ticket !== this.#xattrTicket || now < this.#xattrsAt) return
+  storeXattr(name: string, value: DictValue | undefined, now: number, since: number): void {
+    if (now < this.#xattrsAt) return
     if (this.#xattrs === undefined || this.#xattrsAt <= since) {
       this.#xattrs = new Map()
       this.#xattrsAt = now
@@ -126,13 +78,12 @@ export class Metadata {
   }
 
   invalidateXattrs(): void {
-    this.#xattrTicket += 1
     this.#xattrs = undefined
     this.#xattrsAt = -Infinity
   }
 }
 
-function isOlder(stat: Iatt, than: Iatt): boolean {
+export function isOlder(stat: Iatt, than: Iatt): boolean {
   return stat.ctime < than.ctime || (stat.ctime === than.ctime && stat.ctimeNsec < than.ctimeNsec)
 }
 

@@ -30,9 +30,9 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { LOOKUP_CONTENT } from '@ashlar/formats'
-import { contentChanges } from '../content-changes.ts'
 import { type ListingCache, ListingCaches } from '../listing-cache.ts'
 import { passingAttributes } from '../passing-attributes.ts'
+import { changesContent, type Sent, subjectOf } from '../reply-gate.ts'
 import { ListedDirectory } from './listed-directory.ts'
 import { quickReadOptions } from './options.ts'
 import { ReadingShare } from './reading-share.ts'
@@ -73,6 +73,11 @@ class QuickRead implements Xlator {
     this.#child = self.child
     this.#listings = listings
     listings.onUnread = files => this.#share.expired(files)
+    listings.onChange.push((change, outcome) => {
+      const gfid = (outcome.ok ? outcome.stat?.gfid : undefined) ?? subjectOf(change)
+      const inode = 'inode' in change ? change.inode : self.inodes.find(gfid)
+      if (inode !== undefined && changesContent(change)) this.forget(inode)
+    })
     this.#key = self.contextKey<SmallFile>()
     this.#directories = self.contextKey<ListedDirectory>()
     this.#files = new SmallFiles(self.options['cache-size'])
@@ -81,7 +86,6 @@ class QuickRead implements Xlator {
   layered(): Xlator {
     return layered<Xlator>(
       this,
-      contentChanges(this.#child, (inode, change) => this.#changing(inode, change)),
       passingAttributes(this.#self, (inode, stat) => this.#validate(inode, stat)),
     )
   }
@@ -126,7 +130,7 @@ class QuickRead implements Xlator {
       return this.#child.lookup(ctx, args)
     const known = this.#key.get(loc.inode)
     const prefetches = loc.name !== '' && known?.content === undefined && this.#credit > 0
-    const generation = known?.generation ?? 0
+    const sent = this.#listings.gate.send()
     const reply = await this.#child.lookup(
       ctx,
       prefetches ? { loc, xdata: this.#withContentRequest(xdata) } : args,
@@ -144,7 +148,7 @@ class QuickRead implements Xlator {
     if (reply.xdata?.has(BAD_INODE) === true) {
       this.#prune(inode)
       this.#listings.changed(stat.gfid)
-    } else if (content?.length === stat.size) this.#take(inode, { stat, content, generation })
+    } else if (content?.length === stat.size) this.#take(inode, stat, content, sent)
     else this.#validate(inode, stat)
     return reply
   }
@@ -184,7 +188,6 @@ class QuickRead implements Xlator {
     const listed = this.#listings.takeContent(inode.gfid)
     if (listed?.content === undefined) return undefined
     const file = this.#key.obtain(inode, () => new SmallFile())
-    if (file.changing > 0) return undefined
     this.#share.took()
     this.#files.keep(file, listed.content)
     file.describe(listed.stat)
@@ -194,6 +197,7 @@ class QuickRead implements Xlator {
 
   /** Returns the file if its content is cached and fresh. */
   #held(inode: Inode): SmallFile | undefined {
+    if (this.#listings.gate.content.isPending(inode.gfid)) return undefined
     const known = this.#key.get(inode)
     const file = known?.content === undefined ? this.#promoteListed(inode) : known
     return file !== undefined && this.#isFresh(file) ? file : undefined
@@ -230,14 +234,6 @@ class QuickRead implements Xlator {
     return reply
   }
 
-  async create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
-    const reply = await this.#child.create(ctx, args)
-    // The create may have opened and truncated an existing file.
-    const inode = reply.ok ? this.#self.inodes.find(reply.stat.gfid) : undefined
-    if (inode !== undefined) this.#prune(inode)
-    return reply
-  }
-
   /** A new lock holder must see the previous holder's writes, so drop the cached content. */
   async lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
     const reply = await this.#child.lk(ctx, args)
@@ -267,20 +263,19 @@ class QuickRead implements Xlator {
 
   /** True if the content is valid and stays so for `forMs` milliseconds. */
   #isFresh(file: SmallFile, forMs = 0): boolean {
-    if (file.content === undefined || file.changing > 0 || file.validatedAt <= this.#downAt)
-      return false
+    if (file.content === undefined || file.validatedAt <= this.#downAt) return false
     const { options } = this.#self
     if (options['quick-read-cache-invalidation']) return true
     return this.#now() + forMs - file.validatedAt < options['cache-timeout'] * 1000
   }
 
-  /** Caches content from a lookup, unless the file has changed since `generation`. */
-  #take(inode: Inode, fetched: { stat: Iatt; content: Buffer; generation: number }): void {
+  /** Caches content from a lookup. */
+  #take(inode: Inode, stat: Iatt, content: Buffer, sent: Sent): void {
+    if (!this.#listings.gate.content.admits(stat.gfid, sent)) return
     const file = this.#key.obtain(inode, () => new SmallFile())
-    if (file.changing > 0 || file.generation !== fetched.generation) return
-    this.#files.keep(file, fetched.content)
-    file.describe(fetched.stat)
-    file.validatedAt = this.#now()
+    this.#files.keep(file, content)
+    file.describe(stat)
+    file.validatedAt = sent.at
   }
 
   /** Renews the cached content if it matches `stat`, and drops it otherwise. */
@@ -292,22 +287,10 @@ class QuickRead implements Xlator {
     else this.#prune(inode)
   }
 
+  /** Drops the content, and that of the replies in flight. */
   #prune(inode: Inode): void {
-    const file = this.#key.get(inode)
-    if (file === undefined) return
-    file.generation += 1
-    this.#files.drop(file)
-  }
-
-  /** Runs a change of a file's data. Content that arrives meanwhile is not cached. */
-  async #changing<R>(inode: Inode, change: () => Promise<R>): Promise<R> {
-    const file = this.#key.obtain(inode, () => new SmallFile())
-    file.changing += 1
-    this.#prune(inode)
-    const reply = await change()
-    file.changing -= 1
-    this.#prune(inode)
-    return reply
+    this.#listings.gate.content.changed(inode.gfid)
+    this.forget(inode)
   }
 }
 

@@ -11,10 +11,6 @@ export class SmallFile {
   #stat: Iatt | undefined
   /** Monotonic time of the last validation. */
   validatedAt = -Infinity
-  /** Incremented by every change. A reply requested in an earlier generation is not cached. */
-  generation = 0
-  /** This client's changes in flight. */
-  changing = 0
 
   /** True if `stat` matches the attributes that came with the content. */
   isOf(stat: Iatt): boolean {

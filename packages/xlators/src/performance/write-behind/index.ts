@@ -13,13 +13,13 @@ import {
   type Failure,
   type Fd,
   type FopArgs,
+  type Gfid,
   type GraphEvent,
   type Inode,
   isAppend,
   LOCK_INFO,
   LOCK_LOST,
   LockType,
-  NULL_GFID,
   onBug,
   OpenFlag,
   type Reply,
@@ -29,6 +29,8 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { ListingCaches } from '../listing-cache.ts'
+import type { ReplyGate } from '../reply-gate.ts'
 import { bricksArePredictable, mayStartNew, NEW_MS, NewFile } from './new-file.ts'
 import { writeBehindOptions } from './options.ts'
 import { GIVEN_UP, type Policy, TO_END, WriteQueue } from './write-queue.ts'
@@ -59,11 +61,11 @@ class WriteBehind implements Xlator {
   /** The fds whose next write reports their `writeError`. */
   readonly #refusing = new WeakSet<Fd>()
   readonly #busy = new Set<WriteQueue>()
-  /** Counts the queues' transitions between busy and idle, to detect writes during a lookup or readdirp. */
-  #changes = 0
+  readonly #gate: ReplyGate
   #whenIdle: (() => void) | undefined
 
-  constructor(self: Self) {
+  constructor(self: Self, gate: ReplyGate) {
+    this.#gate = gate
     this.#self = self
     this.#child = self.child
     this.#queues = self.contextKey<WriteQueue>()
@@ -142,9 +144,7 @@ class WriteBehind implements Xlator {
       file.wrote(offset, data.length, append)
       this.#hold(fd.inode)
     } else if (file !== undefined) this.#endNew(fd.inode)
-    const mayOvertake = queue.acknowledged > 0
-    const reply = queue.write({ ctx, fd, data, offset, flags, xdata, loan, append, early })
-    return mayOvertake ? withoutAttributes(await reply) : reply
+    return queue.write({ ctx, fd, data, offset, flags, xdata, loan, append, early })
   }
 
   async flush(ctx: Ctx, args: FopArgs['flush']): Promise<Reply<'flush'>> {
@@ -203,10 +203,14 @@ class WriteBehind implements Xlator {
   /** A name that is not in the inode table can lead to a file with pending writes, as a hard link does. */
   async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     if ((await this.#behind(ctx, args.loc.inode)) !== undefined) return GIVEN_UP
-    const started = this.#changes
+    const sent = this.#gate.send()
     const reply = await this.#child.lookup(ctx, args)
     const inode = reply.ok ? this.#self.inodes.find(reply.stat.gfid) : undefined
-    if (inode === undefined || inode === args.loc.inode || !this.#wasBusy(inode, started))
+    if (
+      inode === undefined ||
+      inode === args.loc.inode ||
+      this.#gate.queued.admits(inode.gfid, sent)
+    )
       return reply
     return (await this.#behind(ctx, inode)) ?? this.#child.lookup(ctx, args)
   }
@@ -322,29 +326,20 @@ class WriteBehind implements Xlator {
 
   /** Clears the attributes of entries that had pending writes at any time during the readdirp. */
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
-    const started = this.#changes
-    const idle = this.#busy.size === 0
+    const sent = this.#gate.send()
     const reply = await this.#child.readdirp(ctx, args)
-    if (!reply.ok || (idle && this.#changes === started)) return reply
-    const { inodes } = this.#self
-    const entries = reply.entries.map(entry => {
-      const inode = entry.stat.gfid === NULL_GFID ? undefined : inodes.find(entry.stat.gfid)
-      if (inode === undefined || !this.#wasBusy(inode, started)) return entry
-      return { ...entry, stat: EMPTY_IATT }
-    })
+    if (!reply.ok) return reply
+    const entries = reply.entries.map(entry =>
+      this.#gate.queued.admits(entry.stat.gfid, sent) ? entry : { ...entry, stat: EMPTY_IATT },
+    )
     return { ...reply, entries }
-  }
-
-  /** True if the file has had pending writes since `#changes` had the value `since`. */
-  #wasBusy(inode: Inode, since: number): boolean {
-    const queue = this.#queues.get(inode)
-    return queue !== undefined && (!queue.idle || queue.idleSince > since)
   }
 
   #queueOf(inode: Inode): WriteQueue {
     const queue = this.#queues.get(inode)
     if (queue !== undefined) return queue
-    const made = new WriteQueue(this.#child, this.#policy, this.#activity, this.#failed)
+    const activity = this.#activity.bind(this, inode.gfid)
+    const made = new WriteQueue(this.#child, this.#policy, activity, this.#failed)
     this.#queues.set(inode, made)
     return made
   }
@@ -357,13 +352,14 @@ class WriteBehind implements Xlator {
     for (const each of [fd, ...fd.inode.fds]) this.#refusing.add(each)
   }
 
-  readonly #activity = (queue: WriteQueue, busy: boolean): void => {
-    this.#changes += 1
+  #activity(gfid: Gfid, queue: WriteQueue, busy: boolean): void {
     if (busy) {
+      this.#gate.queued.begin(gfid)
       this.#busy.add(queue)
       return
     }
-    queue.idleSince = this.#changes
+    this.#gate.queued.end(gfid)
+    this.#gate.queued.changed(gfid)
     this.#busy.delete(queue)
     if (this.#busy.size === 0) this.#whenIdle?.()
   }
@@ -444,11 +440,6 @@ class WriteBehind implements Xlator {
 export const writeBehind = defineXlator({
   type: 'performance/write-behind',
   options: writeBehindOptions,
-  create: self => new WriteBehind(self),
+  services: ListingCaches,
+  create: (self, { gate }) => new WriteBehind(self, gate),
 })
-
-/** The attributes from a write's reply can lack an acknowledged write that it has overtaken. */
-function withoutAttributes(reply: Reply<'writev'>): Reply<'writev'> {
-  if (!reply.ok || reply.poststat === EMPTY_IATT) return reply
-  return { ...reply, prestat: EMPTY_IATT, poststat: EMPTY_IATT }
-}

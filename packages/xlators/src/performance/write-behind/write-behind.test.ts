@@ -12,6 +12,7 @@ import {
 } from '@ashlar/core'
 import { fileStat, type Scripted, scripted, settled } from '@ashlar/testkit'
 import { beforeEach, describe, expect, test } from 'vitest'
+import { ListingCaches } from '../listing-cache.ts'
 import { writeBehind } from './index.ts'
 
 const MIB = 1024 * 1024
@@ -104,12 +105,18 @@ describe('write-behind', () => {
     expect(writes()).toEqual(['0:aaaa', '100:cc', '2:bb'])
   })
 
-  test('a write that may overtake an acknowledged one returns no attributes', async () => {
+  test('no cache admits the reply to a write that may overtake an acknowledged one', async () => {
+    const { gate } = world.graph.services(ListingCaches)
+    const isAdmitted = async () => {
+      const sent = gate.sendChange({ kind: 'data', inode: fd.inode, offset: 0, length: 1 }, true)
+      void write(0, 'b', OpenFlag.DSYNC)
+      await settled()
+      while (world.outstanding.length > 0) await world.waiting('writev').answer(wrote(1))
+      return gate.admitsStat(fd.inode.gfid, sent)
+    }
     await write(100, 'a')
-    const synchronous = write(0, 'b', OpenFlag.DSYNC)
-    await settled()
-    while (world.outstanding.length > 0) await world.waiting('writev').answer(wrote(1))
-    expect(await synchronous).toMatchObject({ ok: true, poststat: EMPTY_IATT })
+    expect(await isAdmitted()).toBe(false)
+    expect(await isAdmitted()).toBe(true)
   })
 
   test('with strict-write-ordering every write waits for the one before', async () => {

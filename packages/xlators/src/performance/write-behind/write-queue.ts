@@ -165,8 +165,6 @@ export class WriteQueue {
   #inFlight = 0
   /** Bytes acknowledged but not yet written. */
   #acknowledged = 0
-  /** The translator's transition count when the queue last became idle. */
-  idleSince = 0
   /** A lock has been requested on the inode. */
   locked = false
   #holding = false
