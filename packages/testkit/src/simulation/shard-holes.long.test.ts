@@ -176,3 +176,24 @@ it.each(['/f', '/missing'])(
     expect(blocksOn(0)).toEqual([1])
   },
 )
+
+it('an unlink frees the blocks of a file that takes the name during its wait for the lock', async () => {
+  const { rig, cluster, blocksOn } = await start('replica-3')
+  const [{ volume, process }, { volume: other }] = cluster.clients
+  await rig.finish(other.write('/small', 'x'))
+  await rig.finish(other.write('/large', 'x'.repeat(2 * cluster.plan.blockBytes)))
+  const loc = await rig.finish(volume.present('/small'))
+  await rig.pass(3000)
+  const [set] = process.graph.xlator(`${cluster.definition.name}-dht`).distribution.children
+  const { lookup } = set
+  set.lookup = async (ctx, args) => {
+    set.lookup = lookup
+    const reply = await lookup(ctx, args)
+    good(await other.rename('/small', '/away'))
+    good(await other.rename('/large', '/small'))
+    return reply
+  }
+  good(await rig.finish(volume.top.unlink(volume.ctx, { loc, xflags: 0 })))
+  await rig.pass()
+  expect(blocksOn(0)).toEqual([])
+})

@@ -9,6 +9,8 @@ import {
   failure,
   type FopArgs,
   type Gfid,
+  type Iatt,
+  isGone,
   type Loc,
   NULL_GFID,
 } from '@ashlar/core'
@@ -97,6 +99,9 @@ async function removeFound<R extends { readonly ok: true }>(
       marked = result === undefined && file.base.nlink <= 1 && size > blockSize
       const xattrs = { blockSize, size, sectors: 0 }
       if (marked) result = await removals.mark(asRoot(holder.ctx), inode.gfid, xattrs)
+      // A rename takes no lock of its source, and only shows in the ctime. A marker's sync gives it time too.
+      const mayHaveLeft = marked || !hasSameCtime(file.base, found.stat)
+      if (mayHaveLeft) result ??= await requireName(files, holder.ctx, loc, inode.gfid)
       isSent = result === undefined
       // The removal is not guarded: a lost lock can only leak blocks, and distribute must finish its steps.
       result ??= await call()
@@ -107,9 +112,26 @@ async function removeFound<R extends { readonly ok: true }>(
     }
     const reply = await file.gate.run(true, () => file.locked({ ctx }, remove, () => !isSent))
     if (marked) removals.wake()
-    // Another client has removed the file during the wait for its lock.
+    // Another client has removed or renamed the file during the wait for its lock.
     return !reply.ok && reply.errno === Errno.ESTALE && !isSent ? undefined : reply
   } finally {
     inodes.unref(inode)
   }
+}
+
+function hasSameCtime(one: Iatt, other: Iatt): boolean {
+  return one.ctime === other.ctime && one.ctimeNsec === other.ctimeNsec
+}
+
+/** Fails with ESTALE if the name no longer leads to `gfid`. */
+async function requireName(
+  { self }: Files,
+  ctx: Ctx,
+  name: Loc,
+  gfid: Gfid,
+): Promise<Failure | undefined> {
+  const loc = { ...name, gfid: NULL_GFID, inode: self.inodes.create() }
+  const found = await self.child.lookup(ctx, { loc })
+  if (!found.ok && !isGone(found)) return found
+  return found.ok && found.stat.gfid === gfid ? undefined : failure(Errno.ESTALE)
 }
