@@ -32,7 +32,7 @@ import type { Timeline } from './timeline.ts'
 /** Files are signed and scrubbed within a round. */
 const BITROT = {
   ...{ signingSeconds: 1, signerFiles: 2, scrubFiles: 2, scrubSeconds: 20 },
-  ...{ paused: false, compared: true },
+  paused: false,
 }
 
 /** Until a thread runs that the kernel has woken. */
@@ -302,7 +302,9 @@ export class SimulatedCluster {
   #configureFeatures(graph: Graph): void {
     const { quota, options } = this.definition
     if (options.get('features.bitrot') === 'on')
-      controlOf(graph, 'features/bitrot-stub')?.bitrot({ settings: BITROT })
+      controlOf(graph, 'features/bitrot-stub')?.bitrot({
+        settings: { ...BITROT, compared: this.plan.setSize > 1 },
+      })
     if (quota === undefined) return
     // As the only set, a brick needs no totals from the others.
     const settings = { version: 1, sets: 1, scale: 1 }
