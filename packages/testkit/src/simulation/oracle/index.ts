@@ -229,8 +229,8 @@ class Oracle {
       onFile.findLast(
         each =>
           each.fop === 'fsync' &&
-          // A mount keeps the error of a file that it could not open again yet.
-          (owner === undefined || each.errno !== Errno.ENOTCONN) &&
+          // A mount keeps the error of a file that it could not open again.
+          (owner === undefined || (each.errno !== Errno.ENOTCONN && each.errno !== Errno.EBADF)) &&
           (each.open === open ? each.ended < started : each.ended < open.at && !isMoved),
       )?.started ?? 0
     const causes = errno === Errno.EDQUOT ? (['limit'] as const) : []
