@@ -5,6 +5,7 @@ import { type Epilogue, STEP_MS_MAX } from './command-steps.ts'
 import { COMMANDS } from './commands.ts'
 import { Damage, RECONNECT_MS_MAX } from './damage.ts'
 import { FAULTS } from './faults.ts'
+import { checkHealInfo } from './heal-info.ts'
 import { changeMounts } from './mount/changes.ts'
 import type { Stage } from './stage.ts'
 import { differences } from './stored.ts'
@@ -247,6 +248,9 @@ export class Round {
     else stage.pace.hurry(STRUCK_OPERATIONS)
     if (ms > RETAINED_MS) stage.history.reopenings.push(stage.history.now())
     await this.#outlast(ms)
+    const { plan, commands } = stage.scenario
+    const isOnlyFault = name === 'kill' && this.#course === 'one-brick' && commands.length === 0
+    if (isOnlyFault && plan.setSize > 1 && plan.disperse === undefined) await checkHealInfo(stage)
     stage.note(`${name} ends`)
     stage.focus.phase += 1
     await repair()

@@ -135,7 +135,7 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
       ...bare,
       timeouts: { ...bare.timeouts, ...(hasDefaultPing && { 'ping-timeout': '42' }) },
       clients: row.clients ?? bare.clients,
-      blockBytes: CELLS_PER_BLOCK * cellBytes,
+      blockBytes: (row.blockCells ?? CELLS_PER_BLOCK) * cellBytes,
       volumeOptions: {
         ...(rng.chance(0.25) && bare.volumeOptions),
         ...someOf(rng, FEATURES),
@@ -164,7 +164,10 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
   const isSpread = rng.chance(SPREAD_SHARE) && row.habits?.includes('focused') !== true
   const threads = drawn.habits.includes('threaded') ? rng.pick([2, 2, 6]) : 1
   const takesOneClient = drawn.plan.clients > 1 && rng.chance(0.3)
-  const plan = { ...drawn.plan, remounts: tears && rng.chance(0.3) }
+  const remounts = tears && rng.chance(0.3)
+  const isImpatient = bare.setSize > 1 && length !== 'short' && rng.chance(0.3)
+  const options = { ...bare.options, ...(isImpatient && { 'absent-brick-timeout': '15' }) }
+  const plan = { ...drawn.plan, options, remounts }
   return { ...drawn, plan, isSpread, threads, takesOneClient, ...row.traits }
 }
 

@@ -35,6 +35,8 @@ export interface ShapeRow {
   readonly limits?: readonly LimitName[]
   /** Its clients also have a short ping timeout, so that they close connections whose sockets are full. */
   readonly socketBytes?: number
+  /** The cells in a block of shard. */
+  readonly blockCells?: number
   readonly outages?: 'medium' | 'long'
   readonly volumeOptions?: Readonly<Record<string, string>>
   readonly mount?: Partial<MountHabits>
@@ -83,7 +85,7 @@ export const SHAPES = {
   'cut-off': { weight: 3, layouts: [...DISTRIBUTE, ...STRIPES, ...twice([REPLICA_3])], courses: ['one-brick'], commands: [], clients: 2, faults: ['partition'], outages: 'medium', operations: ['append', 'write', 'truncate'], volumeOptions: SHARDED },
   stalls: { weight: 2, layouts: [...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['one-brick', 'overlapping'], commands: [], faults: ['pause', 'pause', 'late-message'], outages: 'medium', socketBytes: 512, operations: ['write', 'scratch'] },
   'sparse-power': { weight: 2, layouts: [...DISTRIBUTE, ...DISTRIBUTE, REPLICA_3, DISPERSE_3], courses: ['blackout'], commands: [], faults: ['power'], operations: ['write', 'write', 'truncate'], habits: ['narrow', 'phased'], volumeOptions: SHARDED, traits: { isSpread: true, sparesClients: true } },
-  'sparse-cut': { weight: 2, layouts: [...THREE, DISPERSE_3, ...twice([REPLICA_3])], courses: ['storm'], commands: [], clients: 2, faults: ['cut', 'cut', 'full'], operations: ['write', 'truncate'], habits: ['narrow', 'focused'], volumeOptions: SHARDED },
+  'sparse-cut': { weight: 2, layouts: [...THREE, DISPERSE_3, ...twice([REPLICA_3])], courses: ['storm'], commands: [], clients: 2, faults: ['cut', 'cut', 'full'], operations: ['write', 'truncate', 'read'], habits: ['narrow', 'focused'], volumeOptions: SHARDED, blockCells: 4 },
   crowd: { weight: 1, layouts: [REPLICA_3], clients: 5, faults: ['kill'], operations: ['create', 'rename', 'mkdir'] },
   replaced: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['replace-brick'] },
   returned: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['reset-brick'] },

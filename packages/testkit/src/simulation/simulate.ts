@@ -1,7 +1,8 @@
 /** One simulation: the rounds of a scenario, a reading of the whole volume, and the oracle's verdict. */
 
 import { createHash } from 'node:crypto'
-import { gfidText, type LimitName, QUIET_MS } from '@ashlar/core'
+import { type LimitName, QUIET_MS } from '@ashlar/core'
+import { healInfo } from './heal-info.ts'
 import type { Via } from './mount/habits.ts'
 import { aftermathOf, causeOfDifference, type DifferingCell } from './oracle/aftermath.ts'
 import { EMPTY } from './oracle/cells.ts'
@@ -54,7 +55,6 @@ export function simulate(
 
 class Run {
   readonly #stage: Stage
-  readonly #findings: Finding[] = []
 
   constructor(stage: Stage) {
     this.#stage = stage
@@ -66,7 +66,7 @@ class Run {
     const redundancy = disperse ? 'fragments' : setSize > 1 ? 'replicas' : 'none'
     const sets = Math.max(scenario.plan.sets, cluster.sets.length)
     const findings = [
-      ...this.#findings,
+      ...this.#stage.findings,
       ...judge(history, {
         redundancy,
         hasQuorum: splitAt === undefined,
@@ -129,12 +129,12 @@ class Run {
     for (const program of stage.programs) await program.checkpoint()
     await stage.sleep(3000)
     const found = await this.#readEverything()
-    if (stage.splitAt === undefined) this.#findings.push(...lostFiles(history, found))
+    if (stage.splitAt === undefined) this.#stage.findings.push(...lostFiles(history, found))
     await this.#awaitUnlocks()
     if (left.length > 0) return
     await this.#compareAtRest()
     // Only a file's deletion shows the shards that lie beyond its size.
-    if (this.#findings.length > 0 || !cluster.definition.options.has('features.shard')) return
+    if (this.#stage.findings.length > 0 || !cluster.definition.options.has('features.shard')) return
     stage.note('a program deletes all files')
     await stage.programs[0]?.removeFiles()
     await this.#compareAtRest()
@@ -192,14 +192,14 @@ class Run {
     if (texts.length === 0) return
     const { cluster, history, splitAt } = this.#stage
     // Without quorum, the only guarantee is that `heal info` shows the split-brain.
-    const listed = splitAt === undefined ? [] : await this.#healInfo()
+    const listed = splitAt === undefined ? [] : await healInfo(cluster)
     for (const text of texts) {
       const path = /(?:^|: )(\/\S*) /.exec(text)?.[1] ?? ''
       // A directory in split-brain keeps the entries below it from being healed.
       const isOfEntry = / differs in (gfid|links)/.test(text)
       const isListed = listed.some(
         each =>
-          text.includes(gfidText(each.gfid)) ||
+          text.includes(each.gfid) ||
           each.path === path ||
           (isOfEntry && each.path !== undefined && path.startsWith(each.path.replace(/\/?$/, '/'))),
       )
@@ -207,11 +207,6 @@ class Run {
       const known = causeOfDifference(history, text, cluster.plan, this.#differingCells(path))
       this.#report('convergence', text, known)
     }
-  }
-
-  async #healInfo() {
-    const infos = await Promise.all(this.#stage.cluster.healers.map(healer => healer.info()))
-    return infos.flat().flatMap(({ entries }) => ('ok' in entries ? [] : entries))
   }
 
   #differingCells(path: string): DifferingCell[] {
@@ -227,7 +222,7 @@ class Run {
 
   #report(guarantee: Finding['guarantee'], text: string, known?: string): void {
     const subjects = text.match(/\/[\w.]+(?= )|(?<=-[0-9a-f]{4})[0-9a-f]{8}\b/g) ?? []
-    this.#findings.push({ guarantee, text, known, subjects, at: this.#stage.history.now() })
+    this.#stage.findings.push({ guarantee, text, known, subjects, at: this.#stage.history.now() })
   }
 }
 

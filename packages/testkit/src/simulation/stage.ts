@@ -8,7 +8,7 @@ import { Moments } from './moments.ts'
 import { MountAccess } from './mount/access.ts'
 import type { MountPlan } from './mount/habits.ts'
 import { Cells } from './oracle/cells.ts'
-import { History } from './oracle/history.ts'
+import { type Finding, History } from './oracle/history.ts'
 import { DEAD_HOLDER_MS } from './oracle/locks.ts'
 import { MountRecorder } from './oracle/mount-recorder.ts'
 import { recorder } from './oracle/recorder.ts'
@@ -31,6 +31,8 @@ export class Stage {
   migrated = 0
   /** Since when replica 2 without quorum has let two clients use different bricks. */
   splitAt: number | undefined
+  /** Of the checks that look at the bricks. The oracle adds those about replies. */
+  readonly findings: Finding[] = []
   readonly focus: Focus = { phase: 0 }
   readonly #programs = new Map<SimulatedClient, Program[]>()
   readonly #recorders = new Map<string, MountRecorder>()
@@ -51,6 +53,8 @@ export class Stage {
     )
     this.cluster.network.bufferBytes = scenario.socketBytes
     this.history.pingMs = 1000 * Number(scenario.plan.timeouts['ping-timeout'])
+    const absence = scenario.plan.options['absent-brick-timeout']
+    if (absence !== undefined) this.history.absenceMs = 1000 * Number(absence)
     this.pace = new Pace(this.cluster.timeline, new SeededRandom(seed, 'pace'))
     this.moments = new Moments(this.cluster, this.rng, this.pace)
   }

@@ -11,6 +11,7 @@ const ASIDE = '/.glusterfs-anonymous-inode'
 /** The xattrs that each brick keeps for itself. */
 const OWN_XATTRS = /^trusted\.(afr\.|gfid|pgfid|bit-rot\.|glusterfs\.(mdata|quota)|ashlar\.)/
 const COUNTERS = /^trusted\.(afr\.|ec\.dirty)/
+const BLAME = /^trusted\.afr\.(?!dirty)/
 /** The mtime in the xattr `mdata`. */
 const MTIME_AT = 25
 
@@ -42,6 +43,15 @@ export function pendingHeals(brick: SimulatedBrick): string[] {
   return ['xattrop', 'dirty']
     .flatMap(name => [...(indices?.child(name)?.entries.keys() ?? [])])
     .filter(name => parseGfid(name) !== undefined)
+}
+
+/** The gfids of the objects that blame a replica on this brick, including deleted files that are open. */
+export function blamingObjects(brick: SimulatedBrick): string[] {
+  const unlinked = rootOf(brick).child('.glusterfs')?.child('unlink')
+  const deleted = [...(unlinked?.entries.keys() ?? [])].flatMap(name => unlinked?.child(name) ?? [])
+  return [...treeOf(brick).values(), ...deleted]
+    .filter(({ xattrs }) => [...xattrs].some(([name, value]) => BLAME.test(name) && !isZero(value)))
+    .map(({ xattrs }) => gfidOf(xattrs))
 }
 
 /** Everything that is left to heal; empty once the volume has converged. */

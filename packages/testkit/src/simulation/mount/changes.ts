@@ -4,14 +4,19 @@ import { SWITCH_MS_MAX } from '../command-steps.ts'
 import { toggleCache } from '../commands.ts'
 import type { Stage } from '../stage.ts'
 
+const WAIT_MS_MAX = 20_000
+const POLL_MS = 50
+
 export async function changeMounts(stage: Stage): Promise<void> {
   const { mount: habits, commands, durationsMs } = stage.scenario
   const { rng } = stage
   const repeat = async (count: number, change: (stage: Stage) => Promise<void>): Promise<void> => {
     for (let done = 0; done < count; done++) {
-      await stage.sleep(
-        rng.between(0, rng.pick([100, 3000, Math.min(20_000, Math.max(...durationsMs))])),
-      )
+      const longestMs = Math.min(WAIT_MS_MAX, Math.max(...durationsMs))
+      // Requests stall just after a fault's start, and bricks wait for lock holders after its end.
+      const phase = stage.focus.phase + rng.integer(3)
+      await stage.until(() => stage.focus.phase >= phase, longestMs, POLL_MS)
+      await stage.sleep(rng.between(0, rng.pick([100, 3000, longestMs])))
       await change(stage)
     }
   }
@@ -38,7 +43,7 @@ async function handOver(stage: Stage): Promise<void> {
     )
     isOver = true
   })
-  if (!(await stage.until(() => isOver || !client.up, SWITCH_MS_MAX, 50)))
+  if (!(await stage.until(() => isOver || !client.up, SWITCH_MS_MAX, POLL_MS)))
     throw new Error(`the handover of ${client.name} hangs`)
   end()
   pace.burst(10)

@@ -27,11 +27,15 @@ const failsWrites = ({ plan }: Scenario): boolean =>
 /** The bricks wait for lock holders that a blackout has killed. */
 const hasGrace = ({ courses, sparesClients }: Scenario): boolean =>
   courses[0] === 'blackout' && !sparesClients
-const survivesGrace = ({ courses, sparesClients, takesOneClient }: Scenario): boolean =>
-  courses[0] === 'blackout' && sparesClients && takesOneClient
+const survivesGrace = ({ plan, sparesClients, takesOneClient }: Scenario): boolean =>
+  plan.shape === 'locks-blackout' &&
+  sparesClients &&
+  takesOneClient &&
+  plan.timeouts['ping-timeout'] === '5'
 /** A request can outlast the 10 s for which a switch waits. */
 const switchesSlowly = (scenario: Scenario): boolean =>
   switches(scenario) &&
+  scenario.faults.includes('late-message') &&
   scenario.plan.setSize === 1 &&
   scenario.plan.timeouts['ping-timeout'] === '42'
 
@@ -76,6 +80,11 @@ export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
   {
     name: 'handover-waits-out-a-grace', file: 'succession/arrival.ts', harms: ['needless-wait'], needs: each => locks(each) && handsOver(each) && survivesGrace(each),
     original: 'new Dict().setInt(LOCK_CARRIED, 1)', replacement: 'undefined',
+  },
+  {
+    name: 'switch-prolongs-a-wait', file: '../../../xlators/src/cluster/shared/failover/absences.ts', harms: ['needless-wait'],
+    needs: each => switches(each) && !handsOver(each) && each.courses.includes('absence') && 'absent-brick-timeout' in each.plan.options,
+    original: 'this.#earlierDownAt(index))', replacement: 'undefined)',
   },
   {
     name: 'close-keeps-a-lock', file: 'data.ts', harms: ['free-lock', 'hang'], needs: locks,

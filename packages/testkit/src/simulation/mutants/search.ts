@@ -80,15 +80,15 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/the-reach|drops-records|no-history/, follows('storm')],
   [/a-hole/, has('sparse-cut')],
   [/a-hole/, ({ isSpread, plan }) => !isSpread && plan.sets > 1],
+  [/a-hole/, ({ plan }) => 'performance.write-behind' in plan.volumeOptions],
   [/-loss$|no-error/, ({ isSpread }) => isSpread],
   [/-loss$|hides-the-shards/, has('sparse-power')],
   [/vanished-block|hides-the-shards|no-error|the-reach/, ({ plan }) => plan.setSize === 1],
   [/no-error/, strikes('full')],
   [/no-error/, favours('write', 'create')],
   [/remount/, ({ plan }) => plan.remounts === true],
-  [/heal-info/, has('replica-2')],
-  [/heal-info/, follows('rolling')],
-  [/heal-info/, strikes('cut')],
+  [/heal-info/, follows('one-brick')],
+  [/heal-info/, ({ faults, commands }) => faults.join() === 'kill' && commands.length === 0],
   [/heal-info/, favours('scratch')],
   [/name-claims/, ({ threads, directories }) => threads > 2 && directories.length > 1],
   [/mirror-trusts/, ({ plan }) => plan.fileSystem !== 'btrfs'],
@@ -167,7 +167,8 @@ const HARMS: readonly (readonly [RegExp, readonly Guarantee[]])[] = [
   [/new-lock-file/, ['lost-file', 'open-file', 'entries', 'one-holder']],
   // The holder's writes fail with EIO.
   [/displace/, ['availability']],
-  [/the-reach|heal-info|no-history/, ['convergence']],
+  [/the-reach|no-history/, ['convergence']],
+  [/heal-info/, ['heal-info']],
   // A block that outlives a truncate shows its old data, or outlives its file too.
   [/a-hole/, [...DATA, 'convergence']],
   [/-loss$|size-lock|hides-the-shards|no-error/, DATA],
@@ -195,7 +196,7 @@ const needs = ofBridge ? [ofBridge.needs] : NEEDS.filter(applies).map(([, need])
 const harms = ofBridge?.harms ?? HARMS.find(applies)?.[1] ?? []
 const shape = file.includes('/geo-replication/') ? 'geo-replication' : undefined
 /** No cache of the kernel hides a fault of the graph from the library's seeds. */
-const via = file.startsWith('fuse/') ? 'bridge' : 'library'
+const via = ofBridge === undefined ? 'library' : 'bridge'
 /** Both sites of a session have the file system of that plan. */
 const needsExt4 = shape !== undefined && /ctime|times/.test(name)
 for (let seed = from, count = 0; count < seeds && usedSeconds() < seconds; seed++) {

@@ -20,7 +20,7 @@ const TICK_MS = 1e-7
 // biome-ignore format: a list of names
 export type Guarantee =
   | 'data' | 'size' | 'attributes' | 'links' | 'entries' | 'errno' | 'open-file' | 'availability'
-  | 'lost-file' | 'one-holder' | 'free-lock' | 'hang' | 'needless-wait' | 'convergence' | 'no-bug'
+  | 'lost-file' | 'one-holder' | 'free-lock' | 'hang' | 'needless-wait' | 'convergence' | 'heal-info' | 'no-bug'
 
 export interface Finding {
   readonly guarantee: Guarantee
@@ -160,6 +160,8 @@ export class History {
   readonly logs = new Set<string>()
   /** The clients' `network.ping-timeout`. */
   pingMs = 5000
+  /** Their `absent-brick-timeout`. */
+  absenceMs = 600_000
   readonly #clock: () => number
   #last = 0
 

@@ -236,9 +236,9 @@ export class Registers {
       fate.settled = sent === undefined || (isLate && !fate.sure) ? NEVER : sent.ended
       if (isSent) fate.settled = Math.min(fate.settled, dueAt)
       // An error stays until a sync has reported it, whatever a write or a close has returned.
-      const vouching = vouchingSync(call, onFile)
-      fate.sure ||= call.errno === 0 && vouching !== undefined
-      fate.settled = Math.min(fate.settled, vouching?.ended ?? NEVER)
+      const vouching = [vouchingClose(call, onFile), vouchingSync(call, onFile)]
+      fate.sure ||= call.errno === 0 && vouching.some(Boolean)
+      fate.settled = Math.min(fate.settled, ...vouching.map(each => each?.ended ?? NEVER))
       const death = this.history.deaths.get(call.client) ?? NEVER
       fate.abandoned = Math.min(fate.settled, flush?.ended ?? NEVER, death)
     }
@@ -407,6 +407,17 @@ function vouchingSync(call: Call, onFile: readonly Call[], openBy = NEVER): Call
   const hasFailed = ({ errno, started }: Call): boolean =>
     errno !== 0 && started < (success?.ended ?? 0)
   return syncs.some(hasFailed) ? undefined : success
+}
+
+/** On a mount, each process's close of the descriptor reports a failed write, until a sync has. */
+function vouchingClose(call: Call, onFile: readonly Call[]): Call | undefined {
+  const own = onFile.filter(({ open, ended }) => open === call.open && ended > call.started)
+  const success = own.find(
+    ({ fop, started, errno }) => fop === 'flush' && errno === 0 && started > call.ended,
+  )
+  const mayHaveConsumed = ({ fop, errno, started }: Call): boolean =>
+    fop !== 'flush' && errno !== 0 && started < (success?.ended ?? 0)
+  return call.owner === undefined || own.some(mayHaveConsumed) ? undefined : success
 }
 
 /** A client's calls take effect in their order, even if write-behind holds them. */

@@ -20,6 +20,8 @@ import { mayMeetGrace } from './locks.ts'
 const POST_OP_MS = 3000
 /** The longest needless wait if no brick is silent, so that no ping timeout applies. */
 const PROMPT_MS = 15_000
+/** A call that no longer waits for its brick has failed by then. */
+const OVERDUE_MS = 5000
 /** Two waits that overlap for less are unrelated. */
 const SHARED_MS = 1000
 const NEVER = Number.POSITIVE_INFINITY
@@ -49,12 +51,14 @@ function judgeWait(history: History, each: ProgramCall, wait: Wait): Finding | u
     subjects: objectsOf(each),
   })
   if (to === NEVER) return history.deaths.has(client) ? undefined : finding('hang', ', and hangs')
+  const isLock = steps.some(step => step.lock?.waits === true || mayMeetGrace(history, step))
+  if (!isLock && outlastsAbsenceLimit(history, client, wait))
+    return finding('needless-wait', ', after absent-brick-timeout')
   if (to - from <= PROMPT_MS) return undefined
   const outages = history.during(client, from, to, 'outage', 'old-graph')
   const limitMs =
     outages.length > 0 && outages.every(isAbsence) ? PROMPT_MS : history.waitLimit(client, from, to)
   if (to - from <= limitMs) return undefined
-  const isLock = steps.some(step => step.lock?.waits === true || mayMeetGrace(history, step))
   const { signalledAt = NEVER, killedAt = NEVER } = call
   const isStuck = to - (isLock ? signalledAt : killedAt) > limitMs && outages.every(isAbsence)
   // The kernel's locks ignore signals, and it drops those for a process that is exiting.
@@ -63,12 +67,22 @@ function judgeWait(history: History, each: ProgramCall, wait: Wait): Finding | u
   if (isStuck && !isDeaf && !(isLock && steps.every(step => step.lock?.waits !== true)))
     return finding('needless-wait', ', long after a signal')
   const needsBrick = (which: ProgramCall): boolean =>
-    outages.some(outage => mayNeed(history, which, outage, to))
+    outages.some(outage => to - outage.to <= limitMs && mayNeed(history, which, outage, to))
   if (isLock || needsBrick(each)) return undefined
   // The kernel locks the directory for the whole of a change of its entries.
   const changes = othersDuring(history, each, wait).filter(other => ENTRY_CHANGE.test(other.text))
   if (wait.cause === 'directory' && changes.some(needsBrick)) return undefined
   return finding('needless-wait', ', but needs no absent brick')
+}
+
+/** Only a new process of the mount begins to count that time again. */
+function outlastsAbsenceLimit(history: History, client: string, { from, to }: Wait): boolean {
+  if (to - from <= OVERDUE_MS) return false
+  const outages = history.during(client, from, to, 'outage', 'old-graph')
+  const last = outages.at(-1)
+  if (last === undefined || !outages.every(isAbsence)) return false
+  if (history.during(client, last.from, to, 'handover', 'migration').length > 0) return false
+  return Math.min(to, last.to) - Math.max(from, last.from + history.absenceMs) > OVERDUE_MS
 }
 
 /** The bricks are down, and their clients know it. Any call can run into a brick that is silent or hangs. */
