@@ -42,7 +42,7 @@ describe('README', () => {
 
   test.skipIf(blocked !== undefined)('a server', async () => {
     const out = await inMachine(`
-${BLOCKS.find(block => block.includes('gluster volume create'))}
+${BLOCKS.find(block => block.includes('$(hostname)'))}
 diff -r docs /mnt/docs
 stat -f -c %T /mnt
 umount /mnt
