@@ -4,6 +4,7 @@
  */
 
 import { Errno, type Flock, LockType } from '@ashlar/core'
+import { MIGRATE_DATA } from './claims.ts'
 import {
   type Call,
   callText,
@@ -72,11 +73,17 @@ export function reportsLostLock(history: History, call: Call): boolean {
   )
 }
 
-/** True if the call requests a lock while the bricks may wait for the holders from before an outage. */
-export function mayMeetGrace(history: History, { lock, client, started, ended }: Call): boolean {
-  return (
-    lock !== undefined && history.during(client, started - GRACE_MS, ended, 'outage').length > 0
-  )
+/**
+ * True if the call requests a lock while the bricks may wait for the holders from before an outage. A migration
+ * locks its file on every brick of the set, so one brick's restart delays it.
+ */
+export function mayMeetGrace(
+  history: History,
+  { lock, text, client, started, ended }: Call,
+): boolean {
+  const follows = (kind: Disturbance['kind']): boolean =>
+    history.during(client, started - GRACE_MS, ended, kind).length > 0
+  return text.includes(MIGRATE_DATA) ? follows('fault') : lock !== undefined && follows('outage')
 }
 
 function isCutOff(history: History, { client, started }: Call, until: number): boolean {
