@@ -52,6 +52,8 @@ const modules = compiled ? { plugins: [compiledModules] } : sources
 // Under this condition `@ashlar/sys` is its model, for Vite and for the modules that Node imports itself.
 const SIMULATION = 'ashlar-simulation'
 const SIMULATOR = 'packages/testkit/src/simulation'
+/** Its brick runs on a simulated clock, and therefore on the model. */
+const COHERENCE = 'packages/fuse/src/bridge/coherence.test.ts'
 const execArgv = [`--conditions=${SIMULATION}`]
 const simulated = compiled
   ? { ...modules, ...resolving([SIMULATION, ...conditions.slice(1)]) }
@@ -112,7 +114,7 @@ export default defineConfig({
         test: {
           name: 'unit',
           include: ['packages/*/src/**/*.test.ts'],
-          exclude: [...exclude, ...mocking, `${SIMULATOR}/**`],
+          exclude: [...exclude, ...mocking, `${SIMULATOR}/**`, COHERENCE],
           maxWorkers: unitWorkers,
           sequence: { groupOrder: 0 },
         },
@@ -122,7 +124,7 @@ export default defineConfig({
         ...simulated,
         test: {
           name: 'simulation',
-          include: [`${SIMULATOR}/**/*.test.ts`],
+          include: [`${SIMULATOR}/**/*.test.ts`, COHERENCE],
           exclude,
           execArgv,
           maxWorkers: unitWorkers,

@@ -1,5 +1,5 @@
 import { SpecialPid } from '@ashlar/core'
-import { good, memoryStorage, SocketBrick } from '@ashlar/testkit'
+import { good, scratchStorage, SocketBrick } from '@ashlar/testkit'
 import { expect, it, vi } from 'vitest'
 import { BrickServices } from './services.ts'
 import { Throttle } from './throttle.ts'
@@ -30,7 +30,7 @@ it.each([
   ['a heal', SpecialPid.SELF_HEALD, true],
   ['a rebalance', SpecialPid.DEFRAG, true],
 ])('a brick knows whether to throttle the reads of %s', async (_, pid, throttled) => {
-  const brick = await SocketBrick.start({ layers: [[memoryStorage, {}]] })
+  const brick = await SocketBrick.start({ layers: [[scratchStorage, {}]] })
   try {
     const client = await brick.mount()
     await client.write('/f', 'data')

@@ -6,9 +6,11 @@ import { tmpdir } from 'node:os'
 import { dirname } from 'node:path'
 import { finished } from 'node:stream/promises'
 import { offlineNetwork, ROOT_CTX, silentLog, systemClock, systemRandom } from '@ashlar/core'
-import { memoryGraph, MemoryStore } from '@ashlar/testkit'
+import { removeScratchBricks, ScratchBrick } from '@ashlar/testkit'
 import { afterAll, expect, it } from 'vitest'
 import { Session, Volume } from './index.ts'
+
+afterAll(removeScratchBricks)
 
 /** Accepts any arguments: most forms here are type errors. */
 type Loose<T> = { [K in keyof T]: (...args: unknown[]) => Promise<any> } // oxlint-disable-line typescript/no-explicit-any
@@ -177,7 +179,7 @@ const CASES: Case[] = [
 ]
 
 const env = { clock: systemClock, random: systemRandom(), log: silentLog, network: offlineNetwork }
-const graph = memoryGraph(new MemoryStore(env), { env })
+const graph = new ScratchBrick(env).graph()
 await graph.start()
 const session = new Session({ graph, env, ctx: ROOT_CTX, umask: process.umask() })
 const volume = new Volume({ session, disconnect: () => graph.stop() })

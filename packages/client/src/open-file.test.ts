@@ -1,16 +1,18 @@
 import { Errno, offlineNetwork, ROOT_CTX, silentLog, systemClock, systemRandom } from '@ashlar/core'
-import { memoryGraph, MemoryStore, settled } from '@ashlar/testkit'
-import { expect, test, vi } from 'vitest'
+import { removeScratchBricks, ScratchBrick, settled } from '@ashlar/testkit'
+import { afterAll, expect, test, vi } from 'vitest'
 import { Session, Volume } from './index.ts'
+
+afterAll(removeScratchBricks)
 
 const env = { clock: systemClock, random: systemRandom(), log: silentLog, network: offlineNetwork }
 
 function start() {
-  const store = new MemoryStore(env)
+  const store = new ScratchBrick(env)
   const failing = new Map()
-  const graph = memoryGraph(store, { env, failing })
+  const graph = store.graph({ failing })
   const session = new Session({ graph, env, ctx: ROOT_CTX, umask: 0o022 })
-  const next = memoryGraph(store, { env, id: 1 })
+  const next = store.graph({ id: 1 })
   // As the graphs of one process do.
   Object.assign(next.info, { lostWrites: graph.info.lostWrites })
   return {

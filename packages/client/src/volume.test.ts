@@ -15,9 +15,11 @@ import {
   systemClock,
   systemRandom,
 } from '@ashlar/core'
-import { memoryGraph, MemoryStore } from '@ashlar/testkit'
+import { removeScratchBricks, ScratchBrick } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Directory, File, type FsError, Session, Volume } from './index.ts'
+
+afterAll(removeScratchBricks)
 
 const env: Env = {
   clock: systemClock,
@@ -26,9 +28,9 @@ const env: Env = {
   network: offlineNetwork,
 }
 
-async function memoryVolume(): Promise<{ volume: Volume; session: Session; store: MemoryStore }> {
-  const store = new MemoryStore(env)
-  const graph = memoryGraph(store, { env })
+async function scratchVolume(): Promise<{ volume: Volume; session: Session; store: ScratchBrick }> {
+  const store = new ScratchBrick(env)
+  const graph = store.graph()
   await graph.start()
   const session = new Session({ graph, env, ctx: ROOT_CTX, umask: 0o022 })
   return { volume: new Volume({ session, disconnect: () => graph.stop() }), session, store }
@@ -395,7 +397,7 @@ describe('behaves as node:fs/promises does', () => {
   afterAll(() => rmSync(local, { recursive: true, force: true }))
   test.each(Object.keys(CASES).map((name, i) => [name, i] as const))('%s', async (name, i) => {
     const work = CASES[name] as (fs: Fs, at: string) => Promise<unknown>
-    const { volume } = await memoryVolume()
+    const { volume } = await scratchVolume()
     const at = join(local, String(i))
     await nodeFs.mkdir(at)
     await volume.mkdir(at, { recursive: true })
@@ -409,9 +411,9 @@ describe('behaves as node:fs/promises does', () => {
 describe('a volume', () => {
   let volume: Volume
   let session: Session
-  let store: MemoryStore
+  let store: ScratchBrick
   beforeAll(async () => {
-    ;({ volume, session, store } = await memoryVolume())
+    ;({ volume, session, store } = await scratchVolume())
   })
   afterAll(() => volume.unmount())
 
@@ -524,7 +526,7 @@ describe('a volume', () => {
   test('an open file survives a graph switch', async () => {
     const handle = await volume.open('/switched', 'w+')
     await handle.write('before ')
-    const next = memoryGraph(store, { env, id: 1 })
+    const next = store.graph({ id: 1 })
     await next.start()
     const writing = Array.from({ length: 20 }, (_, i) => handle.write('x', 100 + i))
     await session.switchTo(next)
@@ -540,7 +542,7 @@ describe('a volume', () => {
     const handle = await volume.open('/afar', 'w+')
     await handle.write('before')
     const failing = new Map<FopName, Errno>([['lookup', Errno.ENOTCONN]])
-    const next = memoryGraph(store, { env, id: 2, failing })
+    const next = store.graph({ id: 2, failing })
     await next.start()
     await session.switchTo(next)
     await expect(handle.stat()).rejects.toMatchObject({ code: 'ENOTCONN' })
@@ -552,7 +554,7 @@ describe('a volume', () => {
 
   test('a write that failed on the previous graph is reported by the next sync or close', async () => {
     const failing = new Map<FopName, Errno>()
-    const full = memoryGraph(store, { env, id: 3, failing })
+    const full = store.graph({ id: 3, failing })
     await full.start()
     await session.switchTo(full)
     const synced = await volume.open('/synced', 'w')
@@ -560,7 +562,7 @@ describe('a volume', () => {
     await synced.write('lost')
     await closed.write('lost')
     failing.set('fsync', Errno.ENOSPC)
-    const next = memoryGraph(store, { env, id: 4 })
+    const next = store.graph({ id: 4 })
     await next.start()
     await session.switchTo(next)
     await expect(synced.sync()).rejects.toMatchObject({ code: 'ENOSPC', syscall: 'fsync' })
@@ -571,7 +573,7 @@ describe('a volume', () => {
 
   test('a file that other clients keep replacing is looked up again', async () => {
     const failing = new Map<FopName, Errno>()
-    const graph = memoryGraph(store, { env, id: 6, failing })
+    const graph = store.graph({ id: 6, failing })
     await graph.start()
     await session.switchTo(graph)
     await volume.writeFile('/replaced', 'new')
@@ -592,7 +594,7 @@ describe('a volume', () => {
 
   test('a rename to the same name, or into itself, is not sent to the bricks', async () => {
     const failing = new Map<FopName, Errno>([['rename', Errno.EIO]])
-    const graph = memoryGraph(store, { env, id: 7, failing })
+    const graph = store.graph({ id: 7, failing })
     await graph.start()
     await session.switchTo(graph)
     await volume.mkdir('/outer/inner', { recursive: true })
@@ -606,7 +608,7 @@ describe('a volume', () => {
   })
 
   test('calls after unmount fail', async () => {
-    const { volume: other } = await memoryVolume()
+    const { volume: other } = await scratchVolume()
     const handle = await other.open('/f', 'w')
     await other.unmount()
     await expect(other.readFile('/f')).rejects.toMatchObject({ code: 'EBADF' })
@@ -615,7 +617,7 @@ describe('a volume', () => {
 })
 
 test('a violated assertion rejects the call and halts the connection', async () => {
-  const graph = memoryGraph(new MemoryStore(env), { env })
+  const graph = new ScratchBrick(env).graph()
   await graph.start()
   const halting: Env = { ...env, halt: () => session.halt() }
   const session = new Session({ graph, env: halting, ctx: ROOT_CTX, umask: 0o022 })

@@ -2,7 +2,7 @@
 
 import { EntrylkCommand, EntrylkType, type KeepaliveOptions } from '@ashlar/core'
 import { write } from '@ashlar/sys'
-import { SocketBrick, memoryStorage, type TestVolume, until } from '@ashlar/testkit'
+import { scratchStorage, SocketBrick, type TestVolume, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { expect, test } from 'vitest'
 import { locks } from '../features/locks/index.ts'
@@ -14,7 +14,7 @@ test('a client has less time to acknowledge while another waits for its lock', a
   const network = tcpNetwork({ write, setKeepalive: (_, keepalive) => void given.push(keepalive) })
   const last = (): number | undefined => given.at(-1)?.unacknowledged
   await using brick = await SocketBrick.start({
-    layers: [memoryStorage, locks],
+    layers: [scratchStorage, locks],
     env: { network },
   })
   const holder = await brick.mount()

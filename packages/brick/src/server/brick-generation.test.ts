@@ -2,7 +2,7 @@ import { Errno, parseVolfile, printVolfile } from '@ashlar/core'
 import {
   FakeClock,
   good,
-  memoryStorage,
+  scratchStorage,
   SocketBrick,
   type TestVolume,
   until,
@@ -17,7 +17,7 @@ let brick: SocketBrick
 
 beforeEach(async () => {
   clock = new FakeClock()
-  brick = await SocketBrick.start({ layers: [memoryStorage], options, env: { clock } })
+  brick = await SocketBrick.start({ layers: [scratchStorage], options, env: { clock } })
 })
 afterEach(() => brick.stop())
 

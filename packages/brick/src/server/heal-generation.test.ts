@@ -1,12 +1,12 @@
 import { parseVolfile, printVolfile } from '@ashlar/core'
-import { memoryStorage, SocketBrick, type TestVolume, until } from '@ashlar/testkit'
+import { scratchStorage, SocketBrick, type TestVolume, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 
 const WAIT_MS = 8000
 let brick: SocketBrick
 
 beforeEach(async () => {
-  brick = await SocketBrick.start({ layers: [memoryStorage], options: { 'heal-generation': '1' } })
+  brick = await SocketBrick.start({ layers: [scratchStorage], options: { 'heal-generation': '1' } })
 })
 afterEach(() => brick.stop())
 

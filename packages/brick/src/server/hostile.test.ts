@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { gunzipSync } from 'node:zlib'
 import { Dict, inodeLoc, ROOT_CTX, systemRandom } from '@ashlar/core'
-import { SeededRandom, memoryStorage, SocketBrick, until } from '@ashlar/testkit'
+import { scratchStorage, SeededRandom, SocketBrick, until } from '@ashlar/testkit'
 import {
   COMPOUND_STEPS_MAX,
   compoundProgram,
@@ -84,7 +84,7 @@ function setvolume(name = 'hostile'): Buffer {
 test('damaged calls of an admitted client disturb no other client', {
   timeout: 60_000,
 }, async () => {
-  await using brick = await SocketBrick.start({ layers: [memoryStorage, locks] })
+  await using brick = await SocketBrick.start({ layers: [scratchStorage, locks] })
   const { top, graph, events } = await brick.mount()
 
   const rng = new SeededRandom(SEED, 'hostile')
@@ -135,7 +135,7 @@ test('damaged calls of an admitted client disturb no other client', {
 })
 
 test('a peer with an oversized identity is not admitted', async () => {
-  await using brick = await SocketBrick.start({ layers: [memoryStorage, locks] })
+  await using brick = await SocketBrick.start({ layers: [scratchStorage, locks] })
   let closed = false
   const socket = connect(brick.address)
   socket.on('error', () => {})

@@ -17,7 +17,7 @@ import {
   good,
   faultInjector,
   faultInjectorOf,
-  memoryStorage,
+  scratchStorage,
   SocketBrick,
   type TestVolume,
   until,
@@ -48,7 +48,7 @@ beforeEach(async () => {
   queued = 0
   noticed = 0
   disk = new Promise(resolve => (release = resolve))
-  brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks], env: { log } })
+  brick = await SocketBrick.start({ layers: [scratchStorage, faultInjector, locks], env: { log } })
   faultInjectorOf(brick.volume.graph.xlator('fault-injector'))?.interfere(async fop => {
     if (fop !== 'writev' && fop !== 'setattr') return undefined
     queued += 1

@@ -23,7 +23,7 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import { CatchUpCall } from '@ashlar/formats'
-import { good, memoryStorage, SocketBrick, until } from '@ashlar/testkit'
+import { good, scratchStorage, SocketBrick, until } from '@ashlar/testkit'
 import { isFailure, RpcClient } from '@ashlar/transport'
 import { fopProgram } from '@ashlar/wire'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -31,7 +31,7 @@ import { locks } from '../features/locks/index.ts'
 import type { Server } from './index.ts'
 
 const WAIT_MS = 8000
-const layers = [memoryStorage, locks]
+const layers = [scratchStorage, locks]
 const random = systemRandom()
 let brick: SocketBrick
 

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { defineXlator, Dict, type Fd, type Reply, ROOT_CTX, type Subvolume } from '@ashlar/core'
 import {
   good,
-  memoryStorage,
   scratchParent,
+  scratchStorage,
   settled,
   SocketBrick,
   type TestVolume,
@@ -65,7 +65,7 @@ const WAYS: Readonly<Record<string, (by: Reader) => Promise<number>>> = {
 
 test.each(Object.keys(WAYS))('%s', async way => {
   const read = WAYS[way] as (by: Reader) => Promise<number>
-  await using brick = await SocketBrick.start({ layers: [memoryStorage, holdReads] })
+  await using brick = await SocketBrick.start({ layers: [scratchStorage, holdReads] })
   await (await brick.mount()).write('/file', 'x'.repeat(READ_BYTES))
   const one = await reader(brick)
   const other = await reader(brick)

@@ -11,7 +11,7 @@ import {
   ROOT_CTX,
 } from '@ashlar/core'
 import { controlOf } from '@ashlar/host'
-import { good, memoryStorage, SocketBrick, until } from '@ashlar/testkit'
+import { good, scratchStorage, SocketBrick, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { locks } from '../features/locks/index.ts'
 import type { PendingCall, ServedClient, ServerControl } from './serving.ts'
@@ -21,7 +21,7 @@ let brick: SocketBrick
 let server: ServerControl
 
 beforeEach(async () => {
-  brick = await SocketBrick.start({ layers: [memoryStorage, locks] })
+  brick = await SocketBrick.start({ layers: [scratchStorage, locks] })
   server = controlOf(brick.volume.graph, 'protocol/server')!
 })
 afterEach(() => brick.stop())

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { accessSync, constants, mkdtempSync, rmdirSync } from 'node:fs'
+import { accessSync, constants, mkdtempSync, rmdirSync, writeFileSync } from 'node:fs'
 import * as fs from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -19,9 +19,11 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { memoryGraph, MemoryStore, skipReason, until } from '@ashlar/testkit'
+import { removeScratchBricks, ScratchBrick, skipReason, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FuseBridge, type FuseDevice, mountFuse } from '../index.ts'
+
+afterAll(removeScratchBricks)
 
 const run = promisify(execFile)
 const KERNEL_MS = 10_000
@@ -48,8 +50,8 @@ const env: Env = {
 /** Node's synchronous calls on our own mount would wait for themselves: everything is awaited. */
 describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
   const mountpoint = mkdtempSync(join(tmpdir(), 'ashlar-fuse-'))
-  const store = new MemoryStore(env)
-  const graph = memoryGraph(store, { env })
+  const store = new ScratchBrick(env)
+  const graph = store.graph()
   let device: FuseDevice
   let bridge: FuseBridge
   const at = (...names: string[]): string => join(mountpoint, ...names)
@@ -110,17 +112,17 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     await fs.rm(at('d'), { recursive: true })
     await fs.unlink(at('e'))
     expect(await fs.readdir(mountpoint)).toEqual([])
-    expect(store.count).toBe(1)
+    expect(await store.volume.names('/')).toEqual([])
   })
 
   test('inode numbers are the tails of gfids, and the gfid itself can be queried', async () => {
     await fs.writeFile(at('numbered'), '')
     const { ino, blksize } = await fs.stat(at('numbered'), { bigint: true })
-    const file = store.root.entries.get('numbered')?.file
-    expect(BigInt.asUintN(64, ino)).toBe(gfidInode(file?.gfid as NonNullable<typeof file>['gfid']))
+    const { gfid } = await store.volume.stat('/numbered')
+    expect(BigInt.asUintN(64, ino)).toBe(gfidInode(gfid))
     expect(blksize).toBe(131_072n)
     expect(await shell('getfattr --only-values -n glusterfs.gfid.string numbered')).toBe(
-      gfidText(file?.gfid as NonNullable<typeof file>['gfid']),
+      gfidText(gfid),
     )
   })
 
@@ -274,7 +276,9 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     expect(
       await shell('mkfifo fifo; test -p fifo; umask 027; mkdir masked; stat -c %a masked'),
     ).toBe('750')
-    expect(await shell('stat -f -c "%s %l %b" .')).toBe('4096 255 262144')
+    expect(await shell('stat -f -c "%s %l %b" .')).toBe(
+      `4096 255 ${(await fs.statfs(store.directory)).blocks}`,
+    )
   })
 
   test('extended attributes', async () => {
@@ -360,7 +364,7 @@ cmp -n 200000 <(tail -c +101 from) <(tail -c +8 to); cmp -n 199993 <(tail -c +10
 
   test('an ACL keeps its permission bits when it clears the set-group-id bit', async () => {
     if (sys.geteuid() !== 0) return
-    const own = memoryGraph(new MemoryStore(env), { env })
+    const own = new ScratchBrick(env).graph()
     await own.start()
     const path = mkdtempSync(join(tmpdir(), 'ashlar-fuse-'))
     const mounted = await mountFuse({ source: 'here:/acl', mountpoint: path, log: silentLog })
@@ -442,9 +446,9 @@ EOF`)
     await using handle = await fs.open(at('watched'), 'r')
     expect(await handle.readFile('utf8')).toBe('before')
     // Somebody else changes the file, keeping size and time: only the news can tell.
-    const file = store.root.entries.get('watched')?.file
-    file?.pages.write(0, Buffer.from('after!'))
-    const inode = graph.inodes.find(file?.gfid as NonNullable<typeof file>['gfid'])
+    const { gfid } = await store.volume.stat('/watched')
+    writeFileSync(`${store.directory}/watched`, 'after!')
+    const inode = graph.inodes.find(gfid)
     expect(inode).toBeDefined()
     bridge.graphEvent({ kind: 'inode-invalidate', inode: inode as NonNullable<typeof inode> })
     const text = Buffer.alloc(6)
@@ -480,7 +484,7 @@ EOF`)
     await fs.mkdir(at('deep'))
     await using handle = await fs.open(at('deep', 'file'), 'w+')
     await handle.write('one ')
-    const next = memoryGraph(store, { env, id: 1 })
+    const next = store.graph({ id: 1 })
     await next.start()
     const busy = fs.readFile(at('large'))
     await bridge.switchGraph(next)
@@ -502,7 +506,7 @@ EOF`)
     await handle.write('before')
     await handle.sync()
     const failing = new Map<FopName, Errno>([['lookup', Errno.ENOTCONN]])
-    const next = memoryGraph(store, { env, id: 2, failing })
+    const next = store.graph({ id: 2, failing })
     await next.start()
     await bridge.switchGraph(next)
     const text = Buffer.alloc(6)
@@ -519,13 +523,13 @@ EOF`)
 
   test('a write that failed on the previous graph is reported by the next sync', async () => {
     const failing = new Map<FopName, Errno>()
-    const full = memoryGraph(store, { env, id: 3, failing })
+    const full = store.graph({ id: 3, failing })
     await full.start()
     await bridge.switchGraph(full)
     await using handle = await fs.open(at('late'), 'w')
     await handle.write('lost')
     failing.set('fsync', Errno.ENOSPC)
-    const next = memoryGraph(store, { env, id: 4 })
+    const next = store.graph({ id: 4 })
     await next.start()
     await bridge.switchGraph(next)
     await expect(handle.sync()).rejects.toMatchObject({ code: 'ENOSPC' })

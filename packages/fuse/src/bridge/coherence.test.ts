@@ -2,7 +2,6 @@
 // kernel's dentry, attribute and page caches; the writer calls its graph directly.
 import {
   AssertionError,
-  defineXlator,
   Dict,
   type Env,
   Errno,
@@ -18,17 +17,10 @@ import {
   SYNC_WHOLE_BRICK,
   UpcallFlag,
 } from '@ashlar/core'
-import {
-  SeededRandom,
-  good,
-  memoryFops,
-  MemoryStore,
-  SimulatedNetwork,
-  TestVolume,
-  Timeline,
-} from '@ashlar/testkit'
+import { Machine } from '@ashlar/sys/model'
+import { SeededRandom, good, SimulatedNetwork, TestVolume, Timeline } from '@ashlar/testkit'
 import { xlators } from '@ashlar/host'
-import { describe, expect, test, vi } from 'vitest'
+import { afterAll, describe, expect, test, vi } from 'vitest'
 import { FuseDevice, type RequestHandler } from '../device.ts'
 import { EXPIRE_ONLY, Fopen, Init, Init2, Notify, Opcode } from '../protocol/constants.ts'
 import type { Struct } from '../protocol/struct.ts'
@@ -36,6 +28,8 @@ import * as T from '../protocol/table.ts'
 import { FuseBridge } from './bridge.ts'
 import { MountPoints, mountPointNames } from './mount-points.ts'
 import type { BridgeOptions } from './options.ts'
+
+afterAll(() => Machine.reset())
 
 /** Flag 44 of include/uapi/linux/fuse.h, as a bit of `flags2`. */
 const FUSE_HAS_SYNCFS = 2 ** (44 - 32)
@@ -274,31 +268,6 @@ function encode<V>(layout: Struct<V>, fields: Partial<V>): Buffer {
   return buffer
 }
 
-/** The memory brick, with the xattr in stat and the content in lookup that storage/posix returns. */
-const storage = defineXlator({
-  type: 'testing/storage',
-  options: {},
-  create(self) {
-    const fops = memoryFops(new MemoryStore(self.env)) as Graph['top']
-    return {
-      ...fops,
-      async stat(ctx, args) {
-        const reply = await fops.stat(ctx, args)
-        const acl = await fops.getxattr(ctx, { loc: args.loc, name: ACL_KEY })
-        return reply.ok && acl.ok ? { ...reply, xdata: acl.dict } : reply
-      },
-      async lookup(ctx, args) {
-        const reply = await fops.lookup(ctx, args)
-        if (!reply.ok || !reply.stat.isRegular) return reply
-        const fd = self.anonymousFd(self.inodes.obtain(reply.stat.gfid), OpenFlag.RDONLY)
-        const { data } = good(await fops.readv(ctx, { fd, size: 4096, offset: 0, flags: 0 }))
-        fd.unref()
-        return { ...reply, xdata: new Dict().setBytes('glusterfs.content', data) }
-      },
-    }
-  },
-})
-
 /** A volfile of translators on top of each other, each given as its type and options. */
 function stack(...layers: string[][]): string {
   const volumes = layers.map(([type, ...options], index) => [
@@ -313,12 +282,13 @@ function stack(...layers: string[][]): string {
 
 const brickVolfile = (...options: string[]): string =>
   stack(
-    [storage.type],
+    ['storage/posix', 'directory /brick'],
     ['features/access-control'],
+    ['features/locks'],
     ['features/upcall'],
-    ['protocol/server', 'listen-port 1000', 'auth.addr.x2.allow *', ...options],
+    ['protocol/server', 'listen-port 1000', 'auth.addr.x3.allow *', ...options],
   )
-const CLIENT = ['protocol/client', 'remote-host brick', 'remote-port 1000', 'remote-subvolume x2']
+const CLIENT = ['protocol/client', 'remote-host brick', 'remote-port 1000', 'remote-subvolume x3']
 const CACHES = ['open-behind', 'quick-read', 'md-cache'].map(name => [`performance/${name}`])
 
 /** Starts the brick and both clients, with the file /d/f. The reader has long timeouts when it returns. */
@@ -345,7 +315,9 @@ async function start(options: BridgeOptions = {}, version: Version = '6.18') {
     expect(await timeline.run(timeline.now + 60_000, () => settled)).toBe(true)
     return work
   }
-  const definitions = [...xlators.values(), storage]
+  const dice = new SeededRandom(1, 'disk')
+  new Machine({ name: 'brick', type: 'xfs', clock: timeline.clock(() => true), dice }).enter()
+  const definitions = [...xlators.values()]
   const brick = await TestVolume.start({
     brick: true,
     env: envOf('brick'),

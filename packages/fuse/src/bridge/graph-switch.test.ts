@@ -16,9 +16,11 @@ import {
   systemClock,
   systemRandom,
 } from '@ashlar/core'
-import { memoryGraph, MemoryStore, settled, skipReason, until } from '@ashlar/testkit'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { removeScratchBricks, ScratchBrick, settled, skipReason, until } from '@ashlar/testkit'
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FuseBridge, mountFuse } from '../index.ts'
+
+afterAll(removeScratchBricks)
 
 const obstacle = existsSync('/dev/fuse') ? undefined : 'no /dev/fuse'
 skipReason('graph switches of the FUSE bridge', obstacle)
@@ -42,12 +44,12 @@ async function mounted() {
     network: offlineNetwork,
   }
   const mountpoint = mkdtempSync(join(tmpdir(), 'ashlar-switch-'))
-  const store = new MemoryStore(env)
+  const store = new ScratchBrick(env)
   const failing = new Map()
-  const first = memoryGraph(store, { env, failing })
+  const first = store.graph({ failing })
   /** As the graphs of one process do, it shares the record of lost writes. */
   const nextGraph = () => {
-    const graph = memoryGraph(store, { env, id: 1 })
+    const graph = store.graph({ id: 1 })
     Object.assign(graph.info, { lostWrites: first.info.lostWrites })
     return graph
   }
@@ -67,7 +69,7 @@ async function mounted() {
     const departure = bridge.depart()
     const saved = JSON.parse(JSON.stringify(await departure.save()))
     departure.cancel()
-    const graph = memoryGraph(store, { env })
+    const graph = store.graph()
     return { graph, arrival: new FuseBridge({ device, graph, env, inherits: true }).arrive(saved) }
   }
   /** Runs a line whose `fop` stays on the first graph for longer than a switch waits. Returns the new graph's calls. */
@@ -130,7 +132,7 @@ describe.skipIf(obstacle !== undefined)('a write that has failed at a graph swit
     const { run, store, handOver } = await failed()
     await run('os.close(fd)')
     const { graph } = await handOver()
-    expect(graph.info.lostWrites.isUnreported(store.root.entries.get('f').file.gfid)).toBe(true)
+    expect(graph.info.lostWrites.isUnreported((await store.volume.stat('/f')).gfid)).toBe(true)
   })
 })
 

@@ -31,12 +31,14 @@ import {
   OUT_HEADER_BYTES,
   ROOT_NODEID,
 } from '@ashlar/fuse'
-import { expect, onTestFinished, test } from 'vitest'
-import { memoryGraph, MemoryStore, skipReason, TestVolume, until } from '../index.ts'
+import { afterAll, expect, onTestFinished, test } from 'vitest'
+import { removeScratchBricks, ScratchBrick, skipReason, TestVolume, until } from '../index.ts'
 import { Kernel } from './kernel.ts'
 import { encode, nameOf } from './messages.ts'
 import { errnoOf } from './process.ts'
 import { Task } from './task.ts'
+
+afterAll(removeScratchBricks)
 
 const obstacle =
   existsSync('/dev/fuse') && process.geteuid() === 0 ? undefined : 'needs root and /dev/fuse'
@@ -291,8 +293,8 @@ function significant(call, requests) {
 
 /** Returns a line for each call of the script, with its result and its requests. */
 async function transcriptOf({ device, pids, begin, signal }, timeout) {
-  const [store, failing, lines] = [new MemoryStore(env), new Map(), []]
-  const graph = memoryGraph(store, { env, failing })
+  const [store, failing, lines] = [new ScratchBrick(env), new Map(), []]
+  const graph = store.graph({ failing })
   const requests = watch(device)
   const options = {
     attributeTimeout: timeout,
@@ -355,7 +357,7 @@ async function transcriptOf({ device, pids, begin, signal }, timeout) {
   await script({
     ...{ start, hold, failing, signal },
     call: async (n, ...words) => (await start(n, ...words)).end(),
-    other: new TestVolume({ graph: memoryGraph(store, { env }), env }),
+    other: new TestVolume({ graph: store.graph(), env }),
     invalidate: (path, what) =>
       notify(
         Notify.INVAL_INODE,

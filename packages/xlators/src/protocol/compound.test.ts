@@ -21,7 +21,13 @@ import {
   type Step,
   systemRandom,
 } from '@ashlar/core'
-import { countedNetwork, memoryStorage, SocketBrick, type TestVolume, until } from '@ashlar/testkit'
+import {
+  countedNetwork,
+  scratchStorage,
+  SocketBrick,
+  type TestVolume,
+  until,
+} from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Peer } from './client/peer.ts'
@@ -32,7 +38,7 @@ const random = systemRandom()
 let brick: SocketBrick
 
 beforeEach(async () => {
-  brick = await SocketBrick.start({ layers: [memoryStorage, locks] })
+  brick = await SocketBrick.start({ layers: [scratchStorage, locks] })
 })
 afterEach(async () => {
   await brick.stop()

@@ -13,7 +13,7 @@ import {
 import {
   countedNetwork,
   good,
-  memoryStorage,
+  scratchStorage,
   SocketBrick,
   type TestVolume,
   until,
@@ -32,7 +32,7 @@ let one: Ctx
 let two: Ctx
 
 beforeEach(async () => {
-  brick = await SocketBrick.start({ layers: [memoryStorage, locks] })
+  brick = await SocketBrick.start({ layers: [scratchStorage, locks] })
   volume = await brick.mount({ env: { network } })
   other = await brick.mount({ env: { network } })
   one = { ...volume.ctx, lkOwner: 'owner-1' }

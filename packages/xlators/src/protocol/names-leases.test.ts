@@ -8,7 +8,7 @@ import {
   errnoOf,
   FakeClock,
   good,
-  memoryStorage,
+  scratchStorage,
   settled,
   SocketBrick,
   type TestVolume,
@@ -28,7 +28,7 @@ const inFlight = (): number => brick.clients().reduce((sum, one) => sum + one.in
 
 beforeEach(async () => {
   clock = new FakeClock()
-  brick = await SocketBrick.start({ layers: [memoryStorage, upcall], env: { clock } })
+  brick = await SocketBrick.start({ layers: [scratchStorage, upcall], env: { clock } })
 })
 afterEach(() => brick.stop())
 

@@ -15,7 +15,7 @@ import {
   good,
   faultInjector,
   faultInjectorOf,
-  memoryStorage,
+  scratchStorage,
   SocketBrick,
   until,
 } from '@ashlar/testkit'
@@ -32,7 +32,7 @@ afterEach(() => {
 test('a GlusterFS brick is sent a release only after it has replied to all calls on the fd', async () => {
   vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   const network = countedNetwork(tcpNetwork())
-  const brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks] })
+  const brick = await SocketBrick.start({ layers: [scratchStorage, faultInjector, locks] })
   onTestFinished(() => brick.stop())
   const volume = await brick.mount({ env: { network } })
   await volume.write('/f', 'text')
@@ -62,7 +62,7 @@ test.each([
   ['succeeds', undefined, [true, true]],
   ['fails', failure(Errno.EAGAIN), [false]],
 ])('a release waits for a compound whose first step %s', async (_, first, outcomes) => {
-  const brick = await SocketBrick.start({ layers: [memoryStorage, faultInjector, locks] })
+  const brick = await SocketBrick.start({ layers: [scratchStorage, faultInjector, locks] })
   onTestFinished(() => brick.stop())
   const volume = await brick.mount()
   await volume.write('/f', 'text')
@@ -85,7 +85,7 @@ test.each([
 })
 
 test('a flush that arrives while its lock is reclaimed does not use the number of a released fd', async () => {
-  const brick = await SocketBrick.start({ layers: [memoryStorage, locks, faultInjector] })
+  const brick = await SocketBrick.start({ layers: [scratchStorage, locks, faultInjector] })
   onTestFinished(() => brick.stop())
   const volume = await brick.mount()
   const { top, ctx } = volume

@@ -1,21 +1,21 @@
 import { parseVolfile, ROOT_CTX } from '@ashlar/core'
-import { FakeClock, good, memoryStorage, TestVolume, until } from '@ashlar/testkit'
+import { FakeClock, good, scratchStorage, TestVolume, until } from '@ashlar/testkit'
 import { expect, onTestFinished, test } from 'vitest'
 import { barrier } from './index.ts'
 
-const volfile = (state: string, timeout = 30) => `volume memory
-  type ${memoryStorage.type}
+const volfile = (state: string, timeout = 30) => `volume storage
+  type ${scratchStorage.type}
 end-volume
 volume barrier
   type features/barrier
   option barrier ${state}
   option barrier-timeout ${timeout}
-  subvolumes memory
+  subvolumes storage
 end-volume`
 
 test.each(['disabled', 'timed out'])('withholds durable changes until it is %s', async end => {
   const clock = new FakeClock()
-  const definitions = [memoryStorage, barrier]
+  const definitions = [scratchStorage, barrier]
   const volume = await TestVolume.start({
     volfile: volfile('disable'),
     definitions,

@@ -23,7 +23,7 @@ import {
   type Reply,
   RMDIR_GFID,
 } from '@ashlar/core'
-import { errnoOf, good, memoryStorage, TestVolume, until, within } from '@ashlar/testkit'
+import { errnoOf, good, scratchStorage, TestVolume, until, within } from '@ashlar/testkit'
 import { parseDict, serialiseDict } from '@ashlar/wire'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { BrickServices } from '../../services.ts'
@@ -39,9 +39,9 @@ let fd: Fd
 
 beforeEach(async () => {
   volume = await TestVolume.start({
-    definitions: [memoryStorage, locks],
+    definitions: [scratchStorage, locks],
     volfile: `volume m
-  type testing/memory
+  type testing/scratch
 end-volume
 volume l
   type features/locks

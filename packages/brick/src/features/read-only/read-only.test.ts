@@ -8,14 +8,14 @@ import {
   SetAttr,
   Xattrop,
 } from '@ashlar/core'
-import { errnoOf, good, memoryStorage, TestVolume } from '@ashlar/testkit'
+import { errnoOf, good, scratchStorage, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { readOnly } from './index.ts'
 
 let volume: TestVolume
 const volfile = (option: string) => `
 volume m
-  type testing/memory
+  type testing/scratch
 end-volume
 volume r
   type features/read-only
@@ -25,7 +25,7 @@ end-volume`
 
 beforeEach(async () => {
   volume = await TestVolume.start({
-    definitions: [memoryStorage, readOnly],
+    definitions: [scratchStorage, readOnly],
     volfile: volfile('off'),
   })
   good(await volume.mkdir('/d'))
@@ -71,7 +71,7 @@ describe('features/read-only', () => {
   it('lets internal clients pass, and the bookkeeping of replication', async () => {
     const op = { op: Xattrop.ADD_ARRAY, dict: new Dict() }
     const loc = inodeLoc(volume.graph.inodes.root)
-    expect(errnoOf(await volume.top.xattrop(volume.ctx, { loc, ...op }))).toBe(Errno.EOPNOTSUPP)
+    good(await volume.top.xattrop(volume.ctx, { loc, ...op }))
     volume.ctx = { ...volume.ctx, pid: -6 }
     good(await volume.mkdir('/e'))
     good(await volume.rename('/f', '/g'))

@@ -1,7 +1,7 @@
 /** Clients of a brick that is down, at glusterd's real RPC server. */
 
 import { silentLog, systemClock, systemRandom } from '@ashlar/core'
-import { good, memoryStorage, SocketBrick, until } from '@ashlar/testkit'
+import { good, scratchStorage, SocketBrick, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { Portmap } from '../../services/bricks/portmap.ts'
@@ -14,7 +14,7 @@ const env = { clock: systemClock, random: systemRandom(), log: silentLog, networ
 it.each([0, 1])(
   'a client waits at a glusterd that restarts %i times, and then needs no further query',
   async restarts => {
-    const brick = await SocketBrick.start({ layers: [memoryStorage] })
+    const brick = await SocketBrick.start({ layers: [scratchStorage] })
     const portmap = new Portmap()
     const watches = vi.spyOn(portmap, 'onSignIn').mock.calls
     const server = new ManagementServer({ env, state: { clientAccess: {} }, portmap })

@@ -1,6 +1,6 @@
 import { Errno, parseVolfile, ROOT_CTX, silentLog, type LogLevel } from '@ashlar/core'
 import { controlOf } from '@ashlar/host'
-import { errnoOf, good, memoryStorage, TestVolume } from '@ashlar/testkit'
+import { errnoOf, good, scratchStorage, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { IoStats, ioStats } from './index.ts'
 import type { PeriodReport } from './statistics.ts'
@@ -12,7 +12,7 @@ const levels: LogLevel[] = []
 const log = { ...silentLog, child: () => log, setLevel: (level: LogLevel) => levels.push(level) }
 const volfile = (options = '') => `
 volume m
-  type testing/memory
+  type testing/scratch
 end-volume
 volume s
   type debug/io-stats
@@ -35,7 +35,7 @@ async function start(options: string): Promise<void> {
     after: () => ({ cancel: () => {} }),
   }
   volume = await TestVolume.start({
-    definitions: [memoryStorage, { ...ioStats, create: given => ioStats.create((self = given)) }],
+    definitions: [scratchStorage, { ...ioStats, create: given => ioStats.create((self = given)) }],
     volfile: volfile(options),
     env: { clock, log },
   })

@@ -1,7 +1,7 @@
 /** A running brick stays reachable while its glusterd is down or hangs. */
 
 import { silentLog, systemClock, systemRandom } from '@ashlar/core'
-import { good, memoryStorage, SocketBrick, until } from '@ashlar/testkit'
+import { good, scratchStorage, SocketBrick, until } from '@ashlar/testkit'
 import { RpcServer, tcpNetwork } from '@ashlar/transport'
 import { portmapProgram } from '@ashlar/wire'
 import { expect, onTestFinished, test } from 'vitest'
@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest'
 const WAIT_MS = 15_000
 
 async function start() {
-  const brick = await SocketBrick.start({ layers: [memoryStorage] })
+  const brick = await SocketBrick.start({ layers: [scratchStorage] })
   const network = tcpNetwork()
   const portmap = { port: brick.address.port, hangs: false }
   const handle = call => {
