@@ -62,6 +62,8 @@ export const NO_CAPABILITIES = {
   countsUnindexed: false,
   /** A group list may begin with the caller's `Privileges`. Other bricks would take them for gids. */
   honoursPrivileges: false,
+  /** The brick serves the keys of formats/src/inode-states.ts. */
+  inodeStates: false,
 }
 
 export type Capability = keyof typeof NO_CAPABILITIES

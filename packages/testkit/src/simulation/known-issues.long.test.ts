@@ -304,20 +304,6 @@ knownFault(KnownFault.RACING_LINK, 0, async () => {
   return errnoOf(await rig.finish(one.mkdir('/d/e')))
 })
 
-knownFault(KnownFault.STALE_VICTIM, 1, async () => {
-  const plan = { ...DISTRIBUTED, sets: 1, volumeOptions: {}, notifications: false }
-  const { rig, clients } = await twoClients(plan)
-  const [one, other] = clients.map(({ volume }) => volume)
-  await rig.finish(one.write('/g', NEW))
-  await rig.pass(2000)
-  const stale = await rig.finish(one.present('/g'))
-  good(await rig.finish(other.unlink('/g')))
-  good(await rig.finish(other.link('/f', '/g')))
-  expect((await rig.finish(one.stat('/f'))).nlink).toBe(2)
-  good(await rig.finish(one.top.unlink(one.ctx, { loc: stale, xflags: 0 })))
-  return (await rig.finish(one.stat('/f'))).nlink
-})
-
 knownFault(KnownFault.UNDECIDED_STRIPE, OLD, async () => {
   const disperse = { redundancy: 1, undoLog: 'sync' } as const
   const rig = await DirectedVolume.start({ ...DISPERSED, disperse, clients: 2 })

@@ -26,7 +26,7 @@ import {
   UNLINK_LAST,
   UNLINK_NO_LINKTO,
 } from '@ashlar/core'
-import { RETURN_REMOVED_IATT } from '@ashlar/formats'
+import { RETURN_REMOVED_IATT, SURVIVOR } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
 import { eraseName } from './names-record.ts'
@@ -80,6 +80,8 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
   if (before !== undefined) xdata = (xdata ?? new Dict()).setIatt(RETURN_REMOVED_IATT, before)
   if (args.xdata?.has(BLOCK_COUNT) === true)
     xdata = (xdata ?? new Dict()).setUint(BLOCK_COUNT, sectors)
+  if (inode !== undefined && (links > 1 || brick.state(inode).unlinked))
+    xdata = reportSurvivor(args.xdata, inode, xdata)
   const gone = links <= 1 ? inode?.gfid : undefined
   return {
     ok: true,
@@ -87,6 +89,14 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
     postparent: brick.directoryIatt(entry.parent),
     xdata: reportDeletedGfid(args.xdata, gone, xdata),
   }
+}
+
+export function reportSurvivor(
+  request: Dict | undefined,
+  { gfid }: Inode,
+  reply: Dict | undefined,
+): Dict | undefined {
+  return request?.has(SURVIVOR) === true ? (reply ?? new Dict()).setGfid(SURVIVOR, gfid) : reply
 }
 
 function isLinkto(brick: Brick, entry: Entry): boolean {

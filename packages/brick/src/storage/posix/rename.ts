@@ -28,7 +28,7 @@ import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
 import { isReserveReached, replacingLinkto } from './create.ts'
 import { eraseName, recordName } from './names-record.ts'
-import { forgetDirectory, retireHandle } from './remove.ts'
+import { forgetDirectory, reportSurvivor, retireHandle } from './remove.ts'
 
 const RENAME_TOUCH = MdataFlag.CTIME | MdataFlag.PAR_CTIME | MdataFlag.PAR_MTIME
 
@@ -110,10 +110,13 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
   brick.touchParent(ctx, from.parent, RENAME_TOUCH)
   if (!within) brick.touchParent(ctx, to.parent, RENAME_TOUCH)
   const postoldparent = brick.directoryIatt(from.parent)
-  const xdata =
+  let xdata =
     args.xdata?.has('get-link-count') === true
       ? new Dict().setUint('get-link-count', target?.links ?? 0)
       : undefined
+  const victim = same || directory ? undefined : target?.inode
+  if (victim !== undefined && (!last || brick.state(victim).unlinked))
+    xdata = reportSurvivor(args.xdata, victim, xdata)
   const gone = last || (!same && target?.directory === true) ? target?.inode?.gfid : undefined
   return {
     ok: true,

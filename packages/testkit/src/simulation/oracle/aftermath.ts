@@ -107,7 +107,6 @@ export function aftermathOf(history: History, finding: Finding, plan: Plan): str
 }
 
 const RULES: readonly (readonly [Finding['guarantee'], string, (each: Case) => boolean])[] = [
-  ['links', KnownFault.STALE_VICTIM, followsStaleRemoval],
   ['links', KnownFault.LINK_COUNT, followsMissedLink],
   ['entries', KnownFault.RETURNED_FILE, followsUndoneEntry],
   ['entries', KnownFault.REPLACED_DIRECTORY, followsFailedReplacement],
@@ -130,21 +129,6 @@ function changesLinks({ history, finding: { subjects } }: Case, call: Call): boo
   return (
     subjects.includes(call.gfid ?? '') ||
     history.calls.some(({ writes }) => subjects.includes(writes.get(targetOf(call)) ?? ''))
-  )
-}
-
-/** The client has just removed a name that another client had just given to the file. */
-function followsStaleRemoval({ history, finding, call }: Case): boolean {
-  const before = (time: number): Call[] =>
-    history.calls.filter(({ ended }) => ended < time && ended > time - CACHE_MS)
-  return before(call.ended).some(
-    removal =>
-      removal.client === call.client &&
-      (removal.fop === 'unlink' || removal.fop === 'rename') &&
-      before(removal.ended).some(
-        ({ client, writes }) =>
-          client !== call.client && finding.subjects.includes(writes.get(targetOf(removal)) ?? ''),
-      ),
   )
 }
 

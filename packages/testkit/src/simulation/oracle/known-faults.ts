@@ -16,7 +16,6 @@ export const KnownFault = {
   HALF_DELETED: 'a call on a file that is being deleted gets ENOTCONN or EIO while a brick is down',
   MIGRATED_FILE: 'an open file is lost if another client migrates and then deletes it',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
-  STALE_VICTIM: "a client that removes a name through a stale entry keeps its file's link count",
   UNDECIDED_STRIPE:
     'a stripe fails while a brick is down, if its writer has died between two sessions',
   LONE_ARBITER:

@@ -2,7 +2,17 @@
  * Fops on entries of directories, and lookup.
  */
 
-import { Errno, failure, type Fops, NULL_GFID } from '@ashlar/core'
+import {
+  Dict,
+  EMPTY_IATT,
+  Errno,
+  failure,
+  type Fops,
+  type Loc,
+  NULL_GFID,
+  UpcallFlag,
+} from '@ashlar/core'
+import { SURVIVOR } from '@ashlar/formats'
 import { fopProgram } from '@ashlar/wire'
 import { gfidOf, type Link, openFlagsToWire, parentGfidOf } from './link.ts'
 import { RemoteFd } from './remote-fd.ts'
@@ -13,6 +23,22 @@ type EntryFops = Pick<
   Fops,
   'lookup' | 'mknod' | 'mkdir' | 'symlink' | 'create' | 'link' | 'unlink' | 'rmdir' | 'rename'
 >
+
+const SURVIVOR_REQUEST = new Dict().setUint(SURVIVOR, 1)
+
+function requestSurvivor({ peer }: Link, xdata: Dict | undefined): Dict | undefined {
+  if (!peer.capabilities.inodeStates) return xdata
+  return xdata?.clone().setUint(SURVIVOR, 1) ?? SURVIVOR_REQUEST
+}
+
+/** The caches expect the inode of their dentry to lose a link, but another client may have given the name to a different file. */
+function invalidateSurvivor({ self }: Link, { parent, name }: Loc, reply: Dict | undefined): void {
+  const gfid = reply?.getGfid(SURVIVOR)
+  if (gfid === undefined || (parent && self.inodes.child(parent, name)?.gfid) === gfid) return
+  const stats = { stat: EMPTY_IATT, parentStat: EMPTY_IATT, oldParentStat: EMPTY_IATT }
+  const change = { gfid, flags: UpcallFlag.NLINK, expireTime: 0, watched: { name: '' }, ...stats }
+  self.notify({ kind: 'cache-invalidation', change })
+}
 
 /** The fops of the entry family over one link. */
 export function entryFops(link: Link): EntryFops {
@@ -105,8 +131,14 @@ export function entryFops(link: Link): EntryFops {
 
     async unlink(ctx, { loc, xflags, xdata }) {
       const pargfid = parentGfidOf(loc)
-      const reply = await link.call(P.UNLINK, ctx, { pargfid, name: loc.name, xflags, xdata })
+      const reply = await link.call(P.UNLINK, ctx, {
+        pargfid,
+        name: loc.name,
+        xflags,
+        xdata: requestSurvivor(link, xdata),
+      })
       if ('ok' in reply) return reply
+      invalidateSurvivor(link, loc, reply.xdata)
       const { prestat, poststat } = reply
       return { ok: true, xdata: reply.xdata, preparent: prestat, postparent: poststat }
     },
@@ -125,9 +157,10 @@ export function entryFops(link: Link): EntryFops {
         newpargfid: parentGfidOf(newloc),
         oldname: oldloc.name,
         newname: newloc.name,
-        xdata,
+        xdata: requestSurvivor(link, xdata),
       })
       if ('ok' in reply) return reply
+      invalidateSurvivor(link, newloc, reply.xdata)
       const { stat, preoldparent, postoldparent, prenewparent, postnewparent } = reply
       return {
         ok: true,
