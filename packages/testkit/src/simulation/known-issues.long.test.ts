@@ -148,21 +148,6 @@ knownFault(KnownFault.DELETED_FILE, 0, async () => {
   return errnoOf(await rig.finish(clients[0].volume.writeFd(fds[0], NEW)))
 })
 
-knownFault(KnownFault.LINK_COUNT, 2, async () => {
-  const options = { 'read-hash-mode': '0' }
-  const { rig, clients, fds } = await twoClients({ ...REPLICATED, options })
-  const { cluster } = rig
-  const { volume } = clients[0]
-  await rig.pass(3000)
-  cluster.stopClient(cluster.healer, true)
-  cluster.stopBrick(0, false)
-  good(await rig.finish(volume.link('/f', '/g')))
-  await cluster.startBrick(0)
-  await rig.pass(10_000)
-  const { top, ctx } = clients[1].volume
-  return good(await rig.finish(top.fstat(ctx, { fd: fds[1] }))).stat.nlink
-})
-
 const DISTRIBUTED: Plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, fileSystem: 'xfs' }
 
 knownFault(KnownFault.RETURNED_FILE, [], async () => {

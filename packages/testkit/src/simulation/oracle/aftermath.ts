@@ -107,7 +107,6 @@ export function aftermathOf(history: History, finding: Finding, plan: Plan): str
 }
 
 const RULES: readonly (readonly [Finding['guarantee'], string, (each: Case) => boolean])[] = [
-  ['links', KnownFault.LINK_COUNT, followsMissedLink],
   ['entries', KnownFault.RETURNED_FILE, followsUndoneEntry],
   ['entries', KnownFault.REPLACED_DIRECTORY, followsFailedReplacement],
   ['availability', KnownFault.RACING_LINK, followsRacingLink],
@@ -130,14 +129,6 @@ function changesLinks({ history, finding: { subjects } }: Case, call: Call): boo
     subjects.includes(call.gfid ?? '') ||
     history.calls.some(({ writes }) => subjects.includes(writes.get(targetOf(call)) ?? ''))
   )
-}
-
-function followsMissedLink(each: Case): boolean {
-  const { plan, finding, earlier, faultyFrom } = each
-  if (plan.setSize === 1 || faultyFrom === undefined) return false
-  const subjects = [finding.reason?.split(' ')[0] ?? '']
-  const ofFile = { ...each, finding: { ...finding, subjects } }
-  return earlier.some(call => call.ended > faultyFrom && changesLinks(ofFile, call))
 }
 
 /** A power failure has come before a change of this very entry was durable. */

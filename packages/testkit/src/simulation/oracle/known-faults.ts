@@ -7,7 +7,6 @@
 
 export const KnownFault = {
   DELETED_FILE: 'an open file that was deleted is not copied to a brick that lacks it',
-  LINK_COUNT: 'a replica that has missed a link or rename reports a wrong link count',
   BLACKOUT: 'a blackout leaves replicas that differ in unsynced bytes',
   RETURNED_FILE: 'a power failure leaves an entry that its hashed subvolume lacks',
   REPLACED_DIRECTORY: 'a failed rename of a directory removes the empty one that it was to replace',

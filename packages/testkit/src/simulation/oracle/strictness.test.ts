@@ -152,17 +152,6 @@ it('lets an outage explain only its own errnos, and only on the files that it co
   expect(verdicts()).toEqual(['availability', 'availability'])
 })
 
-it('knows of a wrong link count only after a change of that file during the fault', () => {
-  const stat = () =>
-    call('one', 'stat', { claims: [{ guarantee: 'links', refute: () => `${FILE} has 1` }] })
-  history.disturb('fault')
-  call('one', 'link', { gfid: OTHER, writes: { [entry('b')]: OTHER } })
-  stat()
-  call('one', 'link', { writes: { [entry('c')]: FILE } })
-  stat()
-  expect(verdicts()).toEqual(['links', KnownFault.LINK_COUNT])
-})
-
 it.each([
   ['writev', DISPERSED, 0, KnownFault.UNDECIDED_STRIPE],
   ['writev', DISPERSED, 100_000, 'availability'],

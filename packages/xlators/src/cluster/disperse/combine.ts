@@ -2,6 +2,7 @@
 
 import { Errno, type Failure, failure, type Iatt, isGone } from '@ashlar/core'
 import { type ChildMask, first, type Geometry, groupBy, NO_CHILDREN, size } from '@ashlar/formats'
+import { withLikeliestLinks } from '../shared/link-changes.ts'
 import { failuresIn } from '../shared/replies.ts'
 
 export type Replies<R> = readonly (R | Failure | undefined)[]
@@ -59,8 +60,8 @@ export function vote<R extends Success>(
 /** One of the `members` with the most common attributes: a brick may have missed a hard link. */
 export function typical(members: ChildMask, statOf: (index: number) => Iatt): number {
   const [common = members] = groupBy(members, index => {
-    const { mode, uid, gid, nlink } = statOf(index)
-    return `${mode} ${uid} ${gid} ${nlink}`
+    const { mode, uid, gid } = statOf(index)
+    return `${mode} ${uid} ${gid}`
   })
-  return first(common)
+  return first(withLikeliestLinks(common, statOf))
 }

@@ -12,23 +12,27 @@ import {
   type Failure,
   type FopArgs,
   type Gfid,
-  Iatt,
+  inodeLoc,
   isGone,
   type Loc,
   NULL_GFID,
   OpenFlag,
+  type ParentReply,
   RENAME_GFID,
   renameOnly,
   type RenameReply,
   type Reply,
   RMDIR_GFID,
+  ROOT_CTX,
   S_IFDIR,
   S_IFMT,
   S_IFREG,
   SpecialPid,
   type StatReply,
 } from '@ashlar/core'
-import { has, indices, withInitialState } from '@ashlar/formats'
+import { type ChildMask, first, has, indices, withInitialState } from '@ashlar/formats'
+import { survivorsIn } from '../shared/link-changes.ts'
+import { succeeded } from '../shared/replies.ts'
 import type { Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
@@ -92,7 +96,7 @@ export class EntryFops {
   }
 
   link(ctx: Ctx, args: FopArgs['link']): Promise<Reply<'link'>> {
-    return this.#naming<EntryReply>(
+    return this.#relinking<EntryReply>(
       ctx,
       (child, guarded) => child.link(guarded, args),
       call => this.#run(ctx, [args.newloc], call),
@@ -108,10 +112,14 @@ export class EntryFops {
   }
 
   #unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {
-    const call: ChangeCall<Extract<Reply<'unlink'>, Success>> = (child, guarded) =>
-      child.unlink(guarded, args)
-    if (this.#bricksSpareDirectories) return this.#run(ctx, [args.loc], call)
-    return this.#removeDirectory(ctx, [args.loc], args.loc, call)
+    return this.#relinking<ParentReply>(
+      ctx,
+      (child, guarded) => child.unlink(guarded, args),
+      call =>
+        this.#bricksSpareDirectories
+          ? this.#run(ctx, [args.loc], call)
+          : this.#removeDirectory(ctx, [args.loc], args.loc, call),
+    )
   }
 
   async rmdir(ctx: Ctx, args: FopArgs['rmdir']): Promise<Reply<'rmdir'>> {
@@ -141,14 +149,14 @@ export class EntryFops {
     if (inode.linked && !inode.isDirectory && this.#bricksSpareDirectories) {
       // The source's name may be a directory's by now, which could replace another directory.
       const request = args.xdata?.has(RENAME_GFID) === true ? args : renameOnly(args, inode.gfid)
-      const reply = await this.#naming<RenameReply>(
+      const reply = await this.#relinking<RenameReply>(
         ctx,
         (child, guarded) => child.rename(guarded, request),
         call => this.#run(ctx, entries, call),
       )
       if (reply.ok || reply.errno !== Errno.ESTALE) return reply
     }
-    return this.#naming<RenameReply>(
+    return this.#relinking<RenameReply>(
       ctx,
       (child, guarded) => child.rename(guarded, args),
       call => this.#removeDirectory(ctx, entries, newloc, call),
@@ -188,20 +196,44 @@ export class EntryFops {
     return { ...reply, stat: await this.#inspector.attributesOf(ctx, reply.stat, [reply.stat]) }
   }
 
-  /** Lets `run` send a `call` that gives an existing inode a name, and corrects its attributes. */
-  async #naming<R extends StatReply>(
+  /** Lets `run` send a `call` that changes the links of existing inodes, and corrects the reply's attributes. */
+  async #relinking<R extends EntryReply | ParentReply | RenameReply>(
     ctx: Ctx,
     call: ChangeCall<R>,
     run: (call: ChangeCall<R>) => Promise<R | Failure>,
   ): Promise<R | Failure> {
-    const fragments: Iatt[] = []
-    const reply = await run(async (child, guarded) => {
-      const own = await call(child, guarded)
-      if (own.ok) fragments.push(own.stat)
-      return own
-    })
+    const set = this.#set
+    const replies: (R | Failure)[] = []
+    const reply = await run(
+      async (child, guarded) => (replies[child.index] = await call(child, guarded)),
+    )
     if (!reply.ok) return reply
+    const done = succeeded(replies)
+    // The gfid of a migrated file can return, so its stub must get no further lock.
+    if (done !== set.all && ctx.pid !== SpecialPid.DEFRAG) {
+      const linked = 'stat' in reply && 'preparent' in reply ? [reply.stat.gfid] : []
+      for (const gfid of [...linked, ...survivorsIn(replies)]) await this.#outdate(ctx, gfid, done)
+    }
+    if (!('stat' in reply)) return reply
+    const fragments = indices(done).map(index => (replies[index] as StatReply).stat)
     return { ...reply, stat: await this.#inspector.attributesOf(ctx, reply.stat, fragments) }
+  }
+
+  /**
+   * Raises a file's metadata version on the bricks `done`, which alone have its new link count. It keeps the
+   * fragments that the file cannot do without. A failure leaves the operation valid, because the parents record it.
+   */
+  async #outdate(ctx: Ctx, gfid: Gfid, done: ChildMask): Promise<void> {
+    const set = this.#set
+    await set.withInode(gfid, 0, async inode => {
+      const found = await set.child(first(done)).stat(ROOT_CTX, { loc: inodeLoc(inode) })
+      if (!found.ok) return
+      inode.table.link(inode, found.stat)
+      await this.#transactions.run(ctx, inode, Change.METADATA, EVERYTHING, async lock => {
+        if (set.hasWriteQuorum(lock.good & done)) lock.drop(lock.good & ~done)
+        return found
+      })
+    })
   }
 
   /**

@@ -22,6 +22,7 @@ import {
   where,
   without,
 } from '@ashlar/formats'
+import { withLikeliestLinks } from '../shared/link-changes.ts'
 
 export interface InodeState {
   /** Replicas with good data (of a directory: entries). Never an arbiter. */
@@ -81,9 +82,14 @@ export function interpret(
   if (!directory) data = without(data, leftOut(answers, data) | wrongSize(answers, data))
   // Rot affects only the data. `rm` needs the attributes of a file that has no intact replica.
   const allRotten = indices(sound).every(index => index === rule.arbiter)
+  let metadata = attributes.readable & (allRotten ? content.current : sound)
+  if (!directory) {
+    const statOf = (index: number): Iatt => (answers[index] as ReplicaReply).stat
+    metadata = metadata & withLikeliestLinks(attributes.current, statOf) || metadata
+  }
   return {
     data,
-    metadata: attributes.readable & (allRotten ? content.current : sound),
+    metadata,
     accused: content.stale,
     accusedMetadata: attributes.stale,
     disputed: sound !== NO_CHILDREN && (attributes.current & sound) === NO_CHILDREN,

@@ -18,6 +18,7 @@ import {
 import { HEAL_CTX, healLock } from '../../shared/heal/context.ts'
 import { setOrphanAside } from '../../shared/heal/orphans.ts'
 import { syncBricks, syncInode } from '../../shared/heal/sync.ts'
+import { LINKS_DIFFER } from '../../shared/link-changes.ts'
 import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { failuresIn, succeeded } from '../../shared/replies.ts'
 import { lockStep } from '../acquire.ts'
@@ -45,6 +46,8 @@ export type Outcome =
 export interface HealRequest {
   /** Compare the entries of a directory even if its xattrs show no damage. */
   readonly thorough: boolean
+  /** An outdated brick stays so while its link count differs. */
+  readonly awaitsLinks?: boolean
   readonly stopped: () => boolean
 }
 
@@ -57,6 +60,8 @@ export function healInode(set: DisperseSet, gfid: Gfid, request: HealRequest): P
     if (found.stat !== undefined) inode.table.link(inode, found.stat)
     const undamaged = found.kind !== 'damaged'
     if (undamaged && !(request.thorough && inode.isDirectory)) return { kind: found.kind }
+    if (request.awaitsLinks === true && found.lacksLinks === true)
+      return { kind: 'failed', progress: false, ...unhealed(Errno.EAGAIN, LINKS_DIFFER) }
     const heal = new InodeHeal(set, inode, request)
     const failed = await heal.run(found)
     if (failed === BUSY) return { kind: 'busy' }

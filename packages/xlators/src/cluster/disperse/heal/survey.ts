@@ -7,14 +7,17 @@ import {
   first,
   groupBy,
   has,
+  indices,
   isZeroPair,
   NO_CHILDREN,
   requestState,
   resolveFragments,
+  withDataOf,
 } from '@ashlar/formats'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { lookupEvenIfDeleted } from '../../shared/heal/open-deleted.ts'
+import { linksDiffer } from '../../shared/link-changes.ts'
 import { succeeded, whose } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
@@ -30,6 +33,8 @@ export interface Survey {
   /** Bricks that have an outdated fragment; undefined if too few fragments match to tell. */
   readonly stale: ChildMask | undefined
   readonly stat: Iatt | undefined
+  /** All bricks have the data, but some are outdated, and the link counts differ. */
+  readonly lacksLinks?: boolean
 }
 
 /** Equal for bricks that agree on owner, mode and xattrs. Requires a lookup with LIST_XATTRS. */
@@ -54,9 +59,15 @@ export async function survey(set: DisperseSet, inode: Inode): Promise<Survey> {
     const { stat, xdata } = found(index)
     return decodeState(xdata, stat.isRegular ? stat.size : undefined)
   })
-  const good = resolveFragments(set, states)?.good
+  const resolved = resolveFragments(set, states)
+  const good = resolved?.good
   const stale = good === undefined ? undefined : present & ~good
-  const result = { present, missing, stale, stat: found(first(good ?? present)).stat }
+  const lacksLinks =
+    resolved !== undefined &&
+    good !== set.all &&
+    withDataOf(states, resolved) === set.all &&
+    linksDiffer(indices(present).map(index => found(index).stat))
+  const result = { present, missing, stale, lacksLinks, stat: found(first(good ?? present)).stat }
   if (present === set.all) {
     const kind = await kindInUse(set, inode, replies as LookupReply[])
     if (kind !== undefined) return { kind, ...result }

@@ -41,13 +41,15 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
   for (let pass = 0; progress && pass < PASSES_MAX && !stopped(); pass++) {
     progress = false
     tally.failed = 0
+    let hasDirectories = false
     // Directories come first, so that files exist on the sinks.
     for (const directories of [true, false]) {
       const failed = await view.eachShuffled(IndexKind.PENDING, async page => {
         const entries = page.filter(entry => entry.directory === directories)
         await forEachConcurrently(entries, set.options['shd-max-threads'], async ({ gfid }) => {
           if (stopped() || (await isTransient(sweep, gfid))) return
-          const outcome = await heal(sweep, gfid, false)
+          const outcome = await heal(sweep, gfid, false, hasDirectories)
+          hasDirectories ||= directories && (outcome.kind === 'healed' || outcome.kind === 'failed')
           if (outcome.kind === 'gone') await view.remove(IndexKind.PENDING, gfid)
           progress ||= outcome.kind === 'healed' || (outcome.kind === 'failed' && outcome.progress)
         })
@@ -107,9 +109,15 @@ export function crawl(sweep: Sweep): Promise<void> {
   return new Crawler({ visit, stopped }).run(ROOT_GFID)
 }
 
-async function heal(sweep: Sweep, gfid: Gfid, thorough: boolean): Promise<Outcome> {
+async function heal(
+  sweep: Sweep,
+  gfid: Gfid,
+  thorough: boolean,
+  hasDirectories = true,
+): Promise<Outcome> {
   const { set, memory, tally, stopped } = sweep
-  const outcome = await healInode(set, gfid, { thorough, stopped })
+  const awaitsLinks = memory.awaitsLinks(gfid, hasDirectories)
+  const outcome = await healInode(set, gfid, { thorough, awaitsLinks, stopped })
   if (outcome.kind === 'healed') tally.healed += 1
   if (outcome.kind === 'failed') {
     tally.failed += 1

@@ -63,9 +63,8 @@ async function cleanEntry(
     // A brick that is down cannot confirm the deletion, so the last link stays until it returns.
     if (lives.includes(true) && !(await hasOtherName(child, loc)))
       return (await healMissingReplica(set, gfid)).kind === 'healed'
-    const entry = entryLoc(anonymous.directory, name, inodes.create())
-    const removed = await child.unlink(HEAL_CTX, { loc: entry, xflags: 0 })
-    if (!removed.ok) await removeTree(removal, anonymous.directory, name, gfid)
+    if (!(await anonymous.remove(child, name)))
+      await removeTree(removal, anonymous.directory, name, gfid)
     return true
   } finally {
     inodes.unref(inode)

@@ -63,15 +63,15 @@ export class AnonymousInodeDirectory {
   }
 
   async end(): Promise<void> {
-    const { inodes } = this.#set.self
     // If an unlink fails, `cleanAnonymousInodes` deletes the file later.
-    await Promise.all(
-      this.#discarded.map(({ child, name }) => {
-        const loc = entryLoc(this.#directory, name, inodes.create())
-        return child.unlink(this.#ctx, { loc, xflags: 0 })
-      }),
-    )
-    inodes.unref(this.#directory)
+    await Promise.all(this.#discarded.map(({ child, name }) => this.remove(child, name)))
+    this.#set.self.inodes.unref(this.#directory)
+  }
+
+  /** Returns true if the entry has been unlinked. */
+  async remove(child: Subvolume, name: string): Promise<boolean> {
+    const loc = entryLoc(this.#directory, name, this.#set.self.inodes.create())
+    return (await child.unlink(this.#ctx, { loc, xflags: 0 })).ok
   }
 
   /** Moves an entry into the anonymous directory. */

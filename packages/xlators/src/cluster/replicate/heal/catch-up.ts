@@ -24,6 +24,7 @@ import {
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { linksDiffer } from '../../shared/link-changes.ts'
 import { failuresIn, succeeded } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { attributesDiffer, requestXattrs } from './metadata.ts'
@@ -79,6 +80,7 @@ function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doub
   const metadata = good(ChangeKind.METADATA).some(
     other =>
       lacks ||
+      linksDiffer([statOf(replicas, brick), statOf(replicas, other)]) ||
       attributesDiffer(replicas, only(brick) | only(other)) ||
       mtimesDiffer(set, replicas, brick, other),
   )

@@ -95,7 +95,10 @@ async function healJob(
   if (job.inode.gfid === anonymousDirectoryOf(set)?.gfid) return resetChangelog(job)
   const heals: (() => Promise<Outcome>)[] = []
   if (needs.data && wanted.data) heals.push(() => healData(job))
-  if (needs.metadata && wanted.metadata) heals.push(() => healMetadata(job, { before: replicas }))
+  if (needs.metadata && wanted.metadata)
+    heals.push(() =>
+      healMetadata(job, { before: replicas, awaitsLinks: wanted.awaitsLinks ?? true }),
+    )
   if (needs.entry && wanted.entry) heals.push(() => healEntries(job))
   return runAll(heals)
 }

@@ -93,8 +93,9 @@ describe.each([
     await volume.write('/f', 'content')
     good(await volume.rename('/other', '/f'))
     const names = { [ROOT]: ['f', 'other'] }
+    const renamed = gfidText((await volume.stat('/f')).gfid)
     for (const index of [0, 1])
-      await holds(index, down ? { xattrop: [ROOT], entryChanges: names } : {})
+      await holds(index, down ? { xattrop: [ROOT, renamed], entryChanges: names } : {})
   })
 })
 

@@ -4,7 +4,7 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-metadata.c.
  */
 
-import { Dict, Errno, errnoText, type Iatt, SetAttr, type Step } from '@ashlar/core'
+import { Dict, Errno, errnoText, gfidText, type Iatt, SetAttr, type Step } from '@ashlar/core'
 import {
   accusersOf,
   ChangeKind,
@@ -32,6 +32,8 @@ import {
 } from '../../shared/heal/attributes.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { syncInode } from '../../shared/heal/sync.ts'
+import { LINKS_DIFFER, linksDiffer } from '../../shared/link-changes.ts'
+import { AnonymousInodeDirectory } from './anonymous-inode.ts'
 import {
   lookupStep,
   type Replicas,
@@ -61,6 +63,8 @@ export interface MetadataOptions {
   readonly resolution?: Resolution | undefined
   /** The replicas as they were before the inode's other heals. */
   readonly before?: Replicas | undefined
+  /** The sinks stay blamed while their link counts differ. */
+  readonly awaitsLinks?: boolean
 }
 
 export async function healMetadata(job: HealJob, options: MetadataOptions = {}): Promise<Outcome> {
@@ -89,6 +93,8 @@ async function heal(job: HealJob, locks: HealLocks, options: MetadataOptions): P
   const failures = await apply(job, plan, replicas)
   const healed = where(set.count, index => has(plan.sinks, index) && !failures.has(index))
   if (healed === NO_CHILDREN) return sinkFailed(job, failures)
+  if (options.awaitsLinks === true && (await lacksLinks(job, replicas, plan.source, healed)))
+    return unhealed(Errno.ENOTCONN, LINKS_DIFFER)
   const on = without(job.members, plan.sinks) | healed
   const unrecorded = await blameAbsent(job, replicas, ChangeKind.METADATA, { absent, on })
   if (unrecorded !== undefined) return unrecorded
@@ -99,6 +105,27 @@ async function heal(job: HealJob, locks: HealLocks, options: MetadataOptions): P
   if (failures.size > 0) return sinkFailed(job, failures)
   if (failed === undefined) return HEALED
   return unhealed(Errno.EIO, 'a brick failed to clear the changelog')
+}
+
+/** A link that an entry heal has left in a sink's anonymous inode directory is removed first. */
+async function lacksLinks(
+  job: HealJob,
+  replicas: Replicas,
+  source: number,
+  sinks: ChildMask,
+): Promise<boolean> {
+  const wanted = statOf(replicas, source)
+  const differing = await job.set.onAll(sinks, async (child, index) => {
+    const stat = statOf(replicas, index)
+    if (!linksDiffer([wanted, stat])) return false
+    if (stat.nlink !== wanted.nlink + 1 || !job.set.supports(index, 'removesLockedFiles'))
+      return true
+    const anonymous = AnonymousInodeDirectory.of(job.set, job.ctx)
+    const isRemoved = await anonymous?.remove(child, gfidText(stat.gfid))
+    await anonymous?.end()
+    return isRemoved !== true
+  })
+  return differing.includes(true)
 }
 
 interface MetadataPlan extends Plan {

@@ -9,6 +9,8 @@ export interface Needs {
   readonly data: boolean
   readonly metadata: boolean
   readonly entry: boolean
+  /** As in `MetadataOptions`. True unless it is set. */
+  readonly awaitsLinks?: boolean
 }
 
 /** Derives from the replicas the heals that `members` need. */

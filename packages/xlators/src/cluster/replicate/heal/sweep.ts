@@ -12,7 +12,7 @@ import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { clearIndex } from './clear-index.ts'
 import { isReplica, type Replicas } from './replicas.ts'
-import { healInode, isGoneEverywhere } from './inode.ts'
+import { ALL_HEALS, healInode, isGoneEverywhere } from './inode.ts'
 import { LookupPrefetcher } from './lookup-prefetcher.ts'
 import { healMissingReplica } from './missing-replica.ts'
 import { HealQueue } from './heal-queue.ts'
@@ -29,6 +29,8 @@ const SMALL_BYTES_MAX = 1024 * 1024
 interface Pass extends Tally {
   /** How many of the failures were lock conflicts (EAGAIN). */
   busy: number
+  /** A directory has needed a heal. */
+  hasDirectories?: true
   /** The failed inodes that some brick does not have. */
   readonly missing: Set<Gfid>
 }
@@ -135,6 +137,7 @@ async function healDirectories(index: SweptIndex, tally: Pass): Promise<void> {
     round = newPass()
     await healAll(index, entry => entry.directory, round)
     tally.healed += round.healed
+    if (round.healed + round.failed > 0) tally.hasDirectories = true
     if (round.healed === 0 || round.failed === 0) break
   }
   tally.splitBrain += round.splitBrain
@@ -190,7 +193,8 @@ async function healEntry(
   prefetched: Replicas | undefined,
   tally: Pass,
 ): Promise<void> {
-  const outcome = await healInode(set, gfid, { prefetched })
+  const awaitsLinks = memory.awaitsLinks(gfid, tally.hasDirectories === true)
+  const outcome = await healInode(set, gfid, { prefetched, wanted: { awaitsLinks, ...ALL_HEALS } })
   // The brick's return starts a sweep, so no retry is needed.
   if (outcome.kind === 'failed' && outcome.waiting === true) return
   const before = memory.reason(gfid)

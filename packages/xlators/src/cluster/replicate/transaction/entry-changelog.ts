@@ -4,6 +4,7 @@
  *   preOp           raises dirty and blames the absent bricks, on the parents
  *   blameNewInode   blames the absent bricks on the new inode, right after the fop
  *   blame           blames the bricks on which the fop failed
+ *   blameLinks      blames the bricks that missed the fop on a file whose links it has changed
  *   postOp          lowers dirty after success
  *   rollBack        undoes the pre-op when the fop changed nothing
  *   markDirty       leaves the parents to self-heal when the fop missed quorum
@@ -93,6 +94,13 @@ export class EntryChangelog {
       ...parentUpdates(change, { blamed: failed, dirty: hasPreOp ? -1 : 0, pending: true }),
     ]
     return this.#write(internalCtx(ctx, ctx.lkOwner), done, updates)
+  }
+
+  /** A failure leaves the operation valid, because the parents have its blame. */
+  async blameLinks(ctx: Ctx, file: Inode, on: ChildMask, blamed: ChildMask): Promise<void> {
+    const blame = countersOf(ChangeKind.METADATA, 1)
+    const update = { loc: gfidLoc(file), blamed, blame, dirty: ZERO_COUNTERS }
+    await this.#write(internalCtx(ctx, ctx.lkOwner), on, [update])
   }
 
   /** The post-op, sent asynchronously. `complete`: the fop succeeded on every brick. */

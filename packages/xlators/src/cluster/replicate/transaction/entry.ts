@@ -22,6 +22,7 @@ import {
   type ParentReply,
   type RenameReply,
   type Reply,
+  ROOT_CTX,
   type Step,
   type Subvolume,
   unsent,
@@ -29,8 +30,10 @@ import {
 import {
   ChangeKind,
   type ChildMask,
+  first,
   has,
   indices,
+  judgeReplicas,
   NO_CHILDREN,
   reporters,
   size,
@@ -38,6 +41,7 @@ import {
   without,
 } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
+import { survivorsIn } from '../../shared/link-changes.ts'
 import { failuresIn, NO_QUORUM, reasonOf, succeeded, whose, worstOf } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -467,7 +471,38 @@ export class EntryTransactions {
     }
     const { creates } = operation
     if (creates !== undefined) this.#selector.cacheNew(creates.inode, run.generation, done)
+    else if (done !== set.all) await this.#blameLinks(ctx, replies, done)
     return bestReply(set, this.#selector, ctx, operation, { replies, done })
+  }
+
+  /**
+   * Blames the bricks that have missed a link, unlink or rename for the metadata of its files. One of `done` must
+   * be current, or no good replica would remain.
+   */
+  async #blameLinks(
+    ctx: Ctx,
+    replies: Run<EntryFopReply>['replies'],
+    done: ChildMask,
+  ): Promise<void> {
+    const set = this.#set
+    if (!set.allSupport(done, 'inodeStates')) return
+    const missed = without(set.all, done)
+    const { stat } = replies[first(done)] as Partial<EntryReply>
+    const named = stat?.isDirectory === false ? [stat.gfid] : []
+    const blame = async (file: Inode): Promise<void> => {
+      const known = this.#selector.current(file)
+      if (known !== undefined && without(missed, known.accusedMetadata) === NO_CHILDREN) return
+      const args = { loc: gfidLoc(file), xdata: set.requestChangelog() }
+      const stats = await set.onAll(set.up, child => child.stat(ROOT_CTX, args))
+      const logs = stats.map(reply => (reply?.ok === true ? set.changelog(reply.xdata) : undefined))
+      const { readable } = judgeReplicas(set, ChangeKind.METADATA, logs)
+      if ((readable & done) === NO_CHILDREN || !set.hasQuorum(reporters(logs))) return
+      await this.#changelog.blameLinks(ctx, file, done, missed)
+      this.#selector.blame(file, missed, 'metadata')
+    }
+    await Promise.all(
+      [...named, ...survivorsIn(replies)].map(gfid => set.withInode(gfid, 0, blame)),
+    )
   }
 
   /**

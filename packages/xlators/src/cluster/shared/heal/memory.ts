@@ -4,6 +4,7 @@
  */
 
 import { Errno, type Gfid } from '@ashlar/core'
+import { LINKS_DIFFER } from '../link-changes.ts'
 
 interface Unhealed {
   readonly errno: Errno
@@ -27,6 +28,11 @@ export class HealMemory {
 
   reason(gfid: Gfid): string | undefined {
     return this.#failures.get(gfid)?.reason
+  }
+
+  /** False for a file whose link counts no entry heal will make equal, as after a hard link directly on a brick. */
+  awaitsLinks(gfid: Gfid, areDirectoriesPending: boolean): boolean {
+    return areDirectoriesPending || this.reason(gfid) !== LINKS_DIFFER
   }
 
   /** Some heal failed with ENOSPC. */
