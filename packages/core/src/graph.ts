@@ -369,6 +369,7 @@ function makeEdge(child: Node, index: number): Subvolume {
     brickLink: child.xlator.brickLink,
     lockLink: child.xlator.lockLink,
     cacheLink: child.xlator.cacheLink,
+    fdLink: child.xlator.fdLink,
     batches: child.xlator.batches,
   }
   for (const fop of FOP_NAMES) edge[fop] = bind(child, fop)

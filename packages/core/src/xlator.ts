@@ -13,8 +13,9 @@ import type { Capabilities } from './capabilities.ts'
 import type { ContextKey } from './context.ts'
 import type { Dict } from './dict.ts'
 import type { Env } from './env.ts'
+import type { Errno } from './errno.ts'
 import type { Fd } from './fd.ts'
-import type { Flock, Fops, PlainFop } from './fops.ts'
+import type { Ctx, Flock, Fops, PlainFop } from './fops.ts'
 import type { Gfid } from './gfid.ts'
 import type { Graph } from './graph.ts'
 import type { Iatt } from './iatt.ts'
@@ -122,6 +123,7 @@ export interface Subvolume extends Fops {
   readonly brickLink?: BrickLink | undefined
   readonly lockLink?: LockLink | undefined
   readonly cacheLink?: CacheLink | undefined
+  readonly fdLink?: FdLink | undefined
   readonly batches?: BatchLink | undefined
 }
 
@@ -156,6 +158,7 @@ export interface Xlator extends Partial<Fops> {
   readonly brickLink?: BrickLink
   readonly lockLink?: LockLink
   readonly cacheLink?: CacheLink
+  readonly fdLink?: FdLink
   readonly batches?: BatchLink
   /** Handlers for the process and glusterd, by name. host/src/controls.ts has their types. */
   readonly control?: object
@@ -285,3 +288,11 @@ export function defineXlator<const S extends OptionSchema, T = void>(
 /** A definition whatever its options are, for registries. */
 // biome-ignore lint/suspicious/noExplicitAny: the schema's type is the definition's own business
 export type AnyXlatorDefinition = XlatorDefinition<any, any> // oxlint-disable-line typescript/no-explicit-any
+
+/** The descriptors that a protocol/client has on its brick. */
+export interface FdLink {
+  /** True if the file is not open there, and the brick has the capability `inodeStates`. */
+  lacks(fd: Fd): boolean
+  /** Opens it by its gfid. Returns 0 or an errno. */
+  open(opener: Ctx, fd: Fd): Promise<Errno>
+}

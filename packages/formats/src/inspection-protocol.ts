@@ -4,7 +4,7 @@
  * in text form.
  */
 
-import { confined, extensionKey } from '@ashlar/core'
+import { confined, extensionKey, type Iatt } from '@ashlar/core'
 import * as z from 'zod/mini'
 import { commandResult, JsonCall } from './json-call.ts'
 
@@ -122,6 +122,12 @@ export interface Inspections {
   release: [OfGfid & { readonly repaired: boolean }, true]
   unrepaired: [OfGfid & { readonly reason: string }, true]
   linkHandle: [Place, true]
+  /** Creates the heal sink of a deleted open file. The values of `xattrs` are hexadecimal. */
+  createNameless: [
+    OfGfid &
+      Pick<Iatt, 'mode' | 'uid' | 'gid'> & { readonly xattrs: Readonly<Record<string, string>> },
+    true,
+  ]
   /** These three return where the object is now, or null if nothing had to be kept. */
   setAside: [Place & { readonly identity: string }, string | null]
   setOrphanAside: [OfGfid, string | null]

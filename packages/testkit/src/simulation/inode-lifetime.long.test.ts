@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
-import { differences, pendingHeals } from './stored.ts'
+import { differences, pendingHeals, rootOf } from './stored.ts'
 
 const OLD = 'old'.repeat(1000)
 const REPLICATED: Plan = {
@@ -94,5 +94,46 @@ describe.each(SETS)('link counts on %s', (_, plan) => {
     await rig.pass(40_000)
     expect(cluster.healers[0].statistics().some(({ failed }) => failed > 0)).toBe(true)
     expect(cluster.bricks.flatMap(pendingHeals)).toEqual([])
+  })
+})
+
+describe.each(SETS)('a deleted open file on %s', (_, plan) => {
+  const namelessOn = brick =>
+    [...rootOf(brick).child('.glusterfs').child('unlink').entries.keys()].filter(parseGfid)
+  const outages = {
+    'the replacement of each brick': (rig, index) => rig.finish(rig.cluster.replaceBrick(index)),
+    'a power failure of each brick': async ({ cluster }, index) => {
+      cluster.stopBrick(index, true)
+      await cluster.startBrick(index)
+    },
+    'a blackout': async ({ cluster }) => {
+      for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+      for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    },
+    'a long partition from each brick': async (rig, index) => {
+      rig.cluster.network.set(rig.client(0).name, `brick-${index}`, 'cut')
+      await rig.pass(100_000)
+      expect(namelessOn(rig.cluster.brick(index))).toEqual([])
+      rig.cluster.network.set(rig.client(0).name, `brick-${index}`, 'good')
+    },
+  }
+
+  test.each(Object.keys(outages))('survives %s, and is freed after its close', async outage => {
+    const { rig, cluster, one, other, done } = await start(plan)
+    const fd = await rig.finish(one.open('/f'))
+    await done(other.unlink('/f'))
+    for (const index of [0, 1, 2]) {
+      await done(one.writeFd(fd, `${index}`, OLD.length + index))
+      await done(one.top.fsync(one.ctx, { fd, datasync: false }))
+      await outages[outage](rig, index)
+      await rig.pass(30_000)
+    }
+    await rig.pass(300_000)
+    expect(cluster.bricks.flatMap(namelessOn)).toHaveLength(3)
+    const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 4096, flags: 0 }))
+    expect(data.toString()).toBe(`${OLD}012`)
+    fd.unref()
+    await rig.pass(5000)
+    expect([...cluster.bricks.flatMap(namelessOn), ...differences(cluster)]).toEqual([])
   })
 })

@@ -138,16 +138,6 @@ async function twoClients(plan = REPLICATED) {
   return { rig, clients, fds }
 }
 
-knownFault(KnownFault.DELETED_FILE, 0, async () => {
-  const { rig, clients, fds } = await twoClients()
-  good(await rig.finish(clients[1].volume.unlink('/f')))
-  for (const index of BRICKS) {
-    await rig.finish(rig.cluster.replaceBrick(index))
-    await rig.pass(20_000)
-  }
-  return errnoOf(await rig.finish(clients[0].volume.writeFd(fds[0], NEW)))
-})
-
 const DISTRIBUTED: Plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, fileSystem: 'xfs' }
 
 knownFault(KnownFault.RETURNED_FILE, [], async () => {

@@ -61,6 +61,7 @@ export class Inspector {
       },
       unrepaired: ({ gfid, reason }) => done(quarantine.unrepaired(gfidFrom(gfid), reason)),
       linkHandle: place => durably(done(linkHandle(parts, place))),
+      createNameless: args => durably(done(brick.nameless.create(args))),
       setAside: async args => durably(await setAside(parts, args)),
       setOrphanAside: ({ gfid }) => durably(setOrphanAside(parts, gfidFrom(gfid))),
       copyAside: ({ gfid }) => copyAside(brick, gfidFrom(gfid)),

@@ -14,7 +14,7 @@ import { checkName } from '../disk.ts'
 import { type Begun, checkpointSchema, type Handlers, SessionError } from '../mirror/commands.ts'
 import { Destination } from '../mirror/destination.ts'
 import type { Brick } from '../posix/brick.ts'
-import { CARRIED_MARKER, unlinkedGfids } from '../posix/carried-files.ts'
+import { CARRIED_MARKER, unlinkedGfids } from '../posix/nameless-files.ts'
 import { replaceClientFiles } from '../posix/client-files.ts'
 import { inheritLostTimes, writeDurably } from '../posix/custody.ts'
 import { StateFile } from '../state-file.ts'
@@ -120,7 +120,7 @@ export class Receiver {
     this.#destination.namespace.open()
     this.#brick.handles.dropAllDirectories()
     const { root, handles, xattrs } = this.#brick
-    this.#brick.carried.forget()
+    this.#brick.nameless.forget()
     for (const path of unlinkedGfids(root).map(gfid => handles.unlinkedPath(gfid))) {
       xattrs.forget(path)
       sys.rmSync(path)

@@ -32,7 +32,7 @@ import { EC_CONFIG_KEY } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Throttle } from '../../throttle.ts'
 import { BatchSync } from './batch-sync.ts'
-import { CarriedFiles } from './carried-files.ts'
+import { NamelessFiles } from './nameless-files.ts'
 import { ChangingName } from './changing-name.ts'
 import { Custody } from './custody.ts'
 import { Disk } from './disk/index.ts'
@@ -132,7 +132,7 @@ export class Brick extends Tree {
   readonly #dirty = new Map<Gfid, Inode>()
   readonly changing: ChangingName
   readonly custody: Custody
-  readonly carried: CarriedFiles = new CarriedFiles(this)
+  readonly nameless: NamelessFiles = new NamelessFiles(this)
   readonly syncs: BatchSync
   readonly unsynced: UnsyncedFiles
   readonly disk: Disk
@@ -215,9 +215,7 @@ export class Brick extends Tree {
     if (inode.gfid === NULL_GFID) return -Errno.EINVAL
     if (inode.gfid === ROOT_GFID || state.directory === true)
       return this.#directoryObject(inode.gfid)
-    const path = state.unlinked
-      ? this.handles.unlinkedPath(inode.gfid)
-      : this.handles.path(inode.gfid)
+    const path = this.filePath(inode)
     const result = sys.statat(sys.AT_FDCWD, path, this.stat)
     if (result < 0) return result === -Errno.ENOENT ? this.#unlinkedObject(inode) : result
     if (state.directory === undefined && (this.stat.mode & S_IFMT) === S_IFLNK) {
@@ -226,6 +224,12 @@ export class Brick extends Tree {
     }
     state.directory = false
     return { path, directory: false }
+  }
+
+  /** Of an inode that is not a directory. */
+  filePath(inode: Inode): string {
+    const { handles } = this
+    return this.state(inode).unlinked ? handles.unlinkedPath(inode.gfid) : handles.path(inode.gfid)
   }
 
   #directoryObject(gfid: Gfid): ObjectPath | number {

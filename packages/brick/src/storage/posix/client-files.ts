@@ -87,7 +87,7 @@ export class ClientFiles implements ClientStore {
 
   close(): void {
     this.#closed = true
-    this.#brick.carried.keepAll()
+    this.#brick.nameless.keepAll()
   }
 
   async #sync(): Promise<Errno> {

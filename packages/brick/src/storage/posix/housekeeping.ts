@@ -6,7 +6,6 @@
 import { Errno, errnoText, type Statfs, type Timer } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
-import { CARRIED_MS } from './carried-files.ts'
 import { testWrite } from './disk/test-write.ts'
 import { emptyLandfill } from './landfill.ts'
 
@@ -32,8 +31,8 @@ export class Housekeeping {
     this.#checkSpace()
     this.#every(SPACE_MS, () => this.#checkSpace())
     this.#every(LANDFILL_MS, () => emptyLandfill(this.#brick, this.#stopped.signal))
-    const { carried } = this.#brick
-    if (carried.adopt()) this.#every(CARRIED_MS, async () => carried.drop())
+    this.#brick.nameless.adopt()
+    this.#every(LANDFILL_MS, async () => this.#brick.nameless.expire())
     this.#checkedAt = this.#brick.self.env.clock.monotonic()
     this.#every(RECHECK_MS, () => this.#checkHealth())
   }

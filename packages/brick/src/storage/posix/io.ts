@@ -87,7 +87,7 @@ export class DataPath {
     state.openFds = Math.max(0, state.openFds - 1)
     if (state.openFds > 0) return
     if (!state.unlinked) return this.#storeWrittenTimes(fd)
-    if (!brick.carried.keeps(fd.inode)) releaseUnlinked(brick, fd.inode)
+    if (!brick.nameless.isNeeded(fd.inode)) releaseUnlinked(brick, fd.inode)
   }
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
@@ -329,10 +329,7 @@ export class DataPath {
   #iatt(inode: Inode): Iatt {
     const brick = this.#brick
     const state = brick.state(inode)
-    const iatt = brick.iatt(
-      inode,
-      state.directory === true ? brick.root : brick.handles.path(inode.gfid),
-    )
+    const iatt = brick.iatt(inode, state.directory === true ? brick.root : brick.filePath(inode))
     if (state.unlinked) iatt.nlink = 0
     return iatt
   }

@@ -158,7 +158,7 @@ export function fstat(brick: Brick, ctx: Ctx, args: FopArgs['fstat']): Reply<'fs
     inode,
     brick.state(inode).directory === true
       ? brick.handles.directoryPath(open.fd, inode.gfid)
-      : brick.handles.path(inode.gfid),
+      : brick.filePath(inode),
   )
   if (brick.state(inode).unlinked) iatt.nlink = 0
   const object = args.xdata === undefined ? undefined : brick.object(inode)

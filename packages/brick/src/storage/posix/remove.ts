@@ -113,7 +113,7 @@ function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: num
     return result
   }
   // The times remain visible only through an open fd.
-  if (brick.state(inode).openFds > 0) brick.touch(ctx, inode, entry, REMOVE_TOUCH)
+  if (brick.nameless.isNeeded(inode)) brick.touch(ctx, inode, entry, REMOVE_TOUCH)
   // The entry is removed first. A crash in between, or a failed unlink, then at worst leaks a
   // handle and its space. An entry without a handle would be unreachable by gfid until its next
   // lookup.
@@ -129,7 +129,7 @@ function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: num
  */
 export function retireHandle(brick: Brick, inode: Inode): void {
   const state = brick.state(inode)
-  if (state.openFds > 0) {
+  if (brick.nameless.isNeeded(inode)) {
     sys.renameat2(
       sys.AT_FDCWD,
       brick.handles.path(inode.gfid),

@@ -7,7 +7,7 @@ import { Errno, errnoText, gfidText, gfidToBytes, parseGfid, ROOT_GFID } from '@
 import * as sys from '@ashlar/sys'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { BATCH_RECORD_NAME } from './batch-record.ts'
-import { hasCarriedFiles } from './carried-files.ts'
+import { hasCarriedFiles } from './nameless-files.ts'
 import { clientFileNames } from './client-files.ts'
 import { CUSTODY_FILE } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'

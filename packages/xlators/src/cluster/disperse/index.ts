@@ -42,6 +42,7 @@ import { Failover } from '../shared/failover/index.ts'
 import { waitingForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import * as forward from '../shared/lock-forwarding.ts'
+import { Reopener } from '../shared/reopener.ts'
 import { failuresIn, worstOf } from '../shared/replies.ts'
 import { SetLocks } from '../shared/set-locks.ts'
 import { vote } from './combine.ts'
@@ -51,6 +52,7 @@ import { EntryFops } from './entries.ts'
 import { failoverRules } from './failover-rules.ts'
 import { catchUpRules } from './heal/catch-up.ts'
 import { DisperseHealer } from './heal/index.ts'
+import { namelessRules } from './heal/inode.ts'
 import { Inspector } from './inspect.ts'
 import { Listings } from './listing.ts'
 import { MetadataFops } from './metadata.ts'
@@ -79,6 +81,7 @@ class Disperse implements HealingXlator {
   readonly #listings: Listings
   readonly #locks: SetLocks
 
+  readonly #reopener: Reopener
   constructor(self: Self) {
     const set = new DisperseSet(self)
     const transactions = new Transactions(set)
@@ -90,6 +93,7 @@ class Disperse implements HealingXlator {
     this.#metadata = new MetadataFops(set, transactions)
     this.#listings = new Listings(set, transactions, this.#inspector)
     this.#locks = new SetLocks(set)
+    this.#reopener = new Reopener(set, namelessRules(set))
     this.#admission = new Admission(set, catchUpRules(set), {
       up: child => this.#brickUp(child),
       down: child => this.#brickDown(child),
@@ -98,6 +102,7 @@ class Disperse implements HealingXlator {
     this.healer = new DisperseHealer(set, this.#admission)
     this.top = layered<Xlator>(
       this,
+      this.#reopener.layer,
       guardingWrites,
       waitingForAbsentBricks(set, this.#failover),
       confiningExtensions([...ENTRY_CONDITIONS, NAMES_LEASE, RESERVED_RANGES]),
@@ -340,6 +345,7 @@ class Disperse implements HealingXlator {
     const set = this.#set
     const served = set.hasQuorum(set.up)
     set.gained(from.index)
+    this.#reopener.brickUp()
     this.#transactions.connected()
     this.healer.daemon?.brickUp()
     this.#report(from, served, undefined)

@@ -55,7 +55,9 @@ import { guardingWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Failover } from '../shared/failover/index.ts'
 import { waitingForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
+import { Reopener } from '../shared/reopener.ts'
 import { failoverRules } from './failover-rules.ts'
+import { namelessRules } from './heal/missing-replica.ts'
 import { passFence } from './read-fence.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
@@ -104,6 +106,7 @@ class Replicate implements HealingXlator {
   readonly #metadata: MetadataTransactions
   readonly #files: Files
   readonly #locks: SetLocks
+  readonly #reopener: Reopener
   readonly #syncs: Syncs
   readonly #admission: Admission
   readonly #failover: Failover
@@ -125,6 +128,7 @@ class Replicate implements HealingXlator {
     this.#metadata = new MetadataTransactions(set, this.#selector)
     this.#files = new Files(set, this.#selector, this.#data, self.contextKey())
     this.#locks = new SetLocks(set)
+    this.#reopener = new Reopener(set, namelessRules(set))
     this.#progress = self.contextKey<ListingProgress>()
     this.#xattrs = new Xattrs(set, this.#selector)
     this.#syncs = new Syncs(set, this.#selector, this.#data)
@@ -140,7 +144,12 @@ class Replicate implements HealingXlator {
       healName: (parent, name) => this.healer.healName(parent, name),
       found: gfid => this.#foundDamage(gfid),
     }
-    this.top = layered<Xlator>(this, guardingWrites, waitingForAbsentBricks(set, this.#failover))
+    this.top = layered<Xlator>(
+      this,
+      this.#reopener.layer,
+      guardingWrites,
+      waitingForAbsentBricks(set, this.#failover),
+    )
   }
 
   start(): void {
@@ -733,6 +742,7 @@ class Replicate implements HealingXlator {
     const set = this.#set
     const before = set.up
     set.gained(from.index)
+    this.#reopener.brickUp()
     if (!set.hasQuorum(before) && set.hasQuorum(set.up)) set.env.log.info('quorum is met')
     this.healer.brickUp(from.index)
     if (set.losses[from.index] !== 0)

@@ -32,7 +32,7 @@ import { loneLocks, withLoneLocks } from './lone-brick.ts'
 import { withLoneWrites } from './lone-writes.ts'
 import type { ClientOptions } from './options.ts'
 import { Peer } from './peer.ts'
-import { recover } from './recovery.ts'
+import { openLate, recover } from './recovery.ts'
 import { beforeRelease, releaseRemote } from './release.ts'
 import { Subscription } from './subscription.ts'
 
@@ -124,6 +124,10 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     brickLink: peer.liveness,
     lockLink: peer.state,
     cacheLink: peer.cache,
+    fdLink: {
+      lacks: fd => peer.capabilities.inodeStates && link.fds.get(fd)?.open !== true,
+      open: (opener, fd) => openLate(link, fd, opener),
+    },
     batches: batchLink(link),
     isConnected: () => peer.ready,
 

@@ -4,6 +4,7 @@
  */
 
 import {
+  type Ctx,
   Errno,
   type Fd,
   type FopArgs,
@@ -89,10 +90,10 @@ export function locksUnopened({ fds }: Link, { fd, command, flock }: FopArgs['lk
  * Opens an fd that is not open on this brick, because the brick was down or the reopen failed
  * (`afr_fix_open`, afr-open.c). Returns 0 or an errno.
  */
-export function openLate(link: Link, fd: Fd): Promise<Errno> {
+export function openLate(link: Link, fd: Fd, opener?: Ctx): Promise<Errno> {
   // Until the brick is ready, `recover` does the opening.
   if (!link.peer.ready) return Promise.resolve(Errno.ENOTCONN)
-  const late = link.fds.obtain(fd)
+  const late = link.fds.obtain(fd, opener)
   late.opening ??= reopen(link, late).finally(() => {
     late.opening = undefined
   })

@@ -83,11 +83,11 @@ export class RemoteFds {
   }
 
   /** Returns the fd's state, creating it if the file was never opened on this brick. */
-  obtain(fd: Fd): RemoteFd {
+  obtain(fd: Fd, opener?: Ctx): RemoteFd {
     const known = this.#key.get(fd)
     if (known !== undefined) return known
     const remote = new RemoteFd(fd.inode.gfid, FD_LOST, fd.flags, false)
-    this.add(fd, remote)
+    this.add(fd, remote, opener)
     return remote
   }
 

@@ -3,7 +3,15 @@
  * A lock in the domain `<name>:self-heal` excludes other healers, GlusterFS's included.
  */
 
-import { Errno, type Gfid, type Inode, type LockHandle, S_IFDIR, S_IFREG } from '@ashlar/core'
+import {
+  Errno,
+  errnoText,
+  type Gfid,
+  type Inode,
+  type LockHandle,
+  S_IFDIR,
+  S_IFREG,
+} from '@ashlar/core'
 import {
   type ChildMask,
   first,
@@ -13,17 +21,18 @@ import {
   only,
   pairDifference,
   where,
+  withInitialState,
   ZERO_PAIR,
 } from '@ashlar/formats'
 import { HEAL_CTX, healLock } from '../../shared/heal/context.ts'
-import { setOrphanAside } from '../../shared/heal/orphans.ts'
+import { healNameless, type NamelessRules } from '../../shared/heal/nameless.ts'
 import { syncBricks, syncInode } from '../../shared/heal/sync.ts'
 import { LINKS_DIFFER } from '../../shared/link-changes.ts'
 import { namesOn, placeByNames } from '../../shared/paths-on-brick.ts'
 import { failuresIn, succeeded } from '../../shared/replies.ts'
 import { lockStep } from '../acquire.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import type { InodeLock } from '../inode-lock.ts'
+import { Change, type InodeLock } from '../inode-lock.ts'
 import { dataSinks, prepareSinks, rebuild } from './data.ts'
 import { EntryHeal } from './entry.ts'
 import { healMetadata } from './metadata.ts'
@@ -53,13 +62,23 @@ export interface HealRequest {
 
 export function healInode(set: DisperseSet, gfid: Gfid, request: HealRequest): Promise<Outcome> {
   return set.withInode(gfid, 0, async inode => {
-    const found = await survey(set, inode)
+    let found = await survey(set, inode)
+    if (found.missing !== NO_CHILDREN && found.stat?.nlink === 0) {
+      const result = await healNameless(set, namelessRules(set), inode)
+      if (result === 'gone') return { kind: 'gone' }
+      if (typeof result === 'object')
+        return {
+          kind: 'failed',
+          progress: false,
+          ...unhealed(result.errno, errnoText(result.errno)),
+        }
+      found = await survey(set, inode)
+    }
     if (found.kind === 'gone') return { kind: 'gone' }
-    const isOrphan = found.missing !== NO_CHILDREN && found.stat?.nlink === 0
-    if (isOrphan && (await setOrphanAside(set, gfid))) return { kind: 'healed' }
     if (found.stat !== undefined) inode.table.link(inode, found.stat)
     const undamaged = found.kind !== 'damaged'
-    if (undamaged && !(request.thorough && inode.isDirectory)) return { kind: found.kind }
+    if (found.kind !== 'damaged' && !(request.thorough && inode.isDirectory))
+      return { kind: found.kind }
     if (request.awaitsLinks === true && found.lacksLinks === true)
       return { kind: 'failed', progress: false, ...unhealed(Errno.EAGAIN, LINKS_DIFFER) }
     const heal = new InodeHeal(set, inode, request)
@@ -68,6 +87,14 @@ export function healInode(set: DisperseSet, gfid: Gfid, request: HealRequest): P
     if (failed !== undefined) return { kind: 'failed', progress: heal.progress, ...failed }
     return { kind: undamaged && !heal.progress ? 'clean' : 'healed' }
   })
+}
+
+export function namelessRules(set: DisperseSet): NamelessRules {
+  return {
+    mark: async (inode, holders) =>
+      failuresIn(await set.addTo(holders, HEAL_CTX, inode, () => ({ dirty: Change.METADATA })))[0],
+    emptyState: () => withInitialState(undefined, set.config),
+  }
 }
 
 const BUSY = unhealed(Errno.EAGAIN, 'another process is healing it')

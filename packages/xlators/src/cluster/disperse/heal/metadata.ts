@@ -11,11 +11,11 @@ import {
   type PlainFop,
   SetAttr,
   type Step,
-  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import { type ChildMask, first, groupBy, withoutEcXattrs } from '@ashlar/formats'
 import { LIST_XATTRS, sameTimes, sharedXattrs, xattrChange } from '../../shared/heal/attributes.ts'
 import { untouched } from '../../shared/heal/context.ts'
+import { evenIfNameless } from '../../shared/heal/nameless.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import { firstFailure, type Unhealed, unhealed } from './outcome.ts'
@@ -35,7 +35,7 @@ export async function healMetadata(
   bricks: ChildMask,
 ): Promise<Unhealed | undefined> {
   const loc = inodeLoc(lock.inode)
-  const xdata = new Dict().setInt(LIST_XATTRS, 1).setUint(UNLINKED_LOOKUP, 1)
+  const xdata = evenIfNameless().setInt(LIST_XATTRS, 1)
   const replies = await set.onAll(bricks, child => child.lookup(lock.ctx, { loc, xdata }))
   const unread = firstFailure(set, replies, 'read the attributes')
   if (unread !== undefined) return unread

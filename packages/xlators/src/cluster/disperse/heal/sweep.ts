@@ -19,6 +19,7 @@ import type { Tally } from '../../shared/heal/daemon.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
 import type { HealMemory } from '../../shared/heal/memory.ts'
+import { evenIfNameless } from '../../shared/heal/nameless.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { healInode, type Outcome } from './inode.ts'
 
@@ -66,7 +67,7 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
  */
 function isTransient({ set, brick }: Sweep, gfid: Gfid): Promise<boolean> {
   return set.withInode(gfid, 0, async inode => {
-    const xdata = requestState().setInt(MARK_HELD, 1)
+    const xdata = evenIfNameless(requestState()).setInt(MARK_HELD, 1)
     const reply = await set.child(brick).lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata })
     if (!reply.ok) return false
     const { dirty } = decodeState(reply.xdata)

@@ -27,13 +27,12 @@ import type { HealMemory } from '../../shared/heal/memory.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   brickNames,
-  type Replicas,
   directionOf,
   isAbsent,
   isReplica,
-  lookupReplicas,
   lookupReplicasOfAll,
   present,
+  type Replicas,
 } from './replicas.ts'
 import { HealJob } from './job.ts'
 import { requestLockCounts, isBeingHealed, isInTransaction } from './lock-counts.ts'
@@ -118,13 +117,7 @@ async function entriesFor(
   try {
     const all = await lookupReplicasOfAll(set, jobs, requestLockCounts)
     return await Promise.all(
-      jobs.map(async (job, k) => {
-        const named = all[k] as Replicas
-        // Only a second lookup finds a file that is deleted, but open.
-        const isNameless = present(named) === NO_CHILDREN
-        const replicas = isNameless ? await lookupReplicas(job, requestLockCounts(job)) : named
-        return entryOf(job, replicas, { memory, paths })
-      }),
+      jobs.map((job, k) => entryOf(job, all[k] as Replicas, { memory, paths })),
     )
   } finally {
     for (const job of jobs) job.end()

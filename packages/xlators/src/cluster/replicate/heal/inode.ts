@@ -6,9 +6,11 @@
 
 import { Errno, errnoText, type Gfid } from '@ashlar/core'
 import { size } from '@ashlar/formats'
+import { healNameless } from '../../shared/heal/nameless.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { anonymousDirectoryOf } from './anonymous-inode.ts'
 import { resetChangelog } from './clear-index.ts'
+import { namelessRules } from './missing-replica.ts'
 import {
   type Replicas,
   isAbsent,
@@ -68,7 +70,7 @@ async function healJob(
   prefetched: Replicas | undefined,
 ): Promise<InodeOutcome> {
   const { set } = job
-  const replicas = prefetched ?? (await lookupReplicas(job, requestLockCounts(job)))
+  let replicas = prefetched ?? (await lookupReplicas(job, requestLockCounts(job)))
   if (size(present(replicas)) === 0) {
     // Only a fresh lookup may conclude 'gone' or 'busy'.
     if (prefetched !== undefined) return healJob(job, wanted, undefined)
@@ -79,11 +81,12 @@ async function healJob(
     if (failure === undefined || isReplica(failure)) return waitsForAbsent(set, job.members)
     return unhealed(failure.errno, errnoText(failure.errno))
   }
-  // A prefetch does not find the replicas of a deleted file that is still open.
-  const isNameless = replicas.some(
-    each => isReplica(each) && each.stat.isRegular && each.stat.nlink === 0,
-  )
-  if (prefetched !== undefined && isNameless) return healJob(job, wanted, undefined)
+  if (replicas.some(isAbsent) && replicas.some(each => isReplica(each) && each.stat.nlink === 0)) {
+    const result = await healNameless(set, namelessRules(set), job.inode)
+    if (result === 'gone') return { kind: 'gone' }
+    if (typeof result === 'object') return unhealed(result.errno, errnoText(result.errno))
+    if (result === 'created') replicas = await lookupReplicas(job, requestLockCounts(job))
+  }
   if (!sameIdentity(replicas))
     return unhealed(Errno.EIO, 'the bricks have different file types for this gfid', true)
   for (const replica of replicas) if (isReplica(replica)) job.inode.type ||= replica.stat.type

@@ -43,8 +43,6 @@ export function unhealed(errno: Errno, reason: string, splitBrain = false): Unhe
 }
 
 export class HealJob {
-  /** At the last lookup, the file was deleted on all bricks, but still open. */
-  isDeleted = false
   readonly set: ReplicaSet
   readonly lock: LockHandle
   /** The lock's owner. A brick that has lost the heal's locks gets no further request from it. */

@@ -7,24 +7,41 @@
 
 import {
   ANONYMOUS_INODE_PREFIX,
+  Dict,
   Errno,
   errnoText,
   type Gfid,
   ROOT_GFID,
   S_IFDIR,
 } from '@ashlar/core'
-import { indices, only } from '@ashlar/formats'
-import { setOrphanAside } from '../../shared/heal/orphans.ts'
+import { encodeCounters, indices, only } from '@ashlar/formats'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import type { NamelessRules } from '../../shared/heal/nameless.ts'
+import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
+import { newObjectBlame } from '../transaction/changelog-update.ts'
+import { callStep } from '../transaction/steps.ts'
 import { type Replicas, isAbsent, isReplica, lookupReplicas, present } from './replicas.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
 import { lookupName } from './name-lookup.ts'
 import { healNameOutcome } from './name.ts'
 import { pathOf } from './paths.ts'
+import { blameStep } from './undo.ts'
+
+export function namelessRules(set: ReplicaSet): NamelessRules {
+  const counters = newObjectBlame(set, 'file')
+  return {
+    async mark(inode, holders, sinks) {
+      const step = blameStep(set, inode, sinks, counters)
+      return failuresIn(await set.onAll(holders, child => callStep(child, HEAL_CTX, step)))[0]
+    },
+    emptyState: sink =>
+      new Dict().setBytes(set.pendingKeys[sink] as string, encodeCounters(counters)),
+  }
+}
 
 /** Returns `clean` if all bricks already have every name of the path. */
 export async function healMissingReplica(set: ReplicaSet, gfid: Gfid): Promise<Outcome> {
-  if (await setOrphanAside(set, gfid)) return HEALED
   const job = new HealJob(set, gfid)
   try {
     for (const index of indices(present(await lookupReplicas(job)))) {

@@ -14,7 +14,6 @@ import {
   type Reply,
   runEach,
   type Step,
-  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import {
   BAD_INODE,
@@ -25,7 +24,7 @@ import {
   indices,
   where,
 } from '@ashlar/formats'
-import { lookupEvenIfDeleted } from '../../shared/heal/open-deleted.ts'
+import { evenIfNameless } from '../../shared/heal/nameless.ts'
 import { type Direction, findDirection } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
@@ -53,8 +52,7 @@ export function isAbsent(replica: Replica | Failure | undefined): boolean {
 
 /** The lookup of a replica as a step. `more` is requested in addition to the changelog. */
 export function lookupStep(job: HealJob, more?: Dict): Step {
-  const xdata = job.set.requestChangelog(more)
-  if (job.isDeleted) xdata.setUint(UNLINKED_LOOKUP, 1)
+  const xdata = evenIfNameless(job.set.requestChangelog(more))
   return { fop: 'lookup', args: { loc: job.loc, xdata } }
 }
 
@@ -71,11 +69,9 @@ export function parseReplica(
 /** Looks up the inode on the job's bricks that are up, without locks. */
 export async function lookupReplicas(job: HealJob, more?: Dict): Promise<Replicas> {
   const { set } = job
-  const replies = await lookupEvenIfDeleted(set.requestChangelog(more), xdata =>
-    set.onAll(set.up & job.members, child => child.lookup(job.ctx, { loc: job.loc, xdata })),
-  )
-  job.isDeleted = replies.every(
-    reply => reply === undefined || (reply.ok && reply.stat.nlink === 0),
+  const xdata = evenIfNameless(set.requestChangelog(more))
+  const replies = await set.onAll(set.up & job.members, child =>
+    child.lookup(job.ctx, { loc: job.loc, xdata }),
   )
   return replies.map(reply => parseReplica(set, reply))
 }

@@ -39,6 +39,7 @@ import {
 } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from '../heal/context.ts'
+import { evenIfNameless } from '../heal/nameless.ts'
 import { syncBricks } from '../heal/sync.ts'
 import { failuresIn, succeeded, whose } from '../replies.ts'
 import { type BrickStanding, type Doubt, doubtOf } from './doubts.ts'
@@ -203,7 +204,7 @@ export class Comparison {
     const table = set.self.inodes
     const inodes = gfids.map(gfid => table.ref(table.link(table.create(), { gfid, type: 0 })))
     try {
-      const xdata = this.#rules.request()
+      const xdata = evenIfNameless(this.#rules.request())
       const steps = inodes.map(
         (inode): Step => ({ fop: 'lookup', args: { loc: inodeLoc(inode), xdata } }),
       )

@@ -1,9 +1,9 @@
 /** Finds an entry on the bricks that are up, although they cannot serve its inode (`Ctx.entryOnly`). */
 
 import { type Ctx, type FopArgs, type LookupReply, valueBytes } from '@ashlar/core'
+import { OPEN_FD_COUNT } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 
-export const OPEN_FD_COUNT = 'glusterfs.open-fd-count'
 /** With the set-gid bit or alone, it marks a migration or a linkto file. */
 const STICKY = 0o1000
 

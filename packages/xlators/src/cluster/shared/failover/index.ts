@@ -11,11 +11,18 @@ import {
   type Reply,
   ROOT_CTX,
 } from '@ashlar/core'
-import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
+import {
+  type ChildMask,
+  has,
+  indices,
+  NO_CHILDREN,
+  only,
+  OPEN_FD_COUNT,
+  without,
+} from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { succeeded } from '../replies.ts'
 import { Absences } from './absences.ts'
-import { OPEN_FD_COUNT } from './entry-lookup.ts'
 import { TICK_MS } from './late-reads.ts'
 import { SilenceWatch } from './silence.ts'
 
@@ -31,8 +38,8 @@ const STOPPING_MS_MAX = 10_000
 /** `removal`: of a directory, whose emptiness only current copies can judge. */
 export type Use = 'read' | 'change' | 'removal'
 /**
- * A file that is renamed (`entry`) or deleted (`unlink`) only has to exist on a quorum. But no heal finds a
- * deleted file, so one that is open would lose its data.
+ * A file that is renamed (`entry`) or deleted (`unlink`) only has to exist on a quorum. But an absent brick
+ * frees a deleted file when it is healed, so one that is open must not depend on that brick.
  */
 export type Need = Use | 'entry' | 'unlink'
 

@@ -1,0 +1,99 @@
+/**
+ * NamelessFiles: keeps a deleted file in `.glusterfs/unlink` although no descriptor is open on it, because a client is
+ * about to open it. That follows a restart or a move of the brick, a heal and a migration.
+ */
+
+import { type Gfid, type Inode, parseGfid } from '@ashlar/core'
+import type { Inspections } from '@ashlar/formats'
+import * as sys from '@ashlar/sys'
+import { gfidFrom, isMissing, locateUnlinked, must, PERMISSION_BITS } from '../disk.ts'
+import type { Brick } from './brick.ts'
+import { releaseUnlinked } from './remove.ts'
+
+/** Left by a move. */
+export const CARRIED_MARKER = '.glusterfs/unlink/.carried'
+/** How long a file waits for its clients. */
+const AWAITED_MS = 300_000
+/** A replica that is being created. */
+const STAGED = '.glusterfs/unlink/.staged'
+
+export function hasCarriedFiles(root: string): boolean {
+  return sys.existsSync(`${root}/${CARRIED_MARKER}`)
+}
+
+export function unlinkedGfids(root: string): Gfid[] {
+  return sys.readdirSync(`${root}/.glusterfs/unlink`).flatMap(name => parseGfid(name) ?? [])
+}
+
+export class NamelessFiles {
+  readonly #brick: Brick
+  /** When each wait ends, in that order. */
+  readonly #awaited = new Map<Gfid, number>()
+  #keepsAll = false
+
+  constructor(brick: Brick) {
+    this.#brick = brick
+  }
+
+  /** Call at the start. */
+  adopt(): void {
+    for (const gfid of unlinkedGfids(this.#brick.root)) this.keep(gfid)
+  }
+
+  keep(gfid: Gfid): void {
+    this.#awaited.delete(gfid)
+    this.#awaited.set(gfid, this.#brick.self.env.clock.monotonic() + AWAITED_MS)
+  }
+
+  /** The brick stops. The next process decides. */
+  keepAll(): void {
+    this.#keepsAll = true
+  }
+
+  /** True if the file must outlive its last name. */
+  isNeeded(inode: Inode): boolean {
+    return this.#brick.state(inode).openFds > 0 || this.#keepsAll || this.#awaited.has(inode.gfid)
+  }
+
+  /** Creates an empty file for a heal, unless the brick has the gfid. It appears with all its xattrs. Throws. */
+  create({ gfid: text, mode, uid, gid, xattrs }: Inspections['createNameless'][0]): void {
+    const brick = this.#brick
+    const gfid = gfidFrom(text)
+    const found = brick.object(brick.self.inodes.obtain(gfid))
+    if (!isMissing(found)) return void must(found, 'look for the file')
+    const staged = `${brick.root}/${STAGED}`
+    sys.rmSync(staged, { force: true })
+    sys.writeFileSync(staged, '', { mode: 0o600 })
+    for (const [name, hex] of Object.entries(xattrs))
+      must(brick.xattrs.set(staged, name, Buffer.from(hex, 'hex'), 0), `set ${name}`)
+    must(brick.storeGfid(staged, gfid), 'store a gfid')
+    if (brick.isRoot) must(sys.fchownat(sys.AT_FDCWD, staged, uid, gid), 'set an owner')
+    must(sys.fchmodat(sys.AT_FDCWD, staged, mode & PERMISSION_BITS), 'set a mode')
+    must(
+      sys.renameat2(sys.AT_FDCWD, staged, sys.AT_FDCWD, brick.handles.unlinkedPath(gfid)),
+      'create a nameless file',
+    )
+    brick.state(brick.self.inodes.obtain(gfid)).mdata = undefined
+    this.keep(gfid)
+  }
+
+  /** Ends the waits that are over, and deletes the files that no client has opened. */
+  expire(): void {
+    const brick = this.#brick
+    const { env, inodes } = brick.self
+    for (const [gfid, until] of this.#awaited) {
+      if (until > env.clock.monotonic()) return
+      this.#awaited.delete(gfid)
+      const inode = inodes.obtain(gfid)
+      if (!this.isNeeded(inode) && locateUnlinked(brick, gfid) !== undefined)
+        releaseUnlinked(brick, inode)
+      if (this.#awaited.size === 0) this.forget()
+    }
+  }
+
+  /** Also called when a new move begins, which owns the files. */
+  forget(): void {
+    this.#awaited.clear()
+    sys.rmSync(`${this.#brick.root}/${CARRIED_MARKER}`, { force: true })
+  }
+}

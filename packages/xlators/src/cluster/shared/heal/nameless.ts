@@ -1,0 +1,108 @@
+/** Heals a file for which no brick has a name, and which some bricks lack. No entry heal finds such a file. */
+
+import {
+  Dict,
+  Errno,
+  type Failure,
+  failure,
+  gfidText,
+  type Iatt,
+  type Inode,
+  inodeLoc,
+  isGone,
+  UNLINKED_LOOKUP,
+  valueBytes,
+} from '@ashlar/core'
+import { type ChildMask, type CommandResult, OPEN_FD_COUNT, size, where } from '@ashlar/formats'
+import type { ChildSet } from '../child-set.ts'
+import { failuresIn, NO_QUORUM, succeeded, whose } from '../replies.ts'
+import { HEAL_CTX } from './context.ts'
+import { inspectBrick } from './inspect-brick.ts'
+import { syncInode } from './sync.ts'
+
+export interface NamelessRules {
+  /** Records on `holders` that `sinks` lack the whole file, which adds it to their heal indices. */
+  mark(inode: Inode, holders: ChildMask, sinks: ChildMask): Promise<Failure | undefined>
+  /** The xattrs which show that a sink's new file is empty. */
+  emptyState(sink: number): Dict
+}
+
+interface Nameless {
+  readonly stat: Iatt
+  readonly holders: ChildMask
+  readonly sinks: ChildMask
+  /** A client has it open, and the sinks can get it. */
+  readonly isHealable: boolean
+}
+
+/** Returns the xdata of a lookup by gfid that also finds a deleted open file. */
+export function evenIfNameless(xdata = new Dict()): Dict {
+  return xdata.setUint(UNLINKED_LOOKUP, 1)
+}
+
+/** Undefined if a brick has a name for the file, or fails to tell. */
+export async function findNameless(set: ChildSet, inode: Inode): Promise<Nameless | undefined> {
+  const args = { loc: inodeLoc(inode), xdata: evenIfNameless().setUint(OPEN_FD_COUNT, 0) }
+  const replies = await set.onAll(set.up, child => child.lookup(HEAL_CTX, args))
+  const found = replies.filter(reply => reply?.ok === true)
+  const [one] = found
+  if (one === undefined || found.some(({ stat }) => stat.nlink > 0)) return undefined
+  if (!failuresIn(replies).every(isGone)) return undefined
+  const holders = succeeded(replies)
+  const sinks = whose(replies, set.all, reply => !reply.ok)
+  const isOpen = found.some(({ xdata }) => (xdata?.getNumber(OPEN_FD_COUNT) ?? 0) > 0)
+  // The bricks that have freed the file have freed its changelog too, so a minority may be stale unknowingly.
+  const isHealable =
+    isOpen && 2 * size(holders) >= set.count && set.allSupport(sinks, 'inodeStates')
+  return { stat: one.stat, holders, sinks, isHealable }
+}
+
+/** Creates an open file on the sinks, for the usual heal to fill. Undefined if the file has a name. */
+export async function healNameless(
+  set: ChildSet,
+  rules: NamelessRules,
+  inode: Inode,
+): Promise<'created' | 'gone' | Failure | undefined> {
+  const found = await findNameless(set, inode)
+  if (found === undefined) return undefined
+  if (!found.isHealable)
+    return set.up === set.all ? setOrphansAside(set, inode, found.holders) : NO_QUORUM
+  const { holders, sinks } = found
+  const { mode, uid, gid, type } = found.stat
+  inode.type ||= type
+  const unmarked =
+    (await rules.mark(inode, holders, sinks)) ?? failuresIn(await syncInode(set, holders, inode))[0]
+  if (unmarked !== undefined) return unmarked
+  const results = await set.onAll(sinks, (child, index) => {
+    const state = [...rules.emptyState(index)].map(
+      ([key, value]) => [key, valueBytes(value)?.toString('hex') ?? ''] as const,
+    )
+    const xattrs = Object.fromEntries(state)
+    return inspectBrick(child, 'createNameless', {
+      gfid: gfidText(inode.gfid),
+      mode,
+      uid,
+      gid,
+      xattrs,
+    })
+  })
+  return failureOf(results) ?? 'created'
+}
+
+/** A power failure can keep a deleted file's handle without its name. A brick frees any other nameless file itself. */
+async function setOrphansAside(
+  set: ChildSet,
+  { gfid }: Inode,
+  holders: ChildMask,
+): Promise<'gone' | Failure> {
+  const able = holders & where(set.count, index => set.supports(index, 'inspection'))
+  const results = await set.onAll(able, child =>
+    inspectBrick(child, 'setOrphanAside', { gfid: gfidText(gfid) }),
+  )
+  return failureOf(results) ?? 'gone'
+}
+
+function failureOf(results: readonly (CommandResult | Failure | undefined)[]): Failure | undefined {
+  const failed = results.find(result => result !== undefined && !('value' in result))
+  return failed && ('ok' in failed ? failed : failure(Errno.EIO))
+}
