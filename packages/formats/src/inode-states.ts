@@ -9,3 +9,11 @@ export const OPEN_FD_COUNT = 'glusterfs.open-fd-count'
 
 /** Requested by an unlink or a rename. The reply has the gfid of a file that has lost a link, and has another or is open. */
 export const SURVIVOR = extensionKey('survivor', OF_INODE)
+
+/**
+ * In a migrator's fsync or unlink of the source. The brick sends each client that has the file open a contention upcall
+ * with this key as its domain. The reply has the key if a client other than the migrator may have it open.
+ */
+export const FILE_MOVED = extensionKey('file-moved', OF_INODE)
+/** In a migrator's fsync of the destination: the file must outlive its last name until those clients have followed it. */
+export const AWAIT_CLIENTS = extensionKey('await-clients', OF_INODE)

@@ -9,6 +9,7 @@ import {
   CAPABILITY_NAMES,
   type Dropout,
   Errno,
+  type Gfid,
   type GraphEvent,
   type Network,
   onBug,
@@ -23,6 +24,7 @@ import {
   BRICK_GENERATION,
   CLIENT_NOTICE,
   ClientNotice,
+  FILE_MOVED,
   GROWTH,
   HEAL_GENERATION,
   isOutdatedHealer,
@@ -277,6 +279,7 @@ export class Server implements Xlator {
       case 'names-recall':
       case 'inodelk-contention':
       case 'entrylk-contention': {
+        if ('domain' in event && event.domain === FILE_MOVED) return this.#notifyOpeners(event)
         const client = event.client === undefined ? undefined : this.#clients.get(event.client)
         if (client === undefined) return
         sendUpcall(client.session, event)
@@ -297,6 +300,17 @@ export class Server implements Xlator {
       default:
     }
     this.#self.notify(event)
+  }
+
+  /** Only clients with a token know this upcall. */
+  #notifyOpeners(event: GraphEvent & { readonly gfid: Gfid }): void {
+    for (const { session } of this.#clients.values()) {
+      if (
+        session.token !== undefined &&
+        [...session.fds].some(([, fd]) => fd.inode.gfid === event.gfid)
+      )
+        sendUpcall(session, event)
+    }
   }
 
   dump(): Readonly<Record<string, unknown>> {

@@ -16,7 +16,7 @@ import {
   NULL_GFID,
   WATCH_KEY,
 } from '@ashlar/core'
-import { isSetDomain } from '@ashlar/formats'
+import { FILE_MOVED, isSetDomain } from '@ashlar/formats'
 import { callbackProgram, UPCALL_CACHE_INVALIDATION } from '@ashlar/wire'
 import type { Session } from './session.ts'
 
@@ -90,6 +90,7 @@ export function sendUpcall(session: Session, event: GraphEvent): void {
 
 /** A disconnect would also release the applications' locks, so it is only for locks that no fence takes. */
 function shortenTimeout({ connection, failoverMs }: Session, domain: string): void {
+  if (domain === FILE_MOVED) return
   if (failoverMs === 0 || !isSetDomain(domain)) connection.awaited()
 }
 

@@ -1,9 +1,11 @@
 /** An inode outlives its names: link counts, deleted open files, and calls that race with a removal. */
 
-import { Dict, gfidText } from '@ashlar/core'
+import { Dict, gfidText, parseGfid } from '@ashlar/core'
+import { FILE_MOVED } from '@ashlar/formats'
 import { describe, expect, test } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
+import { MIGRATE_DATA } from './oracle/claims.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { differences, pendingHeals, rootOf } from './stored.ts'
 
@@ -136,4 +138,29 @@ describe.each(SETS)('a deleted open file on %s', (_, plan) => {
     await rig.pass(5000)
     expect([...cluster.bricks.flatMap(namelessOn), ...differences(cluster)]).toEqual([])
   })
+})
+
+test.each([
+  ['an idle client', DISTRIBUTED, false],
+  ['an idle client of replicas', { ...REPLICATED, sets: 2 }, false],
+  ['a client that has missed the upcall', DISTRIBUTED, true],
+  ['a client of fragments that has missed it', { ...DISPERSED, sets: 2 }, true],
+])('%s keeps an open file that another migrates and deletes', async (_, plan, isDeaf) => {
+  const { rig, cluster, one, other, done } = await start(plan)
+  const fds = []
+  for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) {
+    await rig.finish(one.write('/old', OLD))
+    fds.push(await rig.finish(one.open('/old')))
+    await rig.pass(3000)
+    cluster.network.filter = (_from, to, bytes) =>
+      !isDeaf || to !== rig.client(0).name || !bytes.includes(FILE_MOVED)
+    await done(other.rename('/old', `/${name}`))
+    await rig.finish(other.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') }))
+    await done(other.unlink(`/${name}`))
+  }
+  await rig.pass(isDeaf ? 60_000 : 400_000)
+  for (const fd of fds) {
+    const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 4096, flags: 0 }))
+    expect(data.toString()).toBe(OLD)
+  }
 })

@@ -9,7 +9,6 @@ import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { DirectedVolume } from './directed.ts'
-import { MIGRATE_DATA } from './oracle/claims.ts'
 import { KnownFault } from './oracle/known-faults.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { differences, pendingHeals, rootOf } from './stored.ts'
@@ -218,21 +217,6 @@ test('self-heal completes a deletion on disperse that a crash interrupts while a
   await startBricks(BRICKS)
   expect(differences()).toEqual([])
   expect(BRICKS.filter(hasFile)).toEqual([])
-})
-
-knownFault(KnownFault.MIGRATED_FILE, [], async () => {
-  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'distribute' }), clients: 2 })
-  const [one, other] = [rig.client(0).volume, rig.client(1).volume]
-  const failed = []
-  for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) {
-    await rig.finish(one.write('/old', 'old'))
-    const fd = await rig.finish(one.open('/old'))
-    good(await rig.finish(other.rename('/old', `/${name}`)))
-    await rig.finish(other.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') }))
-    good(await rig.finish(other.unlink(`/${name}`)))
-    if (!(await rig.finish(one.writeFd(fd, 'new'))).ok) failed.push(name)
-  }
-  return failed
 })
 
 knownFault(KnownFault.HALF_DELETED, true, () =>

@@ -286,7 +286,8 @@ export class DataPath {
       if (result < 0) return failure(-result)
       result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
-      return { ok: true, prestat, poststat: this.#iatt(inode) }
+      const xdata = brick.nameless.migrated(inode, args.xdata)
+      return { ok: true, prestat, poststat: this.#iatt(inode), xdata }
     } finally {
       borrowed.done()
     }

@@ -3,8 +3,8 @@
  * about to open it. That follows a restart or a move of the brick, a heal and a migration.
  */
 
-import { type Gfid, type Inode, parseGfid } from '@ashlar/core'
-import type { Inspections } from '@ashlar/formats'
+import { Dict, type Gfid, type Inode, parseGfid } from '@ashlar/core'
+import { AWAIT_CLIENTS, FILE_MOVED, type Inspections } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { gfidFrom, isMissing, locateUnlinked, must, PERMISSION_BITS } from '../disk.ts'
 import type { Brick } from './brick.ts'
@@ -53,6 +53,16 @@ export class NamelessFiles {
   /** True if the file must outlive its last name. */
   isNeeded(inode: Inode): boolean {
     return this.#brick.state(inode).openFds > 0 || this.#keepsAll || this.#awaited.has(inode.gfid)
+  }
+
+  /** Serves a migrator's keys in `request`. Returns the reply's xdata. */
+  migrated(inode: Inode, request: Dict | undefined, reply?: Dict): Dict | undefined {
+    const { gfid } = inode
+    if (request?.has(AWAIT_CLIENTS) === true) this.keep(gfid)
+    if (request?.has(FILE_MOVED) !== true) return reply
+    if (this.#brick.state(inode).openFds <= 1 && !this.#awaited.has(gfid)) return reply
+    this.#brick.self.notify({ kind: 'inodelk-contention', gfid, domain: FILE_MOVED })
+    return (reply ?? new Dict()).setUint(FILE_MOVED, 1)
   }
 
   /** Creates an empty file for a heal, unless the brick has the gfid. It appears with all its xattrs. Throws. */

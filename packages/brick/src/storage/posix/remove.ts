@@ -81,7 +81,7 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
   if (args.xdata?.has(BLOCK_COUNT) === true)
     xdata = (xdata ?? new Dict()).setUint(BLOCK_COUNT, sectors)
   if (inode !== undefined && (links > 1 || brick.state(inode).unlinked))
-    xdata = reportSurvivor(args.xdata, inode, xdata)
+    xdata = brick.nameless.migrated(inode, args.xdata, reportSurvivor(args.xdata, inode, xdata))
   const gone = links <= 1 ? inode?.gfid : undefined
   return {
     ok: true,

@@ -26,7 +26,7 @@ import {
   wrapFops,
   type Xlator,
 } from '@ashlar/core'
-import { LOCK_TRANSFER_DOMAIN, markedPhase } from '@ashlar/formats'
+import { FILE_MOVED, LOCK_TRANSFER_DOMAIN, markedPhase } from '@ashlar/formats'
 import { asDirectory } from './directory-stats.ts'
 import { changeDirectory, mkdir, opendir, statDirectory } from './directories.ts'
 import { create, link, mknod, symlink } from './entries.ts'
@@ -36,7 +36,7 @@ import { readdir, readdirp } from './listing.ts'
 import { isFailure, locate } from './locate.ts'
 import { LockTransfers } from './lock-transfers.ts'
 import { lookup, refreshLayout } from './lookup.ts'
-import { onFile } from './migration.ts'
+import { followMoved, onFile } from './migration.ts'
 import { distributeOptions } from './options.ts'
 import { whileOutgrown } from './outgrown.ts'
 import { MIGRATE_DATA, RequestedMigrations } from './rebalance/requested.ts'
@@ -351,6 +351,7 @@ class Distribute implements Xlator {
         return
       case 'inodelk-contention':
         if (event.domain === LOCK_TRANSFER_DOMAIN) this.#transfers.requested(event.gfid, from)
+        else if (event.domain === FILE_MOVED) followMoved(volume, event.gfid, from)
         else volume.self.notify(event)
         return
       case 'cache-invalidation': {

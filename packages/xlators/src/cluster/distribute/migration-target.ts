@@ -2,6 +2,7 @@
 
 import {
   type Ctx,
+  type Dict,
   Errno,
   type Failure,
   failure,
@@ -10,10 +11,12 @@ import {
   inodeLoc,
   isBrickFault,
   isGone,
+  type LookupReply,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
 import { markedPhase, type MigrationPhase } from '@ashlar/formats'
+import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { finishAbandoned } from './abandoned-migration.ts'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
@@ -55,8 +58,9 @@ export function lookupOn(
   ctx: Ctx,
   inode: Inode,
   child: Subvolume,
+  xdata?: Dict,
 ): Promise<Reply<'lookup'>> {
-  const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, undefined) }
+  const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, xdata) }
   return child.lookup(internalCtx(ctx), args)
 }
 
@@ -142,12 +146,17 @@ async function searchElsewhere(
 ): Promise<{ readonly found: Subvolume | undefined; readonly complete: boolean }> {
   if (!inode.linked) return { found: undefined, complete: true }
   const others = volume.upChildren().filter(child => child !== former)
-  const replies = await Promise.all(others.map(child => lookupOn(volume, ctx, inode, child)))
-  const found = others.find((_, i) => {
+  const xdata = inode.fdCount > 0 ? evenIfNameless() : undefined
+  const replies = await Promise.all(others.map(child => lookupOn(volume, ctx, inode, child, xdata)))
+  const holders = others.filter((_, i) => {
     const reply = replies[i]
     if (reply?.ok !== true || isLinkto(volume, reply.stat, reply.xdata)) return false
     return !finished || reply.xdata?.has(volume.linktoKey) !== true
   })
+  // A stale replica of an earlier source can be left without a name.
+  const isNamed = (child: Subvolume): boolean =>
+    (replies[others.indexOf(child)] as LookupReply).stat.nlink > 0
+  const found = holders.find(isNamed) ?? holders[0]
   const answered = replies.filter(reply => reply.ok || isGone(reply)).length
   return { found, complete: answered === volume.children.length - 1 }
 }

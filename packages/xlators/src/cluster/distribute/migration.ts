@@ -22,11 +22,14 @@ import {
   type Fd,
   type FopName,
   type FopReplies,
+  type Gfid,
   type Iatt,
   type Inode,
   inodeLoc,
   isGone,
+  onBug,
   type Reply,
+  ROOT_CTX,
   type Subvolume,
 } from '@ashlar/core'
 import { hideMarks, markedPhase, type MigrationPhase } from '@ashlar/formats'
@@ -92,6 +95,18 @@ export function onFile<F extends FopName>(
       unchecked.pop() ?? fop.call(child, locked)
     return follow(volume, ctx, { ...fop, call }, volume.children[0])
   })
+}
+
+/** Moves an idle program's descriptors off the stub. The destination would otherwise free the file with its last name. */
+export function followMoved(volume: Distribution, gfid: Gfid, source: Subvolume): void {
+  const inode = volume.self.inodes.find(gfid)
+  if (inode === undefined) return
+  for (const fd of volume.files.openOn(inode, source)) {
+    const call = (child: Subvolume): Promise<Reply<'fstat'>> => child.fstat(ROOT_CTX, { fd })
+    onFile<'fstat'>(volume, ROOT_CTX, { class: 'read', inode, fd: fd.ref(), call })
+      .finally(() => fd.unref())
+      .catch(onBug(volume.self.env, 'following a migration'))
+  }
 }
 
 /** The brick has refused a change in order to protect the marks (`KEEP_MARKS`). */

@@ -74,6 +74,10 @@ export class OpenFiles {
     return [...inode.fds].map(fd => this.#key.get(fd)?.on).find(on => on !== undefined)
   }
 
+  openOn(inode: Inode, child: Subvolume): Fd[] {
+    return [...inode.fds].filter(fd => this.#key.get(fd)?.on === child)
+  }
+
   /** Anonymous fds are usable everywhere. */
   isUsableOn(fd: Fd, child: Subvolume): boolean {
     const file = this.#key.get(fd)

@@ -5,6 +5,7 @@ import {
   internalFop,
   type Loc,
   type LookupReply,
+  type ParentReply,
   type Subvolume,
   UNLINK_GFID,
 } from '@ashlar/core'
@@ -40,12 +41,17 @@ export async function linkNames(move: Move, names: readonly Loc[]): Promise<void
   }
 }
 
-/** Removes `name` if it leads to the file. Returns false if it did not. */
-export async function removeName(move: Move, on: Subvolume, name: Loc): Promise<boolean> {
+/** Removes `name` if it leads to the file. Returns undefined if it did not. */
+export async function removeName(
+  move: Move,
+  on: Subvolume,
+  name: Loc,
+  more = new Dict(),
+): Promise<ParentReply | undefined> {
   const { ctx, inode } = move
-  if (!on.capabilities().conditionalUnlink && !(await hasName(move, on, name))) return false
-  const xdata = internalFop(new Dict().setGfid(UNLINK_GFID, inode.gfid))
-  return (await unlessGone('unlink', on.unlink(ctx, { loc: name, xflags: 0, xdata }))) !== undefined
+  if (!on.capabilities().conditionalUnlink && !(await hasName(move, on, name))) return undefined
+  const xdata = internalFop(more.clone().setGfid(UNLINK_GFID, inode.gfid))
+  return unlessGone('unlink', on.unlink(ctx, { loc: name, xflags: 0, xdata }))
 }
 
 export async function hasName({ ctx, inode }: Move, on: Subvolume, name: Loc): Promise<boolean> {

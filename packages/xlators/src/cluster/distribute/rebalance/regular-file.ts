@@ -26,7 +26,7 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
-import { markedPhase } from '@ashlar/formats'
+import { AWAIT_CLIENTS, FILE_MOVED, markedPhase } from '@ashlar/formats'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import type { WholeInodeLock } from '../../shared/whole-inode-lock.ts'
 import { lookupXdata } from '../directory-view.ts'
@@ -271,14 +271,21 @@ async function complete(copy: Copy, names: Names, original: Original, times = tr
   const last = (await unlessGone('setattr', source.fsetattr(ctx, stub)))?.prestat
   if (last !== undefined && !last.isEmpty) await catchUp(copy, stat, last, poststat)
   // Clients now write to the destination alone. A power failure must not bring the source back.
-  await unlessGone('fsync', source.fsync(ctx, { fd: sourceFd, datasync: false }))
+  const moved = new Dict().setUint(FILE_MOVED, 1)
+  const synced = await unlessGone(
+    'fsync',
+    source.fsync(ctx, { fd: sourceFd, datasync: false, xdata: moved }),
+  )
+  const replies = [synced?.xdata]
   // A client unlinks a file's last name without taking the migration lock.
   if (last?.nlink !== names.length) await dropDeletedNames(copy, names)
   await cleanDestination(copy).catch((error: unknown) => {
     if (last?.nlink === names.length) throw error
   })
   if (stat.size > STUB_BYTES_MAX) await source.ftruncate(ctx, { fd: sourceFd, offset: 0 })
-  for (const name of names) await removeName(copy, source, name)
+  for (const name of names) replies.push((await removeName(copy, source, name, moved))?.xdata)
+  if (replies.some(xdata => xdata?.has(FILE_MOVED) === true))
+    await sync(copy, destination, copy.destinationFd, new Dict().setUint(AWAIT_CLIENTS, 1))
 }
 
 /** Applies what a client has changed between `seen` and `last`, the source just before phase 2. */
