@@ -22,6 +22,8 @@ export const LIMITS = {
   watchedChanges: 10_000,
   /** Inodes whose last heal is remembered. Beyond this, all count as just healed. */
   recentHeals: 16_384,
+  /** Removed inodes in a generation of the brick's record. A call that races with a forgotten removal can fail with ENOTCONN. */
+  recentRemovals: 8192,
   /** Items that a batch of the journal remembers in order to record each only once. */
   journalBatchItems: 32_768,
   /** Files in the history of granted POSIX locks. Beyond this, the one with the oldest grant is forgotten. */

@@ -1,9 +1,9 @@
 /** An inode outlives its names: link counts, deleted open files, and calls that race with a removal. */
 
-import { Dict, gfidText, parseGfid } from '@ashlar/core'
+import { Dict, Errno, gfidText, OpenFlag, parseGfid } from '@ashlar/core'
 import { FILE_MOVED } from '@ashlar/formats'
 import { describe, expect, test } from 'vitest'
-import { good } from '../test-volume.ts'
+import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { makePlan, type Plan } from './plan.ts'
@@ -163,4 +163,41 @@ test.each([
     const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 4096, flags: 0 }))
     expect(data.toString()).toBe(OLD)
   }
+})
+
+test.each(SETS)(
+  'calls on a half-deleted file fail with ESTALE at once while a brick of %s is down',
+  async (_, plan) => {
+    const { rig, cluster, one, other, done } = await start(plan)
+    const [loc, entry] = await rig.finish(Promise.all([one.loc('/f'), other.free('/f')]))
+    cluster.stopBrick(2, false)
+    await rig.pass(4000)
+    await done(other.graph.xlator('gv0-client-1').unlink(other.ctx, { loc: entry, xflags: 0 }))
+    const fd = one.graph.openFd(loc.inode, { flags: OpenFlag.RDWR, pid: 1 })
+    for (const fop of ['stat', 'open', 'truncate']) {
+      const call = one.top[fop](one.ctx, { loc, fd, flags: fd.flags, offset: 0 })
+      expect(await rig.endsWithin(100, call)).toBe(true)
+      expect(errnoOf(await call)).toBe(Errno.ESTALE)
+    }
+  },
+)
+
+test('a truncate of a half-deleted striped file fails with ESTALE', async () => {
+  const GFS3_OP_UNLINK = 5
+  const { rig, cluster, one, other } = await start({
+    ...REPLICATED,
+    sets: 2,
+    stripe: { count: 2, coalesce: true },
+  })
+  const { network, timeline, bricks } = cluster
+  const loc = await rig.finish(one.loc('/f'))
+  network.filter = (from, to, bytes) =>
+    to !== 'brick-0' || from !== rig.client(1).name || bytes.readUInt32BE(24) !== GFS3_OP_UNLINK
+  void other.unlink('/f')
+  const hasDeleted = brick => !rootOf(brick).entries.has('f')
+  await timeline.run(timeline.now + 1000, () => bricks.filter(hasDeleted).length === 2)
+  expect(bricks.filter(hasDeleted)).toHaveLength(2)
+  expect(errnoOf(await rig.finish(one.top.truncate(one.ctx, { loc, offset: 1 })))).toBe(
+    Errno.ESTALE,
+  )
 })

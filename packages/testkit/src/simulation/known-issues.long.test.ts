@@ -3,7 +3,6 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
-import { Errno, OpenFlag } from '@ashlar/core'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -18,8 +17,6 @@ const SETTLE_MS = 90_000
 const [OLD, NEW] = ['o'.repeat(8 * SECTOR_BYTES), 'n'.repeat(8 * SECTOR_BYTES)]
 /** GFS3_OP_RENAME. */
 const RENAME = 8
-/** GFS3_OP_UNLINK. */
-const UNLINK = 5
 const BRICKS = [0, 1, 2]
 const REPLICATED: Plan = {
   ...makePlan(1, { shape: 'replica-3' }),
@@ -219,33 +216,6 @@ test('self-heal completes a deletion on disperse that a crash interrupts while a
   expect(BRICKS.filter(hasFile)).toEqual([])
 })
 
-knownFault(KnownFault.HALF_DELETED, true, () =>
-  opensHalfDeleted(makePlan(1, { shape: 'replica-3' })),
-)
-knownFault(`${KnownFault.HALF_DELETED}, on disperse`, true, () => opensHalfDeleted(DISPERSED))
-
-async function opensHalfDeleted(plan: Plan) {
-  const rig = await DirectedVolume.start({ ...plan, clients: 2 })
-  const [one, other] = [rig.client(0).volume, rig.client(1).volume]
-  await rig.finish(one.write('/f', 'old'))
-  await rig.pass(3000)
-  const [loc, entry] = await rig.finish(Promise.all([one.loc('/f'), other.free('/f')]))
-  rig.cluster.stopBrick(2, false)
-  await rig.pass(4000)
-  good(
-    await rig.finish(
-      other.graph.xlator('gv0-client-1').unlink(other.ctx, { loc: entry, xflags: 0 }),
-    ),
-  )
-  const fd = one.graph.openFd(loc.inode, { flags: OpenFlag.RDWR, pid: 1 })
-  let isAnswered = false
-  void one.top.open(one.ctx, { loc, fd, flags: fd.flags }).then(reply => {
-    isAnswered = reply.ok || reply.errno === Errno.ESTALE
-  })
-  await rig.pass(15_000)
-  return isAnswered
-}
-
 knownFault(KnownFault.RACING_LINK, 0, async () => {
   const { rig, clients, fds } = await twoClients(DISPERSED)
   const [one, other] = clients.map(({ volume }) => volume)
@@ -301,22 +271,4 @@ knownFault(KnownFault.LONE_ARBITER, [], async () => {
     pending.push(...cluster.bricks.flatMap(pendingHeals))
   }
   return pending
-})
-
-knownFault(KnownFault.HALF_DELETED_STRIPE, Errno.ESTALE, async () => {
-  const stripe = { count: 2, coalesce: true }
-  const { rig, clients } = await twoClients({ ...REPLICATED, sets: 2, stripe })
-  const [deleting, other] = clients
-  const { network, timeline, bricks } = rig.cluster
-  await rig.finish(other.volume.write('/g', OLD))
-  await rig.pass(3000)
-  const loc = await rig.finish(other.volume.loc('/g'))
-  // The unlink is late on one brick.
-  network.filter = (from, to, bytes) =>
-    to !== 'brick-0' || from !== deleting.name || bytes.readUInt32BE(24) !== UNLINK
-  void deleting.volume.unlink('/g')
-  const isGone = brick => !rootOf(brick).entries.has('g')
-  await timeline.run(timeline.now + 1000, () => bricks.filter(isGone).length === 2)
-  expect(bricks.filter(isGone)).toHaveLength(2)
-  return errnoOf(await rig.finish(other.volume.top.truncate(other.volume.ctx, { loc, offset: 1 })))
 })

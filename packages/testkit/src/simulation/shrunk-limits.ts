@@ -21,6 +21,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     watchedObjects: [2, 6],
     watchedChanges: [1, 4],
     recentHeals: [1, 2],
+    recentRemovals: [4],
     journalBatchItems: [1, 4],
     grantHistoryFiles: [1],
     absentIdleClients: [1, 2],

@@ -52,6 +52,7 @@ import {
   touchOf,
 } from './mdata.ts'
 import type { posixOptions } from './options.ts'
+import { RecentRemovals } from './recent-removals.ts'
 import { RemovedFiles } from './removed-files.ts'
 import { Tree } from './tree.ts'
 import { UnstoredTimes } from './unstored-times.ts'
@@ -129,6 +130,7 @@ export class Brick extends Tree {
   readonly stat = new sys.Stat()
   readonly #directoryStat = new sys.Stat()
   readonly removed: RemovedFiles
+  readonly removals: RecentRemovals
   readonly #dirty = new Map<Gfid, Inode>()
   readonly changing: ChangingName
   readonly custody: Custody
@@ -150,6 +152,7 @@ export class Brick extends Tree {
     this.openFlags = sys.O.CLOEXEC | (opened.readOnly ? sys.O.NOATIME : 0)
     this.inodes = self.contextKey<InodeState>()
     this.fds = self.contextKey<FdState>()
+    this.removals = new RecentRemovals(self.env)
     this.removed = new RemovedFiles(self.env.clock)
     this.custody = new Custody(opened.root, self.env.random, opened.readOnly)
     const restored = this.custody.behind ? restoreLostHandles(this, this.custody) : 0

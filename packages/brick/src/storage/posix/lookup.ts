@@ -8,9 +8,10 @@ import {
   causeOf,
   type Ctx,
   decodeName,
-  type Dict,
+  Dict,
   Errno,
   failure,
+  type Failure,
   type FopArgs,
   type Gfid,
   Iatt,
@@ -21,7 +22,9 @@ import {
   S_IFMT,
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
+import { JUST_REMOVED } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import { isMissing } from '../disk.ts'
 import type { Brick, Entry } from './brick.ts'
 import { removeUnfinished } from './changing-name.ts'
 import { withContent } from './content.ts'
@@ -113,17 +116,21 @@ function lookupGfid(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   const { inode } = args.loc
   if (!inode.linked) return failure(Errno.EINVAL)
   const object = brick.object(inode)
-  if (typeof object === 'number')
-    return object === -Errno.ENOENT ? failure(Errno.ESTALE) : unreadable(object)
+  if (typeof object === 'number') return isMissing(object) ? stale(brick, args) : unreadable(object)
   const state = brick.state(inode)
   if (state.unlinked && args.xdata?.getNumber(UNLINKED_LOOKUP) === undefined)
-    return failure(Errno.ESTALE)
+    return stale(brick, args)
   const stat = brick.iatt(inode, object.path)
   if (state.unlinked) stat.nlink = 0
   const xdata = answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat })
   if (typeof xdata === 'number') return failure(-xdata)
   const postparent = inode.gfid === ROOT_GFID ? stat.clone() : new Iatt()
   return { ok: true, stat, postparent, xdata }
+}
+
+function stale(brick: Brick, { loc, xdata }: FopArgs['lookup']): Failure {
+  const reports = xdata?.has(JUST_REMOVED) === true && brick.removals.has(loc.inode.gfid)
+  return failure(Errno.ESTALE, reports ? new Dict().setUint(JUST_REMOVED, 1) : undefined)
 }
 
 export function stat(brick: Brick, _ctx: Ctx, args: FopArgs['stat']): Reply<'stat'> {

@@ -83,6 +83,7 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
   if (inode !== undefined && (links > 1 || brick.state(inode).unlinked))
     xdata = brick.nameless.migrated(inode, args.xdata, reportSurvivor(args.xdata, inode, xdata))
   const gone = links <= 1 ? inode?.gfid : undefined
+  if (gone !== undefined) brick.removals.add(ctx, gone)
   return {
     ok: true,
     preparent,
@@ -190,6 +191,7 @@ export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rm
         )
   if (removed < 0) return failure(removed === -Errno.EEXIST ? Errno.ENOTEMPTY : -removed)
   if (gfid !== NULL_GFID) forgetDirectory(brick, gfid, entry)
+  brick.removals.add(ctx, gfid)
   brick.touchParent(ctx, entry.parent, REMOVE_TOUCH)
   return {
     ok: true,

@@ -118,6 +118,7 @@ export function rename(brick: Brick, ctx: Ctx, args: FopArgs['rename']): Reply<'
   if (victim !== undefined && (!last || brick.state(victim).unlinked))
     xdata = reportSurvivor(args.xdata, victim, xdata)
   const gone = last || (!same && target?.directory === true) ? target?.inode?.gfid : undefined
+  if (gone !== undefined) brick.removals.add(ctx, gone)
   return {
     ok: true,
     stat,

@@ -110,8 +110,6 @@ const RULES: readonly (readonly [Finding['guarantee'], string, (each: Case) => b
   ['entries', KnownFault.RETURNED_FILE, followsUndoneEntry],
   ['entries', KnownFault.REPLACED_DIRECTORY, followsFailedReplacement],
   ['availability', KnownFault.RACING_LINK, followsRacingLink],
-  ['availability', KnownFault.HALF_DELETED, meetsDeletionWhileDegraded],
-  ['availability', KnownFault.HALF_DELETED_STRIPE, meetsDeletionOfStripes],
   ['availability', KnownFault.UNDECIDED_STRIPE, followsDeadWriter],
   ['availability', KnownFault.TORN_RENAME, followsTornRename],
   ['availability', KnownFault.LONE_ARBITER, meetsLoneArbiter],
@@ -120,15 +118,6 @@ const RULES: readonly (readonly [Finding['guarantee'], string, (each: Case) => b
 /** The last write of a rename is its target. */
 function targetOf({ writes }: Call): string {
   return [...writes.keys()].at(-1) as string
-}
-
-/** The call may have added or removed a name of one of the finding's objects. */
-function changesLinks({ history, finding: { subjects } }: Case, call: Call): boolean {
-  if (call.fop !== 'link' && call.fop !== 'unlink' && call.fop !== 'rename') return false
-  return (
-    subjects.includes(call.gfid ?? '') ||
-    history.calls.some(({ writes }) => subjects.includes(writes.get(targetOf(call)) ?? ''))
-  )
 }
 
 /** A power failure has come before a change of this very entry was durable. */
@@ -184,21 +173,6 @@ function followsRacingLink({ plan, call, earlier, faultyFrom }: Case): boolean {
       directories.includes(directoryOf(targetOf(link))) &&
       isRaced(link),
   )
-}
-
-function meetsDeletionWhileDegraded({ plan, call, earlier, faultyFrom }: Case): boolean {
-  const isRefused =
-    call.errno === Errno.ENOTCONN || (call.errno === Errno.EIO && plan.disperse !== undefined)
-  const isDeleting = ({ fop, gfid, ended }: Call): boolean =>
-    fop === 'unlink' && gfid === call.gfid && ended > call.started - CACHE_MS
-  return faultyFrom !== undefined && isRefused && earlier.some(isDeleting)
-}
-
-function meetsDeletionOfStripes(each: Case): boolean {
-  const { plan, call, earlier } = each
-  const isDeleting = (other: Call): boolean =>
-    other.fop === 'unlink' && other.ended > call.ended && changesLinks(each, other)
-  return plan.stripe !== undefined && call.errno === Errno.EIO && earlier.some(isDeleting)
 }
 
 /** The file's writer has died with its lock during these faults, or just before them. */

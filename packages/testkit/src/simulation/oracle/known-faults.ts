@@ -12,13 +12,11 @@ export const KnownFault = {
   REPLACED_DIRECTORY: 'a failed rename of a directory removes the empty one that it was to replace',
   RACING_LINK:
     'a link that races with a removal leaves a dispersed directory outdated on one brick',
-  HALF_DELETED: 'a call on a file that is being deleted gets ENOTCONN or EIO while a brick is down',
   MIGRATED_FILE: 'an open file is lost if another client migrates and then deletes it',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
   UNDECIDED_STRIPE:
     'a stripe fails while a brick is down, if its writer has died between two sessions',
   LONE_ARBITER:
     'a new file is never healed if both data bricks of an arbiter set fail before its sync',
-  HALF_DELETED_STRIPE: 'a call on a striped file that is being deleted gets EIO',
   OVERTAKEN_SIZE: 'a read keeps an old size if a write or an invalidation overtakes its GETATTR',
 } as const

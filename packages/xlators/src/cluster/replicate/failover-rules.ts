@@ -11,6 +11,10 @@ export function failoverRules(set: ReplicaSet, selector: ReadSelector): Failover
   return {
     xdata: selector.changelogXdata(),
     absenceMs: () => set.options['absent-brick-timeout'] * 1000,
+    blamed(replies) {
+      const { accused, accusedMetadata } = selector.interpret(replies)
+      return accused | accusedMetadata
+    },
     isSplit(replies) {
       const { data, metadata } = selector.interpret(replies)
       if (data !== NO_CHILDREN && metadata !== NO_CHILDREN) return false

@@ -141,6 +141,7 @@ class Replicate implements HealingXlator {
     this.#lookups = {
       set,
       selector: this.#selector,
+      locking: this.#locking,
       healName: (parent, name) => this.healer.healName(parent, name),
       found: gfid => this.#foundDamage(gfid),
     }

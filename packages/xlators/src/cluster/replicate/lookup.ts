@@ -34,22 +34,28 @@ import {
   first,
   has,
   indices,
+  judgeExistence,
+  judgesOfEntry,
   LOOKUP_CONTENT,
   NO_CHILDREN,
   only,
+  type Sighting,
   size,
   without,
 } from '@ashlar/formats'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
+import { sightingOf } from '../shared/sightings.ts'
+import type { InodeState } from './inode-state.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { joinAttributes } from './reply-attributes.ts'
+import type { EntryLocking } from './transaction/entry-locking.ts'
 import { parentLoc } from './transaction/entry.ts'
 
 const GFID_REQ = 'gfid-req'
 const PARENT_ENTRYLK = 'glusterfs.parent-entrylk'
-/** Retries of a lookup on which the bricks disagree, and the first delay, which doubles. */
+/** Retries of a lookup on which the bricks disagree, and the first delay on GlusterFS's bricks, which doubles. */
 const ATTEMPTS_MAX = 4
 const ATTEMPT_MS = 10
 
@@ -64,6 +70,7 @@ export function isHidden(name: string, ctx: Ctx): boolean {
 export interface LookupDeps {
   readonly set: ReplicaSet
   readonly selector: ReadSelector
+  readonly locking: EntryLocking
   readonly healName: HealName
   /** Called for an inode that needs a heal. */
   readonly found: (gfid: Gfid) => void
@@ -100,7 +107,9 @@ async function lookupReplicas(
   if (quick !== undefined) return quick
   let asking = args
   for (let attempt = 0; ; attempt++) {
-    let round = await lookupAll(deps, ctx, asking)
+    let round = await (attempt === 0
+      ? lookupAll(deps, ctx, asking)
+      : lookupAtRest(deps, ctx, asking, attempt))
     if (isReplaced(args, round)) {
       // The caller's fresh lookup must not go just to a brick that has missed the replacement.
       if (round.replies.some(reply => reply !== undefined && isAnswer(reply)))
@@ -121,12 +130,36 @@ async function lookupReplicas(
     // The bricks do not reply at the same instant, so a concurrent entry operation can look like a
     // mismatch: retry.
     const unsure =
-      'ok' in decided ? decided.errno === Errno.EIO : isArbiterAlone(set, round, decided)
+      'ok' in decided
+        ? decided.errno === Errno.EIO
+        : isArbiterAlone(set, round, decided) ||
+          (attempt === 0 &&
+            round.asked !== set.all &&
+            isBusy(round) &&
+            !set.hasQuorum(succeeded(decided.replies)))
     if (!unsure || attempt >= ATTEMPTS_MAX) {
       return 'ok' in decided ? decided : staleIfReplaced(args, conclude(deps, ctx, asking, decided))
     }
-    await delay(set.env.clock, ATTEMPT_MS * 2 ** attempt)
   }
+}
+
+/**
+ * Excludes entry operations by the name's lock. On a GlusterFS brick, the holder's unlink could be waiting for a lock
+ * of the caller, so the lookup only pauses there.
+ */
+async function lookupAtRest(
+  deps: LookupDeps,
+  ctx: Ctx,
+  args: FopArgs['lookup'],
+  attempt: number,
+): Promise<Round> {
+  const { set, locking } = deps
+  if (!set.allSupport(set.up, 'removesLockedFiles')) {
+    await delay(set.env.clock, ATTEMPT_MS * 2 ** (attempt - 1))
+    return lookupAll(deps, ctx, args)
+  }
+  const held = await locking.acquire(ctx, [{ loc: parentLoc(set, args.loc), name: args.loc.name }])
+  return lookupAll(deps, ctx, args).finally(() => held.ok && held.release())
 }
 
 /**
@@ -226,15 +259,11 @@ function isReplaced({ loc }: FopArgs['lookup'], { asked, replies }: Round): bool
  * True if most bricks have deleted the file, and a power failure has left only its handle on the others. A caller
  * that asks for deleted files must see it: it may be open on the one brick that has not restarted since.
  */
-function isOrphan(
-  set: ReplicaSet,
-  { loc, xdata }: FopArgs['lookup'],
-  { asked, replies }: Round,
-): boolean {
+function isOrphan(set: ReplicaSet, { loc, xdata }: FopArgs['lookup'], { replies }: Round): boolean {
   if (loc.name !== '' || xdata?.has(UNLINKED_LOOKUP) === true) return false
-  const nameless = whose(replies, asked, reply => reply.ok && reply.stat.nlink === 0)
-  if (nameless === NO_CHILDREN || nameless !== succeeded(replies)) return false
-  return 2 * size(whose(replies, asked, reply => !reply.ok && isGone(reply))) > set.count
+  return (
+    succeeded(replies) !== NO_CHILDREN && judgeExistence(set, sightingOf(set, replies)) === 'gone'
+  )
 }
 
 /** True if the entry is left only in a directory that a quorum has removed. To a fresh lookup, ESTALE is about the parent. */
@@ -289,7 +318,7 @@ async function isAbsenceUnproven(
   const directory = answered === NO_CHILDREN ? set.self.inodes.root : parentLoc(set, loc).inode
   const state = await selector.state(ctx, directory)
   if ('ok' in state) return isCritical || !(isGone(state) || set.hasQuorum(lacking))
-  return without(lacking, state.accused) === NO_CHILDREN
+  return judgeExistence(set, entrySighting(NO_CHILDREN, lacking, state)) !== 'gone'
 }
 
 /** Settles a mismatch by a name heal, or else by the good replicas of the parent. */
@@ -337,12 +366,15 @@ async function byGoodDirectory(
   const parent = parentLoc(set, args.loc)
   const state = await selector.state(ctx, parent.inode)
   const answered = whose(round.replies, round.asked, isAnswer)
-  const good = 'ok' in state ? answered : answered & without(set.all, state.accused)
-  // Every reachable replica of the parent is stale, and the good one may be down.
-  if (good === NO_CHILDREN && answered !== set.all) return failure(Errno.EIO)
-  const judges = good === NO_CHILDREN ? answered : good
-  const there = succeeded(round.replies) & judges
-  if (there === NO_CHILDREN) return failure(Errno.ENOENT)
+  const sighting = entrySighting(
+    succeeded(round.replies),
+    answered,
+    'ok' in state ? undefined : state,
+  )
+  const existence = judgeExistence(set, sighting)
+  if (existence !== 'exists') return failure(existence === 'gone' ? Errno.ENOENT : Errno.EIO)
+  const judges = judgesOfEntry(set, sighting)
+  const there = sighting.holders & judges
   if (gfids(round, there).size > 1) return failure(Errno.EIO)
   if (there !== judges && answered === set.all && !isRepeated) {
     // A heal may have removed the entry from a stale replica, and then its blame, since that has replied.
@@ -351,6 +383,16 @@ async function byGoodDirectory(
       return byGoodDirectory(deps, ctx, args, again, true)
   }
   return restricted(round, there)
+}
+
+/** Without the state of the `directory`, no brick is known to be stale. */
+function entrySighting(
+  holders: ChildMask,
+  answered: ChildMask,
+  directory: InodeState | undefined,
+): Sighting {
+  const current = without(answered, directory?.accused ?? NO_CHILDREN)
+  return { subject: 'entry', holders, lacking: without(answered, holders), current }
 }
 
 /** True if only the arbiter has the entry, and a data brick reports that it does not exist. */

@@ -37,16 +37,20 @@ import {
 import {
   BAD_INODE,
   type ChildMask,
+  type Existence,
   first,
   has,
   indices,
+  judgeExistence,
   NO_CHILDREN,
   only,
+  type Sighting,
   without,
 } from '@ashlar/formats'
 import type { Use } from '../shared/failover/index.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { NO_QUORUM, succeeded, whose } from '../shared/replies.ts'
+import { requestRemovals, sightingOf } from '../shared/sightings.ts'
 import { InSyncCheck } from './in-sync-check.ts'
 import { favoriteOf } from './heal/split-brain.ts'
 import {
@@ -63,14 +67,11 @@ import { gfidLoc } from './transaction/lock-calls.ts'
 
 const INODELK_COUNT = 'glusterfs.inodelk-count'
 const PATHINFO = 'trusted.glusterfs.pathinfo'
-/** The pauses between the refreshes of an inode that a removal in progress may have taken from some bricks. */
+/** Without `inodeStates`, bricks do not report a removal in progress, so a refresh is repeated after these pauses. */
 const REMOVAL_PAUSES_MS = [1, 10, 100]
 const NO_GOOD_REPLICA = failure(Errno.EIO)
 /** Scratch buffer for the gfid that read-hash-mode hashes. */
 const HASHED = Buffer.alloc(GFID_BYTES)
-
-/** Errors of a brick that does not have the inode. */
-const LACKING: ReadonlySet<Errno> = new Set([Errno.ENOENT, Errno.ESTALE])
 
 /** The inputs of the read policy; both Inode and Iatt provide them. */
 interface Identified {
@@ -293,7 +294,7 @@ export class ReadSelector {
     const { generation } = set
     const began = set.env.clock.monotonic()
     const loc = gfidLoc(inode)
-    const xdata = this.changelogXdata(new Dict())
+    const xdata = requestRemovals(set, this.changelogXdata())
     const caller: Ctx = { ...ctx, uid: 0, gid: 0, groups: [] }
     const fd = openFdOf(inode)
     const replies = await set.queryAll(
@@ -311,53 +312,40 @@ export class ReadSelector {
       return replies.find((reply): reply is Failure => reply?.ok === false) ?? NO_QUORUM
     }
     const found = this.interpret(replies)
-    const lacking = whose(replies, set.up, reply => !reply.ok && LACKING.has(reply.errno))
-    const isKnown =
-      set.hasQuorum(answered) ||
-      (set.hasQuorum(answered | lacking) && (await this.#isNewTo(ctx, inode, lacking, found)))
-    if (isKnown) return this.cache(inode, generation, found, began)
-    if (await this.#wasDeleted(ctx, inode, without(lacking, found.accused)))
-      return failure(Errno.ESTALE)
-    // A removal does not lock the inode, and reaches the bricks at different times.
+    if (set.hasQuorum(answered)) return this.cache(inode, generation, found, began)
+    const subject = fd === undefined ? 'inode' : 'open-file'
+    const sighting = sightingOf(set, replies, found.accused | found.accusedMetadata)
+    const existence = await this.#existence(ctx, inode, { ...sighting, subject })
+    if (existence === 'exists') return this.cache(inode, generation, found, began)
+    if (existence === 'gone') return failure(Errno.ESTALE)
     const pauseMs = REMOVAL_PAUSES_MS[attempt]
-    if (pauseMs === undefined || without(lacking, found.accused) === NO_CHILDREN) return NO_QUORUM
+    if (
+      pauseMs === undefined ||
+      set.allSupport(without(sighting.lacking, found.accused), 'inodeStates')
+    )
+      return NO_QUORUM
     await delay(set.env.clock, pauseMs)
     return this.#refresh(ctx, inode, use, attempt + 1)
   }
 
-  /** True if a quorum lacks the inode although it has all entries of a directory that had it. */
-  async #wasDeleted(ctx: Ctx, inode: Inode, lacking: ChildMask): Promise<boolean> {
+  /** Consults the inode's directories until one decides. */
+  async #existence(ctx: Ctx, inode: Inode, sighting: Sighting): Promise<Existence> {
     const set = this.#set
-    if (!set.hasQuorum(lacking)) return false
-    for (const { parent } of inode.dentries) {
-      const state = await this.state(ctx, parent)
-      if (!('ok' in state) && set.hasQuorum(lacking & state.metadata & ~state.accused)) return true
-    }
-    return false
-  }
-
-  /**
-   * True if the bricks `lacking` missed the inode's creation, rather than having deleted it: its
-   * holders blame them, they are blamed for the parent's entries, and a good replica of the parent
-   * has the entry. Every write then met quorum without them, so the holders know of all blame.
-   */
-  async #isNewTo(
-    ctx: Ctx,
-    inode: Inode,
-    lacking: ChildMask,
-    { accused }: Interpretation,
-  ): Promise<boolean> {
-    if (lacking === NO_CHILDREN || without(lacking, accused) !== NO_CHILDREN) return false
-    const set = this.#set
+    let existence = judgeExistence(set, sighting)
     for (const { parent, name } of inode.dentries) {
+      if (existence !== 'undecided' || sighting.lacking === NO_CHILDREN) break
       const state = await this.state(ctx, parent)
-      if ('ok' in state || without(lacking, state.accused) !== NO_CHILDREN) continue
+      if ('ok' in state) continue
+      // A brick that lacks the directory is neither good nor blamed.
+      const current = without(state.data | state.metadata, state.accused)
       const loc = entryLoc(parent, name, set.self.inodes.create())
-      const good = without(set.up, state.accused)
-      const replies = await set.onAll(good, child => child.lookup(ROOT_CTX, { loc }))
-      if (replies.some(reply => reply?.ok === true && reply.stat.gfid === inode.gfid)) return true
+      const replies = await set.onAll(sighting.holders & current, child =>
+        child.lookup(ROOT_CTX, { loc }),
+      )
+      const named = whose(replies, current, reply => reply.ok && reply.stat.gfid === inode.gfid)
+      existence = judgeExistence(set, { ...sighting, current, named })
     }
-    return false
+    return existence
   }
 
   /**

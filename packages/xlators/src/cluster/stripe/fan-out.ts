@@ -54,11 +54,21 @@ export async function onPieces<R extends { readonly ok: true }>(
 ): Promise<R[] | Failure> {
   const replies = await Promise.all(file.pieces.children.map(async (child, i) => call(child, i)))
   const failed = firstFailure(replies)
-  return failed === undefined ? (replies as R[]) : explain(file, failed)
+  return failed === undefined
+    ? (replies as R[])
+    : explain(file, failed, replies[file.pieces.primary])
 }
 
-/** A caller would take ENOENT or ESTALE of one piece to mean that the file has been deleted. */
-export function explain(file: StripedFile, failed: Failure): Promise<Failure> | Failure {
+/**
+ * A caller would take ENOENT or ESTALE of one piece to mean that the file has been deleted. Only the reply of the
+ * `primary` piece means that, whereas a lookup could reach a replica on which the removal is late.
+ */
+export function explain(
+  file: StripedFile,
+  failed: Failure,
+  primary?: { readonly ok: true } | Failure,
+): Promise<Failure> | Failure {
+  if (primary !== undefined && isAbsent(primary)) return failure(Errno.ESTALE)
   return isAbsent(failed) ? missingPiece(file.set, file.ctx, file.loc) : failed
 }
 

@@ -103,7 +103,8 @@ export async function truncate(
     const last =
       pieces.coalesce && size > 0 ? Math.floor((size - 1) / pieces.blockSize) % pieces.count : -1
     const first = last < 0 ? undefined : await change(last)
-    if (first?.ok === false) return explain(file, first)
+    if (first?.ok === false)
+      return explain(file, first, last === pieces.primary ? first : undefined)
     const replies = await onPieces(file, (_, index) => (index === last && first) || change(index))
     return 'ok' in replies ? replies : mergeChanges(pieces, replies)
   })

@@ -33,6 +33,7 @@ import {
   first,
   has,
   indices,
+  judgeExistence,
   judgeReplicas,
   NO_CHILDREN,
   reporters,
@@ -221,7 +222,9 @@ export class EntryTransactions {
     const there = succeeded(replies)
     if (there === NO_CHILDREN) return undefined
     if (!complete) return set.hasQuorum(there) ? undefined : NO_QUORUM
-    return good !== NO_CHILDREN && (there & good) === NO_CHILDREN
+    const lacking = without(members, there)
+    return judgeExistence(set, { subject: 'entry', holders: there, lacking, current: good }) ===
+      'gone'
       ? worstOf(failuresIn(replies))
       : undefined
   }

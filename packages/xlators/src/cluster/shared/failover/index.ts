@@ -24,6 +24,7 @@ import type { ChildSet } from '../child-set.ts'
 import { succeeded } from '../replies.ts'
 import { Absences } from './absences.ts'
 import { TICK_MS } from './late-reads.ts'
+import { isJustRemoved, requestRemovals, showRemoval } from '../sightings.ts'
 import { SilenceWatch } from './silence.ts'
 
 /** For so long, bricks that were found to have an inode's current data are not queried again. */
@@ -50,6 +51,8 @@ export interface FailoverRules {
   readonly xdata: Dict
   /** Whether the bricks that have replied to such a lookup are enough. At least one has the inode. */
   serves(replies: Lookups, use: Use): boolean
+  /** The bricks that may have missed a change of the inode or of its links. */
+  blamed(replies: Lookups): ChildMask
   /** Whether the inode is in a split-brain that the bricks without a reply could not decide. */
   isSplit?(replies: Lookups): boolean
   /** Whether `bricks` alone could heal the inode, judged by the replies of all. */
@@ -140,6 +143,10 @@ export class Failover {
     return !(await this.#serve(this.#set.up, gfids, use))
   }
 
+  isJustRemoved(gfid: Gfid): Promise<boolean> {
+    return isJustRemoved(this.#set, this.#rules, gfid)
+  }
+
   /** True if a change must call `ready` first. */
   get unsettled(): boolean {
     this.#watch.checkPause()
@@ -196,7 +203,7 @@ export class Failover {
     const check =
       this.#checks.get(key) ??
       set.withInode(gfid, 0, async inode => {
-        const { xdata } = this.#rules
+        const xdata = requestRemovals(set, this.#rules.xdata)
         const args = {
           loc: inodeLoc(inode),
           xdata: use === 'unlink' ? xdata.clone().setUint(OPEN_FD_COUNT, 0) : xdata,
@@ -207,7 +214,7 @@ export class Failover {
         if (succeeded(replies) === NO_CHILDREN || this.#suffice(replies, use)) return true
         if (this.#rules.isSplit?.(replies) === true) return true
         this.#checks.delete(key)
-        return false
+        return inode.fdCount === 0 && showRemoval(set, this.#rules, replies)
       })
     this.#checks.set(key, check)
     return check

@@ -60,6 +60,15 @@ function lacksQuorum(reply: AnyReply): boolean {
   return !reply.ok && reply.errno === Errno.ENOTCONN && reply.outcome === 'unsent'
 }
 
+/** The inode whose removal may have made the bricks disagree on a failed fop. A descriptor outlives a removal. */
+function contestedInode(fop: FopName, args: Args, reply: AnyReply): Gfid | undefined {
+  if (reply.ok || (reply.errno !== Errno.ENOTCONN && reply.errno !== Errno.EIO)) return undefined
+  if (fop === 'link') return reply.outcome && args.oldloc?.inode.gfid
+  // Callers of a lookup take its ESTALE for proof, and delete shards and linkto files.
+  if (fop === 'lookup' || kindOf(fop) === 'creation' || kindOf(fop) === 'removal') return undefined
+  return args.loc?.inode.linked === true ? args.loc.inode.gfid : undefined
+}
+
 /** A translator above may have changed other sets in the same call. */
 function withoutOutcome(reply: AnyReply): AnyReply {
   return reply.ok || reply.outcome === undefined ? reply : failure(reply.errno, reply.xdata)
@@ -85,6 +94,7 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
     generation !== set.generation
 
   function repeating(
+    fop: FopName,
     run: (attempt: Attempt) => Promise<AnyReply>,
     mustRepeat: (reply: AnyReply, attempt: Attempt) => boolean | Promise<boolean>,
   ): AnyFop {
@@ -113,9 +123,15 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
     }
     return (ctx, args) => {
       const first = begin(ctx, args)
-      return run(first).then(reply =>
-        wasAbsent(first.returns) ? repeat(reply, first) : withoutOutcome(reply),
-      )
+      const conclude = (reply: AnyReply): AnyReply | Promise<AnyReply> =>
+        wasAbsent(first.returns) ? repeat(reply, first) : withoutOutcome(reply)
+      return run(first).then(reply => {
+        const gfid = contestedInode(fop, args, reply)
+        if (gfid === undefined) return conclude(reply)
+        return failover
+          .isJustRemoved(gfid)
+          .then(is => (is ? failure(Errno.ESTALE) : conclude(reply)))
+      })
     }
   }
 
@@ -134,7 +150,7 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
         ? runForEntry(attempt, ctx.entryOnly)
         : call(ctx, args)
     }
-    return repeating(run, (reply, attempt) => {
+    return repeating(fop, run, (reply, attempt) => {
       // Only an EIO can also mean damage.
       if (!reply.ok)
         return (
@@ -189,6 +205,7 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
       }
     }
     return repeating(
+      fop,
       run,
       (reply, attempt) =>
         isRepeatable(fop, attempt.args, reply) &&
