@@ -201,3 +201,17 @@ test('a truncate of a half-deleted striped file fails with ESTALE', async () => 
     Errno.ESTALE,
   )
 })
+
+test('a link that races with a removal leaves its dispersed directory current on all bricks', async () => {
+  const { rig, cluster, one, other, done } = await start(DISPERSED)
+  await done(one.mkdir('/d'))
+  await rig.pass(3000)
+  const [oldloc, free, loc] = await rig.finish(
+    Promise.all([one.loc('/f'), one.free('/d/g'), other.free('/f')]),
+  )
+  await done(other.graph.xlator('gv0-client-2').unlink(other.ctx, { loc, xflags: 0 }))
+  const newloc = { ...free, inode: oldloc.inode, gfid: oldloc.gfid }
+  expect(errnoOf(await rig.finish(one.top.link(one.ctx, { oldloc, newloc })))).toBe(Errno.ESTALE)
+  cluster.brick(0).disk.troubles.full = true
+  await done(one.mkdir('/d/e'))
+})

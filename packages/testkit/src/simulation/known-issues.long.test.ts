@@ -216,23 +216,6 @@ test('self-heal completes a deletion on disperse that a crash interrupts while a
   expect(BRICKS.filter(hasFile)).toEqual([])
 })
 
-knownFault(KnownFault.RACING_LINK, 0, async () => {
-  const { rig, clients, fds } = await twoClients(DISPERSED)
-  const [one, other] = clients.map(({ volume }) => volume)
-  for (const fd of fds) fd.unref()
-  good(await rig.finish(one.mkdir('/d')))
-  await rig.pass(3000)
-  const [oldloc, newloc, loc] = await rig.finish(
-    Promise.all([one.loc('/f'), one.free('/d/g'), other.free('/f')]),
-  )
-  // The unlink is ahead of the link on one brick.
-  good(await rig.finish(other.graph.xlator('gv0-client-2').unlink(other.ctx, { loc, xflags: 0 })))
-  const link = { oldloc, newloc: { ...newloc, inode: oldloc.inode, gfid: oldloc.gfid } }
-  await rig.finish(one.top.link(one.ctx, link))
-  rig.cluster.brick(0).disk.troubles.full = true
-  return errnoOf(await rig.finish(one.mkdir('/d/e')))
-})
-
 knownFault(KnownFault.UNDECIDED_STRIPE, OLD, async () => {
   const disperse = { redundancy: 1, undoLog: 'sync' } as const
   const rig = await DirectedVolume.start({ ...DISPERSED, disperse, clients: 2 })

@@ -109,7 +109,6 @@ export function aftermathOf(history: History, finding: Finding, plan: Plan): str
 const RULES: readonly (readonly [Finding['guarantee'], string, (each: Case) => boolean])[] = [
   ['entries', KnownFault.RETURNED_FILE, followsUndoneEntry],
   ['entries', KnownFault.REPLACED_DIRECTORY, followsFailedReplacement],
-  ['availability', KnownFault.RACING_LINK, followsRacingLink],
   ['availability', KnownFault.UNDECIDED_STRIPE, followsDeadWriter],
   ['availability', KnownFault.TORN_RENAME, followsTornRename],
   ['availability', KnownFault.LONE_ARBITER, meetsLoneArbiter],
@@ -152,26 +151,6 @@ function followsFailedReplacement({ plan, finding, earlier, entry = '' }: Case):
     finding.text.endsWith('not -') &&
     isDirectory(last?.writes.get(entry)) &&
     changes.some(hasLostTarget)
-  )
-}
-
-/** The call changes the directory of a link that raced with a removal just before the fault. */
-function followsRacingLink({ plan, call, earlier, faultyFrom }: Case): boolean {
-  if (plan.disperse === undefined || faultyFrom === undefined) return false
-  const directoryOf = (entry: string): string => entry.split('/')[0] as string
-  const directories = [call.gfid, ...[...call.writes.keys()].map(directoryOf)]
-  const isRaced = (link: Call): boolean =>
-    earlier.some(
-      ({ fop, gfid, started, ended }) =>
-        fop === 'unlink' && gfid === link.gfid && started < link.ended && ended > link.started,
-    )
-  return earlier.some(
-    link =>
-      link.fop === 'link' &&
-      link.started < faultyFrom &&
-      link.ended > faultyFrom - EAGER_LOCK_MS &&
-      directories.includes(directoryOf(targetOf(link))) &&
-      isRaced(link),
   )
 }
 

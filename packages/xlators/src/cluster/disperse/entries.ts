@@ -13,6 +13,7 @@ import {
   type FopArgs,
   type Gfid,
   inodeLoc,
+  internalFop,
   isGone,
   type Loc,
   NULL_GFID,
@@ -31,10 +32,13 @@ import {
   type StatReply,
 } from '@ashlar/core'
 import { type ChildMask, first, has, indices, withInitialState } from '@ashlar/formats'
+import { internalCtx } from '../shared/child-set.ts'
 import { survivorsIn } from '../shared/link-changes.ts'
-import { succeeded } from '../shared/replies.ts'
-import type { Success } from './combine.ts'
+import { failuresIn, succeeded } from '../shared/replies.ts'
+import { isJustRemoved } from '../shared/sightings.ts'
+import type { Replies, Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
+import { failoverRules } from './failover-rules.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
 import type { Inspector } from './inspect.ts'
 import { NewFileLock } from './new-file-lock.ts'
@@ -99,8 +103,34 @@ export class EntryFops {
     return this.#relinking<EntryReply>(
       ctx,
       (child, guarded) => child.link(guarded, args),
-      call => this.#run(ctx, [args.newloc], call),
+      call =>
+        this.#locked(ctx, [args.newloc], undefined, locks =>
+          this.#transactions.apply(ctx, locks, call, undefined, (replies, guarded) =>
+            this.#yieldToRemoval(guarded, args, replies),
+          ),
+        ),
     )
+  }
+
+  /**
+   * A link and the removal of the file's last name lock different directories, so the bricks can run them in different
+   * orders. The removal cannot be undone, so the link is. Returns each brick's outcome.
+   */
+  async #yieldToRemoval(
+    ctx: Ctx,
+    { newloc }: FopArgs['link'],
+    replies: Replies<EntryReply>,
+  ): Promise<Replies<EntryReply>> {
+    const set = this.#set
+    const gone = failuresIn(replies).find(isGone)
+    const gfid = replies.find(reply => reply?.ok === true)?.stat.gfid
+    if (gone === undefined || gfid === undefined) return replies
+    if (!(await isJustRemoved(set, failoverRules(set), gfid))) return replies
+    const args = { loc: newloc, xflags: 0, xdata: internalFop() }
+    const undone = await set.onAll(succeeded(replies), child =>
+      child.unlink(internalCtx(ctx, ctx.lkOwner), args),
+    )
+    return replies.map((reply, index) => (undone[index]?.ok === true ? gone : reply))
   }
 
   unlink(ctx: Ctx, args: FopArgs['unlink']): Promise<Reply<'unlink'>> {

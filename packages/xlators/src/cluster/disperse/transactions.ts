@@ -159,19 +159,21 @@ export class Transactions {
     return inode.linked || gfid === NULL_GFID ? action(inode) : this.#set.withInode(gfid, 0, action)
   }
 
-  /** Sends a change to the bricks that are members of all `locks`, and combines the replies. */
+  /** Sends a change to the bricks that are members of all `locks`, and combines the replies. `amend` may roll it back first. */
   async apply<R extends Success>(
     ctx: Ctx,
     locks: readonly InodeLock[],
     call: ChangeCall<R>,
     keyOf?: (reply: R) => string,
+    amend?: (replies: Replies<R>, guarded: Ctx) => Promise<Replies<R>>,
   ): Promise<R | Failure> {
     const set = this.#set
     const good = locks.reduce((mask, lock) => mask & lock.good, set.all)
     if (!set.hasWriteQuorum(good)) return set.noQuorum
     const members = locks.reduce((mask, lock) => mask & lock.members, set.all)
     const guarded = locks.reduce((inner, { handle }) => handle.guard(inner), ctx)
-    return this.settle(locks, await set.onAll(members, child => call(child, guarded)), keyOf)
+    const replies = await set.onAll(members, child => call(child, guarded))
+    return this.settle(locks, amend === undefined ? replies : await amend(replies, guarded), keyOf)
   }
 
   /** Combines the replies to a change, and drops the bricks that deviate from the result. */
