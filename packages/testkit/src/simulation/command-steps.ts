@@ -82,7 +82,6 @@ export async function publish(
     await stage.sleep(rng.between(0, rng.chance(0.3) ? LATE_MS_MAX : 20))
     if (client.up) stage.note(`${client.name} gets the volfile`)
     const switched = history.disturb('switch', client.name)
-    history.reopenings.push(history.now())
     if (client.up) void cluster.update(client).then(() => (isUpdated = true))
     if (!(await stage.until(() => isUpdated || !client.up, SWITCH_MS_MAX, 50)))
       throw new Error(`${client.name} does not switch to its new graph`)

@@ -130,6 +130,7 @@ async function removeSubvolume(stage: Stage): Promise<void> {
     return publish(stage, changed(cluster.definition, { bricks: current.bricks }), undefined)
   }
   stage.note('remove-brick commit')
+  stage.history.shrinkings.push(stage.history.now())
   const remaining = current.bricks.filter(brick => !leaving.includes(brick))
   for (const { up, disk } of remaining.map(brick => cluster.brickOf(brick)))
     if (up) disk.files.syncAll()
@@ -151,7 +152,6 @@ async function exchange(
     bricks: current.bricks.map(each => (each === old ? successor : each)),
   })
   stage.note(`${successor.hostname} takes the place of ${old.hostname}`)
-  stage.history.reopenings.push(stage.history.now())
   victim.isOffline = true
   cluster.stopBrick(victim, false)
   await stage.sleep(stage.rng.between(0, 2000))

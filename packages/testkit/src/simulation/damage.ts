@@ -78,7 +78,6 @@ export class Damage {
     for (const brick of cluster.bricks) this.#struck.add(brick)
     this.#ends.outage.push(history.disturb('outage', undefined, { keepsLocks: true }))
     if (power) history.losePower(history.now())
-    if (power) history.reopenings.push(history.now())
   }
 
   repaired(): void {

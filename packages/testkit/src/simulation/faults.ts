@@ -230,7 +230,6 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
 function stopBrick(stage: Stage, brick: SimulatedBrick, power: boolean): Repair {
   const loss = stage.cluster.stopBrick(brick, power)
   if (power) stage.note(`on ${brick.name}, ${loss}`)
-  if (power) stage.history.reopenings.push(stage.history.now())
   return () => stage.cluster.startBrick(brick)
 }
 

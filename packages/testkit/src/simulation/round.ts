@@ -16,8 +16,6 @@ const OPERATIONS_MAX = 110
 const OPENING_OPERATIONS = 6
 /** Those that hurry when a fault has struck. */
 const STRUCK_OPERATIONS = 20
-/** Bricks keep the files of a client that has been away for less. */
-const RETAINED_MS = 40_000
 /** The hurried operations have ended by then. */
 const RACE_MS = 200
 const SHORT_MS_MAX = 9000
@@ -246,7 +244,6 @@ export class Round {
     else if (this.#course === 'absence') stage.pace.burst(STRUCK_OPERATIONS)
     else if (rng.chance(0.25)) stage.pace.rest(ms)
     else stage.pace.hurry(STRUCK_OPERATIONS)
-    if (ms > RETAINED_MS) stage.history.reopenings.push(stage.history.now())
     await this.#outlast(ms)
     const { plan, commands } = stage.scenario
     const isOnlyFault = name === 'kill' && this.#course === 'one-brick' && commands.length === 0
@@ -330,7 +327,6 @@ export class Round {
     const spanMs = rng.pick([100, 3000])
     if (scenario.sparesClients) {
       const ms = this.#duration()
-      if (ms > RETAINED_MS) stage.history.reopenings.push(stage.history.now())
       await this.#outlast(ms)
       stage.pace.burst(STRUCK_OPERATIONS)
     }

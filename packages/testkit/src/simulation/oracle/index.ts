@@ -6,7 +6,7 @@
 
 import { causeOf, Errno, LockType, OpenFlag } from '@ashlar/core'
 import { EMPTY } from './cells.ts'
-import { isDeleted, MIGRATE_DATA } from './claims.ts'
+import { isDeleted } from './claims.ts'
 import {
   type Call,
   type Claim,
@@ -29,6 +29,8 @@ export const CACHE_MS = 1000
 const BLAME_MS = 1100
 /** A mount that is cut off without a connection error drops its cache within this time. */
 const SILENCE_MS = 10_000
+/** Bricks keep the files of a client that has been unreachable for less. */
+const RETAINED_MS = 40_000
 /** These wait for the writes that write-behind holds. */
 const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync', 'seek'])
 const REPORTERS = new Set(['writev', 'fsync', 'flush'])
@@ -143,7 +145,7 @@ class Oracle {
 
   /** An errno that does not describe the request, outside any outage. */
   #failed(call: Call): Finding[] {
-    const { open, client, gfid = EMPTY } = call
+    const { open, gfid = EMPTY } = call
     const history = this.#history
     const isWritable = open !== undefined && (open.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY
     if (this.#mayReportEarlierWrite(call) || reportsLostLock(history, call)) return []
@@ -164,40 +166,21 @@ class Oracle {
       ]
     // open-behind sends a read-only open 100 ms later.
     if (isUnlinked && !isWritable && call.errno === Errno.ESTALE) return []
-    const isUnusable = UNAVAILABLE.has(call.errno)
-    const isCutOff = this.#mayLackDeletedFile(call, open.at)
-    const isMigration = (each: Call): boolean =>
-      each.gfid === gfid &&
-      each.text.includes(MIGRATE_DATA) &&
-      each.ended > open.at &&
-      each.started < call.ended
-    const mayHaveMoved =
-      history.calls.some(isMigration) ||
-      history.during(client, open.at, call.ended, 'migration').length > 0
-    const moved = mayHaveMoved ? KnownFault.MIGRATED_FILE : undefined
-    const known =
-      isUnlinked && isUnusable ? (isCutOff ? KnownFault.DELETED_FILE : moved) : undefined
+    const isFreed = isUnlinked && UNAVAILABLE.has(call.errno)
+    if (isFreed && this.#wasAbandoned(call, open.at)) return []
+    const isDrained = isFreed && history.shrinkings.some(at => at > open.at && at < call.ended)
+    const known = isDrained ? KnownFault.DRAINED_FILE : undefined
     return [{ ...findingOf(call, 'open-file', 'an open file must stay usable'), known }]
   }
 
-  /** A brick has lost the file or missed a change of it, or the client has had to open it again by its name. */
-  #mayLackDeletedFile({ gfid, ended }: Call, openedAt: number): boolean {
-    const history = this.#history
-    const isUnhealed = (call: Call): boolean =>
-      call.gfid === gfid &&
-      call.writes.size > 0 &&
-      call.started < ended &&
-      history
-        .during(call.client, call.started, call.ended + CACHE_MS, 'fault')
-        .some(({ to }) => to > openedAt)
-    return (
-      history.reopenings.some(
-        at =>
-          at < ended &&
-          (at > openedAt || history.during('', at, at, 'fault').some(({ to }) => to > openedAt)),
-      ) ||
-      (this.#terms.redundancy !== 'none' && history.calls.some(isUnhealed))
-    )
+  /** Running bricks have not heard of the client for so long that they have closed its files. */
+  #wasAbandoned({ client, ended }: Call, openedAt: number): boolean {
+    return this.#history
+      .during(client, openedAt, ended, 'outage')
+      .some(
+        ({ from, to, hasOnlyStops, keepsLocks }) =>
+          to - from > RETAINED_MS && hasOnlyStops?.() !== true && keepsLocks !== true,
+      )
   }
 
   /** A failed writeback has damaged the file's only copy, and bitrot detection has noticed that. */

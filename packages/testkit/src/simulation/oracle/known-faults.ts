@@ -6,11 +6,10 @@
  */
 
 export const KnownFault = {
-  DELETED_FILE: 'an open file that was deleted is not copied to a brick that lacks it',
+  DRAINED_FILE: 'a remove-brick does not migrate an open file that has been deleted',
   BLACKOUT: 'a blackout leaves replicas that differ in unsynced bytes',
   RETURNED_FILE: 'a power failure leaves an entry that its hashed subvolume lacks',
   REPLACED_DIRECTORY: 'a failed rename of a directory removes the empty one that it was to replace',
-  MIGRATED_FILE: 'an open file is lost if another client migrates and then deletes it',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
   UNDECIDED_STRIPE:
     'a stripe fails while a brick is down, if its writer has died between two sessions',
