@@ -215,3 +215,13 @@ test('a link that races with a removal leaves its dispersed directory current on
   cluster.brick(0).disk.troubles.full = true
   await done(one.mkdir('/d/e'))
 })
+
+test('new open files outlive their names although the bricks evict each inode that is not in use', async () => {
+  const volumeOptions = { ...DISPERSED.volumeOptions, 'network.inode-lru-limit': '1' }
+  const { rig, one, done } = await start({ ...DISPERSED, volumeOptions })
+  const paths = ['/a', '/b', '/c', '/d', '/e', '/g']
+  const created = await rig.finish(Promise.all(paths.map(path => one.create(path))))
+  for (const path of paths) await done(one.unlink(path))
+  await rig.pass(3000)
+  for (const { fd } of created) await done(one.top.ftruncate(one.ctx, { fd, offset: 1 }))
+})

@@ -96,6 +96,8 @@ export interface FdState {
   readonly fd: number
   /** Directories: the descriptor's current offset. */
   cookie: bigint
+  /** A create's fd is bound to its inode only after the reply. Until then the table could evict it, with `openFds`. */
+  readonly held?: Inode
 }
 
 /** An entry of a directory, as system calls take it. */

@@ -440,8 +440,9 @@ export function create(brick: Brick, ctx: Ctx, args: FopArgs['create']): Reply<'
   return entryReply(brick, created, args.xdata)
 }
 
-function remember(brick: Brick, args: FopArgs['create'], inode: Inode, fd: number): void {
-  brick.fds.set(args.fd, { fd, cookie: 0n })
+function remember(brick: Brick, args: FopArgs['create'], { gfid }: Inode, fd: number): void {
+  const inode = brick.self.inodes.ref(brick.self.inodes.obtain(gfid))
+  brick.fds.set(args.fd, { fd, cookie: 0n, held: inode })
   const state = brick.state(inode)
   state.openFds += 1
 }

@@ -82,6 +82,12 @@ export class DataPath {
     if (open === undefined) return
     brick.fds.set(fd, undefined)
     sys.close(open.fd)
+    this.#closed(fd)
+    if (open.held !== undefined) brick.self.inodes.unref(open.held)
+  }
+
+  #closed(fd: FopArgs['flush']['fd']): void {
+    const brick = this.#brick
     const state = brick.state(fd.inode)
     if (state.directory === true) return
     state.openFds = Math.max(0, state.openFds - 1)
