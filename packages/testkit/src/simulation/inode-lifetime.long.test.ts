@@ -225,3 +225,16 @@ test('new open files outlive their names although the bricks evict each inode th
   await rig.pass(3000)
   for (const { fd } of created) await done(one.top.ftruncate(one.ctx, { fd, offset: 1 }))
 })
+
+test('a deleted open file survives a power failure that takes the record of its client', async () => {
+  const { rig, cluster, one, done } = await start({ ...DISTRIBUTED, sets: 1 })
+  const fd = await rig.finish(one.open('/f'))
+  await done(one.unlink('/f'))
+  const { entries } = rootOf(cluster.brick(0)).child('.glusterfs').child('unlink')
+  for (const name of entries.keys()) if (name.startsWith('.client-')) entries.delete(name)
+  cluster.brick(0).disk.files.syncAll()
+  cluster.stopBrick(0, true)
+  await cluster.startBrick(0)
+  await rig.pass(60_000)
+  await done(one.top.ftruncate(one.ctx, { fd, offset: 1 }))
+})

@@ -8,6 +8,7 @@ import { AWAIT_CLIENTS, FILE_MOVED, type Inspections } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { gfidFrom, isMissing, locateUnlinked, must, PERMISSION_BITS } from '../disk.ts'
 import type { Brick } from './brick.ts'
+import { clientFileNames } from './client-files.ts'
 import { releaseUnlinked } from './remove.ts'
 
 /** Left by a move. */
@@ -37,7 +38,17 @@ export class NamelessFiles {
 
   /** Call at the start. */
   adopt(): void {
-    for (const gfid of unlinkedGfids(this.#brick.root)) this.keep(gfid)
+    const brick = this.#brick
+    const { root, custody, self } = brick
+    // A power failure can take the records of the clients.
+    const hasClients =
+      custody.lastStop === 'power-failure' ||
+      hasCarriedFiles(root) ||
+      clientFileNames(root).length > 0
+    for (const gfid of unlinkedGfids(root)) {
+      if (hasClients) this.keep(gfid)
+      else releaseUnlinked(brick, self.inodes.obtain(gfid))
+    }
   }
 
   keep(gfid: Gfid): void {

@@ -7,7 +7,7 @@ import { Errno, errnoText, gfidText, gfidToBytes, parseGfid, ROOT_GFID } from '@
 import * as sys from '@ashlar/sys'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { BATCH_RECORD_NAME } from './batch-record.ts'
-import { hasCarriedFiles } from './nameless-files.ts'
+import { hasCarriedFiles, unlinkedGfids } from './nameless-files.ts'
 import { clientFileNames } from './client-files.ts'
 import { CUSTODY_FILE } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
@@ -150,9 +150,14 @@ function makeRootHandle(root: string, rootFd: number): void {
   }
 }
 
-/** Deletes the files that were unlinked but open when the brick last stopped. No client will return for them. */
+/** Deletes the leftovers of the last process. `NamelessFiles` decides on the files that were open. */
 function emptyUnlinked(root: string): void {
-  removeEntries(`${root}/.glusterfs/unlink`, [CUSTODY_FILE, UNDO_LOG_NAME, BATCH_RECORD_NAME])
+  removeEntries(`${root}/.glusterfs/unlink`, [
+    CUSTODY_FILE,
+    UNDO_LOG_NAME,
+    BATCH_RECORD_NAME,
+    ...unlinkedGfids(root).map(gfidText),
+  ])
 }
 
 /** Removes the files of a directory, except those `spared`, and not its subdirectories. */
