@@ -49,6 +49,7 @@ export class Retention {
   readonly #records: ClientRecords
   readonly #shares: Shares
   readonly #isDeleted: (gfid: Gfid) => boolean
+  readonly #awaitClient: ((gfid: Gfid) => void) | undefined
   readonly #kept = new Set<Kept>()
 
   constructor(
@@ -56,7 +57,9 @@ export class Retention {
     records: ClientRecords,
     shares: Shares,
     isDeleted: (gfid: Gfid) => boolean,
+    awaitClient?: (gfid: Gfid) => void,
   ) {
+    this.#awaitClient = awaitClient
     this.#self = self
     this.#records = records
     this.#shares = shares
@@ -74,6 +77,7 @@ export class Retention {
     const { session } = client
     assert(session.isDrained, 'no fop uses the fds that are retained or closed')
     const all = session.fds.clear()
+    if (session.notice === ClientNotice.LEAVING) this.#awaitNextGraph(new Set(all))
     const keeps = !hasLeftForGood(session) && !this.#records.stopped
     const files = keeps ? this.#select(all.filter(({ inode }) => !inode.isDirectory)) : []
     if (files.length === 0) {
@@ -98,6 +102,14 @@ export class Retention {
       client,
       all.filter(fd => !selected.has(fd)),
     )
+  }
+
+  /** A graph that stops leaves the files open which its successor could not open yet, because of an outage. */
+  #awaitNextGraph(left: ReadonlySet<Fd>): void {
+    for (const inode of new Set([...left].map(fd => fd.inode))) {
+      if (!inode.isDirectory && [...inode.fds].every(fd => fd.anonymous || left.has(fd)))
+        this.#awaitClient?.(inode.gfid)
+    }
   }
 
   /** The files that fit the share, and all deleted ones. The client can open the others again, and reclaim their locks. */

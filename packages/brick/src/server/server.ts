@@ -160,6 +160,7 @@ export class Server implements Xlator {
       clients,
       shares,
       gfid => storage !== undefined && existsSync(storage.handles.unlinkedPath(gfid)),
+      gfid => storage?.nameless.keep(gfid),
     )
     this.#rpc = new RpcServer({
       env: self.env,

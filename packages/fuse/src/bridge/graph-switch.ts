@@ -67,12 +67,13 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
   for (const file of state.files) {
     if (file.reopenState === 'lost') continue
     const before = file.fd
-    left.push(before)
     file.stream = undefined
     if (file.node.inode.isDirectory) file.listedOn ??= leaves
     state.files.record(file)
     if (file.reopenState === 'open') await flushWrites(state, old, file)
     const moved = await reopenWithLocks(state, file, old)
+    // Left open until the old graph stops, it makes the bricks keep the file even without a name.
+    if (!('ok' in moved) || moved.errno !== Errno.ENOTCONN || before.anonymous) left.push(before)
     if ('ok' in moved) {
       file.fd = placeholderFd(next, before)
       settle(state, file, moved)

@@ -3,7 +3,9 @@
 import { Dict, Errno, gfidText, OpenFlag, parseGfid } from '@ashlar/core'
 import { FILE_MOVED } from '@ashlar/formats'
 import { describe, expect, test } from 'vitest'
+import { Task } from '../kernel/task.ts'
 import { errnoOf, good } from '../test-volume.ts'
+import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { makePlan, type Plan } from './plan.ts'
@@ -237,4 +239,20 @@ test('a deleted open file survives a power failure that takes the record of its 
   await cluster.startBrick(0)
   await rig.pass(60_000)
   await done(one.top.ftruncate(one.ctx, { fd, offset: 1 }))
+})
+
+test("a mount's deleted file survives a graph switch during the outage of another subvolume", async () => {
+  const { rig, cluster, one, done } = await start({ ...DISTRIBUTED, volumeOptions: {} })
+  const client = await rig.mount()
+  const task = new Task(client.mount.kernel)
+  const fd = await rig.finish(task.open('/f', OpenFlag.RDWR))
+  const idle = cluster.bricks.find(brick => !rootOf(brick).entries.has('f'))
+  await done(one.unlink('/f'))
+  cluster.stopBrick(idle, false)
+  cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
+  await rig.finish(cluster.update(client))
+  await rig.pass(60_000)
+  await cluster.startBrick(idle)
+  await rig.pass(20_000)
+  expect(String(await rig.finish(task.read(fd, 3, 0)))).toBe('old')
 })
