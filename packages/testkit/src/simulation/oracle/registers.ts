@@ -83,7 +83,8 @@ export class Registers {
   constructor(history: History, isLate: boolean) {
     this.history = history
     for (const call of history.calls) {
-      if (call.writes.size === 0) continue
+      // An allocation that keeps the size changes no register, but a sync reports its loss.
+      if (call.writes.size === 0 && call.fop !== 'fallocate') continue
       const settled = isLate && call.errno === Errno.ENOTCONN ? NEVER : call.ended
       const fate = {
         call,
