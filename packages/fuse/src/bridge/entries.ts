@@ -14,6 +14,9 @@ import {
   type Loc,
   nameByteLength,
   NULL_GFID,
+  type Graph,
+  renameOnly,
+  type Reply,
 } from '@ashlar/core'
 import { OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import {
@@ -355,7 +358,7 @@ async function moveTo(
   const ctx = state.callers.ctx(request)
   const replaced = newloc.inode.isDirectory ? state.nodes.find(newloc.inode.gfid) : undefined
   const last = (replaced?.opened ?? 0) > 0 ? await lastAttributes(state, ctx, newloc) : undefined
-  const reply = await graph.top.rename(ctx, args)
+  const reply = await renameCached(state, graph, ctx, args)
   if (reply.ok && replaced !== undefined && last !== undefined) state.markRemoved(replaced, last)
   const [from, to] = [oldloc, newloc].map(loc => state.nodes.find((loc.parent as Inode).gfid))
   for (const { inode } of [oldloc, newloc]) state.cache.changedHere(state.nodes.find(inode.gfid))
@@ -383,13 +386,29 @@ async function moveTo(
   newloc.inode.table.unref(newloc.inode)
 }
 
-/**
- * True if another client has given the source's name to a different file. The kernel sends a rename of a name onto
- * itself only if that has happened between its two lookups.
- */
-function movesStaleDentry({ oldloc, newloc }: FopArgs['rename'], { gfid }: Iatt): boolean {
-  if (oldloc.parent === newloc.parent && oldloc.name === newloc.name) return true
-  return gfid !== NULL_GFID && gfid !== oldloc.inode.gfid
+/** The kernel moves the dentry that it has cached, so a first attempt moves no other file on the bricks. */
+async function renameCached(
+  { invalidations: { uncertainRenames } }: BridgeState,
+  { top }: Graph,
+  ctx: Ctx,
+  args: FopArgs['rename'],
+): Promise<Reply<'rename'>> {
+  if (uncertainRenames.isRepeated(ctx.pid)) return top.rename(ctx, args)
+  const reply = isOntoItself(args)
+    ? failure(Errno.ESTALE)
+    : await top.rename(ctx, renameOnly(args, args.oldloc.inode.gfid))
+  if (!reply.ok && reply.errno === Errno.ESTALE) uncertainRenames.refused(ctx.pid)
+  return reply
+}
+
+/** The kernel sends that only if another client has given the name to a different file between its two lookups. */
+function isOntoItself({ oldloc, newloc }: FopArgs['rename']): boolean {
+  return oldloc.parent === newloc.parent && oldloc.name === newloc.name
+}
+
+/** True if another client has given the source's name to a different file. */
+function movesStaleDentry(args: FopArgs['rename'], { gfid }: Iatt): boolean {
+  return isOntoItself(args) || (gfid !== NULL_GFID && gfid !== args.oldloc.inode.gfid)
 }
 
 /** After this rename, the kernel's dentry of the entry leads to `cached`, and the bricks' entry may not. */

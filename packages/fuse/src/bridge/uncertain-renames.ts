@@ -23,6 +23,8 @@ interface Doubt {
 export class UncertainRenames {
   readonly #clock: Clock
   readonly #doubts = new WeakMap<Node, Doubt>()
+  /** The threads whose rename has just failed with ESTALE. */
+  readonly #refused = new Set<number>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -33,6 +35,17 @@ export class UncertainRenames {
     this.#doubts.set(node, doubt)
     await invalidated
     doubt.until = this.#clock.monotonic() + LATE_CALL_MS_MAX
+  }
+
+  /** The kernel looks both names up again after this, and repeats the rename once. */
+  refused(pid: number): void {
+    this.#refused.add(pid)
+    this.#clock.after(LATE_CALL_MS_MAX, () => this.#refused.delete(pid))
+  }
+
+  /** True if this thread's rename is such a repetition, whose ESTALE would reach the program. */
+  isRepeated(pid: number): boolean {
+    return this.#refused.delete(pid)
   }
 
   /** True if this thread's request must fail with ESTALE. */

@@ -134,6 +134,26 @@ test('a write reaches the renamed file although the kernel had cached another as
   expect(cluster.hosts.bugs).toEqual([])
 })
 
+test.each([1, 3])(
+  'a stat just after a rename shows the file that has moved, with %i replicas',
+  async setSize => {
+    const { rig, client, local, remote, fd } = await start({ setSize })
+    await rig.finish(remote.write(fd, DATA, 0))
+    await rig.pass(5000)
+    await rig.finish(local.stat('/f'))
+    const { top } = client.process.graph
+    const { rename } = top
+    top.rename = async (ctx, args) => {
+      top.rename = rename
+      await remote.rename('/f', '/old')
+      await remote.close(await remote.open('/f', RDWR | CREAT))
+      return rename(ctx, args)
+    }
+    const { size } = await rig.finish(local.rename('/f', '/new').then(() => local.stat('/new')))
+    expect(size).toBe(0)
+  },
+)
+
 test('the kernel does not cache an entry whose lookup has taken seconds', async () => {
   const { rig, cluster, client, local, remote } = await start()
   await rig.finish(remote.mkdir('/d'))
