@@ -69,8 +69,14 @@ function judgeWait(history: History, each: ProgramCall, wait: Wait): Finding | u
   const needsBrick = (which: ProgramCall): boolean =>
     outages.some(outage => to - outage.to <= limitMs && mayNeed(history, which, outage, to))
   if (isLock || needsBrick(each)) return undefined
+  const others = othersDuring(history, each, wait)
+  // The kernel locks a file for the whole of the setxattr that migrates it.
+  const awaitsHolders = (step: Call): boolean =>
+    step.fop === 'setxattr' && mayMeetGrace(history, step)
+  if (KERNEL_LOCKS.includes(wait.cause) && others.some(other => other.steps.some(awaitsHolders)))
+    return undefined
   // The kernel locks the directory for the whole of a change of its entries.
-  const changes = othersDuring(history, each, wait).filter(other => ENTRY_CHANGE.test(other.text))
+  const changes = others.filter(other => ENTRY_CHANGE.test(other.text))
   if (wait.cause === 'directory' && changes.some(needsBrick)) return undefined
   return finding('needless-wait', ', but needs no absent brick')
 }
