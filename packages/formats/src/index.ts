@@ -5,6 +5,8 @@
 
 export * from './afr-changelog.ts'
 export * from './catch-up-protocol.ts'
+export * from './change-records.ts'
+export * from './changed-ranges.ts'
 export * from './child-mask.ts'
 export * from './connection/brick-generation.ts'
 export * from './connection/growth.ts'
