@@ -52,6 +52,8 @@ export const NO_CAPABILITIES = {
   reportsSetattrRule: false,
   /** The brick records the names that change in a directory during its heal. */
   entryWatches: false,
+  /** The brick records the ranges and names that it has changed since an inode was clean. */
+  changeRecords: false,
   /** The brick can be told that another replica has returned. */
   catchUp: false,
   /** The brick lists its damaged files, and can set their data aside. */

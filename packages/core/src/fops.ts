@@ -44,6 +44,8 @@ import type { Privileges } from './privileges.ts'
 export interface Ctx {
   /** Only for the rare caller that has any, and is not root. */
   readonly privileges?: Privileges
+  /** On a brick: the special pid of an untrusted client, such as that of its own heals. It grants nothing. */
+  readonly claimedPid?: number
   /**
    * The call concerns only an entry, and must not wait for an absent brick that has the inode's contents. A set
    * records here that sizes and times in its replies may therefore be wrong. They must reach no cache.

@@ -58,6 +58,16 @@ export const LIMITS = {
   shardProbedBlocks: 2048,
 
   // Heals.
+  /** A brick records the changed ranges of a larger file or fragment. */
+  unrecordedFileBytes: 8 * MiB,
+  /** The size of such a range, in a file of up to 256 GiB. */
+  changedRangeBytes: MiB,
+  /** A brick's files with a record. Further ones are healed whole. */
+  rangeRecords: 262_144,
+  /** The changed names that a brick records for a dispersed directory. Beyond this, the heal lists it. */
+  changedNames: 4096,
+  /** All those names and their directories. Beyond this, the oldest directory loses its record. */
+  changedNamesOfBrick: 131_072,
   /** The unit of the options that set the window of a data heal. */
   healWindowUnitBytes: 128 * KiB,
   /** A brick ends a batch with the file that reaches this size, which includes xattrs. */

@@ -200,7 +200,8 @@ export class Session {
       lazy: false,
       guard: undefined,
     }
-    return privileges === undefined ? ctx : { privileges, ...ctx }
+    const claimed = ctx.pid === pid ? ctx : { claimedPid: pid, ...ctx }
+    return privileges === undefined ? claimed : { privileges, ...claimed }
   }
 
   /** Maps a client's gfid to the brick's. They differ for the root of a subdirectory mount. */

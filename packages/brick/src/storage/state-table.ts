@@ -49,6 +49,7 @@ export const STATE_ENTRIES: Readonly<Record<string, Fates>> = {
   'refill.json': DROPPED,
   journal: DROPPED,
   history: DROPPED,
+  changed: DROPPED,
   running: DROPPED,
   behind: DROPPED,
   'last-loss': DROPPED,

@@ -10,6 +10,8 @@ export const LIMIT_NAMES = Object.keys(LIMITS) as LimitName[]
 /** The share of the seeds that keep all limits, and the share of the limits that each other seed shrinks. */
 const UNSHRUNK_SHARE = 0.2
 const SHRUNK_SHARE = 0.3
+/** Those other seeds all shrink these: no file would have a record of its changed ranges otherwise. */
+const OF_RECORDS: readonly LimitName[] = ['unrecordedFileBytes', 'changedRangeBytes']
 
 /** A size follows the seed's unit of data: the largest file has 24 cells. */
 function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
@@ -41,6 +43,11 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     shardProbedBlocks: [0, 1],
     // By default a window has 8 units on replicate, and 32 on disperse, where it must hold a stripe.
     healWindowUnitBytes: [cell / 4, cell / 2],
+    unrecordedFileBytes: [0],
+    changedRangeBytes: [cell, 2 * cell],
+    rangeRecords: [8, 32],
+    changedNames: [2, 8],
+    changedNamesOfBrick: [4, 16],
     batchBytes: [1, 16 * cell],
     comparedNames: [1, 4],
     caughtUpInodes: [1, 3],
@@ -58,7 +65,8 @@ export function shrinkLimits(
   const share = new SeededRandom(seed, 'limits').chance(UNSHRUNK_SHARE) ? 0 : SHRUNK_SHARE
   const shrunk = LIMIT_NAMES.flatMap(name => {
     const rng = new SeededRandom(seed, name)
-    const isShrunk = rng.chance(share) || always.includes(name)
+    const isShrunk =
+      rng.chance(share) || always.includes(name) || (share > 0 && OF_RECORDS.includes(name))
     return isShrunk ? [[name, rng.pick(choices(cellBytes)[name])] as const] : []
   })
   return Object.fromEntries(shrunk)

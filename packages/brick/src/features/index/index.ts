@@ -50,6 +50,7 @@ import * as sys from '@ashlar/sys'
 import { BrickServices, type LocalStorage } from '../../services.ts'
 import { CHANGED_KEPT_MS, RecentChanges, UNSYNCED_KEPT_MS } from './recent-changes.ts'
 import { parseClearLocks } from '../locks/clear-locks.ts'
+import { ChangeRecords } from './changed/index.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
 import type { DirtyList } from './dirty-list.ts'
@@ -125,6 +126,7 @@ class Index implements Xlator {
   /** Directories with changes that may not be on the disk yet. */
   readonly #unsynced: RecentChanges
   #watch: WatchList
+  #records: ChangeRecords | undefined
 
   constructor(self: Self, base: string, services: BrickServices) {
     this.#self = self
@@ -186,10 +188,17 @@ class Index implements Xlator {
       syncIndex: directory => this.#store.sync(directory),
       syncNames: () => this.#store.syncNames(),
     }
+    const records = (this.#records = new ChangeRecords({
+      self: this.#self,
+      brick,
+      roleOf: deps.roleOf,
+      isChanging: inode => this.#changing.has(inode.gfid) || this.#store.has(inode, Watch.DIRTY),
+    }))
     this.#top = layered<Xlator>(
       this,
       inner => powerSafety(inner, deps),
       inner => entryWatches(this.#child, inner),
+      inner => records.layer(inner),
     )
     return this.#top
   }
@@ -459,6 +468,7 @@ class Index implements Xlator {
   #drop(gfid: Gfid, inode: Inode | undefined): void {
     this.#store.drop(gfid, inode)
     this.#held.gone(gfid)
+    this.#records?.gone(gfid)
     this.#changing.gone(gfid)
   }
 

@@ -6,6 +6,7 @@
 
 import { type Dirent, Errno, type Gfid, gfidText, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { SEAL_NAME } from './changed/record-store.ts'
 
 /** Entries that are removed before yielding to the event loop. */
 const REMOVED_PER_TICK = 64
@@ -93,7 +94,7 @@ export class LinkDirectory {
    * True if a listing should show the entry. Deletes old base files without links as a side effect.
    */
   keep(entry: Dirent): boolean {
-    if (entry.name === '.' || entry.name === '..') return false
+    if (entry.name === '.' || entry.name === '..' || entry.name === SEAL_NAME) return false
     if (!this.isBase(entry.name)) return true
     const path = `${this.path}/${entry.name}`
     const stat = new sys.Stat()
