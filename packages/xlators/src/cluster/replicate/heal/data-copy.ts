@@ -9,7 +9,7 @@ import {
   Errno,
   type Extent,
   extentsIn,
-  extentsOf,
+  type ExtentQuery,
   type Fd,
   type Iatt,
   OpenFlag,
@@ -128,13 +128,13 @@ export class DataCopy {
     return lost
   }
 
-  /** The source's extents, in windows. A hole counts as data where a sink has old data. */
-  extents(stat: Iatt, window: number): AsyncGenerator<Extent> {
+  /** The query for the source's extents, in windows. A hole counts as data where a sink has old data. */
+  extentQuery(stat: Iatt, window: number): ExtentQuery {
     const { set, ctx } = this.#job
     const seeker = (index: number): Seeker => seekerOf(set.child(index), ctx, this.#reader)
     const sinks = indices(this.activeSinks).filter(sink => (this.#sizes[sink] ?? 0) > 0)
     const files = [seeker(this.source), ...sinks.map(seeker)] as const
-    return extentsOf({ files, stat, maxBytes: window, alignBytes: window })
+    return { files, stat, maxBytes: window, alignBytes: window }
   }
 
   async reserve(extent: Extent): Promise<void> {

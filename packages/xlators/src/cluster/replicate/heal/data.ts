@@ -7,8 +7,10 @@
 
 import {
   causeOf,
+  Dict,
   Errno,
   errnoText,
+  type Extent,
   gfidText,
   type Iatt,
   isSparse,
@@ -23,6 +25,7 @@ import {
   type ChildMask,
   countersOf,
   has,
+  HEAL_COMPLETE,
   indices,
   METADATA_START,
   NO_CHILDREN,
@@ -33,12 +36,14 @@ import {
 } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
+import { chooseScope, scopedExtents } from '../../shared/heal/scope.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import { requestChoice, SourceChoice } from './data-source.ts'
 import {
   isReplica,
   logsOf,
   lookupStep,
+  marked,
   missingReplica,
   parseReplica,
   type Replicas,
@@ -138,7 +143,12 @@ class DataHeal {
     const unblamed = without(unblamedSinks(set, replicas, plan), this.#preserved)
     if (unblamed !== NO_CHILDREN) return (await this.#preserve(plan, unblamed)) ?? 'again'
     const source = statOf(replicas, plan.source)
-    const times = await this.#transfer(plan, replicas, source)
+    const times = await this.#transfer(
+      plan,
+      replicas,
+      source,
+      this.#doubt(plan, replicas, resolution),
+    )
     if ('kind' in times) return times
     const failing = where(set.count, sink => {
       const errno = this.#copy?.failures.get(sink)
@@ -182,9 +192,25 @@ class DataHeal {
     return failed && unhealed(failed.errno, `a brick cannot be blamed: ${errnoText(failed.errno)}`)
   }
 
+  /** A reason to heal the whole file, whatever ranges the bricks have recorded. */
+  #doubt({ sinks }: Plan, replicas: Replicas, resolution?: Resolution): string | undefined {
+    const { set, members } = this.#job
+    if (indices(sinks & set.dataBricks).some(sink => statOf(replicas, sink).size === 0))
+      return 'a sink is empty'
+    if (without(set.dataBricks, members) !== NO_CHILDREN) return 'a brick is down'
+    if (resolution !== undefined) return 'it is in split-brain'
+    const damaged = this.#cut | this.#preserved | marked(replicas)
+    return damaged === NO_CHILDREN ? undefined : 'a replica is damaged'
+  }
+
   /** Copies the data. Returns the source's final attributes, with the whole file locked again. */
-  async #transfer(plan: Plan, replicas: Replicas, source: Iatt): Promise<Iatt | Unhealed> {
-    const { set } = this.#job
+  async #transfer(
+    plan: Plan,
+    replicas: Replicas,
+    source: Iatt,
+    doubt: string | undefined,
+  ): Promise<Iatt | Unhealed> {
+    const { set, inode, members } = this.#job
     const sizes = replicas.map(replica => (isReplica(replica) ? replica.stat.size : 0))
     if (plan.source === set.arbiter) return source
     // An arbiter stores no data: its file stays empty, and only gets the times.
@@ -202,10 +228,13 @@ class DataHeal {
     if (sinks === NO_CHILDREN) return source
     const units = set.options['data-self-heal-window-size']
     const window = units * limitOf(set.env, 'healWindowUnitBytes', source.size / units)
+    const file = { set, gfid: inode.gfid, bricks: members & set.dataBricks, size: source.size }
+    const scope = await chooseScope(file, doubt)
     await copy.resize(source.size, this.#cut)
     const keepsLock = source.size <= window
     if (!keepsLock) await this.#locks.release(this.#whole)
-    const problem = await this.#windows(source, window, keepsLock ? undefined : replicas)
+    const extents = scopedExtents(file, scope, copy.extentQuery(source, window))
+    const problem = await this.#windows(extents, keepsLock ? undefined : replicas)
     if (problem !== undefined || keepsLock) return problem ?? source
     const now = await this.#lockAndLookUp(this.#whole)
     if ('kind' in now) return now
@@ -249,9 +278,9 @@ class DataHeal {
   }
 
   /** Locks each window, unless the whole file is locked. `before`: the replicas when that lock was released. */
-  async #windows(source: Iatt, window: number, before?: Replicas): Promise<Unhealed | undefined> {
+  async #windows(extents: AsyncIterable<Extent>, before?: Replicas): Promise<Unhealed | undefined> {
     const copy = this.#copy as DataCopy
-    for await (const extent of copy.extents(source, window)) {
+    for await (const extent of extents) {
       const { kind, offset, length } = extent
       if (copy.activeSinks === NO_CHILDREN) break
       if (kind === 'reserved') await copy.reserve(extent)
@@ -300,10 +329,13 @@ class DataHeal {
     const undone = { kind: ChangeKind.DATA, replicas, sinks, healed }
     // If the sources' blame went first, clients would take the blame of an outvoted sink for a split-brain.
     const outvoted = healed & accusersOf(ChangeKind.DATA, logsOf(replicas), only(plan.source))
+    const isComplete =
+      !this.#job.isPartial && healed === sinks && set.allSupport(set.all, 'changeRecords')
+    const xdata = isComplete ? new Dict().setInt(HEAL_COMPLETE, 1) : undefined
     const undoOn =
       (bricks: ChildMask) =>
       (index: number): Step[] =>
-        has(bricks, index) ? [undoStep(set, inode, undone, index)] : []
+        has(bricks, index) ? [undoStep(set, inode, undone, index, xdata)] : []
     const failed =
       (await this.#locks.finish([], undoOn(outvoted))) ??
       (await this.#locks.finish([...this.#whole, this.#guard], undoOn(without(set.all, outvoted))))
