@@ -1,17 +1,19 @@
 /**
- * Data heal. Sinks are marked as healing and emptied, then rebuilt a window at a time under the
- * lock, with the holes and the preallocation of the good fragments. Clients write to marked sinks
- * too, so the file stays in use. The same pass verifies a suspect file and repairs the fragments
- * that fail. Facts: xlators/cluster/ec/src/ec-heal.c.
+ * Data heal. Sinks are marked as healing, then rebuilt a window at a time under the lock, with the
+ * holes and the preallocation of the good fragments. They keep the ranges that no brick has changed.
+ * Clients write to marked sinks too, so the file stays in use. The same pass verifies a suspect file
+ * and repairs the fragments that fail. Facts: xlators/cluster/ec/src/ec-heal.c.
  */
 
 import {
+  type Ctx,
   Dict,
   Errno,
   errnoText,
   type Extent,
-  extentsOf,
+  extentsIn,
   type Fd,
+  isSparse,
   limitOf,
   OpenFlag,
   reserve,
@@ -23,15 +25,19 @@ import {
   CHUNK_BYTES,
   fragmentBytes,
   has,
+  HEAL_BEGINS,
+  type HealScope,
   indices,
   NO_CHILDREN,
   READ_SUSPECT,
   where,
+  WHOLE_FILE,
   withDataOf,
   ZERO_PAIR,
 } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { verifySource } from '../../shared/heal/inspect-brick.ts'
+import { chooseScope, type HealedFile, scopedExtents } from '../../shared/heal/scope.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { BATCHED, Change, type InodeLock } from '../inode-lock.ts'
 import { readStripes, writeStripes } from '../stripes.ts'
@@ -49,11 +55,12 @@ import {
 const FRAGMENT_BYTES_MAX = 1024 * 1024
 
 export interface Rebuild {
-  /** The lock under which the sinks were emptied. It has been released. */
+  /** The lock under which the sinks were prepared. It has been released. */
   readonly start: InodeLock
   /** The 512-byte blocks that a good fragment occupies. */
   readonly blocks: number
   readonly sinks: ChildMask
+  readonly scope: HealScope
   readonly stopped: () => boolean
 }
 
@@ -70,25 +77,48 @@ export function dataSinks(set: DisperseSet, { states, good, initial }: InodeLock
   return outdated & ~good
 }
 
+function fileOf(set: DisperseSet, { inode, present, size }: InodeLock): HealedFile {
+  return { set, gfid: inode.gfid, bricks: present, size: fragmentBytes(set, size) }
+}
+
+/** The ranges to rebuild or verify. */
+export async function dataScope(
+  set: DisperseSet,
+  lock: InodeLock,
+  sinks: ChildMask,
+): Promise<HealScope> {
+  if (sinks === NO_CHILDREN && !lock.suspect) return WHOLE_FILE
+  const isEmpty = indices(sinks).some(sink => lock.states[sink]?.fragmentBytes === 0)
+  const file = fileOf(set, lock)
+  const { runs, tail } = await chooseScope(file, isEmpty ? 'a sink is empty' : undefined)
+  // A truncate stores the size before it cuts the fragments, so an interrupted one is in no record.
+  const padded = lock.size % set.stripeBytes === 0 ? file.size : file.size - CHUNK_BYTES
+  const end = Math.min(tail, padded)
+  return {
+    runs: runs.filter(([start]) => start < end).map(run => [run[0], Math.min(run[1], end)]),
+    tail: end,
+  }
+}
+
 /**
- * Marks and empties the sinks, and cuts off what an interrupted write left past the end of the
- * file.
+ * Marks the sinks and empties the scope's tail on them. Cuts off what an interrupted write left past
+ * the end of the file.
  */
 export async function prepareSinks(
   set: DisperseSet,
   lock: InodeLock,
   sinks: ChildMask,
+  { tail }: HealScope,
 ): Promise<Unhealed | undefined> {
   const { ctx, inode, states } = lock
-  const marks = await set.addTo(sinks & ~lock.healing, ctx, inode, () => ({
-    version: ZERO_PAIR,
-    healing: 1,
-  }))
+  const xdata = tail > 0 ? new Dict().setInt(HEAL_BEGINS, 1) : undefined
+  const mark = { version: ZERO_PAIR, healing: 1 }
+  const marks = await set.addTo(sinks & ~lock.healing, ctx, inode, () => mark, xdata)
   const unmarked = firstFailure(set, marks, 'mark its fragment')
   if (unmarked !== undefined) return unmarked
   const fd = set.self.anonymousFd(inode, OpenFlag.RDWR)
   const offset = fragmentBytes(set, lock.size)
-  const emptied = await set.onAll(sinks, child => child.ftruncate(ctx, { fd, offset: 0 }))
+  const emptied = await set.onAll(sinks, child => child.ftruncate(ctx, { fd, offset: tail }))
   const long = lock.good & where(set.count, index => (states[index]?.fragmentBytes ?? 0) > offset)
   const sized = await set.onAll(sinks | long, child => child.ftruncate(ctx, { fd, offset }))
   return firstFailure(set, emptied, 'truncate') ?? firstFailure(set, sized, 'truncate')
@@ -99,7 +129,7 @@ export async function prepareSinks(
  * beyond to the sinks, and likewise anything that they have put into a hole since.
  */
 export async function rebuild(set: DisperseSet, job: Rebuild): Promise<Unhealed | undefined> {
-  const { start, sinks } = job
+  const { start, sinks, scope } = job
   const { inode } = start
   const units = set.options['self-heal-window-size']
   const wanted = units * limitOf(set.env, 'healWindowUnitBytes', start.size / units)
@@ -113,10 +143,14 @@ export async function rebuild(set: DisperseSet, job: Rebuild): Promise<Unhealed 
   if (short) return unhealed(Errno.EIO, `fewer than ${set.dataCount} fragments are complete`)
   // A fragment that fails now fails the later reads too, and those turn to other bricks.
   if (start.size > windowBytes) await set.onAll(start.good, child => verifySource(child, fd))
-  const files = indices(start.good).map(index => seekerOf(set.child(index), HEAL_CTX, fd))
-  const extents = extentsOf({
+  // A hole counts as data where a sink has old data.
+  const seeking = [...indices(start.good), ...(scope.runs.length > 0 ? indices(sinks) : [])]
+  const files = seeking.map(index => seekerOf(set.child(index), HEAL_CTX, fd))
+  const stat = { size, blocks: job.blocks }
+  const target = { fd, sinks, window, punchesBefore: isSparse(stat) ? scope.tail : 0 }
+  const extents = scopedExtents(fileOf(set, start), scope, {
     files: files as [Seeker, ...Seeker[]],
-    stat: { size, blocks: job.blocks },
+    stat,
     maxBytes,
     alignBytes: CHUNK_BYTES,
   })
@@ -127,7 +161,7 @@ export async function rebuild(set: DisperseSet, job: Rebuild): Promise<Unhealed 
     const data = batch
     batch = []
     if (data.length === 0) return undefined
-    return locked(set, inode, lock => healWindow(set, lock, { fd, sinks, window }, data))
+    return locked(set, inode, lock => healWindow(set, lock, target, data))
   }
   for await (const extent of extents) {
     if (extent.kind === 'hole') continue
@@ -148,11 +182,19 @@ export async function rebuild(set: DisperseSet, job: Rebuild): Promise<Unhealed 
   return firstFailure(set, synced, 'flush')
 }
 
+interface Target {
+  readonly fd: Fd
+  readonly sinks: ChildMask
+  readonly window: Buffer
+  /** Before this offset of a fragment, zeros become holes. The sinks were emptied from there on. */
+  readonly punchesBefore: number
+}
+
 /** Decodes one window, and writes its `extents`, whose offsets are those of a fragment. */
 async function healWindow(
   set: DisperseSet,
   lock: InodeLock,
-  { fd, sinks, window }: { fd: Fd; sinks: ChildMask; window: Buffer },
+  { fd, sinks, window, punchesBefore }: Target,
   extents: readonly Extent[],
 ): Promise<Unhealed | undefined> {
   const { dataCount } = set
@@ -190,10 +232,32 @@ async function healWindow(
       const part = data.subarray(from - offset, from - offset + extent.length * dataCount)
       if (part.length === 0) return undefined
       const replies = await writeStripes(set, targets, { ctx, fd, offset: from, data: part })
-      return firstFailure(set, replies, 'write')
+      const failed = firstFailure(set, replies, 'write')
+      if (failed !== undefined || extent.offset >= punchesBefore) return failed
+      return punchZeros(set, sinks, { ctx, fd, offset: from, data: part })
     }),
   )
   return failures.find(failed => failed !== undefined)
+}
+
+/** Frees the blocks of the stripes of zeros in `data`, which the sinks have just written. */
+async function punchZeros(
+  set: DisperseSet,
+  sinks: ChildMask,
+  { ctx, fd, offset, data }: { ctx: Ctx; fd: Fd; offset: number; data: Buffer },
+): Promise<Unhealed | undefined> {
+  for (const part of extentsIn(data)) {
+    const start = set.stripeCeiling(offset + part.offset) / set.dataCount
+    const length = set.stripeFloor(offset + part.offset + part.length) / set.dataCount - start
+    if (part.kind !== 'hole' || length <= 0) continue
+    const replies = await set.onAll(sinks, async child => {
+      const reply = await child.discard(ctx, { fd, offset: start, length })
+      return reply.ok || reply.errno === Errno.EOPNOTSUPP ? undefined : reply
+    })
+    const failed = firstFailure(set, replies, 'punch a hole')
+    if (failed !== undefined) return failed
+  }
+  return undefined
 }
 
 /** This changes every good fragment, so it is logged like a client's write. */

@@ -1,5 +1,5 @@
 /**
- * Entry heal: compares the listings of a directory on all bricks, and heals the entries that differ.
+ * Entry heal: heals the names that the bricks have recorded, or else those on which their listings differ.
  * Clients send no entry operation to a stale brick, so the heal must then catch up with their changes,
  * and end under the lock. The bricks report the changed names (formats/src/entry-watch.ts); if one
  * cannot, the directory is listed again.
@@ -53,8 +53,8 @@ export class EntryHeal {
   #watched = false
   /** How long the last pass has spent on healing names. */
   #healingMs = 0
-  /** The entries that the last comparison has read from all bricks. */
-  #listed = 0
+  /** The entries that the last comparison has read from all bricks, if there was one. */
+  #listed = Number.POSITIVE_INFINITY
 
   constructor(set: DisperseSet, directory: Inode, names: NameHealer, stopped: () => boolean) {
     this.#set = set
@@ -76,19 +76,22 @@ export class EntryHeal {
     await this.#send(this.#watching, 'end')
   }
 
-  /** Takes the lock for each batch, and repeats until little is left for `finish`. */
-  async run(): Promise<Unhealed | undefined> {
+  /** Takes the lock for each batch, and repeats until little is left for `finish`. See `recordedNames`. */
+  async run(recorded: readonly string[] | undefined): Promise<Unhealed | undefined> {
     const set = this.#set
     const { clock } = set.env
     for (let pass = 1; pass <= PASSES_MAX; pass++) {
       const began = clock.monotonic()
-      const changed = pass === 1 ? undefined : await this.#changedNames()
+      const changed =
+        pass === 1
+          ? recorded?.filter(name => isEntryName(this.#directory, name))
+          : await this.#changedNames()
       let failed: Unhealed | undefined
       if (pass > 1 && changed === undefined)
         failed = await locked(set, this.#directory, () => this.begin(this.#bricks))
       failed ??= await this.#pass(changed)
       // This shortens the sync under the lock.
-      if (changed === undefined && this.#healingMs >= BATCH_MS)
+      if ((pass === 1 || changed === undefined) && this.#healingMs >= BATCH_MS)
         failed ??= firstFailure(set, await syncBricks(set, this.#bricks, this.#directory), 'flush')
       // Without watches, a further pass would not shorten the listing.
       const tookMs = this.#watched ? clock.monotonic() - began : this.#healingMs

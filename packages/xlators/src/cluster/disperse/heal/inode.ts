@@ -4,6 +4,7 @@
  */
 
 import {
+  Dict,
   Errno,
   errnoText,
   type Gfid,
@@ -17,10 +18,12 @@ import {
   first,
   type FragmentState,
   has,
+  HEAL_COMPLETE,
   NO_CHILDREN,
   only,
   pairDifference,
   where,
+  WHOLE_FILE,
   withInitialState,
   ZERO_PAIR,
 } from '@ashlar/formats'
@@ -33,7 +36,7 @@ import { failuresIn, succeeded } from '../../shared/replies.ts'
 import { lockStep } from '../acquire.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
-import { dataSinks, prepareSinks, rebuild } from './data.ts'
+import { dataScope, dataSinks, prepareSinks, rebuild } from './data.ts'
 import { EntryHeal } from './entry.ts'
 import { healMetadata } from './metadata.ts'
 import { NameHealer } from './name.ts'
@@ -45,6 +48,7 @@ import {
   type Unhealed,
   unhealed,
 } from './outcome.ts'
+import { recordedNames } from './recorded-names.ts'
 import { type Survey, survey } from './survey.ts'
 
 export type Outcome =
@@ -103,13 +107,15 @@ class InodeHeal {
   readonly #set: DisperseSet
   readonly #inode: Inode
   readonly #stopped: () => boolean
+  readonly #thorough: boolean
   readonly #names: NameHealer
   readonly #entries: EntryHeal
   /** Of the lock in the self-heal domain. */
   readonly #guard: LockHandle
   #promoted = false
 
-  constructor(set: DisperseSet, inode: Inode, { stopped }: HealRequest) {
+  constructor(set: DisperseSet, inode: Inode, { stopped, thorough }: HealRequest) {
+    this.#thorough = thorough
     this.#set = set
     this.#inode = inode
     this.#stopped = stopped
@@ -170,22 +176,26 @@ class InodeHeal {
     const inode = this.#inode
     const stopped = this.#stopped
     let sinks = NO_CHILDREN
+    let scope = WHOLE_FILE
+    let recorded: string[] | undefined
     const start = await locked(set, inode, async lock => {
       // The heal's own changes would spoil the logs, from which an absent brick lets the file be recovered.
       if (lock.undo.inherited === 'preserve' && lock.present !== set.all)
         return this.#incomplete(lock.present)
+      if (inode.isDirectory && !this.#thorough) recorded = await recordedNames(set, lock)
       await lock.level()
       if (inode.isDirectory) await this.#entries.begin(lock.present)
       if (inode.type !== S_IFREG) return lock
       sinks = dataSinks(set, lock)
-      return (await prepareSinks(set, lock, sinks)) ?? lock
+      scope = await dataScope(set, lock, sinks)
+      return (await prepareSinks(set, lock, sinks, scope)) ?? lock
     })
     if (!start.ok) return start
     const bricks = start.present
     let failed: Unhealed | undefined
-    if (inode.isDirectory) failed = await this.#entries.run()
+    if (inode.isDirectory) failed = await this.#entries.run(recorded)
     else if (inode.type === S_IFREG && (sinks !== NO_CHILDREN || start.suspect))
-      failed = await rebuild(set, { start, blocks, sinks, stopped })
+      failed = await rebuild(set, { start, blocks, sinks, scope, stopped })
     if (failed !== undefined) return failed
 
     return locked(set, inode, async end => {
@@ -237,9 +247,14 @@ class InodeHeal {
     const unsynced = firstFailure(set, await syncInode(set, current, inode), 'flush')
     if (unsynced !== undefined) return unsynced
     if (current !== set.all) return this.#incomplete(current)
-    const cleaned = await set.addTo(set.all, end.ctx, inode, index => ({
-      dirty: pairDifference(ZERO_PAIR, before(index).dirty),
-    }))
+    const hasRecords = inode.type === S_IFREG && set.allSupport(set.all, 'changeRecords')
+    const cleaned = await set.addTo(
+      set.all,
+      end.ctx,
+      inode,
+      index => ({ dirty: pairDifference(ZERO_PAIR, before(index).dirty) }),
+      hasRecords ? new Dict().setInt(HEAL_COMPLETE, 1) : undefined,
+    )
     return firstFailure(set, cleaned, 'clear the dirty mark')
   }
 
