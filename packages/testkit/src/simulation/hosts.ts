@@ -12,6 +12,7 @@ import * as sys from '@ashlar/sys'
 import { Machine } from '@ashlar/sys/model'
 import * as model from '@ashlar/sys/model'
 import { SeededRandom } from '../seeded-random.ts'
+import { countHeal, type HealCounts } from './heal-counts.ts'
 import { SimulatedNetwork } from './network.ts'
 import type { ShrunkLimits } from './shrunk-limits.ts'
 import { Timeline } from './timeline.ts'
@@ -38,6 +39,7 @@ export class SimulatedHosts {
   readonly bugs: string[] = []
   /** The limits that a process has crossed. */
   readonly crossed = new Set<LimitName>()
+  readonly heals: HealCounts = {}
   readonly #limits: Limits
   readonly #hosts = new Map<string, Host>()
   readonly #trace: (text: string) => void
@@ -146,6 +148,7 @@ export class SimulatedHosts {
       const rest = Object.entries(fields ?? {}).map(([key, value]) => `${key}=${String(value)}`)
       const text = `${area} ${level} ${message} ${rest.join(' ')}`.trimEnd()
       if (level === 'C' && message !== FAILED_DISK) this.bugs.push(text)
+      countHeal(this.heals, message, fields)
       this.#trace(text)
     }
     return {

@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import { type LimitName, QUIET_MS } from '@ashlar/core'
 import { healInfo } from './heal-info.ts'
+import type { HealCounts } from './heal-counts.ts'
 import type { Via } from './mount/habits.ts'
 import { aftermathOf, causeOfDifference, type DifferingCell } from './oracle/aftermath.ts'
 import { EMPTY } from './oracle/cells.ts'
@@ -41,6 +42,7 @@ export interface Simulation {
   /** The operations that ran during a fault or a command, or before the heal after it had ended. */
   readonly disturbed: number
   readonly crossed: readonly LimitName[]
+  readonly heals: Readonly<HealCounts>
   readonly events: number
   /** Files that rebalance has moved. */
   readonly migrated: number
@@ -90,6 +92,7 @@ class Run {
       operations: history.calls.length,
       disturbed: history.calls.filter(call => history.isDisturbed(call)).length,
       crossed: [...cluster.hosts.crossed],
+      heals: cluster.hosts.heals,
       events: cluster.timeline.count,
       migrated,
     }

@@ -104,6 +104,7 @@ class GeoRun {
       operations: this.#operations,
       disturbed: 0,
       crossed: [...this.#hosts.crossed],
+      heals: this.#hosts.heals,
       events: timeline.count,
       migrated: this.#migrated,
     }

@@ -12,6 +12,7 @@ function passes(outcomes, expected = []) {
       knownFaults: [],
       excerpt: [],
       crossed: [],
+      heals: {},
       ...outcome,
     })
   return report.finish(0)

@@ -1,5 +1,6 @@
 /** Report: prints the seeds that fail, sums up a run, and decides whether it has passed. */
 
+import { addHeals, type HealCounts, healsText } from '../heal-counts.ts'
 import { LIMIT_NAMES } from '../shrunk-limits.ts'
 import { commandOf, type Job, type Outcome } from './job.ts'
 
@@ -27,6 +28,7 @@ export class Report {
   readonly #failures = new Map<string, number[]>()
   readonly #known = new Map<string, number[]>()
   readonly #uncrossed = new Set(LIMIT_NAMES)
+  readonly #heals: HealCounts = {}
   #seeds = 0
   #failed = 0
   #knownSeeds = 0
@@ -42,6 +44,7 @@ export class Report {
     for (const key of ['operations', 'disturbed', 'migrated', 'events'] as const)
       this.#total[key] += outcome[key]
     for (const name of outcome.crossed) this.#uncrossed.delete(name)
+    addHeals(this.#heals, outcome.heals)
     for (const fault of knownFaults) append(this.#known, fault, seed)
     if (knownFaults.length > 0) this.#knownSeeds += 1
     const expected = this.#expected.find(each => each.seed === seed && each.shape === shape)
@@ -60,6 +63,7 @@ export class Report {
     for (const [guarantee, seeds] of this.#failures)
       this.#say(`${guarantee} fails in ${seeds.length} seeds: ${seeds.slice(0, 20).join(' ')}`)
     this.#say(`limits that no seed has crossed: ${[...this.#uncrossed].join(' ') || 'none'}`)
+    this.#say(healsText(this.#heals))
     const knownMax = Math.max(KNOWN_SEEDS_MIN, Math.floor(KNOWN_SHARE_MAX * this.#seeds))
     if (this.#knownSeeds > knownMax)
       this.#say(`FAILED: ${this.#knownSeeds} seeds meet a known issue, and ${knownMax} may`)
