@@ -55,10 +55,16 @@ export class ChangeRecords {
     const { store } = this.#ranges
     const names = this.#names
     const below = (inner: Xlator): Fops => ({ ...self.child, ...inner })
+    // A brick's inode table knows a type only after a lookup.
+    const isDirectory = (inode: Inode): boolean =>
+      inode.isRoot || brick.state(inode).directory === true
     return layered(
       index,
       inner => rangesLayer(below(inner), this.#ranges),
-      inner => (names ? namesLayer(below(inner), { names, store, custody: brick.custody }) : {}),
+      inner =>
+        names
+          ? namesLayer(below(inner), { names, store, isDirectory, custody: brick.custody })
+          : {},
       inner => ({
         start() {
           store.removeInvalid().catch(onBug(self.env, 'removing old records of changes'))

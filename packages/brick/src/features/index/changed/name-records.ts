@@ -29,14 +29,16 @@ export class NameRecords {
   readonly #self: Self
   readonly #store: RecordStore
   readonly #records = new Map<Gfid, Names>()
-  /** A name has changed without a record at the present version. GlusterFS's clients set no mark while all bricks are up. */
-  readonly #unrecorded: ContextKey<boolean>
+  /** A name has changed without a dirty mark at the present version. GlusterFS's clients set no mark while all bricks are up. */
+  readonly #hasUnmarkedChange: ContextKey<boolean>
+  readonly #isMarked: ContextKey<boolean>
   #nameCount = 0
 
   constructor(self: Self, store: RecordStore) {
     this.#self = self
     this.#store = store
-    this.#unrecorded = self.contextKey<boolean>()
+    this.#hasUnmarkedChange = self.contextKey<boolean>()
+    this.#isMarked = self.contextKey<boolean>()
     for (const [gfid, { advance, names }] of this.#load()) {
       this.#records.set(gfid as Gfid, { advance, names: new Set(names) })
       this.#nameCount += names.length
@@ -52,7 +54,8 @@ export class NameRecords {
     if (names === undefined) {
       // A heal only repeats the changes of other bricks, which have recorded them.
       const inode = byHealer ? undefined : this.#self.inodes.find(directory)
-      if (inode !== undefined) this.#unrecorded.set(inode, true)
+      if (inode !== undefined && this.#isMarked.get(inode) !== true)
+        this.#hasUnmarkedChange.set(inode, true)
     } else if (!names.has(name)) {
       this.#nameCount += 1
       if (exceeds(this.#self.env, 'changedNames', names.add(name).size)) this.discard(directory)
@@ -60,14 +63,14 @@ export class NameRecords {
     }
   }
 
-  /** Call after an xattrop has added `operand`, with the result `stored`. */
+  /** Call after an xattrop of a directory has added `operand`, with the result `stored`. */
   counted(inode: Inode, operand: Dict, stored: Dict, byHealer: boolean): void {
     const { gfid } = inode
     const record = this.#records.get(gfid)
-    if (record === undefined && !inode.isDirectory) return
     const [added, { dirty }] = [decodeState(operand), decodeState(stored)]
     if (record !== undefined) record.advance += added.version[0]
     const isClean = stored.has(EC_DIRTY_KEY) && isZeroPair(dirty)
+    if (stored.has(EC_DIRTY_KEY)) this.#isMarked.set(inode, !isClean)
     const raises = added.dirty.some(amount => amount > 0)
     // A healer's mark requests a comparison, as after a power failure.
     if (isClean || (raises && byHealer)) this.discard(gfid)
@@ -78,12 +81,12 @@ export class NameRecords {
       this.#evict()
     }
     if (added.version[0] !== 0 || (isClean && byHealer && !isZeroPair(added.dirty)))
-      this.#unrecorded.set(inode, undefined)
+      this.#hasUnmarkedChange.set(inode, undefined)
   }
 
   isInDoubt(directory: Gfid): boolean {
     const inode = this.#self.inodes.find(directory)
-    return inode === undefined || this.#unrecorded.get(inode) === true
+    return inode === undefined || this.#hasUnmarkedChange.get(inode) === true
   }
 
   read(directory: Gfid): z.infer<typeof namesRecord> | null {

@@ -7,6 +7,7 @@ import {
   failure,
   type FopArgs,
   type Fops,
+  type Inode,
   parseGfid,
   type Reply,
   SpecialPid,
@@ -36,11 +37,13 @@ const NAME_MAX = 255
 export interface NamesDeps {
   readonly names: NameRecords
   readonly store: RecordStore
+  /** Valid after a fop on the inode has succeeded. */
+  readonly isDirectory: (inode: Inode) => boolean
   readonly custody: { readonly behind: boolean }
 }
 
 export function namesLayer(below: Fops, deps: NamesDeps): Xlator {
-  const { names, store } = deps
+  const { names, store, isDirectory } = deps
   return {
     ...wrapFops<FopArgs[(typeof ENTRY_FOPS)[number]]>(
       below,
@@ -61,7 +64,7 @@ export function namesLayer(below: Fops, deps: NamesDeps): Xlator {
         const inode = targetOf(args)
         const reply = await call(ctx, args)
         if (!reply.ok || args.op === Xattrop.GET_AND_SET) names.discard(inode.gfid)
-        else names.counted(inode, args.dict, reply.dict, isHealer(ctx))
+        else if (isDirectory(inode)) names.counted(inode, args.dict, reply.dict, isHealer(ctx))
         return reply
       },
     ),
