@@ -6,8 +6,8 @@ import { JsonCall } from './json-call.ts'
 
 const OF_RECORD = confined("it concerns one brick's record of changes")
 
-/** In the xattrop that marks a fragment as being rebuilt: the heal has read its record, which stays valid. */
-export const HEAL_BEGINS = extensionKey('heal-begins', OF_RECORD)
+/** In a healer's xattrop that blames a replica or marks a fragment: the cause is a missed change, and no damage. */
+export const KEEPS_RECORD = extensionKey('keeps-record', OF_RECORD)
 /** In the last xattrop of a data heal: all bricks have taken part, and have synced the file. */
 export const HEAL_COMPLETE = extensionKey('heal-complete', OF_RECORD)
 

@@ -22,7 +22,7 @@ import {
   Xattrop,
   type Xlator,
 } from '@ashlar/core'
-import { changedRangesCall, decodeState, HEAL_BEGINS, HEAL_COMPLETE } from '@ashlar/formats'
+import { changedRangesCall, decodeState, KEEPS_RECORD, HEAL_COMPLETE } from '@ashlar/formats'
 import type { FileRecords } from './file-records.ts'
 import type { HealProgress } from './heal-progress.ts'
 import type { RecordStore } from './record-store.ts'
@@ -170,11 +170,10 @@ function reportsDamage(
   ctx: Ctx,
   { op, dict, xdata }: XattropArgs,
 ): boolean {
-  if (!isHealer(ctx)) return false
+  if (!isHealer(ctx) || xdata?.has(KEEPS_RECORD) === true) return false
   if (!isDispersed) return dataMarksIn(dict, roleOf).some(amount => amount > 0)
   const { healing, version } = decodeState(dict)
-  const rebuilds = op === Xattrop.GET_AND_SET || (healing && version[0] >= 0)
-  return rebuilds && xdata?.has(HEAL_BEGINS) !== true
+  return op === Xattrop.GET_AND_SET || (healing && version[0] >= 0)
 }
 
 async function serve(

@@ -25,7 +25,7 @@ import {
   CHUNK_BYTES,
   fragmentBytes,
   has,
-  HEAL_BEGINS,
+  KEEPS_RECORD,
   type HealScope,
   indices,
   NO_CHILDREN,
@@ -111,7 +111,7 @@ export async function prepareSinks(
   { tail }: HealScope,
 ): Promise<Unhealed | undefined> {
   const { ctx, inode, states } = lock
-  const xdata = tail > 0 ? new Dict().setInt(HEAL_BEGINS, 1) : undefined
+  const xdata = tail > 0 ? new Dict().setInt(KEEPS_RECORD, 1) : undefined
   const mark = { version: ZERO_PAIR, healing: 1 }
   const marks = await set.addTo(sinks & ~lock.healing, ctx, inode, () => mark, xdata)
   const unmarked = firstFailure(set, marks, 'mark its fragment')

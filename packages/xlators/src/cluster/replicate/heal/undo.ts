@@ -21,6 +21,7 @@ import {
   countersOf,
   encodeCounters,
   has,
+  KEEPS_RECORD,
   NO_CHILDREN,
   only,
   where,
@@ -95,12 +96,13 @@ export function blameStep(
   inode: Inode,
   accused: ChildMask,
   counters: Counters,
+  xdata?: Dict,
 ): Step {
   const dict = new Dict()
   for (const [j, key] of set.pendingKeys.entries()) {
     if (has(accused, j)) dict.setBytes(key, encodeCounters(counters))
   }
-  return { fop: 'xattrop', args: { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict } }
+  return { fop: 'xattrop', args: { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict, xdata } }
 }
 
 /** Evaluates the syncs of a heal. After a failure the changelog must stay. */
@@ -129,12 +131,15 @@ export async function blameAbsent(
   // The granular entry index lacks the names that the absent bricks missed: request a full heal.
   const counters = pick(kind, 1, set.options['granular-entry-heal'] ? 1 : 0)
   const logs = logsOf(replicas)
+  const xdata = new Dict().setInt(KEEPS_RECORD, 1)
   const failures = await set.onAll(on, async (child, index) => {
     const lacks = (j: number): boolean =>
       counters.some((value, at) => value !== 0 && (logs[index]?.pending[j]?.[at] ?? 0) === 0)
     const accused = absent & where(set.count, lacks)
     if (accused === NO_CHILDREN) return undefined
-    const reply = await child.compound(ctx, { steps: [blameStep(set, inode, accused, counters)] })
+    const reply = await child.compound(ctx, {
+      steps: [blameStep(set, inode, accused, counters, xdata)],
+    })
     const last = reply.ok ? reply.replies.at(-1) : reply
     if (last === undefined || last.ok)
       return syncFailure(job, await syncInode(set, only(index), inode))

@@ -30,6 +30,7 @@ import { HEAL_CTX } from './context.ts'
 
 /** Disperse writes whole chunks. */
 const ALIGN_BYTES = 512
+const LOST_POWER = 'a brick has lost power'
 
 export interface HealedFile {
   readonly set: ChildSet
@@ -106,12 +107,13 @@ function send(
 }
 
 function judge({ set, bricks, size }: HealedFile, replies: Replies): HealScope | Doubt {
-  const records: ChangedRanges[] = []
-  for (const index of indices(bricks)) {
-    const record = recordIn(replies[index])
-    if (typeof record === 'string') return { reason: record, brick: set.child(index).name }
-    records.push(record)
-  }
+  const found = replies.map(recordIn)
+  // Catching up also ends the other bricks' records, so a power failure is named first.
+  const lacking = indices(bricks).filter(index => !(found[index] instanceof ChangedRanges))
+  const index = lacking.find(each => found[each] === LOST_POWER) ?? lacking[0]
+  if (index !== undefined)
+    return { reason: recordIn(replies[index]) as string, brick: set.child(index).name }
+  const records = found.filter(each => each instanceof ChangedRanges)
   // Such a record covers everything, whatever its version.
   if (records.some(({ tail }) => tail === 0)) return WHOLE_FILE
   if (new Set(records.map(({ version }) => version)).size > 1)
@@ -130,7 +132,6 @@ function recordIn(reply: Replies[number]): ChangedRanges | string {
   if (reply === undefined) return 'a brick runs GlusterFS or an earlier release'
   if (!reply.ok) return 'a brick has failed to return its record'
   const { record, hasLostPower } = reply.result
-  if (record === undefined)
-    return hasLostPower === true ? 'a brick has lost power' : 'a brick has no record'
+  if (record === undefined) return hasLostPower === true ? LOST_POWER : 'a brick has no record'
   return ChangedRanges.decode(Buffer.from(record, 'base64')) ?? 'a record is malformed'
 }
