@@ -21,6 +21,8 @@ export const healEntry = z.object({
   reason: z.string(),
   /** Seconds since it entered the index; null if unknown. */
   age: z.number().nullable(),
+  /** Of a file whose data needs heal: an estimate of the bytes that are left to compare or rebuild on each brick. */
+  bytesLeft: z.number().optional(),
 })
 export type HealEntryView = z.infer<typeof healEntry>
 

@@ -53,6 +53,8 @@ export const inventoryBrick = z.object({
   capacity: capacity.nullable(),
   /** Entries in its heal index, counted up to 10,000; null if unknown or without redundancy. */
   pendingHeals: z.number().int().nullable(),
+  /** An estimate of the bytes that those heals have left. Absent if there are none or more than 1,000. */
+  healBytesLeft: z.number().optional(),
   /** Present while self-heal refills it. */
   refill: refillProgress.optional(),
   health,

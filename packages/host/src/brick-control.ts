@@ -10,6 +10,7 @@ import type { ProcessControl } from './brick-diagnostics.ts'
 type Handlers = ProcessControl &
   XlatorControls['debug/io-stats'] &
   XlatorControls['features/changelog'] &
+  XlatorControls['features/index'] &
   Pick<XlatorControls['features/bitrot-stub'], 'bitrot'> &
   Pick<XlatorControls['features/quota'], 'quota-report' | 'quota-totals' | 'quota-locate'> &
   Pick<XlatorControls['protocol/server'], 'dropouts' | 'activity'> &
@@ -35,6 +36,7 @@ export const CONTROL_TARGETS: Readonly<Record<ControlKind, keyof XlatorControls 
   'clear-top': 'debug/io-stats',
   meter: 'debug/io-stats',
   'retain-consumers': 'features/changelog',
+  'heal-bytes': 'features/index',
   'quota-report': 'features/quota',
   'quota-totals': 'features/quota',
   'quota-locate': 'features/quota',

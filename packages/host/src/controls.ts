@@ -3,6 +3,7 @@
 import type {
   BitrotControl,
   ChangelogControl,
+  IndexControl,
   PosixControl,
   QuotaControl,
   ServerControl,
@@ -14,6 +15,7 @@ export interface XlatorControls {
   'debug/io-stats': IoStatsControl
   'features/bitrot-stub': BitrotControl
   'features/changelog': ChangelogControl
+  'features/index': IndexControl
   'features/quota': QuotaControl
   'protocol/server': ServerControl
   'storage/posix': PosixControl

@@ -10,6 +10,7 @@ export interface HealEntryView {
   readonly reason: string
   /** Seconds. */
   readonly age: number | null
+  readonly bytesLeft?: number | undefined
 }
 
 export interface HealIndexView {
@@ -26,12 +27,13 @@ export function healIndexView({ entries }: Pick<BrickHealInfo, 'entries'>): Heal
   return {
     connected: true,
     status: 'Connected',
-    entries: entries.map(({ gfid, path, state, reason, age }) => ({
+    entries: entries.map(({ gfid, path, state, reason, age, bytesLeft }) => ({
       gfid: gfidText(gfid),
       path: path ?? null,
       state,
       reason,
       age: age ?? null,
+      ...(bytesLeft !== undefined && { bytesLeft }),
     })),
   }
 }

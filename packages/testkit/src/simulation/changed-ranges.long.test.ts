@@ -215,6 +215,27 @@ describe.each(['replica-3', 'arbiter', 'dispersed'] as const)('a large file on %
     expect(await heal()).toEqual([NO_RECORD])
   })
 
+  it('shows the bytes that are left, before and during its heal', async () => {
+    const { rig, cluster, write, stop, sent } = await start(shape)
+    const bytesLeft = async () => {
+      const [{ entries }] = await rig.finish(cluster.healers[0].info())
+      return 'ok' in entries ? undefined : entries[0]?.bytesLeft
+    }
+    await stop(1)
+    await write(0, 'n'.repeat(FILE_BYTES / 2))
+    await rig.pass(3000)
+    const missed = FILE_BYTES / (shape === 'dispersed' ? 4 : 2)
+    expect(await bytesLeft()).toBe(missed)
+    await cluster.startBrick(1)
+    const { timeline } = cluster
+    const writes = () => sent.procedures.filter(each => each === WRITE.num).length
+    await timeline.run(timeline.now + 30_000, () => writes() > 0)
+    // A healer reports once a second.
+    cluster.healer.pausedUntil = timeline.now + 1100
+    await timeline.run(timeline.now + 30_000, () => writes() > 2)
+    expect(await bytesLeft()).toBeLessThan(missed)
+  })
+
   it('takes its record with it when it is deleted', async () => {
     const { rig, cluster, volume, fd } = await start(shape)
     const [records] = rootOf(cluster.brick(0)).child('.glusterfs').child('changed').entries.keys()

@@ -192,6 +192,7 @@ class Index implements Xlator {
       self: this.#self,
       brick,
       roleOf: deps.roleOf,
+      pending: () => this.#store.pending.names(),
       isChanging: inode => this.#changing.has(inode.gfid) || this.#store.has(inode, Watch.DIRTY),
     }))
     this.#top = layered<Xlator>(

@@ -91,6 +91,11 @@ function Files({ volume, info }: { volume: InventoryVolume; info: HealInfoView }
   const columns: Column<PendingFile>[] = [
     { title: 'File', cell: file => <Stacked below={file.reason}>{file.name}</Stacked> },
     { title: 'State', width: 160, cell: file => STATES[file.state] },
+    {
+      title: 'Left',
+      width: 120,
+      cell: ({ bytesLeft }) => (bytesLeft === undefined ? '–' : formatBytes(bytesLeft)),
+    },
     { title: 'Age', width: 120, cell: ({ age }) => (age === null ? '–' : formatDuration(age)) },
     {
       cell: file =>

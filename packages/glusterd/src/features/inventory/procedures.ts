@@ -21,6 +21,7 @@ const brickReport = z.object({
   port: z.number().int().nullable(),
   startFailure: z.string().optional(),
   pendingHeals: z.number().int().nullable(),
+  healBytesLeft: z.number().optional(),
   splitBrains: z.number().int(),
   /** It runs, but does not reply. Absent in the report of an earlier release. */
   hung: z.boolean().optional(),

@@ -9,6 +9,7 @@ import type { Definition } from '../../model/definition/definition.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { hasServerQuorum } from '../../pool/server-quorum.ts'
+import { callBrick } from '../../system/brick-call.ts'
 import { countPendingHeals, isBehind } from '../../system/heal-index.ts'
 import { Latest } from '../../system/latest.ts'
 import { crawlsOf } from '../heal/crawls.ts'
@@ -24,7 +25,7 @@ const DISKS_WAIT_MS_MAX = 1_000
 const HEAL_DAEMON_MS_MAX = 500
 
 export type Disks = Pick<ServerReport, 'filesystems' | 'directories'>
-type Heals = Pick<BrickReport, 'pendingHeals' | 'splitBrains'>
+type Heals = Pick<BrickReport, 'pendingHeals' | 'healBytesLeft' | 'splitBrains'>
 
 interface Measurement extends Disks {
   /** As it was when the measurement began. */
@@ -170,8 +171,13 @@ export class Surveyor {
       for (const brick of this.#context.pool.state.localBricks(volume)) {
         const pendingHeals = await this.#pendingHeals(volume, brick)
         const found = pendingHeals ? await this.#splitBrains(volume, brick) : 0
+        const healBytesLeft = pendingHeals ? await this.#healBytes(volume, brick) : undefined
         // An entry that was resolved after the sweep has left the index.
-        heals.set(brick.path, { pendingHeals, splitBrains: Math.min(found, pendingHeals ?? 0) })
+        heals.set(brick.path, {
+          pendingHeals,
+          healBytesLeft,
+          splitBrains: Math.min(found, pendingHeals ?? 0),
+        })
       }
     }
     return heals
@@ -191,6 +197,14 @@ export class Surveyor {
     const [index, width] = [volume.bricks.indexOf(brick), setWidth(volume)]
     const key = `${Math.floor(index / width)}-${index % width}-hardlinks`
     return Math.min(listed, reply?.output.getNumber(key) ?? listed)
+  }
+
+  /** Undefined if the brick is down, is of an earlier release, or has too many heals to count. */
+  async #healBytes(volume: Volume, brick: Brick): Promise<number | undefined> {
+    const { pool, bricks } = this.#context
+    const spec = bricks.spec(volume, brick)
+    const reply = await callBrick(pool.env, spec, { kind: 'heal-bytes' }, HEAL_DAEMON_MS_MAX)
+    return reply.ok ? (reply.result ?? undefined) : undefined
   }
 
   /** From the self-heal daemon's statistics of its last complete sweep. */

@@ -27,7 +27,7 @@ import type { ServerReport } from './procedures.ts'
 import { isSpaceProblem, spaceProblems, withSpaceCause } from './space-problems.ts'
 import { filesystemAt, type Survey } from './survey.ts'
 import * as problem from './problems.ts'
-import { withRefills } from './refill-text.ts'
+import { withProgress } from './heal-progress.ts'
 
 const OUTAGES: ReadonlySet<ProblemCode> = new Set([
   'BRICK_DOWN',
@@ -95,7 +95,7 @@ export function volumeEntry(
       // A brick in maintenance is expected to fall behind.
       ...(pendingHeals > 0 &&
       !bricks.some(({ state }) => state === 'stopped' && volume.status === 'started')
-        ? [withRefills(problem.healPending(volume, pendingHeals, obstacle), bricks)]
+        ? [withProgress(problem.healPending(volume, pendingHeals, obstacle), sets)]
         : []),
     ]),
   }
@@ -146,6 +146,7 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
     port: process?.port ?? null,
     capacity,
     pendingHeals: process?.pendingHeals ?? null,
+    ...(process?.healBytesLeft !== undefined && { healBytesLeft: process.healBytesLeft }),
     ...(process?.refill !== undefined && { refill: process.refill }),
     health: problem.healthOf(problems),
   }

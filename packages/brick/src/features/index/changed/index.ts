@@ -6,10 +6,12 @@ import {
   type Inode,
   layered,
   onBug,
+  parseGfid,
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { EC_DIRTY_KEY } from '@ashlar/formats'
+import { bytesIn, EC_DIRTY_KEY, scopeOf } from '@ashlar/formats'
+import * as sys from '@ashlar/sys'
 import type { LocalStorage } from '../../../services.ts'
 import { FileRecords } from './file-records.ts'
 import { HealProgress } from './heal-progress.ts'
@@ -25,13 +27,28 @@ export interface ChangeRecordsDeps {
   readonly roleOf: RoleOf
   /** True if the file may be dirty without a stored counter. */
   readonly isChanging: (inode: Inode) => boolean
+  /** The entries of the heal index. */
+  readonly pending: () => Iterable<string>
 }
+
+export interface IndexControl {
+  /** Estimates the data that this brick's pending heals have left. Null if they are too many to count. */
+  'heal-bytes'(): Promise<number | null>
+}
+
+const COUNTED_HEALS_MAX = 1000
+/** Each can read the disk. */
+const FILES_PER_TICK = 8
+/** A count is reused for this multiple of the time that it took. */
+const REST_FACTOR = 100
+const COUNT_KEPT_MS_MAX = 60_000
 
 export class ChangeRecords {
   readonly #deps: ChangeRecordsDeps
   readonly #ranges: RangesDeps
   /** Replicate has its granular index instead. */
   readonly #names: NameRecords | undefined
+  #count: { readonly bytes: Promise<number | null>; validUntil: number } | undefined
 
   constructor(deps: ChangeRecordsDeps) {
     const { self, brick, roleOf } = deps
@@ -66,6 +83,7 @@ export class ChangeRecords {
           ? namesLayer(below(inner), { names, store, isDirectory, custody: brick.custody })
           : {},
       inner => ({
+        control: { 'heal-bytes': () => this.#healBytes() } satisfies IndexControl,
         start() {
           store.removeInvalid().catch(onBug(self.env, 'removing old records of changes'))
           return inner.start?.()
@@ -83,6 +101,41 @@ export class ChangeRecords {
   gone(gfid: Gfid): void {
     this.#ranges.files.discard(gfid)
     this.#names?.discard(gfid)
+  }
+
+  #healBytes(): Promise<number | null> {
+    const { clock } = this.#deps.self.env
+    const began = clock.monotonic()
+    if (this.#count !== undefined && began < this.#count.validUntil) return this.#count.bytes
+    const count = (this.#count = {
+      bytes: this.#countBytes(),
+      validUntil: Number.POSITIVE_INFINITY,
+    })
+    return count.bytes.finally(() => {
+      count.validUntil =
+        began + Math.min(COUNT_KEPT_MS_MAX, (clock.monotonic() - began) * REST_FACTOR)
+    })
+  }
+
+  async #countBytes(): Promise<number | null> {
+    const { files, progress, inodes } = this.#ranges
+    const gfids: Gfid[] = []
+    for (const name of this.#deps.pending()) {
+      const gfid = parseGfid(name)
+      if (gfid !== undefined && gfids.push(gfid) > COUNTED_HEALS_MAX) return null
+    }
+    let bytes = 0
+    for (const [n, gfid] of gfids.entries()) {
+      if (n % FILES_PER_TICK === 0) await sys.nextTurn()
+      if (this.#ranges.store.isClosed) return null
+      const inode = inodes.obtain(gfid)
+      const file = this.#inspect(inode)
+      if (file === undefined || file.isClean) continue
+      const record = files.peek(inode)
+      bytes +=
+        progress.bytesLeft(inode) ?? (record ? bytesIn(scopeOf([record]), file.size) : file.size)
+    }
+    return bytes
   }
 
   #inspect(inode: Inode): StoredFile | undefined {

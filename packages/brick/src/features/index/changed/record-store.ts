@@ -56,6 +56,10 @@ export class RecordStore {
     if (this.#id === undefined) this.#revoke(this.#seal)
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
   get isEmpty(): boolean {
     return this.#names.size === 0
   }

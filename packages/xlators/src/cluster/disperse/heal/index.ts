@@ -20,6 +20,7 @@ import type {
 } from '../../shared/heal/healer.ts'
 import { IndexKind, IndexView, indexCounts } from '../../shared/heal/index-view.ts'
 import { HealMemory } from '../../shared/heal/memory.ts'
+import { bytesLeftOf } from '../../shared/heal/scope.ts'
 import { countLosses } from '../../shared/heal/sole-sources.ts'
 import { syncBricks } from '../../shared/heal/sync.ts'
 import { namesOn } from '../../shared/paths-on-brick.ts'
@@ -157,6 +158,10 @@ export class DisperseHealer implements Healer {
         state: 'pending',
         reason: this.#reason(gfid, found),
         age: Math.max(0, set.env.clock.wall().sec - stat.ctime),
+        bytesLeft:
+          stat.isRegular && found.hasDataPending
+            ? await bytesLeftOf({ set, gfid, bricks: set.up, size: stat.size })
+            : undefined,
       }
     })
   }

@@ -35,6 +35,8 @@ export interface Survey {
   readonly stat: Iatt | undefined
   /** All bricks have the data, but some are outdated, and the link counts differ. */
   readonly lacksLinks?: boolean
+  /** Some fragment's data is dirty, or is being rebuilt. */
+  readonly hasDataPending?: boolean
 }
 
 /** Equal for bricks that agree on owner, mode and xattrs. Requires a lookup with LIST_XATTRS. */
@@ -66,7 +68,15 @@ export async function survey(set: DisperseSet, inode: Inode): Promise<Survey> {
     good !== set.all &&
     withDataOf(states, resolved) === set.all &&
     linksDiffer(indices(present).map(index => found(index).stat))
-  const result = { present, missing, stale, lacksLinks, stat: found(first(good ?? present)).stat }
+  const hasDataPending = states.some(state => state && (state.dirty[0] !== 0 || state.healing))
+  const result = {
+    present,
+    missing,
+    stale,
+    lacksLinks,
+    hasDataPending,
+    stat: found(first(good ?? present)).stat,
+  }
   if (present === set.all) {
     const kind = await kindInUse(set, inode, replies as LookupReply[])
     if (kind !== undefined) return { kind, ...result }

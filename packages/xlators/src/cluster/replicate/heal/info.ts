@@ -9,6 +9,7 @@ import {
   type BrickChangelog,
   ChangeKind,
   type ChildMask,
+  indices,
   isZero,
   NO_CHILDREN,
   only,
@@ -24,6 +25,7 @@ import type {
 } from '../../shared/heal/healer.ts'
 import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
 import type { HealMemory } from '../../shared/heal/memory.ts'
+import { bytesLeftOf } from '../../shared/heal/scope.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   brickNames,
@@ -33,6 +35,7 @@ import {
   lookupReplicasOfAll,
   present,
   type Replicas,
+  statOf,
 } from './replicas.ts'
 import { HealJob } from './job.ts'
 import { requestLockCounts, isBeingHealed, isInTransaction } from './lock-counts.ts'
@@ -143,7 +146,16 @@ async function entryOf(
     state,
     reason: reasonOf(set, replicas, state, memory.reason(inode.gfid)),
     age: ageOf(set, replicas),
+    bytesLeft: needs.data ? await dataLeft(job, replicas) : undefined,
   }
+}
+
+async function dataLeft({ set, inode }: HealJob, replicas: Replicas): Promise<number | undefined> {
+  const { contentSources } = directionOf(set, replicas, ChangeKind.DATA)
+  const stats = indices(contentSources || present(replicas)).map(index => statOf(replicas, index))
+  if (!stats.every(stat => stat.isRegular)) return undefined
+  const bytes = Math.max(...stats.map(stat => stat.size))
+  return bytesLeftOf({ set, gfid: inode.gfid, bricks: set.up & set.dataBricks, size: bytes })
 }
 
 function stateOf(job: HealJob, replicas: Replicas, needs: Needs): HealState {

@@ -22,6 +22,8 @@ export interface HealEntry {
   readonly reason: string
   /** Seconds since the entry was indexed, estimated from the ctime; undefined if unknown. */
   readonly age: number | undefined
+  /** Of a file whose data needs heal: see `bytesLeftOf`. */
+  readonly bytesLeft?: number | undefined
 }
 
 /** The heal index of one brick of the set. */
