@@ -3,13 +3,15 @@
  * It has one form on the disk and on the wire. packages/brick/src/features/index/changed/README.md has the invariant.
  */
 
+import { type Range, RangeSet } from '@ashlar/core'
+
 /** A record has at most 32 KiB of bits. A larger file gets larger ranges. */
 const RANGES_MAX = 2 ** 18
 /** Offsets of the header's fields: three big-endian doubles and a byte. One bit for each range follows. */
 const [RANGE_BYTES_AT, VERSION_AT, TAIL_AT, HEALING_AT, BITS_AT] = [0, 8, 16, 24, 25]
 
 /** The part of `ChangedRanges.bytes` that an update has altered. */
-export type Altered = readonly [start: number, end: number] | undefined
+export type Altered = Range | undefined
 
 export class ChangedRanges {
   readonly bytes: Buffer
@@ -81,7 +83,7 @@ export class ChangedRanges {
   }
 
   /** The changed bytes before `tail`, in ascending order. */
-  *runs(): Generator<[start: number, end: number]> {
+  *runs(): Generator<Range> {
     const { rangeBytes, tail } = this
     for (let range = 0; range * rangeBytes < tail; range++) {
       const start = range * rangeBytes
@@ -102,7 +104,7 @@ function lengthFor(size: number, rangeBytes: number): number {
 /** The parts of a file in which its bricks can differ. */
 export interface HealScope {
   /** Disjoint, ascending, and before `tail`. */
-  readonly runs: readonly (readonly [start: number, end: number])[]
+  readonly runs: readonly Range[]
   /** Everything from here on. */
   readonly tail: number
 }
@@ -113,14 +115,13 @@ export const WHOLE_FILE: HealScope = { runs: [], tail: 0 }
 export function scopeOf(records: readonly ChangedRanges[], alignBytes = 1): HealScope {
   const floor = (offset: number): number => offset - (offset % alignBytes)
   const tail = floor(Math.min(...records.map(record => record.tail)))
-  const runs: [number, number][] = []
-  for (const run of records.flatMap(record => [...record.runs()]).sort(([a], [b]) => a - b)) {
-    const [start, end] = [floor(run[0]), Math.min(tail, floor(run[1] + alignBytes - 1))]
-    const last = runs.at(-1)
-    if (last !== undefined && start <= last[1]) last[1] = Math.max(last[1], end)
-    else if (start < end) runs.push([start, end])
-  }
-  return { runs, tail }
+  const runs = new RangeSet()
+  // In ascending order, each run is added at the end.
+  for (const [start, end] of records
+    .flatMap(record => [...record.runs()])
+    .sort(([a], [b]) => a - b))
+    runs.add(floor(start), Math.min(tail, floor(end + alignBytes - 1)))
+  return { runs: runs.list(), tail }
 }
 
 /** The bytes of the scope in a file of `size` bytes. */
