@@ -183,7 +183,11 @@ export class Round {
 
   async #interruptHeal(): Promise<void> {
     const { rng, scenario, pace } = this.#stage
-    const isRefill = scenario.commands.length === 0 && scenario.plan.setSize > 1 && rng.chance(0.5)
+    const isRefill =
+      scenario.isSettled !== true &&
+      scenario.commands.length === 0 &&
+      scenario.plan.setSize > 1 &&
+      rng.chance(0.5)
     const victim = this.#victim()
     const cause = isRefill ? this.#replace(victim) : this.#strike('kill', false)
     // The command goes on until the clients have the volfile, and the heal does not wait for that.

@@ -47,6 +47,8 @@ export interface Scenario {
   readonly durationsMs: readonly number[]
   /** The programs work on many sparse files, and little after a blackout, so that few calls cover up its damage. */
   readonly isSpread: boolean
+  /** The first files are clean and on the disks before any fault, and no fault replaces a disk. */
+  readonly isSettled?: boolean
   /** The programs of each client. */
   readonly threads: number
   /** A blackout leaves the clients running. */

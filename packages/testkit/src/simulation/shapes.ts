@@ -41,7 +41,11 @@ export interface ShapeRow {
   readonly volumeOptions?: Readonly<Record<string, string>>
   readonly mount?: Partial<MountHabits>
   /** As in `Scenario`. */
-  readonly traits?: { readonly isSpread?: boolean; readonly sparesClients?: boolean }
+  readonly traits?: {
+    readonly isSpread?: boolean
+    readonly isSettled?: boolean
+    readonly sparesClients?: boolean
+  }
 }
 
 const REPLICA_3 = { setSize: 3 }
@@ -60,6 +64,7 @@ const DISTRIBUTE = [2, 3].map(subvolumes => ({ setSize: 1, subvolumes }))
 const twice = (layouts: readonly Layout[]): Layout[] =>
   layouts.map(layout => ({ ...layout, subvolumes: 2 }))
 const SHARDED = { 'features.shard': 'on' }
+const RECORDING = ['unrecordedFileBytes', 'changedRangeBytes', 'healWindowUnitBytes'] as const
 const WRITING = ['write', 'truncate', 'fsync', 'read'] as const
 
 // biome-ignore format: a table
@@ -91,6 +96,8 @@ export const SHAPES = {
   returned: { weight: 1, layouts: [...THREE, DISPERSE_3], commands: ['reset-brick'] },
   degraded: { weight: 3, layouts: THREE, courses: ['rolling'], faults: ['kill'], commands: [] },
   'heal-race': { weight: 2, layouts: [REPLICA_3, REPLICA_3, ARBITER, DISPERSE_3], courses: ['overlapping', 'rolling'], faults: ['late-return'], outages: 'medium', commands: [], clients: 1, operations: ['write', 'read'], habits: ['narrow', 'focused', 'syncing', 'racing'], limits: ['healWindowUnitBytes'] },
+  'missed-ranges': { weight: 3, layouts: [...THREE, DISPERSE_3, ...DISPERSE], courses: ['one-brick', 'one-brick', 'rolling', 'mid-heal', 'mid-heal'], faults: ['kill', 'kill', 'kill', 'stop', 'cut', 'one-way', 'client-crash', 'daemon-crash'], commands: [], operations: ['write', 'write', 'write', 'allocate'], habits: ['narrow'], traits: { isSpread: true, isSettled: true }, blockCells: 16, limits: RECORDING },
+  'ranges-power': { weight: 1, layouts: [REPLICA_3, ARBITER, DISPERSE_3], courses: ['mid-heal', 'overlapping', 'blackout'], faults: ['power'], commands: [], operations: ['write'], habits: ['narrow'], traits: { isSpread: true, isSettled: true }, blockCells: 16, limits: RECORDING },
   reboots: { weight: 2, layouts: [...THREE, DISPERSE_3, DISPERSE_3, ...twice([REPLICA_3, DISPERSE_3])], courses: ['reboots'], faults: ['stop'], commands: [] },
   blackout: { weight: 1, layouts: THREE, courses: ['blackout'], faults: ['kill'], commands: [] },
   'power-cut': { weight: 2, layouts: [...THREE, ...DISTRIBUTE, ...STRIPES], courses: ['blackout'], faults: ['power'] },

@@ -24,6 +24,8 @@ const RUN_MS_MAX = 2 * 3_600_000
 const RELEASE_MS_MAX = 90_000
 /** For the heals after the last closes, and for the next sweep of the shards that dead clients have left. */
 const REST_MS_MAX = 700_000
+/** An idle client has released its eager locks by then. */
+const POST_OP_MS_MAX = 3000
 const EXCERPT_LINES = 40
 
 export interface Simulation {
@@ -114,6 +116,10 @@ class Run {
     await stage.programs[0]?.populate()
     // Only a quiet file gets the kernel's long timeouts.
     if (stage.scenario.mount !== undefined) await stage.sleep(QUIET_MS + 1000)
+    if (stage.scenario.isSettled === true) {
+      await stage.sleep(POST_OP_MS_MAX)
+      for (const { disk } of cluster.bricks) disk.files.syncAll()
+    }
     if (stage.scenario.commands.includes('scheduled-snapshot')) await keepSpareTree(stage)
     let left: string[] = []
     for (const [index, course] of stage.scenario.courses.entries()) {
