@@ -45,7 +45,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     healWindowUnitBytes: [cell / 4, cell / 2],
     unrecordedFileBytes: [0],
     changedRangeBytes: [cell, 2 * cell],
-    rangeRecords: [8, 32],
+    rangeRecords: [16, 64],
     changedNames: [2, 8],
     changedNamesOfBrick: [4, 16],
     batchBytes: [1, 16 * cell],
