@@ -1,6 +1,6 @@
 /**
  * ChangedRanges: the parts of a file that one brick has changed since the file was last clean there.
- * It has one form on the disk and on the wire. packages/brick/src/features/index/changed/README.md has the invariant.
+ * It has one form on the disk and on the wire. The brick's `features/index/changed` states the invariant.
  */
 
 import { type Range, RangeSet } from '@ashlar/core'

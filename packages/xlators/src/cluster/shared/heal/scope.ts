@@ -1,6 +1,6 @@
 /**
  * Limits a data heal to the ranges that the bricks have recorded, or finds why it must cover the whole file.
- * Offsets are those of a brick's file. packages/brick/src/features/index/changed/README.md has the invariant.
+ * Offsets are those of a brick's file. The brick's `features/index/changed` states the invariant.
  */
 
 import {
