@@ -32,12 +32,6 @@ const survivesGrace = ({ plan, sparesClients, takesOneClient }: Scenario): boole
   sparesClients &&
   takesOneClient &&
   plan.timeouts['ping-timeout'] === '5'
-/** A request can outlast the 10 s for which a switch waits. */
-const switchesSlowly = (scenario: Scenario): boolean =>
-  switches(scenario) &&
-  scenario.faults.includes('late-message') &&
-  scenario.plan.setSize === 1 &&
-  scenario.plan.timeouts['ping-timeout'] === '42'
 
 // biome-ignore format: a table
 export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
@@ -62,11 +56,11 @@ export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
     original: 'const isCurrent = graph === state.graph', replacement: 'const isCurrent = true',
   },
   {
-    name: 'open-stays-on-the-old-graph', file: 'graph-switch.ts', harms: ['open-file', 'one-holder', 'no-bug'], needs: switchesSlowly,
+    name: 'open-stays-on-the-old-graph', file: 'graph-switch.ts', harms: ['open-file', 'one-holder', 'no-bug'], needs: switches,
     original: 'await reopen(state, { node, fd, opener })', replacement: 'fd.bind().ref()',
   },
   {
-    name: 'write-stays-on-the-old-graph', file: 'data.ts', harms: DATA, needs: each => each.operations.includes('write') && switchesSlowly(each),
+    name: 'write-stays-on-the-old-graph', file: 'data.ts', harms: DATA, needs: switches,
     original: 'await syncLateWrite(graph, ctx, fd)', replacement: 'void 0',
   },
   {
