@@ -2,7 +2,7 @@
 
 import type { ModelInode } from '@ashlar/sys/model'
 import type { SimulatedBrick, SimulatedCluster } from './cluster.ts'
-import { gfidOf, holdsData, treeOf } from './stored.ts'
+import { gfidOf, holdsData, objectsOf, treeOf } from './stored.ts'
 
 export interface Placement {
   /** Ends the period that the other methods describe. Until then they return false. */
@@ -70,7 +70,7 @@ export function conflicts(cluster: SimulatedCluster): { text: string; subjects: 
 function placesOf({ sets }: SimulatedCluster): Map<string, Place[]> {
   const places = new Map<string, Place[]>()
   for (const set of sets)
-    for (const inode of set.flatMap(brick => [...treeOf(brick).values()])) {
+    for (const inode of set.flatMap(objectsOf)) {
       if (!inode.isRegular) continue
       const id = idOfInode(inode)
       places.set(id, [...(places.get(id) ?? []), { set, isData: holdsData(inode) }])

@@ -45,11 +45,16 @@ export function pendingHeals(brick: SimulatedBrick): string[] {
     .filter(name => parseGfid(name) !== undefined)
 }
 
-/** The gfids of the objects that blame a replica on this brick, including deleted files that are open. */
-export function blamingObjects(brick: SimulatedBrick): string[] {
+/** The volume's objects on a brick, including deleted files that are open. */
+export function objectsOf(brick: SimulatedBrick): ModelInode[] {
   const unlinked = rootOf(brick).child('.glusterfs')?.child('unlink')
   const deleted = [...(unlinked?.entries.keys() ?? [])].flatMap(name => unlinked?.child(name) ?? [])
   return [...treeOf(brick).values(), ...deleted]
+}
+
+/** The gfids of the objects that blame a replica on this brick. */
+export function blamingObjects(brick: SimulatedBrick): string[] {
+  return objectsOf(brick)
     .filter(({ xattrs }) => [...xattrs].some(([name, value]) => BLAME.test(name) && !isZero(value)))
     .map(({ xattrs }) => gfidOf(xattrs))
 }
