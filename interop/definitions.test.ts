@@ -68,7 +68,7 @@ function plain(text: string): string {
   return text
     .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, 'UUID')
     .replace(/^brick-fsid=.*$/gm, 'brick-fsid')
-    .replace(/^(?:ashlar-growth=| +option growth )\d+\n/gm, '')
+    .replace(/^(?:ashlar-| +option )(?:growth|brick-generation)[= ]\d+\n/gm, '')
 }
 
 describe.skipIf(obstacle !== undefined)('the same commands', () => {

@@ -10,7 +10,7 @@ export {
   rebalanceVolfile,
   uncachedGraph,
 } from './model/volgen/client.ts'
-export { grown } from './model/volume/brick-versions.ts'
+export { grown, widened } from './model/volume/brick-versions.ts'
 export { inSets, isAvailable } from './model/volume/topology.ts'
 export {
   type Brick,

@@ -12,10 +12,11 @@ import {
   Seek,
   SetAttr,
 } from '@ashlar/core'
-import { changed } from '@ashlar/glusterd/volumes'
+import { changed, healVolfile, widened } from '@ashlar/glusterd/volumes'
 import { describe, expect, it } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { errnoOf, good } from '../test-volume.ts'
+import { healersOf } from './cluster.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
@@ -192,3 +193,32 @@ it.each([0, 2])(
     )
   },
 )
+
+it('leaves no added replica without its writes', async () => {
+  const plan = {
+    ...makePlan(1, { shape: 'replica-2' }),
+    sets: 1,
+    clients: 1,
+    options: {},
+    volumeOptions: {},
+  }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const late = rig.client(0)
+  await rig.finish(late.volume.write('/f', 'old'))
+  const added = cluster.newBrick('gv0-client-2')
+  const next = widened(
+    changed(cluster.definition, { replicaCount: 3, bricks: [...cluster.definition.bricks, added] }),
+  )
+  const marker = await cluster.addDaemon('glfsheal', healVolfile(next))
+  await rig.pass(1000)
+  expect(await rig.finish(healersOf(marker.process.graph)[0].markEmpty(added.id))).toBeUndefined()
+  cluster.stopClient(marker, true)
+  cluster.publish(next)
+  await cluster.startBrick(cluster.brickOf(added))
+  await rig.pass(20_000)
+  await rig.finish(late.volume.write('/f', 'longer'))
+  await rig.finish(cluster.update(late))
+  await rig.pass()
+  expect(rootOf(cluster.brickOf(added)).child('f').content.cached.size).toBe(6)
+})

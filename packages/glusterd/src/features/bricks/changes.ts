@@ -13,7 +13,7 @@ import {
 } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
 import { Format } from '../../model/definition/format.ts'
-import { grown, withReset } from '../../model/volume/brick-versions.ts'
+import { grown, widened, withReset } from '../../model/volume/brick-versions.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
@@ -198,7 +198,7 @@ export class BrickChanges {
     const directories = replicas ? undefined : new NewDirectories(context, current)
     const { volume, applied } = await runOperation(context, {
       current,
-      pending: replicas || hasEarlierRelease(context) ? pending : grown(pending),
+      pending: hasEarlierRelease(context) ? pending : (replicas ? widened : grown)(pending),
       force,
       replicas,
       hook,

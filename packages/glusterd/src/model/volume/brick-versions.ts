@@ -37,6 +37,11 @@ export function grown(volume: Volume): Volume {
   return onAllBricks(volume, GROWTH, Math.max(volume.version, growth(volume) + 1))
 }
 
+/** For the version of a volume that has new replicas. An older client's writes would miss them without a blame. */
+export function widened(volume: Volume): Volume {
+  return withBrickGeneration(volume, Math.max(volume.version, brickGeneration(volume) + 1))
+}
+
 function highest({ bricks }: Volume, key: string): number {
   return bricks.reduce((found, brick) => Math.max(found, versionIn(brick, key)), 0)
 }
