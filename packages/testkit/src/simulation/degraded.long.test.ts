@@ -186,7 +186,8 @@ it('gives no gfid to the object of a failed create that the disk has not let go'
   const { rig, cluster, one } = await twoClients('distribute', { sets: 1 })
   const { disk } = cluster.brick(0)
   const errors = { accesses: ['change'], errno: Errno.EIO, chance: 1 }
-  disk.trap(1, () => (disk.troubles.errors = errors), 'change')
+  // After the record and the mkdir.
+  disk.trap(2, () => (disk.troubles.errors = errors), 'change')
   expect(errnoOf(await rig.finish(one.mkdir('/d')))).toBe(Errno.EIO)
   disk.troubles.errors = undefined
   expect(rootOf(cluster.brick(0)).entries.has('d')).toBe(true)
