@@ -1,6 +1,6 @@
 /** An inode outlives its names: link counts, deleted open files, and calls that race with a removal. */
 
-import { Dict, Errno, gfidText, OpenFlag, parseGfid } from '@ashlar/core'
+import { Dict, Errno, gfidText, inodeLoc, OpenFlag, parseGfid } from '@ashlar/core'
 import { FILE_MOVED } from '@ashlar/formats'
 import { describe, expect, test } from 'vitest'
 import { Task } from '../kernel/task.ts'
@@ -256,3 +256,18 @@ test("a mount's deleted file survives a graph switch during the outage of anothe
   await rig.pass(20_000)
   expect(String(await rig.finish(task.read(fd, 3, 0)))).toBe('old')
 })
+
+test.each([undefined, { count: 2, coalesce: true }])(
+  'a graph opens a deleted file of which it knows only the gfid, with stripe %o',
+  async stripe => {
+    const { rig, one, other, done } = await start({ ...DISTRIBUTED, stripe })
+    const { gfid, type } = (await rig.finish(one.open('/f'))).inode
+    await done(one.unlink('/f'))
+    const { graph, top, ctx } = other
+    const inode = graph.inodes.ref(graph.inodes.link(graph.inodes.create(), { gfid, type }))
+    const fd = graph.openFd(inode, { flags: OpenFlag.RDWR, pid: 1 })
+    expect(
+      errnoOf(await rig.finish(top.open(ctx, { loc: inodeLoc(inode), fd, flags: fd.flags }))),
+    ).toBe(0)
+  },
+)

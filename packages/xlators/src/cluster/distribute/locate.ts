@@ -4,6 +4,7 @@
  */
 
 import { type Ctx, Errno, failure, type Failure, type Inode, inodeLoc, isGone } from '@ashlar/core'
+import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { lookup } from './lookup.ts'
 import { type Distribution, internalCtx, type InodeState, namelessLoc } from './volume.ts'
 
@@ -16,16 +17,15 @@ export async function locate(
   const known = volume.placed(inode)
   if (known !== undefined && !isFromOutage(volume, inode, known)) return known
   if (!inode.linked) return failure(Errno.ESTALE)
-  const reply = await lookup(volume, internalCtx(ctx), {
-    loc: namelessLoc(inodeLoc(inode), inode.gfid),
-  })
-  if (!reply.ok && !isGone(reply)) return reply
-  if (!reply.ok) {
-    // No lookup finds a file that was deleted, but it stays usable where it is open.
-    const only = volume.single ? volume.children[0] : undefined
-    const cached = inode.isDirectory ? undefined : (only ?? volume.files.subvolumeOf(inode))
-    return cached === undefined ? failure(Errno.ESTALE) : { cached }
+  const loc = namelessLoc(inodeLoc(inode), inode.gfid)
+  let reply = await lookup(volume, internalCtx(ctx), { loc })
+  if (!reply.ok && isGone(reply) && !inode.isDirectory) {
+    // A deleted file stays usable where it is open, which may be through the previous graph.
+    const cached = volume.single ? volume.children[0] : volume.files.subvolumeOf(inode)
+    if (cached !== undefined) return { cached }
+    reply = await lookup(volume, internalCtx(ctx), { loc, xdata: evenIfNameless() })
   }
+  if (!reply.ok) return isGone(reply) ? failure(Errno.ESTALE) : reply
   return volume.states.get(inode) ?? failure(Errno.ESTALE)
 }
 

@@ -18,6 +18,7 @@ import {
   type Subvolume,
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
+import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { mergeStats } from './attributes.ts'
 import { isPieceXattr, readLabel, requestLabel } from './piece-xattrs.ts'
 import { ACL_KEYS, createDirectories, repairPermissions, samePermissions } from './repair.ts'
@@ -159,7 +160,7 @@ export async function piecesOf(
   const known = set.pieces.get(inode)
   if (known?.ok === true) return known
   const target = set.gfidLoc(gfidOf(loc), inode)
-  const found = await lookup(set, asRoot(ctx), { loc: target })
+  const found = await lookup(set, asRoot(ctx), { loc: target, xdata: evenIfNameless() })
   if (!found.ok) return found
   return found.stat.isRegular ? set.pieces.get(target.inode) : undefined
 }
