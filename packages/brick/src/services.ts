@@ -35,6 +35,8 @@ export interface Hooks {
   lockHolders?: () => ReadonlyMap<string, LockWaiter>
   /** Set by features/locks. */
   hasPosixLocks?: () => boolean
+  /** Set by protocol/server: each connected client that has the file open would follow its migration. */
+  isFollowed?: (gfid: Gfid) => boolean
   /** Set with the storage. */
   disk?: DiskControl
   /** Set by features/bitrot-stub: puts a file that fails its signature into quarantine. */

@@ -71,7 +71,7 @@ export const NO_CAPABILITIES = {
 export type Capability = keyof typeof NO_CAPABILITIES
 export type Capabilities = Readonly<Record<Capability, boolean>>
 
-/** In the reply to SETVOLUME: the brick's capabilities, separated by commas. */
+/** In the reply to SETVOLUME: the brick's capabilities, separated by commas. The request lists `inodeStates` if the client has it. */
 export const CAPABILITIES_KEY = 'ashlar-capabilities'
 export const CAPABILITY_NAMES = Object.keys(NO_CAPABILITIES) as readonly Capability[]
 
@@ -91,6 +91,7 @@ export const PRESERVED_BY_SETS: readonly Capability[] = [
   'stableHandles',
   'listsPaths',
   'clientMovesLocks',
+  'inodeStates',
 ]
 
 /** Those of `preserved` that every child has; none if there is no child. */

@@ -122,6 +122,8 @@ export interface Inspections {
   release: [OfGfid & { readonly repaired: boolean }, true]
   unrepaired: [OfGfid & { readonly reason: string }, true]
   linkHandle: [Place, true]
+  /** The gfids of the deleted open files that can migrate. */
+  nameless: [Nothing, readonly string[]]
   /** Creates the heal sink of a deleted open file. The values of `xattrs` are hexadecimal. */
   createNameless: [
     OfGfid &

@@ -5,6 +5,7 @@
  */
 
 import {
+  CAPABILITIES_KEY,
   Dict,
   Errno,
   type Failure,
@@ -132,6 +133,8 @@ export async function admit(
   })
   session.readOnly = isReadOnly(certificate, settings.options)
   session.token = token
+  session.hasInodeStates =
+    asked.getString(CAPABILITIES_KEY)?.split(',').includes('inodeStates') === true
   session.brickGeneration = asked.getNumber(ANNOUNCED_GENERATION)
   const fenced = settings.fence.refusal(session)
   return fenced === undefined ? { session, brick } : refuse(Errno.EAGAIN, fenced)

@@ -155,6 +155,7 @@ export class Server implements Xlator {
     }
     filesShares.set(network, shares)
     this.#files = shares.open
+    hooks.isFollowed = gfid => this.#openersOf(gfid).every(each => each.hasInodeStates)
     this.#retention = new Retention(
       self,
       clients,
@@ -280,7 +281,11 @@ export class Server implements Xlator {
       case 'names-recall':
       case 'inodelk-contention':
       case 'entrylk-contention': {
-        if ('domain' in event && event.domain === FILE_MOVED) return this.#notifyOpeners(event)
+        if ('domain' in event && event.domain === FILE_MOVED) {
+          for (const session of this.#openersOf(event.gfid))
+            if (session.hasInodeStates) sendUpcall(session, event)
+          return
+        }
         const client = event.client === undefined ? undefined : this.#clients.get(event.client)
         if (client === undefined) return
         sendUpcall(client.session, event)
@@ -303,15 +308,9 @@ export class Server implements Xlator {
     this.#self.notify(event)
   }
 
-  /** Only clients with a token know this upcall. */
-  #notifyOpeners(event: GraphEvent & { readonly gfid: Gfid }): void {
-    for (const { session } of this.#clients.values()) {
-      if (
-        session.token !== undefined &&
-        [...session.fds].some(([, fd]) => fd.inode.gfid === event.gfid)
-      )
-        sendUpcall(session, event)
-    }
+  #openersOf(gfid: Gfid): Session[] {
+    const sessions = [...this.#clients.values()].map(({ session }) => session)
+    return sessions.filter(({ fds }) => [...fds].some(([, fd]) => fd.inode.gfid === gfid))
   }
 
   dump(): Readonly<Record<string, unknown>> {

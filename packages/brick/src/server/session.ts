@@ -56,6 +56,8 @@ export class Session {
   /** The secret by which a later connection proves to be the same client's. Never shown or logged. */
   token: string | undefined
   notice: ClientNotice | undefined
+  /** The client follows a file that migrates without a name. */
+  hasInodeStates = false
   /** Disconnects the client when its credentials expire. */
   expiry: Timer | undefined
   /** The name that the client claims for its credentials. It is not verified, and grants nothing. */

@@ -130,7 +130,6 @@ async function removeSubvolume(stage: Stage): Promise<void> {
     return publish(stage, changed(cluster.definition, { bricks: current.bricks }), undefined)
   }
   stage.note('remove-brick commit')
-  stage.history.shrinkings.push(stage.history.now())
   const remaining = current.bricks.filter(brick => !leaving.includes(brick))
   for (const { up, disk } of remaining.map(brick => cluster.brickOf(brick)))
     if (up) disk.files.syncAll()

@@ -1,7 +1,9 @@
 /** An inode outlives its names: link counts, deleted open files, and calls that race with a removal. */
 
-import { Dict, Errno, gfidText, inodeLoc, OpenFlag, parseGfid } from '@ashlar/core'
+import { Dict, Errno, gfidText, inodeLoc, OpenFlag, parseGfid, SpecialPid } from '@ashlar/core'
 import { FILE_MOVED } from '@ashlar/formats'
+import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, test } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { errnoOf, good } from '../test-volume.ts'
@@ -269,5 +271,42 @@ test.each([undefined, { count: 2, coalesce: true }])(
     expect(
       errnoOf(await rig.finish(top.open(ctx, { loc: inodeLoc(inode), fd, flags: fd.flags }))),
     ).toBe(0)
+  },
+)
+
+test.each([['distribute', DISTRIBUTED], ...SETS])(
+  'a remove-brick on %s migrates a deleted file while it is written',
+  async (_, plan) => {
+    const { rig, cluster, one, done } = await start({ ...plan, sets: 2 })
+    const fd = await rig.finish(one.open('/f'))
+    const subvolume = cluster.sets.findIndex(([brick]) => rootOf(brick).entries.has('f'))
+    await done(one.unlink('/f'))
+    const bricks = cluster.definition.bricks.map((brick, index) => ({
+      ...brick,
+      decommissioned: Math.floor(index / plan.setSize) === subvolume,
+    }))
+    const volfile = rebalanceVolfile(changed(cluster.definition, { bricks }))
+    const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+    await rig.pass(1000)
+    const shares = [{ subvolume, part: 0, parts: 1 }]
+    const drain = rebalancerOf(process.graph, {
+      kind: 'remove-brick',
+      force: true,
+      commitHash: 7,
+      shares,
+    })
+    const draining = drain.run()
+    const hasBegun = () =>
+      rootOf(cluster.sets[1 - subvolume][0]).entries.has(`.migrating-${gfidText(fd.inode.gfid)}`)
+    expect(await cluster.timeline.run(cluster.timeline.now + 60_000, hasBegun)).toBe(true)
+    let written = 0
+    while (written < 20 && !(await rig.endsWithin(3, draining)))
+      await done(one.writeFd(fd, 'n', written++))
+    await rig.finish(draining)
+    expect(drain.progress).toMatchObject({ state: 'completed', failures: 0 })
+    await rig.pass(3000)
+    for (const brick of cluster.sets[subvolume]) cluster.stopBrick(brick, false)
+    const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 4096, flags: 0 }))
+    expect(data.toString()).toBe('n'.repeat(written) + OLD.slice(written))
   },
 )

@@ -1,8 +1,9 @@
 /** Creates the rebalancer of a graph. It needs distribute, and the state of the replica sets below it. */
 
-import type { Graph } from '@ashlar/core'
+import type { Fops, Graph } from '@ashlar/core'
 import { distributionOf } from './distribute/index.ts'
 import type { Checkpoint, RebalanceJob } from './distribute/rebalance/job.ts'
+import type { BrickOf } from './distribute/rebalance/nameless-files.ts'
 import { NewSubvolumes } from './distribute/rebalance/new-subvolumes.ts'
 import { Rebalancer } from './distribute/rebalance/rebalancer.ts'
 import { uncertainSetsOf } from './distribute/rebalance/retry.ts'
@@ -33,5 +34,6 @@ export function rebalancerOf(
 ): Rebalancer | undefined {
   const volume = distributionIn(graph)
   const uncertainSets = (): string[] => uncertainSetsOf(graph)
-  return volume && new Rebalancer({ volume, job, uncertainSets }, checkpoint)
+  const brickOf: BrickOf = leaf => graph.xlator(leaf) as Fops
+  return volume && new Rebalancer({ volume, job, uncertainSets, brickOf }, checkpoint)
 }

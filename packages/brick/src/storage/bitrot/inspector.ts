@@ -61,6 +61,11 @@ export class Inspector {
       },
       unrepaired: ({ gfid, reason }) => done(quarantine.unrepaired(gfidFrom(gfid), reason)),
       linkHandle: place => durably(done(linkHandle(parts, place))),
+      nameless: () =>
+        brick.nameless
+          .open()
+          .filter(gfid => parts.hooks.isFollowed?.(gfid))
+          .map(gfidText),
       createNameless: args => durably(done(brick.nameless.create(args))),
       setAside: async args => durably(await setAside(parts, args)),
       setOrphanAside: ({ gfid }) => durably(setOrphanAside(parts, gfidFrom(gfid))),

@@ -17,7 +17,6 @@ import {
   type History,
   UNANSWERED,
 } from './history.ts'
-import { KnownFault } from './known-faults.ts'
 import { judgeLocks, mayMeetGrace, reportsLostLock } from './locks.ts'
 import { findLostFiles } from './lost-files.ts'
 import { isSynchronousWrite, readsPages, Registers, type Sight, View } from './registers.ts'
@@ -166,11 +165,8 @@ class Oracle {
       ]
     // open-behind sends a read-only open 100 ms later.
     if (isUnlinked && !isWritable && call.errno === Errno.ESTALE) return []
-    const isFreed = isUnlinked && UNAVAILABLE.has(call.errno)
-    if (isFreed && this.#wasAbandoned(call, open.at)) return []
-    const isDrained = isFreed && history.shrinkings.some(at => at > open.at && at < call.ended)
-    const known = isDrained ? KnownFault.DRAINED_FILE : undefined
-    return [{ ...findingOf(call, 'open-file', 'an open file must stay usable'), known }]
+    if (isUnlinked && UNAVAILABLE.has(call.errno) && this.#wasAbandoned(call, open.at)) return []
+    return [findingOf(call, 'open-file', 'an open file must stay usable')]
   }
 
   /** Running bricks have not heard of the client for so long that they have closed its files. */

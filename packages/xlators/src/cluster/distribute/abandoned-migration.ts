@@ -17,6 +17,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
+import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { lookupXdata } from './directory-view.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { type Distribution, internalCtx, NO_TIMES } from './volume.ts'
@@ -35,7 +36,10 @@ export async function finishAbandoned(
   if (markedPhase(found.stat) !== 'copying' || destination === undefined) return undefined
   const ctx = { ...internalCtx(caller), time: NO_TIMES }
   const loc = inodeLoc(inode)
-  const copy = await destination.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
+  const copy = await destination.lookup(ctx, {
+    loc,
+    xdata: lookupXdata(volume, found.stat.nlink === 0 ? evenIfNameless() : undefined),
+  })
   if (!copy.ok) return isGone(copy) ? undefined : copy
   if (destination === source || isLinkto(volume, copy.stat, copy.xdata)) return undefined
   // The crash may have left the final mode on some replicas only, or unsynced.

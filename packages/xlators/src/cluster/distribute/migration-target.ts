@@ -2,7 +2,6 @@
 
 import {
   type Ctx,
-  type Dict,
   Errno,
   type Failure,
   failure,
@@ -53,15 +52,17 @@ export async function awaitOutcome(
   }
 }
 
-export function lookupOn(
+/** Finds an open file even without a name, but no such stub: its linkto xattr may be outdated. */
+export async function lookupOn(
   volume: Distribution,
   ctx: Ctx,
   inode: Inode,
   child: Subvolume,
-  xdata?: Dict,
 ): Promise<Reply<'lookup'>> {
-  const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, xdata) }
-  return child.lookup(internalCtx(ctx), args)
+  const xdata = lookupXdata(volume, inode.fdCount > 0 ? evenIfNameless() : undefined)
+  const reply = await child.lookup(internalCtx(ctx), { loc: inodeLoc(inode), xdata })
+  const isOldStub = reply.ok && reply.stat.nlink === 0 && isLinkto(volume, reply.stat, reply.xdata)
+  return isOldStub ? failure(Errno.ESTALE) : reply
 }
 
 /**
@@ -146,8 +147,7 @@ async function searchElsewhere(
 ): Promise<{ readonly found: Subvolume | undefined; readonly complete: boolean }> {
   if (!inode.linked) return { found: undefined, complete: true }
   const others = volume.upChildren().filter(child => child !== former)
-  const xdata = inode.fdCount > 0 ? evenIfNameless() : undefined
-  const replies = await Promise.all(others.map(child => lookupOn(volume, ctx, inode, child, xdata)))
+  const replies = await Promise.all(others.map(child => lookupOn(volume, ctx, inode, child)))
   const holders = others.filter((_, i) => {
     const reply = replies[i]
     if (reply?.ok !== true || isLinkto(volume, reply.stat, reply.xdata)) return false

@@ -233,7 +233,7 @@ class Attempt<F extends FopName> {
     return fop.probe === undefined && reply.errno !== Errno.EACCES && !marked ? reply : undefined
   }
 
-  /** A file that was deleted during its migration keeps the marks, and no lookup finds it. */
+  /** A file that was deleted during its migration can keep the marks. */
   async #deleted(reply: Reply<F>, phase: MigrationPhase): Promise<Reply<F>> {
     const { fd } = this.#fop
     if (fd === undefined) return phase === 'moved' ? failure(Errno.ESTALE) : reply

@@ -42,6 +42,7 @@ import type {
   Tally,
 } from './job.ts'
 import { awaitClients, fixedLayout, fixLayout, keepPlanned, setCommitHash } from './layouts.ts'
+import { type BrickOf, drainNameless } from './nameless-files.ts'
 import { Planner } from './planner.ts'
 import { JobEnded, Retrier } from './retry.ts'
 import { MigrationError, must, syncBricks, together } from './steps.ts'
@@ -63,6 +64,7 @@ export interface RebalancerDeps {
   readonly job: RebalanceJob
   /** The replica sets whose reachable bricks may all be stale. */
   readonly uncertainSets: () => string[]
+  readonly brickOf: BrickOf
 }
 
 /** Returns a directory with a reference, or undefined if it was deleted. */
@@ -75,6 +77,7 @@ export class Rebalancer {
   readonly #retrier: Retrier
   readonly #deps: JobDeps
   readonly #mover: FileMover
+  readonly #brickOf: BrickOf
   /** Of the directories after the checkpoint. */
   readonly #unfinished = new Set<Tally>()
   readonly #startedAt: number
@@ -94,7 +97,10 @@ export class Rebalancer {
   #baseline: { readonly at: number; readonly work: number } | undefined
 
   /** A checkpoint of other layouts is ignored. */
-  constructor({ volume, job: given, uncertainSets }: RebalancerDeps, checkpoint?: Checkpoint) {
+  constructor(
+    { volume, job: given, uncertainSets, brickOf }: RebalancerDeps,
+    checkpoint?: Checkpoint,
+  ) {
     const isResumable = checkpoint?.pass !== 0 || checkpoint.planning !== undefined
     const saved =
       checkpoint?.commitHash === given.commitHash && isResumable ? checkpoint : undefined
@@ -103,6 +109,7 @@ export class Rebalancer {
     const { signal } = this.#stop
     this.#volume = volume
     this.#job = job
+    this.#brickOf = brickOf
     this.#retrier = new Retrier(volume, uncertainSets, signal)
     this.#deps = { volume, ctx: REBALANCE_CTX, job, retrier: this.#retrier, signal }
     this.#division = new Division(
@@ -126,6 +133,8 @@ export class Rebalancer {
       await this.#begin()
       if (this.#pass === 0) await this.#plan().finally(() => this.#election?.release())
       if (this.#job.kind !== 'fix-layout') await this.#migrate()
+      if (this.#job.kind === 'remove-brick')
+        await drainNameless(this.#deps, this.#brickOf, this.#tally)
       await this.#sync()
       this.#ending = { state: 'completed', seconds: this.#seconds }
     } catch (error) {

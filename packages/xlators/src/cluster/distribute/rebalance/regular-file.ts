@@ -15,7 +15,9 @@ import {
   confirmGuard,
   COPYING_BITS,
   Dict,
+  entryLoc,
   type Fd,
+  gfidText,
   hasDataXattr,
   hasLinktoMode,
   type Iatt,
@@ -27,6 +29,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { AWAIT_CLIENTS, FILE_MOVED, markedPhase } from '@ashlar/formats'
+import { evenIfNameless } from '../../shared/heal/nameless.ts'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import type { WholeInodeLock } from '../../shared/whole-inode-lock.ts'
 import { lookupXdata } from '../directory-view.ts'
@@ -66,7 +69,9 @@ const PERMISSION_BITS = 0o7777
 /** A larger stub is truncated, so that a client's open fd does not keep its space. */
 const STUB_BYTES_MAX = 1024 * 1024
 
-type Names = readonly [Loc, ...Loc[]]
+/** None for a deleted open file. */
+type Names = readonly Loc[]
+type SomeNames = readonly [Loc, ...Loc[]]
 type Copy = Move & OpenCopies
 
 /** What the commit gives the destination. */
@@ -79,11 +84,13 @@ interface Original {
 /** Returns the size of the file. */
 export async function migrateRegular(move: Move, names: Names, stat: Iatt): Promise<number> {
   const { source, destination } = move
-  const reused = await createDestination(move, names, stat)
+  const created: SomeNames = [names[0] ?? temporaryName(move), ...names.slice(1)]
+  const reused = (await createDestination(move, created, stat)) || names.length === 0
   let committing = false
   let sizeLock: WholeInodeLock | undefined
   try {
     return await withOpenCopies(move, async copy => {
+      if (names.length === 0) await removeName(move, destination, created[0])
       await prepareDestination(copy, stat, reused)
       const marked = await mark(move, stat)
       await copyData(copy, marked)
@@ -111,7 +118,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
       return now.size
     })
   } catch (error) {
-    if (!committing) await rollBack(move, names).catch(() => undefined)
+    if (!committing) await rollBack(move, created).catch(() => undefined)
     throw error
   } finally {
     await sizeLock?.release()
@@ -121,7 +128,10 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
 /** For a source that has a linkto xattr. Completes its migration and returns true, or rolls it back. */
 export async function recoverRegular(move: Move, names: Names): Promise<boolean> {
   const { volume, ctx, source, destination, inode } = move
-  const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, undefined) }
+  const args = {
+    loc: inodeLoc(inode),
+    xdata: lookupXdata(volume, names.length === 0 ? evenIfNameless() : undefined),
+  }
   const { stat } = await must('lookup', source.lookup(ctx, args))
   const copy = await unlessGone('lookup of the copy', destination.lookup(ctx, args))
   const verified = copy !== undefined && (await listXattrs(move, destination)).has(VERIFIED_KEY)
@@ -139,7 +149,7 @@ export async function recoverRegular(move: Move, names: Names): Promise<boolean>
     await rollBack(move, names)
     return false
   }
-  if (!(await hasName(move, destination, names[0]))) {
+  if (names[0] !== undefined && !(await hasName(move, destination, names[0]))) {
     throw new MigrationError('failed', `its copy on ${destination.name} has another name`)
   }
   const xattrs = await listXattrs(move, source)
@@ -154,7 +164,7 @@ export async function recoverRegular(move: Move, names: Names): Promise<boolean>
 }
 
 /** For a linkto file: removes it if the file is complete on the subvolume to which it points. */
-export async function removeStub(move: Move, names: Names, hashed: Subvolume): Promise<void> {
+export async function removeStub(move: Move, names: SomeNames, hashed: Subvolume): Promise<void> {
   const { volume, ctx, source, destination, inode } = move
   const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, undefined) }
   const copy = await unlessGone('lookup of the copy', destination.lookup(ctx, args))
@@ -164,8 +174,13 @@ export async function removeStub(move: Move, names: Names, hashed: Subvolume): P
   if (await hasName(move, hashed, names[0])) await removeName(move, source, names[0])
 }
 
+/** The name of a deleted file's destination until that is open. Listings hide it, like any linkto file. */
+function temporaryName({ volume, inode }: Move): Loc {
+  return entryLoc(volume.self.inodes.root, `.migrating-${gfidText(inode.gfid)}`, inode)
+}
+
 /** Returns true if the destination already had a linkto file, which may hold an earlier attempt. */
-async function createDestination(move: Move, names: Names, stat: Iatt): Promise<boolean> {
+async function createDestination(move: Move, names: SomeNames, stat: Iatt): Promise<boolean> {
   const { volume, ctx, source, destination } = move
   const found = await claimName(move, names[0])
   if (found !== undefined && !isLinkto(volume, found.stat, found.xdata)) {
@@ -265,7 +280,14 @@ async function complete(copy: Copy, names: Names, original: Original, times = tr
   await copyAcl(copy, original.xattrs)
   await setAttributes(copy, destination, stat, SetAttr.MODE | (times ? TIMES : 0))
   if (hasLinktoMode(stat)) await removeXattrs(copy, destination, [volume.linktoKey])
-  const { poststat } = await sync(copy, destination, copy.destinationFd)
+  const awaiting = new Dict().setUint(AWAIT_CLIENTS, 1)
+  // Without a name, the destination would not survive a crash of this process.
+  const { poststat } = await sync(
+    copy,
+    destination,
+    copy.destinationFd,
+    names.length === 0 ? awaiting : undefined,
+  )
 
   const stub = { fd: sourceFd, stat: withPermissions(stat, LINKTO_MODE), valid: SetAttr.MODE }
   const last = (await unlessGone('setattr', source.fsetattr(ctx, stub)))?.prestat
@@ -285,7 +307,7 @@ async function complete(copy: Copy, names: Names, original: Original, times = tr
   if (stat.size > STUB_BYTES_MAX) await source.ftruncate(ctx, { fd: sourceFd, offset: 0 })
   for (const name of names) replies.push((await removeName(copy, source, name, moved))?.xdata)
   if (replies.some(xdata => xdata?.has(FILE_MOVED) === true))
-    await sync(copy, destination, copy.destinationFd, new Dict().setUint(AWAIT_CLIENTS, 1))
+    await sync(copy, destination, copy.destinationFd, awaiting)
 }
 
 /** Applies what a client has changed between `seen` and `last`, the source just before phase 2. */

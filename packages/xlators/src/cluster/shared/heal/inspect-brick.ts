@@ -11,7 +11,7 @@ import { HEAL_CTX } from './context.ts'
 
 /** Fails with EOPNOTSUPP on a brick of GlusterFS or of an earlier release. */
 export async function inspectBrick<N extends InspectionName>(
-  brick: Subvolume,
+  brick: Pick<Subvolume, 'ipc'>,
   name: N,
   args: Inspections[N][0],
 ): Promise<CommandResult | Failure> {

@@ -1,0 +1,105 @@
+/** Ends a drain with the files that are deleted but open. No crawl finds them, and the commit would lose them. */
+
+import {
+  type Gfid,
+  gfidText,
+  inodeLoc,
+  type LookupReply,
+  parseGfid,
+  S_IFREG,
+  type Subvolume,
+} from '@ashlar/core'
+import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
+import { evenIfNameless } from '../../shared/heal/nameless.ts'
+import { lookupXdata } from '../directory-view.ts'
+import { acquire } from '../held-locks.ts'
+import { isLinkto, linktoTarget } from '../linkto.ts'
+import { migrateLock } from '../locks.ts'
+import type { Distribution } from '../volume.ts'
+import type { JobDeps, Tally } from './job.ts'
+import { awaitGrace } from './posix-locks.ts'
+import { migrateRegular, recoverRegular } from './regular-file.ts'
+import { JobEnded } from './retry.ts'
+import { MigrationError, type Move, must, unlessGone } from './steps.ts'
+import { addProblem } from './tally.ts'
+
+export type BrickOf = (leaf: string) => Pick<Subvolume, 'ipc'>
+
+export async function drainNameless(deps: JobDeps, brickOf: BrickOf, tally: Tally): Promise<void> {
+  const { volume, job, retrier } = deps
+  for (const { subvolume, part } of job.shares) {
+    const source = volume.children[subvolume] as Subvolume
+    if (part !== 0 || !volume.decommissioned.has(source.name)) continue
+    const gfids = await retrier.run(() => listNameless(volume, source, brickOf))
+    if (gfids instanceof MigrationError) throw new JobEnded(`cannot finish: ${gfids.message}`)
+    for (const gfid of gfids) {
+      const { inodes } = volume.self
+      const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFREG }))
+      const error = await retrier
+        .run(requireStable => migrateNameless(deps, { source, inode, requireStable }))
+        .finally(() => inodes.unref(inode))
+      if (error === undefined) continue
+      addProblem(tally, {
+        path: `<gfid:${gfidText(gfid)}>`,
+        outcome: 'failed',
+        reason: `deleted, but open: ${error.message}`,
+      })
+    }
+  }
+}
+
+/** Clients have their files open on a quorum, so a brick may be down. */
+async function listNameless(
+  { children }: Distribution,
+  source: Subvolume,
+  brickOf: BrickOf,
+): Promise<Set<Gfid>> {
+  if (!children.every(child => child.capabilities().inodeStates)) return new Set()
+  const results = await Promise.all(
+    source.leaves.map(leaf => inspectBrick(brickOf(leaf), 'nameless', {})),
+  )
+  const lists = results.flatMap(result => ('value' in result ? [result.value as string[]] : []))
+  if (lists.length === 0) throw new MigrationError('retry', 'no brick lists its deleted open files')
+  return new Set(lists.flat().flatMap(text => parseGfid(text) ?? []))
+}
+
+async function migrateNameless(
+  { volume, ctx: caller, signal }: JobDeps,
+  file: Pick<Move, 'source' | 'inode' | 'requireStable'>,
+): Promise<undefined> {
+  const { source, inode } = file
+  const ctx = { ...caller, lkOwner: volume.transactionOwner() }
+  const loc = inodeLoc(inode)
+  const find = async (): Promise<LookupReply | undefined> => {
+    const found = await unlessGone(
+      'lookup',
+      source.lookup(ctx, { loc, xdata: lookupXdata(volume, evenIfNameless()) }),
+    )
+    return found?.stat.nlink === 0 && !isLinkto(volume, found.stat, found.xdata) ? found : undefined
+  }
+  if ((await find()) === undefined) return
+  await awaitGrace({ volume, ctx, source, inode })
+  const locks = await must('locking', acquire(volume, ctx, [migrateLock(source, loc)]))
+  const to = (destination: Subvolume): Move => ({
+    ...file,
+    volume,
+    signal,
+    ctx: locks.guard(ctx),
+    destination,
+    copied: () => {},
+  })
+  try {
+    const former = linktoTarget(volume, (await find())?.xdata)
+    if (former !== undefined && former !== source && (await recoverRegular(to(former), []))) return
+    const stat = (await find())?.stat
+    if (stat === undefined) return
+    const { children, decommissioned, space } = volume
+    const destination = children.find(
+      child => !decommissioned.has(child.name) && space.hasRoom(child, stat.blocks * 512),
+    )
+    if (destination === undefined) throw new MigrationError('failed', 'no subvolume has room')
+    await migrateRegular(to(destination), [], stat)
+  } finally {
+    locks.release()
+  }
+}
