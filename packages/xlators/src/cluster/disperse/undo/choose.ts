@@ -1,4 +1,9 @@
-/** Decides the content of one stripe from the bricks' fragments and undo records. Pure. */
+/**
+ * Decides the content of one stripe from the bricks' fragments and undo records. Pure.
+ *
+ * Chunks of different writes can agree by chance. While `dataCount` bricks have complete logs, only chunks that their
+ * records prove to be of one write are combined. The last synced state always has such a proof.
+ */
 
 import { CHUNK_BYTES } from '@ashlar/formats'
 import type { Codec, Fragments } from '../code/codec.ts'
@@ -42,7 +47,7 @@ export class StripeChooser {
   choose(witnesses: Witnesses): Buffer | undefined {
     const current = witnesses.map(each => each?.current)
     const [byNumbers] = this.states(witnesses)
-    if (byNumbers !== undefined) return byNumbers.data ?? this.#verified(current)
+    if (byNumbers !== undefined) return byNumbers.data
     return this.#verified(current) ?? this.#search(witnesses)
   }
 
@@ -72,6 +77,7 @@ export class StripeChooser {
         return witness?.complete === true && has(witness, true) ? chunk : undefined
       })
       const isCertain = countOf(certain) >= this.#codec.dataCount
+      if (!isCertain && complete.length >= this.#codec.dataCount) continue
       const data = isCertain ? this.#decode(certain) : this.#verified(chunks)
       if (isCertain || data !== undefined) yield { number, data }
     }
