@@ -34,6 +34,7 @@ import { StripeChooser } from './choose.ts'
 import { History, readLog } from './history.ts'
 import { validSize } from './lost-appends.ts'
 import { overlayOf, type Repair } from './overlay.ts'
+import { type Logs, mustInspect, planRecovery, type RecoveryAction } from './plan.ts'
 
 /** Runs that are read or written concurrently. */
 const PARALLEL_RUNS = 32
@@ -70,6 +71,8 @@ export async function takeLock(
   }
 }
 
+type Outcome = 'unchanged' | 'recovered' | 'failed'
+
 class Recovery {
   /** The file offsets of the stripes that need a repair. */
   readonly torn = new Set<number>()
@@ -94,46 +97,50 @@ class Recovery {
     this.#chooser = new StripeChooser(set.codec)
   }
 
-  async run(): Promise<'unchanged' | 'recovered' | 'failed'> {
+  async run(): Promise<Outcome> {
     const set = this.#set
     const lock = this.#lock
-    const { undo } = lock
-    const allPresent = lock.present === set.all
-    // A log without a session is also what a GlusterFS client leaves whenever the file stays dirty.
-    const interrupted = (undo.interrupted & lock.good) !== NO_CHILDREN
-    const hasRecords = (undo.withRecords & lock.good) !== NO_CHILDREN
-    const recovers = interrupted
-      ? hasRecords || lock.healing !== NO_CHILDREN || (undo.unsynced & lock.good) !== NO_CHILDREN
-      : hasRecords && size(lock.good) > set.dataCount
-    if (!recovers) {
-      // An absent brick may have the only record, and undoing it requires the other logs.
-      if (allPresent && !undo.frozen) undo.inherited = 'discard'
-      return 'unchanged'
+    const { undo, good } = lock
+    const logs: Logs = {
+      isInterrupted: (undo.interrupted & good) !== NO_CHILDREN,
+      hasRecords: (undo.withRecords & good) !== NO_CHILDREN,
+      hasUnlogged: (lock.healing | (undo.unsynced & good)) !== NO_CHILDREN,
+      canCompare: size(good) > set.dataCount,
+      areAllPresent: lock.present === set.all,
+      isFrozen: undo.frozen,
     }
+    if (!mustInspect(logs)) return this.#leave(planRecovery(logs, undefined))
     const fileSize = await validSize(set, lock, this.#fd)
     if (fileSize === undefined) return 'failed'
     // Where a good brick has lost its records, the stripes have just been compared.
-    const lost = undo.lost & lock.good
-    const logged = Math.min(fileSize, undo.syncedSize(lost))
-    const history = await this.#readHistory(fragmentBytes(set, logged))
-    const runBytes = limitOf(set.env, 'recoveryRunBytes', fragmentBytes(set, logged))
-    await inBatches(history.runs(runBytes), run => this.#inspect(history, run))
-    if (undo.frozen) {
-      lock.overlay = overlayOf(this.#repairs, history.intents)
-      return 'unchanged'
-    }
-    // Outdating a brick now would lose a fragment that can verify the undecided stripes later.
-    if (this.#unverified > 0 && lock.good !== lock.initial.good) return 'failed'
-    if (this.#unverified > 0 && !allPresent) {
-      lock.torn = this.doubtful
-      if (this.doubtful.size > 0) undo.inherited = 'preserve'
-      return 'unchanged'
-    }
-    if (!interrupted && this.torn.size === 0 && lock.good === lock.initial.good) {
-      undo.inherited = 'discard'
-      return 'unchanged'
-    }
+    const logged = fragmentBytes(set, Math.min(fileSize, undo.syncedSize(undo.lost & lock.good)))
+    const history = await this.#readHistory(logged)
+    const runs = history.runs(limitOf(set.env, 'recoveryRunBytes', logged))
+    await inBatches(runs, run => this.#inspect(history, run))
+    const action = planRecovery(logs, {
+      isAnyUndecided: this.#unverified > 0,
+      isAnyTorn: this.torn.size > 0,
+      hasDropped: lock.good !== lock.initial.good,
+    })
+    if (action === 'overlay') lock.overlay = overlayOf(this.#repairs, history.intents)
+    return action === 'repair' ? this.#recover(history, fileSize) : this.#leave(action)
+  }
 
+  /** Ends without a change of the fragments. */
+  #leave(action: RecoveryAction): Outcome {
+    const lock = this.#lock
+    if (action === 'discard') lock.undo.inherited = 'discard'
+    if (action === 'defer') {
+      lock.undo.inherited = 'preserve'
+      lock.torn = this.doubtful
+    }
+    return action === 'retry' ? 'failed' : 'unchanged'
+  }
+
+  async #recover(history: History, fileSize: number): Promise<Outcome> {
+    const set = this.#set
+    const lock = this.#lock
+    const { undo } = lock
     undo.inherited = 'preserve'
     // A brick that is absent or being rebuilt may have another part of the interrupted writes.
     lock.drop(lock.healing)
