@@ -100,7 +100,8 @@ export class Reopener {
     const opener = this.#fds.get(fd)
     if (opener === undefined) return undefined
     await set.onAll(this.#lacking(fd), async child => child.fdLink?.open(opener, fd))
-    if (!this.#fds.has(fd) || this.#lacking(fd) === NO_CHILDREN) return undefined
+    // No heal can restore a file that every brick lacks.
+    if (!this.#fds.has(fd) || [NO_CHILDREN, set.all].includes(this.#lacking(fd))) return undefined
     await set.withInode(fd.inode.gfid, S_IFREG, async inode => {
       const found = await findNameless(set, inode)
       // The next pass repeats a mark that has failed.
