@@ -1,7 +1,7 @@
 /** An inode outlives its names: link counts, deleted open files, and calls that race with a removal. */
 
 import { Dict, Errno, gfidText, inodeLoc, OpenFlag, parseGfid, SpecialPid } from '@ashlar/core'
-import { FILE_MOVED } from '@ashlar/formats'
+import { AWAIT_CLIENTS, FILE_MOVED } from '@ashlar/formats'
 import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, test } from 'vitest'
@@ -308,5 +308,43 @@ test.each([['distribute', DISTRIBUTED], ...SETS])(
     for (const brick of cluster.sets[subvolume]) cluster.stopBrick(brick, false)
     const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 4096, flags: 0 }))
     expect(data.toString()).toBe('n'.repeat(written) + OLD.slice(written))
+  },
+)
+
+test('a file that awaits its client stays in the heal index without a name', async () => {
+  const { rig, cluster, one, done } = await start(REPLICATED)
+  const fd = await rig.finish(one.open('/f'))
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(0, false)
+  await done(one.writeFd(fd, 'new'))
+  await done(
+    one.top.fsync(one.ctx, { fd, datasync: false, xdata: new Dict().setUint(AWAIT_CLIENTS, 1) }),
+  )
+  fd.unref()
+  await rig.pass(3000)
+  await done(one.unlink('/f'))
+  expect(pendingHeals(cluster.brick(1))).toContain(gfidText(fd.inode.gfid))
+})
+
+test.each([1, 2, 3])(
+  'no read of a deleted file reaches a replica that has lost a write, seed %i',
+  async seed => {
+    const { rig, cluster, one, other, done } = await start({
+      ...REPLICATED,
+      seed,
+      options: { 'read-hash-mode': '0' },
+    })
+    const [written, fd] = await rig.finish(Promise.all([one.open('/f'), other.open('/f')]))
+    cluster.brick(0).disk.files.syncAll()
+    await done(one.writeFd(written, 'new'))
+    await done(one.top.flush(one.ctx, { fd: written }))
+    await done(one.unlink('/f'))
+    cluster.stopClient(rig.client(0), true)
+    cluster.stopBrick(0, true)
+    await done(other.top.fsync(other.ctx, { fd, datasync: false }))
+    await cluster.startBrick(0)
+    await rig.pass(20_000)
+    const { data } = await done(other.top.readv(other.ctx, { fd, offset: 0, size: 3, flags: 0 }))
+    expect(data.toString()).toBe('new')
   },
 )

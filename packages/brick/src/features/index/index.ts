@@ -456,13 +456,14 @@ class Index implements Xlator {
     const inode = this.#self.inodes.find(gone)
     if (kind !== 'file') this.#afterQueued(inode, () => this.#store.purgeNames(gfidText(gone)))
     if (inode !== undefined && kind !== 'directory' && isOpen(inode)) this.#unlinkedOpen.add(gone)
-    else this.#afterQueued(inode, () => this.#drop(gone, inode))
+    else if (inode === undefined || this.#brick?.state(inode).unlinked !== true)
+      this.#afterQueued(inode, () => this.#drop(gone, inode))
     return reply
   }
 
-  /** After the last close of an unlinked file: drops it, unless a heal has linked it again. */
+  /** After the last close of an unlinked file: drops it, unless the brick keeps it or a heal has linked it again. */
   async #dropIfGone(inode: Inode): Promise<void> {
-    const found = await this.#child.lookup(ROOT_CTX, { loc: inodeLoc(inode) })
+    const found = await this.#child.stat(ROOT_CTX, { loc: inodeLoc(inode) })
     if (!found.ok && isGone(found)) this.#drop(inode.gfid, inode)
   }
 
