@@ -348,3 +348,21 @@ test.each([1, 2, 3])(
     expect(data.toString()).toBe('new')
   },
 )
+
+test('catching up blames a replica that has lost a link of an old file', async () => {
+  const { rig, cluster, one, done } = await start(REPLICATED)
+  const { gfid } = await rig.finish(one.stat('/f'))
+  cluster.stopClient(cluster.healer, true)
+  // The history ages only while the brick is busy.
+  for (let count = 0; count < 30; count++) {
+    await done(one.mkdir(`/d${count}`))
+    await rig.pass(10_000)
+  }
+  const [oldloc, newloc] = await rig.finish(Promise.all([one.loc('/f'), one.free('/g')]))
+  cluster.stopBrick(0, true)
+  for (const index of [1, 2])
+    await done(one.graph.xlator(`gv0-client-${index}`).link(one.ctx, { oldloc, newloc }))
+  await cluster.startBrick(0)
+  await rig.pass(30_000)
+  expect(pendingHeals(cluster.brick(1))).toContain(gfidText(gfid))
+})

@@ -13,6 +13,7 @@ import {
   failure,
   type Failure,
   type FopArgs,
+  type Gfid,
   type Inode,
   LockType,
   Mutex,
@@ -102,6 +103,11 @@ export class Evidence {
   /** A power failure can keep a new entry without its times, and no lock may follow that would list it. */
   creating(ctx: Ctx, { xdata }: Pick<FopArgs['mknod'], 'xdata'>): void {
     const gfid = xdata?.getGfid('gfid-req')
+    if (gfid !== undefined && !isHealer(ctx)) this.#history.addLater(gfid)
+  }
+
+  /** A power failure can undo a link or an unlink, which do not lock their file. */
+  relinked(ctx: Ctx, gfid: Gfid | undefined): void {
     if (gfid !== undefined && !isHealer(ctx)) this.#history.addLater(gfid)
   }
 

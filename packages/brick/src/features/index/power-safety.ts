@@ -8,6 +8,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { SURVIVOR } from '@ashlar/formats'
 import { Evidence, type EvidenceDeps } from './evidence.ts'
 import { History } from './history.ts'
 import type { HistoryDirectory } from './history-directory.ts'
@@ -54,6 +55,15 @@ export function powerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
         return call(ctx, args)
       },
     ),
+    link(ctx, args) {
+      evidence.relinked(ctx, args.oldloc.inode.gfid)
+      return inner.link(ctx, args)
+    },
+    ...wrapFops(inner, ['unlink', 'rename'], call => async (ctx, args) => {
+      const reply = await call(ctx, args)
+      evidence.relinked(ctx, reply.xdata?.getGfid(SURVIVOR))
+      return reply
+    }),
     entrylk(ctx, args) {
       evidence.lockingEntry(ctx, args)
       return inner.entrylk(ctx, args)
