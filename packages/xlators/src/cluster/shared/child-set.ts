@@ -4,6 +4,7 @@
  */
 
 import {
+  assert,
   type Capabilities,
   type Capability,
   type Ctx,
@@ -103,6 +104,7 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
 
   /** A child has connected. */
   gained(index: number): void {
+    assert(!has(this.arriving, index), 'a brick is not up while it catches up')
     this.up |= only(index)
     this.generation += 1
     this.arrivals += 1

@@ -4,6 +4,8 @@
  * concurrently.
  */
 
+import { assert } from '@ashlar/core'
+
 export interface Claim<T> {
   readonly what: T
   /** Wakes the waiter; undefined once the claim is granted. */
@@ -43,12 +45,15 @@ export class Claims<T> {
   }
 
   release(claim: Claim<T>): void {
+    assert(claim.go === undefined, 'only a granted claim is released')
     // No claim can be waiting for the newest one.
     if (this.#claims[this.#claims.length - 1] === claim) {
       this.#claims.pop()
       return
     }
-    this.#claims.splice(this.#claims.indexOf(claim), 1)
+    const at = this.#claims.indexOf(claim)
+    assert(at >= 0, 'a claim is released once')
+    this.#claims.splice(at, 1)
     for (const [position, waiting] of this.#claims.entries()) {
       if (waiting.go === undefined) continue
       const earlier = this.#claims.slice(0, position)

@@ -83,6 +83,7 @@ export class EagerInodeLock<T extends LockTenure> {
       if (this.isLoaded && !this.isCurrent) void this.release()
       while (this.#holding?.ending === true) await this.#holding.released
       const holding = (this.#holding ??= this.#begin(ctx))
+      assert(!holding.ending, 'a lock that is being released admits no user')
       holding.users += 1
       try {
         const refused = await (holding.acquired ??= this.#acquire(holding, work))

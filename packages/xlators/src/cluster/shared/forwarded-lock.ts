@@ -1,6 +1,12 @@
 /** ForwardedLock: the bricks of a set that hold one lock of a translator above it. */
 
-import type { LockExtension, LockHandle, LockQuorum, Subvolume } from '@ashlar/core'
+import {
+  assert,
+  type LockExtension,
+  type LockHandle,
+  type LockQuorum,
+  type Subvolume,
+} from '@ashlar/core'
 import { type ChildMask, indices, NO_CHILDREN, where, without } from '@ashlar/formats'
 import type { ChildSet } from './child-set.ts'
 import { succeeded } from './replies.ts'
@@ -22,6 +28,7 @@ export class ForwardedLock implements LockQuorum {
   #askedIn: number | undefined
 
   constructor(set: ChildSet, lock: LockHandle, { key, ask }: ForwardedRequests, held: ChildMask) {
+    assert(set.hasQuorum(held), 'a lock is granted by a quorum')
     this.key = key
     this.#set = set
     this.#lock = lock

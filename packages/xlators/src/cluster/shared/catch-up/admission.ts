@@ -6,6 +6,7 @@
  */
 
 import {
+  assert,
   Backoff,
   Errno,
   errnoText,
@@ -158,6 +159,10 @@ export class Admission {
   }
 
   #admit(bricks: ChildMask): void {
+    assert(
+      without(bricks, this.#set.arriving) === NO_CHILDREN,
+      'only a connected brick is admitted',
+    )
     this.#set.arriving = without(this.#set.arriving, bricks)
     this.#announced |= bricks
     for (const index of indices(bricks)) this.#events.up(this.#set.child(index))

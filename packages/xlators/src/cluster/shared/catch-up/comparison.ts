@@ -5,6 +5,7 @@
  */
 
 import {
+  assert,
   Dict,
   Errno,
   type Failure,
@@ -145,6 +146,7 @@ export class Comparison {
   }
 
   #conclude(doubt: Doubt): Promise<Reply<'ipc'>> {
+    assert(!this.#isVoid(), 'no brick has disconnected during its comparison')
     const names = indices(without(this.#members, only(doubt.brick))).map(
       index => this.#rules.peers[index] as string,
     )

@@ -1,5 +1,6 @@
 /** Decides from the bricks' standings which bricks must be compared, and which of two is trusted. Pure. */
 
+import { assert } from '@ashlar/core'
 import { type ChildMask, has, indices, only, where, without } from '@ashlar/formats'
 
 export interface BrickStanding {
@@ -24,7 +25,8 @@ export function doubtOf(
   standings: readonly (BrickStanding | undefined)[],
   members: ChildMask,
 ): Doubt {
-  const own = standings[brick] as BrickStanding
+  const own = standings[brick]
+  assert(own !== undefined, 'a doubted brick has reported its standing')
   const peers = without(own.behind & members, only(brick))
   const witnesses = where(standings.length, index => {
     const other = standings[index]

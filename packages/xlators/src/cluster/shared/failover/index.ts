@@ -1,6 +1,7 @@
 /** Failover: drops a silent brick early if the rest of its set can do without it. README.md has the design. */
 
 import {
+  assert,
   type Ctx,
   delay,
   type Dict,
@@ -280,6 +281,7 @@ export class Failover {
       return
     }
     if (this.#stopped || generation !== set.generation || rest !== this.#watch.working) return
+    assert(set.hasQuorum(rest), 'a brick is dropped only if a quorum remains')
     const witnesses = indices(rest).flatMap(index => set.child(index).brickLink ?? [])
     const setLatencyMs = Math.ceil(Math.max(...witnesses.map(link => link.latencyMs)))
     for (const index of indices(due)) {

@@ -3,7 +3,7 @@
  * reply is outstanding. Late bricks get no additional reads, so a set that is slow as a whole gets no more work.
  */
 
-import type { Subvolume } from '@ashlar/core'
+import { assert, type Subvolume } from '@ashlar/core'
 import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 
@@ -59,7 +59,8 @@ export class LateReads {
       let missing = count
       let running = 0
       const start = (at: number): void => {
-        const index = spare.splice(at, 1)[0] as number
+        const [index] = spare.splice(at, 1)
+        assert(index !== undefined && replies[index] === undefined, 'a brick gets a read once')
         running += 1
         this.#watch(index, call(index), hedge, reject, reply => {
           if (missing === 0) return
@@ -140,6 +141,7 @@ export class LateReads {
 
   #count(index: number, by: number): void {
     const count = (this.#counts[index] ?? 0) + by
+    assert(count >= 0, 'a late reply arrives once')
     this.#counts[index] = count
     this.bricks = count > 0 ? this.bricks | only(index) : without(this.bricks, only(index))
   }

@@ -1,6 +1,7 @@
 /** Heals a file for which no brick has a name, and which some bricks lack. No entry heal finds such a file. */
 
 import {
+  assert,
   Dict,
   Errno,
   type Failure,
@@ -68,6 +69,7 @@ export async function healNameless(
   if (!found.isHealable)
     return set.up === set.all ? setOrphansAside(set, inode, found.holders) : NO_QUORUM
   const { holders, sinks } = found
+  assert(found.stat.nlink === 0, 'only an entry heal creates a file that has a name')
   const { mode, uid, gid, type } = found.stat
   inode.type ||= type
   const unmarked =
