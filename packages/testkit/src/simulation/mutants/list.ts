@@ -110,7 +110,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['remount-keeps-the-cache', "${custody?.lastLoss ?? ''}", ''],
   ],
   [`${REPLICATE}/heal/info.ts`]: [
-    ['heal-info-omits-deleted-files', 'present(named) === NO_CHILDREN', 'false'],
+    ['heal-info-omits-deleted-files', 'evenIfNameless(job.set.requestChangelog(more))', 'job.set.requestChangelog(more)'],
   ],
   'core/src/error-causes.ts': [
     ['medium-error-is-a-refusal', 'const SYNC: readonly Errno[] = []', 'const SYNC = [ENODATA]'],
@@ -207,7 +207,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['power-failure-is-not-noticed', 'return lastBoot !== boot || ', 'return '],
   ],
   'brick/src/storage/posix/remove.ts': [
-    ['open-file-is-deleted', 'if (state.openFds > 0) {\n    sys.renameat2(', 'if (false) {\n    sys.renameat2('],
+    ['open-file-is-deleted', 'if (brick.nameless.isNeeded(inode)) {\n    sys.renameat2(', 'if (false) {\n    sys.renameat2('],
   ],
 }
 
