@@ -110,7 +110,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['remount-keeps-the-cache', "${custody?.lastLoss ?? ''}", ''],
   ],
   [`${REPLICATE}/heal/info.ts`]: [
-    ['heal-info-omits-deleted-files', 'evenIfNameless(job.set.requestChangelog(more))', 'job.set.requestChangelog(more)'],
+    ['heal-info-omits-deleted-files', 'if (members === NO_CHILDREN) return', 'if (replicas.every(each => !isReplica(each) || each.stat.nlink === 0)) return'],
   ],
   'core/src/error-causes.ts': [
     ['medium-error-is-a-refusal', 'const SYNC: readonly Errno[] = []', 'const SYNC = [ENODATA]'],
