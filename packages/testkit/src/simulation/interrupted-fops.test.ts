@@ -168,7 +168,8 @@ const CASES = {
   'unlink of an open file': async on => (await on.open(), { loc: await on.free('f'), xflags: 0 }),
   rmdir: async on => ({ loc: await on.directory('d'), xflags: 0 }),
   'rename over a file': async on => ({ oldloc: await on.file('f'), newloc: await on.file('g') }),
-  'rename over a directory': async on => ({ oldloc: await on.directory('d'), newloc: await on.directory('e') }),
+  // In this order, the record of the last mkdir does not name the target.
+  'rename over a directory': async on => ({ newloc: await on.directory('e'), oldloc: await on.directory('d') }),
   'xattrop that clears a blame': async on => ({ ...(await on.blamed()), ...counters(-1) }),
   writev: async on => ({ ...(await on.open()), ...RANGE, data: Buffer.from('new data') }),
   copy_file_range: on => on.open().then(({ fd }) => ({ source: fd, target: fd, sourceOffset: 0, targetOffset: 4, length: 4, flags: 0 })),
