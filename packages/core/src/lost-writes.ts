@@ -17,8 +17,11 @@ import { asFinal } from './next-graph.ts'
 import { type SavedErrors, UnreportedErrors } from './unreported-errors.ts'
 
 export interface CacheWatcher {
-  /** A sync of a file, or of the whole brick, is being sent. Call the result if it succeeds. `isFull`: it stores xattrs too. */
-  syncing(gfid: Gfid | undefined, isFull: boolean): () => void
+  /**
+   * A sync of a file, or of the whole brick, is being sent. Call the result if it succeeds. `isFull`: it stores xattrs
+   * too. `commits`: it also commits the file's appends in the undo log.
+   */
+  syncing(gfid: Gfid | undefined, isFull: boolean, commits?: boolean): () => void
   /** The brick is back without its kernel's cache. Called before any fop reaches it. */
   lost(): void
 }

@@ -3,7 +3,7 @@
  * are carried by xdata keys that GlusterFS and earlier releases ignore.
  */
 
-import { confined, Dict, extensionKey } from '@ashlar/core'
+import { confined, Dict, extensionKey, SYNC_BATCHED, SYNC_WHOLE_BRICK } from '@ashlar/core'
 import type { ChildMask } from './child-mask.ts'
 
 const OF_FRAGMENT = confined("it concerns one fragment's undo log")
@@ -197,4 +197,9 @@ export function decodePage(bytes: Buffer): UndoPage | undefined {
     records.push({ kind, number, offset, length, intact: intact === 1, previous })
   }
   return { session, expired, records }
+}
+
+/** True for the xdata of an application's fsync. A translator's own flush leaves the file's session as it is. */
+export function isCommitting(xdata: Dict | undefined): boolean {
+  return ![SYNC_BATCHED, UNDO_KEY, SYNC_WHOLE_BRICK].some(key => xdata?.has(key) === true)
 }

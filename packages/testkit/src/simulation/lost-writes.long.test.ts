@@ -6,6 +6,7 @@ import {
   type Failure,
   OpenFlag,
   SpecialPid,
+  SYNC_BATCHED,
   SYNC_MOUNT,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
@@ -353,4 +354,19 @@ describe('a file that has left its brick or graph', () => {
       expect(reply.ok ? 0 : reply.errno).toBe(errno)
     },
   )
+})
+
+it("reports flushed appends that a dispersed file's recovery cuts off", async () => {
+  const { rig, cluster, volume, fsync, write, restart, read } = await start(DISPERSE)
+  await write()
+  // As the batch of another file's post-op does.
+  const { graph } = volume
+  const xdata = new Dict().setInt(SYNC_BATCHED, 1).setInt(SYNC_WHOLE_BRICK, 1)
+  const args = { fd: graph.anonymousFd(graph.inodes.root, 0), datasync: true, xdata }
+  for (const index of [0, 1, 2])
+    good(await rig.finish(graph.xlator(cluster.childName(index)).fsync(volume.ctx, args)))
+  cluster.stopBrick(2, true)
+  await restart(true, cluster.bricks.slice(0, 2))
+  await rig.pass()
+  expect([await read(), await fsync()]).toEqual(['', EIO])
 })

@@ -23,7 +23,6 @@ import {
   ROOT_CTX,
   S_IFREG,
   SpecialPid,
-  SYNC_BATCHED,
   SYNC_WHOLE_BRICK,
   type Timer,
   type Xlator,
@@ -35,6 +34,7 @@ import {
   decodeState,
   EC_DIRTY_KEY,
   FRAGMENT_BYTES_KEY,
+  isCommitting,
   NO_SESSION,
   RecordKind,
   SessionAction,
@@ -205,8 +205,7 @@ class UndoLog {
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
     const { fd, xdata } = args
     if (xdata?.has(SYNC_WHOLE_BRICK) === true) this.syncingBrick()
-    if (xdata?.has(SYNC_BATCHED) || xdata?.has(UNDO_KEY) || xdata?.has(SYNC_WHOLE_BRICK))
-      return this.#below.fsync(ctx, args)
+    if (!isCommitting(xdata)) return this.#below.fsync(ctx, args)
     const file = this.#logs.files.get(fd.inode.gfid)
     const synced =
       this.#sizes.read(fd.inode) === undefined

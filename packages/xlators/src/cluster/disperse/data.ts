@@ -324,6 +324,7 @@ export class DataFops {
     const isForbidden = (lock: InodeLock): boolean =>
       lock.appending.forbids(lock.untrimmed ? Math.min(lock.size, from(lock)) : from(lock))
     let isAlone = false
+    let resized: InodeLock | undefined
     const claim = (lock: InodeLock): Extent => {
       const whole = lock.untrimmed || isForbidden(lock) || lock.appending.expired
       const claimed = whole || extent === undefined ? EVERYTHING : extent(lock)
@@ -344,10 +345,15 @@ export class DataFops {
       const before = lock.size
       const reply = await body(lock, isAlone)
       if (!reply.ok) return reply
-      if (from(lock) !== SYNCHRONOUS) this.#set.unsynced.wrote(inode.gfid, lock.good)
+      if (from(lock) !== SYNCHRONOUS) {
+        lock.wrote()
+        if (lock.size !== before) resized = lock
+      }
       return this.#withSizes(reply, before, lock.size)
     }
     const reply = await this.#transactions.run(ctx, inode, Change.DATA, claim, run)
+    // A flush of the whole bricks may have come between the data and its size.
+    if (resized?.appending.active === false) resized.wrote()
     return reply === AGAIN ? this.#change(ctx, inode, { from }, body) : (reply as R | Failure)
   }
 

@@ -119,6 +119,7 @@ class Disperse implements HealingXlator {
     this.#locks.stop()
     this.healer.daemon?.stop()
     await Promise.race([this.#transactions.drain(), delay(this.#set.env.clock, STOP_MS)])
+    this.#set.unsynced.stop()
   }
 
   reconfigure(): void {

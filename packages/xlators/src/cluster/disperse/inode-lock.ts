@@ -222,6 +222,13 @@ export class InodeLock {
     this.#changes += 1
   }
 
+  /** Call before a change of data is acknowledged, unless it is synchronous. */
+  wrote(): void {
+    const { unsynced } = this.#set
+    unsynced.wrote(this.inode.gfid, this.good)
+    if (this.appending.active) unsynced.appended(this.inode.gfid)
+  }
+
   /** Distribute can create the directory again with its gfid, and that one must get no post-op. */
   removed(): void {
     this.isRemoved = true
@@ -272,7 +279,7 @@ export class InodeLock {
       const ending = this.undo.inherited === 'preserve' ? this.undo.ending() : undefined
       if (ending !== undefined) await this.#add(this.members, () => ({ dirty: ZERO_PAIR }), ending)
       this.undo.renew()
-      await this.#replaceSession(ZERO_PAIR, appends)
+      await this.#endingSession(this.#replaceSession(ZERO_PAIR, appends))
       return this.#store(false)
     })
   }
@@ -340,7 +347,6 @@ export class InodeLock {
 
   /** If `batched`, the unlock shares its messages with those of other inodes, and can take longer. */
   async release(batched = false): Promise<void> {
-    const set = this.#set
     await this.sync(false)
     // A brick that disconnected may have lost what it had not synced.
     if (this.#changes > 0) await this.record()
@@ -349,6 +355,20 @@ export class InodeLock {
     const version = unversioned ? this.#mark : undefined
     const xdata = this.#keepDirty ? undefined : this.undo.ending()
     const parting = clean ? { mark: this.#mark, version, xdata } : { mark: ZERO_PAIR, xdata }
+    const unlocking = this.#unlock(parting, batched)
+    await (xdata === undefined ? unlocking : this.#endingSession(unlocking))
+  }
+
+  /** A brick that goes down meanwhile may keep the session. */
+  async #endingSession(request: Promise<void>): Promise<void> {
+    const { good } = this
+    const ended = this.#set.unsynced.endingSession(this.inode.gfid)
+    await request
+    if ((good & ~this.#set.up) === NO_CHILDREN) ended()
+  }
+
+  async #unlock(parting: Parting, batched: boolean): Promise<void> {
+    const set = this.#set
     const { ctx, inode, members } = this
     const partingOf = (member: boolean): Parting => (member ? parting : { mark: ZERO_PAIR })
     if (!batched || !set.allSupport(this.#locked, 'compounds')) {

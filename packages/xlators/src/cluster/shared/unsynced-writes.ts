@@ -32,6 +32,7 @@ import {
   SYNC_BATCHED,
   SYNC_MOUNT,
   SYNC_WHOLE_BRICK,
+  type Timer,
   type WriteKeeper,
   WRITES_LOST,
   type XlatorSelf,
@@ -49,6 +50,8 @@ import { NO_QUORUM } from './replies.ts'
 
 /** The least time between two searches for writes that have been written back. */
 const SWEEP_MS = 60_000
+/** From the end of a client's last appending session to the flush that stores that end. */
+const LAST_FLUSH_MS = 200
 
 export interface HolderRules {
   readonly self: Pick<XlatorSelf, 'env' | 'graph' | 'inodes' | 'anonymousFd'>
@@ -72,6 +75,8 @@ interface Writes {
   synced: ChildMask
   /** They change an xattr, which fdatasync need not store. */
   readonly isXattr: boolean
+  /** A sync that is sent before this serial number counts only if it commits appends. See `appended`. */
+  flushableFrom: number
   /** A holder has lost them. */
   isReduced: boolean
   /** The serial number and the monotonic time of the last one. */
@@ -89,6 +94,7 @@ export class UnsyncedWrites implements WriteKeeper {
   readonly #lost: LostWrites
   #serial = 0
   #sweptAt = 0
+  #lastFlush: Timer | undefined
 
   constructor(set: HolderRules) {
     this.#set = set
@@ -98,7 +104,7 @@ export class UnsyncedWrites implements WriteKeeper {
     this.#lost.register(this)
     set.children.forEach(({ cacheLink }, index) =>
       cacheLink?.attach({
-        syncing: (gfid, isFull) => this.#syncing(index, gfid, isFull),
+        syncing: (gfid, isFull, commits) => this.#syncing(index, gfid, isFull, commits),
         lost: () => this.#cacheLost(index),
       }),
     )
@@ -120,9 +126,52 @@ export class UnsyncedWrites implements WriteKeeper {
       return
     }
     const file = this.#lost.wholeOf(this.#set.self.inodes.find(gfid)) ?? gfid
-    const writes = { file, holders, synced: NO_CHILDREN, isXattr, isReduced: false, serial, at }
+    const writes = {
+      file,
+      holders,
+      synced: NO_CHILDREN,
+      isXattr,
+      flushableFrom: 0,
+      isReduced: false,
+      serial,
+      at,
+    }
     this.#files.set(gfid, [...(all ?? []), writes])
     if (all === undefined) this.#limit(at)
+  }
+
+  /**
+   * Call after `wrote` in an appending session of disperse. Recovery can cut such writes off although they have been
+   * flushed, until the session's end is on the disks too.
+   */
+  appended(gfid: Gfid): void {
+    for (const writes of this.#files.get(gfid) ?? [])
+      if (writes.serial === this.#serial) writes.flushableFrom = Number.POSITIVE_INFINITY
+  }
+
+  /** A session's end is being sent. Call the result when its bricks have replied. */
+  endingSession(gfid: Gfid): () => void {
+    const serial = this.#serial
+    return () => {
+      for (const writes of this.#files.get(gfid) ?? []) {
+        if (writes.serial > serial || writes.flushableFrom <= serial) continue
+        writes.flushableFrom = ++this.#serial
+        this.#lastFlush ??= this.#set.self.env.clock.after(LAST_FLUSH_MS, () => this.#flushEnds())
+      }
+    }
+  }
+
+  /** While another appending session is open, its post-op will flush the bricks. */
+  #flushEnds(): void {
+    this.#lastFlush = undefined
+    for (const all of this.#files.values())
+      if (all.some(each => each.flushableFrom > this.#serial)) return
+    if (this.#files.size > 0) this.#syncBricks()
+  }
+
+  /** Call after the last session has ended. */
+  stop(): void {
+    this.#lastFlush?.cancel()
   }
 
   /** Call before a change of xattrs is acknowledged. */
@@ -217,7 +266,11 @@ export class UnsyncedWrites implements WriteKeeper {
     })
     if (!isIntact) return false
     // They precede every sync of this graph, including one in flight.
-    this.#files.set(gfid, [...(this.#files.get(gfid) ?? []), { ...writes, serial: 0 }])
+    const flushableFrom = Number.isFinite(writes.flushableFrom) ? 0 : writes.flushableFrom
+    this.#files.set(gfid, [
+      ...(this.#files.get(gfid) ?? []),
+      { ...writes, serial: 0, flushableFrom },
+    ])
     this.#noteDoubt(gfid, writes)
     return true
   }
@@ -244,13 +297,13 @@ export class UnsyncedWrites implements WriteKeeper {
     return undefined
   }
 
-  #syncing(index: number, gfid: Gfid | undefined, isFull: boolean): () => void {
+  #syncing(index: number, gfid: Gfid | undefined, isFull: boolean, commits = false): () => void {
     const serial = this.#serial
     return () => {
       for (const file of gfid === undefined ? this.#files.keys() : [gfid])
         for (const writes of this.#files.get(file) ?? []) {
           if (writes.serial > serial || !has(writes.holders, index)) continue
-          if (writes.isXattr && !isFull) continue
+          if ((writes.isXattr && !isFull) || (writes.flushableFrom > serial && !commits)) continue
           writes.synced |= only(index)
           if (!this.#isDoubted(writes) && this.#isDurable(writes, writes.synced))
             this.#remove(file, writes)
@@ -324,13 +377,16 @@ export class UnsyncedWrites implements WriteKeeper {
 
   /** Bounds the table. Call after adding a file. */
   #limit(now: number): void {
-    const { self, children } = this.#set
     if (now - this.#sweptAt >= SWEEP_MS) {
       this.#sweptAt = now
       this.#dropWrittenBack()
     }
     const { size } = this.#files
-    if (size % limitOf(self.env, 'unsyncedFiles', size + 1) !== 0) return
+    if (size % limitOf(this.#set.self.env, 'unsyncedFiles', size + 1) === 0) this.#syncBricks()
+  }
+
+  #syncBricks(): void {
+    const { self, children } = this.#set
     for (const index of children.keys())
       this.#syncBrick(index).catch(onBug(self.env, 'syncing a brick'))
   }

@@ -7,7 +7,7 @@ import {
   type Fops,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
-import { LAST_CACHE_LOSS } from '@ashlar/formats'
+import { isCommitting, LAST_CACHE_LOSS } from '@ashlar/formats'
 
 type Syncs = Pick<Fops, 'fsync' | 'fsyncdir'>
 
@@ -57,7 +57,11 @@ export class BrickCache implements CacheLink {
       async (...[ctx, args]: Parameters<Syncs[F]>) => {
         const isWhole = args.xdata?.has(SYNC_WHOLE_BRICK) === true
         const gfid = isWhole ? undefined : args.fd.inode.gfid
-        const synced = this.#watcher?.syncing(gfid, isWhole || !args.datasync)
+        const synced = this.#watcher?.syncing(
+          gfid,
+          isWhole || !args.datasync,
+          isCommitting(args.xdata),
+        )
         const reply = await plain[fop](ctx, args)
         if (reply.ok && (!isWhole || reply.xdata?.has(SYNC_WHOLE_BRICK) === true)) synced?.()
         return reply
