@@ -34,6 +34,13 @@ function unordered(fop: string, inode: string): Row {
 
 // biome-ignore format: a table
 const ROWS: Readonly<Record<string, readonly Row[]>> = {
+  'brick/src/features/index/changed/file-records.ts': [
+    ['range-is-not-recorded', 'state.ranges.add(offset, length)', 'state.ranges.add(offset, Number.isFinite(length) ? 1 : length)'],
+    ['range-is-cleared-before-the-sink-syncs', '    return this.peek(inode)\n', "    const found = this.peek(inode)\n    const copy = found && ChangedRanges.decode(Buffer.from(found.bytes))\n    if (isValid && typeof state === 'object') this.#update(inode, state, [25, state.ranges.bytes.fill(0, 25).length])\n    return copy\n"],
+  ],
+  'brick/src/features/index/changed/record-store.ts': [
+    ['range-is-trusted-after-a-power-failure', 'this.#custody.lastLoss', "''"],
+  ],
   [`${REPLICATE}/transaction/eager-lock.ts`]: [
     ['no-blame-for-a-failed-write', 'let recorded = await this.#blame(verdict.blamed, done, changedRange(operation, whole))', 'let recorded = done'],
   ],

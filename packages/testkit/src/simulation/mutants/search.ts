@@ -65,6 +65,9 @@ const shrinks =
 const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/not-sync|unsynced|power/, strikes('power', 'server')],
   [/does-not-sync|not-synced/, follows('blackout', 'aftershock')],
+  [/ range-is-(not|cleared)/, has('missed-ranges')],
+  [/ range-is-cleared/, follows('mid-heal')],
+  [/ range-is-trusted/, has('ranges-power')],
   [/ .*window/, has('heal-race')],
   [/replicate\/.* .*window/, ({ plan }) => plan.disperse === undefined && !plan.arbiter],
   [/size-lock|shard\/tenure/, strikes('partition')],
@@ -141,7 +144,10 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/new-(replica|fragment)/, runs('replace-brick', 'reset-brick')],
   [/arbiter/, ({ plan }) => plan.arbiter],
   [/size-under/, ({ plan }) => plan.stripe !== undefined || 'features.shard' in plan.volumeOptions],
-  [/medium-error|replica|index\//, ({ plan }) => plan.setSize > 1 && plan.disperse === undefined],
+  [
+    /medium-error|replica|index\/(?!changed)/,
+    ({ plan }) => plan.setSize > 1 && plan.disperse === undefined,
+  ],
   [/failed-fsync|inodelks|shared\//, ({ plan }) => plan.setSize > 1],
   [/disperse|fragments|undo-log|renamed-set/, ({ plan }) => plan.disperse !== undefined],
   [/performance\/|arbiter-size|refused-request/, follows('calm')],
