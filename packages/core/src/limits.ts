@@ -42,6 +42,8 @@ export const LIMITS = {
   writebackMs: 300_000,
   /** Each time that so many more files have unsynced writes, the client syncs the bricks. */
   unsyncedFiles: 50_000,
+  /** A writer that never pauses releases its eager lock after this time. Only then can the bricks empty their records of changes. */
+  busyLockMs: 30_000,
   /** Post-ops and unlocks in one compound. */
   postOpSteps: 16,
   /** Objects in the cache of listings. Further ones are not stored. */

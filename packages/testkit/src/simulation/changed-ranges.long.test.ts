@@ -1,6 +1,6 @@
 /** Heals that use the bricks' records of changed ranges and names, and the doubts in which they must not. */
 
-import { OpenFlag, SpecialPid } from '@ashlar/core'
+import { LIMITS, OpenFlag, SpecialPid } from '@ashlar/core'
 import { clientVolfile } from '@ashlar/glusterd/volumes'
 import * as sys from '@ashlar/sys'
 import { fopProgram } from '@ashlar/wire'
@@ -20,7 +20,7 @@ const { READ, RCHECKSUM, WRITE } = fopProgram.procedures
 
 type Type = 'replica-3' | 'arbiter' | 'dispersed'
 
-async function start(shape: Type) {
+async function start(shape: Type, busyLockMs = LIMITS.busyLockMs) {
   const rig = await DirectedVolume.start({
     ...makePlan(1, { shape }),
     clients: 1,
@@ -33,6 +33,7 @@ async function start(shape: Type) {
       changedRangeBytes: 4 * KIB,
       healWindowUnitBytes: shape === 'dispersed' ? 256 : 512,
       changedNames: 8,
+      busyLockMs,
     },
   })
   const { cluster } = rig
@@ -234,6 +235,21 @@ describe.each(['replica-3', 'arbiter', 'dispersed'] as const)('a large file on %
     cluster.healer.pausedUntil = timeline.now + 1100
     await timeline.run(timeline.now + 30_000, () => writes() > 2)
     expect(await bytesLeft()).toBeLessThan(missed)
+  })
+
+  it('forgets old ranges although its writer never pauses', async () => {
+    const { rig, cluster, volume, fd, write, stop } = await start(shape, 30)
+    await write(0, 'n'.repeat(FILE_BYTES))
+    const end = cluster.timeline.now + 150
+    const keepWriting = async (kib: number) => {
+      while (cluster.timeline.now < end) good(await volume.writeFd(fd, 'new', kib * KIB))
+    }
+    await rig.finish(Promise.all([0, 1, 2].map(keepWriting)))
+    await stop(1)
+    await write(0)
+    await rig.pass(3000)
+    const [{ entries }] = await rig.finish(cluster.healers[0].info())
+    expect(entries).toMatchObject([{ bytesLeft: 4 * KIB }])
   })
 
   it('takes its record with it when it is deleted', async () => {

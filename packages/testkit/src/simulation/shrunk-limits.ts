@@ -33,6 +33,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     // The model has written a page back after 35 s.
     writebackMs: [40_000],
     unsyncedFiles: [1, 2],
+    busyLockMs: [200, 2000],
     postOpSteps: [1, 3],
     listedEntries: [1, 3],
     undoWindowBytes: [1, 8 * cell],

@@ -4,7 +4,7 @@
  * disconnects, after an interrupted change, and when a brick needs room in its undo log.
  */
 
-import { Dict, type Failure, type Inode, inodeLoc } from '@ashlar/core'
+import { Dict, exceeds, type Failure, type Inode, inodeLoc } from '@ashlar/core'
 import { Claims, rangesConflict } from '../shared/claims.ts'
 import type { Idle, IdleSweep } from '../shared/idle-sweep.ts'
 import type { DisperseSet } from './disperse-set.ts'
@@ -52,12 +52,13 @@ export class EagerLock implements Idle {
   #users = 0
   #entries = 0
   #closing = false
+  readonly #since: number
   #polledAt: number
 
   constructor(deps: EagerLockDeps, inode: Inode, taken: InodeLock | Promise<InodeLock | Failure>) {
     const { set } = deps
     this.#deps = deps
-    this.#polledAt = set.env.clock.monotonic()
+    this.#polledAt = this.#since = set.env.clock.monotonic()
     inode.table.ref(inode)
     this.closed = new Promise(resolve => {
       this.#resolveClosed = () => {
@@ -82,12 +83,13 @@ export class EagerLock implements Idle {
   leave(): void {
     const { set, idle } = this.#deps
     const { lock } = this
+    const now = set.env.clock.monotonic()
     this.#users -= 1
     if (lock === undefined || idle === undefined || !set.hasQuorum(lock.good)) this.retiring = true
     else if (lock.recoverable || lock.undo.recalled || !lock.handle.isIntact) this.retiring = true
+    else if (!lock.unused && exceeds(set.env, 'busyLockMs', now - this.#since)) this.retiring = true
     if (this.retiring) return this.retire()
     if (this.#users === 0) idle?.add(this)
-    const now = set.env.clock.monotonic()
     if (lock === undefined || now - this.#polledAt < POLL_MS) return
     this.#polledAt = now
     void this.#poll(lock)

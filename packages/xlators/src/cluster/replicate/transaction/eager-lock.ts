@@ -17,6 +17,7 @@ import {
   type Ctx,
   Dict,
   Errno,
+  exceeds,
   type Failure,
   failure,
   type Fd,
@@ -69,7 +70,7 @@ import { judge } from './outcome.ts'
 import { isRefusal } from './refusal.ts'
 import { callStep } from './steps.ts'
 
-/** Longest time that a lock in constant use is held, in case no brick reports contention. */
+/** An older lock is released when no fop is in flight, in case no brick reports contention. */
 const HELD_MAX_MS = 5000
 const DATA_ONCE = countersOf(ChangeKind.DATA, 1)
 
@@ -497,11 +498,12 @@ export class EagerLock {
 
   #endOperation(): void {
     this.#users -= 1
+    const age = this.#set.env.clock.monotonic() - this.#held.since
+    if (this.#phase === 'held' && exceeds(this.#set.env, 'busyLockMs', age)) this.#held.end()
     if (this.#users > 0) return
     this.#drained?.()
     this.#drained = undefined
     if (this.#phase !== 'held') return
-    const age = this.#set.env.clock.monotonic() - this.#held.since
     if (!this.#held.isUsable || age > HELD_MAX_MS || !this.#set.options['eager-lock']) {
       this.#startRelease()
     } else this.#set.idle.add(this)
