@@ -100,6 +100,7 @@ export const LONG_COSTS = {
   'interop/eleven.long.test.ts': 'it bootstraps Debian',
   'interop/gateways.long.test.ts': { 'Samba': 40, rest: 50 },
   'interop/known-issues.long.test.ts': 20,
+  'interop/missed-ranges.long.test.ts': { 'on disperse': 150, rest: 130 },
   'interop/package.long.test.ts': 70,
   'interop/pool.long.test.ts': { 'taken over': 130, rest: 130 },
   'interop/quota.long.test.ts': { 'goes from GlusterFS|has limits on type': 110, rest: 130 },

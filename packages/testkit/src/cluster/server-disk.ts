@@ -24,8 +24,15 @@ export class ServerDisk {
   readonly fileSystem: FileSystem
   #machine: Machine | undefined
   #isFrozen = false
+  readonly #bytes: number
 
-  constructor(image: string, mountPoint: string, fileSystem: FileSystem) {
+  constructor(
+    image: string,
+    mountPoint: string,
+    fileSystem: FileSystem,
+    bytes: number = DISK_BYTES,
+  ) {
+    this.#bytes = bytes
     this.image = image
     this.mountPoint = mountPoint
     this.fileSystem = fileSystem
@@ -58,7 +65,7 @@ export class ServerDisk {
   }
 
   async mountIn(machine: Machine): Promise<void> {
-    if (!existsSync(this.image)) createImage(this.image, this.fileSystem, DISK_BYTES)
+    if (!existsSync(this.image)) createImage(this.image, this.fileSystem, this.#bytes)
     await machine.succeed('mount', ['-o', 'loop', this.image, this.mountPoint])
     this.#machine = machine
   }

@@ -34,6 +34,8 @@ const CLIENT_NUMBER_BASE = 24
 export interface PoolOptions {
   /** Gives each server loop disks for /data and /var/lib/glusterd, and a new boot id at each start. */
   readonly fileSystem?: FileSystem | undefined
+  /** The size of the loop disk for /data. Default: 2 GiB. */
+  readonly dataBytes?: number | undefined
   /** The `bin` directory of the Ashlar to run. Default: `ASHLAR_PROGRAMS`, or this checkout's. */
   readonly programs?: string | undefined
   /** See `Machine.start`. */
@@ -97,7 +99,7 @@ export class TestServer {
       fileSystem === undefined
         ? []
         : [
-            new ServerDisk(join(this.disk, 'data.img'), '/data', fileSystem),
+            new ServerDisk(join(this.disk, 'data.img'), '/data', fileSystem, options.dataBytes),
             new ServerDisk(join(this.disk, 'state.img'), '/var/lib/glusterd', fileSystem),
           ]
   }
