@@ -169,6 +169,7 @@ export function fstat(brick: Brick, ctx: Ctx, args: FopArgs['fstat']): Reply<'fs
   )
   if (brick.state(inode).unlinked) iatt.nlink = 0
   const object = args.xdata === undefined ? undefined : brick.object(inode)
+  if (typeof object === 'number' && !isMissing(object)) return unreadable(object)
   const xdata =
     object === undefined || typeof object === 'number'
       ? undefined

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { Dict, entryLoc, Errno, inodeLoc } from '@ashlar/core'
 import { errnoOf, good, scratchParent, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { Brick } from './brick.ts'
 import { posix } from './index.ts'
 import { trustedSpace, UserSpace, type XattrSpace } from './xattr-space.ts'
 
@@ -70,4 +71,10 @@ it('does not report a file with an unreadable gfid as missing', async () => {
   expect(errnoOf(await volume.top.lookup(volume.ctx, { loc, xdata: volume.fresh() }))).toBe(
     Errno.EIO,
   )
+})
+
+it('fails an fstat that cannot reach the xattrs through the gfid handle', async () => {
+  const fd = await volume.open('/f')
+  vi.spyOn(Brick.prototype, 'object').mockReturnValue(-Errno.EIO)
+  expect(errnoOf(await volume.top.fstat(volume.ctx, { fd, xdata }))).toBe(Errno.EIO)
 })
