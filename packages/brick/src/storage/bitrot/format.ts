@@ -5,7 +5,7 @@
  */
 
 import { SIGNATURE_KEY } from '@ashlar/formats'
-import type { Subject, XattrSpace } from '../posix/xattr-space.ts'
+import { isReadError, type Subject, type XattrSpace } from '../posix/xattr-space.ts'
 
 /** The version (8 bytes), then a time in seconds and microseconds (4 bytes each, big-endian). */
 export const VERSION_KEY = 'trusted.bit-rot.version'
@@ -25,12 +25,14 @@ export interface Signing {
   readonly stamp: string
   /** In hex. Undefined without a valid signature. */
   readonly signed: string | undefined
+  /** −errno if the disk cannot tell whether the file is signed, or 0. */
+  readonly error: number
 }
 
 export function readSigning(xattrs: XattrSpace, file: Subject): Signing {
   const stored = xattrs.get(file, VERSION_KEY)
   if (typeof stored === 'number' || stored.length !== VERSION_BYTES)
-    return { version: FIRST_VERSION, stamp: '', signed: undefined }
+    return { version: FIRST_VERSION, stamp: '', signed: undefined, error: errorOf(stored) }
   const version = stored.readBigUInt64LE(0)
   const signature = xattrs.get(file, SIGNATURE_KEY)
   const valid =
@@ -39,7 +41,11 @@ export function readSigning(xattrs: XattrSpace, file: Subject): Signing {
     signature[0] === TYPE_SHA256 &&
     signature.readBigUInt64LE(1) === version
   const signed = valid ? signature.toString('hex', 9) : undefined
-  return { version, stamp: stored.toString('hex', 8), signed }
+  return { version, stamp: stored.toString('hex', 8), signed, error: errorOf(signature) }
+}
+
+function errorOf(value: Buffer | number): number {
+  return isReadError(value) ? value : 0
 }
 
 export function encodeVersion(version: bigint, stamp: string): Buffer {

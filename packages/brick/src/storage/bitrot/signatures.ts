@@ -19,7 +19,7 @@ import {
 import type { Verification } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { LocalStorage } from '../../services.ts'
-import { must, withAccess } from '../disk.ts'
+import { isMissing, must, withAccess } from '../disk.ts'
 import { FileReader } from '../file-reader.ts'
 import {
   BAD_FILE_KEY,
@@ -192,9 +192,11 @@ export class Signatures {
   async #invalidate(inode: Inode): Promise<Failure | undefined> {
     const { brick } = this.#storage
     const object = brick.object(inode)
-    if (typeof object === 'number' || object.directory) return undefined
+    if (typeof object === 'number') return isMissing(object) ? undefined : failure(-object)
+    if (object.directory) return undefined
     const { path } = object
-    const { version, stamp, signed } = readSigning(brick.xattrs, path)
+    const { version, stamp, signed, error } = readSigning(brick.xattrs, path)
+    if (error < 0) return failure(-error)
     if (signed === undefined) return undefined
     let result = brick.xattrs.set(path, VERSION_KEY, encodeVersion(version + 1n, stamp), 0)
     if (result < 0) result = brick.xattrs.remove(path, SIGNATURE_KEY)
