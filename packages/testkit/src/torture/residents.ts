@@ -8,9 +8,6 @@ const LOCK = `${MOUNT}/resident.lock`
 const DELETED = `${MOUNT}/resident.deleted`
 const DIGITS = 12
 
-/** After these, a brick may lack the deleted file for good, so the next round gets a new one. */
-const DROP_A_COPY: ReadonlySet<string> = new Set(['power-one', 'dead-disk', 'replace'])
-
 export class Residents {
   readonly #service: Client
   readonly #standby: Client
@@ -18,7 +15,6 @@ export class Residents {
   #starts: { readonly service: number; readonly standby: number } | undefined
   /** What the deleted file contains; undefined while there is none. */
   #content: string | undefined
-  #isWorn = false
   #writes = 0
 
   constructor([service, standby]: readonly Client[]) {
@@ -28,13 +24,6 @@ export class Residents {
 
   get actor(): Actor {
     return { client: this.#service, step: () => this.step() }
-  }
-
-  /** Call before a fault or an operation. */
-  expect(name: string): void {
-    this.#isWorn ||= DROP_A_COPY.has(name)
-    // A file without a name is not migrated, so it is lost with its set.
-    if (name === 'shrink' || name === 'late-volfile') this.#content = undefined
   }
 
   /** The standby must still wait, and the service's calls must succeed. */
@@ -76,14 +65,13 @@ export class Residents {
     }
     if (!wasServing || !wasWaiting) await this.#request(standby)
     this.#starts = { service: service.starts, standby: standby.starts }
-    if (wasServing && this.#content !== undefined && !this.#isWorn) return
+    if (wasServing && this.#content !== undefined) return
     await service.call('closeHeld', DELETED).catch((error: unknown) => {
       if (this.#content !== undefined) throw error
     })
     await service.call('openHeld', DELETED)
     await service.call('unlink', DELETED)
     this.#content = ''
-    this.#isWorn = false
   }
 
   get #isServing(): boolean {

@@ -37,7 +37,6 @@ function draw<Row extends Fault | Operation>(
 
 async function begin(scene: Scene, fault: Named<Fault>): Promise<void> {
   scene.rig.options.log(`fault ${fault.name}`)
-  scene.rig.residents.expect(fault.name)
   if (fault.isOutage && !scene.site.type.isRedundant) scene.rig.expectLoss()
   if (fault.isOutage) scene.site.outages.push({ victim: scene.victim, at: performance.now() })
   await fault.begin(scene)
@@ -63,7 +62,6 @@ async function operate(scene: Scene, stream: string): Promise<void> {
   const operation = draw<Operation>(scene.rig, stream, OPERATIONS)
   if (operation === undefined) return
   scene.rig.options.log(`operation ${operation.name}`)
-  scene.rig.residents.expect(operation.name)
   await operation.run(scene)
 }
 
@@ -167,7 +165,6 @@ export async function playStep(rig: Rig, number: number, name: string): Promise<
   await rig.load.work()
   if ('run' in step) {
     rig.options.log(`operation ${name}`)
-    rig.residents.expect(name)
     await step.run(scene)
   } else {
     await begin(scene, { ...step, name })
