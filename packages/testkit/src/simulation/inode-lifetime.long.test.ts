@@ -366,3 +366,14 @@ test('catching up blames a replica that has lost a link of an old file', async (
   await rig.pass(30_000)
   expect(pendingHeals(cluster.brick(1))).toContain(gfidText(gfid))
 })
+
+test('a link into a removed directory fails with ESTALE while a replica is down', async () => {
+  const { rig, cluster, one, other, done } = await start(REPLICATED)
+  await done(one.mkdir('/d'))
+  const [oldloc, newloc] = await rig.finish(Promise.all([one.loc('/f'), one.free('/d/g')]))
+  cluster.stopBrick(2, false)
+  await done(other.rmdir('/d'))
+  await rig.pass(3000)
+  const linking = one.graph.xlator('gv0-replicate-0').link(one.ctx, { oldloc, newloc })
+  expect(errnoOf(await rig.finish(linking))).toBe(Errno.ESTALE)
+})

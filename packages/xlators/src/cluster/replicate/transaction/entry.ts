@@ -17,6 +17,7 @@ import {
   type Gfid,
   guardedBy,
   type Inode,
+  isGone,
   type Loc,
   OpenFlag,
   type ParentReply,
@@ -552,6 +553,8 @@ export class EntryTransactions {
     const others = failuresOf(members)
     const reasons = others.filter(({ errno }) => !CONTENT_ERRORS.has(errno))
     if (reasons.length > 0) return worstOf(reasons)
+    const lacking = whose(replies, members, reply => !reply.ok && isGone(reply))
+    if (typeof good !== 'number' && isGone(good) && this.#set.hasQuorum(lacking)) return good
     if (good !== NO_CHILDREN) return NO_QUORUM
     return members === this.#set.all ? worstOf(others) : failure(Errno.EIO)
   }
