@@ -377,3 +377,15 @@ test('a link into a removed directory fails with ESTALE while a replica is down'
   const linking = one.graph.xlator('gv0-replicate-0').link(one.ctx, { oldloc, newloc })
   expect(errnoOf(await rig.finish(linking))).toBe(Errno.ESTALE)
 })
+
+test('a create opens an existing file although one replica fails it', async () => {
+  const { rig, cluster, one, other } = await start(REPLICATED)
+  const loc = await rig.finish(one.free('/g'))
+  await rig.finish(one.lookup('/g'))
+  await rig.pass(50)
+  cluster.brick(2).disk.troubles.full = true
+  await rig.finish(other.create('/g'))
+  const fd = one.graph.openFd(loc.inode, { flags: OpenFlag.RDWR | OpenFlag.CREAT, pid: 1 })
+  const args = { loc, fd, flags: fd.flags, mode: 0o644, umask: 0, xdata: one.fresh() }
+  expect(errnoOf(await rig.finish(one.top.create(one.ctx, args)))).toBe(0)
+})

@@ -466,7 +466,10 @@ export class EntryTransactions {
       return this.#chooseError(ctx, operation, { replies, members })
     }
     if (failed !== NO_CHILDREN) {
-      const recorded = await this.#changelog.blame(ctx, operation, { done, failed, hasPreOp })
+      // A create that has opened an existing file has no new inode to record blame on.
+      const isNew = operation.gfidOf(replies[first(done)] as R) === operation.creates?.gfid
+      const change = isNew ? operation : { changes: operation.changes }
+      const recorded = await this.#changelog.blame(ctx, change, { done, failed, hasPreOp })
       this.#selector.inSync.blamed()
       if (!set.hasQuorum(recorded)) return NO_QUORUM
       for (const { parent } of operation.changes) this.#selector.blame(parent, failed, 'data')
