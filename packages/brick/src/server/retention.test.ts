@@ -17,7 +17,13 @@ test('a deleted file is retained even if the share for retained files is full', 
   )
   const table = new FdTable(shares.open)
   for (const fd of fds) table.add(fd)
-  const session = { token: 'a', notice: ClientNotice.RETURNING, connection: {}, fds: table }
+  const session = {
+    token: 'a',
+    notice: ClientNotice.RETURNING,
+    connection: {},
+    fds: table,
+    isDrained: true,
+  }
   retention.take({ session, brick: { child: { flush: async () => ({ ok: true }) } } } as never)
   await settled()
   const state = () => [fds.map(fd => fd.references), shares.open.left, shares.retained.left]

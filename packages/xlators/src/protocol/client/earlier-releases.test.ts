@@ -12,7 +12,13 @@ test('a brick has the capabilities that it lists, and unknown names are ignored'
 })
 
 /** Newer than the list itself. */
-const LISTED_ONLY = ['checksLockOwners', 'countsUnindexed', 'honoursPrivileges']
+const LISTED_ONLY = [
+  'changeRecords',
+  'checksLockOwners',
+  'countsUnindexed',
+  'honoursPrivileges',
+  'inodeStates',
+]
 
 test('a brick without the list has the capabilities of its release', () => {
   expect(lacking(undefined, () => false)).toEqual(CAPABILITY_NAMES)
