@@ -1,7 +1,17 @@
 /** An inode outlives its names: link counts, deleted open files, and calls that race with a removal. */
 
-import { Dict, Errno, gfidText, inodeLoc, OpenFlag, parseGfid, SpecialPid } from '@ashlar/core'
-import { AWAIT_CLIENTS, FILE_MOVED } from '@ashlar/formats'
+import {
+  Dict,
+  Errno,
+  type Fops,
+  gfidText,
+  inodeLoc,
+  OpenFlag,
+  parseGfid,
+  ROOT_CTX,
+  SpecialPid,
+} from '@ashlar/core'
+import { AWAIT_CLIENTS, FILE_MOVED, inspectionCall } from '@ashlar/formats'
 import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, test } from 'vitest'
@@ -388,4 +398,26 @@ test('a create opens an existing file although one replica fails it', async () =
   const fd = one.graph.openFd(loc.inode, { flags: OpenFlag.RDWR | OpenFlag.CREAT, pid: 1 })
   const args = { loc, fd, flags: fd.flags, mode: 0o644, umask: 0, xdata: one.fresh() }
   expect(errnoOf(await rig.finish(one.top.create(one.ctx, args)))).toBe(0)
+})
+
+test('a drain finds a deleted file whose client has not reconnected yet', async () => {
+  const { rig, cluster, one, done } = await start({ ...DISTRIBUTED, sets: 1 })
+  const { gfid } = (await rig.finish(one.open('/f'))).inode
+  await done(one.unlink('/f'))
+  cluster.stopBrick(0, false)
+  cluster.network.set(rig.client(0).name, 'brick-0', 'cut')
+  await cluster.startBrick(0)
+  const { process } = await cluster.addDaemon(
+    'rebalance',
+    rebalanceVolfile(cluster.definition),
+    SpecialPid.DEFRAG,
+  )
+  await rig.pass(1000)
+  const { result } = await done(
+    inspectionCall.send(process.graph.xlator('gv0-client-0') as Fops, ROOT_CTX, {
+      name: 'nameless',
+      args: {},
+    }),
+  )
+  expect(result.value).toEqual([gfidText(gfid)])
 })

@@ -13,6 +13,7 @@ import { digestWindow } from '../inspection/digest.ts'
 import { linkHandle, viewEntries } from '../inspection/entries.ts'
 import { setAside, setOrphanAside } from '../inspection/set-aside.ts'
 import { recentPage, scanPage } from '../inspection/summaries.ts'
+import { unlinkedGfids } from '../posix/nameless-files.ts'
 import type { BitrotParts } from './parts.ts'
 
 type Handlers = {
@@ -62,8 +63,7 @@ export class Inspector {
       unrepaired: ({ gfid, reason }) => done(quarantine.unrepaired(gfidFrom(gfid), reason)),
       linkHandle: place => durably(done(linkHandle(parts, place))),
       nameless: () =>
-        brick.nameless
-          .open()
+        unlinkedGfids(brick.root)
           .filter(gfid => parts.hooks.isFollowed?.(gfid))
           .map(gfidText),
       createNameless: args => durably(done(brick.nameless.create(args))),

@@ -61,13 +61,6 @@ export class NamelessFiles {
     this.#keepsAll = true
   }
 
-  open(): Gfid[] {
-    const brick = this.#brick
-    return unlinkedGfids(brick.root).filter(
-      gfid => brick.state(brick.self.inodes.obtain(gfid)).openFds > 0,
-    )
-  }
-
   /** True if the file must outlive its last name. */
   isNeeded(inode: Inode): boolean {
     return this.#brick.state(inode).openFds > 0 || this.#keepsAll || this.#awaited.has(inode.gfid)

@@ -1,6 +1,7 @@
 /** Ends a drain with the files that are deleted but open. No crawl finds them, and the commit would lose them. */
 
 import {
+  Errno,
   type Gfid,
   gfidText,
   inodeLoc,
@@ -38,7 +39,8 @@ export async function drainNameless(deps: JobDeps, brickOf: BrickOf, tally: Tall
       const error = await retrier
         .run(requireStable => migrateNameless(deps, { source, inode, requireStable }))
         .finally(() => inodes.unref(inode))
-      if (error === undefined) continue
+      // A minority of the bricks can await a client that has closed the file meanwhile.
+      if (error === undefined || error.errno === Errno.ESTALE) continue
       addProblem(tally, {
         path: `<gfid:${gfidText(gfid)}>`,
         outcome: 'failed',
