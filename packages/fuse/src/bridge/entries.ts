@@ -14,7 +14,6 @@ import {
   type Loc,
   nameByteLength,
   NULL_GFID,
-  type Graph,
   renameOnly,
   type Reply,
 } from '@ashlar/core'
@@ -307,13 +306,13 @@ async function move(
   if (oldParent === undefined) return
   const newParent = state.ready(newdir) ?? (await parentOf(state, request, newdir))
   if (newParent === undefined) return
-  const oldloc =
-    knownEntry(state, oldParent, oldName) ??
-    (await presentEntry(state, request, oldParent, oldName))
+  const known = knownEntry(state, oldParent, oldName)
+  const oldloc = known ?? (await presentEntry(state, request, oldParent, oldName))
   if (oldloc === undefined) return
   const target = await renameTarget(state, request, newParent, newName, flags)
   const xdata = (flags & RENAME_NOREPLACE) === 0 ? undefined : exclusiveXdata()
-  if (target !== undefined) await moveTo(state, request, { oldloc, newloc: target, xdata })
+  if (target !== undefined)
+    await moveTo(state, request, { oldloc, newloc: target, xdata }, known !== undefined)
   oldloc.inode.table.unref(oldloc.inode)
 }
 
@@ -352,13 +351,14 @@ async function moveTo(
   state: BridgeState,
   request: Request,
   args: FopArgs['rename'],
+  isSourceKnown: boolean,
 ): Promise<void> {
   const { graph } = state
   const { oldloc, newloc } = args
   const ctx = state.callers.ctx(request)
   const replaced = newloc.inode.isDirectory ? state.nodes.find(newloc.inode.gfid) : undefined
   const last = (replaced?.opened ?? 0) > 0 ? await lastAttributes(state, ctx, newloc) : undefined
-  const reply = await renameCached(state, graph, ctx, args)
+  const reply = await renameCached(state, ctx, args, isSourceKnown)
   if (reply.ok && replaced !== undefined && last !== undefined) state.markRemoved(replaced, last)
   const [from, to] = [oldloc, newloc].map(loc => state.nodes.find((loc.parent as Inode).gfid))
   for (const { inode } of [oldloc, newloc]) state.cache.changedHere(state.nodes.find(inode.gfid))
@@ -386,17 +386,21 @@ async function moveTo(
   newloc.inode.table.unref(newloc.inode)
 }
 
-/** The kernel moves the dentry that it has cached, so a first attempt moves no other file on the bricks. */
+/**
+ * The kernel moves the dentry that it has cached, so a first attempt moves no other file on the bricks. Just after a
+ * graph switch or a handover, the bridge does not know which file that is.
+ */
 async function renameCached(
-  { invalidations: { uncertainRenames } }: BridgeState,
-  { top }: Graph,
+  { graph: { top }, invalidations: { uncertainRenames } }: BridgeState,
   ctx: Ctx,
   args: FopArgs['rename'],
+  isSourceKnown: boolean,
 ): Promise<Reply<'rename'>> {
   if (uncertainRenames.isRepeated(ctx.pid)) return top.rename(ctx, args)
-  const reply = isOntoItself(args)
-    ? failure(Errno.ESTALE)
-    : await top.rename(ctx, renameOnly(args, args.oldloc.inode.gfid))
+  const reply =
+    !isSourceKnown || isOntoItself(args)
+      ? failure(Errno.ESTALE)
+      : await top.rename(ctx, renameOnly(args, args.oldloc.inode.gfid))
   if (!reply.ok && reply.errno === Errno.ESTALE) uncertainRenames.refused(ctx.pid)
   return reply
 }

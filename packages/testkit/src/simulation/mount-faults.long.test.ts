@@ -154,6 +154,20 @@ test.each([1, 3])(
   },
 )
 
+test('a write reaches the renamed file although the dentry of its source predates a graph switch', async () => {
+  const { rig, cluster, client, local, remote } = await start()
+  await rig.finish(local.close(await rig.finish(local.open('/g', RDWR | CREAT))))
+  cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
+  await rig.finish(cluster.update(client))
+  await rig.finish(remote.rename('/g', '/old').then(() => remote.rename('/f', '/g')))
+  const fd = await rig.finish(local.rename('/g', '/new').then(() => local.open('/new', RDWR)))
+  await rig.finish(local.write(fd, DATA, 0).then(() => local.fsync(fd)))
+  const sizes = ['old', 'new'].map(
+    name => rootOf(cluster.brick(0)).child(name).content.cached.bytes().length,
+  )
+  expect(sizes).toEqual([0, DATA.length])
+})
+
 test('the kernel does not cache an entry whose lookup has taken seconds', async () => {
   const { rig, cluster, client, local, remote } = await start()
   await rig.finish(remote.mkdir('/d'))
