@@ -14,6 +14,7 @@ import {
   parseVolfile,
   type Subvolume,
 } from '@ashlar/core'
+import { markedPhase } from '@ashlar/formats'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
@@ -133,11 +134,17 @@ export async function repairLinkto(
       linktoTarget(volume, reply.xdata) === file.child &&
       reply.stat.gfid === file.reply.stat.gfid,
   )
+  // Only the copy of an interrupted migration leads a drain of its subvolume to the marked source.
+  const { stat, xdata } = file.reply
+  const isCopy = ({ child, reply }: Found): boolean =>
+    markedPhase(stat) === 'copying' &&
+    child === linktoTarget(volume, xdata) &&
+    reply.stat.gfid === stat.gfid
   await dropStaleLinks(
     volume,
     ctx,
     loc,
-    links.filter(link => link !== valid),
+    links.filter(link => link !== valid && !isCopy(link)),
   )
   if (hashed === file.child || valid !== undefined || volume.childUp[hashed.index] !== true) return
   const name = namespaceLocks(hashed, inodeLoc(loc.parent), loc.name)

@@ -14,6 +14,7 @@ import {
   S_IFREG,
   type Subvolume,
 } from '@ashlar/core'
+import { markedPhase } from '@ashlar/formats'
 import { finishAbandoned } from '../abandoned-migration.ts'
 import { parentLoc } from '../directories.ts'
 import { lookupXdata } from '../directory-view.ts'
@@ -47,8 +48,7 @@ export async function migrate(
   try {
     return await lockAndMigrate(volume, caller, request)
   } catch (error) {
-    if (error instanceof ArrivingError)
-      await finishArrival(volume, caller, request.inode, error.from)
+    if (error instanceof ArrivingError) await finishArrival(volume, caller, request, error.from)
     throw error
   }
 }
@@ -59,16 +59,22 @@ export async function migrate(
  */
 async function finishArrival(
   volume: Distribution,
-  ctx: Ctx,
-  inode: Inode,
+  caller: Ctx,
+  request: MigrationRequest,
   source: Subvolume,
 ): Promise<void> {
+  const { inode, names, source: destination } = request
+  const ctx = { ...caller, lkOwner: volume.transactionOwner() }
   const loc = inodeLoc(inode)
   const lock = await acquire(volume, ctx, [migrateLock(source, loc)])
   if (!lock.ok) return
   try {
     const found = await source.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
-    if (found.ok) await finishAbandoned(volume, lock.guard(ctx), { inode, source }, found)
+    if (!found.ok || markedPhase(found.stat) !== 'copying') return
+    const move = { ...request, volume, ctx: lock.guard(ctx), source, destination }
+    const finished = await finishAbandoned(volume, move.ctx, move, found)
+    if (finished === undefined && linktoTarget(volume, found.xdata) === destination)
+      await recoverRegular(move, names)
   } finally {
     lock.release()
   }

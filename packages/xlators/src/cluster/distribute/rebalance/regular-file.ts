@@ -34,7 +34,7 @@ import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import type { WholeInodeLock } from '../../shared/whole-inode-lock.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
-import { isLinkto, makeLinkto } from '../linkto.ts'
+import { isLinkto, linktoTarget, makeLinkto } from '../linkto.ts'
 import { awaitSize, copyData, type OpenCopies, syncSource, verifyData } from './data.ts'
 import {
   copyAcl,
@@ -169,7 +169,15 @@ export async function removeStub(move: Move, names: SomeNames, hashed: Subvolume
   const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, undefined) }
   const copy = await unlessGone('lookup of the copy', destination.lookup(ctx, args))
   if (copy === undefined || isLinkto(volume, copy.stat, copy.xdata)) return
-  if (markedPhase(copy.stat) === 'copying' || source === hashed) return
+  const isCopying = markedPhase(copy.stat) === 'copying'
+  // The marks would outlive this subvolume, and name none or another.
+  if (
+    isCopying &&
+    volume.decommissioned.has(source.name) &&
+    linktoTarget(volume, copy.xdata) === source
+  )
+    throw new ArrivingError(destination)
+  if (isCopying || source === hashed) return
   if (copy.xdata?.has(volume.linktoKey) === true) await cleanDestination(move)
   if (await hasName(move, hashed, names[0])) await removeName(move, source, names[0])
 }

@@ -101,7 +101,7 @@ export function throwIfStopped({ signal }: Pick<Move, 'signal'>): void {
   if (signal.aborted) throw new MigrationError('retry', 'the job was stopped')
 }
 
-/** The file's previous migration is committed, but its source is not a stub yet. */
+/** The file's previous migration, to this subvolume, has not ended on its source. */
 export class ArrivingError extends MigrationError {
   readonly from: Subvolume
 
