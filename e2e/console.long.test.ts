@@ -128,6 +128,15 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     expect(await pool.first.command('volume', 'info', 'photos')).toMatch(/Started[^]*1 x 3 = 3/)
   })
 
+  test('says what a growth would move before it starts', async () => {
+    await button('Grow').click()
+    const dialog = page.getByRole('dialog', { name: 'Grow photos' })
+    await dialog.getByLabel('Usable space to add').fill('0.1')
+    await dialog.getByText('The present bricks have room, so no data moves.').waitFor()
+    await page.keyboard.press('Escape')
+    await dialog.waitFor({ state: 'hidden' })
+  })
+
   test('shows a killed brick in red with its remedy, restarts it, and follows the heal', async () => {
     const mount = await pool.first.mount('photos')
     const brick = await killBrick('photos', 2)
