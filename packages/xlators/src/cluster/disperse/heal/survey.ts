@@ -16,7 +16,7 @@ import {
 } from '@ashlar/formats'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
-import { evenIfNameless } from '../../shared/heal/nameless.ts'
+import { evenIfNameless, preferringNamed } from '../../shared/heal/nameless.ts'
 import { linksDiffer } from '../../shared/link-changes.ts'
 import { succeeded, whose } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
@@ -47,7 +47,10 @@ export function attributesKey({ stat, xdata }: LookupReply): string {
 export async function survey(set: DisperseSet, inode: Inode): Promise<Survey> {
   const wanted = requestState().setInt(LIST_XATTRS, 1).setString(COUNT_REQUEST, set.name)
   const args = { loc: inodeLoc(inode), xdata: evenIfNameless(wanted.setInt(MARK_HELD, 1)) }
-  const replies = await set.onAll(set.up, child => child.lookup(HEAL_CTX, args))
+  const replies = preferringNamed(
+    set,
+    await set.onAll(set.up, child => child.lookup(HEAL_CTX, args)),
+  )
   const present = succeeded(replies)
   const missing = whose(replies, set.all, reply => !reply.ok && isGone(reply))
   const found = (index: number): LookupReply => replies[index] as LookupReply

@@ -14,7 +14,15 @@ import {
   UNLINKED_LOOKUP,
   valueBytes,
 } from '@ashlar/core'
-import { type ChildMask, type CommandResult, OPEN_FD_COUNT, size, where } from '@ashlar/formats'
+import {
+  type ChildMask,
+  type CommandResult,
+  majority,
+  OPEN_FD_COUNT,
+  size,
+  where,
+} from '@ashlar/formats'
+import type { Lookups } from '../catch-up/comparison.ts'
 import type { ChildSet } from '../child-set.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose } from '../replies.ts'
 import { HEAL_CTX } from './context.ts'
@@ -39,6 +47,17 @@ interface Nameless {
 /** Returns the xdata of a lookup by gfid that also finds a deleted open file. */
 export function evenIfNameless(xdata = new Dict()): Dict {
   return xdata.setUint(UNLINKED_LOOKUP, 1)
+}
+
+/** While most bricks have a name for the file, the others count as lacking it, so that a heal restores their entries. */
+export function preferringNamed(set: ChildSet, replies: Lookups): Lookups {
+  const named = whose(replies, set.all, reply => reply.ok && reply.stat.nlink > 0)
+  if (size(named) < majority(set.count)) return replies
+  return replies.map(reply =>
+    reply?.ok === true && reply.stat.isRegular && reply.stat.nlink === 0
+      ? failure(Errno.ESTALE)
+      : reply,
+  )
 }
 
 /** Undefined if a brick has a name for the file, or fails to tell. */
