@@ -1,6 +1,6 @@
 /**
  * ClientFiles: stores `ClientRecords` as empty files, so that a record can be removed on a full disk. They are
- * in `.glusterfs/unlink`, which GlusterFS and earlier releases empty: those grant locks without a record.
+ * in `.glusterfs/unlink`, which GlusterFS and releases before 0.4.0 empty: those grant locks without a record.
  */
 
 import { Errno, errnoText, Mutex } from '@ashlar/core'
