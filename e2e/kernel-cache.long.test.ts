@@ -93,9 +93,8 @@ async function cache(reader: Mount, top: string) {
   })
 }
 
-async function expectChangesSeen(writer: Mount, reader: Mount, top: string, ...except: string[]) {
+async function expectChangesSeen(writer: Mount, reader: Mount, top: string) {
   for (const [name, [observe, change]] of Object.entries(CHANGES)) {
-    if (except.includes(name)) continue
     const [there, here] = [writer, reader].map(({ path }) => `${path}/${top}/${name}`)
     const before = await outcome(observe, there)
     await change(there)
@@ -165,8 +164,7 @@ describe.skipIf(obstacle !== undefined)('long kernel caching', { timeout: 300_00
         const writer = await cluster.mount(name, { words })
         await cluster.command('volume', 'set', name, 'cluster.self-heal-daemon', 'off')
         await cache(reader, 'top')
-        // Both blame only the directory, so the stale replica reports a wrong link count until its heal.
-        await expectChangesSeen(writer, reader, 'top', 'link', 'rename, new name')
+        await expectChangesSeen(writer, reader, 'top')
         await writer.unmount()
       })
     },

@@ -36,7 +36,7 @@ export const LONG_COSTS = {
   'e2e/kernel-cache.long.test.ts': 180,
   'e2e/kernels.long.test.ts': 'it downloads kernels, and emulates a machine',
   'e2e/growing.long.test.ts': 110,
-  'e2e/known-issues.long.test.ts': 15,
+  'e2e/link-counts.long.test.ts': 15,
   'e2e/kubernetes.long.test.ts': 'it needs Kubernetes',
   'e2e/late-client.long.test.ts': 40,
   'e2e/lock-faults.long.test.ts': { 'and a deleted file|that another machine': 110, rest: 170 },
