@@ -370,3 +370,50 @@ it("reports flushed appends that a dispersed file's recovery cuts off", async ()
   await rig.pass()
   expect([await read(), await fsync()]).toEqual(['', EIO])
 })
+
+describe.each(Object.keys(SETS))('a flush of %s without a brick that has lost power', name => {
+  /** Overwrites synced data. The `later` bricks lose power `ms` after the client has noticed the first. */
+  async function outcome(seed: number, later: number[], ms: number, isSynced = false) {
+    const { rig, cluster, volume, fd, fsync, write, restart, read } = await start({
+      ...SETS[name],
+      seed,
+    })
+    const data = Buffer.alloc(DATA.length, 'o')
+    good(await rig.finish(volume.top.writev(volume.ctx, { fd, data, offset: 0, flags: 0 })))
+    expect(await fsync()).toBe(0)
+    await rig.pass(3000)
+    const loc = await rig.finish(volume.loc('/'))
+    await write()
+    cluster.stopBrick(0, true)
+    await cluster.startBrick(0)
+    await rig.finish(volume.top.statfs(volume.ctx, { loc }))
+    if (isSynced) expect(await fsync()).toBe(0)
+    await rig.pass(ms)
+    await restart(
+      true,
+      later.map(index => cluster.bricks[index]),
+    )
+    return { isKept: (await read()) === DATA, errno: await fsync() }
+  }
+  const SEEDS = [1, 2, 3, 4]
+
+  it.each([[[1]]])('hides no loss if the bricks %j then lose its blame', async later => {
+    for (const seed of SEEDS)
+      expect(await outcome(seed, later, 20), `seed ${seed}`).not.toEqual({
+        isKept: false,
+        errno: 0,
+      })
+  })
+
+  it('keeps the write once the blame is flushed too', async () => {
+    expect(await outcome(1, [1, 2], 3000)).toEqual({ isKept: true, errno: 0 })
+  })
+
+  it("keeps the write after the program's fsync", async () => {
+    for (const seed of SEEDS)
+      expect(await outcome(seed, [1, 2], 0, true), `seed ${seed}`).toEqual({
+        isKept: true,
+        errno: 0,
+      })
+  })
+})

@@ -350,6 +350,7 @@ export class InodeLock {
     await this.sync(false)
     // A brick that disconnected may have lost what it had not synced.
     if (this.#changes > 0) await this.record()
+    this.#set.unsynced.postOpDone(this.inode.gfid)
     const clean = this.#cleanable || (this.#changes === 0 && this.#versioned === '')
     const unversioned = this.#changes > 0 && this.#versioned === '' && this.#flushable
     const version = unversioned ? this.#mark : undefined

@@ -165,6 +165,7 @@ class Replicate implements HealingXlator {
     this.healer.stop()
     this.#choices.stop()
     await Promise.race([this.#set.idle.drain(), delay(this.#set.env.clock, STOP_MS)])
+    this.#set.unsynced.stop()
   }
 
   reconfigure(): void {

@@ -50,7 +50,7 @@ import { NO_QUORUM } from './replies.ts'
 
 /** The least time between two searches for writes that have been written back. */
 const SWEEP_MS = 60_000
-/** From the end of a client's last appending session to the flush that stores that end. */
+/** From a blame, or from the end of a client's last appending session, to the flush that stores it. */
 const LAST_FLUSH_MS = 200
 
 export interface HolderRules {
@@ -77,6 +77,9 @@ interface Writes {
   readonly isXattr: boolean
   /** A sync that is sent before this serial number counts only if it commits appends. See `appended`. */
   flushableFrom: number
+  /** The serial number of their post-op, and the holders that have synced since. See `postOpDone`. */
+  postOp: number
+  syncedPostOp: ChildMask
   /** A holder has lost them. */
   isReduced: boolean
   /** The serial number and the monotonic time of the last one. */
@@ -119,8 +122,10 @@ export class UnsyncedWrites implements WriteKeeper {
     const same = all?.find(
       each => each.holders === holders && each.isXattr === isXattr && !each.isReduced,
     )
+    const postOp = isXattr ? 0 : Number.POSITIVE_INFINITY
     if (same !== undefined) {
-      same.synced = NO_CHILDREN
+      same.synced = same.syncedPostOp = NO_CHILDREN
+      same.postOp = postOp
       same.serial = serial
       same.at = at
       return
@@ -132,6 +137,8 @@ export class UnsyncedWrites implements WriteKeeper {
       synced: NO_CHILDREN,
       isXattr,
       flushableFrom: 0,
+      postOp,
+      syncedPostOp: NO_CHILDREN,
       isReduced: false,
       serial,
       at,
@@ -156,9 +163,25 @@ export class UnsyncedWrites implements WriteKeeper {
       for (const writes of this.#files.get(gfid) ?? []) {
         if (writes.serial > serial || writes.flushableFrom <= serial) continue
         writes.flushableFrom = ++this.#serial
-        this.#lastFlush ??= this.#set.self.env.clock.after(LAST_FLUSH_MS, () => this.#flushEnds())
+        this.#flushSoon()
       }
     }
+  }
+
+  /**
+   * Call when a lock ends, and the holders that have left under it are blamed. A flush without those holders counts only
+   * from now on: if a power failure undid their blame, they would pass for current and could overrule the writes.
+   */
+  postOpDone(gfid: Gfid): void {
+    for (const writes of this.#files.get(gfid) ?? []) {
+      if (Number.isFinite(writes.postOp)) continue
+      writes.postOp = ++this.#serial
+      if (writes.synced !== NO_CHILDREN) this.#flushSoon()
+    }
+  }
+
+  #flushSoon(): void {
+    this.#lastFlush ??= this.#set.self.env.clock.after(LAST_FLUSH_MS, () => this.#flushEnds())
   }
 
   /** While another appending session is open, its post-op will flush the bricks. */
@@ -169,7 +192,7 @@ export class UnsyncedWrites implements WriteKeeper {
     if (this.#files.size > 0) this.#syncBricks()
   }
 
-  /** Call after the last session has ended. */
+  /** Call after the last lock has ended. */
   stop(): void {
     this.#lastFlush?.cancel()
   }
@@ -243,12 +266,17 @@ export class UnsyncedWrites implements WriteKeeper {
     if (this.#files.size === 0) return []
     const serial = this.#serial
     const connected = this.#connected
+    const files = gfid === undefined ? Array.from(this.#files.keys()) : [gfid]
+    // This set has finished with these files, so no post-op will follow.
+    for (const file of files)
+      for (const writes of this.#files.get(file) ?? [])
+        writes.postOp = Math.min(writes.postOp, serial)
     await Promise.all(
       this.#set.children.map(async (_, index) => has(connected, index) && this.#syncBrick(index)),
     )
     this.#dropWrittenBack()
     const undecided: [Gfid, Writes][] = []
-    for (const file of gfid === undefined ? this.#files.keys() : [gfid])
+    for (const file of files)
       for (const writes of this.#files.get(file) ?? []) {
         if (writes.serial > serial) continue
         if (!writes.isReduced && this.#set.canRestore(writes.synced)) this.#remove(file, writes)
@@ -269,7 +297,7 @@ export class UnsyncedWrites implements WriteKeeper {
     const flushableFrom = Number.isFinite(writes.flushableFrom) ? 0 : writes.flushableFrom
     this.#files.set(gfid, [
       ...(this.#files.get(gfid) ?? []),
-      { ...writes, serial: 0, flushableFrom },
+      { ...writes, serial: 0, postOp: 0, flushableFrom },
     ])
     this.#noteDoubt(gfid, writes)
     return true
@@ -305,10 +333,16 @@ export class UnsyncedWrites implements WriteKeeper {
           if (writes.serial > serial || !has(writes.holders, index)) continue
           if ((writes.isXattr && !isFull) || (writes.flushableFrom > serial && !commits)) continue
           writes.synced |= only(index)
-          if (!this.#isDoubted(writes) && this.#isDurable(writes, writes.synced))
-            this.#remove(file, writes)
+          if (writes.postOp <= serial) writes.syncedPostOp |= only(index)
+          if (this.#isFlushed(writes)) this.#remove(file, writes)
         }
     }
+  }
+
+  #isFlushed(writes: Writes): boolean {
+    const unsynced = without(writes.holders & this.#set.dataBricks, writes.synced)
+    if (unsynced === NO_CHILDREN && !writes.isReduced) return true
+    return !this.#isDoubted(writes) && this.#isDurable(writes, writes.syncedPostOp)
   }
 
   /** One stored replica is not enough: after a blackout, a heal can take another for its source. */
@@ -330,6 +364,7 @@ export class UnsyncedWrites implements WriteKeeper {
         const holders = without(writes.holders, only(index))
         writes.holders = holders
         writes.synced &= holders
+        writes.syncedPostOp &= holders
         writes.isReduced = true
         const counted = this.#isDoubted(writes) ? holders & connected : holders
         if (set.canRestore(counted)) this.#noteDoubt(gfid, writes)

@@ -547,6 +547,7 @@ export class EagerLock {
         done,
       })
     })
+    this.#set.unsynced.postOpDone(this.#inode.gfid)
   }
 
   /**
