@@ -397,12 +397,13 @@ describe.each(Object.keys(SETS))('a flush of %s without a brick that has lost po
   }
   const SEEDS = [1, 2, 3, 4]
 
-  it.each([[[1]]])('hides no loss if the bricks %j then lose its blame', async later => {
+  it.each([[[1]], [[1, 2]]])('hides no loss if the bricks %j then lose its blame', async later => {
     for (const seed of SEEDS)
-      expect(await outcome(seed, later, 20), `seed ${seed}`).not.toEqual({
-        isKept: false,
-        errno: 0,
-      })
+      for (const ms of name === 'disperse' ? [0, 0.5, 1, 1.5, 2, 20] : [2])
+        expect(await outcome(seed, later, ms), `seed ${seed}, ${ms} ms`).not.toEqual({
+          isKept: false,
+          errno: 0,
+        })
   })
 
   it('keeps the write once the blame is flushed too', async () => {

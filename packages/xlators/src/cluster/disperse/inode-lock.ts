@@ -7,7 +7,7 @@
  *   - The dirty mark is removed only when every brick has every change on its disk.
  *   - A mark that will stay is raised above 1, or healers would take it for a change in progress.
  *   - A changed file or directory that is clean has a new version, so an old copy of a brick is stale.
- *   - The undo logs end only when every good brick has every change on its disk.
+ *   - The undo logs end only when every good brick has on its disk every change, and the version that outdates the others.
  *   - An appending session changes no stripe that the file had when it began, and none after a sync.
  */
 
@@ -272,8 +272,7 @@ export class InodeLock {
    * caller has claimed the whole file.
    */
   async renewSession(appends: boolean): Promise<Failure | undefined> {
-    await this.sync(false)
-    const failed = await this.record()
+    const failed = await this.#syncAndRecord()
     if (failed !== undefined || this.#keepDirty) return failed ?? this.#set.noQuorum
     return this.#updates.run(async () => {
       const ending = this.undo.inherited === 'preserve' ? this.undo.ending() : undefined
@@ -301,8 +300,7 @@ export class InodeLock {
   async checkpoint(): Promise<Failure | undefined> {
     const { undo } = this
     if (!undo.synced || undo.flushed === undo.answered) return undefined
-    await this.sync(false)
-    const failed = await this.record()
+    const failed = await this.#syncAndRecord()
     if (failed !== undefined || this.#keepDirty) return failed ?? this.#set.noQuorum
     undo.flushed = undo.acknowledged
     return undefined
@@ -345,11 +343,22 @@ export class InodeLock {
     synced()
   }
 
+  /**
+   * Precedes the end of undo records. It outdates the bricks that have disconnected, which may have lost what they had
+   * not synced. If a power failure undid that, they would pass for current, and no record could decide their stripes.
+   */
+  async #syncAndRecord(): Promise<Failure | undefined> {
+    for (;;) {
+      const changes = this.#changes
+      await this.sync(false)
+      const failed = await this.record()
+      if (this.#changes === changes) return failed
+    }
+  }
+
   /** If `batched`, the unlock shares its messages with those of other inodes, and can take longer. */
   async release(batched = false): Promise<void> {
-    await this.sync(false)
-    // A brick that disconnected may have lost what it had not synced.
-    if (this.#changes > 0) await this.record()
+    if (this.#changes > 0) await this.#syncAndRecord()
     this.#set.unsynced.postOpDone(this.inode.gfid)
     const clean = this.#cleanable || (this.#changes === 0 && this.#versioned === '')
     const unversioned = this.#changes > 0 && this.#versioned === '' && this.#flushable
@@ -443,7 +452,8 @@ export class InodeLock {
       const isNew = this.#version[0] < data || this.#version[1] < metadata
       const size = this.size - this.#storedSize
       let step = changed && isNew ? 1 : 0
-      if (this.#mustOutdate) step = versionStep(this.#version, this.good)
+      const outdates = this.#mustOutdate
+      if (outdates) step = versionStep(this.#version, this.good)
       const exposes = metadata === 1 && !this.#cleanable && !this.#exposed
       if (step === 0 && size === 0 && !exposes) break
       this.#exposed ||= exposes
@@ -458,6 +468,7 @@ export class InodeLock {
         size: size === 0 ? undefined : size,
         dirty: exposes ? Change.METADATA : undefined,
       }))
+      if (outdates && this.#changes > 0) this.#changes += 1
       if (this.members === members) break
     }
     return set.hasWriteQuorum(this.good) ? undefined : set.noQuorum
