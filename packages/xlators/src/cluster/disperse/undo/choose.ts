@@ -77,7 +77,12 @@ export class StripeChooser {
         return witness?.complete === true && has(witness, true) ? chunk : undefined
       })
       const isCertain = countOf(certain) >= this.#codec.dataCount
-      if (!isCertain && complete.length >= this.#codec.dataCount) continue
+      const proven = chunks.filter(
+        (chunk, index) =>
+          certain[index] !== undefined || isWrittenBy(number, witnesses[index], chunk),
+      )
+      if (proven.length < this.#codec.dataCount && complete.length >= this.#codec.dataCount)
+        continue
       const data = isCertain ? this.#decode(certain) : this.#verified(chunks)
       if (isCertain || data !== undefined) yield { number, data }
     }
@@ -135,6 +140,17 @@ export class StripeChooser {
     const data = Buffer.allocUnsafe(this.#codec.stripeBytes)
     return decodeVerified(this.#codec, chunks, data) === undefined ? undefined : data
   }
+}
+
+/** For a write that a brick has kept in part: a chunk that equals no earlier state is that write's, unless it is damaged. */
+function isWrittenBy(
+  number: number,
+  witness: Witness | undefined,
+  chunk: Buffer | undefined,
+): boolean {
+  if (witness?.complete !== true || witness.gaps || chunk === undefined) return false
+  const writes = witness.writes.filter(write => write.number <= number)
+  return writes.at(-1)?.number === number && !writes.some(({ previous }) => previous.equals(chunk))
 }
 
 function countOf(chunks: Fragments): number {
