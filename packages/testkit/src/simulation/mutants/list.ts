@@ -45,7 +45,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['no-blame-for-a-failed-write', 'let recorded = await this.#blame(verdict.blamed, done, changedRange(operation, whole))', 'let recorded = done'],
   ],
   [`${REPLICATE}/transaction/entry.ts`]: [
-    ['no-blame-for-an-entry', 'await this.#changelog.blame(ctx, operation, { done, failed, hasPreOp })', 'done'],
+    ['no-blame-for-an-entry', 'await this.#changelog.blame(ctx, change, { done, failed, hasPreOp })', 'done'],
   ],
   [`${REPLICATE}/transaction/metadata.ts`]: [
     ['no-blame-for-metadata', 'this.#changelogStep(inode, owner, failed, ONCE, dirty)', 'this.#changelogStep(inode, owner, NO_CHILDREN, ONCE, dirty)'],
