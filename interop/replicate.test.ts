@@ -133,6 +133,14 @@ function recorded(name: string): Promise<string> {
   return readFile(new URL(`fixtures/outage-${name}.txt`, import.meta.url), 'utf8')
 }
 
+/** Unlike GlusterFS, Ashlar also blames the brick `away` for the link counts of the linked and the renamed file. */
+function withLinkBlames(recording: string, away: number): string {
+  const blame = `trusted.afr.${VOLUME}-client-${away - 1}=0x000000000000000100000000`
+  return recording
+    .replaceAll(/^\.\/meta .*$/gm, `./hl ${blame}\n./hl2 ${blame}\n$&\n./moved ${blame}`)
+    .replaceAll(/^xattrop (\d+)$/gm, (_, count) => `xattrop ${Number(count) + 2}`)
+}
+
 async function expectAlike(site: Site): Promise<void> {
   const first = await site.in('/data/brick1', BRICK_TREE)
   expect(await site.in('/data/brick2', BRICK_TREE)).toBe(first)
@@ -178,7 +186,9 @@ describe.skipIf(obstacle !== undefined)('an outage on Ashlar bricks', () => {
     async (name, shape, bricks, away) => {
       await using site = await Site.start('ours', bricks, shape)
       await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon off`)
-      expect(await outage(site, 'ours', bricks, away)).toBe(await recorded(name))
+      expect(await outage(site, 'ours', bricks, away)).toBe(
+        withLinkBlames(await recorded(name), away),
+      )
       await site.gluster(`volume start ${VOLUME} force`)
       await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon on`)
       await healed(site)
@@ -187,6 +197,23 @@ describe.skipIf(obstacle !== undefined)('an outage on Ashlar bricks', () => {
       for (let brick = 2; brick <= bricks; brick++) {
         expect(await site.in(`/data/brick${brick}`, compare)).toBe(first)
       }
+    },
+    TEST_MS,
+  )
+
+  longOnly(it)(
+    'is healed by GlusterFS, including the blames for link counts',
+    async () => {
+      await using site = await Site.start('ours', 3, 'replica 3')
+      await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon off`)
+      await outage(site, 'ours', 3, 3)
+      await site.handOver('glusterfs')
+      await site.gluster(`volume set ${VOLUME} cluster.self-heal-daemon on`)
+      await until('the daemon takes the order', WAIT_MS, async () =>
+        (await site.run(`volume heal ${VOLUME}`)) === 0 ? true : undefined,
+      )
+      await healed(site)
+      await expectAlike(site)
     },
     TEST_MS,
   )
