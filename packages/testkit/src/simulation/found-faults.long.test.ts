@@ -809,8 +809,8 @@ it("shows no migration's stub as the attributes of a deleted file", async () => 
   good(await rig.finish(other.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') })))
   good(await rig.finish(other.unlink(`/${name}`)))
   await rig.pass(2000)
-  const reply = await rig.finish(one.top.stat(one.ctx, { loc: inodeLoc(fd.inode) }))
-  expect(errnoOf(reply)).toBe(Errno.ESTALE)
+  const { stat } = good(await rig.finish(one.top.stat(one.ctx, { loc: inodeLoc(fd.inode) })))
+  expect([stat.mode & 0o7777, stat.size, stat.nlink]).toEqual([0o644, 3, 0])
 })
 
 it.each(['replica-3', 'dispersed'])(
