@@ -1,7 +1,18 @@
 /** Helpers for the replies of several children, indexed by child. */
 
-import { type Cause, causeOf, Errno, type Failure, failure, type PlainFop } from '@ashlar/core'
+import {
+  type Cause,
+  causeOf,
+  Errno,
+  type Failure,
+  failure,
+  type PlainFop,
+  type Reply,
+} from '@ashlar/core'
 import { type ChildMask, has, NO_CHILDREN, only, where } from '@ashlar/formats'
+
+/** One inode's lookups, by child. */
+export type Lookups = readonly (Reply<'lookup'> | undefined)[]
 
 /** The error of a set without quorum, as in GlusterFS. */
 export const NO_QUORUM: Failure = Object.freeze(failure(Errno.ENOTCONN))

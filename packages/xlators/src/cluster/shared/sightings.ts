@@ -2,10 +2,9 @@
 
 import { type Dict, type Gfid, inodeLoc, isGone, ROOT_CTX } from '@ashlar/core'
 import { judgeExistence, JUST_REMOVED, NO_CHILDREN, type Sighting } from '@ashlar/formats'
-import type { Lookups } from './catch-up/comparison.ts'
 import type { ChildSet } from './child-set.ts'
 import type { FailoverRules } from './failover/index.ts'
-import { succeeded, whose } from './replies.ts'
+import { type Lookups, succeeded, whose } from './replies.ts'
 
 export function requestRemovals(set: ChildSet, xdata: Dict): Dict {
   return set.allSupport(set.up, 'inodeStates') ? xdata.clone().setUint(JUST_REMOVED, 1) : xdata

@@ -23,11 +23,11 @@ import {
   requestState,
   resolveFragments,
 } from '@ashlar/formats'
-import type { CatchUpRules, Lookups } from '../../shared/catch-up/comparison.ts'
+import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
 import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
-import { failuresIn, succeeded } from '../../shared/replies.ts'
+import { failuresIn, type Lookups, succeeded } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change } from '../inode-lock.ts'
 import { attributesKey } from './survey.ts'

@@ -42,15 +42,12 @@ import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from '../heal/context.ts'
 import { evenIfNameless } from '../heal/nameless.ts'
 import { syncBricks } from '../heal/sync.ts'
-import { failuresIn, succeeded, whose } from '../replies.ts'
+import { failuresIn, type Lookups, succeeded, whose } from '../replies.ts'
 import { type BrickStanding, type Doubt, doubtOf } from './doubts.ts'
 
 /** Inodes that are looked up together, and the number of such groups in flight. */
 const GROUP_INODES = 16
 const PARALLEL_GROUPS = 4
-
-/** One inode's lookups, by child. */
-export type Lookups = readonly (Reply<'lookup'> | undefined)[]
 
 /** The part that depends on the translator. */
 export interface CatchUpRules {

@@ -9,7 +9,6 @@ import {
   hasLostLock,
   inodeLoc,
   onBug,
-  type Reply,
   ROOT_CTX,
 } from '@ashlar/core'
 import {
@@ -22,7 +21,7 @@ import {
   without,
 } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
-import { succeeded } from '../replies.ts'
+import { type Lookups, succeeded } from '../replies.ts'
 import { Absences } from './absences.ts'
 import { TICK_MS } from './late-reads.ts'
 import { isJustRemoved, requestRemovals, showRemoval } from '../sightings.ts'
@@ -44,8 +43,6 @@ export type Use = 'read' | 'change' | 'removal'
  * frees a deleted file when it is healed, so one that is open must not depend on that brick.
  */
 export type Need = Use | 'entry' | 'unlink'
-
-type Lookups = readonly (Reply<'lookup'> | undefined)[]
 
 export interface FailoverRules {
   /** The xdata of a lookup that returns an inode's state. */

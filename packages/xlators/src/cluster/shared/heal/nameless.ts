@@ -22,9 +22,8 @@ import {
   size,
   where,
 } from '@ashlar/formats'
-import type { Lookups } from '../catch-up/comparison.ts'
 import type { ChildSet } from '../child-set.ts'
-import { failuresIn, NO_QUORUM, succeeded, whose } from '../replies.ts'
+import { failuresIn, type Lookups, NO_QUORUM, succeeded, whose } from '../replies.ts'
 import { HEAL_CTX } from './context.ts'
 import { inspectBrick } from './inspect-brick.ts'
 import { syncInode } from './sync.ts'

@@ -1,6 +1,6 @@
 /** Counts the pending heals whose inodes the rest of a set cannot serve without some of its bricks. */
 
-import { delay, forEachConcurrently, type Gfid, inodeLoc, isGone, type Reply } from '@ashlar/core'
+import { delay, forEachConcurrently, type Gfid, inodeLoc, isGone } from '@ashlar/core'
 import {
   type ChildMask,
   has,
@@ -12,7 +12,7 @@ import {
 } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { FailoverRules } from '../failover/index.ts'
-import { succeeded } from '../replies.ts'
+import { type Lookups, succeeded } from '../replies.ts'
 import { HEAL_CTX } from './context.ts'
 import type { SoleSources } from './healer.ts'
 import { IndexKind, IndexView } from './index-view.ts'
@@ -23,8 +23,6 @@ const EXACT_MS_MAX = 5000
 /** A change in flight makes the replies differ for a moment. So few entries are therefore inspected again. */
 const RECHECKED_MAX = 64
 const RECHECK_PAUSES_MS = [50, 100, 200]
-
-type Lookups = readonly (Reply<'lookup'> | undefined)[]
 
 /** For bricks that will be down for a while. Stops after about `limitMs`. */
 export async function countSoleSources(
