@@ -116,10 +116,7 @@ export function scopeOf(records: readonly ChangedRanges[], alignBytes = 1): Heal
   const floor = (offset: number): number => offset - (offset % alignBytes)
   const tail = floor(Math.min(...records.map(record => record.tail)))
   const runs = new RangeSet()
-  // In ascending order, each run is added at the end.
-  for (const [start, end] of records
-    .flatMap(record => [...record.runs()])
-    .sort(([a], [b]) => a - b))
+  for (const [start, end] of records.flatMap(record => [...record.runs()]))
     runs.add(floor(start), Math.min(tail, floor(end + alignBytes - 1)))
   return { runs: runs.list(), tail }
 }

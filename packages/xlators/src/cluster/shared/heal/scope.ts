@@ -16,6 +16,7 @@ import {
   ChangedRanges,
   changedRangesCall,
   type ChildMask,
+  CHUNK_BYTES,
   HEAL_PROGRESS_MS,
   type HealScope,
   indices,
@@ -28,8 +29,6 @@ import {
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from './context.ts'
 
-/** Disperse writes whole chunks. */
-const ALIGN_BYTES = 512
 const LOST_POWER = 'a brick has lost power'
 
 export interface HealedFile {
@@ -124,7 +123,8 @@ function judge({ set, bricks, size }: HealedFile, replies: Replies): HealScope |
     new Set(records.map(({ tail }) => tail)).size <= 1
   )
     return { reason: 'no recorded change explains the heal' }
-  return scopeOf(records, ALIGN_BYTES)
+  // Disperse writes whole chunks.
+  return scopeOf(records, CHUNK_BYTES)
 }
 
 /** A string is the reason why there is none. */
