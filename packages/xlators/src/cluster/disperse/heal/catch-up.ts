@@ -25,7 +25,7 @@ import {
 } from '@ashlar/formats'
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
-import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
+import { LIST_XATTRS, withOtherMtime } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { failuresIn, type Lookups, succeeded } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
@@ -59,7 +59,10 @@ async function mark(
   )
   const good = resolveFragments(set, states)?.good ?? NO_CHILDREN
   const torn = inode.type === S_IFREG && intact?.suspect === true ? doubted & good : NO_CHILDREN
-  const same = groupBy(present, index => attributesKey(lookups[index] as LookupReply)).length === 1
+  const found = (index: number): LookupReply => lookups[index] as LookupReply
+  const same =
+    groupBy(present, index => attributesKey(found(index))).length === 1 &&
+    withOtherMtime(present, index => found(index).stat) === NO_CHILDREN
   if (torn === NO_CHILDREN && same && good === present && failuresIn(lookups).length === 0)
     return undefined
   // The rest of a deleted inode is left to the heal of its directory.

@@ -32,7 +32,7 @@ import {
   without,
   ZERO_PAIR,
 } from '@ashlar/formats'
-import { LIST_XATTRS } from '../../shared/heal/attributes.ts'
+import { LIST_XATTRS, withOtherMtime } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { Copies, CopyRules, WholeCopy } from '../../shared/heal/whole-files.ts'
 import { succeeded } from '../../shared/replies.ts'
@@ -71,6 +71,8 @@ async function planCopy(
   }
   if (!indices(holders).every(isWhole)) return undefined
   if (groupBy(holders, index => attributesKey(found(index))).length > 1) return undefined
+  // A batch removes the holders' dirty marks, but would not repair an mtime that one of them has lost.
+  if (withOtherMtime(holders, index => found(index).stat) !== NO_CHILDREN) return undefined
   const source = found(first(holders))
   if (resolved.suspect && (await needsRecovery(set, holders, source.stat))) return undefined
   const fragments = encodeFor(set, sinks, copies, size)

@@ -5,6 +5,7 @@
  */
 
 import { type Dict, type Iatt, isComparedXattr, xattrRules } from '@ashlar/core'
+import { type ChildMask, groupBy, without } from '@ashlar/formats'
 
 /** The reply to a lookup with LIST_XATTRS. */
 interface Listed {
@@ -60,4 +61,13 @@ export function xattrChange(
 export function sameXattrs(one: Listed, other: Listed): boolean {
   const { remove, set } = xattrChange(sharedXattrs(one), sharedXattrs(other))
   return !remove.some(isComparedXattr) && ![...set.keys()].some(isComparedXattr)
+}
+
+/** The members on which a regular file has another mtime than the most common one. */
+export function withOtherMtime(members: ChildMask, statOf: (index: number) => Iatt): ChildMask {
+  const [common = members] = groupBy(members, index => {
+    const { isRegular, mtime, mtimeNsec } = statOf(index)
+    return isRegular ? `${mtime} ${mtimeNsec}` : ''
+  })
+  return without(members, common)
 }
