@@ -2,7 +2,7 @@
 
 import { errnoText, gfidText, type Inode, isComparedXattr, type LookupReply } from '@ashlar/core'
 import { type ChildMask, first, groupBy, NO_CHILDREN, size, without } from '@ashlar/formats'
-import { sharedXattrs, xattrChange } from '../shared/heal/attributes.ts'
+import { sharedXattrs, withOtherMtime, xattrChange } from '../shared/heal/attributes.ts'
 import { setOwnEntriesAside } from './entries.ts'
 import {
   type Examination,
@@ -14,30 +14,35 @@ import {
 import { heal } from './healing.ts'
 
 /**
- * Returns false if the object's data cannot be compared now. `anyWins`: without a majority the first
- * brick decides, because every brick has a state that a client has requested. `obstacle` forbids a repair.
+ * Returns false if the object's data cannot be compared now. `obstacle` forbids a repair.
+ * `afterBlackout`: a file's mtime is compared too, because bricks defer storing it. Without a majority
+ * the first brick decides, because every brick has a state that a client has requested.
  */
 export async function checkAttributes(
   exam: Examination,
   inode: Inode,
-  { anyWins = false, obstacle }: { anyWins?: boolean; obstacle?: string | undefined } = {},
+  {
+    afterBlackout = false,
+    obstacle,
+  }: { afterBlackout?: boolean; obstacle?: string | undefined } = {},
 ): Promise<boolean> {
   const { set, redundancy } = exam
   const found = await exam.settled(inode, 'object', async ({ ctx, replies, outdated }) => {
     if (outdated !== NO_CHILDREN) return { outdated }
-    const [equal = NO_CHILDREN] = groupBy(set.all, index => keyOf(replies[index] as LookupReply))
+    const replyOf = (index: number): LookupReply => replies[index] as LookupReply
+    const [common = NO_CHILDREN] = groupBy(set.all, index => keyOf(replyOf(index)))
+    const dated = afterBlackout ? common & redundancy.dataBricks : NO_CHILDREN
+    const equal = without(
+      common,
+      withOtherMtime(dated, index => replyOf(index).stat),
+    )
     const others = without(set.all, equal)
     if (others === NO_CHILDREN) return undefined
-    const decided = anyWins || size(equal) >= redundancy.majority
+    const decided = afterBlackout || size(equal) >= redundancy.majority
     const blames = decided && exam.repair && obstacle === undefined
     const failed = blames ? await redundancy.blame(ctx, inode, 'metadata', others) : undefined
-    const [right, wrong] = [first(equal), first(others)].map(index => replies[index] as LookupReply)
-    return {
-      others,
-      decided,
-      failed,
-      cause: difference(right as LookupReply, wrong as LookupReply),
-    }
+    const cause = difference(replyOf(first(equal)), replyOf(first(others)))
+    return { others, decided, failed, cause }
   })
   if (found === undefined || typeof found === 'string') return found === undefined
   if ('outdated' in found) return checkOutdated(exam, inode, found.outdated as ChildMask)
@@ -83,6 +88,7 @@ function keyOf(reply: LookupReply): string {
 }
 
 function difference(right: LookupReply, wrong: LookupReply): string {
+  if (keyOf(right) === keyOf(wrong)) return 'the mtime differs'
   const owner = ({ stat }: LookupReply): string => `${stat.uid}:${stat.gid}`
   const mode = ({ stat }: LookupReply): string => stat.mode.toString(8).slice(-4)
   if (owner(right) !== owner(wrong))

@@ -88,7 +88,7 @@ async function afterUncleanStop(exam: Examination, index: number): Promise<void>
     const recent = pages.flatMap(({ gfids }) => gfids.filter(gfid => last !== null && gfid <= last))
     for (const gfid of new Set<Gfid>(recent.map(toGfid)))
       await set
-        .withInode(gfid, 0, inode => checkAttributes(exam, inode, { anyWins: true }))
+        .withInode(gfid, 0, inode => checkAttributes(exam, inode, { afterBlackout: true }))
         .catch((error: unknown) => {
           if (!(error instanceof CommandFailed)) throw error
           set.env.log.warning('an object cannot be compared', {
