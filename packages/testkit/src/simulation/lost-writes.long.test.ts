@@ -187,6 +187,17 @@ describe.each(Object.entries(SETS))('%s', (_, plan) => {
     expect([await fsync(), await read()]).toEqual([0, DATA])
   })
 
+  it('succeeds if that release has synced without a holder that stays down', async () => {
+    const { rig, cluster, fsync, write, restart, read } = await start(plan)
+    await write()
+    expect(await fsync()).toBe(0)
+    await write()
+    cluster.stopBrick(0, false)
+    await rig.pass(3000)
+    await restart(true, cluster.bricks.slice(1))
+    expect([await fsync(), await read()]).toEqual([0, DATA])
+  })
+
   it('fails if the brick that has kept its cache has missed the write', async () => {
     const { rig, cluster, fsync, write, restart } = await start(plan)
     cluster.stopBrick(1, false)
