@@ -237,7 +237,7 @@ knownFault(KnownFault.UNDECIDED_STRIPE, OLD, async () => {
 knownFault(KnownFault.LONE_ARBITER, [], async () => {
   const pending = []
   for (let seed = 1; seed <= 8 && pending.length === 0; seed++) {
-    const rig = await DirectedVolume.start({ ...REPLICATED, arbiter: true, clients: 1, seed })
+    const rig = await DirectedVolume.start({ ...REPLICATED, arbiter: true, clients: 2, seed })
     const { cluster } = rig
     const { volume } = rig.client(0)
     await rig.pass(10_000)
@@ -246,8 +246,11 @@ knownFault(KnownFault.LONE_ARBITER, [], async () => {
     await rig.pass(300)
     // Only the brick that fails first keeps the file.
     cluster.brick(1).disk.files.syncAll()
+    cluster.stopClient(rig.client(0), true)
     cluster.stopBrick(1, false)
     await rig.pass(100)
+    const next = rig.client(1).volume
+    good(await rig.finish(next.writeFd(await rig.finish(next.open('/f')), NEW)))
     cluster.stopBrick(0, true)
     for (const index of [1, 0]) await cluster.startBrick(index)
     await rig.pass(SETTLE_MS)

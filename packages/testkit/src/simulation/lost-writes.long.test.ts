@@ -16,7 +16,7 @@ import { describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
-import { rootOf } from './stored.ts'
+import { differences, rootOf } from './stored.ts'
 
 const REPLICA: Plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 1, options: {} }
 const DISPERSE: Plan = {
@@ -429,3 +429,31 @@ describe.each(Object.keys(SETS))('a flush of %s without a brick that has lost po
       })
   })
 })
+
+it.each(['together', 'in turn', 'around a write'])(
+  "heals a new file whose arbiter's data bricks fail %s",
+  async how => {
+    for (let seed = 1; seed <= 3; seed++) {
+      const { rig, cluster, volume, restart } = await start({ ...SETS.arbiter, seed })
+      const { fd } = await rig.finish(volume.create('/new'))
+      good(await rig.finish(volume.writeFd(fd, DATA)))
+      await rig.pass(300)
+      // Only the brick that fails first has stored the file by itself.
+      cluster.brick(1).disk.files.syncAll()
+      if (how === 'around a write') {
+        const { troubles } = cluster.brick(1).disk
+        troubles.errors = { accesses: ['write'], errno: EIO, chance: 1 }
+        good(await rig.finish(volume.writeFd(fd, DATA)))
+        await rig.pass(100)
+        troubles.errors = undefined
+      }
+      cluster.stopBrick(1, false)
+      if (how === 'in turn') await rig.pass(100)
+      await restart(true, cluster.bricks.slice(0, 1))
+      await cluster.startBrick(1)
+      await rig.pass()
+      expect(differences(cluster), `seed ${seed}`).toEqual([])
+      expect(await rig.finish(volume.read('/new'))).toBe(DATA)
+    }
+  },
+)

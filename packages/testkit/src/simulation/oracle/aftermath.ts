@@ -51,14 +51,15 @@ export function causeOfDifference(
   return arbiter && isBlame && isLostTwice(history, gfid) ? KnownFault.LONE_ARBITER : undefined
 }
 
-/** Two power failures have come close to the file's creation, and no call has ever synced it. */
-function isLostTwice({ calls, powerFailures }: History, gfid: string | undefined): boolean {
+/** Two power failures have come close to the file's creation, a client that used it has died, and no call has ever synced it. */
+function isLostTwice({ calls, deaths, powerFailures }: History, gfid: string | undefined): boolean {
   const onFile = calls.filter(call => gfid !== undefined && call.gfid === gfid)
   const created = onFile.find(({ fop }) => fop === 'create')?.started ?? Number.NaN
   const isSync = ({ fop, buffered, errno }: Call): boolean =>
     errno === 0 && (fop === 'fsync' || (fop === 'writev' && !buffered))
   return (
     powerFailures.filter(at => Math.abs(at - created) < DURABLE_AFTER_MS).length > 1 &&
+    onFile.some(({ client }) => deaths.has(client)) &&
     !onFile.some(isSync)
   )
 }

@@ -13,6 +13,6 @@ export const KnownFault = {
   UNDECIDED_STRIPE:
     'a stripe fails while a brick is down, if its writer has died between two sessions',
   LONE_ARBITER:
-    'a new file is never healed if both data bricks of an arbiter set fail before its sync',
+    'a new file is never healed if its writer and both data bricks of an arbiter set fail before its sync',
   OVERTAKEN_SIZE: 'a read keeps an old size if a write or an invalidation overtakes its GETATTR',
 } as const

@@ -92,6 +92,8 @@ export class EagerLock {
   #held: Acquisition
   /** Counts the operations that have started. */
   #operations = 0
+  /** This client has synced the file, so a power failure cannot undo its creation. */
+  #isStored = false
 
   constructor(set: ReplicaSet, selector: ReadSelector, inode: Inode, owner: Ctx) {
     this.#set = set
@@ -108,6 +110,7 @@ export class EagerLock {
   syncing(): () => void {
     const written = this.#users > 0 ? -1 : this.#operations
     return () => {
+      this.#isStored = true
       if (written === this.#operations && this.#users === 0) this.#held.isUnstable = false
     }
   }
@@ -448,7 +451,8 @@ export class EagerLock {
     replies: readonly ({ readonly ok: true } | Failure | undefined)[],
   ): Promise<Attempt['sources']> {
     if (await this.#overrule(ctx, done, replies)) return 'overruled'
-    return (await this.#selector.hadGoodReplica(ctx, this.#inode, 'data', done)) ? 'good' : 'stale'
+    const sure = this.#mayLoseFile(done) ? (await this.#flush(done)).synced : done
+    return (await this.#selector.hadGoodReplica(ctx, this.#inode, 'data', sure)) ? 'good' : 'stale'
   }
 
   /** The bricks of `done` from which a heal would restore the write: not the stale or disconnected ones. */
@@ -494,6 +498,15 @@ export class EagerLock {
       callStep(child, this.#owner, step),
     )
     return succeeded(replies)
+  }
+
+  /**
+   * True if `members` must sync before they blame the other bricks. An arbiter's blame leaves one replica.
+   * If a power failure undid the file's creation there, no brick could ever be the heal source.
+   */
+  #mayLoseFile(members: ChildMask): boolean {
+    const { arbiter, dataBricks } = this.#set
+    return arbiter >= 0 && !this.#isStored && size(members & dataBricks) === 1
   }
 
   #endOperation(): void {
@@ -547,6 +560,7 @@ export class EagerLock {
         done,
       })
     })
+    this.#isStored ||= flushes && (members & this.#set.up) === this.#set.all
     this.#set.unsynced.postOpDone(this.#inode.gfid)
   }
 
@@ -559,7 +573,8 @@ export class EagerLock {
     const set = this.#set
     // Blame is recorded even without a quorum, or no brick would be known to have all writes. But
     // with no other replica to fall back on, those bricks must fsync first.
-    const sure = set.hasQuorum(members) ? members : (await this.#flush(members)).synced
+    const isSafe = set.hasQuorum(members) && !this.#mayLoseFile(members)
+    const sure = isSafe ? members : (await this.#flush(members)).synced
     // If no other replica is good, the disconnected one is the best: it is not blamed, and all stay
     // dirty.
     if (!(await this.#selector.hadGoodReplica(this.#owner, this.#inode, 'data', sure)))
