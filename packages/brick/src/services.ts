@@ -92,6 +92,7 @@ export class BrickServices {
     const journal = new Journal(brick.self.env, brick.root, brick.custody)
     this.hooks.disk = brick.disk
     this.clients.open(new ClientFiles(brick))
+    brick.nameless.clients = this.clients
     this.#storage = {
       brick,
       journal,

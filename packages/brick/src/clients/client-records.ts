@@ -19,6 +19,9 @@ const SEAL_HOLDS_MS = GRACE_MS - 2000
  */
 export const AWAY_MAX = 16_384
 
+/** Stored for a while in place of the absent clients whose records a grant has removed. They may have open files. */
+const UNRECORDED = '0'.repeat(32)
+
 /** `holder`: the client has had a lock since it last recovered. */
 export type StoredClient = 'idle' | 'holder'
 
@@ -51,6 +54,11 @@ export class ClientRecords {
   readonly #reclaiming = new Set<string>()
   /** The holders for which the grace period lasts. */
   readonly #awaited = new Set<string>()
+  /** The clients of the previous process that have not reopened their files. */
+  readonly #openers = new Set<string>()
+  #openersUntil = Number.NEGATIVE_INFINITY
+  #retentionMs: () => number = () => 0
+  #unrecordedTimer: Timer | undefined
   #grace: { readonly over: Promise<void>; readonly end: () => void } | undefined
   #graceTimer: Timer | undefined
   #stopped = false
@@ -65,8 +73,11 @@ export class ClientRecords {
   /** Without a store, the brick knows no client after a restart. */
   open(store: ClientStore): void {
     this.#store = store
+    // The record of a client without locks is not synced.
+    if (store.hasLostPower) this.#openers.add(UNRECORDED)
     for (const [token, state] of store.found) {
-      this.#markAway(token, state)
+      this.#openers.add(token)
+      if (token !== UNRECORDED) this.#markAway(token, state)
       if (state === 'holder') this.#awaited.add(token)
     }
     if (this.#awaited.size === 0) return
@@ -75,8 +86,11 @@ export class ClientRecords {
     this.#grace = { over, end }
   }
 
-  /** Call when clients can connect. */
-  start(): void {
+  /** Call when clients can connect. `retentionMs` is the time for which an absent client keeps its open files. */
+  start(retentionMs: () => number): void {
+    this.#retentionMs = retentionMs
+    this.#openersUntil = this.#clock.monotonic() + retentionMs()
+    if (this.#openers.has(UNRECORDED)) this.#storeUnrecorded()
     const ms = this.#store?.hasLostPower === true ? GRACE_AFTER_POWER_FAILURE_MS : GRACE_MS
     if (this.#grace !== undefined) this.#graceTimer = this.#clock.after(ms, () => this.#endGrace())
   }
@@ -84,6 +98,7 @@ export class ClientRecords {
   /** From now on no lock may be granted: the release of one client's locks would pass them to the next. */
   stop(): void {
     this.#stopped = true
+    this.#unrecordedTimer?.cancel()
     this.#store?.close()
     this.#endGrace()
   }
@@ -115,6 +130,11 @@ export class ClientRecords {
     return this.#grace?.over
   }
 
+  /** True while any file may be open for a client that has not returned since the start. */
+  get awaitsOpeners(): boolean {
+    return this.#openers.size > 0 && this.#clock.monotonic() < this.#openersUntil
+  }
+
   /** The clients that are connected, by token. */
   get present(): ReadonlyMap<string, StoredClient> {
     return this.#present
@@ -142,6 +162,7 @@ export class ClientRecords {
   /** The client has reclaimed all that it could. */
   recovered(token: string): void {
     if (this.#present.has(token)) return
+    this.#openers.delete(token)
     this.#endAbsence(token)
     this.#setPresent(token, this.#reclaiming.delete(token) ? 'holder' : 'idle')
     if (this.#awaited.delete(token) && this.#awaited.size === 0) this.#endGrace()
@@ -179,9 +200,18 @@ export class ClientRecords {
   /** Like `granted`, for a program's query that has met no conflicting lock. */
   foundFree(gfid: Gfid, lock: LockedRange): Promise<Errno> | undefined {
     if (this.#away.size > 0) this.#history.add(gfid, lock)
+    if (this.#storedAway.size > 0) this.#storeUnrecorded()
     for (const token of this.#storedAway) this.#store?.set(token, undefined)
     this.#storedAway.clear()
     return this.#store?.sync()
+  }
+
+  #storeUnrecorded(): void {
+    this.#store?.set(UNRECORDED, 'idle')
+    this.#unrecordedTimer?.cancel()
+    this.#unrecordedTimer = this.#clock.after(this.#retentionMs(), () =>
+      this.#store?.set(UNRECORDED, undefined),
+    )
   }
 
   #markHolder(token: string): void {

@@ -187,7 +187,7 @@ export class Server implements Xlator {
   async start(): Promise<void> {
     this.#checkTls()
     this.#address = await this.#rpc.listen(this.#listenAddress())
-    this.#records.start()
+    this.#records.start(() => this.#retention.timeoutMs)
   }
 
   async stop(): Promise<void> {

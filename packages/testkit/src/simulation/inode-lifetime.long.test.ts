@@ -6,6 +6,8 @@ import {
   type Fops,
   gfidText,
   inodeLoc,
+  LockCommand,
+  LockType,
   OpenFlag,
   parseGfid,
   ROOT_CTX,
@@ -39,6 +41,9 @@ const SETS = [
   ['disperse', DISPERSED],
 ] as const
 const DISTRIBUTED: Plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, fileSystem: 'xfs' }
+
+const namelessOn = brick =>
+  [...rootOf(brick).child('.glusterfs').child('unlink').entries.keys()].filter(parseGfid)
 
 /** Two clients and the file `/f`. */
 async function start(plan: Plan) {
@@ -114,8 +119,6 @@ describe.each(SETS)('link counts on %s', (_, plan) => {
 })
 
 describe.each(SETS)('a deleted open file on %s', (_, plan) => {
-  const namelessOn = brick =>
-    [...rootOf(brick).child('.glusterfs').child('unlink').entries.keys()].filter(parseGfid)
   const outages = {
     'the replacement of each brick': (rig, index) => rig.finish(rig.cluster.replaceBrick(index)),
     'a power failure of each brick': async ({ cluster }, index) => {
@@ -421,3 +424,47 @@ test('a drain finds a deleted file whose client has not reconnected yet', async 
   )
   expect(result.value).toEqual([gfidText(gfid)])
 })
+
+describe.each([['one brick', { ...DISTRIBUTED, sets: 1 }], ...SETS])(
+  'a restart of %s',
+  (_, plan) => {
+    test.each(['a kill', 'a power failure', 'a grant and a kill'])(
+      'keeps the open files of a late client after %s, and frees the others',
+      async fault => {
+        const { rig, cluster, one, other, done } = await start(plan)
+        const setLinks = state =>
+          cluster.bricks.forEach(({ name }) => cluster.network.set(rig.client(0).name, name, state))
+        for (const path of ['/g', '/closed']) await rig.finish(one.write(path, OLD))
+        const fds = await rig.finish(Promise.all([one.open('/f'), one.open('/g')]))
+        await rig.pass(6000)
+        setLinks('cut')
+        await rig.pass(1000)
+        const fd = await rig.finish(other.open('/f'))
+        const flock = {
+          type: LockType.WRLCK,
+          whence: 0,
+          start: 0,
+          length: 0,
+          pid: 1,
+          owner: other.ctx.lkOwner,
+        }
+        if (fault === 'a grant and a kill')
+          await done(other.top.lk(other.ctx, { fd, command: LockCommand.SETLK, flock }))
+        for (const brick of cluster.bricks) {
+          brick.disk.files.syncAll()
+          cluster.stopBrick(brick, fault === 'a power failure')
+        }
+        for (const brick of cluster.bricks) await cluster.startBrick(brick)
+        await rig.pass(25_000)
+        await done(other.rename('/closed', '/g'))
+        for (const path of ['/f', '/g']) await done(other.unlink(path))
+        fd.unref()
+        await rig.pass(10_000)
+        setLinks('good')
+        await rig.pass(20_000)
+        expect(cluster.bricks.flatMap(namelessOn)).toHaveLength(2 * plan.setSize)
+        for (const each of fds) await done(one.top.ftruncate(one.ctx, { fd: each, offset: 1 }))
+      },
+    )
+  },
+)

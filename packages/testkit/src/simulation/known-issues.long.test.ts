@@ -258,22 +258,3 @@ knownFault(KnownFault.LONE_ARBITER, [], async () => {
   }
   return pending
 })
-
-knownFault(
-  'an open file is lost if it is deleted between a restart and its reopen',
-  0,
-  async () => {
-    const { rig, clients, fds } = await twoClients({ ...DISTRIBUTED, sets: 1 })
-    const { cluster } = rig
-    const { name, volume } = clients[0]
-    cluster.stopBrick(0, false)
-    cluster.network.set(name, 'brick-0', 'cut')
-    fds[1].unref()
-    await cluster.startBrick(0)
-    await rig.pass(10_000)
-    good(await rig.finish(clients[1].volume.unlink('/f')))
-    cluster.network.set(name, 'brick-0', 'good')
-    await rig.pass()
-    return errnoOf(await rig.finish(volume.top.ftruncate(volume.ctx, { fd: fds[0], offset: 0 })))
-  },
-)

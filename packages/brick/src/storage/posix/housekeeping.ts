@@ -32,7 +32,7 @@ export class Housekeeping {
     this.#every(SPACE_MS, () => this.#checkSpace())
     this.#every(LANDFILL_MS, () => emptyLandfill(this.#brick, this.#stopped.signal))
     this.#brick.nameless.adopt()
-    this.#every(LANDFILL_MS, async () => this.#brick.nameless.expire())
+    this.#every(LANDFILL_MS, () => this.#brick.nameless.expire())
     this.#checkedAt = this.#brick.self.env.clock.monotonic()
     this.#every(RECHECK_MS, () => this.#checkHealth())
   }

@@ -3,9 +3,21 @@
  * about to open it. That follows a restart or a move of the brick, a heal and a migration.
  */
 
-import { Dict, type Gfid, type Inode, parseGfid } from '@ashlar/core'
+import {
+  type Ctx,
+  delay,
+  Dict,
+  type Gfid,
+  hasLinktoMode,
+  type Inode,
+  parseGfid,
+  S_IFMT,
+  S_IFREG,
+  SpecialPid,
+} from '@ashlar/core'
 import { AWAIT_CLIENTS, FILE_MOVED, type Inspections } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import type { ClientRecords } from '../../clients/client-records.ts'
 import { gfidFrom, isMissing, locateUnlinked, must, PERMISSION_BITS } from '../disk.ts'
 import type { Brick } from './brick.ts'
 import { clientFileNames } from './client-files.ts'
@@ -15,6 +27,8 @@ import { releaseUnlinked } from './remove.ts'
 export const CARRIED_MARKER = '.glusterfs/unlink/.carried'
 /** How long a file waits for its clients. */
 const AWAITED_MS = 300_000
+/** The event loop serves clients after so many files have been freed. */
+const FREED_IN_A_ROW = 256
 /** A replica that is being created. */
 const STAGED = '.glusterfs/unlink/.staged'
 
@@ -27,9 +41,12 @@ export function unlinkedGfids(root: string): Gfid[] {
 }
 
 export class NamelessFiles {
+  clients: Pick<ClientRecords, 'awaitsOpeners'> = { awaitsOpeners: false }
   readonly #brick: Brick
   /** When each wait ends, in that order. */
   readonly #awaited = new Map<Gfid, number>()
+  /** Deleted while the brick awaited the clients of its previous process. */
+  readonly #maybeOpen = new Set<Gfid>()
   #keepsAll = false
 
   constructor(brick: Brick) {
@@ -61,8 +78,18 @@ export class NamelessFiles {
     this.#keepsAll = true
   }
 
+  /** Call when a file loses its last name. A heal removes only replicas that are stale. */
+  deleting({ pid }: Ctx, { gfid }: Inode): void {
+    if (!this.clients.awaitsOpeners || pid === SpecialPid.SELF_HEALD) return
+    const stat = new sys.Stat()
+    const isKnown = sys.statat(sys.AT_FDCWD, this.#brick.handles.path(gfid), stat) === 0
+    if (!isKnown || ((stat.mode & S_IFMT) === S_IFREG && !hasLinktoMode(stat)))
+      this.#maybeOpen.add(gfid)
+  }
+
   /** True if the file must outlive its last name. */
   isNeeded(inode: Inode): boolean {
+    if (this.clients.awaitsOpeners && this.#maybeOpen.has(inode.gfid)) return true
     return this.#brick.state(inode).openFds > 0 || this.#keepsAll || this.#awaited.has(inode.gfid)
   }
 
@@ -71,7 +98,8 @@ export class NamelessFiles {
     const { gfid } = inode
     if (request?.has(AWAIT_CLIENTS) === true) this.keep(gfid)
     if (request?.has(FILE_MOVED) !== true) return reply
-    if (this.#brick.state(inode).openFds <= 1 && !this.#awaited.has(gfid)) return reply
+    const isAwaited = this.#awaited.has(gfid) || this.clients.awaitsOpeners
+    if (this.#brick.state(inode).openFds <= 1 && !isAwaited) return reply
     this.#brick.self.notify({ kind: 'inodelk-contention', gfid, domain: FILE_MOVED })
     return (reply ?? new Dict()).setUint(FILE_MOVED, 1)
   }
@@ -99,17 +127,27 @@ export class NamelessFiles {
   }
 
   /** Ends the waits that are over, and deletes the files that no client has opened. */
-  expire(): void {
-    const brick = this.#brick
-    const { env, inodes } = brick.self
+  async expire(): Promise<void> {
+    const { clock } = this.#brick.self.env
     for (const [gfid, until] of this.#awaited) {
-      if (until > env.clock.monotonic()) return
+      if (until > clock.monotonic()) break
       this.#awaited.delete(gfid)
-      const inode = inodes.obtain(gfid)
-      if (!this.isNeeded(inode) && locateUnlinked(brick, gfid) !== undefined)
-        releaseUnlinked(brick, inode)
+      this.#releaseUnneeded(gfid)
       if (this.#awaited.size === 0) this.forget()
     }
+    for (const gfid of this.#maybeOpen) {
+      if (this.clients.awaitsOpeners || this.#keepsAll) return
+      this.#maybeOpen.delete(gfid)
+      this.#releaseUnneeded(gfid)
+      if (this.#maybeOpen.size % FREED_IN_A_ROW === 0) await delay(clock, 0)
+    }
+  }
+
+  #releaseUnneeded(gfid: Gfid): void {
+    const brick = this.#brick
+    const inode = brick.self.inodes.obtain(gfid)
+    if (!this.isNeeded(inode) && locateUnlinked(brick, gfid) !== undefined)
+      releaseUnlinked(brick, inode)
   }
 
   /** Also called when a new move begins, which owns the files. */
