@@ -2,20 +2,20 @@ import type { Fd } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { FdTable, FilesShare } from './fd-table.ts'
 
-const fd = {} as Fd
-
 /** Opens files until no more can be had. */
 function fill(table: FdTable): number {
-  while (table.add(fd) !== undefined);
+  while (table.add({} as Fd) !== undefined);
   return table.size
 }
 
 test('numbers begin at 0, and the lowest free one is given next', () => {
   const table = new FdTable(new FilesShare(100))
-  expect([table.add(fd), table.add(fd), table.add(fd)]).toEqual([0, 1, 2])
+  expect([table.add({} as Fd), table.add({} as Fd), table.add({} as Fd)]).toEqual([0, 1, 2])
   table.remove(1)
   table.remove(0)
-  expect([table.firstFree, table.add(fd), table.add(fd), table.add(fd)]).toEqual([0, 0, 1, 3])
+  expect([table.firstFree, table.add({} as Fd), table.add({} as Fd), table.add({} as Fd)]).toEqual([
+    0, 0, 1, 3,
+  ])
 })
 
 test('a client that opens files without end leaves some for the others', () => {
@@ -29,7 +29,7 @@ test('a client that opens files without end leaves some for the others', () => {
   expect(fill(greedy)).toBe(450)
   expect(greedy.full).toBe(true)
   expect(fill(second)).toBe(225)
-  expect(third.add(fd)).toBe(0)
+  expect(third.add({} as Fd)).toBe(0)
   greedy.clear()
   expect(share.left).toBe(900 - 226)
   second.remove(7)

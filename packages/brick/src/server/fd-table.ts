@@ -34,7 +34,7 @@ export class FdTable {
   readonly #fds: (Fd | undefined)[] = []
   /** No lower number is free. */
   #lowest = 0
-  #count = 0
+  readonly #open = new Set<Fd>()
   readonly #share: FilesShare
 
   constructor(share: FilesShare) {
@@ -42,16 +42,16 @@ export class FdTable {
   }
 
   get size(): number {
-    return this.#count
+    return this.#open.size
   }
 
   /** This client's current limit. */
   get max(): number {
-    return Math.floor((this.#count + this.#share.left) / 2)
+    return Math.floor((this.#open.size + this.#share.left) / 2)
   }
 
   get full(): boolean {
-    return this.#count >= this.#share.left
+    return this.#open.size >= this.#share.left
   }
 
   /** The number that the next fd gets. */
@@ -72,9 +72,13 @@ export class FdTable {
     const number = this.firstFree
     this.#fds[number] = fd
     this.#lowest = number + 1
-    this.#count += 1
+    this.#open.add(fd)
     this.#share.take()
     return number
+  }
+
+  has(fd: Fd): boolean {
+    return this.#open.has(fd)
   }
 
   get(number: number): Fd | undefined {
@@ -86,7 +90,7 @@ export class FdTable {
     const fd = this.#fds[number]
     if (fd === undefined) return undefined
     this.#fds[number] = undefined
-    this.#count -= 1
+    this.#open.delete(fd)
     this.#share.give(1)
     if (number < this.#lowest) this.#lowest = number
     return fd
@@ -95,11 +99,11 @@ export class FdTable {
   /** Removes and returns all fds. */
   clear(): Fd[] {
     const all = this.#fds.filter(fd => fd !== undefined)
-    assert(all.length === this.#count, 'the share gets back every descriptor that it has given')
+    assert(all.length === this.#open.size, 'the share gets back every descriptor that it has given')
     this.#fds.length = 0
     this.#lowest = 0
-    this.#share.give(this.#count)
-    this.#count = 0
+    this.#share.give(this.#open.size)
+    this.#open.clear()
     return all
   }
 }

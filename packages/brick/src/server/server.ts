@@ -310,7 +310,8 @@ export class Server implements Xlator {
 
   #openersOf(gfid: Gfid): Session[] {
     const sessions = [...this.#clients.values()].map(({ session }) => session)
-    return sessions.filter(({ fds }) => [...fds].some(([, fd]) => fd.inode.gfid === gfid))
+    const open = [...(this.#self.inodes.find(gfid)?.fds ?? [])]
+    return sessions.filter(({ fds }) => open.some(fd => fds.has(fd)))
   }
 
   dump(): Readonly<Record<string, unknown>> {
