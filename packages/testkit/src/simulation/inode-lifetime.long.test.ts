@@ -3,6 +3,7 @@
 import {
   Dict,
   Errno,
+  failure,
   type Fops,
   gfidText,
   inodeLoc,
@@ -287,6 +288,37 @@ test.each([undefined, { count: 2, coalesce: true }])(
   },
 )
 
+async function newDrain(rig: DirectedVolume, subvolume: number) {
+  const { cluster } = rig
+  const bricks = cluster.definition.bricks.map((brick, index) => ({
+    ...brick,
+    decommissioned: Math.floor(index / cluster.plan.setSize) === subvolume,
+  }))
+  const volfile = rebalanceVolfile(changed(cluster.definition, { bricks }))
+  const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+  await rig.pass(1000)
+  const shares = [{ subvolume, part: 0, parts: 1 }]
+  return rebalancerOf(process.graph, {
+    kind: 'remove-brick',
+    force: true,
+    commitHash: 7,
+    shares,
+  })
+}
+
+test('a drain does not complete with the deleted files of only one replica', async () => {
+  const { rig, cluster } = await start({ ...REPLICATED, sets: 2 })
+  const drain = await newDrain(rig, 0)
+  for (const name of ['gv0-client-1', 'gv0-client-2']) {
+    const brick = cluster.daemons.at(-1).process.graph.xlator(name)
+    const ipc = brick.ipc.bind(brick)
+    brick.ipc = async (ctx, args) =>
+      args.op === inspectionCall.op ? failure(Errno.EIO) : ipc(ctx, args)
+  }
+  await rig.endsWithin(60_000, drain.run())
+  expect(drain.progress.state).not.toBe('completed')
+})
+
 test.each([['distribute', DISTRIBUTED], ...SETS])(
   'a remove-brick on %s migrates a deleted file while it is written',
   async (_, plan) => {
@@ -294,20 +326,7 @@ test.each([['distribute', DISTRIBUTED], ...SETS])(
     const fd = await rig.finish(one.open('/f'))
     const subvolume = cluster.sets.findIndex(([brick]) => rootOf(brick).entries.has('f'))
     await done(one.unlink('/f'))
-    const bricks = cluster.definition.bricks.map((brick, index) => ({
-      ...brick,
-      decommissioned: Math.floor(index / plan.setSize) === subvolume,
-    }))
-    const volfile = rebalanceVolfile(changed(cluster.definition, { bricks }))
-    const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
-    await rig.pass(1000)
-    const shares = [{ subvolume, part: 0, parts: 1 }]
-    const drain = rebalancerOf(process.graph, {
-      kind: 'remove-brick',
-      force: true,
-      commitHash: 7,
-      shares,
-    })
+    const drain = await newDrain(rig, subvolume)
     const draining = drain.run()
     const hasBegun = () =>
       rootOf(cluster.sets[1 - subvolume][0]).entries.has(`.migrating-${gfidText(fd.inode.gfid)}`)

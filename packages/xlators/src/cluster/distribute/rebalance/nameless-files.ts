@@ -10,6 +10,7 @@ import {
   S_IFREG,
   type Subvolume,
 } from '@ashlar/core'
+import { majority } from '@ashlar/formats'
 import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
 import { evenIfNameless } from '../../shared/heal/nameless.ts'
 import { lookupXdata } from '../directory-view.ts'
@@ -50,7 +51,7 @@ export async function drainNameless(deps: JobDeps, brickOf: BrickOf, tally: Tall
   }
 }
 
-/** Clients have their files open on a quorum, so a brick may be down. */
+/** Clients have their files open on a quorum, and a majority includes a brick of every quorum. */
 async function listNameless(
   { children }: Distribution,
   source: Subvolume,
@@ -61,7 +62,8 @@ async function listNameless(
     source.leaves.map(leaf => inspectBrick(brickOf(leaf), 'nameless', {})),
   )
   const lists = results.flatMap(result => ('value' in result ? [result.value as string[]] : []))
-  if (lists.length === 0) throw new MigrationError('retry', 'no brick lists its deleted open files')
+  if (lists.length < majority(results.length))
+    throw new MigrationError('retry', 'too few bricks list their deleted open files')
   return new Set(lists.flat().flatMap(text => parseGfid(text) ?? []))
 }
 
