@@ -11,12 +11,11 @@ import {
   type Fd,
   type Graph,
   inodeLoc,
-  isGone,
+  lookUpOpenFile,
   needsNextGraph,
   OpenFlag,
   type Reply,
   syncLateWrite,
-  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import { isWritable } from './flags.ts'
 import { linkInode } from './path-walk.ts'
@@ -224,9 +223,7 @@ export class OpenFile {
     const { ctx } = this.session
     const { gfid } = this.#fd.inode
     const loc = { ...inodeLoc(graph.inodes.find(gfid) ?? graph.inodes.create()), gfid }
-    let found = await graph.top.lookup(ctx, { loc })
-    if (!found.ok && isGone(found))
-      found = await graph.top.lookup(ctx, { loc, xdata: new Dict().setUint(UNLINKED_LOOKUP, 1) })
+    const found = await lookUpOpenFile(graph.top, ctx, { loc })
     if (!found.ok) return found
     const inode = linkInode(graph, loc, found.stat)
     const flags = this.flags & ~ONCE_ONLY

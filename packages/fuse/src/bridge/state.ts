@@ -21,12 +21,12 @@ import {
   type Inode,
   inodeLoc,
   type Loc,
+  lookUpOpenFile,
   needsNextGraph,
   NULL_GFID,
   onBug,
   type Reply,
   ROOT_CTX,
-  UNLINKED_LOOKUP,
   WATCHED_CACHE_MS,
 } from '@ashlar/core'
 import type { Device } from '../device.ts'
@@ -188,13 +188,11 @@ export class BridgeState {
     const inode =
       node.inode.table === inodes ? node.inode : (inodes.find(node.gfid) ?? inodes.create())
     const loc = { ...inodeLoc(inode), gfid: node.gfid }
-    let reply = await top.lookup({ ...ROOT_CTX, pid }, { loc, opening })
-    if (
-      !reply.ok &&
-      node.opened > 0 &&
-      (reply.errno === Errno.ENOENT || reply.errno === Errno.ESTALE)
-    )
-      reply = await top.lookup(ROOT_CTX, { loc, xdata: new Dict().setUint(UNLINKED_LOOKUP, 1) })
+    const [ctx, args] = [
+      { ...ROOT_CTX, pid },
+      { loc, opening },
+    ]
+    const reply = await (node.opened > 0 ? lookUpOpenFile(top, ctx, args) : top.lookup(ctx, args))
     if (!reply.ok) return reply
     if (reply.stat.gfid !== node.gfid) return failure(Errno.ESTALE)
     const linked = this.linkInode(loc, reply.stat)

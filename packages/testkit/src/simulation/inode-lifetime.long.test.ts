@@ -268,6 +268,7 @@ test("a mount's deleted file survives a graph switch during the outage of anothe
   cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
   await rig.finish(cluster.update(client))
   await rig.pass(60_000)
+  expect(String(await rig.finish(task.read(fd, 3, 0)))).toBe('old')
   await cluster.startBrick(idle)
   await rig.pass(20_000)
   expect(String(await rig.finish(task.read(fd, 3, 0)))).toBe('old')
@@ -487,3 +488,16 @@ describe.each([['one brick', { ...DISTRIBUTED, sets: 1 }], ...SETS])(
     )
   },
 )
+
+test('calls on a deleted open file need no other subvolume', async () => {
+  const { rig, cluster, one, other, done } = await start(DISTRIBUTED)
+  const fd = await rig.finish(one.open('/f'))
+  const idle = cluster.bricks.find(brick => !rootOf(brick).entries.has('f'))
+  await done(other.unlink('/f'))
+  await rig.pass(3000)
+  expect(errnoOf(await rig.finish(one.lookup('/f')))).toBe(Errno.ENOENT)
+  cluster.stopBrick(idle, true)
+  const call = one.top.ftruncate(one.ctx, { fd, offset: 1 })
+  expect(await rig.endsWithin(100, call)).toBe(true)
+  good(await call)
+})

@@ -6,6 +6,7 @@
 import { type Ctx, Errno, failure, type Failure, type Inode, inodeLoc, isGone } from '@ashlar/core'
 import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { lookup } from './lookup.ts'
+import { lookupOn } from './migration-target.ts'
 import { type Distribution, internalCtx, type InodeState, namelessLoc } from './volume.ts'
 
 /** Returns the inode's state, after a nameless lookup if necessary. */
@@ -17,11 +18,20 @@ export async function locate(
   const known = volume.placed(inode)
   if (known !== undefined && !isFromOutage(volume, inode, known)) return known
   if (!inode.linked) return failure(Errno.ESTALE)
+  const opened = volume.files.subvolumeOf(inode)
+  if (opened !== undefined && !inode.isDirectory) {
+    // A search for a deleted file would need every subvolume.
+    const found = await lookupOn(volume, ctx, inode, opened)
+    if (found.ok && found.stat.nlink === 0) {
+      volume.states.set(inode, { cached: opened })
+      return { cached: opened }
+    }
+  }
   const loc = namelessLoc(inodeLoc(inode), inode.gfid)
   let reply = await lookup(volume, internalCtx(ctx), { loc })
   if (!reply.ok && isGone(reply) && !inode.isDirectory) {
     // A deleted file stays usable where it is open, which may be through the previous graph.
-    const cached = volume.single ? volume.children[0] : volume.files.subvolumeOf(inode)
+    const cached = volume.single ? volume.children[0] : opened
     if (cached !== undefined) return { cached }
     reply = await lookup(volume, internalCtx(ctx), { loc, xdata: evenIfNameless() })
   }

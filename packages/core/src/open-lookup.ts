@@ -1,0 +1,17 @@
+/** Finds an open file by its gfid, for a graph that does not know it yet. */
+
+import { Dict } from './dict.ts'
+import { Errno, isGone } from './errno.ts'
+import { UNLINKED_LOOKUP } from './fd.ts'
+import type { Ctx, FopArgs, Fops, Reply } from './fops.ts'
+
+/** Prefers a file that has a name. ENOTCONN can come from a subvolume that never had the file. */
+export async function lookUpOpenFile(
+  on: Pick<Fops, 'lookup'>,
+  ctx: Ctx,
+  args: FopArgs['lookup'],
+): Promise<Reply<'lookup'>> {
+  const named = await on.lookup(ctx, args)
+  if (named.ok || !(isGone(named) || named.errno === Errno.ENOTCONN)) return named
+  return on.lookup(ctx, { loc: args.loc, xdata: new Dict().setUint(UNLINKED_LOOKUP, 1) })
+}
