@@ -21,6 +21,7 @@ export class Damage {
   readonly #stage: Stage
   /** Not known to be healed. */
   readonly #struck = new Set<SimulatedBrick>()
+  readonly #cutOff = new Set<SimulatedBrick>()
   /** The power failures of single bricks, which lose data only if their set loses its redundancy too. */
   #powerFailures: { readonly brick: SimulatedBrick; readonly at: number }[] = []
   /** The faults that have not been repaired. */
@@ -40,7 +41,7 @@ export class Damage {
   }
 
   /** Call `repaired` when the fault has ended. */
-  strike(brick: SimulatedBrick, { effect, errnos = [] }: Fault): void {
+  strike(brick: SimulatedBrick, { effect, errnos = [], cutsOff = false }: Fault): void {
     const { history, cluster } = this.#stage
     const { setSize, options } = cluster.plan
     this.#active += 1
@@ -48,6 +49,7 @@ export class Damage {
     this.#hasOnlyStops &&= effect === 'process'
     if (effect === 'other') return
     this.#struck.add(brick)
+    if (cutsOff) this.#cutOff.add(brick)
     this.#errnos.push(...errnos)
     if (effect === 'power') this.#powerFailures.push({ brick, at: history.now() })
     const set = cluster.sets.find(each => each.includes(brick)) ?? [brick]
@@ -60,6 +62,7 @@ export class Damage {
     const end = history.disturb('outage', undefined, {
       errnos: this.#errnos,
       hasOnlyStops: () => this.#hasOnlyStops,
+      ...(set.some(each => this.#cutOff.has(each)) && { cutOffMs: ms => ms - RECOVERY_MS }),
       spares: id => placement.staysOff(id, set),
     })
     this.#ends.outage.push(afterMs => {
@@ -96,6 +99,7 @@ export class Damage {
 
   healed(): void {
     this.#struck.clear()
+    this.#cutOff.clear()
     this.#powerFailures = []
     for (const end of this.#ends.fault.splice(0)) end()
   }

@@ -13,6 +13,8 @@ import type { FaultName } from './vocabulary.ts'
 const DISK_ERRNOS = [Errno.EIO, Errno.ENODATA, Errno.EUCLEAN, Errno.EBADMSG, Errno.ETIMEDOUT]
 /** A paused client needs this long to notice its closed connections, and to reconnect. */
 const RECOVERY_MS = 10_000
+/** A client tries to reconnect every 3 s. */
+const CUT_OFF = { cutOffMs: (ms: number): number => ms - RECOVERY_MS + 3000 }
 /** TCP delivers no message that is later than this: the brick has closed the connection by then. */
 const LATE_MS_MAX = 19_000
 
@@ -38,6 +40,8 @@ export interface Fault {
   readonly effect: 'process' | 'power' | 'partial' | 'other'
   /** Those with which the brick may fail calls. */
   readonly errnos?: readonly Errno[]
+  /** It can keep a client from a brick that is running. */
+  readonly cutsOff?: boolean
   strike(strike: Strike): Repair
 }
 
@@ -69,9 +73,17 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     },
   },
 
-  cut: { effect: 'partial', strike: strike => breakLinks(strike, 'cut', false) },
-  silence: { effect: 'partial', strike: strike => breakLinks(strike, 'silent', false) },
-  'one-way': { effect: 'partial', strike: strike => breakLinks(strike, 'silent', true) },
+  cut: { effect: 'partial', cutsOff: true, strike: strike => breakLinks(strike, 'cut', false) },
+  silence: {
+    effect: 'partial',
+    cutsOff: true,
+    strike: strike => breakLinks(strike, 'silent', false),
+  },
+  'one-way': {
+    effect: 'partial',
+    cutsOff: true,
+    strike: strike => breakLinks(strike, 'silent', true),
+  },
   pause: { effect: 'partial', strike: strike => pause(strike, strike.brick) },
 
   slow: {
@@ -122,7 +134,7 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
       const { stage, sender, ms } = strike
       const client = chosen(stage, stage.liveClients, sender)
       if (client === undefined) return nothing
-      stage.history.disturb('outage', client.name)(ms + RECOVERY_MS)
+      stage.history.disturb('outage', client.name, CUT_OFF)(ms + RECOVERY_MS)
       // Its kernel keeps its connections, and so its locks.
       stage.history.disturb('paused-holder')(ms)
       return pause(strike, client)
@@ -140,7 +152,7 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
       const setLinks = (state: LinkState): void =>
         bricks.forEach(({ name }) => network.set(client.name, name, state))
       stage.note(`${client.name} is cut off`)
-      history.disturb('outage', client.name)(ms + RECOVERY_MS)
+      history.disturb('outage', client.name, CUT_OFF)(ms + RECOVERY_MS)
       setLinks('cut')
       return () => setLinks('good')
     },
@@ -157,7 +169,7 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
         bricks.forEach(({ name }) => cluster.network.set(client.name, name, state))
       const { bricks, sets } = cluster
       stage.note(`${client.name} falls silent`)
-      history.disturb('outage', client.name)(ms + RECOVERY_MS)
+      history.disturb('outage', client.name, CUT_OFF)(ms + RECOVERY_MS)
       // Its locks outlive their use, as those of a dead client do.
       history.disturb('dead-holder')(ms + RECOVERY_MS)
       setLinks(bricks, 'silent')
@@ -190,6 +202,7 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
   /** One connection stalls. Its messages arrive when the sender has reconnected, and the heal has ended. */
   'late-message': {
     effect: 'partial',
+    cutsOff: true,
     strike({ stage, brick, sender }) {
       const { cluster } = stage
       const host = chosen(stage, [...stage.liveClients, ...liveDaemons(stage)], sender)

@@ -472,9 +472,9 @@ describe.each([['one brick', { ...DISTRIBUTED, sets: 1 }], ...SETS])(
           type: LockType.WRLCK,
           whence: 0,
           start: 0n,
-          length: 0n,
+          len: 0n,
           pid: 1,
-          owner: other.ctx.lkOwner,
+          lkOwner: other.ctx.lkOwner,
         }
         if (fault === 'a grant and a kill')
           await done(other.top.lk(other.ctx, { fd, command: LockCommand.SETLK, flock }))

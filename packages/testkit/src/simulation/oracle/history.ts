@@ -109,6 +109,8 @@ export interface Extent {
   readonly spares?: (id: string) => boolean
   /** True if its faults have only ended the processes of bricks. */
   readonly hasOnlyStops?: () => boolean
+  /** Of an outage of this length, how long a client may have been cut off from running bricks. */
+  readonly cutOffMs?: (ms: number) => number
   /** No lock may go to another owner. */
   readonly keepsLocks?: boolean
 }

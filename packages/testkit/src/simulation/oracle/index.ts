@@ -28,8 +28,10 @@ export const CACHE_MS = 1000
 const BLAME_MS = 1100
 /** A mount that is cut off without a connection error drops its cache within this time. */
 const SILENCE_MS = 10_000
-/** Bricks keep the files of a client that has been unreachable for less. */
-const RETAINED_MS = 40_000
+/** `server.tcp-user-timeout`: bricks keep the files of a client that has been cut off for less. */
+const RETAINED_MS = 42_000
+/** open-behind sends a read-only open after 100 ms, and it has reached the bricks by this time. */
+const DEFERRED_OPEN_MS = 200
 /** These wait for the writes that write-behind holds. */
 const READS = new Set(['lookup', 'stat', 'fstat', 'readv', 'readdirp', 'fsync', 'seek'])
 const REPORTERS = new Set(['writev', 'fsync', 'flush'])
@@ -163,19 +165,33 @@ class Oracle {
             : 'it has failed although the volume has quorum',
         ),
       ]
-    // open-behind sends a read-only open 100 ms later.
-    if (isUnlinked && !isWritable && call.errno === Errno.ESTALE) return []
+    if (
+      isUnlinked &&
+      !isWritable &&
+      call.errno === Errno.ESTALE &&
+      this.#wasOvertaken(call, open.at)
+    )
+      return []
     if (isUnlinked && UNAVAILABLE.has(call.errno) && this.#wasAbandoned(call, open.at)) return []
     return [findingOf(call, 'open-file', 'an open file must stay usable')]
   }
 
+  /** The file may have been deleted before its deferred open reached the bricks. A fault can delay that open. */
+  #wasOvertaken(call: Call, openedAt: number): boolean {
+    const dueAt = openedAt + DEFERRED_OPEN_MS
+    const delays = this.#history.during(call.client, openedAt, dueAt, 'fault', 'outage')
+    const ended = Math.min(call.ended, Math.max(dueAt, ...delays.map(({ to }) => to)))
+    const opening = { ...call, since: openedAt, started: openedAt, ended }
+    return isDeleted(this.#view(opening, {}), call.gfid ?? EMPTY)
+  }
+
   /** Running bricks have not heard of the client for so long that they have closed its files. */
-  #wasAbandoned({ client, ended }: Call, openedAt: number): boolean {
+  #wasAbandoned({ client, ended, gfid = EMPTY }: Call, openedAt: number): boolean {
     return this.#history
       .during(client, openedAt, ended, 'outage')
       .some(
-        ({ from, to, hasOnlyStops, keepsLocks }) =>
-          to - from > RETAINED_MS && hasOnlyStops?.() !== true && keepsLocks !== true,
+        ({ from, to, cutOffMs, spares }) =>
+          (cutOffMs?.(to - from) ?? 0) >= RETAINED_MS && spares?.(gfid) !== true,
       )
   }
 

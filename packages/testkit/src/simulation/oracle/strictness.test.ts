@@ -174,3 +174,26 @@ it('finds appends in the wrong order', () => {
   call('one', 'readv', { claims: [hasData(FILE, 0, ['b', 'a'], true)] })
   expect(verdicts()).toEqual(['data'])
 })
+
+it.each([
+  ['a cut of 43 s', 43_000, { cutOffMs: ms => ms }, []],
+  ['a cut of 41 s', 41_000, { cutOffMs: ms => ms }, ['open-file']],
+  ['a cut from another set', 43_000, { cutOffMs: ms => ms, spares: () => true }, ['open-file']],
+  ['an outage of the bricks', 43_000, {}, ['open-file']],
+])('judges the loss of a deleted open file after %s', (_, ms, extent, expected) => {
+  history.disturb('outage', undefined, extent)(ms)
+  now += 50_000
+  call('one', 'readv', { open }, Errno.ESTALE)
+  expect(verdicts()).toEqual(expected)
+})
+
+it.each([
+  [50, []],
+  [500, ['open-file']],
+])('judges the loss of a file that is deleted %i ms after a read-only open', (ms, expected) => {
+  create('a')
+  now = 5000 + ms
+  call('other', 'unlink', { writes: { [entry('a')]: '-' } })
+  call('one', 'readv', { open: { ...open, at: 5000, flags: 0 } }, Errno.ESTALE)
+  expect(verdicts()).toEqual(expected)
+})
