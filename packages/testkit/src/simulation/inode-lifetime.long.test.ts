@@ -558,3 +558,17 @@ test.each([0, 1])(
       expect(await rig.finish(file.readFile('utf8'))).toBe(`n${OLD.slice(1)}`)
   },
 )
+
+test('a restarted brick keeps no shard that a truncate has removed', async () => {
+  const volumeOptions = { 'features.shard': 'on' }
+  const { rig, cluster, one, done } = await start({ ...DISTRIBUTED, sets: 1, volumeOptions })
+  const fd = await rig.finish(one.open('/f'))
+  await done(one.writeFd(fd, 'far', 100_000))
+  await done(one.top.fsync(one.ctx, { fd, datasync: false }))
+  cluster.stopBrick(0, true)
+  await cluster.startBrick(0)
+  await rig.pass(25_000)
+  expect(rootOf(cluster.brick(0)).child('.shard').entries.size).toBeGreaterThan(0)
+  await done(one.top.ftruncate(one.ctx, { fd, offset: 0 }))
+  expect(namelessOn(cluster.brick(0))).toEqual([])
+})

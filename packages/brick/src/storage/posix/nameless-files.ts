@@ -10,6 +10,7 @@ import {
   type Gfid,
   hasLinktoMode,
   type Inode,
+  needsCertainAbsence,
   parseGfid,
   S_IFMT,
   S_IFREG,
@@ -19,7 +20,7 @@ import { AWAIT_CLIENTS, FILE_MOVED, type Inspections } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { ClientRecords } from '../../clients/client-records.ts'
 import { gfidFrom, isMissing, locateUnlinked, must, PERMISSION_BITS } from '../disk.ts'
-import type { Brick } from './brick.ts'
+import type { Brick, Entry } from './brick.ts'
 import { clientFileNames } from './client-files.ts'
 import { releaseUnlinked } from './remove.ts'
 
@@ -79,7 +80,9 @@ export class NamelessFiles {
   }
 
   /** Call when a file loses its last name. A heal removes only replicas that are stale. */
-  deleting({ pid }: Ctx, { gfid }: Inode): void {
+  deleting({ pid }: Ctx, { gfid }: Inode, { parent, name }: Entry): void {
+    // No program opens a shard. Other clients use its gfid until that fails with ESTALE.
+    if (needsCertainAbsence({ pargfid: parent, name })) return void this.#awaited.delete(gfid)
     if (!this.clients.awaitsOpeners || pid === SpecialPid.SELF_HEALD) return
     const stat = new sys.Stat()
     const isKnown = sys.statat(sys.AT_FDCWD, this.#brick.handles.path(gfid), stat) === 0
