@@ -572,3 +572,18 @@ test('a restarted brick keeps no shard that a truncate has removed', async () =>
   await done(one.top.ftruncate(one.ctx, { fd, offset: 0 }))
   expect(namelessOn(cluster.brick(0))).toEqual([])
 })
+
+test('a client restores the quorum of its deleted file without the self-heal daemon', async () => {
+  const { rig, cluster, one, other, done } = await start(REPLICATED)
+  const fd = await rig.finish(one.open('/f'))
+  cluster.stopClient(cluster.healer, true)
+  await done(other.unlink('/f'))
+  for (const brick of ['brick-0', 'brick-2']) {
+    cluster.network.set(rig.client(0).name, brick, 'cut')
+    await rig.pass(60_000)
+    cluster.network.set(rig.client(0).name, brick, 'good')
+    await rig.pass(10_000)
+  }
+  const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 4096, flags: 0 }))
+  expect(data.toString()).toBe(OLD)
+})

@@ -15,7 +15,7 @@ import {
 } from '@ashlar/core'
 import { type ChildMask, NO_CHILDREN, where } from '@ashlar/formats'
 import type { ChildSet } from './child-set.ts'
-import { findNameless, type NamelessRules } from './heal/nameless.ts'
+import { createOnSinks, findNameless, type NamelessRules } from './heal/nameless.ts'
 
 /** The pause between two passes doubles. Its limit is well below the time for which a brick awaits a client. */
 const PAUSE_FIRST_MS = 500
@@ -94,7 +94,7 @@ export class Reopener {
       this.#schedule(Math.min(2 * this.#pauseMs, PAUSE_MAX_MS))
   }
 
-  /** Requests the heal of a nameless file that a brick lacks. */
+  /** Begins the heal of a nameless file that a brick lacks. */
   async #reopen(fd: Fd): Promise<'missing' | undefined> {
     const set = this.#set
     const opener = this.#fds.get(fd)
@@ -104,9 +104,9 @@ export class Reopener {
     if (!this.#fds.has(fd) || [NO_CHILDREN, set.all].includes(this.#lacking(fd))) return undefined
     await set.withInode(fd.inode.gfid, S_IFREG, async inode => {
       const found = await findNameless(set, inode)
-      // The next pass repeats a mark that has failed.
+      // The next pass repeats a step that has failed.
       if (found?.isHealable === true && found.sinks !== NO_CHILDREN)
-        await this.#rules.mark(inode, found.holders, found.sinks)
+        await createOnSinks(set, this.#rules, inode, found)
     })
     return 'missing'
   }

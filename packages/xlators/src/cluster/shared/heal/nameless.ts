@@ -86,6 +86,16 @@ export async function healNameless(
   if (found === undefined) return undefined
   if (!found.isHealable)
     return set.up === set.all ? setOrphansAside(set, inode, found.holders) : NO_QUORUM
+  return createOnSinks(set, rules, inode, found)
+}
+
+/** A client without the volume's password gets EPERM, and its mark leaves the rest to the self-heal daemon. */
+export async function createOnSinks(
+  set: ChildSet,
+  rules: NamelessRules,
+  inode: Inode,
+  found: Nameless,
+): Promise<'created' | Failure> {
   const { holders, sinks } = found
   assert(found.stat.nlink === 0, 'only an entry heal creates a file that has a name')
   const { mode, uid, gid, type } = found.stat
