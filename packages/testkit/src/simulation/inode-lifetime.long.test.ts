@@ -587,3 +587,15 @@ test('a client restores the quorum of its deleted file without the self-heal dae
   const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 4096, flags: 0 }))
   expect(data.toString()).toBe(OLD)
 })
+
+test('a lookup by gfid does not return the replica that has missed the unlink of an open file', async () => {
+  const { rig, cluster, one, done } = await start(REPLICATED)
+  const { inode } = await rig.finish(one.open('/f'))
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(0, false)
+  await done(one.unlink('/f'))
+  await cluster.startBrick(0)
+  await rig.pass(10_000)
+  const found = one.graph.xlator('gv0-replicate-0').lookup(one.ctx, { loc: inodeLoc(inode) })
+  expect(errnoOf(await rig.finish(found))).toBe(Errno.ESTALE)
+})

@@ -43,6 +43,7 @@ import {
   size,
   without,
 } from '@ashlar/formats'
+import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import { sightingOf } from '../shared/sightings.ts'
@@ -116,7 +117,7 @@ async function lookupReplicas(
         deps.selector.inSync.renew()
       return failure(Errno.ESTALE)
     }
-    if (isOrphan(set, args, round)) return failure(Errno.ESTALE)
+    if (loc.name === '' && (await isDeleted(deps, ctx, args, round))) return failure(Errno.ESTALE)
     if (asking === args && needsFreshLookup(args, round)) {
       asking = { ...args, loc: { ...loc, gfid: NULL_GFID, inode: set.self.inodes.create() } }
       round = await lookupAll(deps, ctx, asking)
@@ -256,14 +257,26 @@ function isReplaced({ loc }: FopArgs['lookup'], { asked, replies }: Round): bool
 }
 
 /**
- * True if most bricks have deleted the file, and a power failure has left only its handle on the others. A caller
- * that asks for deleted files must see it: it may be open on the one brick that has not restarted since.
+ * True if a gfid is left only on bricks that have missed its last unlink, or as a handle that a power failure has kept.
+ * A caller that asks for deleted files must see it: it may be open on the one brick that has not restarted since.
  */
-function isOrphan(set: ReplicaSet, { loc, xdata }: FopArgs['lookup'], { replies }: Round): boolean {
-  if (loc.name !== '' || xdata?.has(UNLINKED_LOOKUP) === true) return false
-  return (
-    succeeded(replies) !== NO_CHILDREN && judgeExistence(set, sightingOf(set, replies)) === 'gone'
-  )
+async function isDeleted(
+  deps: LookupDeps,
+  ctx: Ctx,
+  { loc, xdata }: FopArgs['lookup'],
+  { replies }: Round,
+): Promise<boolean> {
+  const sighting = sightingOf(deps.set, replies)
+  const { holders, lacking } = sighting
+  if (xdata?.has(UNLINKED_LOOKUP) === true || holders === NO_CHILDREN) return false
+  if (judgeExistence(deps.set, sighting) === 'gone') return true
+  if (size(lacking) < size(holders)) return false
+  // The other bricks hide a deleted open file, and with it their blame of the holders.
+  const all = await lookupAll(deps, ctx, { loc, xdata: evenIfNameless() })
+  const { accusedMetadata } = deps.selector.interpret(all.replies)
+  const current = without(succeeded(all.replies), accusedMetadata)
+  const nameless = whose(all.replies, current, reply => reply.ok && reply.stat.nlink === 0)
+  return current !== NO_CHILDREN && nameless === current
 }
 
 /** True if the entry is left only in a directory that a quorum has removed. To a fresh lookup, ESTALE is about the parent. */
