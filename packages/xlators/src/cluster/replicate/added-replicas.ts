@@ -43,11 +43,17 @@ export function extendToAddedReplicas(
   const leafAt = (index: number): Xlator | undefined => previous.xlator(set.child(index).name)
   const old = where(set.count, index => leafAt(index) !== undefined)
   const connected = where(set.count, index => leafAt(index)?.isConnected?.() === true)
-  if (old === NO_CHILDREN || connected !== old || set.hasQuorum(old)) return undefined
-  return set.withInode(gfid, opened.type, inode => extend(set, inode, old))
+  if (old === NO_CHILDREN || set.hasQuorum(old)) return undefined
+  return set.withInode(gfid, opened.type, inode => extend(set, inode, old, connected === old))
 }
 
-async function extend(set: ReplicaSet, inode: Inode, old: ChildMask): Promise<void> {
+/** A name heal has the blame of the directories, so only a deleted file depends on `isCurrent`. */
+async function extend(
+  set: ReplicaSet,
+  inode: Inode,
+  old: ChildMask,
+  isCurrent: boolean,
+): Promise<void> {
   const args = { loc: inodeLoc(inode), xdata: evenIfNameless() }
   const fd = set.self.anonymousFd(inode, OpenFlag.RDONLY)
   // Another client's unlink must not free a new replica before this client has opened it.
@@ -61,7 +67,7 @@ async function extend(set: ReplicaSet, inode: Inode, old: ChildMask): Promise<vo
       const sinks = whose(replies, set.all, reply => !reply.ok && isGone(reply))
       if (source?.ok !== true || sinks === NO_CHILDREN || (succeeded(replies) & old) !== old) return
       if (source.stat.nlink > 0) await healMissingReplica(set, inode.gfid)
-      else if (set.allSupport(sinks, 'inodeStates'))
+      else if (isCurrent && set.allSupport(sinks, 'inodeStates'))
         await createNameless(set, { old, sinks }, source.stat, keep)
     }
   } finally {
