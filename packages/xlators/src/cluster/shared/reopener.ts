@@ -4,6 +4,7 @@
  */
 
 import {
+  Backoff,
   type Ctx,
   type Fd,
   forEachConcurrently,
@@ -30,7 +31,8 @@ export class Reopener {
   /** Those that a brick which is up may lack. */
   readonly #due = new Set<Fd>()
   #timer: Timer | undefined
-  #pauseMs = PAUSE_FIRST_MS
+  readonly #backoff = new Backoff(PAUSE_FIRST_MS, PAUSE_MAX_MS)
+  #pauseMs = 0
 
   constructor(set: ChildSet, rules: NamelessRules) {
     this.#set = set
@@ -70,15 +72,17 @@ export class Reopener {
   #check(fd: Fd): void {
     if (this.#lacking(fd) === NO_CHILDREN) return
     this.#due.add(fd)
-    if (this.#timer === undefined || this.#pauseMs > PAUSE_FIRST_MS) this.#schedule(PAUSE_FIRST_MS)
+    if (this.#timer !== undefined && this.#pauseMs === PAUSE_FIRST_MS) return
+    this.#backoff.reset()
+    this.#schedule()
   }
 
-  #schedule(pauseMs: number): void {
+  #schedule(): void {
     const { env } = this.#set
-    this.#pauseMs = pauseMs
+    this.#pauseMs = this.#backoff.next()
     this.#timer?.cancel()
     this.#timer = env.clock.after(
-      pauseMs,
+      this.#pauseMs,
       () => void this.#pass().catch(onBug(env, 'reopening files')),
     )
   }
@@ -90,8 +94,7 @@ export class Reopener {
     await forEachConcurrently(fds, PARALLEL_FILES, async fd => {
       if ((await this.#reopen(fd)) === 'missing' && this.#fds.has(fd)) this.#due.add(fd)
     })
-    if (this.#due.size > 0 && this.#timer === undefined)
-      this.#schedule(Math.min(2 * this.#pauseMs, PAUSE_MAX_MS))
+    if (this.#due.size > 0 && this.#timer === undefined) this.#schedule()
   }
 
   /** Begins the heal of a nameless file that a brick lacks. */

@@ -2,6 +2,7 @@
 
 import {
   assert,
+  Backoff,
   type Ctx,
   delay,
   type Dict,
@@ -156,9 +157,9 @@ export class Failover {
     await this.#resuming
     if (await this.isReady(gfids, use)) return false
     using _ = this.#set.self.graph.brickWaits.begin()
-    for (let ms = PAUSE_FIRST_MS; !this.hasGivenUp(ctx); ms = Math.min(2 * ms, CHECKED_MS)) {
+    for (const backoff = new Backoff(PAUSE_FIRST_MS, CHECKED_MS); !this.hasGivenUp(ctx); ) {
       // A change in progress can make the replies differ, and a heal can make the brick unnecessary.
-      await this.absences.change(ms)
+      await this.absences.change(backoff.next())
       if (await this.isReady(gfids, use)) break
     }
     return true
