@@ -1,6 +1,7 @@
 /** One attempt to get a lock from a set without blocking. It ends with the lock in the record, or on no brick. */
 
 import {
+  assert,
   type Ctx,
   delay,
   Errno,
@@ -92,6 +93,7 @@ export async function attempt(
         : refusal(bricks, replies, steady, part)
     }
     if (part !== flock) continue
+    assert(bricks.set.hasQuorum(granted), "a program's lock is granted by a quorum in one round")
     if (file.locks.length === 0) file.verified = connections
     file.record({
       ...flock,
