@@ -140,6 +140,14 @@ describe.each(['replica-3', 'arbiter', 'dispersed'] as const)('a large file on %
     expect(sink).toBe(source)
   })
 
+  it('is healed whole, with that reason in the log, after it has been emptied', async () => {
+    const { rig, volume, fd, write, stop, heal } = await start(shape)
+    await stop(1)
+    good(await rig.finish(volume.top.ftruncate(volume.ctx, { fd, offset: 0 })))
+    await write(100 * KIB)
+    expect(await heal()).toEqual(['the file is new, or has been small or empty'])
+  })
+
   it('keeps its records through an interrupted heal and a kill of all bricks', async () => {
     const { cluster, write, stop, heal, sent } = await start(shape)
     await stop(1)

@@ -114,7 +114,8 @@ function judge({ set, bricks, size }: HealedFile, replies: Replies): HealScope |
     return { reason: recordIn(replies[index]) as string, brick: set.child(index).name }
   const records = found.filter(each => each instanceof ChangedRanges)
   // Such a record covers everything, whatever its version.
-  if (records.some(({ tail }) => tail === 0)) return WHOLE_FILE
+  if (records.some(({ tail }) => tail === 0))
+    return { reason: 'the file is new, or has been small or empty' }
   if (new Set(records.map(({ version }) => version)).size > 1)
     return { reason: 'the records begin at different versions' }
   // An administrator may have set the changelog on the brick, to repair damage.
