@@ -7,7 +7,8 @@ import { run, until } from '../command.ts'
 import { type Link, LOOPBACK } from '../link.ts'
 import type { VolumeShape, VolumeTarget } from '../target.ts'
 
-const BIN = fileURLToPath(new URL('../../../bin/', import.meta.url))
+const BIN =
+  process.env['ASHLAR_PROGRAMS'] ?? fileURLToPath(new URL('../../../bin', import.meta.url))
 const HOST = '10.77.0.2'
 const VOLUME = 'bench'
 /** Of its glusterd: GlusterFS has 24007. */
@@ -32,13 +33,13 @@ export function ashlar(
   const credentials = `${home}/credentials.pem`
   let daemon: ChildProcess | undefined
   const gluster = (...words: readonly string[]): string =>
-    run(`${BIN}gluster`, ['--mode=script', ...words], env)
+    run(`${BIN}/gluster`, ['--mode=script', ...words], env)
   const brickPath = (index: number): string => `${home}/b${index + 1}`
   const mount = async (flags: readonly string[] = []): Promise<string> => {
     const options = [`server-port=${port}`, ...flags.map(flag => flag.slice('--'.length))]
     if (shape.tls === true) options.push(`credentials=${credentials}`)
     const words = [`${link.serverAddress}:/${VOLUME}`, mountpoint, '-o', options.join(',')]
-    run(...link.onClient(`${BIN}mount.glusterfs`, words), env)
+    run(...link.onClient(`${BIN}/mount.glusterfs`, words), env)
     await until('the mount', 15, () =>
       readFileSync('/proc/self/mounts', 'utf8').includes(` ${mountpoint} fuse.glusterfs`),
     )
@@ -60,7 +61,7 @@ export function ashlar(
         mkdirSync(`${home}/${part}`, { recursive: true })
       for (const brick of bricks) mkdirSync(brick)
       daemon = spawn(
-        `${BIN}glusterd`,
+        `${BIN}/glusterd`,
         ['-N', '--port', String(port), '--hostname', HOST, '--bind-address', '0.0.0.0'],
         { env, stdio: 'ignore' },
       )
