@@ -29,19 +29,10 @@ export function causeOfDifference(
 ): string | undefined {
   const registers = new Registers(history, false)
   const isOfFile = ({ gfid }: Call): boolean => gfid !== undefined && difference.includes(gfid)
-  if (difference.includes(' differs in mtime')) {
-    // A sync of data does not store the times that a brick has deferred.
-    const changes = history.powerFailures.flatMap(at =>
-      registers.dataChanges(at - MARKED_AFTER_MS, at),
-    )
-    const hasLostTimes = (call: Call): boolean =>
-      isOfFile(call) && (disperse === undefined || call.fop === 'create')
-    return changes.some(hasLostTimes) ? KnownFault.BLACKOUT : undefined
-  }
   if (disperse !== undefined) return undefined
   if (difference.includes(' differs in data')) {
     const torn = history.powerFailures
-      .flatMap(at => registers.dataChanges(at - MARKED_AFTER_MS, at, true))
+      .flatMap(at => registers.unsyncedChanges(at - MARKED_AFTER_MS, at))
       .filter(isOfFile)
     const isExplained = torn.length > 0 && cells.every(cell => isTorn(registers, torn, cell))
     return isExplained ? KnownFault.BLACKOUT : undefined

@@ -153,13 +153,13 @@ export class Registers {
     })
   }
 
-  /** The changes of data that may have reached the bricks in a period; perhaps only those that were `unsynced` at its end. */
-  dataChanges(from: number, to: number, unsynced = false): Call[] {
+  /** The changes of data that may have reached the bricks in a period, and were not synced at its end. */
+  unsyncedChanges(from: number, to: number): Call[] {
     return this.#fates
       .filter(
         ({ call, abandoned }) => DATA_FOPS.has(call.fop) && call.started < to && abandoned > from,
       )
-      .filter(({ synced }) => !unsynced || synced > to)
+      .filter(({ synced }) => synced > to)
       .map(({ call }) => call)
   }
 
