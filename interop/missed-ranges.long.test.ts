@@ -91,7 +91,7 @@ async function startFio(client: TestServer, half: number): Promise<() => Promise
   const part = `--offset=${(half * IMAGE_MIB) / 2}M --size=${IMAGE_MIB / 2}M`
   const pace = `--rate_iops=,${WRITES_PER_SECOND} --number_ios=${10 * WRITES_PER_SECOND}`
   const fio = `fio --name=image --filename=/mnt/image ${part} ${pace} --rw=randwrite --direct=1 --randrepeat=0`
-  await client.sh(`cd /data; (until test -e stop; do
+  await client.sh(`cd /data || exit; rm -f /data/stop /data/stopped; (until test -e stop; do
     ${fio} --end_fsync=1 --verify=crc32c > output 2>&1 || cat output
   done; touch stopped) > errors 2>&1 &`)
   return async () => {
@@ -99,6 +99,14 @@ async function startFio(client: TestServer, half: number): Promise<() => Promise
     await until('fio ends', WAIT_MS, () => client.sh('test -e /data/stopped'))
     return client.sh('cat /data/errors')
   }
+}
+
+async function glusterfsClient(pool: TestPool): Promise<TestServer> {
+  const client = pool.server(30, { fileSystem: undefined })
+  client.software = 'glusterfs'
+  await client.powerOn()
+  await client.mount('gv0')
+  return client
 }
 
 async function healsOfRanges(servers: Servers): Promise<number> {
@@ -162,37 +170,38 @@ describe
       expect(read).toBeGreaterThan(IMAGE_MIB)
     })
 
-    test('has no difference after a rolling reboot under fio, with a GlusterFS client as a second writer', async () => {
-      const other = pool.server(30, { fileSystem: undefined })
-      other.software = 'glusterfs'
-      await other.powerOn()
-      await other.mount('gv0')
-      const stops = [await startFio(client, 0), await startFio(other, 1)]
-      for (const server of servers) {
-        await connected(servers, [client, other])
+    test.each(sampled(['beside GlusterFS'], ['alone', 'beside GlusterFS']))(
+      'has no difference after a rolling reboot under fio, %s',
+      async writer => {
+        const others = writer === 'alone' ? [] : [await glusterfsClient(pool)]
+        const writers = [client, ...others]
+        const stops = await Promise.all(writers.map((each, half) => startFio(each, half)))
+        for (const server of servers) {
+          await connected(servers, writers)
+          await healed(servers)
+          const before = await healsOfRanges(servers)
+          await server.shutDown()
+          const witness = server === servers[0] ? servers[1] : servers[0]
+          await until('the brick has missed a write', WAIT_MS, async () =>
+            (await witness.get<HealInfo>('/volumes/gv0/heal')).bricks.some(
+              ({ entries }) => entries.length > 0,
+            ),
+          )
+          await server.boot()
+          await healed(servers)
+          if (name !== 'arbiter' || server !== servers[2])
+            expect(await healsOfRanges(servers)).toBeGreaterThan(before)
+        }
+        for (const stop of stops) expect(await stop()).toBe('')
+        for (const other of others) await other.sh('umount /mnt')
         await healed(servers)
-        const before = await healsOfRanges(servers)
-        await server.shutDown()
-        const witness = server === servers[0] ? servers[1] : servers[0]
-        await until('the brick has missed a write', WAIT_MS, async () =>
-          (await witness.get<HealInfo>('/volumes/gv0/heal')).bricks.some(
-            ({ entries }) => entries.length > 0,
-          ),
-        )
-        await server.boot()
-        await healed(servers)
-        if (name !== 'arbiter' || server !== servers[2])
-          expect(await healsOfRanges(servers)).toBeGreaterThan(before)
-      }
-      for (const stop of stops) expect(await stop()).toBe('')
-      await other.sh('umount /mnt')
-      await healed(servers)
-      await idle(servers)
-      const checked = await servers[0].sh('gluster --json volume check gv0', {
-        timeoutMs: WHOLE_IMAGE_MS,
-      })
-      expect(JSON.parse(checked).check.findings).toEqual([])
-    })
+        await idle(servers)
+        const checked = await servers[0].sh('gluster --json volume check gv0', {
+          timeoutMs: WHOLE_IMAGE_MS,
+        })
+        expect(JSON.parse(checked).check.findings).toEqual([])
+      },
+    )
 
     if (name === 'disperse')
       test('is beside a large directory, whose missed entry costs less than 1 MiB', async () => {
