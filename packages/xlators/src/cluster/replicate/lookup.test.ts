@@ -34,7 +34,9 @@ it('does not take the last replica of a removed file for a good one', async () =
   good(await volume.writeFd(fd, 'changed'))
   good(await volume.unlink('/file'))
   await client.reconnect(0)
-  good(await volume.top.lookup(volume.ctx, { loc: inodeLoc(fd.inode) }))
+  expect(await volume.top.lookup(volume.ctx, { loc: inodeLoc(fd.inode) })).toMatchObject({
+    errno: Errno.ESTALE,
+  })
   const read = good(await volume.top.readv(volume.ctx, { fd, size: 99, offset: 0, flags: 0 }))
   expect(read.data.toString()).toBe('changed')
   fd.unref()
