@@ -2,6 +2,7 @@
 
 import { Errno, LockCommand, LockType, SetAttr, SpecialPid } from '@ashlar/core'
 import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { fopProgram } from '@ashlar/wire'
 import { rebalancerOf } from '@ashlar/xlators'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -79,5 +80,33 @@ it.each(['unlink', 'rename', 'replacement'])(
     if (change === 'rename') good(await rig.finish(other.rename(path, '/renamed')))
     if (change === 'replacement') good(await rig.finish(other.rename('/f', path)))
     expect([has(0, name), has(1, name)]).not.toContain(true)
+  },
+)
+
+it.each([
+  ['rename', 0],
+  ['link', Errno.ENOTCONN],
+] as const)(
+  'returns no rounded size if dispersed bricks die just after a %s',
+  async (fop, errno) => {
+    const { rig, cluster, one } = await twoClients('dispersed')
+    await rig.finish(one.write('/f', 'old'))
+    await rig.pass(5000)
+    const { LOOKUP } = fopProgram.procedures
+    let isSizeRequested = false
+    cluster.network.filter = (from, _, bytes) => {
+      const isLookup =
+        from === rig.client(0).name && bytes.length > 28 && bytes.readUInt32BE(24) === LOOKUP.num
+      isSizeRequested ||= isLookup && rootOf(cluster.brick(0)).child('g') !== undefined
+      return true
+    }
+    const pending = one[fop]('/f', '/g')
+    expect(await cluster.timeline.run(cluster.timeline.now + 500, () => isSizeRequested)).toBe(true)
+    for (const brick of cluster.bricks) cluster.stopBrick(brick, false)
+    for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    const reply = await rig.finish(pending)
+    if (reply.ok) expect(reply.stat.isEmpty).toBe(true)
+    await rig.pass(500)
+    expect([errnoOf(reply), (await rig.finish(one.stat('/g'))).size]).toEqual([errno, 3])
   },
 )

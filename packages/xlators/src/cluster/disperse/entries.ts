@@ -6,6 +6,7 @@
 import {
   type Ctx,
   Dict,
+  EMPTY_IATT,
   type EntryReply,
   Errno,
   failure,
@@ -223,7 +224,8 @@ export class EntryFops {
     const reply = await this.#run(ctx, [loc], call)
     if (!reply.ok || !reply.stat.isRegular || reply.stat.size === 0) return reply
     // A mknod of a linkto file can find the destination of a migration.
-    return { ...reply, stat: await this.#inspector.attributesOf(ctx, reply.stat, [reply.stat]) }
+    const stat = await this.#inspector.attributesOf(ctx, reply.stat, [reply.stat])
+    return stat === undefined ? failure(Errno.ENOTCONN) : { ...reply, stat }
   }
 
   /** Lets `run` send a `call` that changes the links of existing inodes, and corrects the reply's attributes. */
@@ -246,7 +248,10 @@ export class EntryFops {
     }
     if (!('stat' in reply)) return reply
     const fragments = indices(done).map(index => (replies[index] as StatReply).stat)
-    return { ...reply, stat: await this.#inspector.attributesOf(ctx, reply.stat, fragments) }
+    const stat = await this.#inspector.attributesOf(ctx, reply.stat, fragments)
+    // A rename's caller can do without attributes. A link fails as if its replies had been lost.
+    if (stat === undefined && 'preparent' in reply) return failure(Errno.ENOTCONN)
+    return { ...reply, stat: stat ?? EMPTY_IATT }
   }
 
   /**

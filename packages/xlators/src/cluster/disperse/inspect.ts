@@ -145,8 +145,13 @@ export class Inspector {
   /**
    * The attributes of the inode that an entry operation has named. Only the directory was locked, so
    * any one of the `fragments` may be stale or still empty. A majority includes a current one.
+   * Undefined if the bricks have disconnected before returning the file's size.
    */
-  async attributesOf(ctx: Ctx, { gfid, type }: Iatt, fragments: readonly Iatt[]): Promise<Iatt> {
+  async attributesOf(
+    ctx: Ctx,
+    { gfid, type }: Iatt,
+    fragments: readonly Iatt[],
+  ): Promise<Iatt | undefined> {
     const set = this.#set
     const own = fragments.filter(each => each.gfid === gfid)
     const [equal = NO_CHILDREN] = groupBy(allChildren(own.length), index => {
@@ -159,7 +164,8 @@ export class Inspector {
       this.lookup(ctx, { loc: inodeLoc(inode) }),
     )
     if (found.ok) return found.stat
-    // The file was deleted, or its bricks are down: no caller can read up to the rounded size.
+    if (common.isRegular && found.errno === Errno.ENOTCONN) return undefined
+    // The file is deleted or damaged: no caller can read up to the rounded size.
     return set.fileStat(common, Math.max(...own.map(({ size }) => size)) * set.dataCount)
   }
 
