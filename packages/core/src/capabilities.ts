@@ -60,6 +60,8 @@ export const NO_CAPABILITIES = {
   inspection: false,
   /** The brick refuses a change unless the owners in `LOCK_OWNERS` hold an internal lock. */
   checksLockOwners: false,
+  /** A lookup serves `UNLOCKED_MS`. */
+  reportsUnlockedTime: false,
   /** The brick serves `UNINDEXED_COUNT`. */
   countsUnindexed: false,
   /** A group list may begin with the caller's `Privileges`. Other bricks would take them for gids. */

@@ -24,6 +24,8 @@ export const LIMITS = {
   recentHeals: 16_384,
   /** Removed inodes in a generation of the brick's record. A call that races with a forgotten removal can fail with ENOTCONN. */
   recentRemovals: 8192,
+  /** Inodes whose last unlock is remembered. Beyond this, all count as just unlocked. */
+  recentUnlocks: 4096,
   /** Items that a batch of the journal remembers in order to record each only once. */
   journalBatchItems: 32_768,
   /** Files in the history of granted POSIX locks. Beyond this, the one with the oldest grant is forgotten. */
@@ -48,6 +50,8 @@ export const LIMITS = {
   postOpSteps: 16,
   /** Objects in the cache of listings. Further ones are not stored. */
   listedEntries: 20_000,
+  /** The size of a dispersed readdirp that fetches contents, about 128 entries. Those of a longer one could expire before its reply. */
+  contentListingBytes: 24 * KiB,
   /** The previous bytes that a dispersed set's writes in flight make one brick store. A single write may exceed it. */
   undoWindowBytes: 8 * MiB,
   /** The most that the recovery of a dispersed file reads from one brick, or writes to it, with one request. */

@@ -19,12 +19,12 @@ import { shrinkLimits } from './shrunk-limits.ts'
 import {
   COMMAND_NAMES,
   type CommandName,
+  COMMON_OPERATIONS,
   type Course,
   FAULT_NAMES,
   type FaultName,
   HABIT_NAMES,
   type HabitName,
-  OPERATION_NAMES,
   type OperationName,
 } from './vocabulary.ts'
 
@@ -156,7 +156,7 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
         commands.length === 0 &&
         courses.includes('one-brick') &&
         rng.chance(0.4)),
-    operations: row.operations ?? few(OPERATION_NAMES, 5),
+    operations: row.operations ?? few(COMMON_OPERATIONS, 5),
     habits: HABIT_NAMES.filter(name => rng.chance(HABIT_SHARE) || row.habits?.includes(name)),
     cellBytes,
     directories: rng.pick([[''], ['', '/p'], ['', '/p', '/q'], ['/p', '/p/r', '/q/r']]),

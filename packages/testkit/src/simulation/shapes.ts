@@ -21,6 +21,8 @@ export interface Layout {
 export interface ShapeRow {
   /** How often a seed has this shape without `--shape`. */
   readonly weight: number
+  /** In place of a weight: the share of the seeds that it takes from all others, which leaves the rest as they are. */
+  readonly share?: number
   /** It is slow, so only `--shape` selects it. */
   readonly onRequest?: boolean
   readonly layouts: readonly Layout[]
@@ -121,6 +123,7 @@ export const SHAPES = {
   renames: { weight: 5, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['kill', 'cut', 'full', 'client-crash'], operations: ['rename', 'link', 'mkdir', 'migrate'] },
   'busy-migration': { weight: 6, layouts: [...DISTRIBUTE, ...twice([REPLICA_3])], faults: ['daemon-crash', 'slow', 'kill', 'power'], commands: ['remove-brick'], operations: [...WRITING, 'lock', 'link', 'setxattr'], limits: ['migrationBlockBytes', 'migrationWindowBlocks'] },
   migration: { weight: 3, layouts: [...twice([REPLICA_3, DISPERSE_3]), ...DISTRIBUTE], commands: ['add-brick', 'remove-brick'] },
+  'small-files': { weight: 0, share: 0.04, layouts: [...DISPERSE, ...twice([DISPERSE_3])], clients: 2, operations: ['scan', 'overwrite', 'archive', 'rmdir', 'mkdir'], volumeOptions: { 'performance.quick-read': 'on' } },
   wide: { weight: 0, onRequest: true, layouts: [{ setSize: 1, subvolumes: 100 }], courses: ['calm', 'one-brick'], faults: ['kill', 'daemon-crash'], commands: ['add-brick', 'remove-brick'], clients: 1 },
   // Only seeds with mounts choose these; see `mountShapeOf`.
   'absent-brick': { weight: 0, layouts: [ARBITER, DISPERSE_3, DISPERSE_3], courses: ['absence'], faults: ['kill'], outages: 'long', commands: [], healsLate: true, operations: ['read', 'stat', 'read', 'write'], habits: ['narrow', 'threaded'] },
@@ -138,12 +141,22 @@ export function mountShapeOf(seed: number): Shape | undefined {
   const rng = new SeededRandom(seed, 'mount shape')
   return rng.chance(0.2)
     ? rng.pick(
-        SHAPE_NAMES.filter(name => SHAPES[name].weight === 0 && !('onRequest' in SHAPES[name])),
+        SHAPE_NAMES.filter(
+          name =>
+            SHAPES[name].weight === 0 &&
+            !('onRequest' in SHAPES[name]) &&
+            !('share' in SHAPES[name]),
+        ),
       )
     : undefined
 }
 
 export function shapeOf(seed: number): Shape {
+  const taker = SHAPE_NAMES.find(name => {
+    const { share }: ShapeRow = SHAPES[name]
+    return share !== undefined && new SeededRandom(seed, name).chance(share)
+  })
+  if (taker !== undefined) return taker
   const weights = Object.fromEntries(SHAPE_NAMES.map(name => [name, SHAPES[name].weight]))
   return new SeededRandom(seed, 'shape').weighted(weights as Record<Shape, number>)
 }

@@ -24,6 +24,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     watchedChanges: [1, 4],
     recentHeals: [1, 2],
     recentRemovals: [4],
+    recentUnlocks: [2, 8],
     journalBatchItems: [1, 4],
     grantHistoryFiles: [1],
     absentIdleClients: [1, 2],
@@ -36,6 +37,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     busyLockMs: [200, 2000],
     postOpSteps: [1, 3],
     listedEntries: [1, 3],
+    contentListingBytes: [512, 1024],
     undoWindowBytes: [1, 8 * cell],
     // A multiple of a fragment's chunk.
     recoveryRunBytes: [2 * cell, 4 * cell],

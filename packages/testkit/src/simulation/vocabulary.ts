@@ -2,12 +2,14 @@
 
 /** workload.ts */
 // biome-ignore format: a list of names
-export const OPERATION_NAMES = [
+export const COMMON_OPERATIONS = [
   'create', 'write', 'read', 'append', 'truncate', 'fsync', 'close', 'replace', 'rename', 'link',
   'unlink', 'mkdir', 'rmdir', 'chmod', 'setxattr', 'getxattr', 'stat', 'list', 'lock',
   'chown', 'removexattr', 'symlink', 'readlink', 'allocate', 'seek', 'statfs', 'migrate', 'archive',
   'overwrite', 'scratch',
 ] as const
+/** Only the shapes that name them run the last ones. */
+export const OPERATION_NAMES = [...COMMON_OPERATIONS, 'scan'] as const
 export type OperationName = (typeof OPERATION_NAMES)[number]
 
 /** Choices that the programs of some seeds make much more often than others do. */

@@ -31,6 +31,8 @@ const DIRECTORIES = [
 const OPEN_MAX = 3
 /** The files that one program adds to the archive. */
 const ARCHIVED_MAX = 8
+/** The files that one `scan` reads. */
+const SCANNED_MAX = 6
 /** More than any file has. */
 const READ_CELLS = 60
 const HOLD_MS_MAX = 20_000
@@ -57,6 +59,7 @@ const USUAL: Partial<Record<OperationName, number>> = {
   migrate: 0.3,
   archive: 0.5,
   overwrite: 0,
+  scan: 0,
   scratch: 0.3,
 }
 const FAVOURED = { usual: 12, narrow: 50 }
@@ -383,6 +386,19 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     const names = await this.#volume.readdir(`${directory}/`)
     if (this.#rng.chance(0.5))
       for (const name of names) await this.#volume.lstat(`${directory}/${name}`)
+  }
+
+  /** As `grep -r`, which makes quick-read request contents with lookups and listings. */
+  async scan(): Promise<void> {
+    const directory = this.#rng.chance(0.5) ? '' : this.#directory()
+    const names = (await this.#volume.readdir(`${directory}/`)).filter(name => name !== SYMLINK)
+    const files = names
+      .map(name => `${directory}/${name}`)
+      .filter(path => !DIRECTORIES.flat().includes(path))
+    for (const path of this.#rng.shuffled(files).slice(0, SCANNED_MAX)) {
+      await using handle = await this.#volume.open(path, O_RDONLY)
+      await readCells(handle, this.#options.cells, 0)
+    }
   }
 
   /** Locks a range, reads it, perhaps upgrades the lock or queries for rivals, and writes if it has none. */

@@ -4,7 +4,7 @@
  */
 
 import { Dict } from '@ashlar/core'
-import { canonicalDomain } from '@ashlar/formats'
+import { canonicalDomain, UNLOCKED_MS } from '@ashlar/formats'
 import type { InodeLocks } from './inode-locks.ts'
 
 const INODELK = 'glusterfs.inodelk-count'
@@ -14,7 +14,7 @@ const POSIXLK = 'glusterfs.posixlk-count'
 const PARENT_ENTRYLK = 'glusterfs.parent-entrylk'
 const MULTI = 'glusterfs.multi-dom-lk-cnt-req'
 const MULTI_PREFIX = 'glusterfs.inodelk-dom-prefix:'
-const ASKED = [INODELK, INODELK_DOMAIN, ENTRYLK, POSIXLK, PARENT_ENTRYLK, MULTI]
+const ASKED = [INODELK, INODELK_DOMAIN, ENTRYLK, POSIXLK, PARENT_ENTRYLK, MULTI, UNLOCKED_MS]
 
 export function requestsCounts(xdata: Dict | undefined): xdata is Dict {
   return xdata !== undefined && ASKED.some(key => xdata.has(key))
@@ -33,6 +33,8 @@ export interface Counted {
   /** For `parent-entrylk`: the directory of the entry and its name. */
   readonly parentLocks?: InodeLocks | undefined
   readonly name?: string
+  /** Undefined if the inode has an inodelk. */
+  readonly unlockedMs?: number | undefined
 }
 
 /** Adds the requested counts to a reply's xdata. */
@@ -50,6 +52,7 @@ export function addCounts(request: Dict, reply: Dict | undefined, counted: Count
   if (request.has(ENTRYLK)) dict.setInt(ENTRYLK, sum(entries))
   if (request.has(POSIXLK)) dict.setInt(POSIXLK, locks?.posix.count ?? 0)
   if (request.has(PARENT_ENTRYLK)) dict.setInt(PARENT_ENTRYLK, nameIsLocked(counted) ? 1 : 0)
+  if (counted.unlockedMs !== undefined) dict.setUint(UNLOCKED_MS, counted.unlockedMs)
   if (request.has(MULTI)) {
     for (const [key] of request) {
       if (key.startsWith(MULTI_PREFIX)) dict.setInt(key, countIn(key.slice(MULTI_PREFIX.length)))

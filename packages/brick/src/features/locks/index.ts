@@ -44,7 +44,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { canonicalDomain, LOCK_TRANSFER_DOMAIN, METADATA_START } from '@ashlar/formats'
+import { canonicalDomain, LOCK_TRANSFER_DOMAIN, METADATA_START, UNLOCKED_MS } from '@ashlar/formats'
 import type { ClientRecords } from '../../clients/client-records.ts'
 import { BrickServices, type LockedNames } from '../../services.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
@@ -58,6 +58,7 @@ import { InodeLocks } from './inode-locks.ts'
 import { parseLockInfo, printLockInfo } from './lock-info.ts'
 import { describe, normalise, PosixRequests } from './posix-requests.ts'
 import { METADATA_SUFFIX, RANGE_END, type RangeLock } from './range-locks.ts'
+import { UnlockTimes } from './unlock-times.ts'
 import { type DomainHolder, type Holder, holderOf, type Outcome, ownerOf } from './waiting.ts'
 
 const options = defineOptions({
@@ -133,6 +134,7 @@ class Locks implements Xlator {
   #onlyClient: string | undefined
   /** When each lock's holder was last notified of contention. A reacquired lock starts afresh. */
   readonly #notified = new WeakMap<Holder, number>()
+  readonly #unlocks: UnlockTimes
   readonly #drain: Drain
   readonly #records: ClientRecords
   readonly #posix: PosixRequests
@@ -145,6 +147,7 @@ class Locks implements Xlator {
     this.#self = self
     this.#child = self.child
     this.#key = self.contextKey<InodeLocks>()
+    this.#unlocks = new UnlockTimes(self.env)
     const run = gfidText(self.env.random.uuid())
     this.#brick = `${self.graph.process.volfileId}:${self.name}:${run}`
     this.#drain = new Drain({
@@ -457,6 +460,10 @@ class Locks implements Xlator {
         ...reply,
         xdata: addCounts(xdata, reply.xdata, {
           locks: inode === undefined ? undefined : this.#key.get(inode),
+          unlockedMs:
+            xdata.has(UNLOCKED_MS) && 'stat' in reply
+              ? this.#unlockedMs(reply.stat.gfid)
+              : undefined,
           ...(loc?.parent === undefined
             ? {}
             : { parentLocks: this.#key.get(loc.parent), name: loc.name }),
@@ -465,6 +472,14 @@ class Locks implements Xlator {
     }
     return (ctx, args) =>
       requestsCounts(args.xdata) ? counted(ctx, args, args.xdata) : child(ctx, args)
+  }
+
+  #unlockedMs(gfid: Gfid): number | undefined {
+    const inode = this.#self.inodes.find(gfid)
+    const locks = inode && this.#key.get(inode)
+    return locks !== undefined && this.#rangeLocked.has(locks)
+      ? undefined
+      : this.#unlocks.msSince(gfid)
   }
 
   /** The inode whose locks are counted: the one that a lookup found, else the fop's own. */
@@ -550,7 +565,7 @@ class Locks implements Xlator {
     if (held) this.#locked.add(locks)
     else this.#locked.delete(locks)
     if (locks.ranges.size > 0) this.#rangeLocked.add(locks)
-    else this.#rangeLocked.delete(locks)
+    else if (this.#rangeLocked.delete(locks)) this.#unlocks.unlocked(locks.inode.gfid)
     // Free the lock state: every written file is locked once, and its inode stays cached for long.
     if (!held && this.#key.get(locks.inode) === locks) this.#key.set(locks.inode, undefined)
   }

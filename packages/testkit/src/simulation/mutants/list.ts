@@ -128,6 +128,9 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   [`${DISPERSE}/heal/index.ts`]: [
     ['new-fragment-is-not-marked', 'async markEmpty(brick: string): Promise<Failure | undefined> {', 'async markEmpty(brick: string) {\n    return undefined'],
   ],
+  [`${DISPERSE}/small-files.ts`]: [
+    ['fragment-in-doubt-is-used', 'if (!this.#wasAtRest(replies)) return undefined', ''],
+  ],
   [`${DISPERSE}/inspect.ts`]: [
     ['any-fragment-gives-attributes', 'const common = own[first(equal)] as Iatt', 'const common = own[0] as Iatt\n    if (common.size === 0) return common'],
   ],

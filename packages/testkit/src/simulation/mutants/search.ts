@@ -68,6 +68,8 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/ range-is-(not|cleared)/, has('missed-ranges')],
   [/ range-is-cleared/, follows('mid-heal')],
   [/ range-is-trusted/, has('ranges-power')],
+  [/in-doubt-is-used/, has('small-files')],
+  [/in-doubt-is-used/, strikes('kill', 'stop', 'cut', 'client-crash')],
   [/ .*window/, has('heal-race')],
   [/replicate\/.* .*window/, ({ plan }) => plan.disperse === undefined && !plan.arbiter],
   [/size-lock|shard\/tenure/, strikes('partition')],

@@ -1,7 +1,15 @@
 /** Pure functions that derive one result from the replies of several bricks. */
 
-import { Errno, type Failure, failure, type Iatt, isGone } from '@ashlar/core'
-import { type ChildMask, first, type Geometry, groupBy, NO_CHILDREN, size } from '@ashlar/formats'
+import { Errno, type Failure, failure, type Iatt, isGone, type StatReply } from '@ashlar/core'
+import {
+  type ChildMask,
+  decodeState,
+  first,
+  type Geometry,
+  groupBy,
+  NO_CHILDREN,
+  size,
+} from '@ashlar/formats'
 import { withLikeliestLinks } from '../shared/link-changes.ts'
 import { failuresIn } from '../shared/replies.ts'
 
@@ -64,4 +72,23 @@ export function typical(members: ChildMask, statOf: (index: number) => Iatt): nu
     return `${mode} ${uid} ${gid}`
   })
   return first(withLikeliestLinks(common, statOf))
+}
+
+/** True if all of `bricks` report the same attributes and state, and none is being rebuilt. */
+export function isUnanimous(
+  set: Geometry,
+  replies: Replies<StatReply>,
+  bricks: ChildMask,
+): boolean {
+  const { reply, agreeing } = vote(set, replies, bricks, ({ stat, xdata }) => {
+    const { version, size, healing } = decodeState(xdata)
+    const { gfid, mode, uid, gid, nlink, mtime, mtimeNsec, ctime, ctimeNsec } = stat
+    // Bricks stamp a change that carries no time themselves. Times must not depend on the choice.
+    const times = [mtime, mtimeNsec, ctime, ctimeNsec]
+    return [gfid, mode, uid, gid, nlink, times, version, size, healing].join()
+  })
+  if (agreeing !== bricks) return false
+  // A brick that lacks the parent returns ESTALE, which must not stand for the others' ENOENT.
+  if (!reply.ok) return replies.every(each => each?.ok !== false || each.errno === reply.errno)
+  return !decodeState(reply.xdata).healing
 }

@@ -18,6 +18,7 @@ import {
   type Inode,
   inodeLoc,
   layered,
+  LISTED_CONTENT,
   LOCK_INFO,
   NAMES_LEASE,
   NULL_GFID,
@@ -35,6 +36,7 @@ import {
   UNLINK_GFID,
   type Xlator,
 } from '@ashlar/core'
+import { LOOKUP_CONTENT } from '@ashlar/formats'
 import { confiningExtensions } from '../../confine-extensions.ts'
 import { guardingWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
@@ -105,7 +107,13 @@ class Disperse implements HealingXlator {
       this.#reopener.layer,
       guardingWrites,
       waitingForAbsentBricks(set, this.#failover),
-      confiningExtensions([...ENTRY_CONDITIONS, NAMES_LEASE, RESERVED_RANGES]),
+      confiningExtensions([
+        ...ENTRY_CONDITIONS,
+        NAMES_LEASE,
+        RESERVED_RANGES,
+        LOOKUP_CONTENT,
+        LISTED_CONTENT,
+      ]),
     )
   }
 

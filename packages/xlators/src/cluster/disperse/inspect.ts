@@ -28,6 +28,7 @@ import {
   first,
   groupBy,
   has,
+  LOOKUP_CONTENT,
   NO_CHILDREN,
   only,
   requestState,
@@ -36,9 +37,10 @@ import {
   withoutEcXattrs,
 } from '@ashlar/formats'
 import { succeeded, whose } from '../shared/replies.ts'
-import { type Replies, typical, vote } from './combine.ts'
+import { isUnanimous, type Replies, typical, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change } from './inode-lock.ts'
+import { FragmentQuery, readsWithLookups } from './small-files.ts'
 import { READ_ALL, type Transactions } from './transactions.ts'
 
 /** Claims no bytes, so it waits for no write. */
@@ -46,6 +48,9 @@ const ATTRIBUTES = { start: 0, end: 0, exclusive: false }
 
 /** After a majority has differed, this many queries go to all bricks, to avoid second round trips. */
 const FULL_QUERIES = 64
+
+/** After so many lookups without a small file, the next request no fragments, and go to a bare majority again. */
+const FRUITLESS_LOOKUPS_MAX = 4
 
 const gfidOf = (reply: StatReply): string => reply.stat.gfid
 
@@ -61,38 +66,53 @@ export function resolveReplies(
   return resolveFragments(set, states)
 }
 
-function isUnanimous(set: DisperseSet, replies: Replies<StatReply>, bricks: ChildMask): boolean {
-  const { reply, agreeing } = vote(set, replies, bricks, ({ stat, xdata }) => {
-    const { version, size, healing } = decodeState(xdata)
-    const { gfid, mode, uid, gid, nlink, mtime, mtimeNsec, ctime, ctimeNsec } = stat
-    // Bricks stamp a change that carries no time themselves. Times must not depend on the choice.
-    const times = [mtime, mtimeNsec, ctime, ctimeNsec]
-    return [gfid, mode, uid, gid, nlink, times, version, size, healing].join()
-  })
-  if (agreeing !== bricks) return false
-  // A brick that lacks the parent returns ESTALE, which must not stand for the others' ENOENT.
-  if (!reply.ok) return replies.every(each => each?.ok !== false || each.errno === reply.errno)
-  return !decodeState(reply.xdata).healing
-}
-
 export class Inspector {
   readonly #set: DisperseSet
   readonly #transactions: Transactions
   #fullQueries = 0
+  #fruitlessLookups = 0
 
   constructor(set: DisperseSet, transactions: Transactions) {
     this.#set = set
     this.#transactions = transactions
   }
 
-  async lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
+  async lookup(ctx: Ctx, { loc, xdata }: FopArgs['lookup']): Promise<Reply<'lookup'>> {
     const set = this.#set
-    const { loc } = args
-    const request = { loc, xdata: requestState(args.xdata) }
+    const request = { loc, xdata: requestState(xdata) }
+    request.xdata.delete(LOOKUP_CONTENT)
+    const key = loc.name === '' ? loc.inode.gfid : (loc.parent?.gfid ?? loc.pargfid)
+    const bytesMax = xdata?.getNumber(LOOKUP_CONTENT)
+    const reads =
+      bytesMax !== undefined &&
+      this.#fruitlessLookups < FRUITLESS_LOOKUPS_MAX &&
+      readsWithLookups(set)
+    const query = reads ? new FragmentQuery(set, key, bytesMax, request.xdata) : undefined
+    const replies = await (query === undefined
+      ? this.#query<LookupReply>(key, child => child.lookup(ctx, request))
+      : this.#queryAll<LookupReply>(child =>
+          child.lookup(ctx, { loc, xdata: query.xdataFor(child.index) }),
+        ))
+    const content = query?.take(replies)
+    const reply = await this.#resolveLookup(ctx, request, replies)
+    if (bytesMax === undefined) return reply
+    const isSmall = reply.ok && reply.stat.isRegular && reply.stat.size <= bytesMax
+    this.#fruitlessLookups = isSmall ? 0 : this.#fruitlessLookups + 1
+    if (content !== undefined) reply.xdata?.setBytes(LOOKUP_CONTENT, content)
+    return reply
+  }
+
+  /** Derives the reply from those that the bricks have sent without a lock. Takes a lock if they have no majority. */
+  async #resolveLookup(
+    ctx: Ctx,
+    request: FopArgs['lookup'],
+    unlocked: Replies<LookupReply>,
+  ): Promise<Reply<'lookup'>> {
+    const set = this.#set
+    const { loc } = request
     const ask = (bricks: ChildMask): Promise<Replies<LookupReply>> =>
       set.onAll(bricks, child => child.lookup(ctx, request))
-    const key = loc.name === '' ? loc.inode.gfid : (loc.parent?.gfid ?? loc.pargfid)
-    let replies = await this.#query<LookupReply>(key, child => child.lookup(ctx, request))
+    let replies = unlocked
     let verdict = vote(set, replies, set.all, gfidOf)
     if (verdict.agreeing === NO_CHILDREN && loc.name !== '') {
       const extent = { ...READ_ALL, names: [loc.name] }
@@ -218,22 +238,28 @@ export class Inspector {
     call: (child: Subvolume) => Promise<R | Failure>,
   ): Promise<Replies<R>> {
     const set = this.#set
-    const agree = (some: Replies<R>): boolean => {
-      const replied = whose(some, set.all, () => true)
-      return set.hasQuorum(replied) && isUnanimous(set, some, replied)
-    }
-    const ask = (bricks: ChildMask): Promise<Replies<R>> => set.late.most(bricks, call, agree)
-    if (set.up !== set.all) return ask(set.up)
+    if (set.up !== set.all) return this.#queryAll(call)
     if (this.#fullQueries > 0) {
       this.#fullQueries -= 1
-      return ask(set.up)
+      return this.#queryAll(call)
     }
     const chosen = set.readOrder(set.all, gfid).slice(0, set.dataCount)
     const majority = chosen.reduce((mask, index) => mask | only(index), NO_CHILDREN)
     const replies = await set.late.most(majority, call, () => true)
     if (isUnanimous(set, replies, majority)) return replies
     this.#fullQueries = FULL_QUERIES
-    return ask(set.up)
+    return this.#queryAll(call)
+  }
+
+  /** Queries the bricks that are up. It waits for late ones only if the others differ. */
+  #queryAll<R extends StatReply>(
+    call: (child: Subvolume) => Promise<R | Failure>,
+  ): Promise<Replies<R>> {
+    const set = this.#set
+    return set.late.most(set.up, call, some => {
+      const replied = whose(some, set.all, () => true)
+      return set.hasQuorum(replied) && isUnanimous(set, some, replied)
+    })
   }
 
   #merge<R extends StatReply>(

@@ -20,6 +20,8 @@ import {
   isBrickFault,
   isGone,
   jointNamesLease,
+  limitOf,
+  LISTED_CONTENT,
   NAMES_LEASE,
   type Reply,
 } from '@ashlar/core'
@@ -39,6 +41,7 @@ import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { Inspector } from './inspect.ts'
 import { mayBeParked } from './parked-name.ts'
+import { readsWithLookups, withContents } from './small-files.ts'
 import type { Transactions } from './transactions.ts'
 
 interface OpenDirectory {
@@ -103,9 +106,16 @@ export class Listings {
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     const set = this.#set
     const xdata = (args.xdata?.clone() ?? new Dict()).setUint(EC_SIZE_KEY, 0)
+    xdata.delete(LISTED_CONTENT)
     const inSync = await this.#inSync(ctx)
+    const bytesMax =
+      inSync && readsWithLookups(set) ? args.xdata?.getNumber(LISTED_CONTENT) : undefined
+    const size =
+      bytesMax === undefined
+        ? args.size
+        : Math.min(args.size, limitOf(set.env, 'contentListingBytes', args.size))
     const reply = await this.#list(ctx, args, (index, offset) =>
-      set.child(index).readdirp(ctx, { ...args, offset, xdata }),
+      set.child(index).readdirp(ctx, { ...args, size, offset, xdata }),
     )
     if (!reply.ok) return reply
     const entries = reply.entries.map((entry): DirentPlus => {
@@ -116,7 +126,8 @@ export class Listings {
       // Distribute recognizes linkto files by their mode.
       return { ...entry, stat: EMPTY_IATT, mode: stat.isEmpty ? entry.mode : stat.mode, dict }
     })
-    return { ...reply, entries }
+    if (bytesMax === undefined) return { ...reply, entries }
+    return { ...reply, entries: await withContents(set, ctx, args.fd.inode, entries, bytesMax) }
   }
 
   async #inSync(caller: Ctx): Promise<boolean> {
