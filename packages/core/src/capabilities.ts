@@ -60,6 +60,8 @@ export const NO_CAPABILITIES = {
   inspection: false,
   /** The brick refuses a change unless the owners in `LOCK_OWNERS` hold an internal lock. */
   checksLockOwners: false,
+  /** copy_file_range copies less than requested only at the source's end or on a full disk, whatever the file system. */
+  copiesWholeRanges: false,
   /** A lookup serves `UNLOCKED_MS`. */
   reportsUnlockedTime: false,
   /** The brick serves `UNINDEXED_COUNT`. */

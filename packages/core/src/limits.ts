@@ -48,6 +48,10 @@ export const LIMITS = {
   busyLockMs: 30_000,
   /** Post-ops and unlocks in one compound. */
   postOpSteps: 16,
+  /** Up to this length, the client copies a replicated range itself, which takes fewer round trips. */
+  clientCopyBytes: MiB,
+  /** What replicas copy for one request. Without reflinks, writers and snapshots wait for that long. */
+  brickCopyBytes: 32 * MiB,
   /** Objects in the cache of listings. Further ones are not stored. */
   listedEntries: 20_000,
   /** The size of a dispersed readdirp that fetches contents, about 128 entries. Those of a longer one could expire before its reply. */

@@ -1,7 +1,8 @@
 /** Files: opens, syncs, locks and closes. Facts: Linux fs/namei.c, fs/open.c and fs/fuse/file.c. */
 
-import { Errno, type Flock, LockCommand, OpenFlag, S_IFREG, Seek } from '@ashlar/core'
+import { Errno, type Flock, type FopArgs, LockCommand, OpenFlag, S_IFREG, Seek } from '@ashlar/core'
 import {
+  COPY_FILE_RANGE_IN,
   CREATE_IN,
   ENTRY_OUT,
   FALLOCATE_IN,
@@ -17,6 +18,7 @@ import {
   OPEN_IN,
   OPEN_OUT,
   RELEASE_IN,
+  WRITE_OUT,
 } from '@ashlar/fuse'
 import {
   FALLOC_FL_KEEP_SIZE,
@@ -41,6 +43,11 @@ export interface Allocation {
   /** Only `fallocate` takes them. */
   readonly flags: number
 }
+
+export type CopiedRange = Pick<
+  FopArgs['copy_file_range'],
+  'sourceOffset' | 'targetOffset' | 'length'
+>
 
 export class Files {
   readonly #cache: InodeCache
@@ -120,6 +127,42 @@ export class Files {
         inode.isResizing = false
       }
     })
+  }
+
+  /** Returns the number of bytes copied. The fallback to reads and writes is left to the caller. */
+  async copy(
+    call: SystemCall,
+    source: KernelFile,
+    file: KernelFile,
+    range: CopiedRange,
+  ): Promise<number> {
+    const { inode } = file
+    const { sourceOffset: offsetIn, targetOffset: offsetOut } = range
+    const length = Math.min(range.length, source.inode.stat.size - offsetIn)
+    if (length <= 0) return 0
+    const head = encode(COPY_FILE_RANGE_IN, {
+      fhIn: source.fh,
+      offsetIn,
+      fhOut: file.fh,
+      offsetOut,
+      length,
+    })
+    const args = { ...range, length, source: { inode: { gfid: source.inode.stat.gfid } } }
+    using _ = await call.lock(inode)
+    const reply = await call.step({ fop: 'copy_file_range', on: file, args }, async () => {
+      inode.isResizing = offsetOut + length > inode.stat.size
+      try {
+        const { body } = await this.#request(call, source, Opcode.COPY_FILE_RANGE, head)
+        const copied = WRITE_OUT.decode(body, 0).size
+        await call.wait('page', inode.dropPages())
+        if (copied > 0) inode.stat.size = Math.max(inode.stat.size, offsetOut + copied)
+        this.#cache.changed(inode, Attributes.SIZE)
+        return { copied }
+      } finally {
+        inode.isResizing = false
+      }
+    })
+    return reply.copied
   }
 
   /** `what` is of `Seek`. */

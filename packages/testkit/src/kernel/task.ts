@@ -1,7 +1,7 @@
 /** Task: the system calls of one process of the kernel's model. They throw FsError. */
 
 import { assert, Errno, type Flock, type Iatt, OpenFlag } from '@ashlar/core'
-import type { Allocation } from './files.ts'
+import type { Allocation, CopiedRange } from './files.ts'
 import type { KernelFile } from './inode.ts'
 import type { Kernel } from './kernel.ts'
 import type { Metadata, Target } from './metadata.ts'
@@ -80,6 +80,12 @@ export class Task {
   fallocate(fd: number, allocation: Allocation): Promise<void> {
     return this.#onFile('fallocate', fd, (call, file) =>
       this.#kernel.files.allocate(call, file, allocation),
+    )
+  }
+
+  copyFileRange(from: number, to: number, range: CopiedRange): Promise<number> {
+    return this.#onFile('copy_file_range', to, (call, file) =>
+      this.#kernel.files.copy(call, this.#file(from), file, range),
     )
   }
 

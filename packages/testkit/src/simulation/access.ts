@@ -1,8 +1,8 @@
 /** Access: how a program of the workload reaches the volume, through the library or a mount. Calls throw FsError. */
 
 import { FsError } from '@ashlar/client'
-import type { Clock } from '@ashlar/core'
-import type { Allocation } from '../kernel/files.ts'
+import { type Clock, Errno } from '@ashlar/core'
+import type { Allocation, CopiedRange } from '../kernel/files.ts'
 
 /** As in node:fs/promises. */
 export interface Handle extends AsyncDisposable {
@@ -66,6 +66,8 @@ export interface Access {
   readonly clock: Clock
   readonly paths: Paths
   allocate(handle: Handle, allocation: Allocation): Promise<unknown>
+  /** If the volume declines, it reads and writes. */
+  copy(source: Handle, target: Handle, range: CopiedRange): Promise<unknown>
   seek(handle: Handle, offset: number, what: number): Promise<unknown>
   statFile(handle: Handle): Promise<unknown>
   statDirectory(handle: Handle): Promise<unknown>
@@ -90,4 +92,9 @@ export function unlessFsError(error: unknown): undefined {
     return unlessFsError(error.suppressed) ?? unlessFsError(error.error)
   if (!(error instanceof FsError)) throw error
   return undefined
+}
+
+/** With these errors of `copy_file_range`, Linux reads and writes instead. */
+export function declinesCopy(errno: number): boolean {
+  return errno === Errno.EXDEV || errno === Errno.EOPNOTSUPP
 }

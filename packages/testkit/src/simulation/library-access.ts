@@ -15,9 +15,9 @@ import {
   SetAttr,
   type Timer,
 } from '@ashlar/core'
-import type { Allocation } from '../kernel/files.ts'
+import type { Allocation, CopiedRange } from '../kernel/files.ts'
 import type { SeededRandom } from '../seeded-random.ts'
-import type { Access, Handle, LockedRange, Locker } from './access.ts'
+import { type Access, declinesCopy, type Handle, type LockedRange, type Locker } from './access.ts'
 
 /** Longer than the programs make each other wait for a lock. */
 const OLD_GRAPH_MS = 50_000
@@ -39,6 +39,30 @@ export class LibraryAccess implements Access {
 
   allocate(handle: Handle, { fop, ...range }: Allocation): Promise<void> {
     return this.#send(handle, ({ top }, fd) => top[fop](this.#ctx, { fd, ...range }))
+  }
+
+  copy(from: Handle, to: Handle, range: CopiedRange): Promise<void> {
+    const ctx = this.#ctx
+    return this.#send(from, (graph, source) =>
+      this.#send(to, async ({ top }, target) => {
+        if (top !== graph.top) return
+        const reply = await top.copy_file_range(ctx, { source, target, ...range, flags: 0 })
+        if (reply.ok || !declinesCopy(reply.errno)) return
+        const read = await top.readv(ctx, {
+          fd: source,
+          offset: range.sourceOffset,
+          size: range.length,
+          flags: 0,
+        })
+        if (read.ok && read.data.length > 0)
+          await top.writev(ctx, {
+            fd: target,
+            offset: range.targetOffset,
+            data: read.data,
+            flags: 0,
+          })
+      }),
+    )
   }
 
   seek(handle: Handle, offset: number, what: number): Promise<void> {

@@ -36,6 +36,8 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     unsyncedFiles: [1, 2],
     busyLockMs: [200, 2000],
     postOpSteps: [1, 3],
+    clientCopyBytes: [0, 0, cell],
+    brickCopyBytes: [2 * cell, 8 * cell],
     listedEntries: [1, 3],
     contentListingBytes: [512, 1024],
     undoWindowBytes: [1, 8 * cell],

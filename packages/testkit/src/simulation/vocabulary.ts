@@ -9,7 +9,7 @@ export const COMMON_OPERATIONS = [
   'overwrite', 'scratch',
 ] as const
 /** Only the shapes that name them run the last ones. */
-export const OPERATION_NAMES = [...COMMON_OPERATIONS, 'scan'] as const
+export const OPERATION_NAMES = [...COMMON_OPERATIONS, 'scan', 'copy'] as const
 export type OperationName = (typeof OPERATION_NAMES)[number]
 
 /** Choices that the programs of some seeds make much more often than others do. */

@@ -60,6 +60,7 @@ const USUAL: Partial<Record<OperationName, number>> = {
   archive: 0.5,
   overwrite: 0,
   scan: 0,
+  copy: 0,
   scratch: 0.3,
 }
 const FAVOURED = { usual: 12, narrow: 50 }
@@ -222,6 +223,23 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     await using handle = await this.#volume.open(this.#rng.pick(TABLES), O_RDWR)
     await handle.write(this.#options.cells.encode(this.#label(), 0, 1), 0, undefined, 0)
     await handle.datasync()
+  }
+
+  /** Copies a range between two files, of which the source is often at rest. */
+  async copy(): Promise<void> {
+    const { cells } = this.#options
+    const path = this.#rng.chance(0.5) ? this.#rng.pick(TABLES) : this.#pathIn(this.#directory())
+    await using source = await this.#volume.open(path, O_RDONLY)
+    const target = await this.#file()
+    const from = this.#rng.chance(0.7) ? 0 : this.#rng.integer(CELLS_MAX)
+    const to = this.#rng.chance(0.5) ? from : this.#rng.integer(CELLS_MAX)
+    const count = 1 + this.#rng.integer(CELLS_MAX - Math.max(from, to))
+    await this.#access.copy(source, target, {
+      sourceOffset: from * cells.bytes,
+      targetOffset: to * cells.bytes,
+      length: count * cells.bytes,
+    })
+    if (this.#does('syncing', 0.1, 0.6)) await target.datasync()
   }
 
   /** A temporary file, which only its descriptor keeps alive. */

@@ -190,6 +190,22 @@ end-volume`,
     expect(errnoOf(await open('/f', OpenFlag.RDONLY | OpenFlag.TRUNC))).toBe(Errno.EACCES)
   })
 
+  it("checks a squashed caller's copy between anonymous fds", async () => {
+    const anonymous = async (path: string, permissions: number) => {
+      await volume.write(path, 'text')
+      good(await volume.setattr(path, SetAttr.MODE, { mode: permissions }))
+      return Object.assign(await volume.open(path, OpenFlag.RDWR), { anonymous: true })
+    }
+    const [secret, shared] = [await anonymous('/secret', 0o600), await anonymous('/shared', 0o666)]
+    asUser(65_534, 65_534, [NOBODY_ID])
+    const range = { sourceOffset: 0, targetOffset: 4, length: 4, flags: 0 }
+    const copy = async (source, target) =>
+      errnoOf(await volume.top.copy_file_range(volume.ctx, { source, target, ...range }))
+    expect(await copy(secret, shared)).toBe(Errno.EACCES)
+    expect(await copy(shared, secret)).toBe(Errno.EACCES)
+    expect(await copy(shared, shared)).toBe(0)
+  })
+
   it('checks permissions when a create opens an existing file', async () => {
     good(await volume.mkdir('/tmp', 0o1777))
     good(await volume.setattr('/tmp', SetAttr.MODE, { mode: 0o1777 }))

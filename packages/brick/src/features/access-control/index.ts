@@ -261,6 +261,21 @@ class AccessControl implements Xlator {
     return this.#mayUse(ctx, args.fd.inode, READ).then(no => no ?? this.#child.readv(ctx, args))
   }
 
+  async copy_file_range(
+    ctx: Ctx,
+    args: FopArgs['copy_file_range'],
+  ): Promise<Reply<'copy_file_range'>> {
+    for (const [fd, wanted] of [
+      [args.source, READ],
+      [args.target, WRITE],
+    ] as const) {
+      const refused =
+        fd.anonymous && isSquashed(ctx) ? await this.#mayUse(ctx, fd.inode, wanted) : undefined
+      if (refused !== undefined) return refused
+    }
+    return this.#child.copy_file_range(ctx, args)
+  }
+
   readonly writev = this.#modifying('writev')
   readonly ftruncate = this.#modifying('ftruncate')
   readonly fallocate = this.#modifying('fallocate')

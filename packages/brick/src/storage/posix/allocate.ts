@@ -10,6 +10,7 @@ import {
   type FopArgs,
   Iatt,
   type Inode,
+  isDiskError,
   MdataFlag,
   type Reply,
   RESERVED_RANGES,
@@ -167,7 +168,7 @@ export async function copyFileRange(
   }
   try {
     const before = attributes(brick, args.target.inode, target.fd)
-    const copied = await sys.copyFileRangeAsync({
+    const copied = await copyFully({
       source: source.fd,
       sourceOffset: args.sourceOffset,
       target: target.fd,
@@ -190,6 +191,22 @@ export async function copyFileRange(
     source.done()
     target.done()
   }
+}
+
+/** File systems end a copy at different lengths, and replicate would blame the brick with the shorter one. */
+async function copyFully(range: sys.CopyRange): Promise<number> {
+  let done = 0
+  do {
+    const count = await sys.copyFileRangeAsync({
+      ...range,
+      sourceOffset: range.sourceOffset + done,
+      targetOffset: range.targetOffset + done,
+      length: range.length - done,
+    })
+    if (count <= 0) return done === 0 || isDiskError('copy_file_range', count) ? count : done
+    done += count
+  } while (done < range.length)
+  return done
 }
 
 /** Empty if the disk fails. */

@@ -1,12 +1,19 @@
 /** MountAccess: a program's calls as system calls on a mount. The program also forks, duplicates descriptors and gets signals. */
 
 import { type Clock, delay, Errno, LockCommand, LockType } from '@ashlar/core'
-import type { Allocation } from '../../kernel/files.ts'
+import type { Allocation, CopiedRange } from '../../kernel/files.ts'
 import type { Kernel } from '../../kernel/kernel.ts'
 import { errnoOf } from '../../kernel/process.ts'
 import { type Monitor, Task } from '../../kernel/task.ts'
 import type { SeededRandom } from '../../seeded-random.ts'
-import type { Access, Handle, LockedRange, Locker, Paths } from '../access.ts'
+import {
+  type Access,
+  declinesCopy,
+  type Handle,
+  type LockedRange,
+  type Locker,
+  type Paths,
+} from '../access.ts'
 import type { MountHabits } from './habits.ts'
 
 /** The share of operations after which the kernel is short of memory. */
@@ -55,6 +62,13 @@ export class MountAccess implements Access {
 
   allocate({ fd }: Handle, allocation: Allocation): Promise<void> {
     return this.#task.fallocate(fd, allocation)
+  }
+
+  async copy(source: Handle, target: Handle, range: CopiedRange): Promise<void> {
+    const errno = await this.#task.copyFileRange(source.fd, target.fd, range).then(() => 0, errnoOf)
+    if (!declinesCopy(errno)) return
+    const data = await this.#task.read(source.fd, range.length, range.sourceOffset)
+    if (data.length > 0) await this.#task.write(target.fd, data, range.targetOffset)
   }
 
   seek({ fd }: Handle, offset: number, what: number): Promise<unknown> {

@@ -134,6 +134,9 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   [`${DISPERSE}/inspect.ts`]: [
     ['any-fragment-gives-attributes', 'const common = own[first(equal)] as Iatt', 'const common = own[0] as Iatt\n    if (common.size === 0) return common'],
   ],
+  [`${REPLICATE}/transaction/copy-source.ts`]: [
+    ['stale-source-is-copied', 'return isClean(this.#set.changelog(xdata))', 'return true'],
+  ],
   [`${REPLICATE}/index.ts`]: [
     ['arbiter-size-is-cached', 'if (!event.change.stat.isRegular) return', 'return'],
   ],

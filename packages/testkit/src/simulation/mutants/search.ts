@@ -69,7 +69,12 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/ range-is-cleared/, follows('mid-heal')],
   [/ range-is-trusted/, has('ranges-power')],
   [/in-doubt-is-used/, has('small-files')],
-  [/in-doubt-is-used/, strikes('kill', 'stop', 'cut', 'client-crash')],
+  [/source-is-copied/, has('copies')],
+  [
+    /in-doubt-is-used|source-is-copied/,
+    ({ healsLate, plan }) => healsLate && !('features.shard' in plan.volumeOptions),
+  ],
+  [/in-doubt-is-used|source-is-copied/, strikes('kill', 'stop')],
   [/ .*window/, has('heal-race')],
   [/replicate\/.* .*window/, ({ plan }) => plan.disperse === undefined && !plan.arbiter],
   [/size-lock|shard\/tenure/, strikes('partition')],

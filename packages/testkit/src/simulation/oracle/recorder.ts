@@ -32,7 +32,12 @@ export function recorder(history: History, cells: Cells, client: string): AnyXla
       const recorded =
         (fop: PlainFop): AnyFop =>
         async (ctx, args) => {
-          const { loc, creator, fd = creator } = args as { loc?: Loc; fd?: Fd; creator?: Fd }
+          const target = fop === 'copy_file_range' ? (args as { target: Fd }).target : undefined
+          const {
+            loc,
+            creator,
+            fd = creator ?? target,
+          } = args as { loc?: Loc; fd?: Fd; creator?: Fd }
           // The workload sends a stat by gfid only for a file that it has open.
           const through =
             fd ?? (fop === 'stat' && loc?.name === '' ? [...loc.inode.fds][0] : undefined)

@@ -14,10 +14,13 @@ import { type Call, callText, DURABLE_AFTER_MS, type History, UNANSWERED } from 
 
 /** The value of an entry after a failed rename, whose source the client does not know for sure. */
 export const ANY = '*'
+/** Precedes a register's name, in place of a value: whichever that register had for the writing call. */
+export const COPY_OF = 'copy of '
 /** An fsync of the file makes these durable. */
 // biome-ignore format: a list of names
 const DATA_FOPS = new Set([
   'create', 'open', 'writev', 'truncate', 'ftruncate', 'fallocate', 'discard', 'zerofill',
+  'copy_file_range',
 ])
 /** An fsync of the file makes these durable too, but an fdatasync does not. */
 // biome-ignore format: a list of names
@@ -163,20 +166,37 @@ export class Registers {
       .map(({ call }) => call)
   }
 
-  values(register: string, sight: Sight): Set<string> {
+  /** `followed`: the copies whose values the caller has already. Concurrent copies can form a cycle. */
+  values(register: string, sight: Sight, followed = new Set<Write>()): Set<string> {
     const { writes, visible } = this.#seen(register, sight)
     const seen = this.#lastObservation(register, sight)
     const values = new Set(visible.length === 0 ? [seen?.value ?? EMPTY] : [])
     const isOutdated = visible.some(({ fate }) => fate.call.started > (seen?.to ?? NEVER))
-    for (const { value, fate } of writes) {
+    const add = (write: Write): void => {
+      for (const value of this.#written(write, followed)) values.add(value)
+    }
+    for (const write of writes) {
+      const { fate } = write
       if (visible.some(later => precedes(fate, later.fate))) continue
       if (!fate.sure && fate.call.observer === sight.call.observer && readsPages(sight.call))
-        values.add(value)
-      if (seen === undefined || fate.abandoned >= seen.from) values.add(value)
+        add(write)
+      if (seen === undefined || fate.abandoned >= seen.from) add(write)
       else if (!isOutdated) values.add(seen.value)
     }
     if (sight.mayMiss !== undefined && [...values].some(sight.mayMiss)) values.add(EMPTY)
     return values
+  }
+
+  /** A copy reads no cache, and follows its client's earlier writes. */
+  #written(write: Write, followed: Set<Write>): Iterable<string> {
+    const {
+      value,
+      fate: { call },
+    } = write
+    if (!value.startsWith(COPY_OF)) return [value]
+    if (followed.has(write)) return []
+    const sight = { call, horizon: call.started, seesOwn: true, before: true }
+    return this.values(value.slice(COPY_OF.length), sight, followed.add(write))
   }
 
   /** A power failure or a restore can undo what a read has returned. */

@@ -37,7 +37,7 @@ import {
 } from './claims.ts'
 import type { Call, Claim, History } from './history.ts'
 import { KnownFault } from './known-faults.ts'
-import { ANY, type View } from './registers.ts'
+import { ANY, COPY_OF, type View } from './registers.ts'
 
 export interface Context {
   readonly call: Call
@@ -113,6 +113,18 @@ function truncate(call: Call, size: number): void {
   for (let n = 0; n < CELLS_MAX; n++) {
     call.writes.set(Register.reach(id, n), n < size ? YES : EMPTY)
     if (n >= size) call.writes.set(Register.cell(id, n), EMPTY)
+  }
+}
+
+/** Sets the writes of a call that copies `bytes`. */
+function copy({ call, cells }: Context, args: FopArgs['copy_file_range'], bytes: number): void {
+  const [source, target] = [idOf(args.source.inode.gfid), call.gfid as string]
+  const [from, to] = [args.sourceOffset / cells.bytes, args.targetOffset / cells.bytes]
+  call.writes.clear()
+  for (let n = 0; bytes > 0 && n < to + bytes / cells.bytes; n++) {
+    call.writes.set(Register.reach(target, n), YES)
+    if (n >= to)
+      call.writes.set(Register.cell(target, n), COPY_OF + Register.cell(source, from + n - to))
   }
 }
 
@@ -303,6 +315,24 @@ export const SEMANTICS: { readonly [F in keyof FopArgs]?: Meaning<F> } = {
         for (const register of call.writes.keys()) call.doubtful.add(register)
       return attributes(context, poststat)
     },
+  },
+
+  copy_file_range: {
+    request(context, args) {
+      const { bytes } = context.cells
+      context.call.text += ` at ${args.targetOffset / bytes}, ${args.length / bytes} cells of ${idOf(args.source.inode.gfid)} from ${args.sourceOffset / bytes}`
+      copy(context, args, args.length)
+    },
+    success(context, args, { copied, poststat }) {
+      const last = (args.sourceOffset + copied) / context.cells.bytes - 1
+      context.call.text += `, ${copied / context.cells.bytes} copied`
+      copy(context, args, copied)
+      const reached = is('size', Register.reach(idOf(args.source.inode.gfid), last), YES)
+      return [...(copied > 0 ? [reached] : []), ...attributes(context, poststat)]
+    },
+    // After EXDEV, as after any failure, the copy may have taken effect.
+    failure: (context, _, errno) =>
+      errno === Errno.EXDEV ? ANYTHING : unsupported(context, errno),
   },
 
   readv: {

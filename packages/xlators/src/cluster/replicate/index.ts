@@ -345,6 +345,10 @@ class Replicate implements HealingXlator {
     return this.#data.zerofill(ctx, args)
   }
 
+  copy_file_range(ctx: Ctx, args: FopArgs['copy_file_range']): Promise<Reply<'copy_file_range'>> {
+    return this.#data.copy(ctx, args)
+  }
+
   // Attributes.
 
   setattr(ctx: Ctx, args: FopArgs['setattr']): Promise<Reply<'setattr'>> {
@@ -788,8 +792,7 @@ type ChangingFop =
 export const replicate = defineXlator({
   type: 'cluster/replicate',
   options: replicateOptions,
-  // For copy_file_range, callers fall back to reads and writes. Leases and lock migration are not
-  // replicated.
-  declines: ['copy_file_range', 'lease', 'getactivelk', 'setactivelk'],
+  // Leases and lock migration are not replicated.
+  declines: ['lease', 'getactivelk', 'setactivelk'],
   create: self => new Replicate(self).top,
 })

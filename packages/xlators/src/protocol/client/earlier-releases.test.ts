@@ -15,6 +15,7 @@ test('a brick has the capabilities that it lists, and unknown names are ignored'
 const LISTED_ONLY = [
   'changeRecords',
   'checksLockOwners',
+  'copiesWholeRanges',
   'reportsUnlockedTime',
   'countsUnindexed',
   'honoursPrivileges',

@@ -9,6 +9,7 @@ import {
   type Reply,
   type Step,
 } from '@ashlar/core'
+import type { ChildMask } from '@ashlar/formats'
 import type { RangeClaim } from '../../shared/claims.ts'
 
 /** One operation on a file's data. */
@@ -24,7 +25,11 @@ export interface DataOperation<R> {
   readonly unstable: boolean
   /** Not idempotent: it must not run twice on a brick. */
   readonly once: boolean
+  /** A brick may have applied a part of it before any error, so equal errors do not imply equal replicas. */
+  readonly failsMidway?: boolean
   readonly followUp?: FollowUp | undefined
+  /** Runs when `members` hold the lock, before anything is sent. A failure cancels the operation. It must wait for no lock. */
+  readonly admit?: (members: ChildMask) => Promise<Failure | undefined>
 }
 
 /**

@@ -6,11 +6,17 @@
 import {
   type ChangeReply,
   type ContextKey,
+  type CopyReply,
   type Ctx,
+  EMPTY_IATT,
+  Errno,
+  exceeds,
   type Failure,
+  failure,
   type FopArgs,
   type Inode,
   isAppend,
+  limitOf,
   OpenFlag,
   type Reply,
   ROOT_CTX,
@@ -23,12 +29,16 @@ import { internalCtx } from '../../shared/child-set.ts'
 import type { RangeClaim } from '../../shared/claims.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
+import { CopySource } from './copy-source.ts'
 import type { FollowUp } from './data-operation.ts'
 import { EagerLock } from './eager-lock.ts'
 
 /** The placeholder that an arbiter gets instead of the data, and discards. */
 const ARBITER_DATA = Buffer.from([0xff])
 const WHOLE: RangeClaim = { start: 0, end: Number.POSITIVE_INFINITY }
+
+/** The kernel and other callers then copy by reads and writes, which report any lasting error. */
+const FALL_BACK = failure(Errno.EXDEV)
 
 export class DataTransactions {
   readonly #set: ReplicaSet
@@ -100,6 +110,50 @@ export class DataTransactions {
 
   zerofill(ctx: Ctx, args: FopArgs['zerofill']): Promise<Reply<'zerofill'>> {
     return this.#change(ctx, args.fd.inode, rangeOf(args), { fop: 'zerofill', args })
+  }
+
+  /** Each brick copies from its own replica of the source. A long range takes several calls. */
+  async copy(ctx: Ctx, args: FopArgs['copy_file_range']): Promise<Reply<'copy_file_range'>> {
+    const set = this.#set
+    const { target, targetOffset } = args
+    if (!this.#mayCopy(args)) return FALL_BACK
+    const most = limitOf(set.env, 'brickCopyBytes', args.length)
+    // A short remainder would go through the client.
+    let length = exceeds(set.env, 'clientCopyBytes', args.length - most) ? most : args.length
+    await this.lockOf(args.source.inode)?.released()
+    const source = new CopySource(set, ctx, args.source)
+    const token: Step = {
+      fop: 'writev',
+      args: { fd: target, data: ARBITER_DATA, offset: targetOffset, flags: 0 },
+    }
+    const copiedBy = (reply: CopyReply | WriteReply): number =>
+      'copied' in reply ? reply.copied : length
+    const reply = await this.#obtain(target.inode)
+      .run<CopyReply | WriteReply>(source.lock.guard(ctx), {
+        range: { start: targetOffset, end: targetOffset + length },
+        admit: async members => {
+          const size = members === set.all ? await source.acquire() : undefined
+          if (size === undefined || size <= args.sourceOffset) return FALL_BACK
+          length = Math.min(length, size - args.sourceOffset)
+          return undefined
+        },
+        step: index =>
+          index === set.arbiter ? token : { fop: 'copy_file_range', args: { ...args, length } },
+        done: copiedBy,
+        failsMidway: true,
+        unstable: true,
+        once: false,
+      })
+      .finally(() => source.release())
+    return reply.ok ? { stat: EMPTY_IATT, ...reply, copied: copiedBy(reply) } : FALL_BACK
+  }
+
+  #mayCopy({ source, target, length }: FopArgs['copy_file_range']): boolean {
+    const set = this.#set
+    if (source.inode.gfid === target.inode.gfid || !exceeds(set.env, 'clientCopyBytes', length))
+      return false
+    if ((target.flags & (OpenFlag.APPEND | OpenFlag.SYNC | OpenFlag.DSYNC)) !== 0) return false
+    return set.up === set.all && set.allSupport(set.all, 'copiesWholeRanges')
   }
 
   #change(ctx: Ctx, inode: Inode, range: RangeClaim, step: Step): Promise<ChangeReply | Failure> {

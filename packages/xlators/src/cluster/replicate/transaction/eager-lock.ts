@@ -188,6 +188,8 @@ export class EagerLock {
     if (this.#users === 1) this.#set.idle.remove(this)
     try {
       const members = this.#held.members
+      const refused = operation.admit && (await operation.admit(members))
+      if (refused !== undefined) return refused
       if (!this.#set.hasQuorum(members)) return NO_QUORUM
       const guarded = this.#held.lock.guard(ctx)
       const replies = await this.#set.onAll(members, (child, index) =>
@@ -233,7 +235,8 @@ export class EagerLock {
     if (refused !== undefined) return refused
     const members = set.up
     const held = (this.#held = new Acquisition(set, this.#owner))
-    if (operation.once) return this.#runAfterWait(ctx, operation, members, NO_CHILDREN)
+    if (operation.once || operation.admit !== undefined)
+      return this.#runAfterWait(ctx, operation, members, NO_CHILDREN)
     const absent = without(set.all, members)
     // On Ashlar bricks the lock itself implies the pre-op.
     held.hasImplicitPreOp = absent === NO_CHILDREN && set.allSupport(members, 'implicitPreOp')
@@ -314,7 +317,9 @@ export class EagerLock {
     const set = this.#set
     const members = this.#held.members
     // A brick that disconnected during the wait for the lock may have had the only good replica.
-    const refused = members === set.all ? undefined : await this.#precheck(ctx, members)
+    const refused =
+      (operation.admit && (await operation.admit(members))) ??
+      (members === set.all ? undefined : await this.#precheck(ctx, members))
     if (refused !== undefined) {
       this.#held.end()
       return refused
@@ -416,7 +421,10 @@ export class EagerLock {
     if (operation.unstable) held.isUnstable = true
     const whole = shortAsFailures(operation, replies)
     const judged = judge('writev', whole, members)
-    if (judged.kind === 'refused') return judged.failure
+    if (judged.kind === 'refused') {
+      if (operation.failsMidway === true) held.abandon()
+      return judged.failure
+    }
     const { done, failed } = judged
     const sources = failed === NO_CHILDREN ? 'good' : await this.#judgeSources(ctx, done, whole)
     const verdict = verdictOn(set, { replies: whole, done, failed, sources })

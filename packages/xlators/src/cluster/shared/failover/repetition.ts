@@ -20,6 +20,7 @@ export interface Args {
   readonly oldloc?: Loc
   readonly newloc?: Loc
   readonly fd?: Fd
+  readonly target?: Fd | string
   readonly flags?: number
   readonly steps?: readonly Step[]
   readonly flock?: { readonly type: number }

@@ -43,8 +43,10 @@ const REPEAT_MS = 1000
 /** A fop is no longer repeated when bricks have come back so often since it began. */
 const RETURNS_MAX = 32
 
-function subjectsOf(fop: FopName, { loc, oldloc, newloc, fd, steps }: Args): Gfid[] {
+function subjectsOf(fop: FopName, { loc, oldloc, newloc, fd, target, steps }: Args): Gfid[] {
   if (steps !== undefined) return steps.flatMap(step => subjectsOf(step.fop, step.args as Args))
+  // The target of a copy is an fd, and that of a symbolic link a path.
+  if (typeof target === 'object') return [target.inode.gfid]
   const locs = [loc, oldloc, newloc].filter(each => each !== undefined)
   const parents =
     kindOf(fop) === 'creation' || kindOf(fop) === 'removal'
