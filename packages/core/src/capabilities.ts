@@ -62,6 +62,8 @@ export const NO_CAPABILITIES = {
   checksLockOwners: false,
   /** copy_file_range copies less than requested only at the source's end or on a full disk, whatever the file system. */
   copiesWholeRanges: false,
+  /** In a compound, an fxattrop that follows a short write fails with ENOSPC. */
+  countsOnlyWholeWrites: false,
   /** A lookup serves `UNLOCKED_MS`. */
   reportsUnlockedTime: false,
   /** The brick serves `UNINDEXED_COUNT`. */

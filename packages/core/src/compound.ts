@@ -11,7 +11,7 @@
  *   connection broke, any of them may have.
  * - A step may be a blocking lock, which the caller's signal cannot cancel.
  * - Put `readv` and `writev` last: a step after them costs another round trip. The exceptions are a
- *   non-blocking inodelk and a setattr after a write.
+ *   non-blocking inodelk, a setattr and an fxattrop after a write.
  */
 
 import { Errno } from './errno.ts'

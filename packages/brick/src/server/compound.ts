@@ -69,6 +69,7 @@ export async function runCompound(call: CompoundCall): Promise<CompoundReply | F
   if (waits && steps.some(({ row }) => row === P.WRITE)) return failure(Errno.EINVAL)
   const replies: CompoundStepReply[] = []
   let content = COMPOUND_CONTENT_BYTES
+  let isShort = false
   for (const { row, credential, args } of steps) {
     const handler = handlerOf(row, session)
     let caller = ctx
@@ -84,6 +85,11 @@ export async function runCompound(call: CompoundCall): Promise<CompoundReply | F
       replies.push({ row, reply: structureOf(row, problem) })
       break
     }
+    // Disperse stores a file's size in this way, and no fragment may be shorter than its size implies.
+    if (row === P.FXATTROP && isShort) {
+      replies.push({ row, reply: structureOf(row, failure(Errno.ENOSPC)) })
+      break
+    }
     liveness.running(session, row, args, credential ?? call.credential)
     const resolved = resolveFds(args, step => openedBy(replies[step])) as { xdata?: Dict }
     const asked =
@@ -97,6 +103,8 @@ export async function runCompound(call: CompoundCall): Promise<CompoundReply | F
       replies.push({ row, reply })
       if (row === P.LOOKUP) content -= contentIn((reply as { xdata?: Dict }).xdata)
       if ((reply as FopStatus).ret < 0) break
+      if (row === P.WRITE)
+        isShort = (reply as FopStatus).ret < (args as { data: Buffer }).data.length
     } finally {
       if (works) session.ended()
     }

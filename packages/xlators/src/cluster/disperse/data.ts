@@ -34,7 +34,7 @@ import { failuresIn, succeeded, whose, worstOf } from '../shared/replies.ts'
 import type { Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { Extent } from './eager-lock.ts'
-import { Change, type InodeLock } from './inode-lock.ts'
+import { Change, type InodeLock, type WriteFragment } from './inode-lock.ts'
 import { readStripes, type StripeRequest, writeStripes } from './stripes.ts'
 import { type Call, EVERYTHING, READ_ALL, type Transactions } from './transactions.ts'
 import { SYNCHRONOUS } from './undo/appending.ts'
@@ -52,6 +52,7 @@ interface Write {
   readonly offset: number
   readonly flags: number
   readonly xdata?: Dict | undefined
+  readonly send?: WriteFragment
 }
 
 /** What a data change needs before it runs. */
@@ -119,7 +120,7 @@ export class DataFops {
     // A partial stripe is read first. A write that overtook this one at the end of the file would
     // leave a hole if this one then failed with EDQUOT.
     const extent = (lock: InodeLock): Extent => {
-      if (beginsAppending(lock)) return EVERYTHING
+      if (beginsAppending(lock) || isFirst(lock)) return EVERYTHING
       return own.end - own.start > data.length && args.offset + data.length > lock.size
         ? { ...own, end: EVERYTHING.end }
         : own
@@ -129,15 +130,21 @@ export class DataFops {
     const from = (lock: InodeLock): number => (synchronous ? SYNCHRONOUS : offsetIn(lock))
     const beginsAppending = (lock: InodeLock): boolean =>
       lock.undo.synced && lock.appending.pays(from(lock), offsetIn(lock) + data.length, lock.size)
+    const isFirst = (lock: InodeLock): boolean =>
+      from(lock) === 0 && data.length > 0 && lock.takesFirstWrite
     const body = async (lock: InodeLock, isAlone: boolean): Promise<Reply<'writev'>> => {
       const offset = offsetIn(lock)
       const { members } = lock
       const write = { fd, data, offset, flags, xdata }
       const begins = isAlone && beginsAppending(lock)
       lock.appending.wrote(!synchronous && offset + data.length > lock.size)
-      const reply = await (begins
-        ? this.#beginAppending(ctx, lock, write)
-        : this.#write(ctx, lock, write))
+      let reply: Reply<'writev'>
+      if (begins) reply = await this.#beginAppending(ctx, lock, write)
+      else if (isAlone && isFirst(lock))
+        reply = await lock.firstWrite(data.length, send =>
+          this.#write(ctx, lock, { send, ...write }),
+        )
+      else reply = await this.#write(ctx, lock, write)
       if (!reply.ok) return reply
       const grows = data.length > 0 && offset + data.length > lock.size
       if (grows) lock.size = offset + data.length
@@ -526,24 +533,32 @@ export class DataFops {
 
     for (const at of lock.stripes.keys()) if (at >= start && at < stop) lock.stripes.delete(at)
     const reply = await lock.undo.numbered(xdata, tagged =>
-      this.#send(lock, {
-        ctx: lock.handle.guard(ctx),
-        fd,
-        offset: start,
-        data,
-        flags,
-        xdata: tagged,
-      }),
+      this.#send(
+        lock,
+        {
+          ctx: lock.handle.guard(ctx),
+          fd,
+          offset: start,
+          data,
+          flags,
+          xdata: tagged,
+        },
+        write.send,
+      ),
     )
     if (reply.ok && end < stop) this.#cache(lock, stop - stripeBytes, stripeAt(stop - stripeBytes))
     merged?.release?.()
     return reply
   }
 
-  async #send(lock: InodeLock, request: StripeRequest): Promise<Reply<'writev'>> {
+  async #send(
+    lock: InodeLock,
+    request: StripeRequest,
+    send?: WriteFragment,
+  ): Promise<Reply<'writev'>> {
     const set = this.#set
     const { ctx, xdata } = request
-    const replies = await writeStripes(set, lock.members, request)
+    const replies = await writeStripes(set, lock.members, request, send)
     const reply = this.#transactions.settle([lock], replies)
     lock.undo.written(replies)
     if (!reply.ok && mayLoseData('writev', reply)) {

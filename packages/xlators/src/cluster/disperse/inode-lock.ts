@@ -15,7 +15,10 @@ import {
   assert,
   type Ctx,
   Dict,
+  Errno,
   type Failure,
+  failure,
+  type FopArgs,
   type Inode,
   isGone,
   LockHandle,
@@ -23,23 +26,26 @@ import {
   OpenFlag,
   type Reply,
   S_IFREG,
+  type Subvolume,
   SYNC_BATCHED,
 } from '@ashlar/core'
 import {
   type ChildMask,
   type Delta,
+  encodeDelta,
   fragmentBytes,
   type FragmentState,
+  type FragmentStates,
   has,
   indices,
   isZeroPair,
   NO_CHILDREN,
+  only,
   type Pair,
   pairDifference,
-  resolveFragments,
   type Resolved,
+  resolveFragments,
   SessionAction,
-  type FragmentStates,
   UNDO_KEY,
   versionStep,
   where,
@@ -59,6 +65,13 @@ import type { UndoSession } from './undo/session.ts'
  */
 export const Change = { NONE: ZERO_PAIR, READ: [0, 0], DATA: [1, 1], METADATA: [0, 1] } as const
 export type Change = Pair
+
+/** Sends one brick's write. */
+export type WriteFragment = (
+  child: Subvolume,
+  ctx: Ctx,
+  args: FopArgs['writev'],
+) => Promise<Reply<'writev'>>
 
 const NO_STRIPES: ReadonlySet<number> = new Set()
 export const BATCHED = new Dict().setInt(SYNC_BATCHED, 1)
@@ -201,6 +214,14 @@ export class InodeLock {
     return isZeroPair(this.#mark) && this.#changes === 0
   }
 
+  /** The file has never been changed, and every brick can store its first data and size with one message. */
+  get takesFirstWrite(): boolean {
+    const set = this.#set
+    if (!isZeroPair(this.#version) || this.size > 0 || this.#changes > 0 || this.suspect)
+      return false
+    return this.good === set.all && set.allSupport(set.all, 'countsOnlyWholeWrites')
+  }
+
   /** Some fragment may be longer than the size requires. */
   get oversized(): boolean {
     const expected = fragmentBytes(this.#set, this.initial.size)
@@ -281,6 +302,42 @@ export class InodeLock {
       await this.#endingSession(this.#replaceSession(ZERO_PAIR, appends))
       return this.#store(false)
     })
+  }
+
+  /**
+   * Runs a write whose post-op follows in the same compound. A brick stores the size and the first version
+   * only after its whole fragment, so any bricks that agree on them have the data. The caller has claimed
+   * the whole file, and `takesFirstWrite` holds.
+   */
+  async firstWrite(
+    size: number,
+    write: (send: WriteFragment) => Promise<Reply<'writev'>>,
+  ): Promise<Reply<'writev'>> {
+    const set = this.#set
+    const version = this.#mark
+    const versionKey = this.#versionKey
+    const postOp = { ...set.xattropStep(this.inode, encodeDelta({ version, size })), ctx: this.ctx }
+    let stored = NO_CHILDREN
+    let doubtful = NO_CHILDREN
+    const reply = await write(async (child, ctx, args) => {
+      const sent = await child.compound(ctx, { steps: [{ fop: 'writev', args }, postOp] })
+      const [written = failure(Errno.EIO), update] = (sent.ok ? sent.replies : [sent]) as [
+        Reply<'writev'>?,
+        Reply<'fxattrop'>?,
+      ]
+      if (update?.ok === true) stored |= only(child.index)
+      else if (!sent.ok || (written.ok && written.written === args.data.length))
+        doubtful |= only(child.index)
+      return written
+    })
+    this.drop(doubtful)
+    if (reply.ok) {
+      this.#version = version
+      this.#versioned = versionKey
+      this.size = this.#storedSize = size
+    } else
+      await this.#add(stored, () => ({ version: pairDifference(ZERO_PAIR, version), size: -size }))
+    return reply
   }
 
   /** The post-op. Concurrent callers share one update. */

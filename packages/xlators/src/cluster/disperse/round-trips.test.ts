@@ -96,7 +96,7 @@ test.each([
   {
     name: 'compounds',
     create: [1, 6],
-    firstWrite: [2, 12],
+    firstWrite: [1, 6],
     rmdir: [2, 12],
   },
   {
@@ -116,6 +116,7 @@ test.each([
     vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({
       ...ALL_CAPABILITIES,
       stepsAfterWrite: false,
+      countsOnlyWholeWrites: false,
       checksRmdirFirst: false,
     })
   if (name === 'plain fops')

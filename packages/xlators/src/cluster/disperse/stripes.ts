@@ -20,7 +20,7 @@ import { whose } from '../shared/replies.ts'
 import { decodeVerified } from './code/verify.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
-import type { InodeLock } from './inode-lock.ts'
+import type { InodeLock, WriteFragment } from './inode-lock.ts'
 
 export interface StripeRequest {
   readonly ctx: Ctx
@@ -112,6 +112,7 @@ export async function writeStripes(
   set: DisperseSet,
   bricks: ChildMask,
   { ctx, fd, offset, data, flags = 0, xdata }: StripeRequest,
+  write: WriteFragment = (child, caller, args) => child.writev(caller, args),
 ): Promise<(Reply<'writev'> | undefined)[]> {
   assert(offset % set.stripeBytes === 0, 'unaligned write of stripes')
   const length = data.length / set.dataCount
@@ -127,7 +128,7 @@ export async function writeStripes(
     release: () => void (--references === 0 && release?.()),
   }
   const replies = await set.onAll(bricks, async (child, index) => {
-    const reply = await child.writev(ctx, {
+    const reply = await write(child, ctx, {
       fd,
       data: fragments[index] as Buffer,
       offset: offset / set.dataCount,

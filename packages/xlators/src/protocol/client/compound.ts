@@ -38,7 +38,12 @@ import { holdOpen } from './release.ts'
 
 const { WRITE } = fopProgram.procedures
 /** The fops that may follow a write in its record. */
-const AFTER_WRITE: ReadonlySet<PlainFop> = new Set<PlainFop>(['inodelk', 'setattr', 'fsetattr'])
+const AFTER_WRITE: ReadonlySet<PlainFop> = new Set<PlainFop>([
+  'inodelk',
+  'setattr',
+  'fsetattr',
+  'fxattrop',
+])
 
 /** The requests collected for one record, and the callbacks for their replies. */
 export class Collected {

@@ -16,6 +16,7 @@ const LISTED_ONLY = [
   'changeRecords',
   'checksLockOwners',
   'copiesWholeRanges',
+  'countsOnlyWholeWrites',
   'reportsUnlockedTime',
   'countsUnindexed',
   'honoursPrivileges',
