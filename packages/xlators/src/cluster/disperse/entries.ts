@@ -42,7 +42,7 @@ import type { DisperseSet } from './disperse-set.ts'
 import { failoverRules } from './failover-rules.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
 import type { Inspector } from './inspect.ts'
-import { NewFileLock } from './new-file-lock.ts'
+import { OptionalLock } from './optional-lock.ts'
 import { type ChangeCall, EVERYTHING, type Transactions } from './transactions.ts'
 
 /** Attempts to remove a directory that other clients keep replacing; then EBUSY. */
@@ -65,7 +65,7 @@ export class EntryFops {
     const pending = this.#lockFor(ctx, args)
     if (pending === undefined)
       return this.#make(ctx, args, (child, guarded) => child.create(guarded, request))
-    return this.#transactions.creating(pending, () =>
+    return this.#transactions.trying([pending], () =>
       this.#make(ctx, args, (child, guarded) => pending.create(child, guarded, request)),
     )
   }
@@ -159,6 +159,7 @@ export class EntryFops {
     const set = this.#set
     const checked = indices(set.up).every(index => set.supports(index, 'checksRmdirFirst'))
     if (linked && isDirectory && meant === gfid && checked) {
+      await this.#tryBothLocks(ctx, args.loc)
       // The bricks check that the name still belongs to the locked directory, which saves a lookup.
       const xdata = (args.xdata?.clone() ?? new Dict()).setGfid(RMDIR_GFID, gfid)
       const reply = await this.#locked(ctx, [args.loc], gfid, locks =>
@@ -204,14 +205,37 @@ export class EntryFops {
   }
 
   /** Undefined unless the new file is likely to be written, and its lock costs no round trip. */
-  #lockFor(ctx: Ctx, { loc, flags, xdata }: FopArgs['create']): NewFileLock | undefined {
+  #lockFor(ctx: Ctx, { loc, flags, xdata }: FopArgs['create']): OptionalLock | undefined {
     const set = this.#set
     const gfid = xdata?.getGfid('gfid-req')
     const writes = (flags & (OpenFlag.WRONLY | OpenFlag.RDWR)) !== 0
     if (gfid === undefined || !writes || loc.inode.linked) return undefined
     if (!set.options['eager-lock'] || set.up !== set.all || !set.allSupport(set.all, 'compounds'))
       return undefined
-    return new NewFileLock(set, ctx, gfid)
+    // Not in the inode table: the caller links its own inode, and only if the create succeeds.
+    const inode = Object.assign(set.self.inodes.create(), { gfid, type: S_IFREG })
+    return new OptionalLock(set, ctx, inode, Change.DATA)
+  }
+
+  /** Tries the locks of a directory and its parent with one message, if this client has neither. Idle locks yield to any waiter. */
+  async #tryBothLocks(ctx: Ctx, { inode, parent }: Loc): Promise<void> {
+    const set = this.#set
+    const transactions = this.#transactions
+    if (parent?.isDirectory !== true || !set.options['other-eager-lock'] || set.up !== set.all)
+      return
+    if (!transactions.isUnlocked(parent) || !transactions.isUnlocked(inode)) return
+    const ofParent = new OptionalLock(set, ctx, parent, Change.DATA)
+    const ofVictim = new OptionalLock(set, ctx, inode, Change.NONE)
+    const steps = [...ofParent.steps, ...ofVictim.steps]
+    await transactions.trying([ofParent, ofVictim], async () => {
+      await set.onAll(set.all, async (child, index) => {
+        const reply = await child.compound(ctx, { steps })
+        if (!reply.ok) return
+        ofParent.replied(index, reply.replies)
+        ofVictim.replied(index, reply.replies.slice(ofParent.steps.length))
+      })
+      return { ok: true }
+    })
   }
 
   async #make(

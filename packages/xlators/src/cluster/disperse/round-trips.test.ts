@@ -142,6 +142,25 @@ test.each([
   expect({ create, firstWrite, rmdir }).toEqual(expected)
 })
 
+test.each([false, true])(
+  'rmdir tries both locks with one message (contended: %s)',
+  async contended => {
+    await start()
+    const loc = await volume.present('/dir')
+    await sweep()
+    let refusals = 1
+    if (contended)
+      client
+        .faultInjector(1)
+        .interfere(fop => (fop === 'inodelk' && refusals-- > 0 ? failure(Errno.EAGAIN) : undefined))
+
+    const [rounds, messages] = await cost(() => volume.top.rmdir(volume.ctx, { loc, xflags: 0 }))
+    expect(rounds === 2 && messages === 12).toBe(!contended)
+    await sweep()
+    expect(pendingHeals()).toEqual(Array(BRICKS).fill(0))
+  },
+)
+
 test('a stat goes to all bricks while their times differ', async () => {
   await start()
   await sweep()

@@ -25,7 +25,7 @@ import { groupReplies, type Replies, type Success, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { EagerLock, type Extent } from './eager-lock.ts'
 import { Change, type InodeLock } from './inode-lock.ts'
-import type { NewFileLock } from './new-file-lock.ts'
+import type { OptionalLock } from './optional-lock.ts'
 import { AbandonedFiles } from './undo/abandoned-files.ts'
 import { takeLock } from './undo/recovery.ts'
 
@@ -39,7 +39,7 @@ export type ChangeCall<R> = (child: Subvolume, ctx: Ctx) => Promise<R | Failure>
 export class Transactions {
   readonly #set: DisperseSet
   readonly #locks = new Map<Gfid, EagerLock>()
-  readonly #creating = new Map<Gfid, NewFileLock>()
+  readonly #trying = new Map<Gfid, OptionalLock>()
   readonly #abandoned: AbandonedFiles
   readonly #idleFiles: IdleSweep
   readonly #idleOthers: IdleSweep
@@ -68,23 +68,32 @@ export class Transactions {
     return this.holds(inode) && lock?.good === this.#set.all && !lock.suspect
   }
 
-  /** Runs `create`, which also takes the new file's lock, and keeps that as an eager lock. */
-  async creating<R extends Success>(
-    pending: NewFileLock,
-    create: () => Promise<R | Failure>,
+  /** This client neither holds nor requests the inode's lock. */
+  isUnlocked({ gfid }: Inode): boolean {
+    return !this.#locks.has(gfid) && !this.#trying.has(gfid)
+  }
+
+  /** Runs `send`, which also tries the locks, and keeps those as eager locks that every brick has granted. */
+  async trying<R extends Success>(
+    locks: readonly OptionalLock[],
+    send: () => Promise<R | Failure>,
   ): Promise<R | Failure> {
-    const { gfid } = pending
-    this.#creating.set(gfid, pending)
-    const reply = await create().finally(() => this.#creating.delete(gfid))
-    // Another operation of this client may have found the file, and be waiting for its lock.
-    const lock = reply.ok && !this.#locks.has(gfid) ? pending.complete() : undefined
-    if (lock === undefined) {
-      await pending.abandon()
-      return reply
+    for (const pending of locks) this.#trying.set(pending.gfid, pending)
+    const reply = await send().finally(() => {
+      for (const { gfid } of locks) this.#trying.delete(gfid)
+    })
+    const abandoned: Promise<void>[] = []
+    for (const pending of locks) {
+      // Another operation of this client may have found the inode, and be waiting for its lock.
+      const lock = reply.ok && !this.#locks.has(pending.gfid) ? pending.complete() : undefined
+      if (lock === undefined) abandoned.push(pending.abandon())
+      else {
+        const eager = this.#open(lock.inode, lock)
+        eager.enter()
+        eager.leave()
+      }
     }
-    const eager = this.#open(lock.inode, lock)
-    eager.enter()
-    eager.leave()
+    await Promise.all(abandoned)
     return reply
   }
 
@@ -218,8 +227,8 @@ export class Transactions {
 
   contended(gfid: Gfid): void {
     this.#locks.get(gfid)?.retire()
-    const creating = this.#creating.get(gfid)
-    if (creating !== undefined) creating.contended = true
+    const pending = this.#trying.get(gfid)
+    if (pending !== undefined) pending.contended = true
   }
 
   /** The new brick has none of the locks, and would miss changes for as long as they are held. */
