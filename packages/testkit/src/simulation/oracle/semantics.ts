@@ -275,7 +275,7 @@ export const SEMANTICS: { readonly [F in keyof FopArgs]?: Meaning<F> } = {
     },
     success(context, { oldloc, newloc }, { stat }) {
       // Shard withholds the attributes if the source has become another file.
-      const id = stat.isEmpty ? ANY : idOf(stat.gfid)
+      const id = stat.gfid === NULL_GFID ? ANY : idOf(stat.gfid)
       context.call.writes.set(entryOf(newloc), id)
       // If both names are links of one file nothing is renamed, and the reply does not show that.
       if (!stat.isDirectory && stat.nlink !== 1) context.call.doubtful.add(entryOf(oldloc))
