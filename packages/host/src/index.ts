@@ -53,3 +53,4 @@ export * from './snapshot-task.ts'
 
 export { ToolGraph } from './tool-graph.ts'
 export { releaseMemoryWhenIdle } from './idle-memory.ts'
+export { boundYoungGeneration } from './young-generation.ts'

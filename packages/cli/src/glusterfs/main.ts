@@ -6,6 +6,7 @@
 import { writeFileSync } from 'node:fs'
 import type { Env, Log, TcpAddress } from '@ashlar/core'
 import {
+  boundYoungGeneration,
   type BrickArguments,
   BrickProcess,
   HealProcess,
@@ -116,8 +117,9 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
   if (args.processName === SHARED_PROCESS) return await runDaemon(env, args, sharedDaemon)
   const program = JOB_PROGRAMS.get(args.processName)
   if (program !== undefined) return await runDaemon(env, args, jobDaemon(program))
-  if (brickName === undefined) return await runMount(env, args, script, words)
-  return await runDaemon(env, args, brickDaemon(brickName))
+  if (brickName !== undefined) return await runDaemon(env, args, brickDaemon(brickName))
+  using _young = boundYoungGeneration()
+  return await runMount(env, args, script, words)
 }
 
 function say(stream: NodeJS.WriteStream, text: string, status: number): number {
