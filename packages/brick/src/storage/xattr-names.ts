@@ -21,7 +21,7 @@ const KNOWN_NAMES = [
   ...withEndings('trusted.ec.', 'version dirty size config synced'),
   ...withEndings('trusted.bit-rot.', 'version signature bad-file'),
   ...withEndings('trusted.ashlar.migration.', 'mode verified'),
-  ...withEndings('trusted.glusterfs.dht.', 'linkto mds commithash'),
+  ...withEndings('trusted.glusterfs.dht.', 'linkto mds commithash contested'),
   ...withEndings('trusted.glusterfs.shard.', 'block-size file-size'),
   ...withEndings('trusted.glusterfs.quota.', 'limit-set limit-objects'),
   ...withEndings('system.posix_acl_', 'access default'),

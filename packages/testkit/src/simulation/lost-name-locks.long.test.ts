@@ -66,6 +66,40 @@ it("a rename does not remove the file that has taken its target's name", async (
   expect(nth).toBeGreaterThan(4)
 })
 
+// The source's brick, and whether the target's data is away from its hashed brick.
+it.each([
+  [0, true],
+  [1, false],
+  [2, true],
+])('another client repairs the rename of a client that has died: %s, %s', async (from, isAway) => {
+  const { rig, volume, nameOn, misplaced } = await start({}, 3)
+  const holders = (path: string) =>
+    rig.cluster.bricks
+      .map(brick => rootOf(brick).child(path.slice(1)))
+      .filter(file => file && holdsData(file))
+  let doubled = 0
+  for (let nth = 1; ; nth++) {
+    const [source, target] = [await nameOn(from), isAway ? await misplaced('old') : await nameOn(0)]
+    await rig.finish(Promise.all([volume.write(source, 'new'), volume.write(target, 'old')]))
+    const dying = await rig.cluster.addClient()
+    await rig.pass(300)
+    if (!(await silenceAt(rig, dying, nth, () => dying.volume.rename(source, target)))) break
+    rig.cluster.stopClient(dying, true)
+    setLinks(rig, dying, 'good')
+    await rig.pass(RELEASED_MS)
+    if (holders(target).length > 1) doubled++
+    const reader = await rig.cluster.addClient()
+    await rig.pass(300)
+    const content = await rig.finish(reader.volume.read(target))
+    good(await rig.finish(reader.volume.unlink(target)))
+    expect(await rig.finish(reader.volume.names('/'))).not.toContain(target.slice(1))
+    expect(holders(target)).toEqual([])
+    expect(content === 'old' ? await rig.finish(reader.volume.read(source)) : content).toBe('new')
+    rig.cluster.stopClient(reader, true)
+  }
+  expect(doubled).toBeGreaterThan(0)
+})
+
 it('a migration that has lost its locks keeps the file that another client has renamed and written', async () => {
   let nth = 1
   for (; ; nth++) {

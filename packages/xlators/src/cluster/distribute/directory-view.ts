@@ -4,6 +4,7 @@
  */
 
 import { Dict, Errno, type Gfid, type Iatt, type Reply, type Subvolume } from '@ashlar/core'
+import { CONTESTED_KEY } from './contested-mark.ts'
 import { absentRange, Layout, LAYOUT_BYTES, NO_LAYOUT, parseRange, type Range } from './layout.ts'
 import { LINKTO_BYTES_MAX } from './linkto.ts'
 import type { Distribution } from './volume.ts'
@@ -24,6 +25,7 @@ export function lookupXdata(volume: Distribution, xdata: Dict | undefined): Dict
   return dict
     .setUint(volume.layoutKey, LAYOUT_BYTES)
     .setUint(volume.mdsKey, MDS_BYTES)
+    .setUint(CONTESTED_KEY, 0)
     .setUint('glusterfs.open-fd-count', MDS_BYTES)
 }
 

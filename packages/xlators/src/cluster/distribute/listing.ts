@@ -26,6 +26,8 @@ import {
   WHOLE_LISTING,
 } from '@ashlar/core'
 import { hideMarks } from '@ashlar/formats'
+import { mayKeepName } from './contested-entries.ts'
+import { CONTESTED_KEY } from './contested-mark.ts'
 import { asDirectory } from './directory-stats.ts'
 import { MDS_BYTES } from './directory-view.ts'
 import { overdueNames, revealDirectories } from './hidden-directories.ts'
@@ -61,6 +63,7 @@ export async function readdirp(
   const leased = xdata.delete(NAMES_LEASE)
   const complete = xdata.delete(WHOLE_LISTING)
   if (leased && !volume.single) xdata.setUint(volume.mdsKey, MDS_BYTES)
+  if (!volume.single) xdata.setUint(CONTESTED_KEY, 0)
   if (args.offset === 0n) {
     volume.beginListing(args.fd)
     volume.ahead.rewind(args.fd)
@@ -112,6 +115,9 @@ export async function readdirp(
         const whole = volume.directories.add(args.fd, { index: child.index, entry, askedAt })
         const { stat, dict } = whole ?? NAME_ONLY
         entries.push({ ...entry, stat, dict })
+      } else if (entry.dict?.has(CONTESTED_KEY) === true && isShown(volume, args, child, entry)) {
+        const name = { pargfid: args.fd.inode.gfid, name: entry.name }
+        if (await mayKeepName(volume, ctx, child, name)) entries.push({ ...entry, ...NAME_ONLY })
       } else if ((complete && entry.type === DT_DIR) || isShown(volume, args, child, entry))
         entries.push(shown(volume, child, entry))
       else if (leased) entries.push({ ...entry, stat: EMPTY_IATT, dict: undefined })

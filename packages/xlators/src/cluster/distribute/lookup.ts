@@ -40,6 +40,8 @@ import {
 } from '@ashlar/core'
 import { hideMarks, markedPhase } from '@ashlar/formats'
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
+import { lookupValid } from './contested-entries.ts'
+import { CONTESTED_KEY } from './contested-mark.ts'
 import { leadingStat } from './directory-leader.ts'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
@@ -105,7 +107,7 @@ async function lookupFresh(
     hashed = volume.hashedChild(loc.parent, loc.name)
   }
   if (hashed === undefined) return lookupEverywhere(volume, ctx, args, [])
-  const reply = await hashed.lookup(ctx, args)
+  const reply = await lookupValid(volume, ctx, hashed, args)
   const answer: ChildReply = { child: hashed, reply }
   if (!reply.ok) {
     if (reply.errno === Errno.ENOTCONN || reply.errno === Errno.ENODATA) {
@@ -192,7 +194,7 @@ async function followLinkto(
   const target = linktoTarget(volume, link.reply.xdata)
   if (target === undefined || target === link.child)
     return lookupEverywhere(volume, ctx, args, [link])
-  const reply = await target.lookup(ctx, args)
+  const reply = await lookupValid(volume, ctx, target, args)
   if (
     reply.ok &&
     !reply.stat.isDirectory &&
@@ -212,7 +214,7 @@ async function revalidateFile(
   args: LookupArgs,
   cached: Subvolume,
 ): Promise<Reply<'lookup'>> {
-  const reply = await cached.lookup(ctx, args)
+  const reply = await lookupValid(volume, ctx, cached, args)
   if (reply.ok && !reply.stat.isDirectory && !isLinkto(volume, reply.stat, reply.xdata)) {
     return found(volume, args.loc, cached, reply)
   }
@@ -248,6 +250,7 @@ function visible(volume: Distribution, reply: LookupReply): LookupReply {
   reply.xdata?.delete(volume.linktoKey)
   reply.xdata?.delete(volume.commitHashKey)
   reply.xdata?.delete(volume.mdsKey)
+  reply.xdata?.delete(CONTESTED_KEY)
   reply.xdata?.delete('glusterfs.open-fd-count')
   return reply
 }
@@ -263,7 +266,7 @@ async function lookupOthers(
   const others = await Promise.all(
     volume.children
       .filter(child => !asked.has(child))
-      .map(async child => ({ child, reply: await child.lookup(ctx, args) })),
+      .map(async child => ({ child, reply: await lookupValid(volume, ctx, child, args) })),
   )
   return [...known, ...others].sort((one, other) => one.child.index - other.child.index)
 }

@@ -15,7 +15,7 @@ import {
   failure,
   type Failure,
   type FopArgs,
-  type Gfid,
+  type Iatt,
   type Inode,
   isExclusive,
   isGone,
@@ -26,6 +26,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { finishAbandoned } from './abandoned-migration.ts'
+import { type ContestedEntry, contestedEntry } from './contested-mark.ts'
 import { parentLoc } from './directories.ts'
 import { lookupXdata } from './directory-view.ts'
 import type { HeldLocks, Work } from './held-locks.ts'
@@ -50,11 +51,9 @@ export interface Places {
   readonly targetCached: Subvolume | undefined
   readonly targetHashed: Subvolume
   /** The file that has the target name now. */
-  readonly targetGfid?: Gfid
-  /**
-   * The source's owner. Its linkto files need the same owner to be renamed in a sticky directory.
-   */
-  readonly owner?: { readonly uid: number; readonly gid: number }
+  readonly target?: Iatt
+  /** Its linkto files need the same owner, to be renamed in a sticky directory. */
+  readonly source?: Iatt
   /** The target name does not exist on its hashed subvolume, not even as a linkto file. */
   readonly free?: boolean
 }
@@ -145,14 +144,17 @@ function access(on: Subvolume, entry: Loc): Work {
   return { on, step: { fop: 'access', args: { loc: parentLoc(entry), mask: WRITE_AND_ENTER } } }
 }
 
-/** Returns the current places, or the result of a rename that needs no change or must fail. */
+/**
+ * Returns the current places, or the result of a rename that needs no change or must fail. `contested`: an
+ * earlier rename was interrupted, and the caller must settle that entry first.
+ */
 export async function settle(
   volume: Distribution,
   ctx: Ctx,
   args: RenameArgs,
   places: Places,
   asked: { checks: RenameChecks; locks: HeldLocks },
-): Promise<Places | { same: LookupReply } | Failure> {
+): Promise<Places | { same: LookupReply } | { contested: ContestedEntry } | Failure> {
   const { target } = asked.checks
   const { source, there, range, forbidden } = await asked.checks.answers(asked.locks)
   // Rebalance may have migrated the source, or changed the layout of the target's directory.
@@ -164,11 +166,16 @@ export async function settle(
   const file = { inode: args.oldloc.inode, source: places.sourceCached }
   const moved = await finishAbandoned(volume, ctx, file, source)
   if (moved !== undefined) return 'ok' in moved ? moved : stalePlaces(Errno.EBUSY)
-  const { uid, gid } = source.stat
-  const settled: Places = { ...places, owner: { uid, gid } }
+  const settled: Places = { ...places, source: source.stat }
   if (forbidden !== undefined) return forbidden
   if (isStickyProtected(ctx, source) || (there.ok && isStickyProtected(ctx, there)))
     return failure(Errno.EPERM)
+  const contested =
+    contestedEntry(volume, places.sourceCached, source.stat, source.xdata) ??
+    (there.ok
+      ? contestedEntry(volume, places.targetCached ?? places.targetHashed, there.stat, there.xdata)
+      : undefined)
+  if (contested !== undefined) return { contested }
   const root = internalCtx(ctx)
   if (!there.ok) {
     if (there.errno !== Errno.ENOENT) return there
@@ -183,7 +190,7 @@ export async function settle(
   }
   if (!isLinkto(volume, there.stat, there.xdata)) {
     const targetCached = places.targetCached ?? places.targetHashed
-    return { ...settled, targetCached, targetGfid: there.stat.gfid }
+    return { ...settled, targetCached, target: there.stat }
   }
   return followTarget(volume, root, args, target, settled)
 }
@@ -246,5 +253,5 @@ async function followTarget(
     return reply.errno === Errno.ENOENT ? { ...places, targetCached: undefined } : reply
   if (reply.stat.isDirectory) return overDirectory(args)
   const targetCached = volume.states.get(target.inode)?.cached
-  return { ...places, targetCached, targetGfid: reply.stat.gfid }
+  return { ...places, targetCached, target: reply.stat }
 }

@@ -8,6 +8,8 @@
  *   no target   linkto file on DH, rename on SC
  *   otherwise   link the target name on SC, rename a linkto file over it on DH, unlink the old name
  *
+ * While two files have the target's name, they are marked (rename-marks.ts).
+ *
  * A step is synced before a step on another subvolume depends on it. Otherwise a power failure of one
  * server could leave the name with neither file, or with both. A rename within one subvolume syncs nothing.
  */
@@ -31,9 +33,12 @@ import {
   type Subvolume,
   unguarded,
 } from '@ashlar/core'
+import { lookupName } from './contested-entries.ts'
+import { contestedEntry, isSameName } from './contested-mark.ts'
 import type { HeldLocks } from './held-locks.ts'
 import { makeLinkto, removeLinkto } from './linkto.ts'
 import type { Places } from './rename-check.ts'
+import { RenameMarks } from './rename-marks.ts'
 import { rollBackLink, rollBackRename } from './rename-undo.ts'
 import { tidy } from './directory-rename.ts'
 import { type FailedStep, failedUnlink, recoverLater, unlinkOnly } from './rename-recovery.ts'
@@ -85,6 +90,7 @@ class Rename {
   readonly #root: Ctx
   readonly #args: RenameArgs
   readonly #places: Places
+  readonly #marks: RenameMarks
   #reply: RenameReply | undefined
 
   constructor(volume: Distribution, ctx: Ctx, args: RenameArgs, places: Places) {
@@ -94,6 +100,7 @@ class Rename {
     // A subvolume may lack the lock of the source's name. A late request must not move another client's file there.
     this.#args = renameOnly(args, args.oldloc.gfid)
     this.#places = places
+    this.#marks = new RenameMarks(volume, ctx, args, places)
   }
 
   async run(steps: readonly Step[]): Promise<Reply<'rename'>> {
@@ -103,9 +110,12 @@ class Rename {
       const failed = 'ok' in result ? { failure: result, open: false } : result
       const isRolledBack = !failed.open && (await rollBack?.()) === true
       await cleanUp?.(isRolledBack)
-      if (!isRolledBack) recoverLater(this.#volume, unguarded(this.#ctx), this.#args, this.#places)
+      const left = this.#marks.entries.filter(each => !isRolledBack || each.modified !== undefined)
+      recoverLater(this.#volume, unguarded(this.#ctx), left)
       return failed.failure
     }
+    // The target lives on under other names. If this fails, their next lookup removes the mark.
+    if ((this.#places.target?.nlink ?? 0) > 1) await this.#marks.unmark('target')
     assert(this.#reply !== undefined, 'one step of a rename provides its reply')
     return tidy(this.#reply)
   }
@@ -133,6 +143,7 @@ class Rename {
         run: async () => (prepares ? forceLinkto(volume, root, args.oldloc, places) : undefined),
         rollBack: NOTHING_CHANGED,
       },
+      { run: () => this.#marks.markTarget(separateTarget(places)), rollBack: NOTHING_CHANGED },
       {
         run: async () => failureOf('rename', this.#keep(await sourceCached.rename(ctx, args))),
         rollBack: NOTHING_CHANGED,
@@ -141,7 +152,8 @@ class Rename {
       { run: () => this.#sync(sourceCached, args.newloc), cleanUp },
       {
         run: () => dropTarget(root, args, places),
-        rollBack: () => rollBackRename(volume, root, args, places),
+        rollBack: async () =>
+          (await this.#marks.keepTarget()) && rollBackRename(volume, root, args, places),
         cleanUp,
       },
       { run: finish },
@@ -150,7 +162,8 @@ class Rename {
 
   /** Creates the linkto file of a free target, which needs no atomic replacement. */
   reserveTarget(): Promise<Failure | undefined> {
-    const [volume, ctx, , { oldloc, newloc }, { sourceCached, targetHashed, owner }] = this.#parts
+    const [volume, ctx, , { oldloc, newloc }, { sourceCached, targetHashed, source: owner }] =
+      this.#parts
     const loc = { ...newloc, inode: oldloc.inode }
     const request = { loc, gfid: oldloc.gfid, on: targetHashed, to: sourceCached }
     return makeLinkto(volume, ctx, owner === undefined ? request : { ...request, owner })
@@ -192,9 +205,16 @@ class Rename {
       prepares && removeLinkto(ctx, oldloc, targetHashed)
     const unlinkTarget = async (): Promise<boolean> =>
       (await sourceCached.unlink(root, unlinkOnly(newloc, oldloc.gfid))).ok
+    const mark = async (): Promise<Failure | undefined> => {
+      const [source, target] = await Promise.all([
+        this.#marks.markSource(),
+        this.#marks.markTarget(separateTarget(places)),
+      ])
+      return source ?? target
+    }
     let moved: RenameReply | undefined
     const move = async (): Promise<FailedStep | undefined> => {
-      const reply = await moveLinkto(volume, ctx, args, places)
+      const reply = await moveLinkto(volume, ctx, args, places, this.#marks)
       if (reply?.ok === false) return failureOf('rename', reply)
       moved = reply
       return undefined
@@ -226,20 +246,24 @@ class Rename {
         run: async () => (prepares ? forceLinkto(volume, ctx, oldloc, places) : undefined),
         rollBack: NOTHING_CHANGED,
       },
+      { run: mark, rollBack: NOTHING_CHANGED, cleanUp },
       { run: () => this.#link(), rollBack: NOTHING_CHANGED, cleanUp },
       { run: () => this.#sync(sourceCached, newloc), rollBack: unlinkTarget, cleanUp },
       // After an unknown outcome the old target may be gone, and the link is then the only file with the name.
       { run: move, rollBack: unlinkTarget, cleanUp },
       { run: () => this.#sync(targetHashed, newloc) },
+      { run: () => this.#marks.unmark('source') },
       {
         run: unlinkOldName,
-        rollBack: () => rollBackLink(volume, root, args, places, false),
+        rollBack: async () =>
+          (await this.#marks.keepTarget()) && rollBackLink(volume, root, args, places, false),
         // The file now has both names; the old target must not remain under one of them.
         cleanUp: async isRolledBack => isRolledBack || dropTarget(root, args, places),
       },
       {
         run: () => dropTarget(root, args, places),
-        rollBack: () => rollBackLink(volume, root, args, places, true),
+        rollBack: async () =>
+          (await this.#marks.keepTarget()) && rollBackLink(volume, root, args, places, true),
       },
       { run: finish },
     ]
@@ -254,7 +278,7 @@ class Rename {
       .setString('force-replace', 'yes')
     let linked = await sourceCached.link(root, { oldloc, newloc, xdata })
     const taken = !linked.ok && linked.errno === Errno.EEXIST
-    if (taken && (await dropHidden(root, sourceCached, newloc)))
+    if (taken && (await this.#dropHidden()))
       linked = await sourceCached.link(root, { oldloc, newloc, xdata })
     if (!linked.ok) return failureOf('link', linked)
     this.#reply = {
@@ -266,6 +290,24 @@ class Rename {
       postnewparent: linked.postparent,
     }
     return undefined
+  }
+
+  /**
+   * Removes the entry that an interrupted rename has left under the target name. A file's last link
+   * must be marked for that. Returns true if the name is free now.
+   */
+  async #dropHidden(): Promise<boolean> {
+    const [volume, , root, { newloc }, { sourceCached: on, targetHashed, target }] = this.#parts
+    const there = await lookupName(volume, root, on, newloc)
+    if (!there.ok || there.stat.isDirectory) return false
+    const { gfid, nlink } = there.stat
+    if (nlink < 2) {
+      const mark = contestedEntry(volume, on, there.stat, there.xdata)
+      if (!isSameName(mark, newloc)) return false
+      if (target?.gfid === gfid || (await this.#sync(targetHashed, newloc)) !== undefined)
+        return false
+    }
+    return (await on.unlink(root, unlinkOnly({ ...newInodeLoc(newloc), gfid }, gfid))).ok
   }
 
   #keep(reply: Reply<'rename'>): Failure | undefined {
@@ -288,17 +330,6 @@ function failureOf(fop: 'link' | 'rename', failed: Failure | undefined): FailedS
 }
 
 /**
- * Removes a link that an interrupted rename has left under the target name. A file's last link is
- * never removed. Returns true if the name is free now.
- */
-async function dropHidden(root: Ctx, on: Subvolume, name: Loc): Promise<boolean> {
-  const loc = newInodeLoc(name)
-  const there = await on.lookup(root, { loc })
-  if (!there.ok || there.stat.isDirectory || there.stat.nlink < 2) return false
-  return (await on.unlink(root, unlinkOnly({ ...loc, gfid: there.stat.gfid }, there.stat.gfid))).ok
-}
-
-/**
  * Renames the linkto file to the target name, or recreates it if it is missing: the data file
  * already has that name. Returns undefined after recreating it.
  */
@@ -307,6 +338,7 @@ async function moveLinkto(
   ctx: Ctx,
   args: RenameArgs,
   places: Places,
+  marks: RenameMarks,
 ): Promise<RenameReply | Failure | undefined> {
   const { targetCached, targetHashed } = places
   const moved = await targetHashed.rename(ctx, args)
@@ -317,6 +349,8 @@ async function moveLinkto(
     path: args.newloc.path,
     errno: moved.errno,
   })
+  // The name is missing for a moment, which must not condemn the marked target.
+  if (!(await marks.keepTarget())) return moved
   const failed = await forceLinkto(volume, ctx, renamedLoc(args), places)
   return failed === undefined ? undefined : moved
 }
@@ -326,7 +360,7 @@ function forceLinkto(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
-  { sourceCached, targetHashed, owner }: Places,
+  { sourceCached, targetHashed, source: owner }: Places,
 ): Promise<Failure | undefined> {
   const request = { loc, gfid: loc.gfid, on: targetHashed, to: sourceCached, force: true }
   return makeLinkto(volume, ctx, owner === undefined ? request : { ...request, owner })
@@ -379,6 +413,6 @@ async function dropTarget(
 ): Promise<FailedStep | undefined> {
   const targetCached = separateTarget(places)
   if (targetCached === undefined) return undefined
-  const removed = await targetCached.unlink(ctx, unlinkOnly(newloc, places.targetGfid))
+  const removed = await targetCached.unlink(ctx, unlinkOnly(newloc, places.target?.gfid))
   return failedUnlink(ctx, targetCached, newloc, removed)
 }

@@ -61,13 +61,13 @@ async function restoreTargetLinkto(
   volume: Distribution,
   root: Ctx,
   newloc: RenameArgs['newloc'],
-  { targetCached, targetHashed, targetGfid }: Places,
+  { targetCached, targetHashed, target }: Places,
 ): Promise<void> {
-  if (targetCached === undefined || targetGfid === undefined) {
+  if (targetCached === undefined || target === undefined) {
     await removeLinkto(root, newloc, targetHashed)
     return
   }
-  const link = { loc: newInodeLoc(newloc), gfid: targetGfid, on: targetHashed, to: targetCached }
+  const link = { loc: newInodeLoc(newloc), gfid: target.gfid, on: targetHashed, to: targetCached }
   report(volume, newloc.path, await makeLinkto(volume, root, { ...link, force: true }))
 }
 

@@ -9,6 +9,7 @@ import {
   Errno,
   failure,
   type FopArgs,
+  type Iatt,
   type Inode,
   inodeLoc,
   isExclusive,
@@ -18,6 +19,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
+import { settleEntry } from './contested-entries.ts'
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { syncUnsettledLayout } from './layout-sync.ts'
@@ -151,29 +153,25 @@ async function renameFile(
   try {
     settled = await settle(volume, ctx, args, places, { checks, locks })
     if ('ok' in settled) return settled
-    if (isExclusive(args)) {
-      if ('same' in settled || settled.targetCached !== undefined) return failure(Errno.EEXIST)
-      // The linkto file is stale: no other client can be creating it under this entry lock.
-      if (settled.free !== true) await removeStaleLinkto(ctx, args.newloc, places.targetHashed)
-      // From here on, each step fails if another client has created the target.
-      return await renameWithCopies(
-        volume,
-        locks.guard(ctx),
-        args,
-        { ...settled, free: true },
-        locks,
-      )
+    if ('same' in settled)
+      return isExclusive(args) ? failure(Errno.EEXIST) : unchanged(settled.same)
+    if (!('contested' in settled)) {
+      if (isExclusive(args)) return await renameExclusive(volume, ctx, args, settled, locks)
+      if (settled.target === undefined || settled.target.gfid === newloc.inode.gfid)
+        return await renameWithCopies(volume, locks.guard(ctx), args, settled, locks)
     }
-    if ('same' in settled) return unchanged(settled.same)
-    if (settled.targetGfid === undefined || settled.targetGfid === newloc.inode.gfid)
-      return await renameWithCopies(volume, locks.guard(ctx), args, settled, locks)
   } finally {
     await release()
+  }
+  if ('contested' in settled) {
+    const failed = await settleEntry(volume, ctx, settled.contested, { wait: true })
+    return failed ?? renameFile(volume, ctx, args, places, attempt + 1)
   }
   // Another file has the target name now, so retry with its migration lock. A GlusterFS client may
   // hold that lock and wait for the entry lock, and a GlusterFS brick would then delay the rename:
   // a deadlock. The brick does not delay the lock holder's own rename.
-  const { targetCached, targetGfid: gfid } = settled
+  const { targetCached } = settled
+  const { gfid } = settled.target as Iatt
   const { table } = newloc.inode
   const inode = table.ref(table.link(table.create(), { gfid, type: 0 }))
   try {
@@ -182,6 +180,16 @@ async function renameFile(
   } finally {
     table.unref(inode)
   }
+}
+
+async function renameExclusive(
+  ...[volume, ctx, args, places, locks]: Parameters<typeof renameLocked>
+): Promise<Reply<'rename'>> {
+  if (places.targetCached !== undefined) return failure(Errno.EEXIST)
+  // The linkto file is stale: no other client can be creating it under this entry lock.
+  if (places.free !== true) await removeStaleLinkto(ctx, args.newloc, places.targetHashed)
+  // From here on, each step fails if another client has created the target.
+  return renameWithCopies(volume, locks.guard(ctx), args, { ...places, free: true }, locks)
 }
 
 /** Also removes what a migration has copied of the source and of the replaced file. */

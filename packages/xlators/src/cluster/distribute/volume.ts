@@ -200,7 +200,7 @@ export class Distribution {
    * Marks a name as the target of a rename with an unknown outcome, until the returned function is
    * called.
    */
-  markUncertain({ pargfid, name }: Loc): () => void {
+  markUncertain({ pargfid, name }: Pick<Loc, 'pargfid' | 'name'>): () => void {
     const key = `${pargfid}/${name}`
     const rename = Symbol(key)
     this.#unanswered.set(key, rename)

@@ -16,6 +16,8 @@ import {
 } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
 import { finishAbandoned } from '../abandoned-migration.ts'
+import { settleEntry } from '../contested-entries.ts'
+import { contestedEntry } from '../contested-mark.ts'
 import { parentLoc } from '../directories.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { acquire } from '../held-locks.ts'
@@ -25,7 +27,14 @@ import { type Distribution, newInodeLoc } from '../volume.ts'
 import { awaitGrace, requireMovableLocks } from './posix-locks.ts'
 import { migrateRegular, recoverRegular, removeStub } from './regular-file.ts'
 import { migrateSpecial } from './special-file.ts'
-import { ArrivingError, MissingLinksError, type Move, unlessGone } from './steps.ts'
+import {
+  ArrivingError,
+  MigrationError,
+  MissingLinksError,
+  type Move,
+  stepError,
+  unlessGone,
+} from './steps.ts'
 
 const POSIX_LOCK_COUNT = 'glusterfs.posixlk-count'
 
@@ -100,6 +109,14 @@ async function lockAndMigrate(
   try {
     const found = await lookupName(volume, ctx, source, name, inode)
     if (found === undefined) return undefined
+    const contested = contestedEntry(volume, source, found.stat, found.xdata)
+    if (contested !== undefined) {
+      // A migration would drop the mark, and could bring a replaced file back.
+      locks.release()
+      const failed = await settleEntry(volume, caller, contested, { wait: true })
+      if (failed !== undefined) throw stepError('repairing an interrupted rename', failed)
+      throw new MigrationError('retry', 'a rename of the file was interrupted')
+    }
     const to = (destination: Subvolume): Move => ({
       ...request,
       volume,
