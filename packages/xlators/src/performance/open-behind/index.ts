@@ -149,7 +149,9 @@ class OpenBehind implements Xlator {
       // Nothing was written or locked through this fd. But closing any fd releases the owner's
       // POSIX locks, so flush another fd that is open on the brick.
       const other = this.#openOne(args.fd)
-      return other === undefined ? { ok: true } : this.#child.flush(ctx, { ...args, fd: other })
+      if (other === undefined) return { ok: true }
+      const reply = await this.#child.flush(ctx, { ...args, fd: other })
+      return reply === other.writeError ? { ok: true } : reply
     }
     return (await this.#opened(args.fd)) ?? this.#child.flush(ctx, args)
   }

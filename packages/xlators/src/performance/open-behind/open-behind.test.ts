@@ -118,6 +118,16 @@ describe('open-behind', () => {
     expect(world.calls.filter(({ fop }) => fop === 'open')).toHaveLength(1)
   })
 
+  test('closing it does not report the failed write of that other descriptor', async () => {
+    await lookup()
+    const { fd: writing } = await open(OpenFlag.RDWR)
+    writing.writeError = failure(Errno.ENOSPC)
+    const flushing = world.graph.top.flush(ROOT_CTX, { fd: (await open()).fd })
+    await settled()
+    await world.waiting('flush').answer(writing.writeError)
+    expect(await flushing).toEqual({ ok: true })
+  })
+
   test('a read is sent with the open, and returns nothing before the open succeeds', async () => {
     await lookup()
     const { fd } = await open()
