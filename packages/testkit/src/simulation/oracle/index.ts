@@ -224,6 +224,7 @@ class Oracle {
       onFile.findLast(
         each =>
           each.fop === 'fsync' &&
+          each.errno !== Errno.EINTR &&
           // A mount keeps the error of a file that it could not open again.
           (owner === undefined || (each.errno !== Errno.ENOTCONN && each.errno !== Errno.EBADF)) &&
           (each.open === open ? each.ended < started : each.ended < open.at && !isMoved),
