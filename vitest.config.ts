@@ -3,6 +3,7 @@ import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { defineConfig, type Plugin } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { SHORT_RUN_FLAGS } from './packages/testkit/src/simulation/bundle.ts'
 
 // Packages export their sources under the `ashlar-source` condition.
 const conditions = ['ashlar-source', 'node', 'import', 'module', 'default']
@@ -54,7 +55,7 @@ const SIMULATION = 'ashlar-simulation'
 const SIMULATOR = 'packages/testkit/src/simulation'
 /** Its brick runs on a simulated clock, and therefore on the model. */
 const COHERENCE = 'packages/fuse/src/bridge/coherence.test.ts'
-const execArgv = [`--conditions=${SIMULATION}`]
+const execArgv = [`--conditions=${SIMULATION}`, ...SHORT_RUN_FLAGS]
 const simulated = compiled
   ? { ...modules, ...resolving([SIMULATION, ...conditions.slice(1)]) }
   : { plugins: [], ...resolving([SIMULATION, ...conditions]) }

@@ -1,6 +1,6 @@
 // Usage: count-tests.mjs [--elapsed SECONDS] [--simulated SECONDS] [--fault-node PATH] [SCRIPT …]
 // Runs the given npm test scripts, and then CI's share of the long tests. --simulated is the part of
-// --elapsed that the simulator has had. The torture test runs on the Node of --fault-node.
+// --elapsed that the simulator has had. Its directed tests and the torture test run on the Node of --fault-node.
 // Ends with "N passed, N failed, N skipped", where skipped includes every long test that was left out.
 import { execFileSync } from 'node:child_process'
 import { basename, dirname, join, relative } from 'node:path'
@@ -74,17 +74,19 @@ async function listLongTests() {
 function faultEnvironment() {
   const node = values['fault-node']
   if (node === undefined) return {}
-  print(
-    `\nThe torture test runs on Node ${execFileSync(node, ['--version'], { encoding: 'utf8' })}`,
-  )
+  print(`\nThe next step runs on Node ${execFileSync(node, ['--version'], { encoding: 'utf8' })}`)
   execFileSync(node, [join(ROOT, 'scripts/bundle.mjs')], { stdio: 'inherit' })
   return { PATH: `${dirname(node)}:${process.env.PATH}` }
 }
 
 let simulated = Number(values.simulated)
 for (const script of scripts) {
-  const { seconds } = await run(`npm run ${script}`, ['npm', 'run', '--silent', script, '--'])
-  if (script === 'test:simulation') simulated += seconds
+  const simulates = script === 'test:simulation'
+  const env = simulates ? faultEnvironment() : {}
+  const { seconds } = await run(`npm run ${script}`, ['npm', 'run', '--silent', script, '--'], {
+    env,
+  })
+  if (simulates) simulated += seconds
 }
 await listLongTests()
 for (const part of override ??

@@ -20,9 +20,9 @@ describe('a simulated cluster', () => {
     expect((await simulate(3, { via })).lines).toEqual(one.lines)
   })
 
-  // `npm run simulate` runs any number of seeds.
+  // `npm run simulate:ci` runs these seeds and the next ones.
   it('keeps every guarantee', { timeout }, async () => {
-    for (let seed = 1; seed <= sized(6, 20); seed++)
+    for (let seed = 1; seed <= sized(2, 20); seed++)
       expect((await simulate(seed)).problems, `seed ${seed}`).toEqual([])
   })
 
