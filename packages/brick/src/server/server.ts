@@ -95,7 +95,7 @@ export class Server implements Xlator {
   readonly #down = new Set<string>()
   /** The bricks that may have lost acknowledged changes. */
   readonly #behind = new Set<string>()
-  readonly #lastCacheLoss: string | undefined
+  readonly #custody: { readonly announcedLoss: string } | undefined
   readonly #clients = new Map<string, Client>()
   readonly #rpc: RpcServer
   readonly #files: FilesShare
@@ -120,7 +120,7 @@ export class Server implements Xlator {
     const storage = self.children.length === 1 ? services.storage?.brick : undefined
     this.#self = self
     this.#records = clients
-    this.#lastCacheLoss = storage?.custody.lastLoss
+    this.#custody = storage?.custody
     this.#liveness = new Liveness(self, hooks)
     const patienceMs = (): number => self.options['transport.tcp-user-timeout'] * 1000
     this.#diskQueue = hooks.disk && new DiskQueue(hooks.disk, self.env.clock, patienceMs)
@@ -462,7 +462,7 @@ export class Server implements Xlator {
     if (result.session.isAshlar) reply.setString(CAPABILITIES_KEY, CAPABILITY_NAMES.join())
     if (this.#behind.has(result.brick.child.name)) reply.setInt(BEHIND, 1)
     if (token !== undefined && this.#growth > 0) reply.setUint(ANNOUNCED_GROWTH, this.#growth)
-    if (this.#lastCacheLoss !== undefined) reply.setString(LAST_CACHE_LOSS, this.#lastCacheLoss)
+    if (this.#custody !== undefined) reply.setString(LAST_CACHE_LOSS, this.#custody.announcedLoss)
     if (token !== undefined) reply.setInt(KEEPS_STATE, Math.ceil(this.#retention.timeoutMs / 1000))
     call.reply({ ret: 0, errno: 0, dict: reply })
     if (version === this.#rulesVersion) return

@@ -15,6 +15,7 @@ import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
+import { setLinks } from './lost-locks.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { differences, rootOf } from './stored.ts'
 
@@ -455,5 +456,28 @@ it.each(['together', 'in turn', 'around a write'])(
       expect(differences(cluster), `seed ${seed}`).toEqual([])
       expect(await rig.finish(volume.read('/new'))).toBe(DATA)
     }
+  },
+)
+
+it.each(['restart', 'disconnect'])(
+  "reports a writeback that has failed another client's sync, after a %s",
+  async how => {
+    const { rig, cluster, fsync, write, restart } = await start({ ...LONE, clients: 2 })
+    const [brick, { volume }] = [cluster.brick(0), rig.client(1)]
+    const fd = await rig.finish(volume.open('/f', OpenFlag.RDWR))
+    expect(await fsync()).toBe(0)
+    await write()
+    brick.disk.troubles.errors = { accesses: ['sync'], errno: EIO, chance: 1 }
+    expect((await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false }))).ok).toBe(false)
+    brick.disk.troubles.errors = undefined
+    if (how === 'restart') await restart(false)
+    else {
+      setLinks(rig, rig.client(0), 'silent')
+      await rig.finish(rig.client(0).volume.lookup('/missing'))
+      await rig.pass(60_000)
+      setLinks(rig, rig.client(0), 'good')
+      await rig.pass(20_000)
+    }
+    expect([await fsync(), await fsync()]).toEqual([EIO, 0])
   },
 )

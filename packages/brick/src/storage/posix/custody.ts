@@ -29,6 +29,7 @@ export class Custody {
   readonly #readOnly: boolean
   /** Identifies the kernel's cache of the brick: the boot, the mount namespace and the mount. */
   readonly #cache: string
+  #failedWriteback: string | undefined
   #recorded = false
   #behind = false
   #id: string | undefined
@@ -78,6 +79,21 @@ export class Custody {
   /** After a power failure, and until `caughtUp`: the brick may lack changes that it has acknowledged. */
   get behind(): boolean {
     return this.#behind
+  }
+
+  /** For clients that connect: like `lastLoss`, but it also differs after each failed writeback. */
+  get announcedLoss(): string {
+    return this.#failedWriteback ?? this.lastLoss
+  }
+
+  /**
+   * Linux has dropped unsynced data, and now tells only the descriptors that are already open. A client
+   * that reconnects has new ones. The empty record makes the next start count as a loss too.
+   */
+  writebackFailed(): void {
+    if (this.#readOnly) return
+    this.#failedWriteback = gfidText(this.#random.uuid())
+    attempt(() => sys.writeFileSync(`${this.#home}/last-loss`, ''))
   }
 
   caughtUp(): void {

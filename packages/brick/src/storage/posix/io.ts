@@ -18,6 +18,7 @@ import {
   type Inode,
   isAppend,
   isDiskError,
+  mayLoseData,
   MdataFlag,
   OpenFlag,
   type Reply,
@@ -289,6 +290,7 @@ export class DataPath {
       const datasync = args.datasync && brick.stat.size > 0
       const flush = (): Promise<number> => this.#sync(borrowed, datasync)
       result = await (args.xdata?.has(SYNC_BATCHED) === true ? this.#batch.file(flush) : flush())
+      if (result < 0 && mayLoseData('fsync', failure(-result))) brick.custody.writebackFailed()
       if (result < 0) return failure(-result)
       result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)

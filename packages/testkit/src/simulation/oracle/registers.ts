@@ -142,7 +142,7 @@ export class Registers {
 
   /**
    * True if a power failure has come between a change of the file and its sync, in this call's client. So it
-   * may have if the client has lost its bricks, and the file has meanwhile left its subvolume.
+   * may have if the client has lost its bricks, and the file has meanwhile left its subvolume, or a disk has failed before.
    */
   mayReportLoss({ client, gfid, ended }: Call): boolean {
     const { history } = this
@@ -152,7 +152,9 @@ export class Registers {
       if (history.powerFailures.some(at => at > call.started && at < until)) return true
       const meets = (kind: 'outage' | 'migration'): boolean =>
         history.during(client, call.started, until, kind).length > 0
-      return meets('outage') && meets('migration')
+      const hasFailedSync = (): boolean =>
+        history.during(client, 0, until, 'outage').some(({ errnos }) => errnos?.includes(Errno.EIO))
+      return meets('outage') && (meets('migration') || hasFailedSync())
     })
   }
 
