@@ -173,7 +173,15 @@ class Oracle {
     )
       return []
     if (isUnlinked && UNAVAILABLE.has(call.errno) && this.#wasAbandoned(call, open.at)) return []
+    if (isUnlinked && call.errno === Errno.ESTALE && this.#mayLackCreation(call)) return []
     return [findingOf(call, 'open-file', 'an open file must stay usable')]
+  }
+
+  /** A power failure has come before the file's creation was durable. */
+  #mayLackCreation({ gfid, ended }: Call): boolean {
+    return this.#registers
+      .undoneCalls(ended)
+      .some(each => each.fop === 'create' && each.gfid === gfid)
   }
 
   /** The file may have been deleted before its deferred open reached the bricks. A fault can delay that open. */

@@ -125,8 +125,8 @@ export class Registers {
   }
 
   /** The calls whose changes a power failure or a restore may have undone. */
-  undoneCalls(): Call[] {
-    return this.#fates.filter(({ lost }) => lost !== NEVER).map(({ call }) => call)
+  undoneCalls(before = NEVER): Call[] {
+    return this.#fates.filter(({ lost }) => lost < before).map(({ call }) => call)
   }
 
   /** Later calls must see this value, or that of a later write. Call it in the order of `to`. */
