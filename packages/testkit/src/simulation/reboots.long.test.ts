@@ -66,6 +66,17 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     expect(await rig.finish(volume.read('/new'))).toBe('xx')
   })
 
+  it('lets a deleted open file wait for the brick that it needs', async () => {
+    const { rig, cluster, volume, append } = await start(plan)
+    good(await rig.finish(volume.unlink('/new')))
+    await rig.finish(cluster.shutDown(cluster.brick(1)))
+    await rig.pass(4000)
+    const appending = append()
+    await rig.pass(3000)
+    await cluster.startBrick(1)
+    good(await rig.finish(appending))
+  })
+
   it('finishes the changes in flight before a brick that they need stops', async () => {
     const { rig, cluster, volume, append } = await start(plan)
     await rig.pass(2000)

@@ -23,6 +23,7 @@ import {
 } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { type Lookups, succeeded } from '../replies.ts'
+import { evenIfNameless } from '../heal/nameless.ts'
 import { Absences } from './absences.ts'
 import { TICK_MS } from './late-reads.ts'
 import { isJustRemoved, requestRemovals, showRemoval } from '../sightings.ts'
@@ -202,7 +203,9 @@ export class Failover {
     const check =
       this.#checks.get(key) ??
       set.withInode(gfid, 0, async inode => {
-        const xdata = requestRemovals(set, this.#rules.xdata)
+        const asked = requestRemovals(set, this.#rules.xdata)
+        // A deleted file that this client has open can need an absent brick like any other.
+        const xdata = inode.fdCount > 0 ? evenIfNameless(asked.clone()) : asked
         const args = {
           loc: inodeLoc(inode),
           xdata: use === 'unlink' ? xdata.clone().setUint(OPEN_FD_COUNT, 0) : xdata,
