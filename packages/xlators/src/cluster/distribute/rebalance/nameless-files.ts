@@ -18,6 +18,7 @@ import { acquire } from '../held-locks.ts'
 import { isLinkto, linktoTarget } from '../linkto.ts'
 import { migrateLock } from '../locks.ts'
 import type { Distribution } from '../volume.ts'
+import { isInShare } from './division.ts'
 import type { JobDeps, Tally } from './job.ts'
 import { awaitGrace } from './posix-locks.ts'
 import { migrateRegular, recoverRegular } from './regular-file.ts'
@@ -29,12 +30,14 @@ export type BrickOf = (leaf: string) => Pick<Subvolume, 'ipc'>
 
 export async function drainNameless(deps: JobDeps, brickOf: BrickOf, tally: Tally): Promise<void> {
   const { volume, job, retrier } = deps
-  for (const { subvolume, part } of job.shares) {
-    const source = volume.children[subvolume] as Subvolume
-    if (part !== 0 || !volume.decommissioned.has(source.name)) continue
+  for (const share of job.shares) {
+    const source = volume.children[share.subvolume] as Subvolume
+    if (!volume.decommissioned.has(source.name)) continue
     const gfids = await retrier.run(() => listNameless(volume, source, brickOf))
     if (gfids instanceof MigrationError) throw new JobEnded(`cannot finish: ${gfids.message}`)
     for (const gfid of gfids) {
+      // A file can lose its name until its own server's crawl ends, and other servers may finish earlier.
+      if (!isInShare(gfid, share)) continue
       const { inodes } = volume.self
       const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFREG }))
       const error = await retrier
