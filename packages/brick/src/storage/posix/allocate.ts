@@ -42,7 +42,7 @@ async function changeSpace(
   if (typeof borrowed === 'number') return failure(-borrowed)
   try {
     const { inode } = fd
-    const path = brick.handles.path(inode.gfid)
+    const path = brick.filePath(inode)
     let result = sys.fstat(borrowed.fd, brick.stat)
     if (result < 0) return failure(-result)
     const prestat = brick.iatt(inode, path)
@@ -178,8 +178,8 @@ export async function copyFileRange(
     if (copied < 0) return failure(-copied)
     const statted = sys.fstat(target.fd, brick.stat)
     if (statted < 0) return failure(-statted)
-    brick.touch(ctx, args.target.inode, brick.handles.path(args.target.inode.gfid), DATA_TOUCH)
-    const poststat = brick.iatt(args.target.inode, brick.handles.path(args.target.inode.gfid))
+    brick.touch(ctx, args.target.inode, brick.filePath(args.target.inode), DATA_TOUCH)
+    const poststat = brick.iatt(args.target.inode, brick.filePath(args.target.inode))
     return {
       ok: true,
       copied,
@@ -212,7 +212,7 @@ async function copyFully(range: sys.CopyRange): Promise<number> {
 /** Empty if the disk fails. */
 function attributes(brick: Brick, inode: Inode, fd: number): Iatt {
   if (sys.fstat(fd, brick.stat) < 0) return new Iatt()
-  return brick.iatt(inode, brick.handles.path(inode.gfid))
+  return brick.iatt(inode, brick.filePath(inode))
 }
 
 /** Weak and strong checksums of a range, which a diff heal compares. */

@@ -167,7 +167,7 @@ export function ftruncate(brick: Brick, ctx: Ctx, args: FopArgs['ftruncate']): R
   return withDescriptor(brick, args.fd, fd => {
     if (isBeyond(args.offset)) return failure(Errno.EFBIG)
     const { inode } = args.fd
-    const path = brick.handles.path(inode.gfid)
+    const path = brick.filePath(inode)
     const statted = sys.fstat(fd, brick.stat)
     if (statted < 0) return failure(-statted)
     const prestat = brick.iatt(inode, path)

@@ -255,7 +255,8 @@ export class Brick extends Tree {
   /** A file without a handle may still be open, in `unlink/`. */
   #unlinkedObject(inode: Inode): ObjectPath | number {
     const path = this.handles.unlinkedPath(inode.gfid)
-    if (sys.statat(sys.AT_FDCWD, path, this.stat) < 0) return -Errno.ESTALE
+    const result = sys.statat(sys.AT_FDCWD, path, this.stat)
+    if (result < 0) return result === -Errno.ENOENT ? -Errno.ESTALE : result
     this.state(inode).unlinked = true
     return { path, directory: false }
   }
@@ -386,7 +387,10 @@ export class Brick extends Tree {
   #recoverTimes(): void {
     for (const { gfid, mdata } of this.#unstored.read()) {
       const directory = typeof this.handles.readDirectoryHandle(gfid) !== 'number'
-      const path = this.#timesPath(gfid, { ...unknownInode(), directory })
+      const path =
+        directory || gfid === ROOT_GFID
+          ? this.#timesPath(gfid, { ...unknownInode(), directory })
+          : this.handles.currentPath(gfid)
       if (typeof path === 'number') continue
       const stored = this.#readMdata(path)
       if (stored !== null && !isChangedLater(mdata, stored)) continue

@@ -373,8 +373,11 @@ function linkToHandle(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
   const handle = brick.handles.path(gfid)
   const inode = brick.self.inodes.find(gfid)
   if (inode !== undefined && brick.inodes.get(inode)?.unlinked === true) {
-    sys.renameat2(sys.AT_FDCWD, brick.handles.unlinkedPath(gfid), sys.AT_FDCWD, handle)
+    const restored = brick.handles.restore(gfid)
+    if (restored < 0 && restored !== -Errno.ENOENT) return failure(-restored)
     brick.state(inode).unlinked = false
+    // The link below can fail.
+    if (restored === 0) brick.nameless.retireLater(gfid)
   }
   const found = sys.statat(sys.AT_FDCWD, handle, brick.stat)
   if (found < 0) return found === -Errno.ENOENT ? undefined : failure(-found)

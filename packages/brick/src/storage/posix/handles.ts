@@ -89,6 +89,13 @@ export class Handles {
     return `${this.root}/.glusterfs/unlink/${gfidText(gfid)}`
   }
 
+  /** Where a file is now, with or without a name. For callers that have no inode. */
+  currentPath(gfid: Gfid): string {
+    const path = this.path(gfid)
+    const isGone = sys.statat(sys.AT_FDCWD, path, new sys.Stat()) === -Errno.ENOENT
+    return isGone ? this.unlinkedPath(gfid) : path
+  }
+
   /**
    * A path to an open directory for system calls that do not follow a final symbolic link. `.`
    * needs search permission, which the mode may deny to an unprivileged brick, so that uses the
@@ -201,6 +208,14 @@ export class Handles {
     if (sys.statat(directoryFd, name, here) < 0 || sys.statat(sys.AT_FDCWD, path, there) < 0)
       return -Errno.EEXIST
     return here.ino === there.ino && here.dev === there.dev ? 0 : -Errno.EEXIST
+  }
+
+  /** Gives an unlinked file its handle again. One that a heal has created never had a handle, or its directory. */
+  restore(gfid: Gfid): number {
+    return (
+      this.#makeHome(gfid) ||
+      sys.renameat2(sys.AT_FDCWD, this.unlinkedPath(gfid), sys.AT_FDCWD, this.path(gfid))
+    )
   }
 
   unlink(gfid: Gfid): number {

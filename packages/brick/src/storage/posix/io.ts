@@ -124,7 +124,7 @@ export class DataPath {
       }
       if (result < 0) return failure(-result)
       const { inode } = args.fd
-      if (stampsAtime(ctx)) brick.touch(ctx, inode, brick.handles.path(inode.gfid), MdataFlag.ATIME)
+      if (stampsAtime(ctx)) brick.touch(ctx, inode, brick.filePath(inode), MdataFlag.ATIME)
       const stat = this.#iatt(inode)
       return {
         ok: true,
@@ -196,7 +196,7 @@ export class DataPath {
       }
       result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
-      brick.touch(ctx, inode, brick.handles.path(inode.gfid), WRITE_TOUCH)
+      brick.touch(ctx, inode, brick.filePath(inode), WRITE_TOUCH)
       return {
         ok: true,
         written,

@@ -22,7 +22,7 @@ import type { ClientRecords } from '../../clients/client-records.ts'
 import { gfidFrom, isMissing, locateUnlinked, must, PERMISSION_BITS } from '../disk.ts'
 import type { Brick, Entry } from './brick.ts'
 import { clientFileNames } from './client-files.ts'
-import { releaseUnlinked } from './remove.ts'
+import { releaseUnlinked, retireHandle } from './remove.ts'
 
 /** Left by a move. */
 export const CARRIED_MARKER = '.glusterfs/unlink/.carried'
@@ -48,6 +48,8 @@ export class NamelessFiles {
   readonly #awaited = new Map<Gfid, number>()
   /** Deleted while the brick awaited the clients of its previous process. */
   readonly #maybeOpen = new Set<Gfid>()
+  /** Their handles have outlived their names, because the disk was full or has failed. */
+  readonly #unretired = new Set<Gfid>()
   #keepsAll = false
 
   constructor(brick: Brick) {
@@ -72,6 +74,10 @@ export class NamelessFiles {
   keep(gfid: Gfid): void {
     this.#awaited.delete(gfid)
     this.#awaited.set(gfid, this.#brick.self.env.clock.monotonic() + AWAITED_MS)
+  }
+
+  retireLater(gfid: Gfid): void {
+    this.#unretired.add(gfid)
   }
 
   /** The brick stops. The next process decides. */
@@ -132,6 +138,7 @@ export class NamelessFiles {
   /** Ends the waits that are over, and deletes the files that no client has opened. */
   async expire(): Promise<void> {
     const { clock } = this.#brick.self.env
+    for (const gfid of Array.from(this.#unretired)) this.#retire(gfid)
     for (const [gfid, until] of this.#awaited) {
       if (until > clock.monotonic()) break
       this.#awaited.delete(gfid)
@@ -144,6 +151,15 @@ export class NamelessFiles {
       this.#releaseUnneeded(gfid)
       if (this.#maybeOpen.size % FREED_IN_A_ROW === 0) await delay(clock, 0)
     }
+  }
+
+  #retire(gfid: Gfid): void {
+    const brick = this.#brick
+    const stat = new sys.Stat()
+    const found = sys.statat(sys.AT_FDCWD, brick.handles.path(gfid), stat)
+    if (found === 0 || isMissing(found)) this.#unretired.delete(gfid)
+    // A heal may have given the file a name again.
+    if (found === 0 && stat.nlink === 1) retireHandle(brick, brick.self.inodes.obtain(gfid))
   }
 
   #releaseUnneeded(gfid: Gfid): void {

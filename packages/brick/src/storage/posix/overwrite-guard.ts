@@ -18,7 +18,7 @@ export function guardOverwrite(
   xdata: Dict | undefined,
 ): Failure | undefined {
   if (xdata === undefined) return undefined
-  const path = brick.handles.path(inode.gfid)
+  const path = brick.filePath(inode)
   if (xdata.has(AVOID_KEY) && typeof brick.xattrs.get(path, PROTECT_KEY) !== 'number')
     return failure(Errno.EBUSY)
   if (xdata.has(PROTECT_KEY)) brick.xattrs.set(path, PROTECT_KEY, Buffer.from([0]), 0)

@@ -130,21 +130,18 @@ function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: num
  * open.
  */
 export function retireHandle(brick: Brick, inode: Inode): void {
-  const state = brick.state(inode)
+  const { gfid } = inode
+  const handle = brick.handles.path(gfid)
+  let result: number
   if (brick.nameless.isNeeded(inode)) {
-    sys.renameat2(
-      sys.AT_FDCWD,
-      brick.handles.path(inode.gfid),
-      sys.AT_FDCWD,
-      brick.handles.unlinkedPath(inode.gfid),
-    )
-    state.unlinked = true
-    return
+    result = sys.renameat2(sys.AT_FDCWD, handle, sys.AT_FDCWD, brick.handles.unlinkedPath(gfid))
+    brick.state(inode).unlinked = result === 0 || result === -Errno.ENOENT
+  } else {
+    brick.xattrs.forget(handle)
+    result = freeingLater(brick, atPath(handle), () => brick.handles.unlink(gfid))
+    brick.forgetTimes(inode)
   }
-  const handle = brick.handles.path(inode.gfid)
-  brick.xattrs.forget(handle)
-  freeingLater(brick, atPath(handle), () => brick.handles.unlink(inode.gfid))
-  brick.forgetTimes(inode)
+  if (result < 0 && result !== -Errno.ENOENT) brick.nameless.retireLater(gfid)
 }
 
 /** The last descriptor of an unlinked file is closed. */

@@ -220,7 +220,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['power-failure-is-not-noticed', 'return lastBoot !== boot || ', 'return '],
   ],
   'brick/src/storage/posix/remove.ts': [
-    ['open-file-is-deleted', 'if (brick.nameless.isNeeded(inode)) {\n    sys.renameat2(', 'if (false) {\n    sys.renameat2('],
+    ['open-file-is-deleted', 'if (brick.nameless.isNeeded(inode)) {\n    result = ', 'if (false) {\n    result = '],
   ],
 }
 
