@@ -27,7 +27,7 @@ export class FileReader {
    * cache would hide, wherever the file system can do that.
    */
   static open(brick: Source, gfid: Gfid, direct: boolean): FileReader | undefined {
-    const path = brick.handles.path(gfid)
+    const path = brick.handles.currentPath(gfid)
     if (!isRegular(statOf(sys.AT_FDCWD, path)?.mode ?? 0)) return undefined
     const open = (more: number): number =>
       withAccess(brick, path, () =>

@@ -60,9 +60,9 @@ export class CopyGuard {
 
   /** The reads of one copy share one verification. */
   async admit(inode: Inode): Promise<Refusal> {
-    const { xattrs, handles, self } = this.#parts.brick
-    const { clock } = self.env
-    const { version, signed } = readSigning(xattrs, handles.path(inode.gfid))
+    const { brick } = this.#parts
+    const { clock } = brick.self.env
+    const { version, signed } = readSigning(brick.xattrs, brick.handles.currentPath(inode.gfid))
     if (signed === undefined) return undefined
     const start = clock.monotonic()
     const known = this.#verdicts.get(inode)

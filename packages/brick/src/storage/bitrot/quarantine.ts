@@ -108,12 +108,15 @@ export class Quarantine {
     this.#suspects.remove(gfidText(gfid))
     this.#add(gfid, true, true)
     journal.add([{ kind: 'object', gfid }], 'heal')
-    must(brick.xattrs.set(brick.handles.path(gfid), BAD_FILE_KEY, BAD_FILE_VALUE, 0), 'mark a file')
+    must(
+      brick.xattrs.set(brick.handles.currentPath(gfid), BAD_FILE_KEY, BAD_FILE_VALUE, 0),
+      'mark a file',
+    )
   }
 
   #unmark(gfid: Gfid): void {
     const { brick, journal } = this.#storage
-    const path = brick.handles.path(gfid)
+    const path = brick.handles.currentPath(gfid)
     journal.add([{ kind: 'object', gfid }], 'heal')
     if (this.#hasMark(gfid)) must(brick.xattrs.remove(path, BAD_FILE_KEY), 'remove a mark')
     this.#forget(gfid)
@@ -125,7 +128,7 @@ export class Quarantine {
     const damage = this.#current(gfid)
     if (damage === undefined && !repaired) return
     this.#unmark(gfid)
-    brick.xattrs.remove(brick.handles.path(gfid), SIGNATURE_KEY)
+    brick.xattrs.remove(brick.handles.currentPath(gfid), SIGNATURE_KEY)
     if (damage === undefined || !(repaired || damage.marked)) return
     const { data } = this.#state
     const repair = { gfid: gfidText(gfid), path: pathOf(brick, gfid) ?? null }
@@ -186,14 +189,14 @@ export class Quarantine {
     const { xattrs, handles } = this.#storage.brick
     const stays = damage.marked
       ? this.#hasMark(gfid)
-      : readSigning(xattrs, handles.path(gfid)).signed !== undefined
+      : readSigning(xattrs, handles.currentPath(gfid)).signed !== undefined
     if (!stays) this.#forget(gfid)
     return stays ? damage : undefined
   }
 
   #hasMark(gfid: Gfid): boolean {
     const { xattrs, handles } = this.#storage.brick
-    return typeof xattrs.get(handles.path(gfid), BAD_FILE_KEY) !== 'number'
+    return typeof xattrs.get(handles.currentPath(gfid), BAD_FILE_KEY) !== 'number'
   }
 
   #add(gfid: Gfid, marked: boolean, confirmed: boolean): void {

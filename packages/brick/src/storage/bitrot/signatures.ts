@@ -112,7 +112,7 @@ export class Signatures {
       assert(!this.#isChanging(gfid), 'a file that is changing gets no signature')
       const inode = brick.self.inodes.find(gfid)
       if (inode !== undefined) this.#files.obtain(inode, unknownFile).unsigned = false
-      const path = brick.handles.path(gfid)
+      const path = brick.handles.currentPath(gfid)
       const current = new sys.Stat()
       // A heal may have deleted the file and created it again.
       if (sys.statat(sys.AT_FDCWD, path, current) < 0 || current.ino !== reader.stat.ino) return

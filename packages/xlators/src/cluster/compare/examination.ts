@@ -23,6 +23,7 @@ import type { ChildSet } from '../shared/child-set.ts'
 import { LIST_XATTRS } from '../shared/heal/attributes.ts'
 import { HEAL_CTX, healLock } from '../shared/heal/context.ts'
 import { inspectBrick } from '../shared/heal/inspect-brick.ts'
+import { evenIfNameless } from '../shared/heal/nameless.ts'
 import type { Redundancy } from '../shared/heal/redundancy.ts'
 import { entrylk, inodelk } from '../shared/lock-forwarding.ts'
 import { failuresIn } from '../shared/replies.ts'
@@ -54,6 +55,8 @@ export type Remedy = Pick<Finding, 'outcome' | 'note'>
 
 export interface ExaminationOptions {
   readonly repair: boolean
+  /** Files that are deleted but open are examined too. */
+  readonly includesNameless?: boolean
   readonly report: (finding: Finding) => void
   readonly stopped: () => boolean
   /** The name of a brick for the operator, given that of its translator. */
@@ -161,7 +164,11 @@ export class Examination {
   async lookUp(inode: Inode): Promise<readonly LookupReply[] | 'absent'> {
     const { set, redundancy } = this
     const args = { loc: inodeLoc(inode), xdata: redundancy.request().setInt(LIST_XATTRS, 1) }
-    const found = await set.onAll(set.all, child => child.lookup(HEAL_CTX, args))
+    let found = await set.onAll(set.all, child => child.lookup(HEAL_CTX, args))
+    if (this.#options.includesNameless === true && failuresIn(found).length === set.count) {
+      evenIfNameless(args.xdata)
+      found = await set.onAll(set.all, child => child.lookup(HEAL_CTX, args))
+    }
     const failed = found.findIndex(reply => reply?.ok === false && !isGone(reply))
     if (failed >= 0) throw this.errorOf(found[failed] as Failure, failed)
     if (failuresIn(found).length > 0) return 'absent'

@@ -34,6 +34,7 @@ export class RepairWatch {
     const { log } = this.#redundancy.set.env
     const exam = new Examination(this.#redundancy, {
       repair: true,
+      includesNameless: true,
       stopped,
       report: ({ bricks: damaged, note = '', ...rest }) =>
         log.warning('the bricks differ', { ...rest, bricks: damaged.join(' '), note }),
