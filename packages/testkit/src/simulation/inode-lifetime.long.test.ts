@@ -7,12 +7,14 @@ import {
   type Fops,
   gfidText,
   inodeLoc,
+  internalFop,
   LockCommand,
   LockType,
   OpenFlag,
   parseGfid,
   ROOT_CTX,
   SpecialPid,
+  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import { AWAIT_CLIENTS, FILE_MOVED, inspectionCall } from '@ashlar/formats'
 import {
@@ -22,6 +24,7 @@ import {
   rebalanceVolfile,
   widened,
 } from '@ashlar/glusterd/volumes'
+import * as sys from '@ashlar/sys'
 import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, test } from 'vitest'
 import { Task } from '../kernel/task.ts'
@@ -297,7 +300,7 @@ test.each([undefined, { count: 2, coalesce: true }])(
   },
 )
 
-async function newDrain(rig: DirectedVolume, subvolume: number) {
+async function newDrain(rig: DirectedVolume, subvolume: number, part = 0, parts = 1) {
   const { cluster } = rig
   const bricks = cluster.definition.bricks.map((brick, index) => ({
     ...brick,
@@ -306,7 +309,7 @@ async function newDrain(rig: DirectedVolume, subvolume: number) {
   const volfile = rebalanceVolfile(changed(cluster.definition, { bricks }))
   const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
   await rig.pass(1000)
-  const shares = [{ subvolume, part: 0, parts: 1 }]
+  const shares = [{ subvolume, part, parts }]
   return rebalancerOf(process.graph, {
     kind: 'remove-brick',
     force: true,
@@ -598,4 +601,113 @@ test('a lookup by gfid does not return the replica that has missed the unlink of
   await rig.pass(10_000)
   const found = one.graph.xlator('gv0-replicate-0').lookup(one.ctx, { loc: inodeLoc(inode) })
   expect(errnoOf(await rig.finish(found))).toBe(Errno.ESTALE)
+})
+
+test('a drain migrates the files that are deleted after its first server has finished', async () => {
+  const { rig, cluster, one, done } = await start(DISTRIBUTED)
+  const paths = Array.from({ length: 12 }, (_, n) => `/${n}`)
+  const created = await rig.finish(Promise.all(paths.map(path => one.create(path))))
+  await rig.finish((await newDrain(rig, 0, 0, 2)).run())
+  for (const path of paths) await done(one.unlink(path))
+  await rig.finish((await newDrain(rig, 0, 1, 2)).run())
+  await rig.pass(3000)
+  cluster.stopBrick(0, false)
+  for (const { fd } of created) await done(one.top.ftruncate(one.ctx, { fd, offset: 1 }))
+})
+
+test('a deleted file keeps its mtime when its brick is killed', async () => {
+  const { rig, cluster, one, done } = await start({ ...DISTRIBUTED, sets: 1 })
+  const fd = await rig.finish(one.open('/f'))
+  await done(one.unlink('/f'))
+  const { poststat } = await done(one.writeFd(fd, 'new'))
+  cluster.stopBrick(0, false)
+  await cluster.startBrick(0)
+  await rig.pass(10_000)
+  expect((await done(one.top.fstat(one.ctx, { fd }))).stat.mtime).toBe(poststat.mtime)
+})
+
+test.each([
+  ['replicate', REPLICATED],
+  ['disperse', { ...DISPERSED, setSize: 5, disperse: { redundancy: 2, undoLog: 'sync' } }],
+])('a heal on %s repairs the rot of a deleted file instead of copying it', async (_, plan) => {
+  const volumeOptions = { ...plan.volumeOptions, 'features.bitrot': 'on' }
+  const { rig, cluster, one, done } = await start({ ...plan, volumeOptions })
+  await rig.pass()
+  const fd = await rig.finish(one.open('/f'))
+  await done(one.unlink('/f'))
+  const paths = cluster.definition.bricks.map(
+    ({ path }) => `${path}/.glusterfs/unlink/${gfidText(fd.inode.gfid)}`,
+  )
+  const stored = () => paths.map(path => sys.readFileSync(path).toString('hex', 0, 8))
+  const intact = stored()
+  sys.writeFileSync(paths[1], Buffer.from(sys.readFileSync(paths[1])).fill('rot', 0, 3))
+  cluster.brick(1).disk.files.syncAll()
+  await rig.finish(cluster.replaceBrick(0))
+  await rig.pass(200_000)
+  expect(stored()).toEqual(intact)
+})
+
+describe('a disk error beside a deleted file', () => {
+  async function opened() {
+    const started = await start({ ...DISTRIBUTED, sets: 1 })
+    const { rig, cluster, one } = started
+    const { disk } = cluster.brick(0)
+    const root = rootOf(cluster.brick(0))
+    const fd = await rig.finish(one.open('/f'))
+    const leaf = one.graph.xlator('gv0-client-0')
+    return {
+      ...started,
+      disk,
+      root,
+      fd,
+      leaf,
+      stored: root.child('f'),
+      admit: disk.admit.bind(disk),
+    }
+  }
+
+  test('leaves it usable, and leaks no space, if its handle cannot move', async () => {
+    const { rig, one, done, disk, root, fd, stored, admit } = await opened()
+    disk.admit = access =>
+      access !== 'inspect' && !root.entries.has('f') ? -Errno.ENOSPC : admit(access)
+    await done(one.unlink('/f'))
+    disk.admit = admit
+    await done(
+      one.top.fsetxattr(one.ctx, { fd, dict: new Dict().setString('user.a', 'b'), flags: 0 }),
+    )
+    fd.unref()
+    await rig.pass(15_000)
+    expect(stored.links).toBe(0)
+  })
+
+  test('leaks no space if a heal fails to link it', async () => {
+    const { rig, one, done, fd, leaf, stored } = await opened()
+    await done(one.unlink('/f'))
+    await done(one.mkdir('/taken'))
+    const loc = await rig.finish(one.free('/taken'))
+    const xdata = internalFop().setGfid('gfid-req', fd.inode.gfid)
+    const linking = leaf.mknod(one.ctx, { loc, mode: 0o100644, rdev: 0, umask: 0, xdata })
+    expect(errnoOf(await rig.finish(linking))).toBe(Errno.EEXIST)
+    fd.unref()
+    await rig.pass(15_000)
+    expect(stored.links).toBe(0)
+  })
+
+  test('does not pass for its absence', async () => {
+    const { rig, cluster, one, done, disk, fd, admit } = await opened()
+    await done(one.unlink('/f'))
+    cluster.stopBrick(0, false)
+    await cluster.startBrick(0)
+    const { graph } = cluster.brick(0).process
+    const args = {
+      loc: inodeLoc(graph.inodes.obtain(fd.inode.gfid)),
+      xdata: new Dict().setUint(UNLINKED_LOOKUP, 1),
+    }
+    // The first call misses the handle.
+    let calls = 0
+    disk.admit = access => (calls++ === 1 ? -Errno.EIO : admit(access))
+    expect(errnoOf(await rig.finish(graph.xlator('gv0-posix').lookup(ROOT_CTX, args)))).toBe(
+      Errno.EIO,
+    )
+  })
 })
