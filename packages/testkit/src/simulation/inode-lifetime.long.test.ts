@@ -711,3 +711,16 @@ describe('a disk error beside a deleted file', () => {
     )
   })
 })
+
+test("a replica without stored times takes a write's time from its client", async () => {
+  const { rig, cluster, one, done } = await start(REPLICATED)
+  const fd = await rig.finish(one.open('/f'))
+  await rig.pass(3000)
+  cluster.stopBrick(0, false)
+  expect(rootOf(cluster.brick(0)).child('f').xattrs.delete('trusted.glusterfs.mdata')).toBe(true)
+  await cluster.startBrick(0)
+  await rig.pass(10_000)
+  await done(one.writeFd(fd, 'new'))
+  await rig.pass(5000)
+  expect(differences(cluster)).toEqual([])
+})

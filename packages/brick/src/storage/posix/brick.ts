@@ -345,6 +345,11 @@ export class Brick extends Tree {
   #touchTimes(inode: Inode, stored: Mdata | null, touch: Touch): void {
     const state = this.state(inode)
     state.mdata = stored ?? (inode.isRoot ? freshMdata(touch) : mdataOf(this.stat))
+    // `stat` can already show this change at the brick's own time, which would win and differ among replicas.
+    if (stored === null && !inode.isRoot) {
+      for (const time of ['atime', 'mtime', 'ctime'] as const)
+        if (touch[time]) state.mdata[time] = 0
+    }
     if (applyTouch(state.mdata, touch, this.self.env.clock.wall().sec))
       this.#markDirty(inode, state, state.mdata)
   }
