@@ -11,8 +11,10 @@ import {
   S_IFREG,
 } from '@ashlar/core'
 import { ChangeKind, countersOf, encodeCounters } from '@ashlar/formats'
+import { healVolfile } from '@ashlar/glusterd/volumes'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
+import { healersOf } from './cluster.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
@@ -75,6 +77,21 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     await rig.pass(3000)
     await cluster.startBrick(1)
     good(await rig.finish(appending))
+  })
+
+  it('counts a deleted file among the losses of bricks for as long as it is open', async () => {
+    const { rig, cluster, volume, fd } = await start(plan)
+    cluster.stopBrick(0, false)
+    good(await rig.finish(volume.unlink('/new')))
+    const { process } = await cluster.addDaemon('glfsheal', healVolfile(cluster.definition))
+    const leaving = [1, 2].map(index => cluster.childName(index))
+    const count = async () => {
+      await rig.pass(3000)
+      return (await rig.finish(healersOf(process.graph)[0].soleSourcesAmong(leaving, 5000))).count
+    }
+    const whileOpen = await count()
+    fd.unref()
+    expect(whileOpen - (await count())).toBe(1)
   })
 
   it('finishes the changes in flight before a brick that they need stops', async () => {

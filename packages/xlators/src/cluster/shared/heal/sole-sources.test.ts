@@ -44,7 +44,7 @@ test('counts a file on replica 2 whose other replica only this brick blames', as
     return undefined
   })
   const set = {
-    ...{ all: 0b11, up: 0b11, env: { clock: { monotonic: () => 0 } } },
+    ...{ count: 2, all: 0b11, up: 0b11, env: { clock: { monotonic: () => 0 } } },
     ...{ child: () => ({}), hasQuorum: () => true },
     withInode: (_gfid, _type, action) => action({ gfid: 'file', path: () => '' }),
     onAll: async () => [{ ok: true }, { ok: true }],

@@ -1,11 +1,14 @@
 /** Counts the pending heals whose inodes the rest of a set cannot serve without some of its bricks. */
 
-import { delay, forEachConcurrently, type Gfid, inodeLoc, isGone } from '@ashlar/core'
+import { delay, type Dict, forEachConcurrently, type Gfid, inodeLoc, isGone } from '@ashlar/core'
 import {
   type ChildMask,
   has,
   indices,
+  majority,
   NO_CHILDREN,
+  OPEN_FD_COUNT,
+  size,
   UNINDEXED_COUNT,
   where,
   without,
@@ -16,6 +19,7 @@ import { type Lookups, succeeded } from '../replies.ts'
 import { HEAL_CTX } from './context.ts'
 import type { SoleSources } from './healer.ts'
 import { IndexKind, IndexView } from './index-view.ts'
+import { evenIfNameless } from './nameless.ts'
 
 const PARALLEL_LOOKUPS = 16
 /** Once a needed heal is found, the rest of the index only makes the number exact. */
@@ -94,8 +98,14 @@ function inspector(
 ): (gfid: Gfid) => Promise<boolean> {
   return gfid =>
     set.withInode(gfid, 0, async inode => {
-      const args = { loc: inodeLoc(inode), xdata }
-      return judge(await set.onAll(set.up, child => child.lookup(HEAL_CTX, args)))
+      const lookUp = (request: Dict): Promise<Lookups> =>
+        set.onAll(set.up, child => child.lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata: request }))
+      const named = await lookUp(xdata)
+      if (size(succeeded(named)) >= majority(set.count)) return judge(named)
+      // A deleted file counts for as long as a client has it open.
+      const all = await lookUp(evenIfNameless(xdata.clone()).setUint(OPEN_FD_COUNT, 0))
+      const isOpen = all.some(reply => (reply?.xdata?.getNumber(OPEN_FD_COUNT) ?? 0) > 0)
+      return judge(isOpen ? all : named)
     })
 }
 
