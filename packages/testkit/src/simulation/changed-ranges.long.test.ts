@@ -1,6 +1,6 @@
 /** Heals that use the bricks' records of changed ranges and names, and the doubts in which they must not. */
 
-import { LIMITS, OpenFlag, SpecialPid } from '@ashlar/core'
+import { Iatt, LIMITS, OpenFlag, SetAttr, SpecialPid } from '@ashlar/core'
 import { clientVolfile } from '@ashlar/glusterd/volumes'
 import * as sys from '@ashlar/sys'
 import { fopProgram } from '@ashlar/wire'
@@ -138,6 +138,15 @@ describe.each(['replica-3', 'arbiter', 'dispersed'] as const)('a large file on %
       return stat.blocks
     })
     expect(sink).toBe(source)
+  })
+
+  it('gets a missed truncation by setattr', async () => {
+    const { rig, volume, fd, write, stop, heal } = await start(shape)
+    await stop(1)
+    const stat = Object.assign(new Iatt(), { size: 64 * KIB })
+    good(await rig.finish(volume.top.fsetattr(volume.ctx, { fd, stat, valid: SetAttr.SIZE })))
+    await write(FILE_BYTES)
+    expect(await heal()).toEqual([PART_BY_RECORD])
   })
 
   it('is healed whole, with that reason in the log, after it has been emptied', async () => {

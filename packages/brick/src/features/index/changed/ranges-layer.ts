@@ -1,6 +1,7 @@
 /** The layer of a heal index that feeds `FileRecords` from fops, and serves them to healers. */
 
 import {
+  type Change,
   changesOf,
   type Ctx,
   type Dict,
@@ -16,6 +17,7 @@ import {
   mayLoseData,
   parseGfid,
   type Reply,
+  SetAttr,
   SpecialPid,
   targetOf,
   wrapFops,
@@ -28,7 +30,7 @@ import type { HealProgress } from './heal-progress.ts'
 import type { RecordStore } from './record-store.ts'
 import { dataMarksIn, type RoleOf } from './stored-file.ts'
 
-/** The fops for which `changesOf` can return a change of data. */
+/** The fops for which `dataChangeOf` can return a change. */
 const DATA_FOPS = [
   'open',
   'writev',
@@ -38,6 +40,8 @@ const DATA_FOPS = [
   'discard',
   'zerofill',
   'copy_file_range',
+  'setattr',
+  'fsetattr',
 ] as const
 type DataFop = (typeof DATA_FOPS)[number]
 const XATTR_FOPS = ['setxattr', 'fsetxattr', 'removexattr', 'fremovexattr'] as const
@@ -83,6 +87,14 @@ export function rangesLayer(below: Fops, deps: RangesDeps): Xlator {
   }
 }
 
+/** A setattr with a size truncates the file. */
+function dataChangeOf(fop: DataFop, args: FopArgs[DataFop]): Change | undefined {
+  if (!('valid' in args)) return changesOf(fop, args)
+  if ((args.valid & SetAttr.SIZE) === 0) return undefined
+  const length = Number.POSITIVE_INFINITY
+  return { kind: 'data', inode: targetOf(args), offset: args.stat.size, length }
+}
+
 function followData(below: Fops, { files, store, isDispersed }: RangesDeps): Xlator {
   /** A disk that fails may have lost more than the changed bytes. */
   function watched<R extends { readonly ok: true } | Failure>(
@@ -102,7 +114,7 @@ function followData(below: Fops, { files, store, isDispersed }: RangesDeps): Xla
       const fop = name as DataFop
       const isLoss = (failed: Failure): boolean => isOutcomeUnknown(fop, failed)
       return (ctx, args) => {
-        const change = changesOf(fop, args)
+        const change = dataChangeOf(fop, args)
         if (change?.kind !== 'data') return call(ctx, args)
         const { inode, offset, length } = change
         // Disperse removes the mark of a change only if every brick is current. Replicate also does so on a stale one.
