@@ -8,7 +8,8 @@ import { type Range, RangeSet } from '@ashlar/core'
 /** A record has at most 32 KiB of bits. A larger file gets larger ranges. */
 const RANGES_MAX = 2 ** 18
 /** Offsets of the header's fields: three big-endian doubles and a byte. One bit for each range follows. */
-const [RANGE_BYTES_AT, VERSION_AT, TAIL_AT, HEALING_AT, BITS_AT] = [0, 8, 16, 24, 25]
+const [RANGE_BYTES_AT, VERSION_AT, TAIL_AT, FLAGS_AT, BITS_AT] = [0, 8, 16, 24, 25]
+const [HEALING, PINNED] = [1, 2]
 
 /** The part of `ChangedRanges.bytes` that an update has altered. */
 export type Altered = Range | undefined
@@ -56,13 +57,20 @@ export class ChangedRanges {
 
   /** A heal has changed the file, and has not ended. */
   get isHealing(): boolean {
-    return this.bytes[HEALING_AT] !== 0
+    return (this.bytes.readUInt8(FLAGS_AT) & HEALING) !== 0
   }
 
   setHealing(isHealing: boolean): Altered {
-    if (this.isHealing === isHealing) return undefined
-    this.bytes[HEALING_AT] = Number(isHealing)
-    return [HEALING_AT, BITS_AT]
+    return this.#setFlag(HEALING, isHealing)
+  }
+
+  /** Another replica may lack these changes, even if the changelog has been cleared since. */
+  get isPinned(): boolean {
+    return (this.bytes.readUInt8(FLAGS_AT) & PINNED) !== 0
+  }
+
+  setPinned(isPinned: boolean): Altered {
+    return this.#setFlag(PINNED, isPinned)
   }
 
   /** `length` is Infinity for a truncation. */
@@ -90,6 +98,12 @@ export class ChangedRanges {
       while (this.#has(range)) range += 1
       if (range * rangeBytes > start) yield [start, Math.min(tail, range * rangeBytes)]
     }
+  }
+
+  #setFlag(flag: number, isSet: boolean): Altered {
+    const before = this.bytes.readUInt8(FLAGS_AT)
+    const flags = isSet ? before | flag : before & ~flag
+    return flags === before ? undefined : [FLAGS_AT, this.bytes.writeUInt8(flags, FLAGS_AT)]
   }
 
   #has(range: number): boolean {

@@ -1,6 +1,7 @@
 /** Heals that use the bricks' records of changed ranges and names, and the doubts in which they must not. */
 
-import { Iatt, LIMITS, OpenFlag, SetAttr, SpecialPid } from '@ashlar/core'
+import { Dict, Iatt, inodeLoc, LIMITS, OpenFlag, SetAttr, SpecialPid, Xattrop } from '@ashlar/core'
+import { encodeCounters } from '@ashlar/formats'
 import { clientVolfile } from '@ashlar/glusterd/volumes'
 import * as sys from '@ashlar/sys'
 import { fopProgram } from '@ashlar/wire'
@@ -13,18 +14,19 @@ import { differences, rootOf } from './stored.ts'
 
 const KIB = 1024
 const FILE_BYTES = 256 * KIB
+const BLAME_OF_SECOND = 'trusted.afr.gv0-client-1'
 const NO_RECORD = 'a brick has no record'
 /** Of the procedure's number in a record. */
 const PROCEDURE_AT = 24
 const { READ, RCHECKSUM, WRITE } = fopProgram.procedures
 
-type Type = 'replica-3' | 'arbiter' | 'dispersed'
+type Type = 'replica-2' | 'replica-3' | 'arbiter' | 'dispersed'
 
 async function start(shape: Type, busyLockMs = LIMITS.busyLockMs) {
   const rig = await DirectedVolume.start({
     ...makePlan(1, { shape }),
     clients: 1,
-    setSize: 3,
+    setSize: shape === 'replica-2' ? 2 : 3,
     fileSystem: 'xfs',
     disperse: shape === 'dispersed' ? { redundancy: 1, undoLog: 'sync' } : undefined,
     options: { 'heal-timeout': '60' },
@@ -295,6 +297,53 @@ it('keeps the records while two replicas are absent in turn', async () => {
   await cluster.startHealer()
   await rig.pass(20_000)
   expect(await heal()).toEqual(['a brick is down', PART_BY_RECORD])
+})
+
+it.each(['a GlusterFS client', 'an administrator'])(
+  "overwrites the writes of a split-brain's loser, whose changelog %s has cleared",
+  async resolver => {
+    const { rig, cluster, write, stop, heal } = await start('replica-2')
+    await stop(1)
+    await write(20 * KIB)
+    await rig.pass(3000)
+    await stop(0)
+    cluster.stopClient(rig.client(0), true)
+    await cluster.startBrick(1)
+    const { volume } = await cluster.addClient()
+    await rig.pass(15_000)
+    const fd = await rig.finish(volume.open('/f'))
+    good(await rig.finish(volume.writeFd(fd, 'new', 100 * KIB)))
+    await rig.pass(3000)
+    await cluster.startBrick(0)
+    await rig.pass(5000)
+    if (resolver === 'an administrator')
+      rootOf(cluster.brick(0)).child('f').xattrs.delete(BLAME_OF_SECOND)
+    else {
+      const { set } = cluster.healers[0].redundancy
+      const dict = new Dict().setBytes(BLAME_OF_SECOND, encodeCounters([-1, 0, 0]))
+      const cleared = set.withInode(fd.inode.gfid, fd.inode.type, inode =>
+        set.child(0).xattrop(volume.ctx, { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict }),
+      )
+      good(await rig.finish(cleared))
+    }
+    cluster.stopClient(cluster.healer, true)
+    good(await rig.finish(volume.writeFd(fd, 'new', 200 * KIB)))
+    await rig.pass(3000)
+    expect(await heal()).toEqual([PART_BY_RECORD])
+  },
+)
+
+it('heals a busy file whole if an administrator has set its changelog on the bricks', async () => {
+  const { rig, cluster, fd, write, heal } = await start('replica-3')
+  damage(cluster.definition.bricks[1]?.path as string)
+  for (const brick of [0, 2])
+    rootOf(cluster.brick(brick))
+      .child('f')
+      .xattrs.set(BLAME_OF_SECOND, encodeCounters([1, 0, 0]))
+  await write(100 * KIB)
+  await rig.pass(3000)
+  await rig.finish(cluster.healers[0].redundancy.heal(fd.inode.gfid))
+  expect(await heal()).toEqual([NO_RECORD])
 })
 
 it.each([

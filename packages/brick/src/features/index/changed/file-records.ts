@@ -69,11 +69,23 @@ export class FileRecords {
     }
   }
 
+  /** Keeps the record from being emptied, or from beginning, until `healed`. */
+  pin(inode: Inode): void {
+    const state = this.#state(inode)
+    if (typeof state !== 'object') return this.#states.set(inode, 'none')
+    if (state.ranges.isPinned) return
+    if (describes(state, this.#deps.inspect(inode)))
+      this.#update(inode, state, state.ranges.setPinned(true))
+    else this.discard(inode.gfid)
+  }
+
   /** Call when a heal has made all bricks equal, except for changes that some brick has marked since. */
   healed(inode: Inode): void {
     const state = this.#state(inode)
-    if (typeof state === 'object') this.#update(inode, state, state.ranges.setHealing(false))
-    else this.#states.set(inode, 'large')
+    const blames = this.#deps.inspect(inode)?.blames !== false
+    if (typeof state !== 'object') this.#states.set(inode, blames ? 'none' : 'large')
+    else if (this.#update(inode, state, state.ranges.setHealing(false)) && !blames)
+      this.#update(inode, state, state.ranges.setPinned(false))
     this.unmarked(inode)
   }
 
@@ -84,7 +96,8 @@ export class FileRecords {
     const state = this.#state(inode)
     if (file === undefined || (typeof state === 'object' && !describes(state, file)))
       return this.discard(inode.gfid)
-    if (!file.isClean || (typeof state === 'object' && state.ranges.isHealing)) return
+    if (!file.isClean) return
+    if (typeof state === 'object' && (state.ranges.isHealing || state.ranges.isPinned)) return
     if (!exceeds(this.#env, 'unrecordedFileBytes', file.size)) {
       this.discard(inode.gfid)
       return this.admit(inode)
@@ -150,7 +163,8 @@ export class FileRecords {
   }
 }
 
-/** False if the file has been replaced or shortened without a fop. */
+/** False if the file has been replaced, shortened or given a blame without a fop. */
 function describes({ identity, ranges }: Recorded, file: StoredFile | undefined): boolean {
-  return file !== undefined && identity.equals(file.identity) && file.size >= ranges.tail
+  if (file === undefined || (file.blames && !ranges.isPinned)) return false
+  return identity.equals(file.identity) && file.size >= ranges.tail
 }

@@ -10,6 +10,7 @@ interface Replica {
   /** It is dirty, or blames another replica. */
   readonly isMarked: boolean
   readonly record: 'none' | 'empty' | 'changed'
+  /** It is being healed, or its record is pinned. */
   readonly isHealing: boolean
 }
 type State = readonly Replica[]
@@ -18,6 +19,7 @@ const FLAWS = [
   'a write is recorded after it has run',
   'a marked replica empties its record',
   'a client empties the record during a heal',
+  'a changelog that is cleared before the heal empties the record',
   'a clean unlock begins a record',
   'a record outlives a power failure or another program',
   'a heal empties the records before the sinks have the data',
@@ -85,6 +87,13 @@ function* losses(state: State, flaw: Flaw): Generator<State> {
 }
 
 function* heals(state: State, flaw: Flaw): Generator<State> {
+  const isHealing = flaw !== 'a changelog that is cleared before the heal empties the record'
+  for (const loser of SINGLES)
+    yield on(state, loser, replica =>
+      replica.isMarked
+        ? unlocked({ ...replica, isHealing: isHealing || replica.isHealing }, false, flaw)
+        : replica,
+    )
   // An interrupted heal of any program, which may have emptied its sink.
   for (const sink of SINGLES)
     for (const value of VALUES) yield on(state, sink, replica => healedTo(replica, value))

@@ -28,7 +28,7 @@ import { changedRangesCall, decodeState, KEEPS_RECORD, HEAL_COMPLETE } from '@as
 import type { FileRecords } from './file-records.ts'
 import type { HealProgress } from './heal-progress.ts'
 import type { RecordStore } from './record-store.ts'
-import { dataMarksIn, type RoleOf } from './stored-file.ts'
+import { dataMarksIn, hasDataBlame, type RoleOf } from './stored-file.ts'
 
 /** The fops for which `dataChangeOf` can return a change. */
 const DATA_FOPS = [
@@ -148,9 +148,13 @@ function followMarks(below: Fops, deps: RangesDeps): Xlator {
           files.discard(inode.gfid)
           return store.refusal() ?? call(ctx, args)
         }
+        const pins = needsHeal(deps, ctx, args)
+        if (pins) files.pin(inode)
         const reply = await call(ctx, args)
         // The file may become clean without a blame that only the arbiter has stored.
         if (!reply.ok) files.discard(inode.gfid)
+        // A heal may have ended while the xattrop was queued.
+        else if (pins) files.pin(inode)
         else if (isHealer(ctx) && args.xdata?.has(HEAL_COMPLETE) === true) {
           progress.report(inode, undefined)
           files.healed(inode)
@@ -174,6 +178,22 @@ function followMarks(below: Fops, deps: RangesDeps): Xlator {
       return call(ctx, args)
     }),
   }
+}
+
+/**
+ * True if the replicas may differ after this xattrop, whatever their changelogs show later. To resolve a split-brain,
+ * GlusterFS's clients and administrators clear the loser's changelog before any data is copied.
+ */
+function needsHeal(
+  { isDispersed, roleOf }: RangesDeps,
+  ctx: Ctx,
+  { dict, xdata }: XattropArgs,
+): boolean {
+  if (isDispersed) return false
+  if (!isHealer(ctx)) return hasDataBlame(dict, roleOf)
+  return (
+    xdata?.has(HEAL_COMPLETE) !== true && dataMarksIn(dict, roleOf).some(amount => amount !== 0)
+  )
 }
 
 /** True if the xattrop requests a heal for another reason than a missed change, such as bitrot or a new disk. */

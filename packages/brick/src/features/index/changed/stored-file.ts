@@ -15,6 +15,8 @@ export interface StoredFile {
   readonly size: number
   /** Its data is not dirty, is not being rebuilt, and blames no brick. */
   readonly isClean: boolean
+  /** It blames a replica for its data. */
+  readonly blames: boolean
   /** The data version of a fragment; otherwise 0. */
   readonly version: number
 }
@@ -43,7 +45,14 @@ export function storedFile(
   identity.writeUInt32BE(btimeNsec, 16)
   const { healing, version } = decodeState(counters)
   const isClean = !healing && dataMarksIn(counters, roleOf).every(count => count === 0)
-  return { identity, size, isClean, version: version[0] }
+  return { identity, size, isClean, blames: hasDataBlame(counters, roleOf), version: version[0] }
+}
+
+/** True if the stored counters blame a replica for its data, or the operands add such a blame. */
+export function hasDataBlame(dict: Dict, roleOf: RoleOf): boolean {
+  return [...dict.keys()].some(
+    key => roleOf(key) === 'blame' && decodeCounters(dict.getBytes(key))[ChangeKind.DATA] > 0,
+  )
 }
 
 /** The data counters of the dirty and pending xattrs, as stored or as operands. */
