@@ -17,6 +17,8 @@ export const inspectionCall = new JsonCall(
 export const BAD_INODE = 'glusterfs.bad-inode'
 /** The xattr of a signed file. storage/bitrot/format.ts has its format. */
 export const SIGNATURE_KEY = 'trusted.bit-rot.signature'
+/** The xattr of a file that has failed its signature. */
+export const BAD_FILE_KEY = 'trusted.bit-rot.bad-file'
 /** In a heal's readv: no other brick has the data, so read it even if it fails a foreign signature. */
 export const READ_SUSPECT = extensionKey(
   'read-suspect',

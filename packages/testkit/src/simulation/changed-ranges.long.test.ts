@@ -284,6 +284,15 @@ describe.each(['replica-3', 'arbiter', 'dispersed'] as const)('a large file on %
   })
 })
 
+it('rebuilds all of a stale fragment that has failed its signature', async () => {
+  const { cluster, write, stop, heal } = await start('dispersed')
+  damage(cluster.definition.bricks[1]?.path as string)
+  rootOf(cluster.brick(1)).child('f').xattrs.set('trusted.bit-rot.bad-file', Buffer.from('1'))
+  await stop(1)
+  await write(100 * KIB)
+  expect(await heal()).toEqual([NO_RECORD])
+})
+
 it('keeps the records while two replicas are absent in turn', async () => {
   const { rig, cluster, write, stop, heal } = await start('replica-3')
   cluster.stopClient(cluster.healer, true)

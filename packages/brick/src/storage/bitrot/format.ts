@@ -11,7 +11,7 @@ import { isReadError, type Subject, type XattrSpace } from '../posix/xattr-space
 export const VERSION_KEY = 'trusted.bit-rot.version'
 /** The type (1 byte), the signed version (8 bytes), and the SHA-256. */
 export { SIGNATURE_KEY }
-export const BAD_FILE_KEY = 'trusted.bit-rot.bad-file'
+export { BAD_FILE_KEY } from '@ashlar/formats'
 export const BAD_FILE_VALUE: Buffer = Buffer.from('1\0')
 
 const VERSION_BYTES = 16

@@ -163,8 +163,8 @@ export class FileRecords {
   }
 }
 
-/** False if the file has been replaced, shortened or given a blame without a fop. */
+/** False if the file has been replaced, shortened, damaged or given a blame without a fop. */
 function describes({ identity, ranges }: Recorded, file: StoredFile | undefined): boolean {
-  if (file === undefined || (file.blames && !ranges.isPinned)) return false
+  if (file === undefined || file.isDamaged || (file.blames && !ranges.isPinned)) return false
   return identity.equals(file.identity) && file.size >= ranges.tail
 }

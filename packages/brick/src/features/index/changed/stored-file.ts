@@ -1,7 +1,13 @@
 /** Reads a file's size and marks in one tick, so that no fop can change them in between. */
 
 import { Dict, type Inode, S_IFMT, S_IFREG } from '@ashlar/core'
-import { ChangeKind, decodeCounters, decodeState, EC_VERSION_KEY } from '@ashlar/formats'
+import {
+  BAD_FILE_KEY,
+  ChangeKind,
+  decodeCounters,
+  decodeState,
+  EC_VERSION_KEY,
+} from '@ashlar/formats'
 import type { LocalStorage } from '../../../services.ts'
 
 export const IDENTITY_BYTES = 20
@@ -17,6 +23,8 @@ export interface StoredFile {
   readonly isClean: boolean
   /** It blames a replica for its data. */
   readonly blames: boolean
+  /** It has failed its signature. */
+  readonly isDamaged: boolean
   /** The data version of a fragment; otherwise 0. */
   readonly version: number
 }
@@ -45,7 +53,8 @@ export function storedFile(
   identity.writeUInt32BE(btimeNsec, 16)
   const { healing, version } = decodeState(counters)
   const isClean = !healing && dataMarksIn(counters, roleOf).every(count => count === 0)
-  return { identity, size, isClean, blames: hasDataBlame(counters, roleOf), version: version[0] }
+  const [blames, isDamaged] = [hasDataBlame(counters, roleOf), keys.includes(BAD_FILE_KEY)]
+  return { identity, size, isClean, blames, isDamaged, version: version[0] }
 }
 
 /** True if the stored counters blame a replica for its data, or the operands add such a blame. */
