@@ -13,7 +13,7 @@ test('a full quarantine still knows every marked file, also after a restart', ()
   const brick = {
     root,
     self: { env: { random } },
-    handles: { path: (gfid: Gfid) => gfid },
+    handles: { currentPath: (gfid: Gfid) => gfid },
     xattrs: { get: (gfid: Gfid) => (marked.includes(gfid) ? Buffer.from('1') : -Errno.ENODATA) },
   }
   const start = () => new Quarantine({ brick } as never, {} as never, 2)
