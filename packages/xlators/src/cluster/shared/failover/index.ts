@@ -11,6 +11,7 @@ import {
   inodeLoc,
   onBug,
   ROOT_CTX,
+  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import {
   type ChildMask,
@@ -23,7 +24,6 @@ import {
 } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { type Lookups, succeeded } from '../replies.ts'
-import { evenIfNameless } from '../heal/nameless.ts'
 import { Absences } from './absences.ts'
 import { TICK_MS } from './late-reads.ts'
 import { isJustRemoved, requestRemovals, showRemoval } from '../sightings.ts'
@@ -205,7 +205,7 @@ export class Failover {
       set.withInode(gfid, 0, async inode => {
         const asked = requestRemovals(set, this.#rules.xdata)
         // A deleted file that this client has open can need an absent brick like any other.
-        const xdata = inode.fdCount > 0 ? evenIfNameless(asked.clone()) : asked
+        const xdata = inode.fdCount > 0 ? asked.clone().setUint(UNLINKED_LOOKUP, 1) : asked
         const args = {
           loc: inodeLoc(inode),
           xdata: use === 'unlink' ? xdata.clone().setUint(OPEN_FD_COUNT, 0) : xdata,
