@@ -41,6 +41,8 @@ export interface Hooks {
   disk?: DiskControl
   /** Set by features/bitrot-stub: puts a file that fails its signature into quarantine. */
   verify?: (gfid: Gfid) => Promise<void>
+  /** Set by features/bitrot-stub: detection is on, and the file may have a current signature. */
+  isSigned?: (gfid: Gfid) => boolean
   /** Called by features/index when an entry of a heal index is added or removed. */
   indexChanged?: ((kind: string, folder: string, name: string) => void) | undefined
 }

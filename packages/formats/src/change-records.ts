@@ -39,6 +39,8 @@ export const changedRangesCall = new JsonCall(
     schema: z.object({
       record: z.optional(z.string()),
       bytesLeft: z.optional(byteCount),
+      /** The file has a bitrot signature, which a heal's write would invalidate. */
+      isSigned: z.optional(z.boolean()),
       /** The brick's process has started after a power failure. */
       hasLostPower: z.optional(z.boolean()),
     }),

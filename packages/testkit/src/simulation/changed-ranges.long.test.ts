@@ -22,9 +22,11 @@ const { READ, RCHECKSUM, WRITE } = fopProgram.procedures
 
 type Type = 'replica-2' | 'replica-3' | 'arbiter' | 'dispersed'
 
-async function start(shape: Type, busyLockMs = LIMITS.busyLockMs) {
+async function start(shape: Type, busyLockMs = LIMITS.busyLockMs, features = {}) {
+  const plan = makePlan(1, { shape })
   const rig = await DirectedVolume.start({
-    ...makePlan(1, { shape }),
+    ...plan,
+    volumeOptions: { ...plan.volumeOptions, ...features },
     clients: 1,
     setSize: shape === 'replica-2' ? 2 : 3,
     fileSystem: 'xfs',
@@ -292,6 +294,20 @@ it('rebuilds all of a stale fragment that has failed its signature', async () =>
   await write(100 * KIB)
   expect(await heal()).toEqual([NO_RECORD])
 })
+
+it.each(['replica-3', 'dispersed'] as const)(
+  'leaves no rot in a signed sink of %s',
+  async shape => {
+    const { rig, cluster, write, stop, heal } = await start(shape, undefined, {
+      'features.bitrot': 'on',
+    })
+    await rig.pass(200_000)
+    damage(cluster.definition.bricks[1]?.path as string)
+    await stop(1)
+    await write(100 * KIB)
+    expect(await heal()).toEqual(['a brick has signed the file'])
+  },
+)
 
 it('keeps the records while two replicas are absent in turn', async () => {
   const { rig, cluster, write, stop, heal } = await start('replica-3')

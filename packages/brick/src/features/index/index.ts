@@ -127,8 +127,10 @@ class Index implements Xlator {
   readonly #unsynced: RecentChanges
   #watch: WatchList
   #records: ChangeRecords | undefined
+  readonly #hooks: BrickServices['hooks']
 
   constructor(self: Self, base: string, services: BrickServices) {
+    this.#hooks = services.hooks
     this.#self = self
     this.#brick = services.storage?.brick
     this.#child = self.child
@@ -192,6 +194,7 @@ class Index implements Xlator {
       self: this.#self,
       brick,
       roleOf: deps.roleOf,
+      isSigned: gfid => this.#hooks.isSigned?.(gfid) === true,
       pending: () => this.#store.pending.names(),
       isChanging: inode => this.#changing.has(inode.gfid) || this.#store.has(inode, Watch.DIRTY),
     }))

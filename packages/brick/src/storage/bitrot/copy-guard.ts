@@ -58,6 +58,12 @@ export class CopyGuard {
     this.#stopped = true
   }
 
+  isSigned(gfid: Gfid): boolean {
+    const { xattrs, handles } = this.#parts.brick
+    const { signed, error } = readSigning(xattrs, handles.currentPath(gfid))
+    return signed !== undefined || error !== 0
+  }
+
   /** The reads of one copy share one verification. */
   async admit(inode: Inode): Promise<Refusal> {
     const { brick } = this.#parts

@@ -27,6 +27,7 @@ export interface ChangeRecordsDeps {
   readonly roleOf: RoleOf
   /** True if the file may be dirty without a stored counter. */
   readonly isChanging: (inode: Inode) => boolean
+  readonly isSigned: (gfid: Gfid) => boolean
   /** The entries of the heal index. */
   readonly pending: () => Iterable<string>
 }
@@ -63,6 +64,7 @@ export class ChangeRecords {
       progress: new HealProgress(self),
       roleOf,
       isDispersed,
+      isSigned: deps.isSigned,
       hasLostPower: brick.custody.lastStop === 'power-failure',
     }
   }

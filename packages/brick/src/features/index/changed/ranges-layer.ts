@@ -10,6 +10,7 @@ import {
   failure,
   type FopArgs,
   type Fops,
+  type Gfid,
   type Inode,
   type InodeTable,
   isOutcomeUnknown,
@@ -55,6 +56,7 @@ export interface RangesDeps {
   readonly progress: HealProgress
   readonly roleOf: RoleOf
   readonly isDispersed: boolean
+  readonly isSigned: (gfid: Gfid) => boolean
   readonly hasLostPower: boolean
 }
 
@@ -209,7 +211,7 @@ function reportsDamage(
 }
 
 async function serve(
-  { inodes, files, progress, hasLostPower }: RangesDeps,
+  { inodes, files, progress, isSigned, hasLostPower }: RangesDeps,
   ctx: Ctx,
   xdata: Dict | undefined,
 ): Promise<Reply<'ipc'>> {
@@ -227,5 +229,10 @@ async function serve(
   }
   const ranges = request.action === 'read' ? await files.read(inode) : files.peek(inode)
   const record = ranges?.bytes.toString('base64')
-  return changedRangesCall.reply({ record, bytesLeft: progress.bytesLeft(inode), hasLostPower })
+  return changedRangesCall.reply({
+    record,
+    bytesLeft: progress.bytesLeft(inode),
+    isSigned: isSigned(gfid),
+    hasLostPower,
+  })
 }

@@ -132,7 +132,9 @@ function judge({ set, bricks, size }: HealedFile, replies: Replies): HealScope |
 function recordIn(reply: Replies[number]): ChangedRanges | string {
   if (reply === undefined) return 'a brick runs GlusterFS or an earlier release'
   if (!reply.ok) return 'a brick has failed to return its record'
-  const { record, hasLostPower } = reply.result
+  const { record, isSigned, hasLostPower } = reply.result
   if (record === undefined) return hasLostPower === true ? LOST_POWER : 'a brick has no record'
+  // A sink would sign the file again, with any rot outside the ranges.
+  if (isSigned === true) return 'a brick has signed the file'
   return ChangedRanges.decode(Buffer.from(record, 'base64')) ?? 'a record is malformed'
 }
