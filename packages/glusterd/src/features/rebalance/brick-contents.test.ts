@@ -45,3 +45,11 @@ test('finds a file below names that are not UTF-8', async () => {
   fs.writeFileSync(bytes(`${brick}/caf\xe9/\xff`), '')
   expect((await leftoverFiles([brick])).files).toEqual([decodeName(bytes('/caf\xe9/\xff'))])
 })
+
+test('finds a deleted open file on request', async () => {
+  const gfid = '5e4b2964-3832-4243-b0a4-aa8b0372371d'
+  fs.mkdirSync(`${brick}/.glusterfs/unlink`)
+  for (const name of [gfid, '.custody']) fs.writeFileSync(`${brick}/.glusterfs/unlink/${name}`, 'x')
+  expect((await leftoverFiles([brick])).files).toEqual([])
+  expect((await leftoverFiles([brick], true)).files).toEqual([`<gfid:${gfid}> (deleted, but open)`])
+})

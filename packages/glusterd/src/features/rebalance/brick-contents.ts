@@ -10,6 +10,7 @@ import {
   decodeName,
   encodeName,
   hasLinktoMode,
+  parseGfid,
   type Subdirectory,
   type Visit,
 } from '@ashlar/core'
@@ -34,12 +35,17 @@ interface BrickFile {
 }
 
 /** Rejects if a brick cannot be read: an unreadable brick is not known to be empty. */
-export async function leftoverFiles(bricks: readonly string[]): Promise<ReplyOf<typeof LEFTOVERS>> {
+export async function leftoverFiles(
+  bricks: readonly string[],
+  withDeleted = false,
+): Promise<ReplyOf<typeof LEFTOVERS>> {
   const files = new Set<string>()
+  const add = (name: string): boolean => files.add(name).size <= LISTED_FILES_MAX
   for (const brick of bricks) {
     try {
       await stat(`${brick}/${HANDLES}`)
-      await findLeftovers(brick, name => files.add(name).size <= LISTED_FILES_MAX)
+      await findLeftovers(brick, add)
+      if (withDeleted) await findDeleted(brick, add)
     } catch (error) {
       const { message } = error as Error
       throw new ManagementError('BRICK_MISMATCH', `Brick ${brick} cannot be read: ${message}`)
@@ -115,6 +121,14 @@ async function findLeftovers(brick: string, found: (name: string) => boolean): P
     const isHandle = isFanOut(basename(dirname(file.path))) && file.stats.nlink > 1
     return !isHandle || isLinkto(file) || found(`<gfid:${basename(file.path)}>`)
   })
+}
+
+async function findDeleted(brick: string, found: (name: string) => boolean): Promise<void> {
+  await walk(
+    `${brick}/${HANDLES}/unlink`,
+    name => parseGfid(name) !== undefined,
+    file => isLinkto(file) || found(`<gfid:${basename(file.path)}> (deleted, but open)`),
+  )
 }
 
 function isUserEntry(name: string): boolean {

@@ -116,7 +116,9 @@ export async function requireDrained(
     if (state === 'running') throw incomplete("use 'force' option as migration is in progress")
     if (state === 'failed') throw incomplete("use 'force' option as migration has failed")
   }
-  await requireEmpty(context, volume, bricks)
+  // A drain moves the deleted open files at its end. A file that it has left can have been deleted since.
+  const hasLeftFiles = view?.state !== 'completed' || view.skipped > 0
+  await requireEmpty(context, volume, bricks, hasLeftFiles)
   // A directory that could not be created on the remaining bricks would disappear.
   if (view === undefined || view.failures === 0) return
   const listed = view.problems
@@ -129,6 +131,7 @@ async function requireEmpty(
   context: CommandContext,
   volume: Volume,
   bricks: readonly Brick[],
+  withDeleted: boolean,
 ): Promise<void> {
   // The first member of a stripe is authoritative for its entries.
   const authoritative = bricks.filter(
@@ -138,7 +141,7 @@ async function requireEmpty(
   const outcomes = await context.callAll(
     serversOf(authoritative),
     LEFTOVERS,
-    server => ({ paths: on(server).map(({ path }) => path) }),
+    server => ({ paths: on(server).map(({ path }) => path), withDeleted }),
     SCAN_MS_MAX,
   )
   const replies = outcomes.map(({ server, reply, error }) => {

@@ -35,7 +35,7 @@ export function rebalanceFeature(context: CommandContext): Feature {
       stopRebalance: ({ name }) => stopRebalance(context, name),
     },
     procedures: [
-      handle(LEFTOVERS, ({ paths }) => leftoverFiles(localBricks(paths))),
+      handle(LEFTOVERS, ({ paths, withDeleted }) => leftoverFiles(localBricks(paths), withDeleted)),
       handle(BRICK_SPACE, async ({ paths, measure }) => ({
         bricks: await Promise.all(
           localBricks(paths).map(path => brickSpace(env.clock, path, measure.includes(path))),

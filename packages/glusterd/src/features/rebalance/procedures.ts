@@ -5,9 +5,9 @@ import { procedure } from '../../pool/transport/procedure.ts'
 
 const bricks = z.object({ paths: z.array(z.string()) })
 
-/** The files on the callee's bricks, apart from directories and linkto files. */
+/** The files on the callee's bricks, apart from directories and linkto files. `withDeleted` adds the deleted open ones. */
 export const LEFTOVERS = procedure('leftovers', {
-  request: bricks,
+  request: bricks.extend({ withDeleted: z.boolean().optional() }),
   reply: z.object({ files: z.array(z.string()), more: z.boolean() }),
 })
 
