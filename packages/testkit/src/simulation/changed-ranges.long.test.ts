@@ -1,7 +1,7 @@
 /** Heals that use the bricks' records of changed ranges and names, and the doubts in which they must not. */
 
 import { Dict, Iatt, inodeLoc, LIMITS, OpenFlag, SetAttr, SpecialPid, Xattrop } from '@ashlar/core'
-import { encodeCounters } from '@ashlar/formats'
+import { encodeCounters, SIGNATURE_KEY } from '@ashlar/formats'
 import { clientVolfile } from '@ashlar/glusterd/volumes'
 import * as sys from '@ashlar/sys'
 import { fopProgram } from '@ashlar/wire'
@@ -298,13 +298,15 @@ it('rebuilds all of a stale fragment that has failed its signature', async () =>
 it.each(['replica-3', 'dispersed'] as const)(
   'leaves no rot in a signed sink of %s',
   async shape => {
-    const { rig, cluster, write, stop, heal } = await start(shape, undefined, {
+    const { rig, cluster, volume, fd, stop, heal } = await start(shape, undefined, {
       'features.bitrot': 'on',
     })
-    await rig.pass(200_000)
+    fd.unref()
+    await rig.pass(8000)
+    expect(rootOf(cluster.brick(1)).child('f').xattrs.has(SIGNATURE_KEY)).toBe(true)
     damage(cluster.definition.bricks[1]?.path as string)
     await stop(1)
-    await write(100 * KIB)
+    good(await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'new', 100 * KIB)))
     expect(await heal()).toEqual(['a brick has signed the file'])
   },
 )
