@@ -79,6 +79,8 @@ function faultEnvironment() {
   return { PATH: `${dirname(node)}:${process.env.PATH}` }
 }
 
+// The listing needs one core, and so does CI's first script.
+const listing = listLongTests()
 let simulated = Number(values.simulated)
 for (const script of scripts) {
   const simulates = script === 'test:simulation'
@@ -88,7 +90,7 @@ for (const script of scripts) {
   })
   if (simulates) simulated += seconds
 }
-await listLongTests()
+await listing
 for (const part of override ??
   ciShare(simulated, () => Number(values.elapsed) + process.uptime())) {
   const env = { ASHLAR_LONG: 'cases', ...(part.file === TORTURE.file && faultEnvironment()) }
