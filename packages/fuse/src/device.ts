@@ -16,8 +16,9 @@ import * as sys from '@ashlar/sys'
 import { type BackgroundLimits, writeBackgroundLimits } from './background-limits.ts'
 import { connectionAt } from './mount-table.ts'
 import { type MountOptions, mountDevice, realMountpoint, unmountPath } from './mount.ts'
-import { IN_HEADER_BYTES, OUT_HEADER_BYTES } from './protocol/constants.ts'
+import { IN_HEADER_BYTES, Notify, OUT_HEADER_BYTES } from './protocol/constants.ts'
 import { printReply, printRequest } from './protocol/print.ts'
+import { STORE_OUT } from './protocol/table.ts'
 import { write32, writeUnique } from './protocol/words.ts'
 
 /** Largest read and write of the kernel: 256 pages. */
@@ -212,6 +213,19 @@ export class FuseDevice {
   /** Synchronous `notify`. Only for notifications that cannot block on a pending reply. */
   notifyNow(code: number, body: Buffer): number {
     return this.#open ? sys.write(this.fd, notification(code, body)) : -Errno.ENODEV
+  }
+
+  /**
+   * Makes the kernel's size of a file at least `size`, and can wait for its last page. Only a STORE does that, and
+   * a stored byte could overwrite a program's newer one. So the byte is withheld: `fuse_notify_store` sets the size first.
+   */
+  async raiseSize(nodeid: number, size: number): Promise<number> {
+    if (!this.#open) return -Errno.ENODEV
+    const head = Buffer.alloc(OUT_HEADER_BYTES + STORE_OUT.size)
+    writeHeader(head, head.length + 1, Notify.STORE, 0)
+    STORE_OUT.encode(head, OUT_HEADER_BYTES, { nodeid, offset: size - 1, size: 1 })
+    const result = await sys.writeHeadAsync(this.fd, head)
+    return result === -Errno.EFAULT ? 0 : result
   }
 
   /** Replaces the limits of INIT. Rejects without access to fusectl. */

@@ -2,7 +2,7 @@
  * AttributeRequests: holds a file's invalidations back while the kernel waits for its attributes.
  *
  * The kernel discards a reply to GETATTR that an invalidation has overtaken (`fuse_change_attributes`, Linux
- * fs/fuse/inode.c). A read then goes on with the previous size, however old that is, and ends early.
+ * fs/fuse/inode.c). A read then goes on with the previous size, and kernel-size.ts cannot lower that after a truncate.
  */
 
 import type { Clock } from '@ashlar/core'

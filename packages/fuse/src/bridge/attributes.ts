@@ -41,7 +41,10 @@ async function replyAttributes(state: BridgeState, request: Request, node: Node)
   const file = (flags & GETATTR_FH) === 0 ? undefined : state.files.get(fh)
   const removed = state.removedDirectories.get(node)
   if (removed !== undefined) return state.attributesReply(request, removed)
-  if (state.replyGrantedAttributes(request, node)) return
+  // Only a read or a seek names a handle. With the write-back cache, the kernel keeps its own size.
+  const usesSize = file !== undefined && !state.options.kernelWritebackCache
+  const bound = usesSize ? node.cache.size.boundAt(request) : Number.POSITIVE_INFINITY
+  if ((node.cache.stat?.size ?? 0) <= bound && state.replyGrantedAttributes(request, node)) return
   const ctx = state.callers.ctx(request)
   const { top } = state.graph
   // An open file may have been unlinked; its fd still reaches it.
@@ -49,6 +52,12 @@ async function replyAttributes(state: BridgeState, request: Request, node: Node)
     file?.fd ?? (node.inode.table === state.graph.inodes ? state.openFd(node.inode) : undefined)
   if (fd !== undefined) {
     const reply = await top.fstat(ctx, { fd })
+    if (reply.ok && reply.stat.isRegular && reply.stat.size > bound) {
+      node.cache.size.found(reply.stat.size, request.receivedAt)
+      state.invalidating += 1
+      await state.invalidations.sizeNow(node)
+      state.invalidating -= 1
+    }
     const stat = reply.ok ? reply.stat : unlinkedAttributes(node, reply)
     if (stat !== undefined) state.attributesReply(request, stat)
     else if (!reply.ok) state.failInode(request, reply)
@@ -190,6 +199,7 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
     if (byHandle && fd === undefined) return
     const reply = await truncate(state, inode, fd, wanted.size, ctx)
     if (!reply.ok) return state.failInode(request, reply)
+    await node.cache.size.truncated(wanted.size, state.env.clock)
     latest = reply.poststat
     // The truncation has set the time already.
     if ((valid & SetAttr.MTIME_NOW) !== 0) valid &= ~(SetAttr.MTIME | SetAttr.MTIME_NOW)

@@ -87,6 +87,7 @@ export async function open(state: BridgeState, request: Request): Promise<void> 
     state.failInode(request, reply)
     return
   }
+  if (truncates) await node.cache.size.truncated(0, state.env.clock)
   if ((mapped & OpenFlag.ACCMODE) === OpenFlag.RDONLY) node.cache.opened(ctx.uid)
   const file =
     graph === state.graph
@@ -113,6 +114,7 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
   else state.device.replyBytes(request.unique, reply.data.subarray(0, size))
   if (!reply.ok) return
   if ((fd.flags & OpenFlag.DIRECT) === 0) file.node.cache.read(offset, reply.data.length)
+  if (reply.data.length < size) file.node.cache.size.lower(offset + reply.data.length)
   reply.done?.()
 }
 
@@ -128,6 +130,7 @@ export async function write(state: BridgeState, request: Request): Promise<void>
     state.fail(request, failure(Errno.EFBIG))
     return
   }
+  file.node.cache.size.writing(request)
   const loan = lend(state, request, size)
   const data = loan === undefined ? request.bytes(size) : loan.data
   const ctx = state.callers.ctx(request, (writeFlags & WRITE_LOCKOWNER) === 0 ? '' : lockOwner)
@@ -150,6 +153,7 @@ export async function write(state: BridgeState, request: Request): Promise<void>
     return
   }
   state.files.acknowledge(file)
+  file.node.cache.size.wrote(offset + reply.written, state.env.clock.monotonic())
   WRITE_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, { size: reply.written })
   state.device.reply(request.unique, WRITE_OUT.size)
   // Not released after a failure: a broken connection may still be reading the buffer.

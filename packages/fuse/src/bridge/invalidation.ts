@@ -107,6 +107,15 @@ export class Invalidations {
     if (this.#device.isOpen) await this.#dropInode(node.id, true)
   }
 
+  /** Like `dataNow`, and the kernel gets the file's latest size. Resolves early if a page waits for a brick. */
+  async sizeNow(node: Node): Promise<void> {
+    const refreshed = node.cache.size.refresh({
+      dropPages: () => this.dataNow(node),
+      raise: async size => this.#checkResult(await this.#device.raiseSize(node.id, size)),
+    })
+    await this.#brickWaits().unlessStalled(refreshed)
+  }
+
   /**
    * Turns off dentry caching in the parents of a locked file, and resolves when their cached
    * dentries have expired. Programs that lock a file create and remove others next to it, such

@@ -92,6 +92,7 @@ export class KernelCache {
     const now = this.#clock.monotonic()
     const long = this.#isQuiet(request, node, now)
     this.#comparePages(node, stat)
+    cache.size.found(stat.size, request.receivedAt)
     cache.confirmed(request.receivedAt)
     cache.setAttributes(stat, long ? now + WATCHED_CACHE_MS : 0)
     if (long) this.#noteGrant(cache, now)
@@ -180,7 +181,10 @@ export class KernelCache {
         void this.#invalidations.expireNames(node, names.get(node.id) ?? [])
       }
     }
-    for (const node of nodes) node.cache.pagesOutdated = true
+    for (const { cache } of nodes) {
+      cache.pagesOutdated = true
+      cache.size.lower(0)
+    }
     // The requests that have queued up in the kernel come first; see attribute-requests.ts.
     this.#clock.after(APPLIED_MS, () => {
       invalidate()

@@ -1,6 +1,7 @@
 /** NodeCache: what the kernel caches of one node. Times are monotonic; see kernel-cache.ts. */
 
 import type { Iatt } from '@ashlar/core'
+import { KernelSize } from './kernel-size.ts'
 
 /** As in quick-read. A larger file is opened on the bricks at once, so that it survives an unlink. */
 const HELD_BYTES_MAX = 64 * 1024
@@ -9,6 +10,7 @@ const NO_USER = -1
 export class NodeCache {
   /** The attributes last reported to the kernel. */
   stat: Iatt | undefined
+  readonly size = new KernelSize()
   /** The end of the long timeouts; 0 if there is none. */
   attributesUntil = 0
   listingUntil = 0
@@ -44,6 +46,7 @@ export class NodeCache {
   /** The kernel gets an entry without attributes (provisional-entries.ts). */
   provisional(now: number): void {
     this.changed(now)
+    this.size.lower(0)
     this.#provisional = { at: now, repeating: this.#provisional?.repeating ?? new Set() }
   }
 

@@ -205,6 +205,8 @@ export const STATX_IN = struct({
 })
 export const INVAL_INODE_OUT = struct({ nodeid: u64, offset: i64, length: i64 })
 export const INVAL_ENTRY_OUT = struct({ parent: u64, namelen: u32, flags: hex32 })
+/** Followed by `size` bytes. */
+export const STORE_OUT = struct({ nodeid: u64, offset: u64, size: u32, pad: u32 })
 /** Followed by `count` nodeids. */
 export const PRUNE_OUT = struct({ count: u32, pad: u32, pad2: u64 })
 

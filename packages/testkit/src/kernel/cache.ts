@@ -73,8 +73,7 @@ export class InodeCache {
     reply: AttributesReply,
     version: number,
   ): Promise<void> {
-    call.isOvertaken = inode.version > version || inode.isResizing
-    if (call.isOvertaken) return
+    if (inode.version > version || inode.isResizing) return
     const { stat, contentVersion } = inode
     this.setAttributes(inode, reply)
     if (
@@ -175,6 +174,21 @@ export class InodeCache {
     if (inode === undefined) return -Errno.ENOENT
     this.changed(inode, Attributes.ALL)
     return offset < 0 ? 0 : this.notifier.wait('page', inode.dropPages()).then(() => 0)
+  }
+
+  /** A STORE whose byte the kernel cannot read. */
+  async raiseSize(nodeid: number, size: number): Promise<number> {
+    const inode = this.#inodes.get(nodeid)
+    if (inode === undefined) return -Errno.ENOENT
+    if (size > inode.stat.size) {
+      inode.stat.size = size
+      this.changed(inode, Attributes.SIZE)
+    }
+    await this.notifier.wait(
+      'page',
+      Promise.resolve(inode.pages.get(Math.max(...inode.pages.keys()))?.locked),
+    )
+    return 0
   }
 
   async #invalidateEntry(body: Buffer): Promise<number> {

@@ -77,14 +77,17 @@ export class ModelDevice implements Device {
   }
 
   notify(code: number, body: Buffer): Promise<number> {
-    const sent = this.#notifications.then(() => this.#notifyFromThread(code, body))
+    const sent = this.#notifications.then(() =>
+      this.#onThread(() => this.#cache.notified(code, body)),
+    )
     this.#notifications = sent
     return sent
   }
 
   async notifyEach(code: number, bodies: readonly Buffer[]): Promise<number[]> {
     const results: number[] = []
-    for (const body of bodies) results.push(await this.#notifyFromThread(code, body))
+    for (const body of bodies)
+      results.push(await this.#onThread(() => this.#cache.notified(code, body)))
     return results
   }
 
@@ -92,6 +95,10 @@ export class ModelDevice implements Device {
     const result = this.isOpen ? this.#cache.notified(code, body) : -Errno.ENODEV
     assert(typeof result === 'number', 'a notification from the main thread cannot block')
     return result
+  }
+
+  raiseSize(nodeid: number, size: number): Promise<number> {
+    return this.#onThread(() => this.#cache.raiseSize(nodeid, size))
   }
 
   async setBackgroundLimits({ slots }: { readonly slots: number }): Promise<void> {
@@ -123,10 +130,10 @@ export class ModelDevice implements Device {
     return this.isOpen
   }
 
-  async #notifyFromThread(code: number, body: Buffer): Promise<number> {
+  async #onThread(notify: () => number | Promise<number>): Promise<number> {
     if (!this.isOpen) return -Errno.ENODEV
     await this.#connection.scheduled(this.#clock)
-    const result = await this.#cache.notified(code, body)
+    const result = await notify()
     await this.#connection.scheduled(this.#clock)
     return result
   }

@@ -51,7 +51,7 @@ const clock = { ...systemClock, monotonic: () => 1, wall: () => ({ sec: ++writte
 const env = { clock, random: systemRandom(), log: silentLog, network: offlineNetwork }
 const [A, B, C, CHILD] = [0, 1, 2, 3]
 
-async function script({ call, start, hold, other, failing, invalidate, expire, signal }) {
+async function script({ call, start, hold, other, failing, invalidate, expire, raise, signal }) {
   const overwrite = async (path, text, offset) =>
     other.top.writev(other.ctx, {
       fd: await other.open(path),
@@ -152,6 +152,12 @@ async function script({ call, start, hold, other, failing, invalidate, expire, s
   await invalidate('/d/f', 'pages')
   await waiting.resume()
   await call(A, 'read', 'f')
+
+  // A raised size outlasts such a reply, and changes no cached byte.
+  await invalidate('/d/f', 'attributes')
+  waiting = await hold('fstat', A, 'read', 'f')
+  for (const size of [301, 320]) expect(await raise('/d/f', size)).toBe(0)
+  await waiting.resume()
 
   // A signal becomes an INTERRUPT.
   waiting = await hold('lk', A, 'lock', 'f')
@@ -304,7 +310,8 @@ async function transcriptOf({ device, pids, begin, signal }, timeout) {
   }
   // The bridge's own invalidations would race with the next call.
   const notify = device.notify.bind(device)
-  device.notify = async () => 0
+  const raiseSize = device.raiseSize.bind(device)
+  device.notify = device.raiseSize = async () => 0
   device.notifyNow = () => 0
   device.notifyEach = async () => []
   const bridge = new FuseBridge({ device, graph, env, options })
@@ -363,6 +370,7 @@ async function transcriptOf({ device, pids, begin, signal }, timeout) {
         Notify.INVAL_INODE,
         encode(INVAL_INODE_OUT, { nodeid: nodeids[path], offset: what === 'pages' ? 0 : -1 }),
       ),
+    raise: (path, size) => raiseSize(nodeids[path], size),
     expire: name =>
       notify(
         Notify.INVAL_ENTRY,
@@ -386,6 +394,7 @@ test.skipIf(obstacle !== undefined).each([3600, 0])(
     const real = await transcriptOf(await realKernel(), timeout)
     expect(await transcriptOf(modelKernel(), timeout)).toEqual(real)
     expect(real.filter(line => line === 'the second call waits')).toHaveLength(3)
+    expect(real.filter(line => line.includes('longer_*14'))).toHaveLength(1)
     expect(real).toContain('lock f = "EINTR": SETLKW')
   },
 )

@@ -73,8 +73,6 @@ export class SystemCall {
   readonly pinned = new Set<KernelInode>()
   /** It has met ESTALE, and trusts no dentry now (LOOKUP_REVAL). */
   revalidates = false
-  /** The kernel has discarded a reply's size, because the attributes had changed since the request. */
-  isOvertaken = false
   isSignalled = false
   /** When the first signal was sent, and the first SIGKILL. */
   signalledAt: number | undefined

@@ -42,9 +42,7 @@ it('has only mutants that apply', () => {
 })
 
 it('tolerates no fault that lacks a strict expected failure', () => {
-  const tests = ['known-issues', 'known-mount-issues']
-    .map(name => readFileSync(new URL(`${name}.long.test.ts`, import.meta.url), 'utf8'))
-    .join()
+  const tests = readFileSync(new URL('known-issues.long.test.ts', import.meta.url), 'utf8')
   expect(Object.keys(KnownFault).filter(name => !tests.includes(`(KnownFault.${name},`))).toEqual(
     [],
   )

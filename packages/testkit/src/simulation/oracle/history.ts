@@ -77,8 +77,6 @@ export interface Call {
   finish?: () => void
   /** The process on a mount, as a lock owner. Undefined for the library. */
   owner?: string
-  /** The kernel has served this read without the attributes that it had requested for it. */
-  isOvertaken?: boolean
   /** A sync of the data alone. */
   datasync?: boolean
   /** A query for a lock that conflicts with `flock`. */

@@ -1,7 +1,7 @@
 /**
  * The open faults that seeds find. The oracle still reports each case, with the fault's name, and the
- * runner counts it apart. Each has a strict expected failure in ../known-issues.long.test.ts or
- * ../known-mount-issues.long.test.ts, and a row in docs/known-issues.md. With the fix, delete its name here
+ * runner counts it apart. Each has a strict expected failure in ../known-issues.long.test.ts,
+ * and a row in docs/known-issues.md. With the fix, delete its name here
  * and the condition that assigns it.
  */
 
@@ -14,5 +14,4 @@ export const KnownFault = {
     'a stripe fails while a brick is down, if its writer has died between two sessions',
   LONE_ARBITER:
     'a new file is never healed if its writer and both data bricks of an arbiter set fail before its sync',
-  OVERTAKEN_SIZE: 'a read keeps an old size if a write or an invalidation overtakes its GETATTR',
 } as const

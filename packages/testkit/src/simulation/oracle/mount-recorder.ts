@@ -105,7 +105,6 @@ export class MountRecorder {
     try {
       const result = await run()
       const reply = { ok: true, stat: running.renamed, poststat: new Iatt(), ...result }
-      call.isOvertaken = system.isOvertaken
       if ('file' in reply) this.#opened(reply.file as KernelFile, call)
       recordReply(context, argsOf(step, call), reply as Reply<'stat'>)
       return result

@@ -36,7 +36,6 @@ import {
   YES,
 } from './claims.ts'
 import type { Call, Claim, History } from './history.ts'
-import { KnownFault } from './known-faults.ts'
 import { ANY, COPY_OF, type View } from './registers.ts'
 
 export interface Context {
@@ -336,21 +335,16 @@ export const SEMANTICS: { readonly [F in keyof FopArgs]?: Meaning<F> } = {
   },
 
   readv: {
-    success({ call, cells, history }, { offset, size }, { data, eof }) {
+    success({ call, cells }, { offset, size }, { data, eof }) {
       const id = call.gfid as string
       const [first, labels] = [offset / cells.bytes, cells.decode(data)]
       const toEnd = eof || data.length < size
       call.text += ` from ${first} = ${runsOf(labels)}`
       const showsSize = toEnd && (first === 0 || data.length > 0)
-      const claims = [
+      return [
         hasData(id, first, labels, toEnd),
         ...(showsSize ? [hasSize(id, first + labels.length)] : []),
       ]
-      if (call.isOvertaken !== true) return claims
-      call.text += ', overtaken'
-      // Only the end is in doubt, but the kernel also caches an append at its old size.
-      const strict = history.logs.has(id) ? [] : [hasData(id, first, labels, false)]
-      return [...strict, ...claims.map(claim => ({ ...claim, known: KnownFault.OVERTAKEN_SIZE }))]
     },
   },
 

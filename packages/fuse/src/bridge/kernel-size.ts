@@ -1,0 +1,89 @@
+/**
+ * KernelSize: a lower bound of the kernel's size of one file.
+ *
+ * The kernel discards a reply's attributes if a write, an invalidation or another reply overtakes it, and does not
+ * say so. A read then ends at the previous size, however old that is. It also finds this mount's appends at that size,
+ * where the bricks have another client's. So before a read learns of a size above the bound, the bridge sets it.
+ */
+
+import { type Clock, delay } from '@ashlar/core'
+import { APPLIED_MS } from './attribute-requests.ts'
+import type { Request } from './request.ts'
+
+/** The kernel sets the size before it waits for the page, which it may release only after the truncate. */
+const RAISE_MS_MAX = 100
+
+export interface SizeNotifier {
+  dropPages(): Promise<void>
+  raise(size: number): Promise<void>
+}
+
+export class KernelSize {
+  /** A new inode takes its first attributes. */
+  #atLeast = Number.POSITIVE_INFINITY
+  /** The size that the latest request has found. */
+  #latest = 0
+  #latestAt = Number.NEGATIVE_INFINITY
+  /** The end of this mount's writes. The kernel extends the file only when the whole write(2) ends. */
+  #written = 0
+  #writer = 0
+  #writtenAt = 0
+  #refreshing: Promise<void> | undefined
+  #raising: Promise<void> | undefined
+
+  /** The kernel may have taken this size. */
+  lower(size: number): void {
+    this.#atLeast = Math.min(this.#atLeast, size)
+    this.#written = Math.min(this.#written, size)
+  }
+
+  found(size: number, requestedAt: number): void {
+    this.lower(size)
+    if (requestedAt < this.#latestAt) return
+    this.#latest = size
+    this.#latestAt = requestedAt
+  }
+
+  writing({ pid }: Request): void {
+    this.#writer = pid
+    this.#writtenAt = Number.POSITIVE_INFINITY
+  }
+
+  wrote(end: number, now: number): void {
+    this.#written = Math.max(this.#written, end)
+    this.#writtenAt = now
+  }
+
+  /** Await it before the reply to a truncate, so that no earlier size follows that reply. */
+  async truncated(size: number, clock: Clock): Promise<void> {
+    this.found(size, clock.monotonic())
+    if (this.#raising !== undefined) await Promise.race([this.#raising, delay(clock, RAISE_MS_MAX)])
+    this.#atLeast = size
+  }
+
+  /** The size that the kernel had for certain when it sent the request. */
+  boundAt({ pid, receivedAt }: Request): number {
+    if (pid === this.#writer || receivedAt - this.#writtenAt > APPLIED_MS)
+      this.#atLeast = Math.max(this.#atLeast, this.#written)
+    return this.#atLeast
+  }
+
+  /** Gives the kernel the latest size, and drops its pages. */
+  refresh(kernel: SizeNotifier): Promise<void> {
+    this.#refreshing = this.#refresh(kernel, this.#refreshing)
+    return this.#refreshing
+  }
+
+  async #refresh(kernel: SizeNotifier, previous: Promise<void> | undefined): Promise<void> {
+    await previous
+    // A running read must not find the zeros that follow the old end in its page.
+    await kernel.dropPages()
+    const size = this.#latest
+    if (size === 0) return
+    this.#raising = kernel.raise(size)
+    await this.#raising
+    this.#raising = undefined
+    await kernel.dropPages()
+    this.#atLeast = Math.min(size, this.#latest)
+  }
+}

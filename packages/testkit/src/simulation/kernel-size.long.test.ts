@@ -1,0 +1,55 @@
+/** Reads on a mount whose own writes make the kernel discard the size that another mount has given the file. */
+
+import { OpenFlag } from '@ashlar/core'
+import { expect, test } from 'vitest'
+import { Task } from '../kernel/task.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan } from './plan.ts'
+
+const { APPEND, CREAT, DSYNC, RDWR } = OpenFlag
+const DATA = Buffer.from('data')
+const PLAN = {
+  ...makePlan(1, { shape: 'arbiter' }),
+  clients: 0,
+  options: {},
+  volumeOptions: { 'performance.quick-read': 'off' },
+}
+
+async function enlarged(flags) {
+  const rig = await DirectedVolume.start(PLAN)
+  const client = await rig.mount()
+  const [task, remote] = [client, await rig.mount()].map(({ mount }) => new Task(mount.kernel))
+  const fd = await rig.finish(task.open('/f', RDWR | CREAT | flags))
+  await rig.finish(task.write(fd, DATA, 0).then(() => task.fsync(fd)))
+  await rig.finish(task.read(fd, 200, 0))
+  await rig.finish(remote.write(await rig.finish(remote.open('/f', RDWR)), Buffer.from('MORE'), 4))
+  await rig.pass(10_000)
+  const read = () => task.read(fd, 200, 0).then(String)
+  return { rig, client, fd, read, other: task.fork() }
+}
+
+test('a read beside a write reaches the new end', async () => {
+  const { rig, fd, read, other } = await enlarged(0)
+  const [text] = await rig.finish(Promise.all([read(), other.write(fd, DATA, 0)]))
+  expect(text).toBe('dataMORE')
+})
+
+test('a read beside appends finds each at its offset', async () => {
+  const { rig, client, fd, read, other } = await enlarged(APPEND | DSYNC)
+  await rig.finish(other.write(fd, DATA, 0))
+  const { top } = client.process.graph
+  const { fstat } = top
+  top.fstat = (ctx, args) => other.write(fd, DATA, 0).then(() => fstat(ctx, args))
+  expect(await rig.finish(read())).toBe('dataMOREdatadata')
+})
+
+test('the raised size does not outlast a truncate', async () => {
+  for (let ms = 0; ms < 2; ms += 0.4) {
+    const { rig, fd, read, other } = await enlarged(0)
+    const reading = read()
+    await rig.pass(ms)
+    await rig.finish(Promise.all([reading, other.truncate(fd, 4)]))
+    const [text] = await rig.finish(Promise.all([read(), other.write(fd, DATA, 0)]))
+    expect(text).toBe('data')
+  }
+})
