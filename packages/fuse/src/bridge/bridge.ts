@@ -122,7 +122,7 @@ export class FuseBridge {
     const { brickWaits } = this.graph.info
     await brickWaits.unlessStalled(prepareFiles(this.#state))
     // A change in progress can cause a brief wait.
-    for (let ms = 0; brickWaits.isActive; ms += BRICK_WAIT_TICK_MS) {
+    for (let ms = 0; brickWaits.isActive || this.#retiring > 0; ms += BRICK_WAIT_TICK_MS) {
       if (ms >= BRIEF_WAIT_MS)
         throw new MountError('calls wait for a brick that is down; start it, and try again')
       await delay(this.#state.env.clock, BRICK_WAIT_TICK_MS)
@@ -134,6 +134,7 @@ export class FuseBridge {
     if (
       this.#held !== undefined ||
       this.#state.handover !== undefined ||
+      this.#retiring > 0 ||
       this.#nextGraph.hasWaiters
     )
       throw new MountError('the mount is changing; try again')
@@ -230,6 +231,8 @@ export class FuseBridge {
 
   #switching: Promise<void> = Promise.resolve()
   #previous: Promise<void> | undefined
+  /** The number of earlier graphs that still run requests. No successor would reply to those. */
+  #retiring = 0
 
   async #switch(next: Graph): Promise<void> {
     const use = this.#current
@@ -240,7 +243,9 @@ export class FuseBridge {
     use.graph.inodes.setInvalidator(undefined)
     this.#current = { graph: next, running: 0, whenIdle: undefined }
     this.#carryOver(use)
+    this.#retiring += 1
     this.#previous = this.#idle(use).then(() => {
+      this.#retiring -= 1
       for (const fd of left) fd.unref()
     })
     const held = this.#held ?? []

@@ -199,3 +199,19 @@ test("a read of a deleted file shows another client's write that has left the mt
   await rig.pass(5000)
   expect(String(await rig.finish(local.read(fd, 10, 0)))).toBe('news')
 })
+
+test('a handover is refused while a request still runs on an earlier graph', async () => {
+  const { rig, cluster, client, local } = await start()
+  const { top } = client.process.graph
+  const { mkdir } = top
+  top.mkdir = (ctx, args) => cluster.timeline.sleep(60_000).then(() => mkdir(ctx, args))
+  const made = outcomeOf(local.mkdir('/d'))
+  await rig.pass(100)
+  cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
+  void cluster.update(client)
+  await rig.pass(20_000)
+  expect(await rig.finish(client.mount.handOver())).toContain('calls wait')
+  expect(await rig.finish(made)).toBe(0)
+  await rig.pass(1000)
+  expect(await rig.finish(client.mount.handOver())).toBeUndefined()
+})
