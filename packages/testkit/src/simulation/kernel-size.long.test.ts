@@ -1,7 +1,7 @@
 /** Reads on a mount whose own writes make the kernel discard the size that another mount has given the file. */
 
 import { OpenFlag } from '@ashlar/core'
-import { expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -22,16 +22,18 @@ async function enlarged(flags) {
   const fd = await rig.finish(task.open('/f', RDWR | CREAT | flags))
   await rig.finish(task.write(fd, DATA, 0).then(() => task.fsync(fd)))
   await rig.finish(task.read(fd, 200, 0))
-  await rig.finish(remote.write(await rig.finish(remote.open('/f', RDWR)), Buffer.from('MORE'), 4))
+  await rig.finish(
+    remote.write(await rig.finish(remote.open('/f', RDWR)), Buffer.from('OF ANOTHER MOUNT'), 4),
+  )
   await rig.pass(10_000)
   const read = () => task.read(fd, 200, 0).then(String)
-  return { rig, client, fd, read, other: task.fork() }
+  return { rig, client, remote, fd, read, other: task.fork() }
 }
 
 test('a read beside a write reaches the new end', async () => {
   const { rig, fd, read, other } = await enlarged(0)
   const [text] = await rig.finish(Promise.all([read(), other.write(fd, DATA, 0)]))
-  expect(text).toBe('dataMORE')
+  expect(text).toBe('dataOF ANOTHER MOUNT')
 })
 
 test('a read beside appends finds each at its offset', async () => {
@@ -40,7 +42,7 @@ test('a read beside appends finds each at its offset', async () => {
   const { top } = client.process.graph
   const { fstat } = top
   top.fstat = (ctx, args) => other.write(fd, DATA, 0).then(() => fstat(ctx, args))
-  expect(await rig.finish(read())).toBe('dataMOREdatadata')
+  expect(await rig.finish(read())).toBe('dataOF ANOTHER MOUNTdatadata')
 })
 
 test('the raised size does not outlast a truncate', async () => {
@@ -52,4 +54,22 @@ test('the raised size does not outlast a truncate', async () => {
     const [text] = await rig.finish(Promise.all([read(), other.write(fd, DATA, 0)]))
     expect(text).toBe('data')
   }
+})
+
+describe('known issue: a read between two writes shows zeros up to the size before a truncate', () => {
+  let text
+  beforeAll(async () => {
+    const { rig, client, remote, fd, other } = await enlarged(0)
+    await rig.finish(other.write(fd, DATA, 5000).then(() => other.fsync(fd)))
+    await rig.finish(remote.truncate('/f', 4))
+    await rig.pass(10_000)
+    const { top } = client.process.graph
+    for (const fop of ['fstat', 'readv']) {
+      const send = top[fop]
+      top[fop] = (ctx, args) => other.write(fd, DATA, 0).then(() => send(ctx, args))
+    }
+    text = String(await rig.finish(other.fork().read(fd, 4, 5000)))
+    expect(text).not.toBe('data')
+  })
+  test.fails('does not happen', () => expect(text).toBe(''))
 })
