@@ -197,3 +197,28 @@ it('an unlink frees the blocks of a file that takes the name during its wait for
   await rig.pass()
   expect(blocksOn(0)).toEqual([])
 })
+
+it('an unlink that has found no file leaks no blocks of one that then gets the name', async () => {
+  const { rig, cluster, blocksOn } = await start('distribute', { sets: 1 })
+  const [one, other] = cluster.clients
+  await rig.finish(other.volume.write('/new', 'x'.repeat(2 * cluster.plan.blockBytes)))
+  const loc = await rig.finish(one.volume.present('/f'))
+  good(await rig.finish(other.volume.unlink('/f')))
+  await rig.pass(5000)
+  const { top, ctx } = one.volume
+  const { network, timeline } = cluster
+  const held = []
+  // The requests that follow the first lookup arrive after the rename.
+  network.filter = (_, to) => {
+    if (to === one.name && held.length === 0)
+      held.push(...cluster.bricks.map(({ name }) => network.hold(one.name, name)))
+    return true
+  }
+  const removing = top.unlink(ctx, { loc, xflags: 0 })
+  await timeline.run(timeline.now + 50)
+  good(await rig.finish(other.volume.rename('/new', '/f')))
+  for (const release of held) release()
+  const { ok } = await rig.finish(removing)
+  await rig.pass()
+  expect(blocksOn(0)).toEqual(ok ? [] : [1])
+})

@@ -15,6 +15,7 @@ import {
   NULL_GFID,
 } from '@ashlar/core'
 import { type ShardXattrs, withShardXattrs } from '@ashlar/formats'
+import { fenceXdata, ReadFence } from '../../cluster/shared/read-fence.ts'
 import { asRoot, hold, isFailure } from './calls.ts'
 import type { Files } from './files.ts'
 import type { Removals } from './removals.ts'
@@ -47,8 +48,8 @@ interface Removal<R> {
   readonly loc: Loc
   readonly kept?: Gfid
   readonly call: () => Promise<R | Failure>
-  /** Runs in place of `call` for a missing name. EEXIST means that a file has arrived. */
-  readonly ifMissing: () => Promise<R | Failure>
+  /** Runs for a missing name, which otherwise fails with ENOENT. EEXIST means that a file has arrived. */
+  readonly ifMissing?: () => Promise<R | Failure>
 }
 
 /**
@@ -77,9 +78,15 @@ async function removeFound<R extends { readonly ok: true }>(
   // The name may lead to another file than the cached one by now.
   const fresh = { ...loc, gfid: NULL_GFID, inode: inodes.create() }
   const ticket = files.tickets.next()
-  const found = await child.lookup(ctx, { loc: fresh, xdata: requestingXattrs(undefined) })
+  let found = await child.lookup(ctx, { loc: fresh, xdata: requestingXattrs(undefined) })
+  // One replica may just have missed the name's creation.
+  if (!found.ok && found.errno === Errno.ENOENT && ifMissing === undefined)
+    found = await child.lookup(ctx, {
+      loc: fresh,
+      xdata: requestingXattrs(fenceXdata(ReadFence.OWN_READS)),
+    })
   if (!found.ok && found.errno === Errno.ENOENT) {
-    const reply = await ifMissing()
+    const reply = (await ifMissing?.()) ?? found
     return !reply.ok && reply.errno === Errno.EEXIST ? undefined : reply
   }
   if (!found.ok) return found.errno === Errno.EIO ? call() : found

@@ -216,7 +216,7 @@ class Shard implements Xlator {
     if (isHidden(ctx, args.loc)) return denied()
     const parts = { files: this.#files, removals: this.#removals }
     const call = (): Promise<Reply<'unlink'>> => this.#child.unlink(ctx, args)
-    return removing(parts, ctx, { loc: args.loc, call, ifMissing: call })
+    return removing(parts, ctx, { loc: args.loc, call })
   }
 
   rename: Fops['rename'] = async (ctx, args) => {
