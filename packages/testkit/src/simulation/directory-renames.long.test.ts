@@ -1,6 +1,6 @@
 /** The rename of a directory that a full subvolume lacks, or that a full brick misses. */
 
-import { entryLoc, Errno, LockHandle } from '@ashlar/core'
+import { entryLoc, Errno, inodeLoc, LockHandle } from '@ashlar/core'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -63,14 +63,18 @@ it.each([0, 1, 2])(
     await rig.pass(3000)
     good(await rig.finish(other.volume.lookup('/a')))
     await rig.pass(50)
-    cluster.brick(missing).disk.troubles.full = true
-    good(await rig.finish(volume.rename('/a', '/b')))
-    cluster.brick(missing).disk.troubles.full = false
     const { graph } = other.process
     const { ctx } = other.volume
+    const set = graph.xlator(`${cluster.definition.name}-replicate-0`)
+    good(await rig.finish(set.lookup(ctx, { loc: inodeLoc(graph.inodes.root) })))
+    cluster.brick(missing).disk.troubles.full = true
+    good(await rig.finish(volume.rename('/a', '/b')))
     const guarded = new LockHandle('volume', { ...ctx, lkOwner: 'above' }).guard(ctx)
     const loc = entryLoc(graph.inodes.root, 'a', graph.inodes.create())
-    const set = graph.xlator(`${cluster.definition.name}-replicate-0`)
-    expect(await rig.finish(set.lookup(guarded, { loc }))).toMatchObject({ errno: Errno.ENOENT })
+    // The name's heal fails the first time.
+    for (const isFull of [true, false]) {
+      cluster.brick(missing).disk.troubles.full = isFull
+      expect(await rig.finish(set.lookup(guarded, { loc }))).toMatchObject({ errno: Errno.ENOENT })
+    }
   },
 )

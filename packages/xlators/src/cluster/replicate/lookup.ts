@@ -358,14 +358,13 @@ async function decide(
       if (isRemoved) return failure(Errno.ENOENT)
     }
   }
+  let latest = round
   if (answered === set.all) {
     await deps.healName(parent.gfid, args.loc.name)
-    const again = await lookupAll(deps, ctx, args)
-    if (isAgreed(again)) return again
-    return byGoodDirectory(deps, ctx, args, again)
+    latest = await lookupAll(deps, ctx, args)
+    if (isAgreed(latest)) return latest
   }
-  selector.forget(parent.inode)
-  return byGoodDirectory(deps, ctx, args, round)
+  return byGoodDirectory(deps, ctx, args, latest)
 }
 
 async function byGoodDirectory(
@@ -377,7 +376,8 @@ async function byGoodDirectory(
 ): Promise<Round | Failure> {
   const { set, selector } = deps
   const parent = parentLoc(set, args.loc)
-  const state = await selector.state(ctx, parent.inode)
+  // The cached state, and the set's being in sync, can be older than the change on which the bricks disagree.
+  const state = await selector.refresh(ctx, parent.inode)
   const answered = whose(round.replies, round.asked, isAnswer)
   const sighting = entrySighting(
     succeeded(round.replies),
