@@ -46,8 +46,9 @@ import type { Self } from './options.ts'
 import { requestingXattrs } from './sharded-file.ts'
 import { newLockOwner } from './tenure.ts'
 
-/** A sweep that has to leave a marker is repeated after this time, doubled up to `SWEEP_MS`. */
+/** A sweep that has to leave a marker is repeated after this time, doubled up to the maximum. */
 const RETRY_MS = 250
+const RETRY_MS_MAX = 60_000
 const SWEEP_MS = 600_000
 
 export class Removals {
@@ -55,7 +56,7 @@ export class Removals {
   readonly #blocks: Blocks
   readonly #directory: InternalDirectory
   #timer: Timer | undefined
-  readonly #backoff = new Backoff(RETRY_MS, SWEEP_MS)
+  readonly #backoff = new Backoff(RETRY_MS, RETRY_MS_MAX)
   #sweeping = false
   #again = false
   #stopped = false
