@@ -12,6 +12,7 @@ import {
   type Graph,
   inodeLoc,
   lookUpOpenFile,
+  mayReopenLater,
   needsNextGraph,
   OpenFlag,
   type Reply,
@@ -201,7 +202,7 @@ export class OpenFile {
     return this.#reopening
   }
 
-  /** Reopens the file on `graph`. Any failure but ENOTCONN loses it. */
+  /** Reopens the file on `graph`. A lasting failure loses it. */
   async #openOn(graph: Graph): Promise<Failure | undefined> {
     const old = this.#fd
     const fd = await this.#reopened(graph)
@@ -215,7 +216,7 @@ export class OpenFile {
       old.unref()
       return undefined
     }
-    this.#lost = fd.errno !== Errno.ENOTCONN
+    this.#lost = !mayReopenLater(fd)
     return this.#lost ? failure(Errno.EBADFD) : fd
   }
 

@@ -3,7 +3,7 @@
 import { Dict } from './dict.ts'
 import { Errno, isGone } from './errno.ts'
 import { UNLINKED_LOOKUP } from './fd.ts'
-import type { Ctx, FopArgs, Fops, Reply } from './fops.ts'
+import type { Ctx, Failure, FopArgs, Fops, Reply } from './fops.ts'
 
 /** Prefers a file that has a name. ENOTCONN can come from a subvolume that never had the file. */
 export async function lookUpOpenFile(
@@ -14,4 +14,9 @@ export async function lookUpOpenFile(
   const named = await on.lookup(ctx, args)
   if (named.ok || !(isGone(named) || named.errno === Errno.ENOTCONN)) return named
   return on.lookup(ctx, { loc: args.loc, xdata: new Dict().setUint(UNLINKED_LOOKUP, 1) })
+}
+
+/** True if a failed reopen may succeed later. EIO also comes from a set whose current bricks are down. */
+export function mayReopenLater({ errno }: Failure): boolean {
+  return errno === Errno.ENOTCONN || errno === Errno.EIO
 }

@@ -19,6 +19,7 @@ import {
   LOCK_CARRIED,
   LOCK_INFO,
   LockCommand,
+  mayReopenLater,
   needsNextGraph,
   ONLY_GRANTED,
   OpenFlag,
@@ -241,7 +242,7 @@ async function reopenByGfid(state: BridgeState, file: Opened): Promise<Fd | Fail
   const before = file.fd
   if (state.removedDirectories.has(file.node)) return graph.anonymousFd(graph.inodes.root, 0)
   const inode = await state.resolve(file.node.id)
-  if ('ok' in inode) return inode
+  if ('ok' in inode) return asReopenFailure(inode)
   if (state.graph !== graph) return failure(Errno.ESTALE)
   const loc = inodeLoc(inode)
   const flags = before.flags & ~ONCE_ONLY
@@ -255,9 +256,14 @@ async function reopenByGfid(state: BridgeState, file: Opened): Promise<Fd | Fail
   if (!reply.ok && reply.errno === Errno.EACCES) reply = await open(file.opener)
   if (!reply.ok) {
     fd.unref()
-    return reply
+    return asReopenFailure(reply)
   }
   return fd.bind().inheritErrors(before)
+}
+
+/** The callers retry after ENOTCONN. */
+function asReopenFailure(failed: Failure): Failure {
+  return mayReopenLater(failed) ? failure(Errno.ENOTCONN) : failed
 }
 
 /**

@@ -245,6 +245,16 @@ describe.each(PLANS)('while an open file on %s needs the brick', (_, plan) => {
     expect(await promptly(two.read(needy, 4, 0))).toEqual(DATA)
   })
 
+  test('the file outlives a graph switch after the wait has timed out', async () => {
+    const volumeOptions = { ...plan.volumeOptions, 'cluster.absent-brick-timeout': '5' }
+    const { rig, client, two, needy, restart } = await withAbsentBrick({ ...plan, volumeOptions })
+    await rig.pass(6000)
+    rig.cluster.publish(withOptions(rig.cluster.definition, { 'performance.open-behind': 'off' }))
+    await rig.finish(rig.cluster.update(client))
+    await restart()
+    expect(await rig.finish(two.write(needy, MORE, 4))).toBe(4)
+  })
+
   test('a handover is refused without a pause', async () => {
     const { rig, client, two, other, promptly } = await withAbsentBrick(plan)
     const handover = client.mount.handOver()
