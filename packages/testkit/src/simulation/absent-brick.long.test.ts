@@ -377,3 +377,19 @@ describe('when the second request of a large transfer of the library fails once'
     expect([bytesWritten, await read()]).toEqual([content.length, content.length])
   })
 })
+
+test('SIGKILL ends a sync that waits for the brick that can vouch for its lock', async () => {
+  const rig = await DirectedVolume.start(ARBITER)
+  const { cluster } = rig
+  const task = new Task((await rig.mount()).mount.kernel)
+  const fd = await rig.finish(task.open('/f', RDWR | CREAT))
+  cluster.stopBrick(0, false)
+  await rig.finish(task.fcntl(fd, LockCommand.SETLK, { type: LockType.WRLCK, start: 0n, len: 1n }))
+  await cluster.startBrick(0)
+  cluster.stopBrick(2, false)
+  await rig.pass(6000)
+  const synced = task.fsync(fd).catch(errnoOf)
+  expect(await rig.endsWithin(PROMPT_MS, synced)).toBe(false)
+  task.process.signal('kill')
+  expect(await rig.endsWithin(PROMPT_MS, synced)).toBe(true)
+})

@@ -99,15 +99,17 @@ export class LockedFile implements LockGuard {
     return this.#locks.length === 0 || (this.holds && this.isVerified)
   }
 
-  async #awaitVerdict({ signal }: Ctx): Promise<Failure | undefined> {
+  async #awaitVerdict(ctx: Ctx): Promise<Failure | undefined> {
     const { bricks } = this
     const { clock } = bricks.set.self.env
     const deadline = clock.monotonic() + VERDICT_MS_MAX
+    const { brickWaits } = bricks.set.self.graph
+    using _ = brickWaits.begin()
     while (!this.#isSure) {
-      if (signal?.aborted === true) return failure(Errno.EINTR)
+      if (brickWaits.hasGivenUp(ctx)) return failure(Errno.EINTR)
       const mayServe = bricks.set.hasQuorum(bricks.connected | bricks.set.awaited)
       if (!mayServe || clock.monotonic() >= deadline) return failure(Errno.ENOTCONN)
-      await bricks.change(POLL_MS, signal)
+      await bricks.change(POLL_MS, ctx.signal)
     }
     return undefined
   }
