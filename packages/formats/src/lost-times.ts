@@ -6,7 +6,10 @@
 /** A virtual xattr of a brick: the second of its first start after its last power failure, or 0. */
 export const TIMES_LOST_KEY = 'glusterfs.ashlar.times-lost-at'
 
-/** In place of that second if it is unknown. It is later than any copy. */
+/** In the xdata of an fstat. The reply has it only if the brick has created the file after its last power failure. */
+export const NEWER_THAN_LOSS = 'glusterfs.ashlar.newer-than-loss'
+
+/** In place of the second of `TIMES_LOST_KEY` if it is unknown. It is later than any copy. */
 export const UNKNOWN_LOSS = 2 ** 40
 
 /** True if the times of a brick show every change from the second `since` on. */

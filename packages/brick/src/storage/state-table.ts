@@ -53,7 +53,7 @@ export const STATE_ENTRIES: Readonly<Record<string, Fates>> = {
   running: DROPPED,
   behind: DROPPED,
   'last-loss': DROPPED,
-  'times-lost': { ...DROPPED, snapshot: 'new', restore: 'kept', move: 'new' },
+  'times-lost': { ...DROPPED, snapshot: 'new', restore: 'kept', clone: 'new', move: 'new' },
   unchecked: DROPPED,
   'changing-name': DROPPED,
   'unstored-times': DROPPED,

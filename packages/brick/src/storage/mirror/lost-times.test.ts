@@ -9,9 +9,11 @@ import { good, scratchParent, SocketBrick, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { INCOMING_MARKER } from '../brick-move/protocol.ts'
 import { brickStorage } from '../index.ts'
+import { Custody } from '../posix/custody.ts'
 import { takeSnapshot } from '../snapshot/coordinator.ts'
 import { deleteSnapshot } from '../snapshot/layout.ts'
 import { snapshotPath } from '../snapshot/protocol.ts'
+import { cloneSnapshot, restoreSnapshot } from '../snapshot/restore.ts'
 import { rebuildSnapshot } from '../snapshot-heal/rebuild.ts'
 
 const WAIT_MS = 20_000
@@ -86,6 +88,24 @@ test('a recycled snapshot has the data, and knows of the loss', async () => {
   expect(fs.readFileSync(`${path}/db`, 'utf8')).toBe('new')
   bricks.push(await serve(path, { 'read-only': 'on' }))
   expect(await lostAt(bricks[0]!)).toBe(await lostAt(source))
+})
+
+test('the files of a clone and of a restored brick are no newer than the loss', async () => {
+  await overwriteAndLosePower()
+  await source.stop()
+  fs.utimesSync(`${root}/.glusterfs/last-loss`, 0, systemClock.wall().sec - AHEAD_S)
+  source = await serve(root)
+  const job = { env: source.volume.env, brickPath: root, id: await take() }
+  await source.stop()
+  await cloneSnapshot({ ...job, target: `${home}/clone`, volumeId: crypto.randomUUID() })
+  await restoreSnapshot(job)
+  source = await serve(root)
+  for (const path of [root, `${home}/clone`]) {
+    const custody = new Custody(path, job.env.random, true)
+    const birth = Math.floor(fs.statSync(`${path}/db`).birthtimeMs / 1000)
+    expect(custody.isNewerThanLoss(birth)).toBe(false)
+    expect(custody.isNewerThanLoss(birth + AHEAD_S)).toBe(true)
+  }
 })
 
 test('a rebuilt snapshot has the data, although its neighbour has the same times', async () => {

@@ -4,7 +4,7 @@
  */
 
 import { dirname } from 'node:path'
-import { gfidText, type Random } from '@ashlar/core'
+import { Errno, gfidText, type Random } from '@ashlar/core'
 import { UNKNOWN_LOSS } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 
@@ -24,6 +24,7 @@ export class Custody {
   readonly lastLoss: string = ''
   /** See `TIMES_LOST_KEY`. A copy of a brick inherits it, with the times. */
   timesLostAt: number
+  readonly #root: string
   readonly #home: string
   readonly #random: Random
   readonly #readOnly: boolean
@@ -39,6 +40,7 @@ export class Custody {
 
   constructor(root: string, random: Random, readOnly = false) {
     this.#readOnly = readOnly
+    this.#root = root
     this.#home = `${root}/.glusterfs`
     this.#random = random
     this.#id = readText(`${this.#home}/unlink/${CUSTODY_FILE}`) || undefined
@@ -48,7 +50,7 @@ export class Custody {
     if (lastCache === undefined) this.lastStop = 'clean'
     else this.lastStop = isCacheLost(lastCache, this.#cache) ? 'power-failure' : 'crash'
     this.#uncheckedSince = Number(readText(`${this.#home}/unchecked`)) || undefined
-    this.timesLostAt = Number(readText(`${root}/${TIMES_LOST_FILE}`)) || 0
+    this.timesLostAt = inheritedLoss(root)
     if (readOnly) return
     this.lastLoss = this.#recordLoss()
     if (this.lastLoss !== '') {
@@ -74,6 +76,18 @@ export class Custody {
   mayBeCutShort(second: number): boolean {
     const span = this.#interrupted
     return span !== undefined && second >= span.from && second <= span.to
+  }
+
+  /**
+   * True if no power failure can have torn a file with this birth time, which is 0 if unknown. A copy
+   * of a brick has the old data in new files, so its doubt extends to the end of the copying.
+   */
+  isNewerThanLoss(birth: number): boolean {
+    if (this.timesLostAt === 0) return true
+    const stat = new sys.Stat()
+    const result = sys.statat(sys.AT_FDCWD, `${this.#root}/${TIMES_LOST_FILE}`, stat)
+    if (result < 0 && result !== -Errno.ENOENT) return false
+    return birth > Math.max(this.timesLostAt, stat.mtime)
   }
 
   /** After a power failure, and until `caughtUp`: the brick may lack changes that it has acknowledged. */
@@ -172,7 +186,12 @@ function isCacheLost(before: string, now: string): boolean {
   return lastBoot !== boot || (lastNamespace === namespace && lastMount !== mount)
 }
 
-/** For a copy of a brick, which the caller then syncs. Throws. */
+/** The second that `inheritLostTimes` has stored, or 0. */
+export function inheritedLoss(root: string): number {
+  return Number(readText(`${root}/${TIMES_LOST_FILE}`)) || 0
+}
+
+/** For a complete copy of a brick, which the caller then syncs. Throws. */
 export function inheritLostTimes(root: string, lostAt: number): void {
   if (lostAt !== 0) writeAtomically(`${root}/${TIMES_LOST_FILE}`, String(lostAt))
 }

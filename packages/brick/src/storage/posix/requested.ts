@@ -13,7 +13,8 @@ import {
   LISTED_CONTENT,
   xattrRules,
 } from '@ashlar/core'
-import { LOOKUP_CONTENT } from '@ashlar/formats'
+import { LOOKUP_CONTENT, NEWER_THAN_LOSS } from '@ashlar/formats'
+import * as sys from '@ashlar/sys'
 import type { Brick } from './brick.ts'
 import { isReadError, type Place } from './xattr-space.ts'
 
@@ -76,6 +77,8 @@ export function answer(
       reply.setUint(key, openFds(brick, asked.inode))
     } else if (key === MODE_REQUEST) {
       if (asked.stat.isRegular) reply.setInt(key, asked.stat.mode)
+    } else if (key === NEWER_THAN_LOSS) {
+      if (isNewerThanLoss(brick, asked.gfid)) reply.setUint(key, 1)
     } else if (key === 'get-size') {
       reply.setUint(key, asked.stat.size)
     } else {
@@ -104,6 +107,12 @@ export function answerAfterChange(
 ): Dict | undefined {
   const reply = answer(brick, xdata, asked)
   return typeof reply === 'number' ? undefined : reply
+}
+
+function isNewerThanLoss({ handles, custody }: Brick, gfid: Gfid): boolean {
+  const stat = new sys.Stat()
+  const result = sys.statat(sys.AT_FDCWD, handles.currentPath(gfid), stat)
+  return result === 0 && custody.isNewerThanLoss(stat.btime)
 }
 
 function openFds(brick: Brick, inode: Inode | undefined): number {

@@ -21,7 +21,7 @@ import { must, pagesOf } from '../disk.ts'
 import { LocalMirror } from '../mirror/local-mirror.ts'
 import type { Omitted } from '../mirror/omissions.ts'
 import { sendUndoLog } from '../mirror/undo-log.ts'
-import { CUSTODY_FILE, writeDurably } from '../posix/custody.ts'
+import { CUSTODY_FILE, inheritedLoss, inheritLostTimes, writeDurably } from '../posix/custody.ts'
 import { GFID_KEY } from '../posix/handles.ts'
 import { renewIncarnation } from '../posix/place.ts'
 import { createTree, openTree, RESTORE_MARKER, VOLUME_ID_KEY } from '../posix/setup.ts'
@@ -67,6 +67,7 @@ export async function restoreSnapshot(job: RestoreJob): Promise<Omitted> {
     const stamp = storedStamp(brickPath, env.log)
     await clearState(brickPath, 'restore', ['kept', 'doubted', 'mirrored'])
     const omitted = await mirror(job, snapshot, brickPath, { requireRoom: () => {}, stamp })
+    inheritLostTimes(brickPath, Math.max(inheritedLoss(brickPath), inheritedLoss(snapshot)))
     if (job.wasSole === true) {
       // Such a root has no layout. A client would spread a new one over the empty subvolumes too, and
       // then omit from its listings the directories that hash to those.
@@ -107,6 +108,7 @@ export async function cloneSnapshot(job: CloneJob): Promise<Omitted | undefined>
       : await mirror(job, snapshot, target, {
           requireRoom: bytes => requireSpace(target, shares ? 0 : bytes),
         })
+    inheritLostTimes(target, inheritedLoss(snapshot))
     await withTree(openTree(target), async tree => setVolumeId(tree, volumeId))
     return omitted
   })

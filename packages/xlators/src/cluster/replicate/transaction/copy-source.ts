@@ -19,6 +19,7 @@ import {
   indices,
   isClean,
   markedPhase,
+  NEWER_THAN_LOSS,
   NO_CHILDREN,
   only,
 } from '@ashlar/formats'
@@ -48,7 +49,7 @@ export class CopySource {
       command: LockCommand.SETLK,
       flock: { type: LockType.RDLCK, whence: 0, start: 0n, len: 0n, pid, lkOwner },
     }
-    const query = { fd: this.#fd, xdata: set.requestChangelog() }
+    const query = { fd: this.#fd, xdata: set.requestChangelog().setUint(NEWER_THAN_LOSS, 1) }
     const replies = await set.onAll(set.all, async (child, index) => {
       const reply = await child.compound(owner, {
         steps: [
@@ -61,7 +62,10 @@ export class CopySource {
       return reply.replies[1] as Reply<'fstat'> | undefined
     })
     if (!replies.every(reply => reply?.ok === true && this.#isSound(reply))) return undefined
-    const sizes = indices(set.dataBricks).map(index => (replies[index] as StatReply).stat.size)
+    const replicas = indices(set.dataBricks).map(index => replies[index] as StatReply)
+    // A blackout can leave replicas different under clean changelogs, and the copy would sync that difference.
+    if (!replicas.every(({ xdata }) => xdata?.has(NEWER_THAN_LOSS) === true)) return undefined
+    const sizes = replicas.map(({ stat }) => stat.size)
     return new Set(sizes).size === 1 ? sizes[0] : undefined
   }
 
