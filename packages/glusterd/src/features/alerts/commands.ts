@@ -31,7 +31,10 @@ export function addDestination(
   const destination = { id: random.bytes(6).toString('hex'), created: isoTime(clock), settings }
   return context.change(async () => {
     await updateSection(context.pool, DESTINATIONS, all => {
-      const twin = all.find(each => isDeepStrictEqual(each.settings, settings))
+      // Release 0.4.0 has stored the settings without completing them.
+      const twin = all.find(each =>
+        [settings, given].some(one => isDeepStrictEqual(each.settings, one)),
+      )
       if (twin !== undefined) throw refused(`Destination ${twin.id} has these settings already.`)
       if (all.length < DESTINATIONS_MAX) return [...all, destination]
       throw refused(`A pool has at most ${DESTINATIONS_MAX} destinations of alerts.`)
