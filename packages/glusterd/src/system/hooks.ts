@@ -9,6 +9,7 @@ import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Env, Timer } from '@ashlar/core'
+import { sendSignal } from './launcher.ts'
 
 export const HOOKED_OPERATIONS = [
   'create',
@@ -94,11 +95,15 @@ export class Hooks {
       // spawn throws some errors instead of emitting them, such as ETXTBSY and ELOOP.
       const child = spawn(script, words, {
         env: this.#environment,
+        // A process group of its own lets the time limit end its children too.
+        detached: true,
         stdio: [input === undefined ? 'ignore' : 'pipe', 'ignore', 'ignore'],
       })
       // A script need not read its input.
       child.stdin?.on('error', () => {}).end(input)
-      timer = this.#env.clock.after(SCRIPT_MS_MAX, () => child.kill('SIGKILL'))
+      timer = this.#env.clock.after(SCRIPT_MS_MAX, () => {
+        if (child.pid !== undefined) sendSignal(-child.pid, 'SIGKILL')
+      })
       await once(child, 'exit')
       result = String(child.exitCode ?? child.signalCode)
     } catch (error) {

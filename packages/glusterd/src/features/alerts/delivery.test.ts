@@ -11,6 +11,7 @@ import { type Env, silentLog, systemClock } from '@ashlar/core'
 import { until, WAIT_MS } from '@ashlar/testkit'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { Hooks, PROBLEM_HOOKS } from '../../system/hooks.ts'
+import { commandLineOf } from '../../system/launcher.ts'
 import { Journal } from '../events/journal.ts'
 import { clearedEvent, openAlerts, raisedEvent, causesOf } from './alert.ts'
 import { Courier, pendingEvents } from './courier.ts'
@@ -198,4 +199,29 @@ test('scripts get the beginning and the end of each current problem, and names s
     problem,
     '',
   ])
+})
+
+const logged = () => readFileSync(`${directory}/log`, { flag: 'a+', encoding: 'utf8' })
+
+/** Hooks that run a shell command in `directory` for each beginning and end of a problem. */
+function hooksWith(command: string, ownEnv = env) {
+  for (const hook of PROBLEM_HOOKS) {
+    const scripts = `${directory}/hooks/1/${hook}/post`
+    mkdirSync(scripts, { recursive: true })
+    const script = `#!/bin/sh\ncd "$GLUSTERD_WORKDIR" || exit 1\nhook=${hook}\n${command}`
+    writeFileSync(`${scripts}/S10test`, script, { mode: 0o755 })
+  }
+  return new Hooks({ workDirectory: directory, runDirectory: directory }, ownEnv)
+}
+
+test('the time limit of a script also ends its children', async () => {
+  let expire = () => {}
+  const after = (_ms: number, action: () => void) => ((expire = action), { cancel() {} })
+  const hooks = hooksWith('sleep 300 & echo $! >log; wait', { ...env, clock: { ...clock, after } })
+  const ended = hooks.problem('problem-raised', [], '')
+  const childRuns = () => commandLineOf(Number(logged()))?.[0] === 'sleep'
+  await eventually(childRuns)
+  expire()
+  await ended
+  await expect.poll(childRuns).toBe(false)
 })
