@@ -62,10 +62,16 @@ export class Hooks {
     this.#queue = this.#queue.then(() => this.#runAll(operation, 'post', volume, words))
   }
 
-  /** Runs the scripts with `input` on standard input, and waits for them. They delay no volume's scripts. */
-  async problem(hook: ProblemHook, words: readonly string[], input: string): Promise<void> {
+  /** Runs the admitted scripts with `input` on standard input, and waits for them. They delay no volume's scripts. */
+  async problem(
+    hook: ProblemHook,
+    words: readonly string[],
+    input: string,
+    admit: (name: string) => boolean,
+  ): Promise<void> {
     const directory = join(this.#directory, hook, 'post')
-    for (const name of scriptsIn(directory)) await this.#run(join(directory, name), words, input)
+    for (const name of scriptsIn(directory))
+      if (admit(name)) await this.#run(join(directory, name), words, input)
   }
 
   /** Resolves when all queued post scripts have run. */

@@ -1,7 +1,15 @@
 /** Alerts on their way from the journal to mock receivers and to scripts. Only the test advances the time. */
 
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -175,6 +183,7 @@ test('scripts get the beginning and the end of each current problem, and names s
   const hooks = new ProblemHooks({
     ...{ env, journal, state: SELF!, hasMajority: () => true },
     hooks: new Hooks({ workDirectory: directory, runDirectory: directory }, env),
+    file: `${directory}/hooks.json`,
     subjectOf: ({ event }) => ({ brick: `of ${event}` }),
   })
   hooks.start()
@@ -218,10 +227,40 @@ test('the time limit of a script also ends its children', async () => {
   let expire = () => {}
   const after = (_ms: number, action: () => void) => ((expire = action), { cancel() {} })
   const hooks = hooksWith('sleep 300 & echo $! >log; wait', { ...env, clock: { ...clock, after } })
-  const ended = hooks.problem('problem-raised', [], '')
+  const ended = hooks.problem('problem-raised', [], '', () => true)
   const childRuns = () => commandLineOf(Number(logged()))?.[0] === 'sleep'
   await eventually(childRuns)
   expire()
   await ended
   await expect.poll(childRuns).toBe(false)
+})
+
+test('after a restart, scripts get the alerts that they have missed, unless those are over', async () => {
+  const start = () => {
+    const hooks = new ProblemHooks({
+      ...{ env, journal, state: SELF!, hasMajority: () => true, subjectOf: () => ({}) },
+      hooks: hooksWith('cp hooks.json crashed.json; echo $hook $1 >>log'),
+      file: `${directory}/hooks.json`,
+    })
+    hooks.start()
+    onTestFinished(() => hooks.stop())
+    return hooks
+  }
+  const first = start()
+  raise('handled')
+  await eventually(() => logged() !== '')
+  await first.stop()
+  // As if glusterd had died while the script ran.
+  renameSync(`${directory}/crashed.json`, `${directory}/hooks.json`)
+  raise('over')
+  clearAll(journal)
+  raise('missed')
+  start()
+  await expect
+    .poll(() => logged().trim().split('\n'))
+    .toEqual([
+      'problem-raised --volname=handled',
+      'problem-cleared --volname=handled',
+      'problem-raised --volname=missed',
+    ])
 })

@@ -1,5 +1,6 @@
 /** Alerts: the events of health's problems, and their delivery by mail, to chats and to scripts (docs/alerts.md). */
 
+import { join } from 'node:path'
 import { brickName } from '../../model/volume/volume.ts'
 import { handle } from '../../pool/transport/procedure.ts'
 import type { Hooks } from '../../system/hooks.ts'
@@ -30,6 +31,7 @@ export function alertsFeature(
     env: pool.env,
     journal,
     hooks,
+    file: join(pool.settings.workDirectory, 'events', 'hooks.json'),
     state: pool.state,
     hasMajority: () => dispatcher.hasMajority(),
     subjectOf({ volume: name = '', message: { uuid, brick_id: id } }) {
