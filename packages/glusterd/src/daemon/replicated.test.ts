@@ -668,7 +668,7 @@ describe('bricks of a replicated volume', () => {
     expect(bricks.map(each => each.online)).toEqual([true, true, true])
   })
 
-  it('a refused reset leaves a brick offline only if it was before', async () => {
+  it('a refused reset starts no dead brick, and leaves it offline only if it was before', async () => {
     const daemon = await houseAt()
     await house.volume('one', ['a1', 'a2', 'a3'], 3)
     const brick = house.place('a2')
@@ -677,6 +677,7 @@ describe('bricks of a replicated volume', () => {
     const health = async () => JSON.stringify(await daemon.call('getInventoryPool'))
     house.processes.signal(house.processes.bricks.get(brick.path) as number)
     await expect.poll(() => reset('commit').catch(String)).toMatch(/Use 'force'/)
+    expect(house.processes.bricks.has(brick.path)).toBe(false)
     expect(await health()).not.toContain('stopped by reset-brick')
     await reset('start')
     await expect(reset('commit')).rejects.toThrow(/Use 'force'/)

@@ -48,7 +48,7 @@ export function serverFeature(context: CommandContext, { claims, hooks }: LocalP
       },
     },
     procedures: [
-      handle(PREPARE, async ({ position, claim, verify, sync, tls, hook }, caller) => {
+      handle(PREPARE, async ({ position, claim, reset, verify, sync, tls, hook }, caller) => {
         await context.catchUp(position, caller)
         if (tls !== undefined) checkLocalTls(tls, pool.env.network)
         const growing = claim === undefined ? undefined : state.volume(claim.volume)
@@ -58,6 +58,8 @@ export function serverFeature(context: CommandContext, { claims, hooks }: LocalP
           state.securityOf(growing) === undefined
         )
           checkLocalTls(transportTls(growing.options), pool.env.network)
+        if (reset !== undefined)
+          await claims.checkReset(context.find(reset.volume), reset.brick, reset.force)
         if (verify !== undefined) {
           const volume = context.find(verify.volume)
           for (const brick of state.localBricks(volume)) {

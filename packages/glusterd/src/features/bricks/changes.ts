@@ -105,6 +105,11 @@ export class BrickChanges {
       if (request.step === 'commit') await this.#checkReset(volume, brick, request)
       else await refuseLastCopy(context, volume, brick)
       if (request.acceptDataLoss !== true) await refuseNeededBricks(context, volume, [brick])
+      if (request.step === 'commit' && brick.offline !== true) {
+        // A later refusal withdraws the stop below, which would start the dead brick on its old disk.
+        const reset = { volume: name, brick: brick.id, force: request.force === true }
+        await context.prepare({ reset }, [brick])
+      }
       const down = await this.#setOffline(name, brick, true)
       const applied = await context.apply({ volume: name })
       context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')

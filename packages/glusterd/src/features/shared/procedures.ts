@@ -23,6 +23,8 @@ export const PREPARE = procedure('prepare', {
     claim: z
       .object({ volume: z.string(), force: z.boolean(), move: z.boolean().optional() })
       .optional(),
+    /** Check the directory of the brick with this id for a reset. Release 0.4.0 checks only at the claim. */
+    reset: z.object({ volume: z.string(), brick: z.string(), force: z.boolean() }).optional(),
     /** Check that the local bricks of this volume can be started. */
     verify: z.object({ volume: z.string(), force: z.boolean() }).optional(),
     /** Sync the file systems of the running local bricks that have these ids. */

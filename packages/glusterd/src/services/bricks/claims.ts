@@ -108,6 +108,14 @@ export class Claims {
     return this.#mutex.run(() => this.#claim(name, force, move))
   }
 
+  /** Throws what the claim would throw for a dead local brick that still has its own directory. Changes nothing. */
+  async checkReset(volume: Volume, id: string, force: boolean): Promise<void> {
+    const brick = this.#state.localBricks(volume).find(each => each.id === id)
+    if (brick === undefined) return
+    if (!force) requireNewDisk(brick, this.#settings.rootPath)
+    await refuseLastCopies(volume, volume, [brick])
+  }
+
   async #claim(name: string, force: boolean, move: boolean): Promise<Claimed> {
     const state = this.#state
     const operation = state.definition.operations.get(name)
