@@ -6,6 +6,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import { Errno, failure, ROOT_GFID, silentLog, systemClock, systemRandom } from '@ashlar/core'
 import { PretendedHealer } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
@@ -520,6 +521,18 @@ describe('bricks of a replicated volume', () => {
     })
     expect(house.processes.healer).toBeUndefined()
     expect(await house.bricks('one')).toEqual(['1 a2'])
+  })
+
+  it('other work runs between the bricks that a command claims', async () => {
+    const daemon = await houseAt()
+    const bricks = ['a1', 'a2', 'a3'].map(name => house.place(name))
+    const count = (file: string) => bricks.filter(({ path }) => existsSync(join(path, file))).length
+    const seen = new Set<string>()
+    const created = daemon.call('createVolume', { body: { name: 'one', bricks, force: true } })
+    while ((await Promise.race([created, setImmediate()])) === undefined)
+      seen.add(`${count('.')} created`).add(`${count('.glusterfs/place.json')} placed`)
+    for (const state of ['1 created', '2 created', '1 placed', '2 placed'])
+      expect(seen).toContain(state)
   })
 
   it('a third brick may be an arbiter', async () => {

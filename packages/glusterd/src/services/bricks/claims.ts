@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { ManagementError } from '@ashlar/contract'
 import { type Env, Mutex } from '@ashlar/core'
 import { placeFile, removeTree } from '@ashlar/brick'
-import { isSubvolume } from '@ashlar/sys'
+import { isSubvolume, nextTurn } from '@ashlar/sys'
 import * as z from 'zod'
 import type { Definition, Operation } from '../../model/definition/definition.ts'
 import { isClone } from '../../model/definition/snapshot-loss.ts'
@@ -142,7 +142,7 @@ export class Claims {
       )
     const { sec, nsec } = this.#env.clock.wall()
     const now = new Date(sec * 1000 + nsec / 1e6)
-    const claims = bricks.map((brick): Claim => {
+    const claims = await mapWithPauses(bricks, (brick): Claim => {
       const { id, hostname: host, path } = brick
       const claim = {
         operation: operation.id,
@@ -162,7 +162,7 @@ export class Claims {
       return { ...claim, move: { sourcePeer: source.peer, sourcePath: source.path, root } }
     })
     this.#save([...this.#claims, ...claims])
-    const claimed = bricks.map(({ id, hostname: host, path }, n) => {
+    const claimed = await mapWithPauses(bricks, ({ id, hostname: host, path }, n) => {
       // A brick that has been a mount point may stay one.
       prepareBrick({ host, path }, { force: force || reset !== undefined, workDirectory, rootPath })
       claimBrick({ host, path }, pending.id)
@@ -179,7 +179,9 @@ export class Claims {
       }
     })
     for (const claim of claims) await this.#setAside(claim)
-    for (const brick of bricks) assignPlace(this.#env, pending, brick, !unchanged.includes(brick))
+    await mapWithPauses(bricks, brick =>
+      assignPlace(this.#env, pending, brick, !unchanged.includes(brick)),
+    )
     // The claim has changed the fingerprint, and the command may be repeated after a failure.
     for (const { path } of unchanged) this.#offline.record(path)
     return claimed
@@ -263,6 +265,7 @@ export class Claims {
         const clone = isBrick && claim.clone === true ? this.#brickAt(claim.path) : undefined
         if (clone !== undefined) adoptPlace(this.#env, ...clone)
         if (isBrick) continue
+        await nextTurn()
         if (claim.clone === true) await removeTree(claim.path)
         if (this.#holdsAbortedCopy(claim)) await discardCopy(claim.path, claim.move?.root ?? null)
         restorePlace(claim)
@@ -332,6 +335,19 @@ export class Claims {
     }
     this.#claims = claims
   }
+}
+
+/** Each brick costs several syncs, and peers skip a server that is silent for 3 s. */
+async function mapWithPauses<T>(
+  bricks: readonly Brick[],
+  step: (brick: Brick, index: number) => T,
+): Promise<T[]> {
+  const results: T[] = []
+  for (const [index, brick] of bricks.entries()) {
+    if (index > 0) await nextTurn()
+    results.push(step(brick, index))
+  }
+  return results
 }
 
 function restorePlace({ path, place }: Claim): void {
