@@ -166,6 +166,7 @@ async function serve(flags: Flags, terminal: Terminal): Promise<number> {
     process.once('SIGTERM', () => resolve())
     process.once('SIGINT', () => resolve())
   })
+  await daemon.settle()
   const late = delay(systemClock, STOP_MS_MAX).then(() => 'late')
   if ((await Promise.race([daemon.stop(), late])) === 'late') {
     log.warning('exiting although work is still under way; the next start finishes or undoes it')

@@ -15,7 +15,7 @@ import {
   type PoolEvent,
   requestUrl,
 } from '@ashlar/contract'
-import { type Address, addressText, type Env } from '@ashlar/core'
+import { delay, type Address, addressText, type Env } from '@ashlar/core'
 import type { FastifyInstance } from 'fastify'
 import { socketGate } from '../features/access/gate.ts'
 import { CommandContext } from '../features/shared/command-context.ts'
@@ -34,6 +34,7 @@ import { Hooks } from '../system/hooks.ts'
 import { type Launcher, ProcessLauncher } from '../system/launcher.ts'
 import { managementTls } from '../system/settings-file.ts'
 import { type Settings, volfileSocket } from '../system/settings.ts'
+import { withTimeLimit } from '../system/time-limit.ts'
 import { loadSocketNamer } from '../system/socket-name.ts'
 import { buildApi, listenApi } from './api/server.ts'
 import { createFeatures } from './features.ts'
@@ -51,6 +52,11 @@ export interface GlusterdOptions {
   /** Volume types that may be started; those of this release when absent. */
   readonly servedKinds?: ReadonlySet<VolumeKind>
 }
+
+/** How long an exit waits for the first start of the processes, and then for their connections. */
+const ADOPTION_MS_MAX = 30_000
+const SETTLE_MS_MAX = 5_000
+const SETTLE_POLL_MS = 100
 
 interface Parts {
   readonly context: CommandContext
@@ -142,6 +148,28 @@ export class Glusterd {
     if (reply.statusCode < 400) return reply.json()
     const { code, message } = errorBody.parse(reply.json())
     throw new ManagementError(code, message)
+  }
+
+  /**
+   * Call before an exit. Waits until the processes have started, and can work without glusterd: at a
+   * shutdown, the self-heal daemon must reach the bricks after the portmap has closed.
+   */
+  async settle(): Promise<void> {
+    const { context, features } = this.#parts
+    const { clock, log } = context.pool.env
+    await withTimeLimit(clock, ADOPTION_MS_MAX, this.adopted, undefined)
+    const deadline = clock.monotonic() + SETTLE_MS_MAX
+    const isSettled = async (): Promise<boolean> => {
+      await this.adopted
+      return !(await Promise.all(features.map(async each => each.isSelfSufficient?.()))).includes(
+        false,
+      )
+    }
+    for (let leftMs = SETTLE_MS_MAX; leftMs > 0; leftMs = deadline - clock.monotonic()) {
+      if (await withTimeLimit(clock, leftMs, isSettled(), false)) return
+      await delay(clock, SETTLE_POLL_MS)
+    }
+    log.warning('exiting before all processes are ready; a shutdown may not wait for heals')
   }
 
   /** Stops serving. Bricks, the self-heal daemon and etcd keep running. */

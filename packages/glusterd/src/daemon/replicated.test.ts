@@ -172,6 +172,18 @@ async function houseAt(): Promise<Glusterd> {
 }
 
 describe('the self-heal daemon', () => {
+  it('connects to the local bricks that run before glusterd exits', async () => {
+    const daemon = await houseAt()
+    await house.volume('one', ['a1', 'a2'], 2)
+    house.processes.bricks.delete(house.place('a1').path)
+    const bricks = [{ up: false }, { up: false }]
+    let queries = 0
+    const statistics = () => ((bricks[1].up = ++queries >= 3), [])
+    house.processes.healers = [{ name: 'one-replicate-0', bricks, statistics } as unknown as Healer]
+    await daemon.settle()
+    expect(queries).toBe(3)
+  })
+
   it('runs as long as a started volume needs it, once for all of them', async () => {
     const daemon = await houseAt()
     const { processes } = house

@@ -54,6 +54,7 @@ export function healFeature(
     },
     procedures: [handle(HEAL, request => askDaemon(context, healer, request))],
     services: [healer],
+    isSelfSufficient: () => reachesLocalBricks(context, healer),
     applied: async request => {
       const volume =
         request.heal === true ? context.pool.state.volume(request.volume ?? '') : undefined
@@ -61,6 +62,23 @@ export function healFeature(
       await healer.ask(healRequest(volume, HealOperation.INDEX), SWEEP_START_MS_MAX)
     },
   }
+}
+
+/** False if the daemon has yet to connect to a local brick that runs, whose port only glusterd can name. */
+async function reachesLocalBricks(context: CommandContext, healer: HealService): Promise<boolean> {
+  const volumes = healer.wanted().flatMap(each => each.volumes.map(name => context.find(name)))
+  for (const volume of volumes) {
+    // This operation sends nothing to the bricks, and has a status only for those that are not connected.
+    const reply = await healer.ask(healRequest(volume, HealOperation.STATISTICS), HEAL_REPLY_MS_MAX)
+    const width = setWidth(volume)
+    for (const brick of context.pool.state.localBricks(volume)) {
+      const n = volume.bricks.indexOf(brick)
+      if (reply?.output.has(`${Math.floor(n / width)}-${n % width}-status`) !== true) continue
+      const { online, pid } = await context.bricks.state(volume, brick)
+      if (online && !context.supervisor.isHung(pid)) return false
+    }
+  }
+  return true
 }
 
 async function askDaemon(

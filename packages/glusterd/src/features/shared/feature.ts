@@ -60,6 +60,8 @@ export interface Feature {
   applied?(request: RequestOf<typeof APPLY>): Promise<void>
   /** Runs when the running bricks have been adopted. */
   start?(): void
+  /** False while a process still needs glusterd to become useful. glusterd then postpones its exit briefly. */
+  isSelfSufficient?(): Promise<boolean>
   /** Runs before the HTTP server closes. */
   stop?(): Promise<void>
 }
