@@ -48,6 +48,8 @@ export const brickStatus = z.object({
   /** Null when it is not running. */
   port: z.number().int().nullable(),
   pid: z.number().int().nullable(),
+  /** Present if its process does not reply. */
+  hung: z.boolean().optional(),
   /** Why an offline brick did not start. */
   startFailure: z.string().optional(),
   filesystem: brickFilesystem.optional(),

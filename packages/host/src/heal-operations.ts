@@ -42,6 +42,9 @@ export async function healOperation(
         break
       case HealOperation.COUNTS:
         writeCounts(output, set, await healer.counts())
+        // Ashlar extension.
+        for (const [n, { dropped }] of healer.bricks.entries())
+          if (dropped) output.setInt(`dropped-${set}-${n}`, 1)
         break
       case HealOperation.STATISTICS:
         writeStatistics(output, set, healer)

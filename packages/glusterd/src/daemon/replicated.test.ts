@@ -11,10 +11,11 @@ import { Errno, failure, ROOT_GFID, silentLog, systemClock, systemRandom } from 
 import { PretendedHealer } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import type { BrickHealInfo, Healer, HealEntry } from '@ashlar/xlators'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { Launcher, ProcessSpec } from '../system/launcher.ts'
 import { Glusterd } from './daemon.ts'
 import type { HealProgram, HealRequest } from '../services/heal-program.ts'
+import { Prober } from '../services/prober.ts'
 import { resolveSettings, type Settings } from '../system/settings.ts'
 
 const env = {
@@ -378,10 +379,11 @@ describe('heal info', () => {
   }
 
   /** Of one set of two bricks; the second has `second`. */
-  function healer(second: BrickHealInfo['entries'], count = 1): Healer {
+  function healer(second: BrickHealInfo['entries'], count = 1, dropped = false): Healer {
     return {
       name: 'one-replicate-0',
-      counts: () => Promise.resolve([0, count]),
+      bricks: [{ dropped: false }, { dropped }],
+      counts: () => Promise.resolve([0, dropped ? undefined : count]),
       info: ({ paths = true } = {}) =>
         Promise.resolve([
           { brick: 'one-client-0', entries: [] },
@@ -443,6 +445,19 @@ describe('heal info', () => {
     expect(bricks[1]?.status).not.toBe('')
     expect(house.questions.asked).toEqual([])
   })
+
+  it.each(['the daemon', 'glusterd'])(
+    'starts no process for a brick that %s has found hung',
+    async finder => {
+      const daemon = await asked()
+      house.processes.healers = [healer(failure(Errno.ENOTCONN), 1, finder === 'the daemon')]
+      const hung = finder === 'glusterd' && house.processes.bricks.get(house.place('a2').path)
+      using _ = vi.spyOn(Prober.prototype, 'isHung').mockImplementation(pid => pid === hung)
+      const { bricks } = await daemon.call('getHealInfo', { name: 'one' })
+      expect(bricks.map(({ connected }) => connected)).toEqual([true, false])
+      expect(house.questions.asked).toEqual([])
+    },
+  )
 
   it.each([
     ['does not run', () => house.processes.loseHealer()],

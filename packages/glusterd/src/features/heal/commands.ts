@@ -91,8 +91,8 @@ export class HealCommands {
    */
   async #infoOfDaemon(volume: Volume, paths: boolean): Promise<BrickHealView[] | undefined> {
     if (!healIsEnabled(volume)) return undefined
-    const down = await this.#downBricks(volume)
-    if (!(await this.#daemonCanList(volume, down))) return undefined
+    const excused = await this.#excusedBricks(volume, await this.#downBricks(volume))
+    if (excused === undefined) return undefined
     const request = healRequest(volume, HealOperation.INFO, paths)
     const answer = await this.#healer.ask(request, HEAL_REPLY_MS_MAX)
     if (answer === undefined || answer.ret < 0) return undefined
@@ -103,23 +103,24 @@ export class HealCommands {
       if (text === undefined) return undefined
       const { hostname: host, path, peer } = brick
       const view = brickHeal.parse({ host, path, peer, ...JSON.parse(text) })
-      if (!view.connected && !down.includes(brick)) return undefined
+      if (!view.connected && !excused.includes(brick)) return undefined
       views.push(view)
     }
     return views
   }
 
-  /** The bricks that are offline, or whose server is unreachable. */
+  /** The bricks that are offline or hung, or whose server is unreachable. */
   async #downBricks(volume: Volume): Promise<Brick[]> {
     const { bricks } = await volumeProcesses(this.#context, volume, {})
-    return volume.bricks.filter((_, n) => bricks[n]?.online !== true)
+    return volume.bricks.filter((_, n) => bricks[n]?.online !== true || bricks[n].hung === true)
   }
 
   /**
-   * True if the daemon is connected to every online brick and no index is too large. Waits briefly
+   * The bricks that glfsheal could not list either: `down`, and those that the daemon has dropped as silent.
+   * Undefined if the daemon lacks another brick, or an index is too large. Waits briefly
    * for bricks that have just started.
    */
-  async #daemonCanList(volume: Volume, down: readonly Brick[]): Promise<boolean> {
+  async #excusedBricks(volume: Volume, down: readonly Brick[]): Promise<Brick[] | undefined> {
     const { env } = this.#context.pool
     const width = setWidth(volume)
     const began = env.clock.monotonic()
@@ -128,16 +129,21 @@ export class HealCommands {
         healRequest(volume, HealOperation.COUNTS),
         HEAL_REPLY_MS_MAX,
       )
-      if (answer === undefined || answer.ret < 0) return false
+      if (answer === undefined || answer.ret < 0) return undefined
       const counts = volume.bricks.map((_, n) =>
         answer.output.getNumber(`${Math.floor(n / width)}-${n % width}-hardlinks`),
       )
-      if (counts.some(count => (count ?? 0) > DAEMON_ENTRIES_MAX)) return false
+      if (counts.some(count => (count ?? 0) > DAEMON_ENTRIES_MAX)) return undefined
       const missing = volume.bricks.filter((_, n) => counts[n] === undefined)
       // It does not know the volume.
-      if (missing.length === volume.bricks.length) return false
-      if (missing.every(brick => down.includes(brick))) return true
-      if (env.clock.monotonic() - began > CONNECT_MS_MAX) return false
+      if (missing.length === volume.bricks.length) return undefined
+      const excused = volume.bricks.filter(
+        (brick, n) =>
+          down.includes(brick) ||
+          answer.output.has(`dropped-${Math.floor(n / width)}-${n % width}`),
+      )
+      if (missing.every(brick => excused.includes(brick))) return excused
+      if (env.clock.monotonic() - began > CONNECT_MS_MAX) return undefined
       await delay(env.clock, CONNECT_POLL_MS)
     }
   }

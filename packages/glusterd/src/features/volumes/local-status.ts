@@ -64,6 +64,7 @@ async function brickStatus(
     online,
     port: online ? (port ?? null) : null,
     pid: online ? (pid ?? null) : null,
+    ...(supervisor.isHung(pid) && { hung: true }),
     ...(startFailure !== undefined && { startFailure }),
   }
   if (detail === 'filesystem') {

@@ -3,7 +3,7 @@
  */
 
 import { forEachConcurrently, Errno, type Failure, failure, type Gfid } from '@ashlar/core'
-import { first, NO_CHILDREN, only, size } from '@ashlar/formats'
+import { first, has, NO_CHILDREN, only, size } from '@ashlar/formats'
 import type { Admission } from '../../shared/catch-up/admission.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { RepairWatch } from '../../compare/repair-watch.ts'
@@ -68,7 +68,11 @@ export class DisperseHealer implements Healer {
 
   get bricks(): Healer['bricks'] {
     const set = this.#set
-    return set.children.map((child, index) => ({ brick: child.name, up: set.isUp(index) }))
+    return set.children.map((child, index) => ({
+      brick: child.name,
+      up: set.isUp(index),
+      dropped: has(set.awaited, index),
+    }))
   }
 
   healIndex(): void {

@@ -4,7 +4,7 @@
  */
 
 import { type Failure, type Gfid, parseBoolean } from '@ashlar/core'
-import { indices } from '@ashlar/formats'
+import { has, indices } from '@ashlar/formats'
 import { RepairWatch } from '../../compare/repair-watch.ts'
 import type { Admission } from '../../shared/catch-up/admission.ts'
 import type { Redundancy } from '../../shared/heal/redundancy.ts'
@@ -107,10 +107,11 @@ class SelfHeal implements SetHealer {
     return this.#set.name
   }
 
-  get bricks(): readonly { readonly brick: string; readonly up: boolean }[] {
+  get bricks(): Healer['bricks'] {
     return this.#set.children.map((child, index) => ({
       brick: child.name,
       up: this.#set.isUp(index),
+      dropped: has(this.#set.awaited, index),
     }))
   }
 

@@ -90,7 +90,12 @@ export interface Healer {
   /** Name of the translator, `vol-replicate-0`. */
   readonly name: string
   /** Names of its children in order, and whether each is connected. */
-  readonly bricks: readonly { readonly brick: string; readonly up: boolean }[]
+  readonly bricks: readonly {
+    readonly brick: string
+    readonly up: boolean
+    /** In a daemon: failover has disconnected it, because it did not reply. */
+    readonly dropped: boolean
+  }[]
   readonly redundancy: Redundancy
   /** Starts a sweep of the heal indices of this server's bricks. */
   healIndex(): void
