@@ -54,6 +54,7 @@ export function progressLine(job: JobOf<PoolJob['kind']>): string {
     const left = secondsLeft === null ? '' : `, ${clock(secondsLeft)} left`
     return `${job.scanned} objects checked${left}. ${job.reason ?? ''}`
   }
+  if (job.reason !== undefined) return job.reason
   if (bytesLeft === null || filesLeft === null) return `scanning, ${clock(job.seconds)}`
   const done =
     bytes + bytesLeft > 0 ? bytes / (bytes + bytesLeft) : files / (files + filesLeft || 1)
