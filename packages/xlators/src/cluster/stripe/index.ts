@@ -16,6 +16,7 @@ import {
   PRESERVED_BY_SETS,
   RENAME_GFID,
   RENAME_NOREPLACE_KEY,
+  RESERVED_RANGES,
   RMDIR_GFID,
   sharedCapabilities,
   type Subvolume,
@@ -32,6 +33,7 @@ import { END_DOMAIN } from './locks.ts'
 import { lookup } from './lookup.ts'
 import { stripeOptions } from './options.ts'
 import { readv, seek } from './read.ts'
+import { listReserved } from './reserved.ts'
 import { type Self, StripeSet } from './stripe-set.ts'
 import { allocate, writev } from './write.ts'
 
@@ -96,7 +98,8 @@ function dataFops(set: StripeSet): Partial<Fops> {
       return inode.onFile(set, ctx, pathlessLoc(args.fd.inode), child => child.flush(ctx, args))
     },
     readv: (ctx, args) => readv(set, ctx, args),
-    seek: (ctx, args) => seek(set, ctx, args),
+    seek: (ctx, args) =>
+      (args.xdata?.has(RESERVED_RANGES) === true ? listReserved : seek)(set, ctx, args),
     writev: (ctx, args) => writev(set, ctx, args),
     fallocate: (ctx, args) => allocate(set, ctx, 'fallocate', args),
     discard: (ctx, args) => allocate(set, ctx, 'discard', args),
@@ -205,7 +208,7 @@ function create(self: Self): Xlator {
       ),
     }),
   }
-  return layered(xlator, confiningExtensions(HANDLED_EXTENSIONS))
+  return layered(xlator, confiningExtensions([...HANDLED_EXTENSIONS, RESERVED_RANGES]))
 }
 
 export const stripe = defineXlator({

@@ -3,9 +3,13 @@ import {
   Dict,
   entryLoc,
   Errno,
+  extentsOf,
   failure,
   inodeLoc,
+  KEEP_SIZE,
   OpenFlag,
+  RangeSet,
+  seekerOf,
   SetAttr,
   UpcallFlag,
   WRITES_LOST,
@@ -67,6 +71,29 @@ it.each(['fsync', 'setxattr'])(
 )
 
 describe.each(['on', 'off'])('with coalesce %s', coalesce => {
+  it('lists preallocated ranges at the offsets of the file', async () => {
+    await bricks.stop()
+    bricks = await BrickSet.start({ count: 3, onDisk: true })
+    const { volume } = await join({ coalesce })
+    const { top, ctx } = volume
+    await volume.write('/f', '')
+    const fd = await volume.open('/f')
+    // The second range crosses the end of a reply, and the third has a reply of its own.
+    const wanted = [
+      [1.25, 5.5],
+      [1023, 1028],
+      [9002, 9003],
+    ].map(range => range.map(n => n * BLOCK))
+    for (const [offset, end] of wanted)
+      good(await top.fallocate(ctx, { fd, flags: KEEP_SIZE, offset, length: end - offset }))
+    const { stat } = good(await top.fstat(ctx, { fd }))
+    const found = new RangeSet()
+    for await (const each of extentsOf({ files: [seekerOf(top, ctx, fd)], stat, maxBytes: BLOCK }))
+      if (each.kind === 'reserved') found.add(each.offset, each.offset + each.length)
+    fd.unref()
+    expect(found.take(0, Infinity)).toEqual(wanted)
+  })
+
   it('stores blocks and xattrs as GlusterFS 3.12 does', async () => {
     const { volume } = await join({ coalesce })
     await volume.write('/f', TEXT)
