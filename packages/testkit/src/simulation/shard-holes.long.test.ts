@@ -224,13 +224,12 @@ it('an unlink that has found no file leaks no blocks of one that then gets the n
 })
 
 it('frees the blocks within a minute after the bricks have freed a file that was long open', async () => {
-  const { rig, cluster, write, blocksOn } = await start('distribute', { sets: 1 })
+  const { rig, fd, write, blocksOn } = await start('distribute', { sets: 1 })
   await write(1)
   good(await rig.finish(rig.client(1).volume.unlink('/f')))
   await rig.pass(520_000)
   expect(blocksOn(0)).toEqual([1])
-  await rig.finish(rig.client(0).process.stop())
-  cluster.stopClient(rig.client(0), true)
-  await rig.pass(42_000 + 65_000)
+  fd.unref()
+  await rig.pass(65_000)
   expect(blocksOn(0)).toEqual([])
 })
