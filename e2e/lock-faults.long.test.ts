@@ -126,8 +126,19 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('locks', { timeout: 400_000 
     const clients = [await pool.client('gv0'), await pool.client('gv0', { number: 2 })]
     const [one, other] = clients.map(program)
     expect(await one("flock(fd, LOCK_EX); save(fd, b'old')")).toBe('ok')
+    expect(
+      await one("gone = os.open('/mnt/gone', os.O_RDWR | os.O_CREAT); save(gone, b'kept')"),
+    ).toBe('ok')
+    await clients[1].sh('chmod 666 /mnt/lock /mnt/gone && rm /mnt/gone')
+    await first.gluster('volume set gv0 server.root-squash on')
     const added = others.map(({ name }) => `${name}:/data/b`).join(' ')
     await first.gluster(`volume add-brick gv0 replica 3 ${added} force`)
+    expect(await one("os.pwrite(gone, b'w', 0); os.fsync(gone)")).toBe('ok')
+    await until(
+      'the deleted file reaches a new brick',
+      WAIT_MS,
+      async () => (await others[1].sh('cat /data/b/.glusterfs/unlink/* || true')) === 'wept',
+    )
     await until('the writes reach a new brick', WAIT_MS, async () => {
       expect.soft(await one("save(fd, b'new')")).toBe('ok')
       return (await others[1].sh('cat /data/b/lock || true')) === 'new'

@@ -37,6 +37,8 @@ export interface Hooks {
   hasPosixLocks?: () => boolean
   /** Set by protocol/server: each connected client that has the file open would follow its migration. */
   isFollowed?: (gfid: Gfid) => boolean
+  /** Set by protocol/server: a connected client has a lower brick generation than another. */
+  hasOldClients?: () => boolean
   /** Set with the storage. */
   disk?: DiskControl
   /** Set by features/bitrot-stub: puts a file that fails its signature into quarantine. */

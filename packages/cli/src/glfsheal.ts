@@ -21,7 +21,7 @@ const USAGE = `Usage: glfsheal VOLUME [info | info-summary | split-brain-info]
        glfsheal VOLUME {bigger-file | latest-mtime} FILE
        glfsheal VOLUME source-brick HOST:BRICK [FILE]
        glfsheal VOLUME {mark-empty | sole-sources} BRICK-ID ...
-       glfsheal VOLUME heal-pending
+       glfsheal VOLUME {heal-pending | create-open-files}
        glfsheal VOLUME create-directories OLD-SUBVOLUME-COUNT [PATH ...]
 
       --json                     print JSON
@@ -108,6 +108,7 @@ const VERBS: Readonly<Record<string, readonly [number, number]>> = {
   'mark-empty': [1, Infinity],
   'sole-sources': [1, Infinity],
   'heal-pending': [0, 0],
+  'create-open-files': [0, 0],
   'create-directories': [1, Infinity],
 }
 
@@ -130,8 +131,11 @@ async function answer(session: HealSession, question: Question): Promise<number>
   const { verb, words, json, paths } = question
   const [first = '', second] = words
   switch (verb) {
+    case 'create-open-files':
     case 'mark-empty': {
-      const failed = await session.markEmpty(words)
+      const failed = await (verb === 'mark-empty'
+        ? session.markEmpty(words)
+        : session.createOpenFiles())
       if (failed !== undefined) throw new Error(errnoText(failed.errno))
       return say(json ? '{}\n' : '')
     }

@@ -115,7 +115,6 @@ export class Graph {
       brickWaits: new BrickWaits(options.env.clock, options.process),
       volumeId: volumeIdOf(options.volfile) ?? options.volumeId,
       process: options.process,
-      previous: undefined,
       definition: type => definitionOf(options, { type, name: type }),
       healSubdirectory: () => this.#healSubdirectory(options),
       separateClient: (name, role) => this.#separateClient(options, name, role),

@@ -213,8 +213,6 @@ export interface GraphInfo {
   readonly volumeId: string | undefined
   /** Facts of the process that translators report: its uuid, name, host, volfile id, subdirectory mount. */
   readonly process: ProcessInfo
-  /** During a switch to this graph, the one that it replaces. */
-  previous: Graph | undefined
   /** A translator of the process, for use outside the volfile. Throws if it has none of this type. */
   definition(type: string): XlatorDefinition
   /** Creates the mounted subdirectory on bricks that lack it. Returns false if that is not possible. */

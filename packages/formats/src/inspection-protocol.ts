@@ -126,6 +126,13 @@ export interface Inspections {
   linkHandle: [Place, true]
   /** The gfids of the deleted open files that can migrate. */
   nameless: [Nothing, readonly string[]]
+  /** The next gfids, in ascending order, of the inodes that are open or await a client. `hasOldClients`: the clients' volfiles differ in their bricks. */
+  openInodes: [
+    { readonly after: string },
+    { readonly gfids: readonly string[]; readonly hasOldClients: boolean },
+  ]
+  /** These files must outlive their last names until their clients have had time to open them. */
+  awaitClients: [{ readonly gfids: readonly string[] }, true]
   /** Creates the heal sink of a deleted open file. The values of `xattrs` are hexadecimal. */
   createNameless: [
     OfGfid &

@@ -146,7 +146,6 @@ export class GraphHost {
     if (this.#stopped) return
     const next = this.#build(volfile)
     this.#next = next
-    next.info.previous = old
     try {
       await next.start()
       await onSwitch(next, old)
@@ -154,7 +153,7 @@ export class GraphHost {
       if (this.#stopped) return
       this.#graph = next
     } finally {
-      this.#next = next.info.previous = undefined
+      this.#next = undefined
     }
     await old.stop()
     env.log.info('switched to a new graph', { graph: next.id })

@@ -117,6 +117,11 @@ export class HealSession extends ToolGraph {
     }
   }
 
+  async createOpenFiles(): Promise<Failure | undefined> {
+    const results = await Promise.all(this.#healers.map(async healer => healer.createOpenFiles?.()))
+    return results.find(failed => failed !== undefined)
+  }
+
   /** Marks bricks (by their translators' names) as empty. The first failure, if there is one. */
   async markEmpty(bricks: readonly string[]): Promise<Failure | undefined> {
     for (const brick of bricks) {

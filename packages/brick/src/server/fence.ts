@@ -27,6 +27,10 @@ export class Fence {
     this.#sessions = sessions
   }
 
+  get hasOldClients(): boolean {
+    return new Set(this.#sessions().flatMap(each => each.brickGeneration ?? [])).size > 1
+  }
+
   /** Why a new session must be rejected. A self-heal daemon can have its volfile before this brick. */
   refusal(session: Session): string | undefined {
     if (isBefore(session, this.#required())) return OUTDATED_CLIENT

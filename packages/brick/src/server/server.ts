@@ -155,6 +155,7 @@ export class Server implements Xlator {
     }
     filesShares.set(network, shares)
     this.#files = shares.open
+    hooks.hasOldClients = () => this.#fence.hasOldClients
     hooks.isFollowed = gfid => this.#openersOf(gfid).every(each => each.hasInodeStates)
     this.#retention = new Retention(
       self,

@@ -9,7 +9,6 @@ import {
   type Ctx,
   delay,
   Dict,
-  entryLoc,
   Errno,
   failure,
   type Failure,
@@ -231,14 +230,6 @@ type Opened = Pick<OpenFile, 'node' | 'fd' | 'opener'>
 
 export async function reopen(state: BridgeState, file: Opened): Promise<Fd | Failure> {
   const { graph } = state
-  const path = file.node.inode.path()
-  const fd = await reopenByGfid(state, file)
-  const isMissing = 'ok' in fd && fd.errno === Errno.ESTALE && state.graph === graph
-  return isMissing && (await lookUpPath(graph, path)) ? reopenByGfid(state, file) : fd
-}
-
-async function reopenByGfid(state: BridgeState, file: Opened): Promise<Fd | Failure> {
-  const { graph } = state
   const before = file.fd
   if (state.removedDirectories.has(file.node)) return graph.anonymousFd(graph.inodes.root, 0)
   const inode = await state.resolve(file.node.id)
@@ -264,28 +255,6 @@ async function reopenByGfid(state: BridgeState, file: Opened): Promise<Fd | Fail
 /** The callers retry after ENOTCONN. */
 function asReopenFailure(failed: Failure): Failure {
   return mayReopenLater(failed) ? failure(Errno.ENOTCONN) : failed
-}
-
-/**
- * Looks up each name of the path. If most replicas are new, this makes replicate create the file on
- * them. Until then it has no quorum, and seems to be deleted.
- */
-async function lookUpPath({ inodes, top }: Graph, path: string): Promise<boolean> {
-  if (!path.startsWith('/')) return false
-  let parent = inodes.ref(inodes.root)
-  try {
-    for (const name of path.split('/').filter(Boolean)) {
-      const loc = entryLoc(parent, name, inodes.create())
-      const reply = await top.lookup(ROOT_CTX, { loc })
-      if (!reply.ok) return false
-      const child = inodes.ref(inodes.link(loc.inode, reply.stat))
-      inodes.unref(parent)
-      parent = child
-    }
-    return true
-  } finally {
-    inodes.unref(parent)
-  }
 }
 
 /**

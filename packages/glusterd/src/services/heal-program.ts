@@ -17,6 +17,8 @@ export type HealRequest =
   | { readonly kind: 'source-brick'; readonly brick: string; readonly file: string | undefined }
   /** Heals what the indices of a replicated volume list, and waits. */
   | { readonly kind: 'heal-pending' }
+  /** On added replicas, until all clients have the new volfile. */
+  | { readonly kind: 'create-open-files' }
   /** On the subvolumes after the first `before`. Without `paths`: all directories. */
   | {
       readonly kind: 'create-directories'
@@ -101,6 +103,7 @@ function questionWords(question: HealRequest): string[] {
     case 'info':
       return question.paths ? ['info'] : ['info', '--no-paths']
     case 'heal-pending':
+    case 'create-open-files':
       return [question.kind]
     case 'create-directories':
       return [question.kind, String(question.before), ...question.paths]

@@ -17,22 +17,14 @@ import {
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import { AWAIT_CLIENTS, FILE_MOVED, inspectionCall } from '@ashlar/formats'
-import {
-  changed,
-  clientVolfile,
-  healVolfile,
-  rebalanceVolfile,
-  widened,
-} from '@ashlar/glusterd/volumes'
+import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import * as sys from '@ashlar/sys'
 import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, test } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { errnoOf, good } from '../test-volume.ts'
-import { healersOf } from './cluster.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
-import { libraryOf } from './library-access.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { differences, pendingHeals, rootOf } from './stored.ts'
@@ -512,55 +504,6 @@ test('calls on a deleted open file need no other subvolume', async () => {
   expect(await rig.endsWithin(100, call)).toBe(true)
   good(await call)
 })
-
-test.each([0, 1])(
-  'open files survive an add-brick from one brick to three, with %i arbiter',
-  async arbiterCount => {
-    const { rig, cluster, other, done } = await start({
-      ...DISTRIBUTED,
-      sets: 1,
-      volumeOptions: {},
-    })
-    const { process } = rig.client(0)
-    const mounted = await rig.mount()
-    const task = new Task(mounted.mount.kernel)
-    await done(other.mkdir('/d'))
-    await rig.finish(other.write('/g', OLD))
-    const files = await rig.finish(
-      Promise.all(['/f', '/g'].map(path => libraryOf(process.session).open(path, 'r+'))),
-    )
-    const fd = await rig.finish(task.open('/f', OpenFlag.RDWR))
-    await done(other.unlink('/f'))
-    await done(other.rename('/g', '/d/g'))
-    cluster.stopClient(rig.client(1), true)
-
-    const added = [1, 2].map(index => cluster.newBrick(`gv0-client-${index}`))
-    const bricks = [...cluster.definition.bricks, ...added]
-    const next = widened(
-      changed(cluster.definition, { kind: 'replicate', replicaCount: 3, arbiterCount, bricks }),
-    )
-    const marker = await cluster.addDaemon('glfsheal', healVolfile(next))
-    await rig.pass(1000)
-    for (const { id } of added) await rig.finish(healersOf(marker.process.graph)[0].markEmpty(id))
-    cluster.stopClient(marker, true)
-    cluster.publish(next)
-    for (const index of [1, 2]) await cluster.startBrick(index)
-    await cluster.startHealer()
-    await rig.pass(1000)
-    // This volfile lacks the volume's password.
-    await rig.finish(process.apply(clientVolfile(next, 'plain')))
-    for (const file of files) await rig.finish(file.write(Buffer.from('n'), 0, 1, 0))
-    await rig.finish(cluster.update(mounted))
-    await rig.pass(2000)
-    expect(String(await rig.finish(task.read(fd, 3, 0)))).toBe('nld')
-
-    await rig.pass()
-    expect([...differences(cluster), ...cluster.bricks.flatMap(pendingHeals)]).toEqual([])
-    cluster.stopBrick(0, true)
-    for (const file of files)
-      expect(await rig.finish(file.readFile('utf8'))).toBe(`n${OLD.slice(1)}`)
-  },
-)
 
 test('a restarted brick keeps no shard that a truncate has removed', async () => {
   const volumeOptions = { 'features.shard': 'on' }

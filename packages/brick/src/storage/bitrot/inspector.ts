@@ -16,6 +16,8 @@ import { recentPage, scanPage } from '../inspection/summaries.ts'
 import { unlinkedGfids } from '../posix/nameless-files.ts'
 import type { BitrotParts } from './parts.ts'
 
+const OPEN_INODES_PAGE = 4096
+
 type Handlers = {
   readonly [N in InspectionName]: (
     args: Inspections[N][0],
@@ -66,6 +68,15 @@ export class Inspector {
         unlinkedGfids(brick.root)
           .filter(gfid => parts.hooks.isFollowed?.(gfid))
           .map(gfidText),
+      openInodes: ({ after }) => ({
+        gfids: Array.from(brick.nameless.inUse(), gfidText)
+          .filter(text => text > after)
+          .sort()
+          .slice(0, OPEN_INODES_PAGE),
+        hasOldClients: parts.hooks.hasOldClients?.() === true,
+      }),
+      awaitClients: ({ gfids }) =>
+        done(gfids.map(gfidFrom).forEach(gfid => brick.nameless.keep(gfid))),
       createNameless: args => durably(done(brick.nameless.create(args))),
       setAside: async args => durably(await setAside(parts, args)),
       setOrphanAside: ({ gfid }) => durably(setOrphanAside(parts, gfidFrom(gfid))),

@@ -76,6 +76,14 @@ export class NamelessFiles {
     this.#awaited.set(gfid, this.#brick.self.env.clock.monotonic() + AWAITED_MS)
   }
 
+  /** The inodes that a client has open, or may be about to reopen. */
+  inUse(): Set<Gfid> {
+    const open = [...this.#brick.self.inodes].filter(({ fds }) =>
+      [...fds].some(fd => !fd.anonymous),
+    )
+    return new Set([...open.map(({ gfid }) => gfid), ...this.#awaited.keys(), ...this.#maybeOpen])
+  }
+
   retireLater(gfid: Gfid): void {
     this.#unretired.add(gfid)
   }

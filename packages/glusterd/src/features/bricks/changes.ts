@@ -209,7 +209,15 @@ export class BrickChanges {
       hook,
       beforePublishing: async () => directories?.createMounted(),
     })
-    return { volume, warnings: applied.warnings, directories }
+    const warnings = [...applied.warnings]
+    if (volume.status === 'started' && volume.replicaCount > 2 * current.replicaCount) {
+      await context.healProgram.run(name, { kind: 'create-open-files' }).catch((error: Error) => {
+        warnings.push(
+          `Some open files are unavailable until self-heal has created them on the new bricks: ${error.message}`,
+        )
+      })
+    }
+    return { volume, warnings, directories }
   }
 
   async #checkAllUp(volume: Volume): Promise<void> {

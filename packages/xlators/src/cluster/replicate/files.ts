@@ -6,6 +6,7 @@
 import {
   type ContextKey,
   type Ctx,
+  delay,
   Dict,
   entryLoc,
   Errno,
@@ -27,10 +28,15 @@ import {
 import { type ChildMask, first, has, NO_CHILDREN, only } from '@ashlar/formats'
 import { brickOfOffset } from '../shared/listing-progress.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
+import { awaitsEntryHeal, healMissingReplica } from './heal/missing-replica.ts'
 import type { InodeState } from './inode-state.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import type { DataTransactions } from './transaction/data.ts'
+
+/** Opens wait for new replicas during this time after a graph's start. The self-heal daemon can be kept out for half of it. */
+const NEW_REPLICAS_MS_MAX = 60_000
+const NEW_REPLICAS_POLL_MS = 200
 
 /** Context of a directory fd. */
 interface OpenState {
@@ -45,6 +51,7 @@ export class Files {
   readonly #selector: ReadSelector
   readonly #data: DataTransactions
   readonly #open: ContextKey<OpenState>
+  readonly #waitsUntil: number
 
   constructor(
     set: ReplicaSet,
@@ -56,6 +63,7 @@ export class Files {
     this.#selector = selector
     this.#data = data
     this.#open = open
+    this.#waitsUntil = set.env.clock.monotonic() + NEW_REPLICAS_MS_MAX
   }
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
@@ -72,8 +80,15 @@ export class Files {
     const truncates = (args.flags & OpenFlag.TRUNC) !== 0
     const request = truncates ? { ...args, flags: args.flags & ~OpenFlag.TRUNC } : args
     const replies = await set.onAll(set.up, child => child.open(ctx, request))
+    const isUsable =
+      set.hasQuorum(succeeded(replies)) || (await this.#isReadable(ctx, args, succeeded(replies)))
+    if (
+      !isUsable &&
+      (await this.#staysUnhealed(ctx, args.loc.inode, replies, child => child.open(ctx, request)))
+    )
+      return NO_QUORUM
     const opened = succeeded(replies)
-    if (!set.hasQuorum(opened) && !(await this.#isReadable(ctx, args, opened))) {
+    if (!isUsable && !set.hasQuorum(opened)) {
       const said = worstOf(failuresIn(replies))
       // ESTALE is authoritative only from a quorum: fewer bricks may just have missed the create.
       const gone = whose(replies, set.up, reply => !reply.ok && reply.errno === Errno.ESTALE)
@@ -85,6 +100,39 @@ export class Files {
       if (!cut.ok) return cut
     }
     return replies[first(opened)] as Reply<'open'>
+  }
+
+  /**
+   * Repeats an open, and updates its `replies`, while a quorum of the bricks has yet to get the inode. A client
+   * that may not create it there waits for the servers (heal/open-inodes.ts). Returns true if it gives up.
+   */
+  async #staysUnhealed(
+    ctx: Ctx,
+    { gfid }: Inode,
+    replies: (Reply<'open'> | undefined)[],
+    open: (child: Subvolume) => Promise<Reply<'open'>>,
+  ): Promise<boolean> {
+    const set = this.#set
+    const { clock } = set.env
+    for (let isFirst = true; ; isFirst = false) {
+      const holders = succeeded(replies)
+      // A new replica gets its ACL after its creation.
+      const lacking = whose(
+        replies,
+        set.all,
+        reply => !reply.ok && (isGone(reply) || reply.errno === Errno.EACCES),
+      )
+      if (holders === NO_CHILDREN || set.hasQuorum(holders) || !set.hasQuorum(lacking)) return false
+      const isAwaited = await awaitsEntryHeal(set, gfid, holders, lacking)
+      if (isAwaited && isFirst) await healMissingReplica(set, gfid)
+      else if (isAwaited) {
+        if (clock.monotonic() >= this.#waitsUntil || set.self.graph.brickWaits.hasGivenUp(ctx))
+          return true
+        await delay(clock, NEW_REPLICAS_POLL_MS)
+      }
+      await set.onAll(lacking, async (child, index) => (replies[index] = await open(child)))
+      if (!isAwaited) return false
+    }
   }
 
   #hasNoGoodReplica(state: InodeState | undefined): boolean {
@@ -116,6 +164,14 @@ export class Files {
     let replies = await set.onAll(asked, child => child.opendir(ctx, args))
     if (asked === one && failuresIn(replies).some(each => isBrickFault('opendir', each)))
       replies = await set.onAll(set.up, child => child.opendir(ctx, args))
+    // Without a dentry, as after a graph switch, a listing could not tell that a minority is current.
+    const { inode } = args.fd
+    if (
+      !agreed &&
+      inode.dentries.size === 0 &&
+      (await this.#staysUnhealed(ctx, inode, replies, child => child.opendir(ctx, args)))
+    )
+      return NO_QUORUM
     const opened = succeeded(replies)
     if (opened === NO_CHILDREN) return worstOf(failuresIn(replies))
     this.#open.set(args.fd, { opened, listing: -1 })

@@ -56,7 +56,6 @@ import { Failover } from '../shared/failover/index.ts'
 import { waitingForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { Reopener } from '../shared/reopener.ts'
-import { extendToAddedReplicas } from './added-replicas.ts'
 import { failoverRules } from './failover-rules.ts'
 import { namelessRules } from './heal/missing-replica.ts'
 import { passFence } from './read-fence.ts'
@@ -175,10 +174,7 @@ class Replicate implements HealingXlator {
   }
 
   lookup(ctx: Ctx, args: FopArgs['lookup']): Promise<Reply<'lookup'>> {
-    const extending = extendToAddedReplicas(this.#set, args.loc)
-    return (
-      extending?.then(() => lookup(this.#lookups, ctx, args)) ?? lookup(this.#lookups, ctx, args)
-    )
+    return lookup(this.#lookups, ctx, args)
   }
 
   // Reads.

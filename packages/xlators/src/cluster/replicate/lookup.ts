@@ -270,7 +270,9 @@ async function isDeleted(
   const { holders, lacking } = sighting
   if (xdata?.has(UNLINKED_LOOKUP) === true || holders === NO_CHILDREN) return false
   if (judgeExistence(deps.set, sighting) === 'gone') return true
-  if (size(lacking) < size(holders)) return false
+  if (lacking === NO_CHILDREN) return false
+  if (size(lacking) < size(holders) && deps.selector.interpret(replies).data !== NO_CHILDREN)
+    return false
   // The other bricks hide a deleted open file, and with it their blame of the holders.
   const all = await lookupAll(deps, ctx, { loc, xdata: evenIfNameless() })
   const { accusedMetadata } = deps.selector.interpret(all.replies)

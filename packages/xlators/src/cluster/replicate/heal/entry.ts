@@ -39,6 +39,7 @@ import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } fr
 import { planFor } from './name-lookup.ts'
 import { type EntrySource, entrySource, type NameAction } from './name-plan.ts'
 import { needsOf } from './needs.ts'
+import { createOpenInodes } from './open-inodes.ts'
 import { absentToBlame, lacksSource } from './partial.ts'
 import { NameWorker } from './recreate.ts'
 import { ctimeOf, greatest } from './split-brain.ts'
@@ -96,6 +97,13 @@ class EntryHeal {
     if (missing !== undefined) return missing
     // Another daemon has healed the directory since the caller's lookup.
     if (replicas.every(isReplica) && !needsOf(this.#set, replicas).entry) return CLEAN
+    if (this.#job.inode.isRoot) {
+      const { hasOldClients, failed } = await createOpenInodes(this.#set, replicas)
+      if (hasOldClients) return unhealed(Errno.EAGAIN, 'a client still has the old volfile')
+      // A client without the password gets EPERM. But one damaged file must not keep the volume off the new bricks.
+      if (failed?.errno === Errno.ENOTCONN || failed?.errno === Errno.EPERM)
+        return unhealed(failed.errno, errnoText(failed.errno))
+    }
     this.#worker.begin(replicas)
     const at = this.#sourceOf(replicas)
     const absent = absentToBlame(this.#set, replicas, ChangeKind.ENTRY, at.sinks)

@@ -29,6 +29,7 @@ import { healInfo } from './info.ts'
 import { healInode } from './inode.ts'
 import { markEmpty } from './mark-empty.ts'
 import { healName } from './name.ts'
+import { followOpenInodes } from './open-inodes.ts'
 import { canHealAmong } from './partial.ts'
 import { HealQueue } from './heal-queue.ts'
 import type { Needs } from './needs.ts'
@@ -219,6 +220,10 @@ class SelfHeal implements SetHealer {
 
   resolve(resolution: Resolution, file: string | undefined): Promise<readonly Resolved[]> {
     return resolveSplitBrain(this.#set, resolution, file)
+  }
+
+  createOpenFiles(): Promise<Failure | undefined> {
+    return followOpenInodes(this.#set)
   }
 
   markEmpty(brick: string): Promise<Failure | undefined> {

@@ -14,14 +14,22 @@ import {
   ROOT_GFID,
   S_IFDIR,
 } from '@ashlar/core'
-import { encodeCounters, indices, only } from '@ashlar/formats'
+import {
+  ChangeKind,
+  type ChildMask,
+  encodeCounters,
+  first,
+  indices,
+  judgeReplicas,
+  only,
+} from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { NamelessRules } from '../../shared/heal/nameless.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { newObjectBlame } from '../transaction/changelog-update.ts'
 import { callStep } from '../transaction/steps.ts'
-import { type Replicas, isAbsent, isReplica, lookupReplicas, present } from './replicas.ts'
+import { type Replicas, isAbsent, isReplica, logsOf, lookupReplicas, present } from './replicas.ts'
 import { CLEAN, HEALED, HealJob, type Outcome, unhealed } from './job.ts'
 import { lookupName } from './name-lookup.ts'
 import { healNameOutcome } from './name.ts'
@@ -54,6 +62,38 @@ export async function healMissingReplica(set: ReplicaSet, gfid: Gfid): Promise<O
   } finally {
     job.end()
   }
+}
+
+export function replicasOf(set: ReplicaSet, gfid: Gfid): Promise<Replicas> {
+  const job = new HealJob(set, gfid, 0, set.up)
+  return lookupReplicas(job).finally(() => job.end())
+}
+
+/**
+ * True if all of `lacking` are stale for a directory above the inode, so that they cannot testify to its removal. A heal
+ * blames them for a subdirectory before it clears its parent, so a walk from the root misses no blame.
+ */
+export async function awaitsEntryHeal(
+  set: ReplicaSet,
+  gfid: Gfid,
+  holders: ChildMask,
+  lacking: ChildMask,
+): Promise<boolean> {
+  const job = new HealJob(set, gfid)
+  const path = await pathOf(job, only(first(holders))).finally(() => job.end())
+  let directory: Gfid | undefined = ROOT_GFID
+  for (const name of (path ?? '/').split('/').slice(1)) {
+    const { stale, current } = judgeReplicas(
+      set,
+      ChangeKind.ENTRY,
+      logsOf(await replicasOf(set, directory)),
+    )
+    if ((stale & lacking) === lacking && (current & holders) === holders) return true
+    directory =
+      name === '' ? undefined : (await lookupEntry(set, directory, name)).find(isReplica)?.stat.gfid
+    if (directory === undefined) break
+  }
+  return false
 }
 
 async function healNames(set: ReplicaSet, names: readonly string[]): Promise<Outcome> {

@@ -122,6 +122,8 @@ export interface Healer {
    * so that self-heal fills it. Returns undefined on success.
    */
   markEmpty(brick: string): Promise<Failure | undefined>
+  /** Creates the open files on added replicas, until all clients have the new volfile. */
+  createOpenFiles?(): Promise<Failure | undefined>
 }
 
 /** A translator that can heal. */

@@ -132,7 +132,9 @@ async function setOrphansAside(
   return failureOf(results) ?? 'gone'
 }
 
-function failureOf(results: readonly (CommandResult | Failure | undefined)[]): Failure | undefined {
+export function failureOf(
+  results: readonly (CommandResult | Failure | undefined)[],
+): Failure | undefined {
   const failed = results.find(result => result !== undefined && !('value' in result))
   return failed && ('ok' in failed ? failed : failure(Errno.EIO))
 }
