@@ -50,6 +50,13 @@ const compiledModules: Plugin = {
 const compiled = process.env['ASHLAR_COMPILED'] === '1'
 const modules = compiled ? { plugins: [compiledModules] } : sources
 
+/** A mock reaches only the modules that Vitest transforms: the test's own package, the brick, and those that load it. */
+const mockedSources = {
+  find: /^@ashlar\/(brick|host|testkit)$/,
+  replacement: join(import.meta.dirname, 'packages/$1/src/index.ts'),
+}
+const mockable = compiled ? { resolve: { alias: [mockedSources] } } : sources
+
 // Under this condition `@ashlar/sys` is its model, for Vite and for the modules that Node imports itself.
 const SIMULATION = 'ashlar-simulation'
 const SIMULATOR = 'packages/testkit/src/simulation'
@@ -146,7 +153,7 @@ export default defineConfig({
       },
       {
         extends: true,
-        ...sources,
+        ...mockable,
         test: {
           name: 'mocking',
           include: mocking,
