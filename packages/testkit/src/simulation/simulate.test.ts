@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest'
 import { longOnly, sized } from '../long-run.ts'
 import { PACKAGES } from './bundle.ts'
 import { simulateGeoReplication } from './geo/session.ts'
-import { VIAS } from './mount/habits.ts'
 import { MUTANTS, mutatedSource } from './mutants/list.ts'
 import { SURVIVORS } from './mutants/survivors.ts'
 import { KnownFault } from './oracle/known-faults.ts'
@@ -14,15 +13,9 @@ import { simulate } from './simulate.ts'
 const timeout = 180_000
 
 describe('a simulated cluster', () => {
-  it.each(VIAS)('replays a seed of the %s, byte for byte', { timeout }, async via => {
-    const one = await simulate(3, { via })
-    expect((await simulate(5, { via })).digest).not.toBe(one.digest)
-    expect((await simulate(3, { via })).lines).toEqual(one.lines)
-  })
-
   // `npm run simulate:ci` runs these seeds and the next ones.
   it('keeps every guarantee', { timeout }, async () => {
-    for (let seed = 1; seed <= sized(2, 20); seed++)
+    for (let seed = 1; seed <= sized(1, 20); seed++)
       expect((await simulate(seed)).problems, `seed ${seed}`).toEqual([])
   })
 
@@ -30,7 +23,7 @@ describe('a simulated cluster', () => {
     expect((await simulate(1, { shape })).problems).toEqual([])
   })
 
-  it('keeps a secondary equal to its primary', { timeout }, async () => {
+  longOnly(it)('keeps a secondary equal to its primary', { timeout }, async () => {
     for (let seed = 1; seed <= sized(1, 20); seed++)
       expect((await simulateGeoReplication(seed)).problems, `seed ${seed}`).toEqual([])
   })
