@@ -16,7 +16,7 @@ import {
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
-const ROUNDS = sized(12, 40)
+const ROUNDS = sized(6, 40)
 /** More than clients keep of a small file. */
 const LARGE = 100_000
 /** Names that are looked up and not there, between two that are made: it takes 8 for a listing. */

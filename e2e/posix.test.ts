@@ -150,10 +150,11 @@ describe.skipIf(obstacle !== undefined).each(TYPES)('a mount of a $name volume',
   })
 
   test('an archive is unpacked, listed, found and removed', async () => {
+    const directories = sized(4, 20)
     const made = await shell(
-      'mkdir src; for d in $(seq 20); do mkdir src/$d; for f in $(seq 20); do echo $d/$f > src/$d/$f; done; done; tar cf a.tar src; mkdir out; tar xf a.tar -C out; diff -r src out/src && find out -type f | wc -l; rm -rf out src; ls',
+      `mkdir src; for d in $(seq ${directories}); do mkdir src/$d; for f in $(seq 20); do echo $d/$f > src/$d/$f; done; done; tar cf a.tar src; mkdir out; tar xf a.tar -C out; diff -r src out/src && find out -type f | wc -l; rm -rf out src; ls`,
     )
-    expect(made).toBe('400\na.tar')
+    expect(made).toBe(`${20 * directories}\na.tar`)
   })
 
   test('a directory of many entries lists each once', async () => {

@@ -125,7 +125,7 @@ describe.skipIf(obstacle !== undefined).each(SITES)(
       }
     })
 
-    test.each(['ours', 'glusterfs'] as const)(
+    test.each([...longCases<Kind>('ours'), 'glusterfs'] as const)(
       'an Ashlar mount and a mount of %s replace one file concurrently, and both continue',
       async kind => {
         const mounts = [MOUNTS.ours, `/mnt/second-${kind}`]

@@ -19,7 +19,7 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { removeScratchBricks, ScratchBrick, skipReason, until } from '@ashlar/testkit'
+import { removeScratchBricks, ScratchBrick, sized, skipReason, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FuseBridge, type FuseDevice, mountFuse } from '../index.ts'
 
@@ -143,11 +143,14 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
 
   test('listings of many entries, with and without attributes, are complete', async () => {
     await fs.mkdir(at('many'))
-    const names = Array.from({ length: 3000 }, (_, i) => `entry-${'x'.repeat(i % 50)}-${i}`)
+    const names = Array.from(
+      { length: sized(1200, 3000) },
+      (_, i) => `entry-${'x'.repeat(i % 50)}-${i}`,
+    )
     for (const name of names) await fs.writeFile(at('many', name), '')
     expect((await fs.readdir(at('many'))).sort()).toEqual([...names].sort())
-    expect(await shell('ls -l many | wc -l')).toBe('3001')
-    expect(await shell('find many -type f | wc -l')).toBe('3000')
+    expect(await shell('ls -l many | wc -l')).toBe(`${names.length + 1}`)
+    expect(await shell('find many -type f | wc -l')).toBe(`${names.length}`)
     await fs.rm(at('many'), { recursive: true })
   }, 120_000)
 

@@ -182,7 +182,7 @@ describeAsRoot('a check', () => {
   test.each([
     ['replica 3', false],
     ['4+2', false],
-    ['arbiter', true],
+    ...longCases(['arbiter', true] as const),
     ['2+1', true],
   ] as const)('finds and repairs the damage of one brick of %s', async (shape, signed) => {
     const { at, check, contents, flip, handle } = await start(shape, signed)
@@ -301,7 +301,7 @@ describeAsRoot('a check', () => {
       }
       const workers = [work(1), work(2)]
       try {
-        for (let round = 0; round < sized(3, 300); round++) expect(await check(true)).toEqual([])
+        for (let round = 0; round < sized(2, 300); round++) expect(await check(true)).toEqual([])
       } finally {
         going = false
         await Promise.all(workers)
@@ -542,8 +542,7 @@ describeAsRoot('a scrub', () => {
 describeAsRoot('a heal', () => {
   test.each([
     ['replica 3', 'own'],
-    ['replica 3', 'foreign'],
-    ['4+2', 'own'],
+    ...longCases(['replica 3', 'foreign'], ['4+2', 'own']),
     ['4+2', 'foreign'],
   ] as const)(
     'of %s avoids a source that fails its %s signature before any scrub',

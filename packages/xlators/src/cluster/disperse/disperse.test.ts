@@ -22,6 +22,7 @@ import {
 } from '@ashlar/core'
 import {
   BrickSet,
+  longCases,
   SeededRandom,
   errnoOf,
   good,
@@ -112,52 +113,52 @@ function failFops(indices: number[], errno: number, ...fops: string[]): void {
     client.faultInjector(index).interfere(fop => (fops.includes(fop) ? failure(errno) : undefined))
 }
 
-test.each([
-  [2, 1],
-  [3, 2],
-])('%i+%i behaves like a buffer while bricks fail and heal', async (k, m) => {
-  await start(k, m)
-  const random = new SeededRandom(k, 'operations')
-  let model = Buffer.alloc(0)
-  const resize = (size: number) => (model = Buffer.concat([model], size))
-  await put('/f', model)
-  for (let round = 0; round < sized(1, 20); round++) {
-    const { top, ctx } = volume
-    const fd = await volume.open('/f')
-    for (let step = 0; step < 60; step++) {
-      if (step % 20 === 10 && step < 20 * m) await cut((round + (step - 10) / 20) % (k + m))
-      const unit = random.pick([1, 512, 512 * k])
-      const offset = unit * random.integer(12_000 / unit)
-      const length = unit * (1 + random.integer(random.pick([100, 5000]) / unit))
-      const end = offset + length
-      const kind = random.pick([
-        'write',
-        'write',
-        'truncate',
-        'discard',
-        'zerofill',
-        'fallocate',
-      ] as const)
-      if (kind === 'write') {
-        const data = random.bytes(length)
-        good(await write(fd, data, offset))
-        data.copy(resize(Math.max(end, model.length)), offset)
-      } else if (kind === 'truncate') {
-        good(await top.ftruncate(ctx, { fd, offset }))
-        resize(offset)
-      } else {
-        const flags = random.integer(2)
-        good(await top[kind](ctx, { fd, offset, length, flags }))
-        if (kind === 'zerofill' || (kind === 'fallocate' && flags === 0))
-          resize(Math.max(end, model.length))
-        if (kind !== 'fallocate') model.subarray(offset, end).fill(0)
+test.each([[2, 1], ...longCases([3, 2])])(
+  '%i+%i behaves like a buffer while bricks fail and heal',
+  async (k, m) => {
+    await start(k, m)
+    const random = new SeededRandom(k, 'operations')
+    let model = Buffer.alloc(0)
+    const resize = (size: number) => (model = Buffer.concat([model], size))
+    await put('/f', model)
+    for (let round = 0; round < sized(1, 20); round++) {
+      const { top, ctx } = volume
+      const fd = await volume.open('/f')
+      for (let step = 0; step < 60; step++) {
+        if (step % 20 === 10 && step < 20 * m) await cut((round + (step - 10) / 20) % (k + m))
+        const unit = random.pick([1, 512, 512 * k])
+        const offset = unit * random.integer(12_000 / unit)
+        const length = unit * (1 + random.integer(random.pick([100, 5000]) / unit))
+        const end = offset + length
+        const kind = random.pick([
+          'write',
+          'write',
+          'truncate',
+          'discard',
+          'zerofill',
+          'fallocate',
+        ] as const)
+        if (kind === 'write') {
+          const data = random.bytes(length)
+          good(await write(fd, data, offset))
+          data.copy(resize(Math.max(end, model.length)), offset)
+        } else if (kind === 'truncate') {
+          good(await top.ftruncate(ctx, { fd, offset }))
+          resize(offset)
+        } else {
+          const flags = random.integer(2)
+          good(await top[kind](ctx, { fd, offset, length, flags }))
+          if (kind === 'zerofill' || (kind === 'fallocate' && flags === 0))
+            resize(Math.max(end, model.length))
+          if (kind !== 'fallocate') model.subarray(offset, end).fill(0)
+        }
+        await expectContent('/f', model)
       }
-      await expectContent('/f', model)
+      await rejoin()
+      await heal()
     }
-    await rejoin()
-    await heal()
-  }
-})
+  },
+)
 
 test('4+2 is filled without two bricks, healed, and read without two others', async () => {
   await start()

@@ -37,6 +37,7 @@ import * as sys from '@ashlar/sys'
 import {
   type BreakableLink,
   breakableLink,
+  longOnly,
   SeededRandom,
   errnoOf,
   good,
@@ -593,7 +594,10 @@ describe.each([
     })
   })
 
-  describe('listings', () => {
+  // Listings and failed lookups use no compounds, so the quick run has them once.
+  const describeOnce = withCompounds ? describe : longOnly(describe)
+
+  describeOnce('listings', () => {
     beforeEach(async () => {
       good(await volume.mkdir('/d'))
       for (let i = 0; i < 60; i++) await volume.write(`/d/f${i}`, `${i}`)
@@ -1044,7 +1048,7 @@ describe.each([
     })
   })
 
-  describe('a name that exists nowhere', () => {
+  describeOnce('a name that exists nowhere', () => {
     /** Lookups of the name on each brick, the walk to its directory left out. */
     async function asked(path: string): Promise<number[]> {
       await volume.lookup(path.slice(0, path.lastIndexOf('/')))

@@ -180,7 +180,7 @@ describe('the format', () => {
 })
 
 describe.each(['distribute', 'replicate'])('over %s', cluster => {
-  const seeds = Array.from({ length: sized(2, 40) }, (_, i) => i + 1)
+  const seeds = Array.from({ length: sized(1, 40) }, (_, i) => i + 1)
 
   it.each(seeds)('two clients in turn agree with a local file, seed %i', async seed => {
     const random = new SeededRandom(seed, cluster)

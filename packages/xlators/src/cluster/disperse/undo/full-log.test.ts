@@ -1,6 +1,6 @@
 // Real bricks, whose undo logs take more than the 64 MiB that writers share.
 import { Errno, failure, type Fd } from '@ashlar/core'
-import { BrickSet, good, SeededRandom, type SetGraph } from '@ashlar/testkit'
+import { BrickSet, good, longOnly, SeededRandom, type SetGraph } from '@ashlar/testkit'
 import { afterEach, expect, test } from 'vitest'
 import { disperse } from '../index.ts'
 
@@ -40,26 +40,30 @@ async function holds(fd: Fd, data: Buffer, block: number): Promise<boolean> {
 
 afterEach(() => bricks.stop())
 
-test('the records of a dead client outlast a full log and a restart', async () => {
-  const [files, blocks] = [10, 16]
-  const fds = await start(files, blocks)
-  // Each client sends all its writes to one brick only, and dies.
-  for (const file of fds.keys()) {
-    const fd = (await reopen(files))[file]!
-    let dead = false
-    for (const index of range(3))
-      client.faultInjector(index).interfere(fop => {
-        dead ||= fop === 'writev'
-        return (fop === 'writev' ? index !== 0 : dead) ? failure(Errno.ENOTCONN) : undefined
-      })
-    await write(fd, Buffer.concat(range(blocks).map(() => NEW)), 0)
-  }
-  await bricks.leave()
-  await bricks.restart(0)
-  expect(logBytes()).toBeGreaterThan(80 * MiB)
-  for (const fd of await reopen(files))
-    for (const block of range(blocks)) expect(await holds(fd, OLD, block)).toBe(true)
-}, 120_000)
+longOnly(test)(
+  'the records of a dead client outlast a full log and a restart',
+  async () => {
+    const [files, blocks] = [10, 16]
+    const fds = await start(files, blocks)
+    // Each client sends all its writes to one brick only, and dies.
+    for (const file of fds.keys()) {
+      const fd = (await reopen(files))[file]!
+      let dead = false
+      for (const index of range(3))
+        client.faultInjector(index).interfere(fop => {
+          dead ||= fop === 'writev'
+          return (fop === 'writev' ? index !== 0 : dead) ? failure(Errno.ENOTCONN) : undefined
+        })
+      await write(fd, Buffer.concat(range(blocks).map(() => NEW)), 0)
+    }
+    await bricks.leave()
+    await bricks.restart(0)
+    expect(logBytes()).toBeGreaterThan(80 * MiB)
+    for (const fd of await reopen(files))
+      for (const block of range(blocks)) expect(await holds(fd, OLD, block)).toBe(true)
+  },
+  120_000,
+)
 
 test('overwrites of many files wait for room, and all succeed', async () => {
   // No lock is released while its writes wait, and these would store 100 MiB on each brick.

@@ -88,7 +88,7 @@ it.each([
   for (const step of steps) weights = expectBounds(directories, weights, step)
 })
 
-it.each(many(sized(2, 20), n => n + 1))(
+it.each(many(sized(1, 20), n => n + 1))(
   'keeps both bounds through the history of seed %d',
   seed => {
     const rng = new SeededRandom(seed, 'skew')

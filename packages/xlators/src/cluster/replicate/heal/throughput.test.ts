@@ -1,6 +1,6 @@
 /** How many requests heals take: what an outage leaves behind is healed at the pace of round trips. */
 
-import { BrickSet, sized, until } from '@ashlar/testkit'
+import { BrickSet, longCases, sized, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
@@ -13,7 +13,7 @@ let bricks: BrickSet
 afterEach(() => bricks.stop())
 
 it.each([
-  ['a directory that was there', false],
+  ...longCases(['a directory that was there', false]),
   ['a directory in one that are new as well', true],
 ])(
   'heals many new files of 64 KiB in %s with few requests each',
