@@ -69,8 +69,9 @@ function bodyType(body: Body, depth: number): string | undefined {
 
 function section(method: string, path: string, operation: Operation): string {
   const { summary = '', parameters = [], requestBody, responses } = operation
+  const access = `${operation['x-access']}${operation['x-quota-token'] ? ', or the volume’s quota token' : ''}`
   const details = [
-    `- Operation: ${code(operation.operationId ?? '')}; access: ${operation['x-access']}${operation['x-quota-token'] ? ', or the volume’s quota token' : ''}`,
+    `- Operation: ${code(operation.operationId ?? '')}${access === 'admin' ? '' : `; access: ${access}`}`,
     ...parameters
       .filter(parameter => parameter.in === 'query')
       .map(({ name, schema }) => `- Query ${code(name)}: ${code(typeOf(schema, 1))}`),
@@ -88,20 +89,19 @@ export async function apiReference(socketPath: string): Promise<string> {
   return page(
     'HTTP API',
     'glusterd serves JSON over HTTP on a Unix socket of mode 0600. Any process that can open the socket has full\n' +
-      'control. The same routes can be [served over TLS](management.md), where each needs the access that is stated\n' +
-      'here. `GET /v1/openapi.json` returns the OpenAPI document. Operation ids and schema names are stable.',
+      'control. The same routes can be [served over TLS](management.md), where each needs an admin token unless stated\n' +
+      'otherwise. `GET /v1/openapi.json` returns the OpenAPI document, with the schemas of the replies. Operation ids and schema names are stable.',
     fenced('curl --unix-socket /var/run/gluster/glusterd-api.sock http://localhost/v1/volumes'),
     '## Routes',
     ...Object.entries(paths).flatMap(([path, methods]) =>
       Object.entries(methods).map(([method, operation]) => section(method, path, operation)),
     ),
-    '## Schemas',
+    '## Request bodies',
     table(
       ['Name', 'Type'],
-      Object.entries(components.schemas).map(([name, schema]) => [
-        code(name),
-        code(name === 'ErrorBody' ? '{ code, message, exitStatus }' : typeOf(schema, 2)),
-      ]),
+      Object.entries(components.schemas)
+        .filter(([name]) => name.endsWith('Input'))
+        .map(([name, schema]) => [code(name), code(typeOf(schema, 2))]),
     ),
     '## Errors',
     'Every error reply is `{ code, message, exitStatus }`. Test the code; the message is for people.',
