@@ -6,7 +6,6 @@ import {
   failure,
   type Fd,
   type FopArgs,
-  type Iatt,
   type Inode,
   keepsMarks,
   LINKTO_KEY,
@@ -21,7 +20,7 @@ import {
 import * as sys from '@ashlar/sys'
 import { type Brick, isRegular, type ObjectPath } from './brick.ts'
 import { isBeyond } from './extent.ts'
-import { mdataOf } from './mdata.ts'
+import { applyTouch, mdataOf, touchOf } from './mdata.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
 import { answerAfterChange } from './requested.ts'
 
@@ -72,13 +71,14 @@ function change(
     const result = sys.truncate(object.path, to.size)
     if (result < 0) return failure(-result)
   }
-  const timed = setTimes(brick, inode, object, to, valid)
+  const touching = timesTouched(ctx, valid)
+  const timed = setTimes(brick, touching, inode, object, { stat: to, valid })
   if (timed < 0) return failure(-timed)
   const result = sys.statat(sys.AT_FDCWD, object.path, brick.stat)
   if (result < 0) return failure(-result)
   const resized =
     (valid & (SetAttr.SIZE | SetAttr.MTIME)) === SetAttr.SIZE && isRegular(brick.stat.mode)
-  brick.touch(timesTouched(ctx, valid), inode, object.path, resized ? DATA_TOUCH : MdataFlag.CTIME)
+  brick.touch(touching, inode, object.path, resized ? DATA_TOUCH : MdataFlag.CTIME)
   brick.storeTimes(inode)
   const stat = brick.iatt(inode, object.path)
   // GlusterFS's features/shard takes the file's size from the xattrs in this reply.
@@ -105,7 +105,13 @@ function timesTouched(ctx: Ctx, valid: number): Ctx {
 }
 
 /** Sets explicit times, in the file system and in the mdata xattr. 0 or −errno. */
-function setTimes(brick: Brick, inode: Inode, object: ObjectPath, to: Iatt, valid: number): number {
+function setTimes(
+  brick: Brick,
+  ctx: Ctx,
+  inode: Inode,
+  object: ObjectPath,
+  { stat: to, valid }: Pick<FopArgs['setattr'], 'stat' | 'valid'>,
+): number {
   if ((valid & (SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME)) === 0) return 0
   const atime = (valid & SetAttr.ATIME) !== 0
   const mtime = (valid & SetAttr.MTIME) !== 0
@@ -136,6 +142,10 @@ function setTimes(brick: Brick, inode: Inode, object: ObjectPath, to: Iatt, vali
     next.ctime = to.ctime
     next.ctimeNsec = to.ctimeNsec
   }
+  // With the client's ctime included, the caller's touch changes nothing, and the xattr is written once.
+  const { clock } = brick.self.env
+  const touch = touchOf(clock, ctx, 0)
+  if (touch !== undefined) applyTouch(next, touch, clock.wall().sec)
   return brick.setTimes(inode, object.path, next)
 }
 

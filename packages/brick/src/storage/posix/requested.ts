@@ -10,6 +10,7 @@ import {
   type Iatt,
   type Inode,
   INTERNAL_FOP,
+  KEEP_MARKS,
   LISTED_CONTENT,
   xattrRules,
 } from '@ashlar/core'
@@ -22,6 +23,7 @@ import { isReadError, type Place } from './xattr-space.ts'
 const IGNORED = new Set([
   'gfid-req',
   INTERNAL_FOP,
+  KEEP_MARKS,
   'glusterfs.entrylk-count',
   'glusterfs.inodelk-count',
   'glusterfs.posixlk-count',
