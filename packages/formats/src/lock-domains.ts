@@ -25,13 +25,19 @@ export function isSetDomain(domain: string): boolean {
   return /(replicate|disperse)-\d+(:self-heal|:metadata)*$/.test(domain)
 }
 
+/** Caches the last result: nearly all locks of a brick have one domain. */
+let lastSet = { domain: '', canonical: '' }
+
 /**
  * The name under which a brick keeps the locks of `domain`. Sets are named by their position, which
  * changes when an earlier set is removed. A brick belongs to one set, so it takes all these names
  * for one domain: otherwise clients on the old and the new graph could both hold a file's lock.
  */
 export function canonicalDomain(domain: string): string {
-  return isSetDomain(domain) ? domain.replace(/^.*(replicate|disperse)-\d+/, 'set-$1-0') : domain
+  if (domain === lastSet.domain) return lastSet.canonical
+  if (!isSetDomain(domain)) return domain
+  lastSet = { domain, canonical: domain.replace(/^.*(replicate|disperse)-\d+/, 'set-$1-0') }
+  return lastSet.canonical
 }
 
 /**
