@@ -12,6 +12,15 @@ import { Reader, RecordAssembler, WireError, Writer } from '@ashlar/wire'
 /** With this much unsent data, flush immediately instead of at the end of the tick. */
 const FLUSH_BYTES = 512 * 1024
 
+/** All connections share one callback: a fop goes to several bricks, and each `nextTick` is costly. */
+let dueFlushes: (() => void)[] = []
+
+function runDueFlushes(): void {
+  const flushes = dueFlushes
+  dueFlushes = []
+  for (const flush of flushes) flush()
+}
+
 export interface ConnectionEvents {
   opened?(): void
   /**
@@ -127,7 +136,7 @@ export class RpcConnection implements StreamHandler {
       this.#lazyMs = lazyMs
     } else if (!this.#flushing) {
       this.#flushing = true
-      nextTick(this.#flushNow)
+      if (dueFlushes.push(this.#flushNow) === 1) nextTick(runDueFlushes)
     }
   }
 
