@@ -16,6 +16,7 @@ export class Claims<T> {
   readonly #conflict: (one: T, other: T) => boolean
   /** In order of arrival; claims with `go` are waiting. */
   readonly #claims: Claim<T>[] = []
+  #waiting = 0
 
   constructor(conflict: (one: T, other: T) => boolean) {
     this.#conflict = conflict
@@ -39,6 +40,7 @@ export class Claims<T> {
     if (free !== undefined) return Promise.resolve(free)
     const claim: Claim<T> = { what, go: undefined }
     this.#claims.push(claim)
+    this.#waiting += 1
     return new Promise(resolve => {
       claim.go = () => resolve(claim)
     })
@@ -54,10 +56,13 @@ export class Claims<T> {
     const at = this.#claims.indexOf(claim)
     assert(at >= 0, 'a claim is released once')
     this.#claims.splice(at, 1)
-    for (const [position, waiting] of this.#claims.entries()) {
-      if (waiting.go === undefined) continue
+    // Only a later claim that conflicts with this one can have waited for it.
+    for (let position = at; this.#waiting > 0 && position < this.#claims.length; position++) {
+      const waiting = this.#claims[position] as Claim<T>
+      if (waiting.go === undefined || !this.#conflict(claim.what, waiting.what)) continue
       const earlier = this.#claims.slice(0, position)
       if (earlier.some(other => this.#conflict(other.what, waiting.what))) continue
+      this.#waiting -= 1
       waiting.go()
       waiting.go = undefined
     }

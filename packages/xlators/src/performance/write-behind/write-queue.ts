@@ -355,8 +355,15 @@ export class WriteQueue {
   }
 
   #sendReady(): void {
-    for (const write of this.#writes)
+    const writes = this.#writes
+    // The unsent writes are usually the last ones of up to `WRITES_MAX`.
+    let at = writes.length
+    for (let unsent = at - this.#inFlight; unsent > 0; )
+      if (!(writes[--at] as Write).sent) unsent -= 1
+    for (; at < writes.length; at++) {
+      const write = writes[at] as Write
       if (!write.sent && !write.open && write.blockers === 0) this.#transmit(write)
+    }
     const oldest = this.#writes[0]
     assert(oldest === undefined || oldest.sent || oldest.open, 'the oldest write is stalled')
   }
