@@ -43,9 +43,9 @@ export const dict4: Codec<Dict | undefined> = {
     w.u32(0)
     w.u32(dict.size)
     w.u32(dict.size)
-    for (const [key, value] of dict) {
+    for (const key of dict.keys()) {
       w.string(key, 1)
-      encodeValue(w, value)
+      encodeValue(w, dict.get(key) as DictValue)
     }
     // Receivers find a payload behind the dict by this word alone (`GF_CONTENT_KEY`).
     w.patch(start, w.position - start - 12)

@@ -3,7 +3,7 @@
  * points into a buffer that the stream will reuse.
  */
 
-import { decodeName, type Gfid, longOf, readLatin1 } from '@ashlar/core'
+import { copyPayload, decodeName, type Gfid, longOf, readLatin1 } from '@ashlar/core'
 import { WireError } from './error.ts'
 import { RecentGfids } from './recent-gfids.ts'
 
@@ -189,9 +189,7 @@ export class Reader {
     this.#at = this.#end
     if (length === 0) return EMPTY
     if (this.#owned) return this.#buffer.subarray(at, at + length)
-    const copy = Buffer.allocUnsafe(length)
-    this.#buffer.copy(copy, 0, at, at + length)
-    return copy
+    return copyPayload(this.#buffer, at, at + length)
   }
 
   /** A count of things that take at least `bytes` each. */

@@ -90,6 +90,7 @@ export async function readdirplus(state: BridgeState, request: Request): Promise
 
 /** Shared reply buffer. It is safe because a reply is built and sent without an `await`. */
 const listing = Buffer.allocUnsafeSlow(MAX_REQUEST_BYTES)
+const listingView = new DataView(listing.buffer, listing.byteOffset, listing.length)
 
 async function list(state: BridgeState, request: Request, plus: boolean): Promise<void> {
   const { fh, offset: asked, size } = request.take(READDIR_IN)
@@ -155,10 +156,10 @@ function writeDirent(state: BridgeState, entry: Dirent, at: number, limit: numbe
   else length = encodeName(name).copy(listing, at + DIRENT_BYTES)
   const end = padded(DIRENT_BYTES + length)
   listing.fill(0, at + DIRENT_BYTES + length, at + end)
-  listing.writeBigUInt64LE(BigInt.asUintN(64, state.shownInode(entry.ino)), at)
-  listing.writeBigUInt64LE(BigInt.asUintN(64, entry.offset), at + 8)
-  listing.writeUInt32LE(length, at + 16)
-  listing.writeUInt32LE(entry.type, at + 20)
+  listingView.setBigUint64(at, state.shownInode(entry.ino), true)
+  listingView.setBigUint64(at + 8, entry.offset, true)
+  listingView.setUint32(at + 16, length, true)
+  listingView.setUint32(at + 20, entry.type, true)
   return end
 }
 

@@ -1,6 +1,6 @@
 /** A request of the kernel: its header, and a cursor over what follows. */
 
-import { decodeName } from '@ashlar/core'
+import { copyPayload, decodeName } from '@ashlar/core'
 import { IN_HEADER_BYTES } from '../protocol/constants.ts'
 import type { Struct } from '../protocol/struct.ts'
 import { readU32, readU64, readUnique } from '../protocol/words.ts'
@@ -74,8 +74,7 @@ export class Request {
   /** A copy of the next `length` bytes. */
   bytes(length: number): Buffer {
     const end = Math.min(this.#at + length, this.end)
-    const copy = Buffer.allocUnsafe(end - this.#at)
-    this.buffer.copy(copy, 0, this.#at, end)
+    const copy = copyPayload(this.buffer, this.#at, end)
     this.#at = end
     return copy
   }

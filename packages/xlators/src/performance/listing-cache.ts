@@ -124,10 +124,10 @@ export class ListingCache {
     const recording: ChangeSubscriber = (_, change, fop) => {
       const sent = gate.sendChange(change, fop === 'writev')
       const parts = gate.partsOf(change)
-      for (const [part, gfid] of parts) part.begin(gfid)
+      for (const { part, gfid } of parts) part.begin(gfid)
       this.#record(change)
       return outcome => {
-        for (const [part, gfid] of parts) part.end(gfid)
+        for (const { part, gfid } of parts) part.end(gfid)
         for (const listener of this.onChange) listener(change, outcome, sent)
         this.#record(change)
         // A create or a rename may have acted on a file whose gfid the caller did not know.
@@ -135,7 +135,7 @@ export class ListingCache {
           parts.push(...gate.partsOf(change, outcome.stat.gfid))
           this.#outdate(outcome.stat.gfid)
         }
-        for (const [part, gfid] of parts) part.changed(gfid)
+        for (const { part, gfid } of parts) part.changed(gfid)
       }
     }
     return {

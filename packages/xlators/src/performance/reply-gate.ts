@@ -62,6 +62,11 @@ export class Part {
   }
 }
 
+export interface ObjectPart {
+  readonly part: Part
+  readonly gfid: Gfid
+}
+
 /** The parts are separate so that writes leave a file's xattrs cached, and creates their directory's name. */
 export class ReplyGate {
   readonly #clock: Clock
@@ -103,16 +108,16 @@ export class ReplyGate {
   }
 
   /** The parts that a fop changes, if it acts on the object `gfid`. */
-  partsOf(change: Change, gfid = subjectOf(change)): [Part, Gfid][] {
-    const parts: [Part, Gfid][] = [[this.attributes, gfid]]
-    if (changesContent(change)) parts.push([this.content, gfid])
-    if (changesXattrs(change)) parts.push([this.xattrs, gfid])
-    if (change.kind === 'remove' || change.kind === 'rename') parts.push([this.names, gfid])
-    if ('loc' in change) parts.push([this.entries, parentGfid(change.loc)])
+  partsOf(change: Change, gfid = subjectOf(change)): ObjectPart[] {
+    const parts: ObjectPart[] = [{ part: this.attributes, gfid }]
+    if (changesContent(change)) parts.push({ part: this.content, gfid })
+    if (changesXattrs(change)) parts.push({ part: this.xattrs, gfid })
+    if (change.kind === 'remove' || change.kind === 'rename') parts.push({ part: this.names, gfid })
+    if ('loc' in change) parts.push({ part: this.entries, gfid: parentGfid(change.loc) })
     if (change.kind === 'rename') {
       const victim = change.loc.inode.gfid
-      parts.push([this.attributes, victim], [this.names, victim])
-      parts.push([this.entries, parentGfid(change.oldloc)])
+      parts.push({ part: this.attributes, gfid: victim }, { part: this.names, gfid: victim })
+      parts.push({ part: this.entries, gfid: parentGfid(change.oldloc) })
     }
     return parts
   }

@@ -23,18 +23,24 @@ export const MDATA_KEY = 'trusted.glusterfs.mdata'
 export const MDATA_BYTES = 57
 const VERSION = 1
 
+const parsed = Buffer.alloc(MDATA_BYTES)
+const parsedView = new DataView(parsed.buffer)
+
+function parsedLong(offset: number): number {
+  return longOf(parsedView.getInt32(offset), parsedView.getUint32(offset + 4))
+}
+
 /** Undefined for bytes of another length or version. */
 export function parseMdata(value: Buffer): Mdata | undefined {
   if (value.length < MDATA_BYTES || value[0] !== VERSION) return undefined
-  const at = (offset: number): number =>
-    longOf(value.readInt32BE(offset), value.readUInt32BE(offset + 4))
+  parsed.set(value.length === MDATA_BYTES ? value : value.subarray(0, MDATA_BYTES))
   return {
-    ctime: at(9),
-    ctimeNsec: at(17),
-    mtime: at(25),
-    mtimeNsec: at(33),
-    atime: at(41),
-    atimeNsec: at(49),
+    ctime: parsedLong(9),
+    ctimeNsec: parsedLong(17),
+    mtime: parsedLong(25),
+    mtimeNsec: parsedLong(33),
+    atime: parsedLong(41),
+    atimeNsec: parsedLong(49),
   }
 }
 

@@ -8,8 +8,8 @@
 export function superFastHash(bytes: Buffer): number {
   let hash = bytes.length
   for (let at = 0; at + 4 <= bytes.length; at += 4) {
-    hash = (hash + bytes.readUInt16LE(at)) | 0
-    const mixed = (bytes.readUInt16LE(at + 2) << 11) ^ hash
+    hash = (hash + halfAt(bytes, at)) | 0
+    const mixed = (halfAt(bytes, at + 2) << 11) ^ hash
     hash = (hash << 16) ^ mixed
     hash = (hash + (hash >>> 11)) | 0
   }
@@ -20,4 +20,9 @@ export function superFastHash(bytes: Buffer): number {
   hash ^= hash << 25
   hash = (hash + (hash >>> 6)) | 0
   return hash >>> 0
+}
+
+/** Like `readUInt16LE`, without its argument checks: every read and write hashes its gfid. */
+function halfAt(bytes: Buffer, at: number): number {
+  return (bytes[at] as number) | ((bytes[at + 1] as number) << 8)
 }
