@@ -73,6 +73,8 @@ export class SystemCall {
   readonly pinned = new Set<KernelInode>()
   /** It has met ESTALE, and trusts no dentry now (LOOKUP_REVAL). */
   revalidates = false
+  /** The kernel would run it again after ESTALE. */
+  mayRepeat = false
   isSignalled = false
   /** When the first signal was sent, and the first SIGKILL. */
   signalledAt: number | undefined

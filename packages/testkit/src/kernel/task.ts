@@ -239,6 +239,7 @@ export class Task {
     work: (call: SystemCall) => Promise<T>,
   ): Promise<T> {
     this.process.call = call
+    call.mayRepeat = hasPath
     try {
       // The monitor gets the call before its first step.
       await Promise.resolve()
@@ -246,6 +247,7 @@ export class Task {
     } catch (error) {
       if (errnoOf(error) !== Errno.ESTALE || !hasPath) throw error
       call.revalidates = true
+      call.mayRepeat = false
       return await work(call)
     } finally {
       this.process.call = undefined

@@ -111,9 +111,9 @@ export class MountRecorder {
     } catch (error) {
       if (isCancelled(system, errnoOf(error))) call.claims.push(ANYTHING)
       recordReply(context, running.args, failure(errnoOf(error)))
-      // The bridge asks for a new lookup in this way. The program gets only the result of the second attempt.
-      if (fop === 'rename' && call.errno === Errno.ESTALE && !system.revalidates)
-        call.claims.fill(ANYTHING)
+      if (call.errno === Errno.ESTALE && system.mayRepeat && fop !== 'lookup')
+        // The bridge asks for a new lookup in this way. The program gets only the result of the second attempt.
+        call.claims.splice(0, call.claims.length, ANYTHING)
       throw error
     } finally {
       // The kernel extends the file only after the last request of a write.
