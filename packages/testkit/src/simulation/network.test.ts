@@ -55,3 +55,12 @@ it('delivers the data of a held connection after that of its successor', async (
   await pass()
   expect(seen.text).toBe('new late')
 })
+
+it('repeats a SYN that a silent link has lost', async () => {
+  const { network, pass, accepted, connect } = await start()
+  network.set('client', 'server', 'silent')
+  await connect()
+  network.set('client', 'server', 'good')
+  for (let count = 0; count < 10; count++) await pass()
+  expect(accepted).toHaveLength(1)
+})

@@ -29,6 +29,8 @@ export type LinkState = 'good' | 'cut' | 'silent'
 /** After so much silence with data under way an end gives up by itself, unless its owner has set less. */
 const KEEPALIVE_MS = 20_000
 const PORT_FIRST = 49_152
+/** The kernel repeats an unanswered SYN after this time, which then doubles. */
+const SYN_REPEAT_MS = 1000
 
 interface Delays {
   /** Milliseconds for the fastest and the slowest delivery. */
@@ -309,11 +311,11 @@ export class SimulatedNetwork {
     end.handler = handler
     end.peer = end
     const delay = this.#rng.between(this.delays.low, this.delays.high) * 2
-    this.#timeline.after(delay, () => {
+    const arrive = (repeatMs: number): void => {
       if (end.closed || !isAlive()) return
       const accept = this.#listeners.get(addressText(address))
       const state = this.state(host, target)
-      if (state === 'silent') return // no reply: the caller times out
+      if (state === 'silent') return void this.#timeline.after(repeatMs, () => arrive(2 * repeatMs))
       if (accept === undefined || state === 'cut') {
         end.closed = true
         handler.closed('connection refused')
@@ -326,7 +328,8 @@ export class SimulatedNetwork {
       this.#ends.add(other)
       other.handler = accept(other)
       handler.opened()
-    })
+    }
+    this.#timeline.after(delay, () => arrive(SYN_REPEAT_MS))
     return end
   }
 
