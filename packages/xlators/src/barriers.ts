@@ -9,6 +9,7 @@ import {
   type Failure,
   type Fops,
   type Inode,
+  mayLoseData,
   OpenFlag,
   SYNC_WHOLE_BRICK,
   type XlatorSelf,
@@ -29,6 +30,21 @@ export async function syncEntries(
   const reply = await on.fsyncdir(ctx, { fd, datasync: false, xdata })
   fd.unref()
   return reply.ok ? undefined : reply
+}
+
+/** Syncs a file without a program's request. A disk reports a failed writeback only once, so this keeps it for the file's writer. */
+export async function syncFile(
+  self: Pick<XlatorSelf, 'anonymousFd' | 'graph'>,
+  ctx: Ctx,
+  on: Pick<Fops, 'fsync'>,
+  file: Inode,
+): Promise<Failure | undefined> {
+  const { lostWrites } = self.graph
+  const fd = self.anonymousFd(file, OpenFlag.RDONLY)
+  const failed = await lostWrites.syncInternally(fd, () => on.fsync(ctx, { fd, datasync: false }))
+  if (failed !== undefined && mayLoseData('fsync', failed)) lostWrites.recordFailure(fd, failed)
+  fd.unref()
+  return failed
 }
 
 /**

@@ -12,11 +12,11 @@ import {
   isGone,
   LINKTO_MODE,
   type LookupReply,
-  OpenFlag,
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
+import { syncFile } from '../../barriers.ts'
 import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { lookupXdata } from './directory-view.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
@@ -45,10 +45,7 @@ export async function finishAbandoned(
   // The crash may have left the final mode on some replicas only, or unsynced.
   const set = await destination.setattr(ctx, { loc, stat: copy.stat, valid: SetAttr.MODE })
   if (!set.ok) return set
-  const fd = volume.self.anonymousFd(inode, OpenFlag.RDWR)
-  const unsynced = await volume.self.graph.lostWrites
-    .syncInternally(fd, () => destination.fsync(ctx, { fd, datasync: false }))
-    .finally(() => fd.unref())
+  const unsynced = await syncFile(volume.self, ctx, destination, inode)
   if (unsynced !== undefined) return unsynced
   const stat = found.stat.clone()
   stat.mode = stat.type | LINKTO_MODE

@@ -5,7 +5,6 @@
  */
 
 import {
-  causeOf,
   type Ctx,
   decodeName,
   Dict,
@@ -20,12 +19,11 @@ import {
   internalFop,
   isGone,
   NULL_GFID,
-  OpenFlag,
   parseGfid,
   S_IFREG,
   type Subvolume,
 } from '@ashlar/core'
-import { syncEntries } from '../../barriers.ts'
+import { syncEntries, syncFile } from '../../barriers.ts'
 import { type Distribution, internalCtx, NO_TIMES } from './volume.ts'
 
 export const CONTESTED_KEY = 'trusted.glusterfs.dht.contested'
@@ -94,13 +92,6 @@ export async function syncMark(
 ): Promise<Failure | undefined> {
   const root = internalCtx(ctx)
   if (inode.type !== S_IFREG) return syncEntries(self, root, on, self.inodes.obtain(pargfid))
-  const fd = self.anonymousFd(inode, OpenFlag.RDONLY)
-  const failed = await self.graph.lostWrites.syncInternally(fd, () =>
-    on.fsync(root, { fd, datasync: false }),
-  )
-  // A disk reports a failed writeback only once, and the file's writer must still learn of it.
-  if (failed !== undefined && causeOf('fsync', failed.errno) === 'disk')
-    self.graph.lostWrites.recordFailure(fd, failed)
-  fd.unref()
+  const failed = await syncFile(self, root, on, inode)
   return failed === undefined || isGone(failed) ? undefined : failed
 }
