@@ -6,21 +6,32 @@
 import {
   type Ctx,
   delay,
+  entryLoc,
   Errno,
+  type Gfid,
+  gfidText,
+  type Inode,
   inodeLoc,
+  internalFop,
   isGone,
   type Loc,
   type LookupReply,
   parseVolfile,
   type Subvolume,
 } from '@ashlar/core'
-import { markedPhase } from '@ashlar/formats'
+import { markedPhase, OPEN_FD_COUNT } from '@ashlar/formats'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
-import { isLinkto, linktoTarget, makeLinkto, removeStaleLinkto } from './linkto.ts'
-import { namespaceLocks } from './locks.ts'
-import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
+import {
+  isLinkto,
+  type LinktoRequest,
+  linktoTarget,
+  makeLinkto,
+  removeStaleLinkto,
+} from './linkto.ts'
+import { migrateLock, namespaceLocks } from './locks.ts'
+import { type Distribution, internalCtx, newInodeLoc, NO_TIMES } from './volume.ts'
 
 /** A subvolume's entry for the name. */
 export interface Found {
@@ -60,9 +71,7 @@ export async function dropStaleLinks(
   links: readonly Found[],
 ): Promise<void> {
   const hashed = volume.hashedChild(loc.parent, loc.name)
-  const unused = links.filter(
-    ({ reply }) => (reply.xdata?.getNumber('glusterfs.open-fd-count') ?? 0) === 0,
-  )
+  const unused = links.filter(({ reply }) => isUnused(reply))
   if (loc.name === '' || loc.parent === undefined || hashed === undefined) return
   if (unused.length === 0 || volume.childUp[hashed.index] !== true) return
   const name = namespaceLocks(hashed, inodeLoc(loc.parent), loc.name)
@@ -140,33 +149,70 @@ export async function repairLinkto(
     markedPhase(stat) === 'copying' &&
     child === linktoTarget(volume, xdata) &&
     reply.stat.gfid === stat.gfid
+  // Without its linkto file the name is missing, so a wrong one stays until its successor can be created.
+  const wrong = links.find(link => link.child === hashed && link !== valid)
   await dropStaleLinks(
     volume,
     ctx,
     loc,
-    links.filter(link => link !== valid && !isCopy(link)),
+    links.filter(link => link.child !== hashed && !isCopy(link)),
   )
   if (hashed === file.child || valid !== undefined || volume.childUp[hashed.index] !== true) return
   const name = namespaceLocks(hashed, inodeLoc(loc.parent), loc.name)
-  const locks = await acquire(volume, ctx, name, { wait: false })
-  if (!locks.ok) return
+  // A migration to the hashed subvolume would use the new linkto file as its destination.
+  const inode = volume.self.inodes.ref(volume.self.inodes.link(volume.self.inodes.create(), stat))
+  const migration = wrong === undefined ? [] : [migrateLock(file.child, inodeLoc(inode))]
+  const locks = await acquire(volume, ctx, [...migration, ...name], { wait: false })
   try {
-    if (await layoutIsStale(volume, ctx, loc, hashed)) return
-    const args = { loc, xdata: lookupXdata(volume, undefined) }
+    if (!locks.ok || (await layoutIsStale(volume, ctx, loc, hashed))) return
+    const args = { loc: newInodeLoc(loc), xdata: lookupXdata(volume, undefined) }
     const [there, still] = await Promise.all([
       hashed.lookup(internalCtx(ctx), args),
       file.child.lookup(internalCtx(ctx), args),
     ])
-    if (there.ok || there.errno !== Errno.ENOENT) return
-    if (!still.ok || still.stat.gfid !== file.reply.stat.gfid) return
-    await makeLinkto(volume, ctx, {
-      loc,
-      gfid: file.reply.stat.gfid,
-      on: hashed,
-      to: file.child,
-      owner: { uid: file.reply.stat.uid, gid: file.reply.stat.gid },
-    })
+    if (!still.ok || still.stat.gfid !== stat.gfid) return
+    const request = { loc, gfid: stat.gfid, on: hashed, to: file.child, owner: stat }
+    if (!there.ok) {
+      if (there.errno === Errno.ENOENT) await makeLinkto(volume, ctx, request)
+    } else if (
+      wrong !== undefined &&
+      isUnused(there) &&
+      (await isStale(volume, ctx, loc, { child: hashed, hashed }))
+    )
+      await replaceLinkto(volume, locks.guard(ctx), request, there.stat.gfid)
   } finally {
-    locks.release()
+    if (locks.ok) locks.release()
+    volume.self.inodes.unref(inode)
   }
+}
+
+function isUnused({ xdata }: LookupReply): boolean {
+  return (xdata?.getNumber(OPEN_FD_COUNT) ?? 0) === 0
+}
+
+/** Atomic, unless the old linkto file has the same gfid, or a GlusterFS brick could block the rename. */
+async function replaceLinkto(
+  volume: Distribution,
+  ctx: Ctx,
+  request: LinktoRequest,
+  old: Gfid,
+): Promise<void> {
+  const { gfid, on } = request
+  const newloc = newInodeLoc(request.loc)
+  if (old === gfid || !on.capabilities().removesLockedFiles) {
+    await removeStaleLinkto(ctx, newloc, on)
+    await makeLinkto(volume, ctx, request)
+    return
+  }
+  const oldloc = entryLoc(
+    newloc.parent as Inode,
+    `.linkto-${gfidText(gfid)}`,
+    volume.self.inodes.obtain(gfid),
+  )
+  if ((await makeLinkto(volume, ctx, { ...request, loc: oldloc })) !== undefined) return
+  const moved = await on.rename(
+    { ...internalCtx(ctx), time: NO_TIMES },
+    { oldloc, newloc, xdata: internalFop() },
+  )
+  if (!moved.ok) await removeStaleLinkto(ctx, oldloc, on)
 }
