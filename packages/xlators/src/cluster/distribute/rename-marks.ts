@@ -2,6 +2,7 @@
 
 import {
   type Ctx,
+  Errno,
   type Failure,
   type FopArgs,
   type Iatt,
@@ -102,6 +103,8 @@ export class RenameMarks {
   async #store(role: Role, stat: Iatt): Promise<Failure | undefined> {
     const entry = { ...(this.#entries.get(role) as ContestedEntry), modified: modifiedAt(stat) }
     const failed = await storeMark(this.#ctx, entry)
+    // WORM refuses the mark of each file that no rename may replace. Going on would hide that file.
+    if (failed?.errno === Errno.EROFS) return failed
     if (failed !== undefined && !isOutcomeUnknown('setxattr', failed)) return undefined
     this.#entries.set(role, entry)
     return failed
