@@ -1,13 +1,16 @@
 /** A rename or a migration is cut off at each of its messages, while another client takes its locks. */
 
-import { Errno, OpenFlag, SpecialPid } from '@ashlar/core'
-import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { Errno, OpenFlag, SetAttr, SpecialPid } from '@ashlar/core'
+import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { rebalancerOf } from '@ashlar/xlators'
-import { expect, it } from 'vitest'
-import { good } from '../test-volume.ts'
+import { describe, expect, it } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
+import { libraryOf } from './library-access.ts'
 import { patientPlan, RELEASED_MS, setLinks, silenceAt } from './lost-locks.ts'
 import { holdsData, rootOf } from './stored.ts'
+
+const WORM = { 'features.worm-file-level': 'on' }
 
 async function start(volumeOptions = {}, sets = 2) {
   const rig = await DirectedVolume.start({ ...patientPlan('distribute', volumeOptions), sets })
@@ -98,6 +101,148 @@ it.each([
     rig.cluster.stopClient(reader, true)
   }
   expect(doubled).toBeGreaterThan(0)
+})
+
+// The source is on the target's hashed brick, or on a third one.
+describe.each([0, 2])('a rename from brick %i that leaves two files under one name', from => {
+  async function prepared(options = {}) {
+    const { rig, volume, nameOn, misplaced } = await start(options, 3)
+    const { cluster } = rig
+    const [source, target] = [await nameOn(from), await misplaced('old')]
+    await rig.finish(volume.write(source, 'new'))
+    await rig.pass(100)
+    const stored = (index: number) => rootOf(cluster.brick(index)).child(target.slice(1))
+    for (const { disk } of cluster.bricks) disk.files.syncAll()
+    return {
+      rig,
+      cluster,
+      volume,
+      source,
+      target,
+      stored,
+      /** The client dies when the hashed brick has changed. */
+      async interrupt() {
+        const linkto = stored(0)
+        void rig.client(0).volume.rename(source, target)
+        await cluster.timeline.run(cluster.timeline.now + 2000, () => stored(0) !== linkto)
+        cluster.stopClient(rig.client(0), true)
+        expect(holdsData(stored(1))).toBe(true)
+      },
+      /** Returns the target's content, after checking that no second file has its name. */
+      async survivor() {
+        const reader = (await cluster.addClient()).volume
+        await rig.pass(300)
+        const names = await rig.finish(reader.names('/'))
+        expect(names.filter(name => `/${name}` === target)).toHaveLength(1)
+        expect(cluster.bricks.filter((_, n) => stored(n) && holdsData(stored(n)))).toHaveLength(1)
+        const content = await rig.finish(reader.read(target))
+        if (content === 'old') expect(await rig.finish(reader.read(source))).toBe('new')
+        return content
+      },
+    }
+  }
+
+  it.each(['before', 'after'])('keeps one in a blackout %s the repair', async when => {
+    const { rig, cluster, interrupt, survivor } = await prepared()
+    await interrupt()
+    if (when === 'after') expect(await survivor()).toBe('new')
+    for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+    for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    await rig.pass(5000)
+    expect(when === 'after' ? ['new'] : ['old', 'new']).toContain(await survivor())
+  })
+
+  it('loses the replaced one in a rebalance', async () => {
+    const { rig, interrupt, survivor } = await prepared()
+    await interrupt()
+    await rig.rebalance()
+    expect(await survivor()).toBe('new')
+  })
+
+  it('is repaired after the removal of its hashed brick', async () => {
+    const { rig, cluster, interrupt, survivor } = await prepared()
+    await interrupt()
+    const bricks = cluster.definition.bricks.map((brick, n) => ({
+      ...brick,
+      decommissioned: n === 0,
+    }))
+    const volfile = rebalanceVolfile(changed(cluster.definition, { bricks }))
+    const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+    await rig.pass(1000)
+    const shares = [{ subvolume: 0, part: 0, parts: 1 }]
+    const drain = rebalancerOf(process.graph, {
+      kind: 'remove-brick',
+      force: true,
+      commitHash: 7,
+      shares,
+    })
+    await rig.finish(drain.run())
+    expect(drain.progress).toMatchObject({ state: 'completed', failures: 0, skipped: 0 })
+    cluster.publish(changed(cluster.definition, { bricks: bricks.slice(1) }))
+    expect(['old', 'new']).toContain(await survivor())
+  })
+
+  it('keeps the only file that a forced removal of its hashed brick leaves', async () => {
+    const { cluster, rig, target, interrupt, survivor } = await prepared()
+    await interrupt()
+    cluster.publish(changed(cluster.definition, { bricks: cluster.definition.bricks.slice(1) }))
+    await rig.rebalance()
+    const reader = (await cluster.addClient()).volume
+    await rig.pass(300)
+    expect(['old', 'new']).toContain(
+      await (from === 0 ? rig.finish(reader.read(target)) : survivor()),
+    )
+  })
+
+  it('is refused before it hides a retained file', async () => {
+    const { rig, volume, source, target, stored, survivor } = await prepared(WORM)
+    good(await rig.finish(volume.setattr(target, SetAttr.MODE, { mode: 0o444 })))
+    const linkto = stored(0)
+    expect(errnoOf(await rig.finish(volume.rename(source, target)))).toBe(Errno.EROFS)
+    expect(stored(0) === linkto).toBe(true)
+    expect(await survivor()).toBe('old')
+  })
+
+  it('hides, but keeps, a replaced file that WORM commits before the repair', async () => {
+    const { rig, volume, target, stored, interrupt } = await prepared({
+      ...WORM,
+      'features.auto-commit-period': '5',
+    })
+    await interrupt()
+    await rig.pass(10_000)
+    expect(
+      (await rig.finish(volume.names('/'))).filter(name => `/${name}` === target),
+    ).toHaveLength(1)
+    expect(await rig.finish(volume.read(target))).toBe('new')
+    expect(holdsData(stored(1))).toBe(true)
+  })
+
+  it("leaves a writeback's ENOSPC for the writer of the target", async () => {
+    const { rig, volume, source, target } = await prepared()
+    const file = await rig.finish(libraryOf(rig.client(1).process.session).open(target, 'r+'))
+    const { troubles } = rig.cluster.brick(1).disk
+    troubles.errors = { accesses: ['sync'], errno: Errno.ENOSPC, chance: 1 }
+    expect(errnoOf(await rig.finish(volume.rename(source, target)))).toBe(Errno.ENOSPC)
+    troubles.errors = undefined
+    await expect(rig.finish(file.sync())).rejects.toThrow('ENOSPC')
+  })
+})
+
+it('a name is never missing while a lookup replaces the linkto file of its previous file', async () => {
+  const { rig, volume, nameOn, misplaced } = await start()
+  const { timeline, bricks } = rig.cluster
+  const [source, target] = [await nameOn(1), await misplaced('old')]
+  await rig.finish(volume.write(source, 'new'))
+  const [oldloc, newloc] = await rig.finish(
+    Promise.all([volume.present(source), volume.free(target)]),
+  )
+  good(await rig.finish(volume.graph.xlator('gv0-client-1').rename(volume.ctx, { oldloc, newloc })))
+  const linkto = () => rootOf(bricks[0]).child(target.slice(1))
+  const before = linkto()
+  const reading = rig.client(0).volume.read(target)
+  expect(await timeline.run(timeline.now + 2000, () => linkto() !== before)).toBe(true)
+  expect(linkto()).toBeDefined()
+  expect(await rig.finish(reading)).toBe('new')
 })
 
 it('a migration that has lost its locks keeps the file that another client has renamed and written', async () => {

@@ -74,9 +74,9 @@ export async function mayKeepName(
   const found = await lookupName(volume, ctx, on, name)
   if (!found.ok) return isInUse()
   const entry = contestedEntry(volume, on, found.stat, found.xdata)
-  if (entry === undefined) return true
+  // A repair through another link would remove an entry that this page still has, and that would then be shown.
+  if (entry === undefined || !isSameName(entry, name)) return true
   const failed = await settleEntry(volume, ctx, entry, { wait: false })
-  if (!isSameName(entry, name)) return true
   if (failed === undefined) return !isGone(await lookupName(volume, ctx, on, name))
   if (failed.errno === Errno.EAGAIN && (await isInUse())) return true
   const verdict = await judge(volume, ctx, entry, found.stat)
@@ -164,8 +164,8 @@ async function repair(
   if (verdict !== 'superseded') return undefined
   const xdata = new Dict().setGfid(UNLINK_GFID, inode.gfid)
   const removed = await on.unlink(root, { loc, xflags: 0, xdata })
-  // A retained file cannot be replaced. It loses its mark, and so is visible again.
-  if (!removed.ok) return isGone(removed) || removed.errno === Errno.EROFS ? undefined : removed
+  // A file that WORM has committed since the rename stays hidden until it may be deleted.
+  if (!removed.ok) return isGone(removed) ? undefined : removed
   self.env.log.info('removed the entry that an interrupted rename has left', { path: loc.path })
   return syncEntries(self, root, on, parent)
 }
