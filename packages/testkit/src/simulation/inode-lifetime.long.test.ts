@@ -667,3 +667,22 @@ test("a replica without stored times takes a write's time from its client", asyn
   await rig.pass(5000)
   expect(differences(cluster)).toEqual([])
 })
+
+test('a rename that moves different files on two replicas does not claim to have changed nothing', async () => {
+  const { rig, cluster, one, other, done } = await start(REPLICATED)
+  const [oldloc, newloc] = await rig.finish(Promise.all([one.present('/f'), one.free('/g')]))
+  for (const path of ['/a', '/b']) await rig.finish(other.write(path, OLD))
+  await done(other.rename('/a', '/f'))
+  await rig.pass(3000)
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(0, false)
+  await done(other.rename('/b', '/f'))
+  await cluster.startBrick(0)
+  await rig.pass(10_000)
+  cluster.stopBrick(1, false)
+  await rig.pass(100)
+  const reply = await rig.finish(
+    one.graph.xlator('gv0-replicate-0').rename(one.ctx, { oldloc, newloc }),
+  )
+  expect([errnoOf(reply), rootOf(cluster.brick(2)).entries.has('g')]).toEqual([Errno.EIO, true])
+})

@@ -460,8 +460,11 @@ export class EntryTransactions {
       const noting = unknown === NO_CHILDREN ? left : without(members, unknown)
       if (!hasPreOp && noting !== NO_CHILDREN)
         await this.#changelog.markDirty(ctx, operation, noting)
-      const isHalfDone = operation.moves !== undefined && left !== NO_CHILDREN
-      const error = isHalfDone && (await this.#partialRenameError(ctx, operation, replies, left))
+      // A brick that has renamed another file than the rest may be the current one.
+      const moved = operation.moves === undefined ? NO_CHILDREN : succeeded(run.replies)
+      const error =
+        moved !== NO_CHILDREN &&
+        (await this.#partialRenameError(ctx, operation, run.replies, moved))
       if (error) return error
       return this.#chooseError(ctx, operation, { replies, members })
     }
