@@ -68,6 +68,22 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     expect(await rig.finish(volume.read('/new'))).toBe('xx')
   })
 
+  it('waits for its connection to a brick that is back after more than the timeout', async () => {
+    const rig = await DirectedVolume.start(plan)
+    const { cluster } = rig
+    const { volume, name } = rig.client(0)
+    await rig.finish(cluster.shutDown(cluster.brick(0)))
+    await rig.pass(25_000)
+    cluster.network.set(name, 'brick-0', 'cut')
+    await cluster.startBrick(0)
+    await rig.finish(cluster.shutDown(cluster.brick(1)))
+    await rig.pass(100)
+    const creating = volume.mkdir('/d')
+    await rig.pass(1000)
+    cluster.network.set(name, 'brick-0', 'good')
+    good(await rig.finish(creating))
+  })
+
   it('lets a deleted open file wait for the brick that it needs', async () => {
     const { rig, cluster, volume, append } = await start(plan)
     good(await rig.finish(volume.unlink('/new')))

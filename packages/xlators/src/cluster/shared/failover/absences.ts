@@ -116,7 +116,7 @@ export class Absences {
     if (has(this.#down, index) || this.#stopped) return
     const now = set.env.clock.monotonic()
     const losesQuorum = set.hasQuorum(set.up) && !set.hasQuorum(without(set.up, only(index)))
-    if (losesQuorum && indices(this.#missing).some(i => now - this.#of(i).downAt >= WHILE_MS))
+    if (losesQuorum && indices(this.#down).some(i => now - this.#of(i).downAt >= WHILE_MS))
       this.#beginGrace()
     this.#of(index).downAt =
       (has(this.#seen, index) ? undefined : this.#earlierDownAt(index)) ?? now
