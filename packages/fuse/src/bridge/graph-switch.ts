@@ -6,6 +6,7 @@
  */
 
 import {
+  Backoff,
   type Ctx,
   delay,
   Dict,
@@ -176,15 +177,15 @@ export function settle(state: BridgeState, file: OpenFile, { errno }: Failure): 
 export async function reopenDisconnected(state: BridgeState, graph: Graph): Promise<void> {
   const connected = (): string =>
     graph.info.leaves.filter(leaf => graph.xlator(leaf)?.isConnected?.()).join()
-  let wait = REOPEN_RETRY_MS
+  const backoff = new Backoff(REOPEN_RETRY_MS, REOPEN_RETRY_MAX_MS)
   let bricks = connected()
   for (;;) {
     const disconnected = [...state.files].filter(file => file.reopenState === 'disconnected')
     if (disconnected.length === 0) return
     // Calls on these files fail meanwhile, so a brick's return ends the pause.
-    for (let ms = 0; ms < wait && connected() === bricks; ms += REOPEN_RETRY_MS)
+    for (let ms = backoff.next(); ms > 0 && connected() === bricks; ms -= REOPEN_RETRY_MS)
       await delay(state.env.clock, REOPEN_RETRY_MS)
-    wait = connected() === bricks ? Math.min(2 * wait, REOPEN_RETRY_MAX_MS) : REOPEN_RETRY_MS
+    if (connected() !== bricks) backoff.reset()
     bricks = connected()
     for (const file of disconnected) {
       if ((await state.handover) === false || state.graph !== graph) return
