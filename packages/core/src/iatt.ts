@@ -5,24 +5,7 @@
 
 import { NULL_GFID, type Gfid } from './gfid.ts'
 
-/** Which members of an Iatt are valid (`IATT_*` in iatt.h). */
-export const IattFlag = {
-  TYPE: 0x1,
-  MODE: 0x2,
-  NLINK: 0x4,
-  UID: 0x8,
-  GID: 0x10,
-  ATIME: 0x20,
-  MTIME: 0x40,
-  CTIME: 0x80,
-  INO: 0x100,
-  SIZE: 0x200,
-  BLOCKS: 0x400,
-  BTIME: 0x800,
-  GFID: 0x1000,
-} as const
-
-/** What a brick's stat fills in: everything that struct stat has, the inode number and the gfid. */
+/** The `IATT_*` bits (iatt.h) that a brick's stat sets: everything that struct stat has, the inode number and the gfid. */
 export const IATT_FLAGS_STAT = 0x17ff
 
 /** File type bits of `mode` (st_mode). */
