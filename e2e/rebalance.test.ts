@@ -8,6 +8,25 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 import { DESCRIBE_TREE, MAKE_TREE } from './rebalance-tree.ts'
 
+async function whileHungWithLock(
+  mount: Awaited<ReturnType<Cluster['mount']>>,
+  file: string,
+  action: () => Promise<void>,
+) {
+  const locker = `import fcntl, sys; f = open(sys.argv[1], 'r+'); fcntl.lockf(f, fcntl.LOCK_EX)
+print(flush=True); sys.stdin.read()`
+  const holder = spawn('python3', ['-c', locker, `${mount.path}/${file}`])
+  await once(holder.stdout, 'data')
+  process.kill(mount.pid!, 'SIGSTOP')
+  try {
+    await action()
+  } finally {
+    process.kill(mount.pid!, 'SIGCONT')
+    holder.stdin.end()
+    await once(holder, 'exit')
+  }
+}
+
 longOnly(describe.skipIf(obstacle !== undefined))(
   'rebalance and remove-brick',
   { timeout: 60_000 },
@@ -55,24 +74,14 @@ longOnly(describe.skipIf(obstacle !== undefined))(
         const name = readdirSync(cluster.brickPath('gv0', 1) + '/b').find(n =>
           n.startsWith('large'),
         )
-        const locker = `import fcntl, sys; f = open(sys.argv[1], 'r+'); fcntl.lockf(f, fcntl.LOCK_EX)
-print(flush=True); sys.stdin.read()`
-        const hung = await cluster.mount('gv0')
-        const holder = spawn('python3', ['-c', locker, `${hung.path}/b/${name}`])
-        await once(holder.stdout, 'data')
         const drain = `volume remove-brick gv0 ${brick(1)}`
-        process.kill(hung.pid!, 'SIGSTOP')
-        try {
+        await whileHungWithLock(await cluster.mount('gv0'), `b/${name}`, async () => {
           const started = await gluster(`--wait ${drain} start`)
           expect(started.err).toBe(`skipped: "/b/${name}": a client has not moved its POSIX lock\n`)
           expect(started.status).toBe(1)
           const refused = await gluster(`${drain} commit`)
           expect(refused.err).toContain(`still on the bricks:\n  "/b/${name}"\n`)
-        } finally {
-          process.kill(hung.pid!, 'SIGCONT')
-          holder.stdin.end()
-          await once(holder, 'exit')
-        }
+        })
         expect(await job(`${drain} start`)).toMatchObject({
           state: 'completed',
           files: 1,
@@ -86,6 +95,21 @@ print(flush=True); sys.stdin.read()`
         expect(await sh(fresh.path, DESCRIBE_TREE)).toBe(before)
       },
     )
+
+    test('does not commit a drain whose skipped file has since been deleted, but is open', async () => {
+      await cluster.volume('gv1', 2, { 'cluster.min-free-disk': '1%' })
+      const [hung, other] = [await cluster.mount('gv1'), await cluster.mount('gv1')]
+      await sh(other.path, 'echo data > f')
+      const path = [1, 2]
+        .map(n => cluster.brickPath('gv1', n))
+        .find(each => readdirSync(each).includes('f'))
+      const drain = `volume remove-brick gv1 ${cluster.host}:${path}`
+      await whileHungWithLock(hung, 'f', async () => {
+        expect(await job(`${drain} start`)).toMatchObject({ skipped: 1 })
+        await sh(other.path, 'rm f')
+        expect((await gluster(`${drain} commit`)).err).toMatch(/<gfid:.*> \(deleted, but open\)/)
+      })
+    })
 
     test('refuses to drain onto bricks without room', async () => {
       await cluster.command('volume', 'set', 'gv0', 'cluster.min-free-disk', '100%')
