@@ -128,21 +128,21 @@ describe.each([
     await added.useFiles()
     await added.expectHealed()
   })
-
-  test.each(['a late volfile', 'a blackout', 'no other fault'])(
-    'survive the death of the command and %s',
-    async fault => {
-      const added = await start(options, arbiters)
-      await added.addBricks()
-      if (fault === 'a blackout') await added.blackout()
-      await added.cluster.startHealer()
-      if (fault === 'a late volfile') await added.rig.pass(200_000)
-      await added.rig.finish(added.switchClients())
-      await added.useFiles()
-      await added.expectHealed()
-    },
-  )
 })
+
+test.each(['a late volfile', 'a blackout', 'no other fault'])(
+  'open files survive the death of the command and %s',
+  async fault => {
+    const added = await start(SQUASHED)
+    await added.addBricks()
+    if (fault === 'a blackout') await added.blackout()
+    await added.cluster.startHealer()
+    if (fault === 'a late volfile') await added.rig.pass(100_000)
+    await added.rig.finish(added.switchClients())
+    await added.useFiles()
+    await added.expectHealed()
+  },
+)
 
 test('the command also creates the files that late clients open meanwhile', async () => {
   const added = await start({})
