@@ -121,7 +121,7 @@ describe.each([0, 2])('a rename from brick %i that leaves two files under one na
       target,
       stored,
       /** The client dies when the hashed brick has changed. */
-      async interrupt() {
+      interrupt: async () => {
         const linkto = stored(0)
         void rig.client(0).volume.rename(source, target)
         await cluster.timeline.run(cluster.timeline.now + 2000, () => stored(0) !== linkto)
@@ -129,7 +129,7 @@ describe.each([0, 2])('a rename from brick %i that leaves two files under one na
         expect(holdsData(stored(1))).toBe(true)
       },
       /** Returns the target's content, after checking that no second file has its name. */
-      async survivor() {
+      survivor: async () => {
         const reader = (await cluster.addClient()).volume
         await rig.pass(300)
         const names = await rig.finish(reader.names('/'))
