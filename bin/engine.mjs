@@ -17,6 +17,8 @@ export function tuneEngine() {
   } else if (Number.parseInt(process.versions.node, 10) >= 24) {
     // Maglev compiles quickly, so TurboFan can wait for the functions that repay its cost.
     setFlagsFromString('--invocation-count-for-turbofan=30000')
+    // Optimize earlier: about 8% less processor time for the first hundreds of files.
+    setFlagsFromString('--invocation-count-for-maglev=150')
   }
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=400')
   // File buffers count as heap growth, and by default V8 lets a small heap grow by only 8 MB. Reading files then
