@@ -166,7 +166,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['write-keeps-content', 'if (file !== undefined) this.#files.drop(file)', ''],
   ],
   'formats/src/lock-domains.ts': [
-    ['renamed-set-has-another-lock-domain', "isSetDomain(domain) ? domain.replace(", 'return domain'],
+    ['renamed-set-has-another-lock-domain', 'if (!isSetDomain(domain)) return domain', 'return domain'],
   ],
   'brick/src/features/locks/range-locks.ts': [
     ['inodelks-never-conflict', 'one.owner !== other.owner &&', 'false &&'],
