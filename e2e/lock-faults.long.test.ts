@@ -132,7 +132,9 @@ describe.skipIf(diskPoolSkipReason() !== undefined)('locks', { timeout: 400_000 
     await clients[1].sh('chmod 666 /mnt/lock /mnt/gone && rm /mnt/gone')
     await first.gluster('volume set gv0 server.root-squash on')
     const added = others.map(({ name }) => `${name}:/data/b`).join(' ')
-    await first.gluster(`volume add-brick gv0 replica 3 ${added} force`)
+    expect(
+      await first.sh(`gluster volume add-brick gv0 replica 3 ${added} force 2>&1`),
+    ).not.toContain('Warning')
     expect(await one("os.pwrite(gone, b'w', 0); os.fsync(gone)")).toBe('ok')
     await until(
       'the deleted file reaches a new brick',

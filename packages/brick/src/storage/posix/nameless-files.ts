@@ -78,8 +78,10 @@ export class NamelessFiles {
 
   /** The inodes that a client has open, or may be about to reopen. */
   inUse(): Set<Gfid> {
-    const open = [...this.#brick.self.inodes].filter(({ fds }) =>
-      [...fds].some(fd => !fd.anonymous),
+    const brick = this.#brick
+    // The directories of the heal index have gfids too, but no handles.
+    const open = [...brick.self.inodes].filter(
+      inode => [...inode.fds].some(fd => !fd.anonymous) && !isMissing(brick.object(inode)),
     )
     return new Set([...open.map(({ gfid }) => gfid), ...this.#awaited.keys(), ...this.#maybeOpen])
   }
