@@ -233,3 +233,20 @@ it('frees the blocks within a minute after the bricks have freed a file that was
   await rig.pass(65_000)
   expect(blocksOn(0)).toEqual([])
 })
+
+it('shows a client its own write within a size that a replica has missed', async () => {
+  const { rig, cluster, fd } = await start('replica-3', { options: { 'read-hash-mode': '0' } })
+  const [one, other] = cluster.clients.map(({ volume }) => volume)
+  const size = 2 * BLOCKS * cluster.plan.blockBytes
+  const open = await rig.finish(other.open('/f'))
+  cluster.stopClient(cluster.healer, true)
+  await rig.pass(3000)
+  cluster.network.set('client-0', 'brick-0', 'cut')
+  await rig.pass(3000)
+  for (let poll = 0; poll < 2; poll++) await rig.finish(other.lookup('/f'))
+  good(await rig.finish(one.top.ftruncate(one.ctx, { fd, offset: size })))
+  good(await rig.finish(other.writeFd(open, 'data', size - 4)))
+  good(await rig.finish(other.top.flush(other.ctx, { fd: open })))
+  await rig.pass(50)
+  expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe(size)
+})

@@ -70,7 +70,7 @@ export class InSyncCheck {
     this.#polledAt = Number.NEGATIVE_INFINITY
   }
 
-  /** This client has blamed a brick. */
+  /** This client has blamed a brick, or has seen a blame. */
   blamed(): void {
     this.#blames += 1
     this.#inSync = false

@@ -184,6 +184,8 @@ export class ReadSelector {
     cachedAt = this.#set.env.clock.monotonic(),
   ): InodeState {
     const { data, metadata, accused, accusedMetadata, disputed, favorite } = found
+    // A lookup on the blamed brick alone would contradict what this client has already seen and built on.
+    if ((accused | accusedMetadata) !== NO_CHILDREN) this.inSync.blamed()
     const { epoch } = this.inSync
     const state = {
       data,
