@@ -120,6 +120,8 @@ export interface Stream {
   resume(): void
   /** Closes immediately; queued data may be lost. */
   close(): void
+  /** Makes `close` discard what the peer has not received. The system would keep sending it for minutes. */
+  discardOnClose?(): void
   /** Absent if the peer is in the same process or on the same machine. */
   setKeepalive?(keepalive: KeepaliveOptions): void
 }

@@ -43,14 +43,37 @@ const obstacle =
       : 'there is no `ip` (iproute2)'
 skipReason('vanished peers', obstacle)
 
+const runInOwnNetwork = script =>
+  spawnSync('unshare', ['--net', process.execPath, '--input-type=module', '-e', script], {
+    encoding: 'utf8',
+    timeout: 20_000,
+    cwd: fileURLToPath(new URL('..', import.meta.url)),
+  })
+
 test.skipIf(obstacle !== undefined)('a vanished peer is disconnected, busy or idle', () => {
-  const { stdout, stderr } = spawnSync(
-    'unshare',
-    ['--net', process.execPath, '--input-type=module', '-e', SCRIPT],
-    { encoding: 'utf8', timeout: 20_000, cwd: fileURLToPath(new URL('..', import.meta.url)) },
-  )
+  const { stdout, stderr } = runInOwnNetwork(SCRIPT)
   expect([
     stdout.split('\n').filter(line => /^(busy|idle): .*ETIMEDOUT/.test(line)).length,
     stderr,
   ]).toEqual([2, ''])
+})
+
+test.skipIf(obstacle !== undefined).each([
+  ['', 'late'],
+  ['stream.discardOnClose()', ''],
+])('after a close during a partition, with "%s", the peer receives "%s"', (step, received) => {
+  const { stdout, stderr, status } = runInOwnNetwork(`${SCRIPT.split('let accepted')[0]}
+const { address } = await network.listen({ host: '127.0.0.1', port: 0 }, peer => {
+  peer.setKeepalive({ ...keepalive, unacknowledged: 15, probes: 15 })
+  setImmediate(() => {
+    execFileSync('ip', ['link', 'set', 'lo', 'down'])
+    stream.write([Buffer.from('late')])
+    ${step}
+    stream.close()
+  })
+  return { ...quiet, received: (bytes, length) => process.stdout.write(bytes.toString('latin1', 0, length)), closed: () => process.exit(0) }
+})
+const stream = network.connect(address, { ...quiet, closed: () => execFileSync('ip', ['link', 'set', 'lo', 'up']) })
+`)
+  expect([stdout, stderr, status]).toEqual([received, '', 0])
 })

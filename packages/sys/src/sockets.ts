@@ -15,6 +15,7 @@ const AF_UNIX = 1
 const SOCK_STREAM = 1
 const SOCK_CLOEXEC = 0o2000000
 const SOL_SOCKET = 1
+const SO_LINGER = 13
 const SCM_RIGHTS = 1
 const MSG_NOSIGNAL = 0x4000
 const MSG_CMSG_CLOEXEC = 0x40000000
@@ -82,6 +83,12 @@ export function setKeepalive(socket: number, keepalive: KeepaliveOptions): numbe
   return 0
 }
 
+/** Makes the close of a TCP socket reset its connection. Returns 0 or −errno. */
+function discardOnClose(socket: number): number {
+  const linger = Buffer.from(Int32Array.of(1, 0).buffer)
+  return outcome(setsockoptCall(socket, SOL_SOCKET, SO_LINGER, linger, linger.length))
+}
+
 const pollScratch = Buffer.alloc(8)
 
 /** The events (POLL*) of one descriptor within `timeoutMs`; 0 for none, or −errno. */
@@ -99,4 +106,4 @@ export function ioctl(fd: number, request: number, argument: Buffer): number {
 }
 
 /** The calls that `tcpNetwork` in `transport` needs. */
-export const socketCalls = { setKeepalive, write }
+export const socketCalls = { discardOnClose, setKeepalive, write }

@@ -430,6 +430,8 @@ export class RpcClient {
           seconds: this.#pingTimeoutMs / 1000,
         })
         this.#options.timingOut?.()
+        // The calls fail now. When the network is back, their writes must not land on top of later ones.
+        connection.stream?.discardOnClose?.()
         connection.close('ping-timeout')
         this.#lost('ping-timeout')
         return

@@ -52,6 +52,8 @@ interface HandleOwner {
 export interface SocketCalls {
   /** Sets the keepalive options and user timeout. Node itself can set only the idle time. */
   setKeepalive(descriptor: number, keepalive: KeepaliveOptions): void
+  /** Node's own `resetAndDestroy` refuses a TLS socket. */
+  discardOnClose?(descriptor: number): void
   /** write(2): a count, or −errno. By Node's streams it takes three times as long. */
   write(descriptor: number, bytes: Buffer, length: number): number
 }
@@ -132,6 +134,11 @@ class SocketStream implements Stream {
 
   close(): void {
     this.#socket.destroy()
+  }
+
+  discardOnClose(): void {
+    const descriptor = descriptorOf(this.#socket)
+    if (descriptor >= 0) this.#calls?.discardOnClose?.(descriptor)
   }
 
   setKeepalive(keepalive: KeepaliveOptions): void {

@@ -48,6 +48,7 @@ class End implements Stream {
   /** The chunks that the kernel has not taken yet. As in Node, they are not copied. */
   readonly unsent: Buffer[] = []
   isHeld = false
+  discardsOnClose = false
   /** The data in flight to this end, in order; `undefined` is the end of the stream. */
   readonly arriving: { at: number; bytes: Buffer | undefined; reason: string }[] = []
   closed = false
@@ -87,6 +88,10 @@ class End implements Stream {
     const isChanged = timeoutMs !== this.timeoutMs
     this.timeoutMs = timeoutMs
     if (isChanged) this.#network.probe(this)
+  }
+
+  discardOnClose(): void {
+    this.discardsOnClose = true
   }
 
   close(): void {
@@ -235,7 +240,11 @@ export class SimulatedNetwork {
     this.#timeline.after(0, () => {
       if (this.#alive(end.host)) end.handler.closed(own)
     })
-    if (!end.peer.closed) this.#queue(end.peer, undefined, told)
+    // A silent link loses the data and the reset. The data of a held connection has left its host.
+    if (end.discardsOnClose && !end.isHeld && this.#isDeaf(end.peer)) {
+      end.peer.arriving.length = 0
+      this.probe(end.peer)
+    } else if (!end.peer.closed) this.#queue(end.peer, undefined, told)
   }
 
   /** Hands over everything whose time has come. */
