@@ -235,7 +235,10 @@ it('frees the blocks within a minute after the bricks have freed a file that was
 })
 
 it('shows a client its own write within a size that a replica has missed', async () => {
-  const { rig, cluster, fd } = await start('replica-3', { options: { 'read-hash-mode': '0' } })
+  const { rig, cluster, fd, write } = await start('replica-3', {
+    options: { 'read-hash-mode': '0' },
+  })
+  await write(1)
   const [one, other] = cluster.clients.map(({ volume }) => volume)
   const size = 2 * BLOCKS * cluster.plan.blockBytes
   const open = await rig.finish(other.open('/f'))
@@ -246,7 +249,7 @@ it('shows a client its own write within a size that a replica has missed', async
   for (let poll = 0; poll < 2; poll++) await rig.finish(other.lookup('/f'))
   good(await rig.finish(one.top.ftruncate(one.ctx, { fd, offset: size })))
   good(await rig.finish(other.writeFd(open, 'data', size - 4)))
-  good(await rig.finish(other.top.flush(other.ctx, { fd: open })))
-  await rig.pass(50)
+  // This takes the size lock from the writer, and changes nothing.
+  good(await rig.finish(one.top.ftruncate(one.ctx, { fd, offset: size })))
   expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe(size)
 })
