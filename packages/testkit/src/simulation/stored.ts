@@ -61,8 +61,9 @@ export function blamingObjects(brick: SimulatedBrick): string[] {
 
 /** Everything that is left to heal; empty once the volume has converged. */
 export function differences(cluster: SimulatedCluster): string[] {
-  const { arbiter, disperse, setSize } = cluster.plan
-  if (setSize === 1) return []
+  const { disperse } = cluster.plan
+  const arbiter = cluster.definition.arbiterCount > 0
+  if (cluster.sets[0]?.length === 1) return []
   return cluster.sets.flatMap(([first, ...others]) => {
     const set = [first as SimulatedBrick, ...others]
     const compared = others.flatMap(other =>
