@@ -34,6 +34,7 @@ import type { Brick } from './brick.ts'
 import type { Callers } from './callers.ts'
 import { mayWait, runCompound } from './compound.ts'
 import type { DiskQueue } from './disk-queue.ts'
+import type { Fence } from './fence.ts'
 import { handlerOf } from './fops.ts'
 import type { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
@@ -71,6 +72,7 @@ export interface CallsDeps {
   readonly self: XlatorSelf<ServerOptions>
   readonly callers: Callers
   readonly liveness: Liveness
+  readonly fence: Fence
   readonly diskQueue: DiskQueue | undefined
   /** Undefined for a snapshot. */
   readonly batches: Batches | undefined
@@ -83,17 +85,28 @@ export class Calls {
   readonly #self: XlatorSelf<ServerOptions>
   readonly #callers: Callers
   readonly #liveness: Liveness
+  readonly #fence: Fence
   readonly #diskQueue: DiskQueue | undefined
   readonly #batches: Batches | undefined
   readonly #throttle: Throttle
   readonly #clients: () => Iterable<Client>
   #announcedSyncs = 0
 
-  constructor({ self, callers, liveness, diskQueue, batches, throttle, clients }: CallsDeps) {
+  constructor({
+    self,
+    callers,
+    liveness,
+    fence,
+    diskQueue,
+    batches,
+    throttle,
+    clients,
+  }: CallsDeps) {
     this.activity = new Activity(self.env.clock)
     this.#self = self
     this.#callers = callers
     this.#liveness = liveness
+    this.#fence = fence
     this.#diskQueue = diskQueue
     this.#batches = batches
     this.#throttle = throttle
@@ -149,6 +162,8 @@ export class Calls {
     }
     const { session, brick } = client
     const run = (ctx: Ctx): Promise<object> => {
+      if (this.#fence.defers(session, call, call.credential))
+        return Promise.resolve(failure(Errno.EAGAIN))
       this.#liveness.running(session, call.row, call.args, call.credential)
       return handler({ brick, session, ctx, args: call.args as never })
     }
@@ -196,6 +211,7 @@ export class Calls {
         credential,
         callers: this.#callers,
         liveness: this.#liveness,
+        fence: this.#fence,
         steps,
       })
       // The client may have disconnected while locks were being granted to it.

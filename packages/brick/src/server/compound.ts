@@ -31,6 +31,7 @@ import type { Recyclable } from '@ashlar/transport'
 import type { Brick } from './brick.ts'
 import type { Callers } from './callers.ts'
 import { COMPOUND_CONTENT_BYTES, contentIn, withContentUpTo } from './contents.ts'
+import type { Fence } from './fence.ts'
 import { handlerOf } from './fops.ts'
 import type { Liveness } from './liveness/index.ts'
 import { structureOf } from './replies.ts'
@@ -59,18 +60,20 @@ export interface CompoundCall {
   readonly credential: Credential
   readonly callers: Callers
   readonly liveness: Liveness
+  readonly fence: Fence
   readonly steps: readonly CompoundStep[]
 }
 
 /** Runs the steps. Returns a failure only if none was run. */
 export async function runCompound(call: CompoundCall): Promise<CompoundReply | Failure> {
-  const { brick, session, ctx, callers, liveness, steps } = call
+  const { brick, session, ctx, callers, liveness, fence, steps } = call
   const waits = mayWait(steps)
   if (waits && steps.some(({ row }) => row === P.WRITE)) return failure(Errno.EINVAL)
   const replies: CompoundStepReply[] = []
   let content = COMPOUND_CONTENT_BYTES
   let isShort = false
-  for (const { row, credential, args } of steps) {
+  for (const next of steps) {
+    const { row, credential, args } = next
     const handler = handlerOf(row, session)
     let caller = ctx
     if (credential !== undefined) {
@@ -79,9 +82,11 @@ export async function runCompound(call: CompoundCall): Promise<CompoundReply | F
     }
     // A disconnect or a fence has released the earlier steps' locks, so no further step may run.
     const unlocked = session.closed || session.fenced
-    const late = liveness.mayBeLate(session, steps, replies.length)
-    if (handler === undefined || unlocked || late) {
-      const problem = failure(unlocked ? Errno.ENOTCONN : late ? Errno.EAGAIN : Errno.EOPNOTSUPP)
+    const refused =
+      liveness.mayBeLate(session, steps, replies.length) ||
+      fence.defers(session, next, credential ?? call.credential)
+    if (handler === undefined || unlocked || refused) {
+      const problem = failure(unlocked ? Errno.ENOTCONN : refused ? Errno.EAGAIN : Errno.EOPNOTSUPP)
       replies.push({ row, reply: structureOf(row, problem) })
       break
     }

@@ -1,12 +1,12 @@
 /**
  * Fence: enforces the brick generation. A connected client gets time to fetch the new volfile, so that
- * it sees no error. Self-heal daemons are kept out meanwhile: the new brick is still blamed for
+ * it sees no error. Heals are kept out meanwhile: the new brick is still blamed for
  * everything, and a heal that begins after the client's last outdated write also copies that write.
  */
 
-import type { Clock, Timer } from '@ashlar/core'
+import { type Clock, EntrylkCommand, LockType, type Timer } from '@ashlar/core'
 import { OUTDATED_CLIENT } from '@ashlar/formats'
-import { callbackProgram } from '@ashlar/wire'
+import { type AnyProcedure, callbackProgram, type Credential, fopProgram } from '@ashlar/wire'
 import type { Session } from './session.ts'
 
 /** An outdated client is sent FETCHSPEC at this interval, and is disconnected after `GRACE_MS`. */
@@ -37,6 +37,22 @@ export class Fence {
     if (!isHealer(session)) return undefined
     const generation = session.brickGeneration ?? this.#required()
     return this.#sessions().some(each => isBefore(each, generation)) ? HEAL_DEFERRED : undefined
+  }
+
+  /** True if the request would begin a heal by a mount or library too early. The heal of one name clears no blame. */
+  defers(
+    session: Session,
+    { row, args }: { row: AnyProcedure; args: unknown },
+    credential: Credential,
+  ): boolean {
+    if (!session.isHealing(credential) || session.processName === 'glfsheal') return false
+    const lock = args as { domain: string; name?: string; command: number; type: number }
+    const { INODELK, ENTRYLK } = fopProgram.procedures
+    const begins =
+      row === INODELK
+        ? lock.type !== LockType.UNLCK
+        : row === ENTRYLK && lock.name === '' && lock.command !== EntrylkCommand.UNLOCK
+    return begins && lock.domain.includes('-replicate-') && this.hasOldClients
   }
 
   /** Call when the generation of the brick or of a session has changed. */

@@ -139,6 +139,7 @@ export class Server implements Xlator {
       self,
       callers: this.#callers,
       liveness: this.#liveness,
+      fence: this.#fence,
       diskQueue: this.#diskQueue,
       batches: storage && new Batches(storage),
       clients: () => this.#clients.values(),

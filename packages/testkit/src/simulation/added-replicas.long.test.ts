@@ -173,3 +173,19 @@ test('the new replicas honour an ACL, and serve no empty file without the old on
   cluster.timeline.clock(() => true).after(20_000, () => void cluster.startBrick(0))
   await added.useFiles()
 })
+
+test("a client's own heal waits for the last write of a client with the old volfile", async () => {
+  const heals = ['data', 'metadata', 'entry'].map(kind => [`cluster.${kind}-self-heal`, 'on'])
+  const added = await start(Object.fromEntries(heals))
+  const { rig, cluster } = added
+  await added.addBricks()
+  const { volume } = await cluster.addClient()
+  for (let count = 0; count < 3; count++) {
+    await rig.pass(2000)
+    await rig.finish(volume.read('/d/e/g'))
+  }
+  await added.useFiles()
+  await rig.finish(added.admin.write('/d/e/late', 'late'))
+  await rig.finish(Promise.all([added.switchClients(), (await added.glfsheal()).createOpenFiles()]))
+  await added.expectHealed()
+})
