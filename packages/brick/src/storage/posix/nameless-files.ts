@@ -4,7 +4,6 @@
  */
 
 import {
-  type Ctx,
   delay,
   Dict,
   type Gfid,
@@ -14,7 +13,6 @@ import {
   parseGfid,
   S_IFMT,
   S_IFREG,
-  SpecialPid,
 } from '@ashlar/core'
 import { AWAIT_CLIENTS, FILE_MOVED, type Inspections } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
@@ -95,11 +93,11 @@ export class NamelessFiles {
     this.#keepsAll = true
   }
 
-  /** Call when a file loses its last name. A heal removes only replicas that are stale. */
-  deleting({ pid }: Ctx, { gfid }: Inode, { parent, name }: Entry): void {
+  /** Call when a file loses its last name. Even a replica that a heal removes may be needed for a quorum. */
+  deleting({ gfid }: Inode, { parent, name }: Entry): void {
     // No program opens a shard. Other clients use its gfid until that fails with ESTALE.
     if (needsCertainAbsence({ pargfid: parent, name })) return void this.#awaited.delete(gfid)
-    if (!this.clients.awaitsOpeners || pid === SpecialPid.SELF_HEALD) return
+    if (!this.clients.awaitsOpeners) return
     const stat = new sys.Stat()
     const isKnown = sys.statat(sys.AT_FDCWD, this.#brick.handles.path(gfid), stat) === 0
     if (!isKnown || ((stat.mode & S_IFMT) === S_IFREG && !hasLinktoMode(stat)))

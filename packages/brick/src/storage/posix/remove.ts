@@ -113,7 +113,7 @@ function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: num
     if (result === 0) eraseName(brick, handle, { parent: entry.parent, name: entry.name })
     return result
   }
-  brick.nameless.deleting(ctx, inode, entry)
+  brick.nameless.deleting(inode, entry)
   // The times remain visible only through an open fd.
   if (brick.nameless.isNeeded(inode)) brick.touch(ctx, inode, entry, REMOVE_TOUCH)
   // The entry is removed first. A crash in between, or a failed unlink, then at worst leaks a

@@ -184,7 +184,7 @@ function settleTarget(brick: Brick, ctx: Ctx, to: Entry, target: Target, last: b
   }
   const handle = brick.handles.path(target.gfid)
   if (last) {
-    brick.nameless.deleting(ctx, target.inode, to)
+    brick.nameless.deleting(target.inode, to)
     retireHandle(brick, target.inode)
     return
   }
