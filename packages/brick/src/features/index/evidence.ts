@@ -5,6 +5,7 @@
  */
 
 import {
+  type ChangeReply,
   type ContextKey,
   type Ctx,
   type Dict,
@@ -135,18 +136,24 @@ export class Evidence {
 
   writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
     const { fd } = args
-    const marked = this.#marked.get(fd.inode)
-    // A lock that is in constant use can be older than the history.
-    if (marked !== undefined && !isHealer(ctx)) this.#history.add(fd.inode.gfid)
+    const marked = this.#writing(ctx, fd.inode)
     const synchronous = ((args.flags | fd.flags) & OpenFlag.DSYNC) !== 0
     if (!synchronous || this.#counters.get(fd.inode)?.isSynced !== false) {
       const written = this.#child.writev(ctx, args)
-      return marked === true ? written.then(reply => this.#written(args, reply)) : written
+      return marked ? written.then(reply => this.#written(fd.inode, args.offset, reply)) : written
     }
     // The blame goes first: the write must not be on the disk without it.
     return this.fsync(ctx, { fd, datasync: false }).then(synced =>
       synced.ok ? this.#child.writev(ctx, args) : synced,
     )
+  }
+
+  /** Replicate sends no copy to a synchronous fd. */
+  async copy(ctx: Ctx, args: FopArgs['copy_file_range']): Promise<Reply<'copy_file_range'>> {
+    const { inode } = args.target
+    const marked = this.#writing(ctx, inode)
+    const reply = await this.#child.copy_file_range(ctx, args)
+    return marked ? this.#written(inode, args.targetOffset, reply) : reply
   }
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
@@ -161,13 +168,21 @@ export class Evidence {
     this.#timer?.cancel()
   }
 
+  /** Call before data is written. Returns true if the file's dirty mark may not be on the disk. */
+  #writing(ctx: Ctx, inode: Inode): boolean {
+    const marked = this.#marked.get(inode)
+    // A lock that is in constant use can be older than the history.
+    if (marked !== undefined && !isHealer(ctx)) this.#history.add(inode.gfid)
+    return marked === true
+  }
+
   /**
    * The kernel can write overwritten blocks back before it commits the dirty mark, and a blackout
    * would then leave replicas that differ unnoticed. Appended blocks count only with that commit.
    */
-  #written({ fd, offset }: FopArgs['writev'], reply: Reply<'writev'>): Reply<'writev'> {
+  #written<R extends ChangeReply>(inode: Inode, offset: number, reply: R | Failure): R | Failure {
     if (!reply.ok || offset >= reply.prestat.size) return reply
-    this.#overwritten.add(fd.inode)
+    this.#overwritten.add(inode)
     this.#timer ??= this.#deps.self.env.clock.after(MARK_UNSYNCED_MS, () => void this.#syncMarks())
     return reply
   }

@@ -22,7 +22,7 @@ export interface PowerSafetyDeps extends Pick<EvidenceDeps, 'roleOf' | 'syncInde
   readonly isHealed: () => boolean
 }
 
-/** The index must not implement writev, fsync, fsyncdir or ipc. */
+/** The index must not implement writev, copy_file_range, fsync, fsyncdir or ipc. */
 export function powerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
   const { self } = deps
   const history = new History(self.env, deps.medium, deps.isHealed)
@@ -78,6 +78,7 @@ export function powerSafety(index: Xlator, deps: PowerSafetyDeps): Xlator {
       },
     ),
     writev: (ctx, args) => evidence.writev(ctx, args),
+    copy_file_range: (ctx, args) => evidence.copy(ctx, args),
     fsync: (ctx, args) => evidence.fsync(ctx, args),
     fsyncdir: (ctx, args) => evidence.fsyncdir(ctx, args),
     ipc: (ctx, args) => standing.ipc(ctx, args),
