@@ -6,6 +6,7 @@ import { Dict, Errno } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { good, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { ACL_ACCESS_KEY, AclTag, printAcl } from '../../features/access-control/acl.ts'
 import { posix } from './index.ts'
 
 vi.mock('@ashlar/sys', async original => {
@@ -92,6 +93,20 @@ describe('with a listing', () => {
     const others = await list(uid + 1)
     expect(others.get('secret')).toBeUndefined()
     expect(others.get('open')).toBe('open')
+  })
+
+  test('is withheld, as from a lookup, if the group bits or an ACL deny what others may do', async () => {
+    await volume.write('/group', 'secret', 0o604)
+    await volume.write('/acl', 'secret', 0o644)
+    const { uid } = await volume.stat('/acl')
+    const tags = [AclTag.USER_OBJ, AclTag.USER, AclTag.GROUP_OBJ, AclTag.MASK, AclTag.OTHER]
+    const acl = tags.map(tag => ({ tag, permissions: tag === AclTag.USER ? 0 : 6, id: uid + 1 }))
+    good(await volume.setxattr('/acl', { [ACL_ACCESS_KEY]: printAcl(acl) }))
+    for (const name of ['acl', 'group']) {
+      expect(await contentFor(`/${name}`, uid)).toBe('secret')
+      expect(await contentFor(`/${name}`, uid + 1)).toBeUndefined()
+      expect((await list(uid + 1)).get(name)).toBeUndefined()
+    }
   })
 
   test('a reply holds a megabyte of it, and the listing continues after that', async () => {

@@ -19,6 +19,7 @@ import {
 import { LOOKUP_CONTENT } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
+import { ACCESS_ACL } from './whole-file.ts'
 
 /** Larger files are never included, whatever the request's limit. */
 export const CONTENT_BYTES_MAX = 1024 * 1024
@@ -41,7 +42,7 @@ export function withContent(
   if (!reply.ok || limit === undefined || !isWanted(ctx, reply.stat, limit)) return reply
   // In the lookup's own section the name is safe, and a cold handle would cost further disk reads.
   const entry = brick.entry(args.loc)
-  const fd = openContent(brick, reply.stat, typeof entry === 'number' ? undefined : entry)
+  const fd = openContent(brick, ctx, reply.stat, typeof entry === 'number' ? undefined : entry)
   const content = contentOf(fd, reply.stat.size)
   if (content instanceof Promise)
     return content.then(read => (read === undefined ? reply : filled(reply, read)))
@@ -77,7 +78,7 @@ export async function withContents(
         HANDLES_AT_ONCE,
         ({ gfid }) => brick.disk.warm({ gfid }),
       )
-    const read = await contentsOf(brick, wanted)
+    const read = await contentsOf(brick, ctx, wanted)
     for (const [i, entry] of batch.entries()) {
       const content = read[i]
       if (content === undefined) described.push(entry)
@@ -93,11 +94,12 @@ export async function withContents(
 /** Starts readahead on all files before waiting for any, so that the disk reads overlap. */
 function contentsOf(
   brick: Brick,
+  ctx: Ctx,
   files: readonly (Iatt | undefined)[],
 ): Promise<(Buffer | undefined)[]> {
   const asked = files.map(stat => {
     if (stat === undefined) return undefined
-    const fd = openContent(brick, stat)
+    const fd = openContent(brick, ctx, stat)
     if (fd >= 0) sys.readahead(fd, 0, stat.size)
     return { fd, size: stat.size }
   })
@@ -106,16 +108,21 @@ function contentsOf(
 
 /**
  * Without `entry`, opens by gfid handle, which is safe against a concurrent rename. Negative if there is nothing to
- * read.
+ * read, or if an ACL might deny the read.
  */
-function openContent(brick: Brick, { gfid, size }: Iatt, entry?: Entry): number {
+function openContent(brick: Brick, ctx: Ctx, { gfid, size, uid }: Iatt, entry?: Entry): number {
   if (size === 0) return -Errno.ENODATA
   const path = entry?.name ?? brick.handles.path(gfid)
-  return sys.openat(
+  const fd = sys.openat(
     entry?.directoryFd ?? sys.AT_FDCWD,
     path,
     sys.O.RDONLY | sys.O.NOFOLLOW | brick.openFlags,
   )
+  if (fd < 0 || ctx.uid === 0 || ctx.uid === uid) return fd
+  const acl = brick.xattrs.get(fd, ACCESS_ACL)
+  if (acl === -Errno.ENODATA || acl === -Errno.EOPNOTSUPP) return fd
+  sys.close(fd)
+  return -Errno.EACCES
 }
 
 /** Reads and closes the result of `openContent`; undefined after an error or a short read. */
@@ -137,14 +144,16 @@ function filled(reply: LookupReply, content: Buffer): LookupReply {
 }
 
 const S_IRUSR = 0o400
+const S_IRGRP = 0o040
 const S_IROTH = 0o004
 
 /**
  * Search permission on the directory allows a stat but not a read, so the mode bits are checked.
- * ACLs are not: a caller that depends on them has to open the file.
+ * A caller whose access depends on its groups or on an ACL has to open the file.
  */
 function isWanted(ctx: Ctx, stat: Iatt, limit: number): boolean {
   if (!stat.isRegular || stat.size > Math.min(limit, CONTENT_BYTES_MAX)) return false
   if (ctx.uid === 0) return true
-  return (stat.mode & (ctx.uid === stat.uid ? S_IRUSR : S_IROTH)) !== 0
+  const needed = ctx.uid === stat.uid ? S_IRUSR : S_IRGRP | S_IROTH
+  return (stat.mode & needed) === needed
 }

@@ -6,7 +6,7 @@ import type { Brick, Entry } from './brick.ts'
 import { mdataOf } from './mdata.ts'
 
 const PERMISSION_BITS = 0o7777
-const ACCESS_ACL = 'system.posix_acl_access'
+export const ACCESS_ACL = 'system.posix_acl_access'
 const NO_ACL: ReadonlySet<number> = new Set([0, -Errno.ENODATA, -Errno.EOPNOTSUPP])
 
 export interface EmptyFile {
