@@ -253,3 +253,15 @@ it('shows a client its own write within a size that a replica has missed', async
   good(await rig.finish(one.top.ftruncate(one.ctx, { fd, offset: size })))
   expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe(size)
 })
+
+it('reads holes on a client that has outlived the loss of /.shard on one subvolume', async () => {
+  const { rig, cluster, write, read, blocksOn } = await start('distribute', { sets: 2 })
+  await write(1)
+  const { graph } = rig.client(0).process
+  const empty = graph.xlator(cluster.childName(blocksOn(0).length))
+  const loc = entryLoc(graph.inodes.root, SHARD_DIRECTORY, graph.inodes.create())
+  good(await rig.finish(empty.rmdir(ROOT_CTX, { loc, xflags: 0 })))
+  for (let index = 2; index < BLOCKS; index++)
+    expect(await read(rig.client(0), index)).toBe('\0\0\0\0')
+  expect(await read(rig.client(0), 1)).toBe('data')
+})

@@ -212,7 +212,9 @@ export class Blocks {
     const directory = await this.directory.find(ctx)
     if (directory === undefined || isFailure(directory)) return directory ?? failure(Errno.ENOENT)
     const loc = entryLoc(directory, blockName(base, index), this.#self.inodes.create())
-    const reply = await this.#self.child.lookup(ctx, { loc })
+    let reply = await this.#self.child.lookup(ctx, { loc })
+    if (!reply.ok && reply.errno === Errno.ESTALE && (await this.directory.repair(ctx)))
+      reply = await this.#self.child.lookup(ctx, { loc })
     return reply.ok ? { loc, stat: reply.stat } : reply
   }
 

@@ -48,6 +48,14 @@ export class InternalDirectory {
     return failure(Errno.EIO)
   }
 
+  /** Looks the directory up again, so that distribute creates it on a subvolume that has lost it in a power failure. */
+  async repair(ctx: Ctx): Promise<boolean> {
+    const [dentry] = this.#inode?.dentries ?? []
+    if (dentry === undefined) return false
+    const loc = entryLoc(dentry.parent, this.#name, dentry.inode)
+    return (await this.#self.child.lookup(ctx, { loc })).ok
+  }
+
   async obtain(ctx: Ctx): Promise<Inode | Failure> {
     const found = await this.find(ctx)
     if (found !== undefined) return found
