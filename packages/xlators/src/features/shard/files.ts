@@ -13,6 +13,7 @@ import {
   S_IFREG,
 } from '@ashlar/core'
 import { decodeShardXattrs, SHARD_BLOCK_SIZE_KEY, SHARD_FILE_SIZE_KEY } from '@ashlar/formats'
+import { fenceXdata, ReadFence } from '../../cluster/shared/read-fence.ts'
 import { isFailure } from './calls.ts'
 import type { Self } from './options.ts'
 import {
@@ -56,10 +57,14 @@ export class Files implements FileDeps {
     if (this.isPlain(inode)) return undefined
     if (this.cached(inode)?.isExpired === false) return this.cached(inode)
     const ticket = this.tickets.next()
-    const reply = await statBase(this.self, caller, inode)
+    // A replica that a heal has just created lacks the xattrs, so only a fenced reply shows that a file is plain.
+    const fence = this.cached(inode) === undefined ? fenceXdata(ReadFence.OWN_READS) : undefined
+    const reply = await statBase(this.self, caller, inode, fence)
     if (!reply.ok) return reply
     const stat = this.learn(ticket, inode, reply.stat, reply.xdata)
-    return isFailure(stat) ? stat : this.cached(inode)
+    if (isFailure(stat)) return stat
+    if (this.cached(inode) === undefined) this.#key.set(inode, null)
+    return this.cached(inode)
   }
 
   /**
@@ -80,10 +85,7 @@ export class Files implements FileDeps {
     const holder = this.self.inodes.find(stat.gfid) ?? own
     let file = this.cached(holder)
     if (xattrs === undefined) {
-      if (!marked && file === undefined) {
-        if (holder !== undefined) this.#key.set(holder, null)
-        return stat
-      }
+      if (!marked && file === undefined) return stat
       this.self.env.log.error('the xattrs of a sharded file are missing or malformed', {
         path: holder?.path() ?? '',
       })
