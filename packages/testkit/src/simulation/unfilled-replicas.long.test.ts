@@ -38,3 +38,8 @@ it('does not write to a sharded file as to a plain one', async () => {
   await rig.pass(3000)
   expect((await rig.finish(one.read('/f'))).slice(2 * plan.blockBytes)).toBe('new')
 })
+
+it('does not take a striped file for damaged', async () => {
+  const { rig, other } = await start('striped', {})
+  expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe(3)
+})

@@ -19,6 +19,7 @@ import {
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import { evenIfNameless } from '../shared/heal/nameless.ts'
+import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { mergeStats } from './attributes.ts'
 import { isPieceXattr, readLabel, requestLabel } from './piece-xattrs.ts'
 import { ACL_KEYS, createDirectories, repairPermissions, samePermissions } from './repair.ts'
@@ -72,7 +73,18 @@ async function lookUpPieces(
     if (loc.name !== '' && others.some(isAbsent)) await createDirectories(set, ctx, loc)
     return withoutOwnKeys(found, args.xdata)
   }
-  const file = await describeFile(set, ctx, loc, [found, ...others])
+  let replies = [found, ...others]
+  let pieces = assemble(set, replies)
+  if (pieces === undefined) {
+    // A replica that a heal has just created lacks the label, and one that it has not reached lacks the piece.
+    const fenced = fenceXdata(ReadFence.OWN_READS).merge(own)
+    replies = await Promise.all(
+      set.children.map(child => child.lookup(asRoot(ctx), { loc: byGfid, xdata: fenced })),
+    )
+    pieces = assemble(set, replies)
+    replies[0] = replies[0]?.ok === true ? { ...found, stat: replies[0].stat } : found
+  }
+  const file = await describeFile(set, ctx, loc, replies, pieces)
   return file.ok ? withoutOwnKeys(file, args.xdata) : file
 }
 
@@ -82,10 +94,10 @@ async function describeFile(
   ctx: Ctx,
   loc: Loc,
   replies: readonly Reply<'lookup'>[],
+  pieces: Pieces | undefined,
 ): Promise<Reply<'lookup'>> {
   const found = replies[0] as LookupReply
   const { gfid } = found.stat
-  const pieces = assemble(set, replies)
   if (pieces !== undefined) {
     set.remember(loc.inode, gfid, pieces)
     const stats = pieces.children.map(child => (replies[child.index] as LookupReply).stat)
