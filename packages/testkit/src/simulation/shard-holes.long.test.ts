@@ -265,3 +265,15 @@ it('reads holes on a client that has outlived the loss of /.shard on one subvolu
     expect(await read(rig.client(0), index)).toBe('\0\0\0\0')
   expect(await read(rig.client(0), 1)).toBe('data')
 })
+
+it('frees the blocks of a target that the renaming client has cached as its source', async () => {
+  const { rig, cluster, blocksOn } = await start('distribute', { sets: 1 })
+  const [one, other] = cluster.clients.map(({ volume }) => volume)
+  await rig.finish(one.write('/a', 'x'.repeat(2 * cluster.plan.blockBytes)))
+  const locs = await rig.finish(Promise.all([one.present('/a'), one.free('/b')]))
+  good(await rig.finish(other.rename('/a', '/b')))
+  await rig.finish(other.write('/a', 'small'))
+  good(await rig.finish(one.rename(...locs)))
+  await rig.pass(10_000)
+  expect(blocksOn(0)).toEqual([])
+})

@@ -46,14 +46,13 @@ interface Parts {
 
 interface Removal<R> {
   readonly loc: Loc
-  readonly kept?: Gfid
   readonly call: () => Promise<R | Failure>
   /** Runs for a missing name, which otherwise fails with ENOENT. EEXIST means that a file has arrived. */
   readonly ifMissing?: () => Promise<R | Failure>
 }
 
 /**
- * Runs `call`, which removes the entry `loc` unless that leads to `kept`. If it is the last link of a
+ * Runs `call`, which removes the entry `loc`. If it is the last link of a
  * file with blocks, the file gets its marker first.
  */
 export async function removing<R extends { readonly ok: true }>(
@@ -72,7 +71,7 @@ export async function removing<R extends { readonly ok: true }>(
 async function removeFound<R extends { readonly ok: true }>(
   { files, removals }: Parts,
   ctx: Ctx,
-  { loc, kept, call, ifMissing }: Removal<R>,
+  { loc, call, ifMissing }: Removal<R>,
 ): Promise<R | Failure | undefined> {
   const { child, inodes } = files.self
   // The name may lead to another file than the cached one by now.
@@ -90,7 +89,7 @@ async function removeFound<R extends { readonly ok: true }>(
     return !reply.ok && reply.errno === Errno.EEXIST ? undefined : reply
   }
   if (!found.ok) return found.errno === Errno.EIO ? call() : found
-  if (!found.stat.isRegular || found.stat.gfid === kept) return call()
+  if (!found.stat.isRegular) return call()
   const inode = hold(inodes, fresh.inode, found.stat)
   const valid = !isFailure(files.learn(ticket, inode, found.stat, found.xdata))
   const file = valid ? files.cached(inode) : undefined

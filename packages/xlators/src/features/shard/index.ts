@@ -227,12 +227,9 @@ class Shard implements Xlator {
     const parts = { files: this.#files, removals: this.#removals }
     const ifMissing = (): Promise<Reply<'rename'>> =>
       this.#child.rename(ctx, { ...args, xdata: exclusiveXdata(args.xdata) })
-    const reply = await removing(parts, ctx, {
-      loc: newloc,
-      kept: oldloc.inode.gfid,
-      call,
-      ifMissing,
-    })
+    // The cached source proves nothing: another file may have its name by now.
+    const isSame = oldloc.pargfid === newloc.pargfid && oldloc.name === newloc.name
+    const reply = await (isSame ? call() : removing(parts, ctx, { loc: newloc, call, ifMissing }))
     if (!reply.ok) return reply
     return { ...reply, stat: await this.#files.complete({ ctx }, oldloc.inode, reply.stat) }
   }
