@@ -60,6 +60,8 @@ export interface WriteKeeper {
   loseDoubtedParts(file: Gfid, before: number): void
   /** Drops the writes to a part that has been deleted, unless a power failure may have removed it. */
   dropPart(part: Gfid): void
+  /** Records the loss of the writes for which its connected bricks cannot vouch. */
+  loseUnreachable(): void
   /** Settles all writes, but leaves those that it cannot decide to `heir`, the same set in the next graph. */
   retire(heir: WriteKeeper | undefined): Promise<void>
 }
@@ -163,7 +165,9 @@ export class LostWrites {
     return reply.ok || reply === fd.writeError || reply === WRITES_LOST ? undefined : reply
   }
 
+  /** The next process would not notice that an absent brick has lost its cache, so its writes count as lost. */
   save(): SavedLosses {
+    for (const keeper of this.#keepers) keeper.loseUnreachable()
     return { undone: this.#undone.save(), failed: this.#failed.save() }
   }
 

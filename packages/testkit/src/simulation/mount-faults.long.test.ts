@@ -215,3 +215,16 @@ test('a handover is refused while a request still runs on an earlier graph', asy
   await rig.pass(1000)
   expect(await rig.finish(client.mount.handOver())).toBeUndefined()
 })
+
+test('a sync reports a write that a power failure has undone just before a handover', async () => {
+  const { rig, cluster, client, local, fd } = await start({ fileSystem: 'xfs' })
+  cluster.brick(0).disk.files.syncAll()
+  await rig.finish(local.write(fd, DATA, 0))
+  await rig.finish(local.fork().exit())
+  cluster.stopBrick(0, true)
+  await rig.pass(60_000)
+  await cluster.startBrick(0)
+  expect(await rig.finish(client.mount.handOver())).toBeUndefined()
+  await rig.pass(5000)
+  expect(await rig.finish(outcomeOf(local.fsync(fd)))).toBe(Errno.EIO)
+})

@@ -249,6 +249,17 @@ export class UnsyncedWrites implements WriteKeeper {
         if (writes.at <= before && this.#isDoubted(writes)) this.#lose(part, writes)
   }
 
+  loseUnreachable(): void {
+    const set = this.#set
+    const connected = this.#connected
+    this.#dropWrittenBack()
+    for (const [gfid, all] of this.#files)
+      for (const writes of all) {
+        const isReachable = set.hasQuorum(connected) && set.canRestore(writes.holders & connected)
+        if (!isReachable || this.#isDoubted(writes)) this.#lose(gfid, writes)
+      }
+  }
+
   dropPart(part: Gfid): void {
     for (const writes of this.#files.get(part) ?? [])
       if (!this.#isDoubted(writes)) this.#remove(part, writes)
