@@ -840,3 +840,21 @@ it.each(['replica-3', 'dispersed'])(
     expect(differences(cluster)).toEqual([])
   },
 )
+
+it("takes a file's mode from the arbiter if the remaining data brick has missed its change", async () => {
+  const { rig, cluster, one, other } = await twoClients('arbiter')
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(other.open('/f'))
+  await rig.pass(5000)
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(0, false)
+  const [loc, wanted] = await rig.finish(Promise.all([one.present('/f'), one.stat('/f')]))
+  wanted.mode = 0o100600
+  good(await rig.finish(one.top.setattr(one.ctx, { loc, stat: wanted, valid: SetAttr.MODE })))
+  await cluster.startBrick(0)
+  await rig.pass(10_000)
+  cluster.stopBrick(1, false)
+  await rig.pass(2000)
+  const { stat } = good(await rig.finish(other.top.fstat(other.ctx, { fd })))
+  expect([stat.mode & 0o777, stat.size]).toEqual([0o600, 3])
+})

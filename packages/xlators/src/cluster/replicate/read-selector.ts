@@ -519,7 +519,7 @@ export class ReadSelector {
       this.forget(inode)
       return false
     })
-    if (!isCrossed(state, set.up) || !('stat' in result)) return result
+    if (!isCrossed(set, state, set.up) || !('stat' in result)) return result
     const stat = await joinedStat(set, ctx, state, { inode, fd: openFdOf(inode) })
     return 'ok' in stat ? stat : { ...(result as R), stat }
   }

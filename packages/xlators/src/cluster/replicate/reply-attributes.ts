@@ -4,7 +4,7 @@
  */
 
 import { type Ctx, type Failure, Fd, type Iatt, Inode, type StatReply } from '@ashlar/core'
-import { type ChildMask, first, has, indices, NO_CHILDREN } from '@ashlar/formats'
+import { type ChildMask, first, indices, NO_CHILDREN, without } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { failuresIn, succeeded, worstOf } from '../shared/replies.ts'
 import type { InodeState } from './inode-state.ts'
@@ -23,16 +23,14 @@ const CHANGE_FIELDS = ['prestat', 'poststat']
 
 /** Joins the owner and mode of one replica with the size of another. `done` have replied. */
 export function joinAttributes(
-  { dataBricks, arbiter }: ReplicaSet,
+  set: ReplicaSet,
   state: Pick<InodeState, 'data' | 'metadata' | 'accusedMetadata'>,
   done: ChildMask,
   statOf: (index: number) => Iatt,
 ): Iatt {
+  const { dataBricks } = set
   const holders = done & dataBricks
-  const described = done & state.metadata
-  const asksArbiter =
-    described === NO_CHILDREN && has(done, arbiter) && !has(state.accusedMetadata, arbiter)
-  const stat = statOf(asksArbiter ? arbiter : first(described || holders || done)).clone()
+  const stat = statOf(first(describing(set, state, done) || holders || done)).clone()
   if (!stat.isRegular) return stat
   // Without a good replica, a smaller size would hide a split-brain in which one side is empty.
   const sized = done & state.data
@@ -67,8 +65,19 @@ export function replyOfChange<R extends object>(
   return joined as R
 }
 
+/** The members with good metadata. The arbiter counts only if it is the last one. */
+function describing(
+  { dataBricks }: ReplicaSet,
+  state: Pick<InodeState, 'metadata' | 'accusedMetadata'>,
+  members: ChildMask,
+): ChildMask {
+  return members & state.metadata || without(members, dataBricks | state.accusedMetadata)
+}
+
 /** True if, among `members`, the good data and the good metadata are on different bricks. */
-export function isCrossed({ data, metadata }: InodeState, members: ChildMask): boolean {
+export function isCrossed(set: ReplicaSet, state: InodeState, members: ChildMask): boolean {
+  const { data } = state
+  const metadata = describing(set, state, members)
   const hasEach = (data & members) !== NO_CHILDREN && (metadata & members) !== NO_CHILDREN
   return hasEach && (data & metadata & members) === NO_CHILDREN
 }
@@ -81,10 +90,10 @@ export async function joinedStat(
   { inode, fd }: { readonly inode: Inode; readonly fd: Fd | undefined },
 ): Promise<Iatt | Failure> {
   const caller = internalCtx(ctx, ctx.lkOwner)
-  const replies = await set.onAll(set.up & (state.data | state.metadata), child =>
+  const replies = await set.onAll((set.up & state.data) | describing(set, state, set.up), child =>
     fd === undefined ? child.stat(caller, { loc: gfidLoc(inode) }) : child.fstat(caller, { fd }),
   )
   const done = succeeded(replies)
-  if (!isCrossed(state, done)) return worstOf(failuresIn(replies))
+  if (!isCrossed(set, state, done)) return worstOf(failuresIn(replies))
   return joinAttributes(set, state, done, index => (replies[index] as StatReply).stat)
 }
