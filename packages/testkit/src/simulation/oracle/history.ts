@@ -45,8 +45,6 @@ export interface Claim {
   readonly before?: boolean
   /** It says that something is missing, which an unreachable subvolume can explain. */
   readonly absence?: 'listing' | 'lookup'
-  /** The open fault that explains it if it is false. */
-  readonly known?: string
   /** Returns why it cannot be true, or undefined. */
   refute(view: View): string | undefined
 }

@@ -129,9 +129,7 @@ class Oracle {
     const view = this.#view(call, claim, hiding.length > 0 ? mayMiss : undefined)
     const reason = claim.refute(view)
     views.push(view)
-    return reason === undefined
-      ? undefined
-      : { ...findingOf(call, claim.guarantee, reason), known: claim.known }
+    return reason === undefined ? undefined : findingOf(call, claim.guarantee, reason)
   }
 
   /** Before a heal, replicas may still disagree on a doubtful write. */
