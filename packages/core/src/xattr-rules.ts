@@ -44,6 +44,8 @@ const IDENTITY: XattrRules = { ...PER_BRICK, hidden: true, writer: 'brick' }
 /** A key outside the kernel's namespaces, such as one of xdata. */
 const UNKNOWN: XattrRules = { ...ORDINARY, healed: false }
 
+export const ACL_ACCESS_KEY = 'system.posix_acl_access'
+export const ACL_DEFAULT_KEY = 'system.posix_acl_default'
 /** On the root of a secondary: the progress of geo-replication. */
 export const GEO_STATE_KEY = 'trusted.ashlar.geo-replication'
 /** On a file of a WORM secondary: geo-replication may still change it. Its removal seals the file. */
@@ -73,8 +75,8 @@ const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
   ['trusted.start_time', { ...ORDINARY, mayDiffer: true }],
   ['trusted.reten_state', { ...ORDINARY, mayDiffer: true }],
   ['security.selinux', { ...FROM_MDS, healed: false }],
-  ['system.posix_acl_access', FROM_MDS],
-  ['system.posix_acl_default', FROM_MDS],
+  [ACL_ACCESS_KEY, FROM_MDS],
+  [ACL_DEFAULT_KEY, FROM_MDS],
 ])
 
 /** For all other names, the first matching prefix or pattern applies. */

@@ -105,6 +105,19 @@ export function writev(fd: number, buffers: readonly Uint8Array[]): number {
   return unpin(writevCall(fd, vector, count))
 }
 
+/** The buffers of running calls, which the kernel knows by address only. */
+const pinnedHeads = new Set<readonly Buffer[]>()
+
+/** Writes `head` and one byte from an unreadable address, so that the device acts on the head and then fails with EFAULT. */
+export async function writeHeadAsync(fd: number, head: Buffer): Promise<number> {
+  const buffers = [head]
+  const vector = BigUint64Array.of(addressOf(head), BigInt(head.length), 0n, 1n)
+  pinnedHeads.add(buffers)
+  const result = await outcomeLater(writevCall, fd, Buffer.from(vector.buffer), 2)
+  pinnedHeads.delete(buffers)
+  return result
+}
+
 export function pwritev(fd: number, buffers: readonly Uint8Array[], offset: number): number {
   const count = fillVector(buffers)
   return unpin(pwritevCall(fd, vector, count, offset))

@@ -21,7 +21,6 @@ const POINTER_BYTES = 8
 const setupCall = native('long syscall(long, long, void *)')
 const submitCall = native('long syscall(long, uint64_t, long, void *)')
 const eventsCall = native('long syscall(long, uint64_t, long, long, void *, void *)')
-const writevCall = native('long writev(int, void *, int)')
 
 /** Contexts are reused, because destroying one blocks for an RCU grace period. */
 const idleContexts: bigint[] = []
@@ -74,14 +73,4 @@ async function submit(context: bigint, fd: number, messages: readonly Buffer[]):
   return Array.from({ length: count }, (_, index) =>
     events.readInt32LE(index * IO_EVENT.size + IO_EVENT.result),
   )
-}
-
-/** Writes `head` and one byte from an unreadable address, so that the device acts on the head and then fails with EFAULT. */
-export async function writeHeadAsync(fd: number, head: Buffer): Promise<number> {
-  const buffers = [head]
-  const vector = BigUint64Array.of(addressOf(head), BigInt(head.length), 0n, 1n)
-  pinned.add(buffers)
-  const result = await outcomeLater(writevCall, fd, Buffer.from(vector.buffer), 2)
-  pinned.delete(buffers)
-  return result
 }

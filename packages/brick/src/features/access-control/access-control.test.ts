@@ -3,6 +3,8 @@
 import { rmSync, statSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
 import {
+  ACL_ACCESS_KEY,
+  ACL_DEFAULT_KEY,
   type Ctx,
   Dict,
   entryLoc,
@@ -26,7 +28,7 @@ import {
 } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { posix } from '../../storage/posix/index.ts'
-import { ACL_ACCESS_KEY, ACL_DEFAULT_KEY, AclTag, parseAcl, printAcl } from './acl.ts'
+import { AclTag, parseAcl, printAcl } from './acl.ts'
 import { accessControl } from './index.ts'
 
 let root: string

@@ -5,9 +5,6 @@
 
 import { hasPrivilege, Privilege, type Privileges, S_IFDIR, S_IFMT } from '@ashlar/core'
 
-export const ACL_ACCESS_KEY = 'system.posix_acl_access'
-export const ACL_DEFAULT_KEY = 'system.posix_acl_default'
-
 const VERSION = 2
 const HEADER_BYTES = 4
 const ENTRY_BYTES = 8

@@ -6,6 +6,8 @@
  */
 
 import {
+  ACL_ACCESS_KEY,
+  ACL_DEFAULT_KEY,
   BrickRules,
   type ChangeReply,
   type Ctx,
@@ -38,16 +40,7 @@ import {
   SpecialPid,
 } from '@ashlar/core'
 import { isSquashed } from '@ashlar/formats'
-import {
-  ACL_ACCESS_KEY,
-  ACL_DEFAULT_KEY,
-  actsAsOwner,
-  allows,
-  type Guarded,
-  isInGroup,
-  parseAcl,
-  printAcl,
-} from './acl.ts'
+import { actsAsOwner, allows, type Guarded, isInGroup, parseAcl, printAcl } from './acl.ts'
 import {
   ACL_ACCESS_TEXT_KEY,
   ACL_DEFAULT_TEXT_KEY,

@@ -2,11 +2,11 @@
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { Dict, Errno } from '@ashlar/core'
+import { ACL_ACCESS_KEY, Dict, Errno } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { good, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { ACL_ACCESS_KEY, AclTag, printAcl } from '../../features/access-control/acl.ts'
+import { AclTag, printAcl } from '../../features/access-control/acl.ts'
 import { posix } from './index.ts'
 
 vi.mock('@ashlar/sys', async original => {

@@ -5,6 +5,7 @@
  */
 
 import {
+  ACL_ACCESS_KEY,
   type Ctx,
   Dict,
   type DirentPlus,
@@ -19,7 +20,6 @@ import {
 import { LOOKUP_CONTENT } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
-import { ACCESS_ACL } from './whole-file.ts'
 
 /** Larger files are never included, whatever the request's limit. */
 export const CONTENT_BYTES_MAX = 1024 * 1024
@@ -119,7 +119,7 @@ function openContent(brick: Brick, ctx: Ctx, { gfid, size, uid }: Iatt, entry?: 
     sys.O.RDONLY | sys.O.NOFOLLOW | brick.openFlags,
   )
   if (fd < 0 || ctx.uid === 0 || ctx.uid === uid) return fd
-  const acl = brick.xattrs.get(fd, ACCESS_ACL)
+  const acl = brick.xattrs.get(fd, ACL_ACCESS_KEY)
   if (acl === -Errno.ENODATA || acl === -Errno.EOPNOTSUPP) return fd
   sys.close(fd)
   return -Errno.EACCES

@@ -1,12 +1,11 @@
 /** Fills a file that a batch creates, before it gets its gfid: no client ever sees it incomplete. */
 
-import { Errno, type Inode, valueBytes, type WholeFile } from '@ashlar/core'
+import { ACL_ACCESS_KEY, Errno, type Inode, valueBytes, type WholeFile } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
 import { mdataOf } from './mdata.ts'
 
 const PERMISSION_BITS = 0o7777
-export const ACCESS_ACL = 'system.posix_acl_access'
 const NO_ACL: ReadonlySet<number> = new Set([0, -Errno.ENODATA, -Errno.EOPNOTSUPP])
 
 export interface EmptyFile {
@@ -24,7 +23,7 @@ export function fillWhole(brick: Brick, file: EmptyFile, whole: WholeFile): numb
   const owned = sys.fchown(fd, stat.uid, stat.gid)
   if (owned < 0) return owned
   // The directory may have got its default ACL after the original was created.
-  const inherited = brick.xattrs.remove(fd, ACCESS_ACL)
+  const inherited = brick.xattrs.remove(fd, ACL_ACCESS_KEY)
   if (!NO_ACL.has(inherited)) return inherited
   const permitted = sys.fchmod(fd, stat.mode & PERMISSION_BITS)
   if (permitted < 0) return permitted

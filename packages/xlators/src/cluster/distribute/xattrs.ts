@@ -5,6 +5,7 @@
  */
 
 import {
+  ACL_ACCESS_KEY,
   type Ctx,
   Dict,
   Errno,
@@ -32,8 +33,6 @@ function isReserved(volume: Distribution, ctx: Ctx, key: string): boolean {
   return ctx.pid >= 0 && (key === volume.layoutKey || key.startsWith(`${volume.layoutKey}.`))
 }
 
-const ACCESS_ACL = 'system.posix_acl_access'
-
 type Change = (child: Subvolume) => Promise<{ ok: true; xdata?: Dict | undefined } | Failure>
 
 /** Sets or removes xattrs of an inode: `keys` are their names. */
@@ -52,7 +51,7 @@ async function change(
   if (isFailure(state)) return state
   if (state.cached !== undefined) {
     // An ACL sets permission bits, which the destination of a migration must not have yet.
-    const exclusive = keys.includes(ACCESS_ACL)
+    const exclusive = keys.includes(ACL_ACCESS_KEY)
     const claimsLocks = keys.includes(LOCK_INFO)
     const repeat = async (destination: Subvolume, caller: Ctx): Promise<Reply<'setxattr'>> => {
       if (claimsLocks) return { ok: true }

@@ -4,6 +4,8 @@
  */
 
 import {
+  ACL_ACCESS_KEY,
+  ACL_DEFAULT_KEY,
   type Ctx,
   Dict,
   entryLoc,
@@ -21,7 +23,7 @@ import { withNames, withPermissions } from './locks.ts'
 import { asRoot, isAbsent, type StripeSet } from './stripe-set.ts'
 
 /** Every child checks permissions itself, so these xattrs are stored on all. */
-export const ACL_KEYS: readonly string[] = ['system.posix_acl_access', 'system.posix_acl_default']
+export const ACL_KEYS: readonly string[] = [ACL_ACCESS_KEY, ACL_DEFAULT_KEY]
 const ACL_REQUEST = Dict.from(Object.fromEntries(ACL_KEYS.map(key => [key, 0])))
 const DISPLACED_PREFIX = '.stripe-displaced-'
 const NO_ACL = Buffer.alloc(0)

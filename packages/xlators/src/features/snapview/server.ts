@@ -5,6 +5,8 @@
  */
 
 import {
+  ACL_ACCESS_KEY,
+  ACL_DEFAULT_KEY,
   type ContextKey,
   type Ctx,
   defineOptions,
@@ -60,7 +62,7 @@ const READ_ONLY = failure(Errno.EROFS)
 const DT_DIR = direntType(S_IFDIR)
 const W_OK = 2
 /** GlusterFS's client evaluates ACLs from lookups and listings. No other key reaches a snapshot. */
-const ACL_KEYS = ['system.posix_acl_access', 'system.posix_acl_default']
+const ACL_KEYS = [ACL_ACCESS_KEY, ACL_DEFAULT_KEY]
 /** The most that one entry of an entry point takes in a reply. */
 const ENTRY_BYTES = 512
 

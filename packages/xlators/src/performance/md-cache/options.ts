@@ -1,6 +1,12 @@
 /** The options of md-cache, and the xattrs that they select for caching. */
 
-import { defineOptions, globRegExp, type OptionValues } from '@ashlar/core'
+import {
+  ACL_ACCESS_KEY,
+  ACL_DEFAULT_KEY,
+  defineOptions,
+  globRegExp,
+  type OptionValues,
+} from '@ashlar/core'
 
 export const mdCacheOptions = defineOptions({
   'md-cache-timeout': {
@@ -93,7 +99,7 @@ const NAMES = [
   ['cache-capability-xattrs', ['security.capability']],
   ['cache-ima-xattrs', ['security.ima']],
   ['cache-selinux', ['security.selinux']],
-  ['cache-posix-acl', ['system.posix_acl_access', 'system.posix_acl_default']],
+  ['cache-posix-acl', [ACL_ACCESS_KEY, ACL_DEFAULT_KEY]],
   ['cache-glusterfs-acl', ['glusterfs.posix.acl', 'glusterfs.posix.default_acl']],
   ['cache-swift-metadata', ['user.swift.metadata']],
   [

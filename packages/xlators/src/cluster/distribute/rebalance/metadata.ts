@@ -1,6 +1,7 @@
 /** Copies a file's owner, xattrs, times and permissions to the destination. */
 
 import {
+  ACL_ACCESS_KEY,
   Dict,
   Errno,
   type Iatt,
@@ -12,7 +13,6 @@ import {
 } from '@ashlar/core'
 import { MigrationError, type Move, must, stepError, together } from './steps.ts'
 
-const ACCESS_ACL = 'system.posix_acl_access'
 /** A client may change the xattrs so often while they are copied. */
 const ROUNDS_MAX = 10
 
@@ -42,7 +42,7 @@ export async function copyXattrs(move: Move, fence?: () => Promise<void>): Promi
       const value = wanted.getBytes(key) ?? Buffer.alloc(0)
       // A replica that still has an earlier copy of the file open reuses it, so one listing proves nothing at first.
       const isStored = round > 0 && stored.getBytes(key)?.equals(value) === true
-      if (key !== ACCESS_ACL && !isStored) dict.setBytes(key, value)
+      if (key !== ACL_ACCESS_KEY && !isStored) dict.setBytes(key, value)
     }
     // Among them is an ACL that the new file has inherited from its directory.
     const surplus = userKeys(stored).filter(key => !wanted.has(key))
@@ -71,9 +71,9 @@ export async function removeXattrs(move: Move, on: Subvolume, names: string[]): 
 
 /** Gives the destination the source's access ACL, if it has one. */
 export async function copyAcl({ ctx, inode, destination }: Move, xattrs: Dict): Promise<void> {
-  const acl = xattrs.getBytes(ACCESS_ACL)
+  const acl = xattrs.getBytes(ACL_ACCESS_KEY)
   if (acl === undefined) return
-  const args = { loc: inodeLoc(inode), dict: new Dict().setBytes(ACCESS_ACL, acl), flags: 0 }
+  const args = { loc: inodeLoc(inode), dict: new Dict().setBytes(ACL_ACCESS_KEY, acl), flags: 0 }
   await must('setting the ACL', destination.setxattr(ctx, args))
 }
 

@@ -5,6 +5,7 @@
  */
 
 import {
+  ACL_ACCESS_KEY,
   delay,
   Errno,
   errnoText,
@@ -43,7 +44,6 @@ const POLL_MS = 200
 /** A client can rename or delete the file during an attempt. */
 const ATTEMPTS_MAX = 4
 const PARALLEL_INODES = 16
-const ACCESS_ACL = 'system.posix_acl_access'
 
 /** Repeats `createOpenInodes` while clients with the old volfile can open further files. */
 export async function followOpenInodes(set: ReplicaSet): Promise<Failure | undefined> {
@@ -131,7 +131,7 @@ async function copyAcl(
   old: ChildMask,
 ): Promise<Failure | undefined> {
   const loc = inodeLoc(inode)
-  const acl = await set.child(first(old)).getxattr(HEAL_CTX, { loc, name: ACCESS_ACL })
+  const acl = await set.child(first(old)).getxattr(HEAL_CTX, { loc, name: ACL_ACCESS_KEY })
   if (!acl.ok)
     return acl.errno === Errno.ENODATA || acl.errno === Errno.EOPNOTSUPP ? undefined : acl
   const args = { loc, dict: acl.dict, flags: 0 }
