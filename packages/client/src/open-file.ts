@@ -9,12 +9,14 @@ import {
   type Failure,
   failure,
   type Fd,
+  type Gfid,
   type Graph,
   inodeLoc,
   lookUpOpenFile,
   mayReopenLater,
   needsNextGraph,
   OpenFlag,
+  reopenXdata,
   type Reply,
   syncLateWrite,
 } from '@ashlar/core'
@@ -59,6 +61,11 @@ export class OpenFile {
 
   get serial(): number {
     return this.#fd.serial
+  }
+
+  /** The file's gfid, if it has yet to be opened on the current graph. */
+  get unopenedGfid(): Gfid | undefined {
+    return this.#lost || this.#graph === this.session.graph ? undefined : this.#fd.inode.gfid
   }
 
   /** Runs `work` with a reference on the current graph's fd. */
@@ -229,7 +236,12 @@ export class OpenFile {
     const inode = linkInode(graph, loc, found.stat)
     const flags = this.flags & ~ONCE_ONLY
     const fd = graph.openFd(inode, { flags, pid: ctx.pid })
-    const reply = await graph.top.open(ctx, { loc: inodeLoc(inode), fd, flags })
+    const reply = await graph.top.open(ctx, {
+      loc: inodeLoc(inode),
+      fd,
+      flags,
+      xdata: reopenXdata(),
+    })
     if (reply.ok) fd.bind()
     else fd.unref()
     graph.inodes.unref(inode)

@@ -17,6 +17,7 @@ import {
   mayDelaySwitch,
   needsNextGraph,
   NextGraph,
+  UnopenedFiles,
 } from '@ashlar/core'
 import { FsError } from './errors.ts'
 import type { OpenFile } from './open-file.ts'
@@ -45,6 +46,7 @@ export class Session {
   readonly files = new Set<OpenFile>()
   readonly nextGraph: NextGraph
   readonly #gfids: GfidSource
+  readonly #unopened: UnopenedFiles
   #current: GraphUse
   #switching: Promise<void> | undefined
   #closed = false
@@ -55,6 +57,11 @@ export class Session {
     this.ctx = options.ctx
     this.umask = options.umask
     this.nextGraph = new NextGraph(options.env, () => this.graph)
+    this.#unopened = new UnopenedFiles(
+      options.env,
+      () => this.graph,
+      () => [...this.files].flatMap(file => file.unopenedGfid ?? []),
+    )
     this.#gfids = new GfidSource(options.env.random)
     this.#current = { graph: options.graph, running: 0, whenIdle: undefined }
   }
@@ -110,12 +117,13 @@ export class Session {
     } finally {
       this.#switching = undefined
     }
-    if (old.running === 0) return
+    if (old.running === 0) return this.#unopened.keep()
     await new Promise<void>(resolve => {
       old.whenIdle = resolve
     })
     // A use reopens a file that those calls have opened on the old graph.
     await Promise.allSettled([...this.files].map(file => file.use(async () => undefined)))
+    await this.#unopened.keep()
   }
 
   /** Closes what is open; calls fail from now on. */

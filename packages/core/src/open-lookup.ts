@@ -13,7 +13,12 @@ export async function lookUpOpenFile(
 ): Promise<Reply<'lookup'>> {
   const named = await on.lookup(ctx, args)
   if (named.ok || !(isGone(named) || named.errno === Errno.ENOTCONN)) return named
-  return on.lookup(ctx, { loc: args.loc, xdata: new Dict().setUint(UNLINKED_LOOKUP, 1) })
+  return on.lookup(ctx, { loc: args.loc, xdata: reopenXdata() })
+}
+
+/** Marks a lookup or an open of a file that a program has open already, and that therefore exists without a name. */
+export function reopenXdata(): Dict {
+  return new Dict().setUint(UNLINKED_LOOKUP, 1)
 }
 
 /** True if a failed reopen may succeed later. EIO also comes from a set whose current bricks are down. */

@@ -18,5 +18,3 @@ export const SURVIVOR = extensionKey('survivor', OF_INODE)
  * with this key as its domain. The reply has the key if a client other than the migrator may have it open.
  */
 export const FILE_MOVED = extensionKey('file-moved', OF_INODE)
-/** In a migrator's fsync of the destination: the file must outlive its last name until those clients have followed it. */
-export const AWAIT_CLIENTS = extensionKey('await-clients', OF_INODE)

@@ -124,6 +124,11 @@ export class FileTable {
     return file?.reopenState === 'open' ? file : undefined
   }
 
+  /** The files that wait for their bricks before they can be opened on the current graph. */
+  disconnected(): OpenFile[] {
+    return [...this].filter(({ reopenState }) => reopenState === 'disconnected')
+  }
+
   /** The error for a handle that `get` does not return. */
   errorOf(handle: number): Errno {
     const file = this.#byHandle.get(handle)

@@ -23,6 +23,7 @@ import {
   needsNextGraph,
   ONLY_GRANTED,
   OpenFlag,
+  reopenXdata,
   type Reply,
   ROOT_CTX,
 } from '@ashlar/core'
@@ -83,6 +84,7 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
       file.reopenState = 'open'
     }
   }
+  await state.unopened.keep()
   void reopenDisconnected(state, next)
   return left
 }
@@ -122,11 +124,12 @@ export async function addLateFile(
   await state.moved
   const moved = await reopen(state, { node, fd, opener })
   const file = state.files.add(node, 'ok' in moved ? placeholderFd(state.graph, fd) : moved, opener)
-  fd.unref()
   if ('ok' in moved) {
     settle(state, file, moved)
+    await state.unopened.keep()
     void reopenDisconnected(state, state.graph)
   }
+  fd.unref()
   return file
 }
 
@@ -180,7 +183,7 @@ export async function reopenDisconnected(state: BridgeState, graph: Graph): Prom
   const backoff = new Backoff(REOPEN_RETRY_MS, REOPEN_RETRY_MAX_MS)
   let bricks = connected()
   for (;;) {
-    const disconnected = [...state.files].filter(file => file.reopenState === 'disconnected')
+    const disconnected = state.files.disconnected()
     if (disconnected.length === 0) return
     // Calls on these files fail meanwhile, so a brick's return ends the pause.
     for (let ms = backoff.next(); ms > 0 && connected() === bricks; ms -= REOPEN_RETRY_MS)
@@ -242,7 +245,7 @@ export async function reopen(state: BridgeState, file: Opened): Promise<Fd | Fai
   const open = (ctx: Ctx) =>
     inode.isDirectory
       ? graph.top.opendir(ctx, { loc, fd })
-      : graph.top.open(ctx, { loc, fd, flags })
+      : graph.top.open(ctx, { loc, fd, flags, xdata: reopenXdata() })
   // As root, because the mode may have changed since the open; as the opener where root is squashed.
   let reply = await open(ROOT_CTX)
   if (!reply.ok && reply.errno === Errno.EACCES) reply = await open(file.opener)

@@ -27,6 +27,7 @@ import {
   onBug,
   type Reply,
   ROOT_CTX,
+  UnopenedFiles,
   WATCHED_CACHE_MS,
 } from '@ashlar/core'
 import type { Device } from '../device.ts'
@@ -83,6 +84,7 @@ export class BridgeState {
   readonly callers: Callers
   readonly nodes: NodeTable
   readonly files = new FileTable()
+  readonly unopened: UnopenedFiles
   readonly invalidations: Invalidations
   readonly cache: KernelCache
   /** Attributes of directories removed through this mount, which may still be open or a cwd. */
@@ -122,6 +124,11 @@ export class BridgeState {
     this.env = options.env
     this.graph = options.graph
     this.options = options.options
+    this.unopened = new UnopenedFiles(
+      this.env,
+      () => this.graph,
+      () => (this.device.isOpen ? this.files.disconnected().map(({ node }) => node.gfid) : []),
+    )
     this.gfids = new GfidSource(options.env.random)
     this.callers = new Callers(options.env.clock, options.options)
     this.nodes = new NodeTable(options.graph.inodes.root, options.options.export)

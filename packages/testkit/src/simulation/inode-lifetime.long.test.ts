@@ -1,6 +1,7 @@
 /** An inode outlives its names: link counts, deleted open files, and calls that race with a removal. */
 
 import {
+  AWAIT_CLIENTS,
   Dict,
   Errno,
   failure,
@@ -16,7 +17,7 @@ import {
   SpecialPid,
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
-import { AWAIT_CLIENTS, FILE_MOVED, inspectionCall } from '@ashlar/formats'
+import { FILE_MOVED, inspectionCall } from '@ashlar/formats'
 import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import * as sys from '@ashlar/sys'
 import { rebalancerOf } from '@ashlar/xlators'

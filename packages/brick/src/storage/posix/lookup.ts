@@ -5,6 +5,7 @@
  */
 
 import {
+  AWAIT_CLIENTS,
   causeOf,
   type Ctx,
   decodeName,
@@ -122,6 +123,7 @@ function lookupGfid(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     return stale(brick, args)
   const stat = brick.iatt(inode, object.path)
   if (state.unlinked) stat.nlink = 0
+  if (stat.isRegular && args.xdata?.has(AWAIT_CLIENTS) === true) brick.nameless.keep(inode.gfid)
   const xdata = answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat })
   if (typeof xdata === 'number') return failure(-xdata)
   const postparent = inode.gfid === ROOT_GFID ? stat.clone() : new Iatt()

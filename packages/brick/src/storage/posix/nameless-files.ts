@@ -4,6 +4,7 @@
  */
 
 import {
+  AWAIT_CLIENTS,
   delay,
   Dict,
   type Gfid,
@@ -14,7 +15,7 @@ import {
   S_IFMT,
   S_IFREG,
 } from '@ashlar/core'
-import { AWAIT_CLIENTS, FILE_MOVED, type Inspections } from '@ashlar/formats'
+import { FILE_MOVED, type Inspections } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { ClientRecords } from '../../clients/client-records.ts'
 import { gfidFrom, isMissing, locateUnlinked, must, PERMISSION_BITS } from '../disk.ts'

@@ -76,6 +76,7 @@ export class Arrival {
         failed.push(file.handle)
       } else file.fd = fd
     })
+    await state.unopened.keep()
     return failed
   }
 

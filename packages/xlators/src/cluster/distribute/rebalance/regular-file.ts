@@ -12,6 +12,7 @@
  */
 
 import {
+  AWAIT_CLIENTS,
   confirmGuard,
   COPYING_BITS,
   Dict,
@@ -28,7 +29,7 @@ import {
   SetAttr,
   type Subvolume,
 } from '@ashlar/core'
-import { AWAIT_CLIENTS, FILE_MOVED, markedPhase } from '@ashlar/formats'
+import { FILE_MOVED, markedPhase } from '@ashlar/formats'
 import { evenIfNameless } from '../../shared/heal/nameless.ts'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import type { WholeInodeLock } from '../../shared/whole-inode-lock.ts'

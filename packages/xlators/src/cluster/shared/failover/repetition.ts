@@ -1,6 +1,7 @@
 /** Decides whether a failed change may run again, from its outcome and the table of fops. */
 
 import {
+  type Dict,
   EntrylkCommand,
   Errno,
   type Failure,
@@ -25,6 +26,7 @@ export interface Args {
   readonly steps?: readonly Step[]
   readonly flock?: { readonly type: number }
   readonly command?: number
+  readonly xdata?: Dict | undefined
 }
 export type AnyReply =
   | { readonly ok: true; readonly stat?: Iatt; readonly replies?: readonly AnyReply[] }

@@ -14,6 +14,7 @@ import {
   type Layer,
   NULL_GFID,
   OpenFlag,
+  UNLINKED_LOOKUP,
   wrapFops,
 } from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
@@ -65,6 +66,7 @@ function lacksQuorum(reply: AnyReply): boolean {
 /** The inode whose removal may have made the bricks disagree on a failed fop. A descriptor outlives a removal. */
 function contestedInode(fop: FopName, args: Args, reply: AnyReply): Gfid | undefined {
   if (reply.ok || (reply.errno !== Errno.ENOTCONN && reply.errno !== Errno.EIO)) return undefined
+  if (args.xdata?.has(UNLINKED_LOOKUP) === true) return undefined
   if (fop === 'link') return reply.outcome && args.oldloc?.inode.gfid
   // Callers of a lookup take its ESTALE for proof, and delete shards and linkto files.
   if (fop === 'lookup' || kindOf(fop) === 'creation' || kindOf(fop) === 'removal') return undefined
