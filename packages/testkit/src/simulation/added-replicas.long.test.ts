@@ -1,9 +1,9 @@
 /** Open files survive an add-brick from one brick to replica 3, although the empty bricks are a quorum. */
 
 import { markForEmptyBricks } from '@ashlar/brick'
-import { OpenFlag } from '@ashlar/core'
+import { Errno, gfidText, OpenFlag, ROOT_GFID } from '@ashlar/core'
 import { changed, clientVolfile, healVolfile, widened } from '@ashlar/glusterd/volumes'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { good } from '../test-volume.ts'
 import { healersOf } from './cluster.ts'
@@ -11,7 +11,7 @@ import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { libraryOf } from './library-access.ts'
 import { makePlan } from './plan.ts'
-import { differences, pendingHeals } from './stored.ts'
+import { differences, pendingHeals, rootOf } from './stored.ts'
 
 const SQUASHED = { 'server.root-squash': 'on' }
 /** The owner and user 65534 may read and write. */
@@ -143,6 +143,31 @@ test.each(['a late volfile', 'a blackout', 'no other fault'])(
     await added.expectHealed()
   },
 )
+
+test('the root stays blamed while the new replicas have no room for a deleted file', async () => {
+  const added = await start(SQUASHED)
+  const { rig, cluster } = added
+  await added.addBricks()
+  const refusals = [1, 2].map(index => {
+    const { disk } = cluster.brick(index)
+    const staging = rootOf(cluster.brick(index)).child('.glusterfs').child('unlink')
+    const admit = disk.admit.bind(disk)
+    return vi.spyOn(disk, 'admit').mockImplementation(access => {
+      if (!staging.entries.has('.staged') || access === 'inspect') return admit(access)
+      staging.entries.delete('.staged')
+      return -Errno.ENOSPC
+    })
+  })
+  await cluster.startHealer()
+  await rig.pass(100_000)
+  expect(rootOf(cluster.brick(1)).entries.has('d')).toBe(true)
+  expect(pendingHeals(cluster.brick(0))).toContain(gfidText(ROOT_GFID))
+  for (const refusal of refusals) refusal.mockRestore()
+  await cluster.startHealer()
+  await rig.finish(added.switchClients())
+  await added.useFiles()
+  await added.expectHealed()
+})
 
 test('the command also creates the files that late clients open meanwhile', async () => {
   const added = await start({})

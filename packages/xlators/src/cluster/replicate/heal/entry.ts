@@ -100,9 +100,14 @@ class EntryHeal {
     if (this.#job.inode.isRoot) {
       const { hasOldClients, failed } = await createOpenInodes(this.#set, replicas)
       if (hasOldClients) return unhealed(Errno.EAGAIN, 'a client still has the old volfile')
-      // A client without the password gets EPERM. But one damaged file must not keep the volume off the new bricks.
+      // A client without the password gets EPERM.
       if (failed?.errno === Errno.ENOTCONN || failed?.errno === Errno.EPERM)
         return unhealed(failed.errno, errnoText(failed.errno))
+      // One damaged file must not keep the volume off the new bricks. But without their blame, they would prove it gone.
+      if (failed !== undefined) {
+        this.#fail('an open file', unhealed(failed.errno, errnoText(failed.errno)))
+        this.#failing = this.#job.members
+      }
     }
     this.#worker.begin(replicas)
     const at = this.#sourceOf(replicas)
