@@ -92,7 +92,7 @@ export class Retention {
     const kept: Kept = { ...client, fds: files, excess, timers: [] }
     kept.timers.push(
       clock.after(locksMs(session, timeoutMs), () => this.#unlock(kept)),
-      clock.after(timeoutMs, () => this.#release(kept)),
+      clock.after(timeoutMs, () => this.#expire(kept)),
     )
     this.#kept.add(kept)
     retained.take(files.length - excess)
@@ -127,6 +127,14 @@ export class Retention {
 
   stop(): void {
     for (const kept of this.#kept) this.#release(kept)
+  }
+
+  /** A client that is only cut off may need this brick for the quorum of a deleted file. Keeping that blocks no one. */
+  #expire(kept: Kept): void {
+    const { notice, connection } = kept.session
+    if (notice === ClientNotice.RETURNING || connection.ending !== 'closed-by-peer')
+      for (const { inode } of kept.fds) this.#awaitClient?.(inode.gfid)
+    this.#release(kept)
   }
 
   #release(kept: Kept): void {

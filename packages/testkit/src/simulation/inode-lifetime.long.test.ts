@@ -134,9 +134,15 @@ describe.each(SETS)('a deleted open file on %s', (_, plan) => {
       for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
       for (const brick of cluster.bricks) await cluster.startBrick(brick)
     },
+    'four minutes without any brick': async rig => {
+      const { network, bricks } = rig.cluster
+      for (const { name } of bricks) network.set(rig.client(0).name, name, 'cut')
+      await rig.pass(240_000)
+      for (const { name } of bricks) network.set(rig.client(0).name, name, 'good')
+    },
     'a long partition from each brick': async (rig, index) => {
       rig.cluster.network.set(rig.client(0).name, `brick-${index}`, 'cut')
-      await rig.pass(100_000)
+      await rig.pass(400_000)
       expect(namelessOn(rig.cluster.brick(index))).toEqual([])
       rig.cluster.network.set(rig.client(0).name, `brick-${index}`, 'good')
     },
