@@ -308,8 +308,9 @@ class Oracle {
   /** An open file that is on other sets keeps working, unless it migrates or the client switches graphs. */
   #outagesOf(call: Call): Disturbance[] {
     const outages = this.#meeting(call, 'outage', 'old-graph')
-    if (call.open === undefined || this.#met(call, 'migration', 'switch', 'handover'))
-      return outages
+    // A create needs the sets of its directory, wherever the file is.
+    const isOnOpenFile = call.open !== undefined && call.fop !== 'create'
+    if (!isOnOpenFile || this.#met(call, 'migration', 'switch', 'handover')) return outages
     return outages.filter(({ spares }) => spares?.(call.gfid ?? EMPTY) !== true)
   }
 }

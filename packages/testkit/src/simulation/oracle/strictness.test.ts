@@ -148,7 +148,7 @@ it('lets an outage explain only its own errnos, and only on the files that it co
   expect(verdicts()).toEqual([])
   call('one', 'stat', {}, Errno.EPERM)
   create('b', OTHER)
-  call('one', 'readv', { gfid: OTHER, open }, Errno.ENOTCONN)
+  for (const fop of ['readv', 'create']) call('one', fop, { gfid: OTHER, open }, Errno.ENOTCONN)
   expect(verdicts()).toEqual(['availability', 'availability'])
 })
 
