@@ -1,7 +1,17 @@
 /** Shard takes no existing block for a hole, whichever bricks are stale, failing or still starting. */
 
-import { entryLoc, Errno, ROOT_CTX, SHARD_DIRECTORY, SHARD_DIRECTORY_GFID } from '@ashlar/core'
+import {
+  entryLoc,
+  Errno,
+  gfidFromBytes,
+  gfidText,
+  ROOT_CTX,
+  Seek,
+  SHARD_DIRECTORY,
+  SHARD_DIRECTORY_GFID,
+} from '@ashlar/core'
 import { encodeCounters } from '@ashlar/formats'
+import * as sys from '@ashlar/sys'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -277,3 +287,41 @@ it('frees the blocks of a target that the renaming client has cached as its sour
   await rig.pass(10_000)
   expect(blocksOn(0)).toEqual([])
 })
+
+it.each(['distribute', 'replica-3', 'dispersed'])(
+  'uses no block that a truncate has deleted but the bricks still have, on %s',
+  async shape => {
+    const { rig, cluster, fd, write, read, newClient } = await start(shape, { sets: 1 })
+    const { blockBytes } = cluster.plan
+    const [{ top, ctx }, other] = [rig.client(0).volume, rig.client(1).volume]
+    for (const index of [1, 2, 3]) await write(index)
+    await rig.pass(3000)
+    // A further link makes each brick keep the gfid handle, as a power failure can.
+    const handles = cluster.bricks.flatMap(brick =>
+      [...rootOf(brick).child(SHARD_DIRECTORY).entries.keys()].map(name => {
+        const block = rootOf(brick).child(SHARD_DIRECTORY).child(name)
+        const gfid = gfidText(gfidFromBytes(block.xattrs.get('trusted.gfid')))
+        const handle = `${brick.path}/.glusterfs/${gfid.slice(0, 2)}/${gfid.slice(2, 4)}/${gfid}`
+        const spare = `${brick.path}/.glusterfs/${gfid}`
+        brick.disk.enter()
+        expect(sys.linkat(sys.AT_FDCWD, handle, sys.AT_FDCWD, spare)).toBe(0)
+        return { brick, spare }
+      }),
+    )
+    const open = await rig.finish(other.open('/f'))
+    for (const offset of [0, BLOCKS * blockBytes])
+      good(await rig.finish(other.top.ftruncate(other.ctx, { fd: open, offset })))
+    for (const { brick, spare } of handles) {
+      brick.disk.enter()
+      expect(sys.unlinkat(sys.AT_FDCWD, spare)).toBe(0)
+    }
+    await rig.pass(3000)
+
+    await write(1)
+    expect(await read(await newClient(), 1)).toBe('data')
+    expect(await read(rig.client(0), 2)).toBe('\0\0\0\0')
+    good(await rig.finish(other.writeFd(open, 'data', 4 * blockBytes - 4)))
+    const seek = { fd, offset: 4 * blockBytes - 4, what: Seek.DATA }
+    expect(good(await rig.finish(top.seek(ctx, seek))).offset).toBe(seek.offset)
+  },
+)

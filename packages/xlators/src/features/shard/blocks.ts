@@ -106,9 +106,11 @@ export class Blocks {
       block.fd.ref()
       const reply = await use(block.fd)
       block.fd.unref()
-      if (reply.ok || !isGone(reply)) return reply
+      const { gfid } = block.fd.inode
+      // If a lookup has just found the block again, only one replica lacks its name.
+      if (reply.ok ? gfid === missed || !isNameless(reply) : !isGone(reply)) return reply
       // Another client may have truncated the file.
-      missed = block.fd.inode.gfid
+      missed = gfid
       if (this.#cached.get(key) === block) this.#evict(key)
     }
     return failure(Errno.EIO)
@@ -278,6 +280,12 @@ export class Blocks {
       this.#indicesByBase.delete(block.base)
     block.fd.unref()
   }
+}
+
+/** A deleted block still serves calls if a daemon has it open, or if a power failure has kept its gfid handle. */
+function isNameless(reply: { ok: true; stat?: Iatt; poststat?: Iatt }): boolean {
+  const stat = reply.poststat ?? reply.stat
+  return stat?.isRegular === true && stat.nlink === 0
 }
 
 function keyOf(base: Gfid, index: number): string {

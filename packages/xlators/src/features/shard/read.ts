@@ -103,10 +103,17 @@ export async function seek(
   for (const piece of piecesOf(offset, size - offset, blockSize)) {
     const at = offset + piece.start
     if (++inspected > SEEK_BLOCKS_MAX) return { ok: true, offset: what === Seek.DATA ? at : size }
-    const reply = await onBlock(io, piece.index, false, (ctx, fd) =>
-      self.child.seek(ctx, { fd, offset: piece.offset, what }),
-    )
-    if (reply?.ok === false && reply.errno !== Errno.ENXIO) return reply
+    const found = await onBlock(io, piece.index, false, async (ctx, fd) => {
+      // Only its attributes show that a cached block has been deleted.
+      const [sought, inspection] = await Promise.all([
+        self.child.seek(ctx, { fd, offset: piece.offset, what }),
+        self.child.fstat(ctx, { fd }),
+      ])
+      if (!sought.ok && sought.errno !== Errno.ENXIO) return sought
+      return inspection.ok ? { ...inspection, sought } : inspection
+    })
+    if (found?.ok === false) return found
+    const reply = found?.sought
     if (reply?.ok !== true) {
       if (what === Seek.HOLE) return { ok: true, offset: at }
     } else if (reply.offset < piece.offset + piece.length) {
