@@ -63,6 +63,7 @@ export class Round {
     }
     const isCalm = this.#course === 'calm'
     pace.allow(isCalm ? 1.3 * OPERATIONS_MAX : OPERATIONS_MAX)
+    if (scenario.isYoung === true) pace.allow(1 + rng.integer(OPENING_OPERATIONS))
     pace.hurry(isCalm ? OPERATIONS_MAX : OPENING_OPERATIONS)
     await stage.sleep(rng.between(50, rng.pick([200, 1500])))
     const command = scenario.commands.length === 0 ? undefined : rng.pick(scenario.commands)

@@ -49,6 +49,8 @@ export interface Scenario {
   readonly isSpread: boolean
   /** The first files are clean and on the disks before any fault, and no fault replaces a disk. */
   readonly isSettled?: boolean
+  /** The first files are empty, and a round has only a few operations, so that faults meet the first use of a feature. */
+  readonly isYoung?: boolean
   /** The programs of each client. */
   readonly threads: number
   /** A blackout leaves the clients running. */
@@ -180,6 +182,7 @@ export function scenarioText(scenario: Scenario): string {
   const traits = [
     scenario.mount && `mounts with ${JSON.stringify(scenario.mount).replaceAll('"', '')}`,
     scenario.isAged && 'aged',
+    scenario.isYoung === true && 'young',
     scenario.isSpread && 'spread',
     scenario.threads > 1 && `${scenario.threads} threads`,
     Number.isFinite(scenario.socketBytes) && `sockets of ${scenario.socketBytes} bytes`,

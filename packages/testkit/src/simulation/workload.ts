@@ -132,7 +132,8 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
 
   /** Creates the directories and some synced files, so that the first operations have something to work on. */
   async populate(): Promise<void> {
-    const { directories, names, commands, operations, isAged, isSpread } = this.#options.scenario
+    const { directories, names, commands, operations, isAged, isSpread, isYoung } =
+      this.#options.scenario
     const parents = DIRECTORIES.flat().filter(path =>
       directories.some(each => each.startsWith(path)),
     )
@@ -141,7 +142,7 @@ export class Program implements Record<OperationName, () => Promise<unknown>> {
     const some = this.#rng.shuffled(paths).slice(0, OPEN_MAX)
     for (const path of [...some, ...(commands.length > 0 || isAged ? ARCHIVES : [])]) {
       await using handle = await this.#volume.open(path, O_RDWR | O_CREAT)
-      if (this.#rng.chance(0.7)) await this.#writeTo(handle)
+      if (isYoung !== true && this.#rng.chance(0.7)) await this.#writeTo(handle)
       await handle.sync()
     }
     for (const path of operations.includes('overwrite') ? TABLES : []) {

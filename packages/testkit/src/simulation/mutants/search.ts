@@ -92,7 +92,13 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
   [/a-hole/, ({ isSpread, plan }) => !isSpread && plan.sets > 1],
   [/a-hole/, ({ plan }) => 'performance.write-behind' in plan.volumeOptions],
   [/-loss$|no-error/, ({ isSpread }) => isSpread],
-  [/-loss$|hides-the-shards/, has('sparse-power')],
+  [/-loss$/, has('sparse-power')],
+  [/hides-the-shards/, has('young')],
+  [
+    /hides-the-shards/,
+    ({ plan, sparesClients }) =>
+      !sparesClients && !('cluster.lookup-optimize' in plan.volumeOptions),
+  ],
   [/vanished-block|hides-the-shards|no-error|the-reach/, ({ plan }) => plan.setSize === 1],
   [/no-error/, strikes('full')],
   [/no-error/, favours('write', 'create')],
@@ -182,6 +188,7 @@ const HARMS: readonly (readonly [RegExp, readonly Guarantee[]])[] = [
   [/displace/, ['availability']],
   [/the-reach|no-history/, ['convergence']],
   [/heal-info/, ['heal-info']],
+  [/drops-records/, [...DATA, 'availability']],
   // A block that outlives a truncate shows its old data, or outlives its file too.
   [/a-hole/, [...DATA, 'convergence']],
   [/-loss$|size-lock|hides-the-shards|no-error/, DATA],
