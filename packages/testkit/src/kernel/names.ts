@@ -250,7 +250,7 @@ export class Names {
     if (directory.isDead) fail(Errno.ENOENT)
     while (directory.lookups.has(name) || directory.children.has(name)) {
       await call.wait(
-        'reply',
+        'lookup',
         Promise.allSettled([directory.lookups.get(name) ?? Promise.resolve()]),
       )
       const inode = await this.#revalidate(call, entry, purpose)

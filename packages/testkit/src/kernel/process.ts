@@ -59,8 +59,8 @@ export interface Step {
 export type Tracer = <T extends object | void>(step: Step, run: () => Promise<T>) => Promise<T>
 
 export interface Wait {
-  /** The bridge's reply, a background slot, the lock of a directory or a file, or a page that is in use. */
-  readonly cause: 'reply' | 'slot' | 'directory' | 'file' | 'page'
+  /** The bridge's reply, a background slot, the lock of a directory or a file, a page that is in use, or another call's lookup. */
+  readonly cause: 'reply' | 'slot' | 'directory' | 'file' | 'page' | 'lookup'
   readonly from: number
   to: number
 }

@@ -25,7 +25,7 @@ const OVERDUE_MS = 5000
 /** Two waits that overlap for less are unrelated. */
 const SHARED_MS = 1000
 const NEVER = Number.POSITIVE_INFINITY
-const KERNEL_LOCKS: readonly Wait['cause'][] = ['directory', 'file', 'page']
+const KERNEL_LOCKS: readonly Wait['cause'][] = ['directory', 'file', 'page', 'lookup']
 const ENTRY_CHANGE = /^(link|unlink|rmdir|rename) /
 const CAUSES: Readonly<Record<Wait['cause'], string>> = {
   reply: 'a reply',
@@ -33,6 +33,7 @@ const CAUSES: Readonly<Record<Wait['cause'], string>> = {
   directory: "a directory's lock",
   file: "the file's lock",
   page: 'a page',
+  lookup: "another call's lookup",
 }
 
 export function judgeWaits(history: History): Finding[] {
