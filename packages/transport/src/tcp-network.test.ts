@@ -2,6 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { type Address, type Stream, type StreamHandler } from '@ashlar/core'
+import { WAIT_MS } from '@ashlar/testkit'
 import { afterEach, expect, test } from 'vitest'
 import { tcpNetwork } from './index.ts'
 
@@ -107,4 +108,23 @@ test('a connection that is reset before it is accepted is ignored', async () => 
   await expect.poll(() => heard).toContain('destroy')
   expect(heard).toBe('destroy')
   expect(peers).toMatchObject([{ host: '127.0.0.1' }])
+})
+
+test('a paused stream with a full socket notices that its peer has closed', async () => {
+  const network = tcpNetwork()
+  let accepted: Stream | undefined
+  let reason: string | undefined
+  const listener = await network.listen({ host: '127.0.0.1', port: 0 }, stream => {
+    accepted = stream
+    return { ...handler(() => {}), closed: why => (reason = why) }
+  })
+  cleanups.push(() => listener.close())
+  const stream: Stream = network.connect(
+    listener.address,
+    handler(() => stream.close()),
+  )
+  await expect.poll(() => accepted, { timeout: WAIT_MS }).toBeDefined()
+  accepted?.pause()
+  accepted?.write([Buffer.alloc(64 * 1024 * 1024)])
+  await expect.poll(() => reason, { timeout: WAIT_MS }).toMatch(/ECONNRESET|EPIPE/)
 })

@@ -64,3 +64,15 @@ it('repeats a SYN that a silent link has lost', async () => {
   for (let count = 0; count < 10; count++) await pass()
   expect(accepted).toHaveLength(1)
 })
+
+it('fails the blocked write of a paused end when its peer dies', async () => {
+  const { network, pass, accepted, connect } = await start()
+  network.bufferBytes = 4
+  const stream = await connect()
+  for (const end of [stream, accepted[0]]) end.pause()
+  accepted[0].write([Buffer.from('abcdefg')])
+  await pass()
+  network.died('client', true)
+  await pass()
+  expect(network.isHalfOpen('server')).toBe(false)
+})

@@ -9,7 +9,7 @@
  * - A link can be silent in one direction. It then makes no new connections either.
  * - A held connection is silent, while new ones on its link work.
  * - With `bufferBytes`, the kernels take only so much that the peer has not read. The process keeps the rest, and
- *   its close or death discards that.
+ *   its close or death discards that. The peer's close fails such a write, even if the process does not read.
  */
 
 import {
@@ -204,6 +204,7 @@ export class SimulatedNetwork {
     if (this.#isSilent(from)) this.probe(from)
     // A rebooted machine does not know the connection, and resets it.
     else if (peer.closed && this.#alive(peer.host)) this.#reset(from, 'read ECONNRESET')
+    else this.#failBlockedWrite(from)
   }
 
   #roomOf({ peer }: End): number {
@@ -245,6 +246,7 @@ export class SimulatedNetwork {
       end.peer.arriving.length = 0
       this.probe(end.peer)
     } else if (!end.peer.closed) this.#queue(end.peer, undefined, told)
+    this.#failBlockedWrite(end.peer)
   }
 
   /** Hands over everything whose time has come. */
@@ -269,6 +271,13 @@ export class SimulatedNetwork {
         if (this.#alive(end.host)) end.handler.closed(next.reason)
       } else if (this.#alive(end.host)) receive(end.handler, next.bytes)
     }
+    this.#failBlockedWrite(end)
+  }
+
+  /** A paused end does not read up to its peer's close. But the peer's kernel resets the connection. */
+  #failBlockedWrite(end: End): void {
+    if (!end.paused || end.unsent.length === 0 || this.#isDeaf(end)) return
+    if (end.arriving.some(({ bytes }) => bytes === undefined)) this.#reset(end, 'write EPIPE')
   }
 
   #isSilent({ host, peer, isHeld }: End): boolean {
