@@ -431,8 +431,7 @@ export class RpcClient {
         })
         this.#options.timingOut?.()
         // The calls fail now. When the network is back, their writes must not land on top of later ones.
-        // An idle client's notice must still arrive, so that the brick keeps its locks.
-        if (this.#pending.size > 0) connection.stream?.discardOnClose?.()
+        connection.stream?.discardOnClose?.()
         connection.close('ping-timeout')
         this.#lost('ping-timeout')
         return

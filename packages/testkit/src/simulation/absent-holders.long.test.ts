@@ -179,3 +179,37 @@ test('a migration delays no unlock while one brick waits for an earlier holder',
   expect(rebalancer.progress).toMatchObject({ state: 'completed', failures: 0, skipped: 0 })
   expect(rebalancer.progress.files).toBeGreaterThan(0)
 })
+
+test('an idle client keeps its lock through a partition that outlasts its ping timeout', async () => {
+  const { rig, share, query, link, write } = await start({
+    ...REPLICA,
+    timeouts: { 'ping-timeout': '2' },
+  })
+  await share(HOLDER)
+  await rig.pass(5000)
+  link('silent')
+  await rig.pass(8000)
+  expect(await query(RIVAL)).toBe(LockType.RDLCK)
+  expect(rig.cluster.reaches(rig.client(HOLDER), 0)).toBe(true)
+  link('good')
+  expect(await write(HOLDER)).toBe(0)
+})
+
+// docs/known-issues.md: the bricks get a reset, and no notice.
+test.fails('a busy client keeps its lock through such a partition', async () => {
+  const { rig, share, query, link, write, fds } = await start({
+    ...REPLICA,
+    timeouts: { 'ping-timeout': '2' },
+  })
+  const { volume } = rig.client(HOLDER)
+  await share(HOLDER)
+  await rig.pass(5000)
+  await rig.finish(volume.writeFd(fds[HOLDER], 'x'))
+  link('silent')
+  void volume.writeFd(fds[HOLDER], 'y')
+  await rig.pass(5500)
+  link('good')
+  await write(RIVAL)
+  await rig.pass(2500)
+  expect(await query(RIVAL)).toBe(LockType.RDLCK)
+})
