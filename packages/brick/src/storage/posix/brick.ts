@@ -272,21 +272,23 @@ export class Brick extends Tree {
   iattOf(gfid: Gfid, subject: Subject, stat: sys.Stat = this.stat): Iatt {
     const inode = this.self.inodes.find(gfid)
     if (inode !== undefined) return this.iatt(inode, subject, stat)
-    return buildIatt(stat, gfid, this.#readMdata(subject))
+    return buildIatt(stat, gfid, this.#readMdata(subject) ?? null)
   }
 
-  /** The stored times of an inode, read at most once. */
+  /** The stored times of an inode, cached once the disk has returned them. */
   mdata(inode: Inode, subject: Subject): Mdata | null {
     if (!this.self.options.ctime) return null
     const state = this.state(inode)
     if (state.mdata === undefined) state.mdata = this.#readMdata(subject)
-    return state.mdata
+    return state.mdata ?? null
   }
 
-  #readMdata(subject: Subject): Mdata | null {
+  /** Null if the object has no stored times, and undefined if they cannot be read now. */
+  #readMdata(subject: Subject): Mdata | null | undefined {
     if (!this.self.options.ctime) return null
     const value = this.xattrs.get(subject, MDATA_KEY)
-    return typeof value === 'number' ? null : (parseMdata(value) ?? null)
+    if (typeof value !== 'number') return parseMdata(value) ?? null
+    return value === -Errno.ENODATA ? null : undefined
   }
 
   /** A directory's attributes by gfid; empty if it is deleted. */
@@ -397,7 +399,7 @@ export class Brick extends Tree {
           ? this.#timesPath(gfid, { ...unknownInode(), directory })
           : this.handles.currentPath(gfid)
       if (typeof path === 'number') continue
-      const stored = this.#readMdata(path)
+      const stored = this.#readMdata(path) ?? null
       if (stored !== null && !isChangedLater(mdata, stored)) continue
       const result = this.xattrs.set(path, MDATA_KEY, printMdata(mdata), 0)
       if (isUnstored(result)) this.#reportLostTimes(gfid, result)

@@ -6,6 +6,7 @@ import { errnoOf, good, scratchParent, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Brick } from './brick.ts'
 import { posix } from './index.ts'
+import { freshMdata, MDATA_KEY, printMdata } from './mdata.ts'
 import { trustedSpace, UserSpace, type XattrSpace } from './xattr-space.ts'
 
 const BLAME = 'trusted.afr.gv0-client-1'
@@ -77,4 +78,15 @@ it('fails an fstat that cannot reach the xattrs through the gfid handle', async 
   const fd = await volume.open('/f')
   vi.spyOn(Brick.prototype, 'object').mockReturnValue(-Errno.EIO)
   expect(errnoOf(await volume.top.fstat(volume.ctx, { fd, xdata }))).toBe(Errno.EIO)
+})
+
+it('returns the stored times again when the disk has recovered', async () => {
+  const { top, ctx } = volume
+  const loc = await volume.loc('/f')
+  const dict = new Dict().setBytes(MDATA_KEY, printMdata(freshMdata({ sec: 1000, nsec: 0 })))
+  unreadable = MDATA_KEY
+  good(await top.setxattr(ctx, { loc, dict, flags: 0 }))
+  await top.stat(ctx, { loc })
+  unreadable = undefined
+  expect(good(await top.stat(ctx, { loc })).stat.mtime).toBe(1000)
 })
