@@ -70,8 +70,8 @@ export class Session {
   /** It has lost the locks of replicate or disperse, and has not acknowledged that yet. */
   fenced = false
   fences = 0
-  /** Its last internal lock was not that of a heal. A client's first lock may still be waiting on another brick. */
-  locksForApplication: boolean
+  /** It only heals. Any other client may have an application's lock request waiting on another brick. */
+  readonly isHealer: boolean
   /** Number of pending lock requests. */
   waiting = 0
   /** Length of those requests together. */
@@ -105,7 +105,7 @@ export class Session {
     this.rootGfid = options.rootGfid
     this.processName = options.processName
     this.#priority = BACKGROUND_PROCESSES.get(options.processName)
-    this.locksForApplication = this.#priority !== 'heal'
+    this.isHealer = this.#priority === 'heal'
     this.announcedName = options.announcedName
     this.announcedFingerprint = options.announcedFingerprint
     this.version = options.version

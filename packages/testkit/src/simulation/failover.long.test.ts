@@ -321,32 +321,39 @@ it('gives up on a frozen brick after the ping timeout, also without failover', a
   await heals()
 })
 
-it('fences a silent client for a heal that a new client waits for on another brick', async () => {
-  const { cluster, one, pass, finish, timeline } = await start(REPLICA)
-  const lock = async ({ volume }, index, type) => {
-    const { inodes } = volume.graph
-    const loc = inodeLoc(inodes.ref(inodes.link(inodes.create(), stat)))
-    const pid = volume === one.host.volume ? 1 : SpecialPid.SELF_HEALD
-    const flock = { type, whence: 0, start: 0n, len: 0n, pid, lkOwner: 'owner' }
-    const request = { domain: 'gv0-replicate-0', loc, command: LockCommand.SETLKW, flock }
-    const brick = volume.graph.xlator(cluster.childName(index))
-    good(await brick.inodelk({ ...volume.ctx, pid, lkOwner: 'owner' }, request))
-  }
-  const stat = await finish(one.host.volume.stat('/f'))
-  const { healer } = cluster
-  const { volume } = await cluster.addClient()
-  await finish(lock(one.host, 1, LockType.WRLCK))
-  one.link('silent')
-  await finish(lock(healer, 0, LockType.WRLCK))
-  void lock(healer, 1, LockType.WRLCK).then(() =>
-    Promise.all([0, 1].map(index => lock(healer, index, LockType.UNLCK))),
-  )
-  await pass(200)
-  const began = timeline.now
-  const fd = await finish(volume.open('/f', OpenFlag.RDWR | OpenFlag.APPEND))
-  good(await finish(volume.writeFd(fd, 'new')))
-  expect(timeline.now - began).toBeLessThan(5000)
-})
+it.each(['new', 'healing'])(
+  'fences a silent client for a heal that a %s client waits for on another brick',
+  async kind => {
+    const { cluster, one, pass, finish, timeline } = await start(REPLICA)
+    const lock = async ({ volume }, index, type, domain = 'gv0-replicate-0') => {
+      const { inodes } = volume.graph
+      const loc = inodeLoc(inodes.ref(inodes.link(inodes.create(), stat)))
+      const pid = volume === one.host.volume ? 1 : SpecialPid.SELF_HEALD
+      const flock = { type, whence: 0, start: 0n, len: 0n, pid, lkOwner: 'owner' }
+      const request = { domain, loc, command: LockCommand.SETLKW, flock }
+      const brick = volume.graph.xlator(cluster.childName(index))
+      good(await brick.inodelk({ ...volume.ctx, pid, lkOwner: 'owner' }, request))
+    }
+    const stat = await finish(one.host.volume.stat('/f'))
+    const { healer } = cluster
+    const { volume } = await cluster.addClient()
+    await finish(lock(one.host, 1, LockType.WRLCK))
+    one.link('silent')
+    await finish(lock(healer, 0, LockType.WRLCK))
+    void lock(healer, 1, LockType.WRLCK).then(() =>
+      Promise.all([0, 1].map(index => lock(healer, index, LockType.UNLCK))),
+    )
+    await pass(200)
+    const began = timeline.now
+    const fd = await finish(volume.open('/f', OpenFlag.RDWR | OpenFlag.APPEND))
+    const writing = volume.writeFd(fd, 'new')
+    await pass(100)
+    if (kind === 'healing')
+      await finish(lock({ volume }, 1, LockType.WRLCK, 'gv0-replicate-0:self-heal'))
+    good(await finish(writing))
+    expect(timeline.now - began).toBeLessThan(5000)
+  },
+)
 
 it('lets no late write undo a heal', async () => {
   const { cluster, one, other, pass, finish } = await start(REPLICA)

@@ -124,12 +124,7 @@ export class Liveness {
 
   /** Call before a fop, or a step of a compound, runs. */
   running(session: Session, row: AnyProcedure, args: unknown, credential: Credential): void {
-    // An application's lookup waits for the heal of its name.
-    const isNameLock = row === P.ENTRYLK && session.processName !== 'glustershd'
-    if (LOCKS.has(row)) {
-      session.locksForApplication = isNameLock || !session.isHealing(credential)
-      this.#noteLock(session)
-    }
+    if (LOCKS.has(row)) this.#noteLock(session)
     if (HEAL_STEPS.has(row) && session.isHealing(credential))
       this.heals.note(session.inward((args as { gfid: Gfid }).gfid), session.client)
   }
@@ -171,7 +166,7 @@ export class Liveness {
     else this.#watched.set(session, { activity: -1, silentMs: 0, asked: false, lockedAt })
     if (testsDisk === 0) return
     this.#hooks.disk?.test()
-    if (session.locksForApplication) this.#clientWaitedAt = this.#self.env.clock.monotonic()
+    if (!session.isHealer) this.#clientWaitedAt = this.#self.env.clock.monotonic()
   }
 
   #pulse(): Pulse {
