@@ -27,6 +27,8 @@ const RETRY_FIRST_MS = 50
 const RETRY_MAX_MS = 2000
 /** A new graph waits this long for a comparison, and then starts without the brick. */
 const START_MS_MAX = 5000
+/** A hung brick accepts a connection, and its handshake would hold a new graph up until the ping timeout. */
+const HANDSHAKE_MS_MAX = 10_000
 /** Another client does the comparison, or a disconnect restarts it. */
 const EXPECTED: ReadonlySet<Errno> = new Set([Errno.EAGAIN, Errno.EPERM, Errno.ENOTCONN])
 
@@ -50,6 +52,7 @@ export class Admission {
   #stopped = false
   #retry: Timer | undefined
   #start: Timer | undefined
+  #handshakes: Timer | undefined
   readonly #backoff = new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
   #problem: string | undefined
 
@@ -81,6 +84,7 @@ export class Admission {
     this.#stopped = true
     this.#retry?.cancel()
     this.#start?.cancel()
+    this.#handshakes?.cancel()
   }
 
   /** Adds the root to the `heal info` of each brick that was catching up when `read` began. */
@@ -101,7 +105,19 @@ export class Admission {
   #changed(brick: ChildMask): void {
     this.#heard |= brick
     this.#backoff.reset()
+    this.#limitHandshakes()
     this.#wake()
+  }
+
+  /** A brick that has not replied yet counts as down until it does, if the set can do without it. */
+  #limitHandshakes(): void {
+    const set = this.#set
+    this.#handshakes?.cancel()
+    if (this.#stopped || this.#heard === set.all || !set.suffices(set.up | set.arriving)) return
+    this.#handshakes = set.env.clock.after(HANDSHAKE_MS_MAX, () => {
+      for (const index of indices(without(set.all, this.#heard)))
+        this.disconnected(set.child(index))
+    })
   }
 
   #wake(): void {
