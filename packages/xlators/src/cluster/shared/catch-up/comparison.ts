@@ -14,6 +14,7 @@ import {
   type Gfid,
   GFID_BYTES,
   gfidFromBytes,
+  gfidText,
   type Inode,
   inodeLoc,
   isAtLimit,
@@ -40,7 +41,7 @@ import {
 } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { HEAL_CTX } from '../heal/context.ts'
-import { evenIfNameless } from '../heal/nameless.ts'
+import { evenIfNameless, setOrphansAside } from '../heal/nameless.ts'
 import { syncBricks } from '../heal/sync.ts'
 import { failuresIn, type Lookups, succeeded, whose } from '../replies.ts'
 import { type BrickStanding, type Doubt, doubtOf } from './doubts.ts'
@@ -224,6 +225,7 @@ export class Comparison {
           const found = lookups[first(succeeded(lookups))] as LookupReply | undefined
           if (found === undefined) return undefined
           inode.type ||= found.stat.type
+          if (isLeftover(set, lookups, due)) return this.#setAside(inode, succeeded(lookups))
           return this.#rules.mark(inode, lookups, due)
         }),
       )
@@ -232,6 +234,26 @@ export class Comparison {
       for (const inode of inodes) table.unref(inode)
     }
   }
+
+  /** An orphaned handle only keeps space and shards allocated, so a failure does not keep its brick out. */
+  async #setAside(inode: Inode, holders: ChildMask): Promise<undefined> {
+    const result = await setOrphansAside(this.#set, inode, holders)
+    if (result === 'gone') return
+    const fields = { gfid: gfidText(inode.gfid), errno: result.errno }
+    this.#set.env.log.warning('an orphaned handle cannot be set aside', fields)
+  }
+}
+
+/** True for a file that a quorum has freed, and that only doubted bricks have, without a name. No heal would visit it. */
+function isLeftover(set: ChildSet, lookups: Lookups, due: readonly Doubt[]): boolean {
+  const doubted = where(set.count, index => due.some(({ brick }) => brick === index))
+  const nameless = whose(
+    lookups,
+    doubted,
+    reply => reply.ok && reply.stat.isRegular && reply.stat.nlink === 0,
+  )
+  const freed = whose(lookups, without(set.all, doubted), reply => !reply.ok && isGone(reply))
+  return (nameless | freed) === set.all && set.suffices(freed)
 }
 
 function isDisconnect(replies: readonly ({ readonly ok: boolean } | undefined)[]): boolean {

@@ -120,7 +120,7 @@ export async function createOnSinks(
 }
 
 /** A power failure can keep a deleted file's handle without its name. A brick frees any other nameless file itself. */
-async function setOrphansAside(
+export async function setOrphansAside(
   set: ChildSet,
   { gfid }: Inode,
   holders: ChildMask,
