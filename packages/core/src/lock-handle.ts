@@ -44,6 +44,8 @@ export interface LockQuorum {
   readonly isShort: boolean
   /** Releases what such bricks have left of the lock. */
   beginExtension(): Promise<LockExtension>
+  /** The set is releasing the lock. */
+  released(): void
 }
 
 export interface LockExtension {
@@ -91,6 +93,7 @@ export class LockHandle {
 
   /** A set is releasing a lock. */
   released(key: string): void {
+    for (const quorum of this.#quorums) if (quorum.key === key) quorum.released()
     this.#quorums = this.#quorums.filter(quorum => quorum.key !== key)
   }
 

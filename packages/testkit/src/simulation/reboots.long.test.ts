@@ -5,6 +5,7 @@ import {
   EntrylkCommand,
   EntrylkType,
   Errno,
+  gfidText,
   LockCommand,
   LockType,
   OpenFlag,
@@ -12,6 +13,7 @@ import {
 } from '@ashlar/core'
 import { ChangeKind, countersOf, encodeCounters } from '@ashlar/formats'
 import { healVolfile } from '@ashlar/glusterd/volumes'
+import { AT_FDCWD, existsSync, unlinkat } from '@ashlar/sys/model'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { healersOf } from './cluster.ts'
@@ -82,6 +84,69 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     await rig.pass(1000)
     cluster.network.set(name, 'brick-0', 'good')
     good(await rig.finish(creating))
+  })
+
+  it("delays a stop until a brick that is back has a rename's locks", async () => {
+    const rig = await DirectedVolume.start({ ...plan, sets: 2 })
+    const { cluster } = rig
+    const { volume, name } = rig.client(0)
+    const each = (bricks, action) =>
+      rig.finish(Promise.all(bricks.map(at => action(cluster.brick(at)))))
+    await each([0, 3], brick => cluster.network.set(name, brick.name, 'cut'))
+    await rig.pass(1500)
+    await rig.finish(volume.write('/tmp', 'new'))
+    await rig.pass(1500)
+    let isLocking = false
+    cluster.network.filter = (_from, _to, bytes) => {
+      isLocking ||= bytes.includes('dht.entry.sync')
+      return true
+    }
+    const renaming = volume.rename('/tmp', '/f')
+    expect(await cluster.timeline.run(cluster.timeline.now + 100, () => isLocking)).toBe(true)
+    await each([0, 3], brick => cluster.network.set(name, brick.name, 'good'))
+    await each([1, 4], brick => cluster.shutDown(brick))
+    await rig.pass(3000)
+    for (const index of [1, 4]) await cluster.startBrick(index)
+    good(await rig.finish(renaming))
+    expect(await rig.finish(volume.read('/f'))).toBe('new')
+  })
+
+  it('starts a graph without a hung brick, and uses that brick when it replies', async () => {
+    const rig = await DirectedVolume.start({ ...plan, sets: 2, timeouts: { 'ping-timeout': '42' } })
+    const { cluster } = rig
+    cluster.stopClient(cluster.healer, true)
+    good(await rig.finish(rig.client(0).volume.mkdir('/clean')))
+    await rig.pass(3000)
+    cluster.brick(0).pausedUntil = cluster.timeline.now + 20_000
+    const { volume } = await cluster.addClient()
+    await rig.pass(11_000)
+    good(await rig.finish(volume.mkdir('/d')))
+    good(await rig.finish(volume.rmdir('/d')))
+    await rig.pass(11_000)
+    good(await rig.finish(volume.mkdir('/clean/e')))
+    cluster.brick(0).disk.enter()
+    expect(existsSync(`${cluster.brick(0).path}/clean/e`)).toBe(true)
+  })
+
+  it('sets aside the handle of a deleted file that a power failure has kept', async () => {
+    const rig = await DirectedVolume.start(plan)
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    const { disk, path } = cluster.brick(0)
+    await rig.finish(volume.write('/f', 'old'))
+    const gfid = gfidText((await rig.finish(volume.stat('/f'))).gfid)
+    const handle = `${path}/.glusterfs/${gfid.slice(0, 2)}/${gfid.slice(2, 4)}/${gfid}`
+    await rig.pass(3000)
+    disk.enter()
+    expect(unlinkat(AT_FDCWD, `${path}/f`)).toBe(0)
+    disk.files.syncAll()
+    expect(existsSync(handle)).toBe(true)
+    cluster.stopBrick(0, true)
+    good(await rig.finish(volume.unlink('/f')))
+    await cluster.startBrick(0)
+    await rig.pass(20_000)
+    disk.enter()
+    expect(existsSync(handle)).toBe(false)
   })
 
   it('lets a deleted open file wait for the brick that it needs', async () => {

@@ -6,6 +6,7 @@ import {
   type Ctx,
   delay,
   type Dict,
+  extendGuard,
   type Gfid,
   hasLostLock,
   inodeLoc,
@@ -161,6 +162,8 @@ export class Failover {
     for (const backoff = new Backoff(PAUSE_FIRST_MS, CHECKED_MS); !this.hasGivenUp(ctx); ) {
       // A change in progress can make the replies differ, and a heal can make the brick unnecessary.
       await this.absences.change(backoff.next())
+      // A brick that is back must hold the caller's locks before another stops. A lock request names no inode.
+      if (this.#stopping !== NO_CHILDREN && gfids.length > 0) await extendGuard(ctx)
       if (await this.isReady(gfids, use)) break
     }
     return true
@@ -239,7 +242,7 @@ export class Failover {
     return `${this.#set.generation} ${bricks} ${use} ${gfid}`
   }
 
-  /** Resolves when no change in flight needs the brick. New ones that do wait until it is back. */
+  /** Resolves when no change in flight, and no lock of a translator above, needs the brick. New changes that do wait until it is back. */
   async #letStop(index: number): Promise<void> {
     const set = this.#set
     const { losses } = set
@@ -249,8 +252,10 @@ export class Failover {
     set.env.clock.after(STOPPING_MS_MAX, () => {
       if (isUp()) this.#stopping = without(this.#stopping, only(index))
     })
-    while (isUp() && has(this.#stopping, index) && this.changes.size > 0 && !this.#stopped) {
-      if (await this.#sufficesForChanges(without(set.up, this.#leaving))) return
+    while (isUp() && has(this.#stopping, index) && !this.#stopped) {
+      const isSpare =
+        this.changes.size === 0 || (await this.#sufficesForChanges(without(set.up, this.#leaving)))
+      if (isSpare && ![...set.partialLocks].some(lock => lock.needs(this.#leaving))) return
       await delay(set.env.clock, PAUSE_FIRST_MS)
     }
   }
