@@ -51,6 +51,8 @@ export interface Scenario {
   readonly isSettled?: boolean
   /** The first files are empty, and a round has only a few operations, so that faults meet the first use of a feature. */
   readonly isYoung?: boolean
+  /** A new reader opens files by their names before it lists anything, because a listing repairs directories. */
+  readonly opensFirst: boolean
   /** The programs of each client. */
   readonly threads: number
   /** A blackout leaves the clients running. */
@@ -172,7 +174,8 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
   const isImpatient = bare.setSize > 1 && length !== 'short' && rng.chance(0.3)
   const options = { ...bare.options, ...(isImpatient && { 'absent-brick-timeout': '15' }) }
   const plan = { ...drawn.plan, options, remounts }
-  return { ...drawn, plan, isSpread, threads, takesOneClient, ...row.traits }
+  const opensFirst = row.traits?.isYoung === true || rng.chance(0.25)
+  return { ...drawn, plan, opensFirst, isSpread, threads, takesOneClient, ...row.traits }
 }
 
 export function scenarioText(scenario: Scenario): string {

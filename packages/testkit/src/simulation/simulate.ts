@@ -16,7 +16,7 @@ import type { Shape } from './shapes.ts'
 import { keepSpareTree } from './snapshot.ts'
 import { Stage } from './stage.ts'
 import { differences, differingData, heldLocks } from './stored.ts'
-import { readTree } from './workload.ts'
+import { readPath, readTree } from './workload.ts'
 
 /** Of simulated time. */
 const RUN_MS_MAX = 2 * 3_600_000
@@ -154,6 +154,10 @@ class Run {
     const stage = this.#stage
     stage.note('a new client reads everything')
     const reader = await stage.connect()
+    const { directories, names, opensFirst } = stage.scenario
+    for (const directory of opensFirst ? directories : [])
+      for (const name of names)
+        await readPath(reader.process.session, stage.cells, `${directory}/${name}`)
     await readTree(reader.process.session, stage.cells)
     await reader.process.stop()
     stage.cluster.stopClient(reader, true)

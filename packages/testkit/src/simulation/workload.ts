@@ -582,12 +582,16 @@ export async function readTree(session: Session, cells: Cells, directory = ''): 
     if (entry.isDirectory()) await readTree(session, cells, path)
     else if (entry.isSymbolicLink()) await volume.readlink(path).catch(unlessFsError)
     else {
-      const handle = await volume.open(path, O_RDONLY).catch(unlessFsError)
-      if (handle !== undefined) await readCells(handle, cells, 0).catch(unlessFsError)
-      await handle?.close()
+      await readPath(session, cells, path)
       await volume.xattrs.get(path, XATTR).catch(unlessFsError)
     }
   }
+}
+
+export async function readPath(session: Session, cells: Cells, path: string): Promise<void> {
+  const handle = await libraryOf(session).open(path, O_RDONLY).catch(unlessFsError)
+  if (handle !== undefined) await readCells(handle, cells, 0).catch(unlessFsError)
+  await handle?.close()
 }
 
 async function readCells(handle: Handle, cells: Cells, first: number): Promise<void> {
