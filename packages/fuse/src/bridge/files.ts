@@ -15,7 +15,7 @@ import {
 import type { Ledger } from './succession/ledger.ts'
 import type { DirectoryStream } from './directory-stream.ts'
 import type { LeafOrder } from './listing-offsets.ts'
-import type { Node } from './nodes.ts'
+import { foldGfid, type Node } from './nodes.ts'
 import type { ReopenState } from './succession/saved-mount.ts'
 
 export interface OpenFile {
@@ -43,6 +43,8 @@ export interface OpenFile {
   stream: DirectoryStream | undefined
   /** After a graph switch: the leaves for which the kernel's next offset is encoded. */
   listedOn: LeafOrder | undefined
+  /** A new graph knows no name of the file. This is its `directoryKeyOf` on the previous graph, or 0. */
+  directoryKey: number
   /** The locks to reacquire after a graph switch. */
   readonly locks: HeldLocks
 }
@@ -59,6 +61,12 @@ export function dependsOnPages({ fds }: Inode): boolean {
 /** The error that the file's next fsync will report. */
 export function pendingError({ fd }: OpenFile): Errno | undefined {
   return fd.writeError?.errno ?? (fd.writesLost ? Errno.EIO : undefined)
+}
+
+/** The folded gfid of the file's directory, which fits the ledger. 0 if it is unknown. */
+export function directoryKeyOf({ node, directoryKey }: OpenFile): number {
+  const parent = node.inode.firstDentry?.parent
+  return parent === undefined ? directoryKey : foldGfid(parent.gfid)
 }
 
 export class FileTable {
@@ -91,6 +99,7 @@ export class FileTable {
       damaged: false,
       stream: undefined,
       listedOn: undefined,
+      directoryKey: 0,
       locks: new HeldLocks(),
     }
     this.#byHandle.set(file.handle, file)

@@ -27,7 +27,7 @@ import {
   type Reply,
   ROOT_CTX,
 } from '@ashlar/core'
-import { isWritable, type OpenFile, pendingError } from './files.ts'
+import { directoryKeyOf, isWritable, type OpenFile, pendingError } from './files.ts'
 import { leafOrder } from './listing-offsets.ts'
 import type { Node } from './nodes.ts'
 import type { BridgeState } from './state.ts'
@@ -57,6 +57,7 @@ export async function moveToGraph(state: BridgeState, next: Graph): Promise<Fd[]
 
 async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
   const old = state.graph
+  for (const file of state.files) file.directoryKey = directoryKeyOf(file)
   state.graph = next
   state.switched = true
   state.nodes.rebind(state.nodes.root, next.inodes.root)

@@ -42,7 +42,7 @@ const HARMLESS = new Set<number>([
   Errno.ENOSYS,
 ])
 
-/** Maximum number of dentries that `shareDirectories` expires per directory. */
+/** Maximum number of dentries that `shareDirectory` expires. */
 const SHARED_NAMES_MAX = 1000
 /** Maximum number of nodes that are evicted at a time. */
 const EVICTED_NODES_MAX = 1024
@@ -117,19 +117,16 @@ export class Invalidations {
   }
 
   /**
-   * Turns off dentry caching in the parents of a locked file, and resolves when their cached
+   * Turns off dentry caching in the directory of a locked file, and resolves when its cached
    * dentries have expired. Programs that lock a file create and remove others next to it, such
    * as a database journal. Dentries beyond `SHARED_NAMES_MAX` expire by their timeout.
    */
-  async shareDirectories(node: Node): Promise<void> {
-    for (const { parent } of node.inode.dentries) {
-      const directory = this.#nodes.find(parent.gfid)
-      if (directory === undefined || directory.shared) continue
-      directory.shared = true
-      this.#nodes.record(directory)
-      const names = [...parent.children.keys()].slice(0, SHARED_NAMES_MAX)
-      await this.expireNames(directory, names)
-    }
+  async shareDirectory(directory: Node): Promise<void> {
+    if (directory.shared) return
+    directory.shared = true
+    this.#nodes.record(directory)
+    const names = [...directory.inode.children.keys()].slice(0, SHARED_NAMES_MAX)
+    await this.expireNames(directory, names)
   }
 
   /** Expires a dentry. For one that the current request uses, this takes effect after the reply. */

@@ -20,6 +20,7 @@ import { INTERRUPT_IN, LK_IN, LK_OUT } from '../protocol/table.ts'
 import type { OpenFile } from './files.ts'
 import { onCurrentGraph } from './graph-switch.ts'
 import type { RunningRequest } from './late-grants.ts'
+import { foldGfid, type Node } from './nodes.ts'
 import type { Request } from './request.ts'
 import type { BridgeState, Waiting } from './state.ts'
 
@@ -148,15 +149,25 @@ async function replyGranted(
   if (flock.type !== LockType.UNLCK) {
     state.invalidating += 1
     state.cache.changedHere(file.node)
-    await state.invalidations.shareDirectories(file.node)
-    for (const { parent } of file.node.inode.dentries) {
-      const directory = state.nodes.find(parent.gfid)
-      if (directory !== undefined) await state.cache.revokeNames(directory)
+    for (const directory of directoriesOf(state, file)) {
+      await state.invalidations.shareDirectory(directory)
+      await state.cache.revokeNames(directory)
     }
+    // They stay shared, so the next lock needs no search.
+    file.directoryKey = 0
     await state.invalidations.dataNow(file.node)
     state.invalidating -= 1
   }
   state.ok(request)
+}
+
+function directoriesOf({ nodes }: BridgeState, { node, directoryKey }: OpenFile): Node[] {
+  const { dentries } = node.inode
+  if (dentries.size > 0 || directoryKey === 0)
+    return [...dentries].flatMap(({ parent }) => nodes.find(parent.gfid) ?? [])
+  return [...nodes].filter(
+    ({ inode, gfid }) => inode.isDirectory && foldGfid(gfid) === directoryKey,
+  )
 }
 
 /**

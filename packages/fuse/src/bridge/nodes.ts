@@ -62,7 +62,11 @@ export interface Node {
  * Never 0, which the root, the virtual nodes and the handles of earlier releases have.
  */
 export function generationOf({ id, gfid }: Node): number {
-  if (id === ROOT_NODEID) return 0
+  return id === ROOT_NODEID ? 0 : foldGfid(gfid)
+}
+
+/** 32 bits, and never 0. */
+export function foldGfid(gfid: Gfid): number {
   let folded = 0
   for (let i = 0; i < gfid.length; i++) folded ^= gfid.charCodeAt(i) << (8 * (i % 4))
   return folded >>> 0 || 1

@@ -1,6 +1,6 @@
 /** Directed tests of the faults that seeds have found in the FUSE bridge. */
 
-import { Errno, failure, OpenFlag, SetAttr } from '@ashlar/core'
+import { Errno, failure, LockCommand, LockType, OpenFlag, SetAttr } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
@@ -14,7 +14,7 @@ const { CREAT, RDWR } = OpenFlag
 const DATA = Buffer.from('data')
 
 /** One brick with the default caches. A program on each of two mounts has opened `/f`, under the same descriptor. */
-async function start(changes = {}) {
+async function start(changes = {}, options = {}) {
   const plan = {
     ...makePlan(1, { shape: 'distribute' }),
     sets: 1,
@@ -23,7 +23,7 @@ async function start(changes = {}) {
     timeouts: {},
   }
   const rig = await DirectedVolume.start({ ...plan, ...changes })
-  const [client, other] = [await rig.mount(), await rig.mount()]
+  const [client, other] = [await rig.mount(options), await rig.mount()]
   const [local, remote] = [client, other].map(({ mount }) => new Task(mount.kernel))
   const fd = await rig.finish(local.open('/f', RDWR | CREAT))
   await rig.finish(remote.open('/f', RDWR))
@@ -228,3 +228,26 @@ test('a sync reports a write that a power failure has undone just before a hando
   await rig.pass(5000)
   expect(await rig.finish(outcomeOf(local.fsync(fd)))).toBe(Errno.EIO)
 })
+
+test.each(['a handover', 'a graph switch'])(
+  "the first lock after %s shows that another client has removed the file's journal",
+  async move => {
+    // With these options the mount gets no notifications.
+    const { rig, cluster, client, local, remote, fd } = await start(
+      {},
+      { attributeTimeout: 1, entryTimeout: 1 },
+    )
+    await rig.finish(remote.close(await rig.finish(remote.open('/journal', RDWR | CREAT))))
+    if (move === 'a handover') expect(await rig.finish(client.mount.handOver())).toBeUndefined()
+    else {
+      cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
+      await rig.finish(cluster.update(client))
+    }
+    await rig.pass(5000)
+    await rig.finish(local.stat('/journal'))
+    await rig.finish(remote.unlink('/journal'))
+    const range = { type: LockType.WRLCK, start: 0n, len: 0n }
+    await rig.finish(local.fcntl(fd, LockCommand.SETLK, range))
+    expect(await rig.finish(outcomeOf(local.stat('/journal')))).toBe(Errno.ENOENT)
+  },
+)

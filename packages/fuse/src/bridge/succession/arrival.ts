@@ -166,6 +166,7 @@ export class Arrival {
     const file = files.add(node, fd, { ...ROOT_CTX, ...opener, groups }, handle)
     file.reopenState = rest.reopenState
     file.listedOn = rest.listedOn
+    file.directoryKey = rest.directoryKey ?? 0
     file.damaged = rest.damaged
     for (const lock of locks)
       files.granted(file, { ...lock, start: BigInt(lock.start), len: BigInt(lock.len) })

@@ -1,7 +1,7 @@
 /** Departure: the predecessor's side of one handover. It ends with `cancel` or `commit`. */
 
 import { Errno, failure, forEachConcurrently, ROOT_CTX } from '@ashlar/core'
-import { type OpenFile, pendingError } from '../files.ts'
+import { directoryKeyOf, type OpenFile, pendingError } from '../files.ts'
 import {
   dependsOnLocks,
   flushWrites,
@@ -172,6 +172,7 @@ function saveFile(file: OpenFile): SavedFile {
     damaged,
     writeError: pendingError(file),
     listedOn: file.listedOn,
+    directoryKey: directoryKeyOf(file),
     locks: locks.map(lock => ({ ...lock, start: String(lock.start), len: String(lock.len) })),
   }
 }

@@ -7,7 +7,7 @@
 
 import type { Gfid } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { isWritable, type OpenFile, pendingError } from '../files.ts'
+import { directoryKeyOf, isWritable, type OpenFile, pendingError } from '../files.ts'
 import { Request } from '../request.ts'
 import type { Session } from '../session.ts'
 import { MountError } from '../../mount.ts'
@@ -35,7 +35,16 @@ const Header = {
   RESENT: 8,
 } as const
 const NodeAt = { LOOKUPS: 8, MODE: 16, UID: 20, GID: 24, MARKS: 28, GFID: 32, END: 48 } as const
-const FileAt = { NODEID: 8, FLAGS: 16, PID: 20, UID: 24, GID: 28, MARKS: 32, END: 40 } as const
+const FileAt = {
+  NODEID: 8,
+  FLAGS: 16,
+  PID: 20,
+  UID: 24,
+  GID: 28,
+  MARKS: 32,
+  DIRECTORY: 36,
+  END: 40,
+} as const
 /** A request that changes nothing fits, with a name of 255 bytes. */
 const RequestAt = { MESSAGE: 8, END: 320 } as const
 const FileMark = { UNFLUSHED: 1, HOLDS_LOCKS: 2, DAMAGED: 4, LOST: 8, OLD_OFFSET: 16 } as const
@@ -239,10 +248,11 @@ function writeFile(view: DataView, at: number, file: OpenFile): void {
   view.setInt32(at + FileAt.PID, file.opener.pid, true)
   view.setUint32(at + FileAt.UID, file.opener.uid, true)
   view.setUint32(at + FileAt.GID, file.opener.gid, true)
+  view.setUint32(at + FileAt.DIRECTORY, directoryKeyOf(file), true)
   view.setUint32(at + FileAt.MARKS, marks, true)
 }
 
-type FileRecord = Pick<SavedFile, 'handle' | 'nodeid' | 'flags' | 'opener'> & {
+type FileRecord = Pick<SavedFile, 'handle' | 'nodeid' | 'flags' | 'opener' | 'directoryKey'> & {
   readonly marks: number
 }
 
@@ -257,6 +267,7 @@ function readFile(view: DataView, at: number, handle: number): FileRecord {
       gid: view.getUint32(at + FileAt.GID, true),
       groups: [],
     },
+    directoryKey: view.getUint32(at + FileAt.DIRECTORY, true),
     marks: view.getUint32(at + FileAt.MARKS, true),
   }
 }

@@ -42,6 +42,7 @@ export interface SavedFile {
   readonly damaged: boolean
   readonly writeError?: Errno | undefined
   readonly listedOn?: LeafOrder | undefined
+  readonly directoryKey?: number
   readonly locks: readonly SavedLock[]
 }
 

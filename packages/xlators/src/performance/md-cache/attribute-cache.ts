@@ -55,6 +55,8 @@ export class AttributeCache {
   readonly #wanted = new Set<string>()
   /** Time of the last brick disconnect. Older entries are invalid. */
   #downAt = -Infinity
+  /** When a file without a known directory was last locked, as after a graph switch. All older dentries are invalid. */
+  #lockedAt = -Infinity
   readonly #listings: ListingCache
   readonly #gate: ReplyGate
 
@@ -139,7 +141,7 @@ export class AttributeCache {
   /** Dentries of the directory cached after the returned time are fresh. */
   namesSince(directory: Inode): number {
     const lockedAt = this.#key.get(directory)?.lockedAt ?? -Infinity
-    return Math.max(this.#since(this.#now()), lockedAt)
+    return Math.max(this.#since(this.#now()), lockedAt, this.#lockedAt)
   }
 
   // Read-only fops.
@@ -219,6 +221,7 @@ export class AttributeCache {
   locked(inode: Inode): void {
     this.#of(inode).invalidate()
     const now = this.#now()
+    if (inode.dentries.size === 0) this.#lockedAt = now
     for (const { parent } of inode.dentries) this.#of(parent).lockedAt = now
   }
 
