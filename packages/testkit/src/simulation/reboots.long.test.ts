@@ -2,6 +2,7 @@
 
 import { Volume } from '@ashlar/client'
 import {
+  Dict,
   EntrylkCommand,
   EntrylkType,
   Errno,
@@ -10,6 +11,7 @@ import {
   LockType,
   OpenFlag,
   S_IFREG,
+  Xattrop,
 } from '@ashlar/core'
 import { ChangeKind, countersOf, encodeCounters } from '@ashlar/formats'
 import { healVolfile } from '@ashlar/glusterd/volumes'
@@ -20,7 +22,7 @@ import { healersOf } from './cluster.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
-import { treeOf } from './stored.ts'
+import { differences, rootOf, treeOf } from './stored.ts'
 
 const REPLICA: Plan = {
   ...makePlan(1, { shape: 'replica-3' }),
@@ -365,4 +367,30 @@ it('holds a read of a file that is known only by its gfid, and that one brick wh
   await rig.pass(5000)
   await cluster.startBrick(1)
   expect(good(await rig.finish(reading)).data.toString()).toBe('x')
+})
+
+it('removes a deleted file from two sinks that blame the source for lacking it', async () => {
+  const rig = await DirectedVolume.start({
+    ...REPLICA,
+    options: { 'use-anonymous-inode': 'no', 'heal-timeout': '60' },
+  })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  await rig.finish(volume.write('/f', 'old'))
+  await rig.pass(5000)
+  const [root, file] = await rig.finish(Promise.all([volume.loc('/'), volume.present('/f')]))
+  const brick = index => volume.graph.xlator(cluster.childName(index))
+  const blame = async (on, blamed, loc, kind) => {
+    const dict = new Dict().setBytes(
+      `trusted.afr.${cluster.childName(blamed)}`,
+      encodeCounters(countersOf(kind, 1)),
+    )
+    good(await rig.finish(brick(on).xattrop(volume.ctx, { loc, op: Xattrop.ADD_ARRAY, dict })))
+  }
+  good(await rig.finish(brick(0).unlink(volume.ctx, { loc: file, xflags: 0 })))
+  for (const sink of [1, 2]) await blame(0, sink, root, ChangeKind.ENTRY)
+  for (const sink of [1, 2]) await blame(sink, 0, file, ChangeKind.DATA)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+  expect(rootOf(cluster.brick(1)).entries.has('f')).toBe(false)
 })

@@ -150,7 +150,13 @@ export class NameWorker {
       if (stat.isDirectory) return failure(Errno.EAGAIN)
       // The last link may hold the only good data. A data heal or the new name must come first.
       const lacking = blamedBy(ChangeKind.DATA, [logsOf(replicas)[on]]) & removal.members
-      if (last && without(lacking, only(on)) !== NO_CHILDREN) return failure(Errno.EAGAIN)
+      if (last && without(lacking, only(on)) !== NO_CHILDREN) {
+        // Sinks that have only this name for the file would wait for each other.
+        const holders = holdersOf(replicas, stat.gfid)
+        const losing = where(set.count, at => has(holders, at) && statOf(replicas, at).nlink <= 1)
+        if ((await copiesElsewhere(removal, stat.gfid, losing)).length > 0)
+          return failure(Errno.EAGAIN)
+      }
     }
     if (stat.isDirectory) return removeTree(removal, directory, name, stat.gfid)
     const unlinked =
