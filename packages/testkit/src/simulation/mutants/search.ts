@@ -225,10 +225,7 @@ for (let seed = from, count = 0; count < seeds && usedSeconds() < seconds; seed+
   if (needsExt4 && makePlan(seed, { shape: 'distribute' }).fileSystem !== 'ext4') continue
   count += 1
   const { problems } = await simulateJob({ seed, shape, via })
-  // No safeguard in the list is about times alone.
-  const problem = problems.find(
-    each => !each.includes(' differs in mtime') && harms.some(harm => each.startsWith(`${harm}:`)),
-  )
+  const problem = problems.find(each => harms.some(harm => each.startsWith(`${harm}:`)))
   if (problem !== undefined)
     writeSync(
       1,
