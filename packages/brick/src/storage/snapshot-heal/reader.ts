@@ -11,6 +11,7 @@ import {
   haltOnAssertion,
   isBrickEntry,
   NULL_GFID,
+  type Range,
   type Reply,
 } from '@ashlar/core'
 import { SNAPSHOT_DATA_KEY, type SnapshotRead, snapshotReadCall } from '@ashlar/formats'
@@ -38,6 +39,7 @@ import { GFID_KEY } from '../posix/handles.ts'
 import { openTree } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
 import { requireSnapshot } from '../snapshot/layout.ts'
+import { reservationsOf } from '../snapshot/reservations.ts'
 import { UNDO_LOG_DIRECTORY, UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { AFR_PREFIX, fragmentStateOf } from './freshness.ts'
 import { type InFlight, type LoggedFiles, readInFlight, readLogPage } from './in-flight.ts'
@@ -54,6 +56,8 @@ export interface Description extends Attributes, Pick<Signing, 'signed'> {
   readonly inFlight?: InFlight
   /** `Custody.timesLostAt` of the brick that has the snapshot. An earlier release omits it. */
   readonly timesLostAt?: number
+  /** The ranges that `fallocate` has reserved. An earlier release omits them. */
+  readonly reserved?: readonly Range[]
 }
 
 export interface ListedEntry {
@@ -118,7 +122,11 @@ export class SnapshotReader {
   }
 
   async #describe(tree: Tree, gfid: Gfid, object: Located): Promise<Description> {
-    const description = { timesLostAt: this.#brick.custody.timesLostAt, ...describe(tree, object) }
+    const description = {
+      timesLostAt: this.#brick.custody.timesLostAt,
+      ...describe(tree, object),
+      reserved: await reservationsOf(tree, gfid, this.#brick.self.env.log),
+    }
     if (!isRegular(object.stat.mode) || !mayBeInFlight(description)) return description
     return {
       ...description,

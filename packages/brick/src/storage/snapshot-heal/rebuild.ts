@@ -52,6 +52,7 @@ import {
   writeRecord,
 } from '../snapshot/layout.ts'
 import type { SnapshotMethod } from '../snapshot/protocol.ts'
+import { writeReservations } from '../snapshot/reservations.ts'
 import { methodOf, NoSpaceError, requireSpace } from '../snapshot/space.ts'
 import { fillFile, seedFile } from './file-fill.ts'
 import { AFR_PREFIX, fragmentStateOf, freshAmong, xattrOf } from './freshness.ts'
@@ -288,6 +289,7 @@ class Rebuild {
     const fresh = requireFresh(heal, all, regular ? ChangeKind.DATA : ChangeKind.METADATA)
     const hasData = regular && heal.brick !== heal.set.arbiter
     const hash = hasData ? await this.#copyData(gfid, object, fresh) : undefined
+    if (hasData) writeReservations(this.#target, gfid, fresh[0].reserved ?? [])
     await this.#finish(gfid, all, fresh[0], hash)
     this.#files += 1
     if (hasData) this.#bytes += fresh[0].size

@@ -1,6 +1,6 @@
 /** MirrorBuilder: a snapshot as a mirror of the brick, with reflinks or as a full copy. */
 
-import { assert, type FopArgs, type PlainFop } from '@ashlar/core'
+import { assert, type FopArgs, type Gfid, type PlainFop } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { copyMarkedList } from '../bitrot/marks.ts'
 import { must, statOf } from '../disk.ts'
@@ -17,6 +17,7 @@ import { clearState, dropOtherFiles, markSynced, syncTree } from './brick-state.
 import type { Builder, BuilderDeps } from './builder.ts'
 import { DeferredData } from './deferred-data.ts'
 import { moveTree, readRecord, setVolumeId, sparePath, writeRecord } from './layout.ts'
+import { recordReservations, updateReservations } from './reservations.ts'
 import { estimateSnapshot } from './space.ts'
 
 export const SNAPSHOT_CONSUMER = 'snapshot'
@@ -24,6 +25,8 @@ export const SNAPSHOT_CONSUMER = 'snapshot'
 const CLOCK_MARGIN_S = 2
 /** The time that one `catchUp` may spend on deferred data. A cut waits for it. */
 const DATA_MS_MAX = 30
+/** Beyond this many changed files, some reservations are read before the cut, which bounds the memory. */
+const CHANGED_FILES_MAX = 10_000
 
 export class MirrorBuilder implements Builder {
   readonly #deps: BuilderDeps
@@ -31,6 +34,8 @@ export class MirrorBuilder implements Builder {
   readonly #recycles: boolean
   /** Entries of the heal indices that have changed, as `KIND/FOLDER/NAME`. */
   readonly #indexChanges = new Set<string>()
+  /** Their reservations are read again after the release, because a large extent map would lengthen the pause. */
+  readonly #changedFiles = new Set<Gfid>()
   #target: Tree | undefined
   #mirror!: LocalMirror
   /** Undefined during the first round, which copies the data itself. */
@@ -74,13 +79,18 @@ export class MirrorBuilder implements Builder {
       timesLostAt: brick.custody.timesLostAt,
       step,
       willRead: gfid => brick.storeTimesOf(gfid),
-      defer: change => this.#deferred?.add(change) === true,
+      defer: change => {
+        if (this.#deferred === undefined) return false
+        this.#changedFiles.add(change.gfid)
+        return this.#deferred.add(change)
+      },
     })
     this.#mirror = mirror
     this.#since = env.clock.wall().sec - CLOCK_MARGIN_S
     await mirror.session.begin()
     brick.storeAllTimes()
     await mirror.session.round()
+    await recordReservations(brick, target, () => mirror.pace())
     this.#deferred = new DeferredData(brick, mirror, step)
     this.#deps.hooks.indexChanged = (kind, folder, name) => {
       if (INDEX_KINDS.includes(kind)) this.#indexChanges.add(`${kind}/${folder}/${name}`)
@@ -93,6 +103,10 @@ export class MirrorBuilder implements Builder {
     const deadline = clock.monotonic() + DATA_MS_MAX
     while (this.#deferred?.isLarge === true && clock.monotonic() < deadline)
       await this.#deferred.copyNext()
+    await this.#updateReservations(
+      () =>
+        this.#changedFiles.size > CHANGED_FILES_MAX && clock.monotonic() < deadline + DATA_MS_MAX,
+    )
     await this.#mirror.session.round()
     this.#copyIndexChanges()
   }
@@ -121,6 +135,7 @@ export class MirrorBuilder implements Builder {
   async finish(): Promise<void> {
     assert(this.#deferred?.isCut, 'a snapshot is cut before it is completed')
     const target = this.#target as Tree
+    await this.#updateReservations(() => true)
     await this.#copyDeferred()
     await this.#mirror.finish()
     await markSynced(target, this.#deps.brick.self.env.random)
@@ -136,6 +151,15 @@ export class MirrorBuilder implements Builder {
     await this.#copying?.catch(() => undefined)
     await this.#deferred?.close()
     this.#target?.close()
+  }
+
+  async #updateReservations(goesOn: () => boolean): Promise<void> {
+    for (const gfid of this.#changedFiles) {
+      if (!goesOn()) return
+      this.#changedFiles.delete(gfid)
+      await this.#mirror.pace()
+      await updateReservations(this.#deps.brick, this.#target as Tree, gfid)
+    }
   }
 
   #copyDeferred(): Promise<void> {

@@ -1,6 +1,6 @@
 /** Finds out whether a restore of a stopped brick can finish. It changes nothing. */
 
-import { Errno, type Gfid, gfidText } from '@ashlar/core'
+import { Errno, type Gfid, gfidText, silentLog } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { markedNames } from '../bitrot/marks.ts'
 import { gfidFrom, locate, type Located, must, pathOf, statOf } from '../disk.ts'
@@ -12,6 +12,7 @@ import { openTree } from '../posix/setup.ts'
 import type { Tree } from '../posix/tree.ts'
 import { requireSnapshot } from './layout.ts'
 import type { MirrorProgress } from './protocol.ts'
+import { reservedBytes } from './reservations.ts'
 import { heldBytes, methodOf, overheadOf } from './space.ts'
 
 const MARKED_FILES_MAX = 1000
@@ -66,6 +67,8 @@ export async function checkRestore(
     // The file keeps its inode, and a block of xattrs, until the crawl reaches its entry.
     if (method === 'copy' && lacks(snapshot, gfid)) dropped += 1
   }
+  // The restore itself reports a damaged record.
+  bytes += await reservedBytes(snapshot, silentLog, step)
   const space = must(sys.statvfs(brickPath), `read the free space of ${brickPath}`)
   const names = markedNames(snapshot)
   const marked = names

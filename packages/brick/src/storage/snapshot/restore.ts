@@ -33,6 +33,7 @@ import { xattrNamesOf } from '../xattr-names.ts'
 import { clearState, dropOtherFiles, markSynced, syncTree } from './brick-state.ts'
 import { checkUuid, createBrickDirectory, requireSnapshot, setVolumeId } from './layout.ts'
 import type { MirrorProgress } from './protocol.ts'
+import { reserveAgain } from './reservations.ts'
 import { estimateSnapshot, methodOf, requireSpace } from './space.ts'
 
 const PROGRESS_INTERVAL_MS = 100
@@ -220,6 +221,7 @@ async function mirror(
       copyMarkedList(source, target, env.random)
       await sendUndoLog(from, local.send)
       await local.finish()
+      await reserveAgain(env, source, target, () => step(0))
       await verifyRestored({ env, tree: target, stamp, step: () => step(0) })
       await markSynced(target, env.random)
       report()
