@@ -19,12 +19,10 @@ const CREDENTIALS = '-o credentials=/etc/ashlar/web1.pem'
 /** The pages' placeholders and example names, as a reader would replace them. */
 const NAMES: readonly [RegExp, string][] = [
   [/\b(VOL|archive|records)\b/g, 'gv0'],
-  [/\/mnt\/reports|(?<= )reports/g, '/mnt/gv0/reports'],
+  [/\/mnt\/reports/g, '/mnt/gv0/reports'],
   [/ \/mnt$/, ' /mnt/second'],
   [/create web1 gv0 >web1/, 'create web2 gv0 >web1'],
   [/10\.0\.0\./g, '10.99.0.'],
-  // The first scheduled snapshot is older than the files.
-  [/gv0-scheduled_GMT[\d.-]+/, 'first'],
   // `volume protect` has enabled it, and GlusterFS's command refuses a repetition.
   [
     /^gluster volume bitrot gv0 enable/,
@@ -38,7 +36,7 @@ const NAMES: readonly [RegExp, string][] = [
 const AFTER: readonly [RegExp, string][] = [
   [
     /^mkdir \/mnt\/gv0\/projects/,
-    'mkdir /mnt/gv0/reports; echo text | tee report.pdf /mnt/gv0/reports/{today.txt,q3.ods}',
+    'mkdir /mnt/gv0/reports; echo text | tee report.pdf /mnt/gv0/reports/q3.ods',
   ],
   [/client renew app1/, 'gluster client renew web1 >web1.new; cat web1.new >/etc/ashlar/web1.pem'],
   [/create just-in-case/, 'umount /mnt/gv0 /mnt/second /mnt/old'],
