@@ -66,7 +66,7 @@ class Run {
 
   async run(): Promise<Simulation> {
     const { cluster, history, scenario, migrated, splitAt } = await this.#play()
-    const { disperse, setSize, volumeOptions } = scenario.plan
+    const { disperse, stripe, setSize, volumeOptions } = scenario.plan
     const redundancy = disperse ? 'fragments' : setSize > 1 ? 'replicas' : 'none'
     const sets = Math.max(scenario.plan.sets, cluster.sets.length)
     const findings = [
@@ -76,6 +76,7 @@ class Run {
         hasQuorum: splitAt === undefined,
         splitAt,
         kernelCacheMs: 1000 * (scenario.mount?.options.attributeTimeout ?? 0),
+        splitsFiles: stripe !== undefined || 'features.shard' in volumeOptions,
         signsFiles: 'features.bitrot' in volumeOptions,
       }),
     ].map(finding => ({

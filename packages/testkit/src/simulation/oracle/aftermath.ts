@@ -48,8 +48,10 @@ function isLostTwice({ calls, deaths, powerFailures }: History, gfid: string | u
   const created = onFile.find(({ fop }) => fop === 'create')?.started ?? Number.NaN
   const isSync = ({ fop, buffered, errno }: Call): boolean =>
     errno === 0 && (fop === 'fsync' || (fop === 'writev' && !buffered))
+  const near = powerFailures.filter(at => Math.abs(at - created) < DURABLE_AFTER_MS)
   return (
-    powerFailures.filter(at => Math.abs(at - created) < DURABLE_AFTER_MS).length > 1 &&
+    near.length > 1 &&
+    near.some(at => at > created) &&
     onFile.some(({ client }) => deaths.has(client)) &&
     !onFile.some(isSync)
   )
@@ -118,12 +120,16 @@ function followsUndoneEntry({ history, plan, finding, earlier, entry = '' }: Cas
     fop === 'rename' &&
     [...writes.keys()][0] === entry &&
     (finding.text.endsWith(`not ${gfid}`) || finding.text.endsWith('is listed twice'))
-  const undone = new Set(new Registers(history, true).undoneCalls())
+  const undone = new Set(new Registers(history, true).undoneCalls(finding.at))
   const mayBeUndone = (call: Call): boolean =>
     call.writes.has(entry) &&
     (call.fop === 'unlink' || call.fop === 'mkdir' || hasReturned(call)) &&
     undone.has(call)
-  return plan.sets > 1 && earlier.some(mayBeUndone)
+  const last = earlier.findLast(
+    call => call !== finding.call && call.errno === 0 && call.writes.has(entry),
+  )
+  const hidesDurableFile = last?.fop === 'create' && !undone.has(last)
+  return plan.sets > 1 && !hidesDurableFile && earlier.some(mayBeUndone)
 }
 
 /** The entry's last change is a failed rename of one directory over another. */
@@ -173,5 +179,6 @@ function followsTornRename({ history, plan, finding, call, earlier, faultyFrom }
     errno === UNANSWERED &&
     (history.deaths.get(client) ?? 0) > faultyFrom - EAGER_LOCK_MS &&
     (gfid === call.gfid || finding.subjects.some(subject => writes.has(subject)))
-  return earlier.some(isTornRename)
+  const endsWithFaults = history.isDisturbed({ ...call, started: call.ended - history.waitMsMax })
+  return endsWithFaults && earlier.some(isTornRename)
 }

@@ -17,7 +17,7 @@ import {
   type History,
   UNANSWERED,
 } from './history.ts'
-import { judgeLocks, mayMeetGrace, reportsLostLock } from './locks.ts'
+import { GRACE_MS, judgeLocks, mayMeetGrace, reportsLostLock, writesWithoutLock } from './locks.ts'
 import { findLostFiles } from './lost-files.ts'
 import { isSynchronousWrite, readsPages, Registers, type Sight, View } from './registers.ts'
 import { judgeWaits } from './waits.ts'
@@ -48,6 +48,8 @@ export interface Terms {
   readonly splitAt?: number | undefined
   /** The kernel's timeouts on a mount that gets no notifications. They add to those of the graph's caches. */
   readonly kernelCacheMs?: number
+  /** With stripe or shard, a write can go to another set than its file's lock. */
+  readonly splitsFiles?: boolean
   /** Bitrot detection is on. */
   readonly signsFiles?: boolean
 }
@@ -80,7 +82,9 @@ class Oracle {
   constructor(history: History, terms: Terms) {
     this.#history = history
     this.#terms = terms
-    this.#registers = new Registers(history, terms.redundancy === 'none')
+    const fenced =
+      terms.splitsFiles === true || !terms.hasQuorum ? undefined : writesWithoutLock(history)
+    this.#registers = new Registers(history, terms.redundancy === 'none', fenced)
     this.#grants = history.calls.filter(
       ({ lock, errno }) => errno === 0 && lock !== undefined && lock.flock.type !== LockType.UNLCK,
     )
@@ -88,8 +92,10 @@ class Oracle {
 
   judge(call: Call): Finding[] {
     if (call.errno === UNANSWERED) {
-      const isDead = this.#history.deaths.has(call.client)
-      return isDead ? [] : [findingOf(call, 'hang', 'it hangs')]
+      const death = this.#history.deaths.get(call.client)
+      return death !== undefined && !this.#isStuck(call, death)
+        ? []
+        : [findingOf(call, 'hang', 'it hangs')]
     }
     const views: View[] = []
     const refuted = call.claims.flatMap(claim => this.#refute(call, claim, views) ?? [])
@@ -99,6 +105,8 @@ class Oracle {
     const found = refuted.filter(({ guarantee }) => !hasWrongEntry || guarantee !== 'links')
     const outages = this.#outagesOf(call)
     if (outages.length > 0) {
+      if (this.#isStuck(call, call.ended))
+        found.push(findingOf(call, 'availability', 'it has waited long after its outage'))
       const isExpected =
         UNAVAILABLE.has(call.errno) ||
         // The workload aborts a request that still waits on an old graph.
@@ -114,6 +122,14 @@ class Oracle {
     if (waitedMs > limitMs && call.lock?.waits !== true && !mayMeetGrace(this.#history, call))
       found.push(findingOf(call, 'availability', 'it has waited too long'))
     return found
+  }
+
+  /** True if no outage and no grace period explains a wait until this time. */
+  #isStuck({ client, started, lock }: Call, until: number): boolean {
+    const history = this.#history
+    const ends = history.during(client, started, until, 'outage', 'old-graph').map(({ to }) => to)
+    const waitedMs = until - Math.max(started, ...ends)
+    return lock?.waits !== true && waitedMs > history.waitLimit(client, started, until) + GRACE_MS
   }
 
   #refute(call: Call, claim: Claim, views: View[]): Finding | undefined {

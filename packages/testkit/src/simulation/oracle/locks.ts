@@ -17,7 +17,7 @@ import {
 /** A dead client's locks are free after `server.tcp-user-timeout`, and some keepalive probes. */
 export const DEAD_HOLDER_MS = 65_000
 /** The longest that restarted bricks wait for the earlier holders. */
-const GRACE_MS = 30_000
+export const GRACE_MS = 30_000
 const NEVER = Number.POSITIVE_INFINITY
 
 /** A request. The workload releases all locks of an owner with one unlock or close. */
@@ -53,6 +53,26 @@ export function judgeLocks(history: History): Finding[] {
     return isRefused ? (needlessRefusal(history, request, rivals) ?? []) : []
   })
   return [...queries, ...replies]
+}
+
+/** The writes that began through a descriptor after its lock had gone to a rival. */
+export function writesWithoutLock(history: History): Set<Call> {
+  const grants = requestsOf(history).filter(({ call }) => call.errno === 0)
+  const writes = grants.flatMap(holder => {
+    const rivals = grants.filter(
+      rival => rival.call.started > holder.call.ended && conflict(holder, rival),
+    )
+    const lostAt = Math.min(...rivals.map(({ call }) => call.ended))
+    if (lostAt >= holder.heldUntil) return []
+    return history.calls.filter(
+      ({ fop, open, started, ended }) =>
+        fop === 'writev' &&
+        open === holder.call.open &&
+        started > lostAt &&
+        ended < holder.heldUntil,
+    )
+  })
+  return new Set(writes)
 }
 
 /** True if the call has failed as it must after its descriptor has lost a lock in an outage. */
@@ -93,7 +113,7 @@ function isCutOff(history: History, { client, started }: Call, until: number): b
 /** A holder that has only seen its bricks restart keeps its lock, unless its mount has had to move the lock meanwhile. */
 function mayHaveLost(
   history: History,
-  { client, started, ended, owner }: Call,
+  { client, started, ended, owner, gfid = '' }: Call,
   until: number,
 ): boolean {
   const outages = history.during(client, started, until, 'outage', 'old-graph')
@@ -102,7 +122,9 @@ function mayHaveLost(
     to > ended &&
     history.during(client, Math.max(from, ended), Math.min(to, until), 'switch', 'handover')
       .length > 0
-  return outages.some(outage => outage.keepsLocks !== true || isMoved(outage))
+  const isHarmless = ({ keepsLocks, hasOnlyStops, spares }: Disturbance): boolean =>
+    keepsLocks === true || hasOnlyStops?.() === true || spares?.(gfid) === true
+  return outages.some(outage => !isHarmless(outage) || isMoved(outage))
 }
 
 function secondHolder(
@@ -136,7 +158,10 @@ function lateGrant(
   rivals: readonly Request[],
 ): Finding | undefined {
   const holders = rivals.filter(rival => rival.call.started < call.ended && mayHold(rival))
-  const freeFrom = Math.max(call.started, ...holders.map(holder => holder.freeFrom))
+  const graces = history
+    .during(call.client, call.started - GRACE_MS, call.ended, 'outage')
+    .map(({ to }) => to + GRACE_MS)
+  const freeFrom = Math.max(call.started, ...graces, ...holders.map(holder => holder.freeFrom))
   if (call.ended - freeFrom <= history.waitMsMax) return undefined
   const excuses = history.during(
     call.client,
@@ -146,7 +171,7 @@ function lateGrant(
     'dead-holder',
     'paused-holder',
   )
-  if (excuses.length > 0 || mayMeetGrace(history, call)) return undefined
+  if (excuses.length > 0) return undefined
   return findingOf(call, 'free-lock', 'it has waited too long for a free lock')
 }
 

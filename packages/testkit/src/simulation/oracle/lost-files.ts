@@ -29,9 +29,13 @@ export function findLostFiles(
   // The last write of a rename is its target.
   const mayRemove = (call: Call, id: string): boolean =>
     mayName([...call.writes.keys()].at(-1) as string, id, call, new Set())
-  return registers
-    .durableCalls()
+  const durable = registers.durableCalls()
+  const namesOf = (id: string): number =>
+    1 + durable.filter(({ fop, gfid }) => fop === 'link' && gfid === id).length
+  return durable
     .filter(({ fop, gfid = EMPTY }) => fop === 'create' && !found.has(gfid))
-    .filter(({ gfid = EMPTY }) => !removals.some(call => mayRemove(call, gfid)))
+    .filter(
+      ({ gfid = EMPTY }) => removals.filter(call => mayRemove(call, gfid)).length < namesOf(gfid),
+    )
     .map(call => ({ ...findingOf(call, 'lost-file', 'the file is lost'), at: history.now() }))
 }

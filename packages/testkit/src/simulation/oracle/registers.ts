@@ -29,6 +29,8 @@ const ATTRIBUTE_FOPS = new Set([
 ])
 /** write-behind has sent a write by then, and during a fault by the second time. */
 const SENT_AFTER_MS = { calm: 1000, fault: 30_000 }
+/** No cache has an entry by then that a refused call has created for a moment. */
+const ROLLED_BACK_MS = 3000
 const NEVER = Number.POSITIVE_INFINITY
 
 /** When a call's changes have reached the bricks, and whether they stay there. */
@@ -44,7 +46,7 @@ interface Fate {
   synced: number
   /** A power failure may have undone them at this time. */
   lost: number
-  /** The restore of an earlier snapshot has undone them at this time. */
+  /** A rollback, or the restore of an earlier snapshot, has undone them at this time. */
   undone: number
 }
 
@@ -81,9 +83,14 @@ export class Registers {
   readonly #byValue = new Map<string, Set<string>>()
   readonly #fates: Fate[] = []
   readonly #observations = new Map<string, Observation[]>()
+  readonly #fenced: ReadonlySet<Call>
 
-  /** `isLate`: a request can reach a brick after it has failed, because no lock fences it. */
-  constructor(history: History, isLate: boolean) {
+  /**
+   * `isLate`: a request can reach a brick after it has failed, because no lock fences it.
+   * `fenced`: the writes that must not leave their client.
+   */
+  constructor(history: History, isLate: boolean, fenced: ReadonlySet<Call> = new Set()) {
+    this.#fenced = fenced
     this.history = history
     for (const call of history.calls) {
       // An allocation that keeps the size changes no register, but a sync reports its loss.
@@ -104,9 +111,9 @@ export class Registers {
         this.#byValue.set(value, (this.#byValue.get(value) ?? new Set<string>()).add(register))
       }
     }
-    const byFile = groupBy(history.calls, ({ observer, gfid }) => `${observer} ${gfid}`)
+    const byFile = groupBy(history.calls, ({ client, gfid }) => `${client} ${gfid}`)
     for (const fate of this.#fates)
-      this.#follow(fate, byFile.get(`${fate.call.observer} ${fate.call.gfid}`) ?? [], isLate)
+      this.#follow(fate, byFile.get(`${fate.call.client} ${fate.call.gfid}`) ?? [], isLate)
   }
 
   /** The registers that were ever written, and whose names begin so. */
@@ -201,12 +208,14 @@ export class Registers {
     return this.values(value.slice(COPY_OF.length), sight, followed.add(write))
   }
 
-  /** A power failure or a restore can undo what a read has returned. */
+  /** A power failure or a restore can undo what a read has returned, the first only until the disks have it. */
   #lastObservation(register: string, { call, horizon }: Sight): Observation | undefined {
     const seen = this.#observations.get(register)?.findLast(({ to }) => to < horizon)
     if (seen === undefined) return undefined
-    const { powerFailures, restores } = this.history
-    const losses = [...powerFailures, ...restores.map(({ at }) => at)]
+    const { powerFailures, restores, disturbances } = this.history
+    const mayStayCached = disturbances.some(({ errnos }) => errnos?.includes(Errno.EIO))
+    const early = powerFailures.filter(at => mayStayCached || at < seen.to + DURABLE_AFTER_MS)
+    const losses = [...early, ...restores.map(({ at }) => at)]
     return losses.some(at => at > seen.from && at < call.ended) ? undefined : seen
   }
 
@@ -224,6 +233,7 @@ export class Registers {
       ({ fate }) =>
         fate.call.started < call.ended &&
         fate.undone >= call.ended &&
+        (fate.call.client === call.client || !this.#fenced.has(fate.call)) &&
         !(before && fate.call === call),
     )
     const isOwn = ({ observer, ended, buffered }: Call): boolean =>
@@ -274,7 +284,7 @@ export class Registers {
         later.find(each => each.fop === 'fsync' && each.errno === 0 && each.datasync !== true)
           ?.ended ?? NEVER
     const stored = Math.min(
-      call.fop === 'create' ? this.#lockedAt(call) : NEVER,
+      call.fop === 'create' ? this.#neededAt(call) : NEVER,
       fate.synced,
       this.#entriesSyncedAt(call),
       fate.settled + DURABLE_AFTER_MS,
@@ -283,16 +293,31 @@ export class Registers {
     const durable = failedSync === undefined ? stored : NEVER
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
     // A handover forgets the unsynced writes to closed files (docs/consistency.md).
-    const mayForget = this.history.during(call.client, call.started, NEVER, 'handover').length > 0
+    const vouchedAt = vouchingSync(call, onFile)?.ended ?? NEVER
+    const mayForget =
+      this.history.during(call.client, call.started, vouchedAt, 'handover').length > 0
     // As on Linux, a descriptor does not report a failure that another client's sync had reported before its open.
     const openBy = Math.min(mayForget ? fate.lost : NEVER, failedSync?.started ?? NEVER)
     if (isData && call.fop !== 'create' && vouchingSync(call, onFile, openBy)) fate.lost = NEVER
-    if (call.errno === UNANSWERED) fate.settled = NEVER
+    if (call.errno === UNANSWERED || fate.settled === NEVER) fate.settled = this.#drainedAt(fate)
+    const refusal = { started: call.started, ended: call.ended + ROLLED_BACK_MS }
+    if (call.errno === Errno.EEXIST && !this.history.isDisturbed(refusal))
+      fate.undone = refusal.ended
     for (const { cutFrom, cutTo, at } of this.history.restores) {
       if (call.started > at || fate.settled < cutFrom) continue
       fate.lost = Math.min(fate.lost, at)
       if (call.started > cutTo) fate.undone = Math.min(fate.undone, at)
     }
+  }
+
+  /** No request is in flight once its sender has given it up, and the faults of that time are over. */
+  #drainedAt({ call: { client }, abandoned }: Fate): number {
+    const faults = this.history.during(client, abandoned, abandoned, 'fault', 'outage')
+    const diesWithBricks =
+      this.history.deaths.get(client) === abandoned &&
+      faults.some(({ keepsLocks, from }) => keepsLocks === true && abandoned - from < 1)
+    const ends = diesWithBricks ? [] : faults.map(({ to }) => to)
+    return Math.max(abandoned, ...ends) + SENT_AFTER_MS.calm
   }
 
   /** A sync that fails on a disk leaves data that is readable, but that no later sync stores. */
@@ -321,13 +346,13 @@ export class Registers {
     return mayFail || (history.deaths.get(client) ?? NEVER) < dueAt ? NEVER : dueAt
   }
 
-  /** A power failure must not take a locked file away, or another program could lock its successor. */
-  #lockedAt({ gfid }: Call): number {
-    const isGrant = (each: Call): boolean =>
+  /** A power failure must not take away a file with synced data, or a locked one, whose successor a rival could lock. */
+  #neededAt({ gfid }: Call): number {
+    const needsFile = (each: Call): boolean =>
       each.gfid === gfid &&
       each.errno === 0 &&
-      (each.lock?.flock.type ?? LockType.UNLCK) !== LockType.UNLCK
-    return this.history.calls.find(isGrant)?.ended ?? NEVER
+      (isSynchronousWrite(each) || (each.lock?.flock.type ?? LockType.UNLCK) !== LockType.UNLCK)
+    return this.history.calls.find(needsFile)?.ended ?? NEVER
   }
 
   /** When the client has synced each directory whose entries the call has changed. */

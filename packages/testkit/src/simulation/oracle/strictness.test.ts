@@ -1,6 +1,6 @@
 /** Histories with a fault that the oracle must neither excuse nor take for a known issue, each beside its twin that it may. */
 
-import { Errno } from '@ashlar/core'
+import { Errno, LockType, OpenFlag } from '@ashlar/core'
 import { beforeEach, expect, it } from 'vitest'
 import { aftermathOf, causeOfDifference } from './aftermath.ts'
 import { hasData, is, Register } from './claims.ts'
@@ -196,4 +196,125 @@ it.each([
   call('other', 'unlink', { writes: { [entry('a')]: '-' } })
   call('one', 'readv', { open: { ...open, at: 5000, flags: 0 } }, Errno.ESTALE)
   expect(verdicts()).toEqual(expected)
+})
+
+const CELL = Register.cell(FILE, 0)
+const reopen = (flags = 0) => ({ ...open, at: now, flags: open.flags | flags })
+const unlink = (name, errno = 0, gfid = FILE) =>
+  call('one', 'unlink', { gfid, writes: { [entry(name)]: '-' } }, errno)
+const lockOf = (lkOwner, waits = false) => ({
+  flock: { type: LockType.WRLCK, start: 0n, len: 9n, lkOwner },
+  waits,
+})
+const lock = (client, through) => call(client, 'lk', { open: through, lock: lockOf(client) })
+const withLostFiles = () => verdicts(REPLICATED, lostFiles(history, new Set()))
+
+it.each([
+  [500, []],
+  [5000, ['data']],
+])("judges a dead client's truncate that undoes a write %i ms later", (ms, expected) => {
+  call('dead', 'ftruncate', { writes: { [CELL]: '-' } }, UNANSWERED)
+  now += ms
+  write('new')
+  read('-')
+  expect(verdicts()).toEqual(expected)
+})
+
+it('knows of no synced file that an undone unlink of its name hides', () => {
+  create('a', OTHER)
+  unlink('a', 0, OTHER)
+  create('a')
+  sync()
+  losePower()
+  see('entries', entry('a'), '-')
+  expect(verdicts()).toEqual(['entries'])
+})
+
+it.each([
+  [1000, []],
+  [60_000, ['entries']],
+])('judges a failed unlink that a power failure completes %i ms after a lookup', (ms, expected) => {
+  create('a')
+  sync()
+  history.disturb('outage')(10)
+  unlink('a', Errno.ENOTCONN)
+  see('entries', entry('a'), FILE)
+  now += ms
+  losePower()
+  see('entries', entry('a'), '-')
+  expect(verdicts()).toEqual(expected)
+})
+
+it('lets the removal of one of two links excuse no lost file', () => {
+  create('a')
+  call('one', 'link', { writes: { [entry('b')]: FILE } })
+  unlink('b')
+  expect(withLostFiles()).toEqual(['lost-file'])
+  unlink('a')
+  expect(withLostFiles()).toEqual([])
+})
+
+it.each([
+  [0, []],
+  [OpenFlag.DSYNC, ['lost-file']],
+])('judges the loss of a new file after a write with the flags %i', (flags, expected) => {
+  create('a')
+  write('new', { open: reopen(flags) })
+  losePower()
+  expect(withLostFiles()).toEqual(expected)
+})
+
+it('lets a refused link replace no entry', () => {
+  create('a')
+  const claims = [{ guarantee: 'errno', refute: () => undefined }]
+  call('one', 'link', { gfid: OTHER, writes: { [entry('a')]: OTHER }, claims }, Errno.EEXIST)
+  see('entries', entry('a'), OTHER)
+  expect(verdicts()).toEqual(['entries'])
+})
+
+it.each([
+  ['a partition', {}, []],
+  ['an outage of another set', { spares: () => true }, ['one-holder']],
+  ['a restart of the bricks', { hasOnlyStops: () => true }, ['one-holder']],
+])('judges a second holder after %s', (_, extent, expected) => {
+  lock('one', open)
+  history.disturb('outage', undefined, extent)(3000)
+  now += 60_000
+  lock('two', reopen())
+  expect(verdicts()).toEqual(expected)
+})
+
+it('finds a write that lands although its lock has gone to a rival', () => {
+  lock('one', open)
+  history.disturb('outage', 'one')(50_000)
+  now += 60_000
+  lock('two', reopen())
+  write('stale', { buffered: true })
+  call('one', 'fsync', { open }, Errno.EIO)
+  read('stale')
+  expect(verdicts()).toEqual(['data'])
+})
+
+it.each([
+  ['until its client dies', {}, UNANSWERED, 'hang'],
+  ['and then succeeds', {}, 0, 'availability'],
+  ['for a free lock', { lock: lockOf('one', true) }, 0, 'free-lock'],
+])('finds a call that waits long after an outage, %s', (_, fields, errno, expected) => {
+  const stuck = history.begin({ client: 'one', observer: 'one', fop: 'lk', open, ...fields })
+  history.disturb('outage')(30)
+  now += 600_000
+  if (errno === UNANSWERED) history.deaths.set('one', history.now())
+  else history.end(stuck, errno)
+  expect(verdicts()).toEqual([expected])
+})
+
+it('lets a sync vouch for the writes of an earlier graph, even if a handover follows', () => {
+  write('new', { buffered: true })
+  call('one', 'flush', { open })
+  losePower()
+  now += 9000
+  sync({ open: reopen(), observer: 'one, second graph' })
+  history.disturb('handover', 'one')(10)
+  read('-')
+  expect(verdicts()).toEqual(['data'])
 })
