@@ -394,3 +394,26 @@ it('removes a deleted file from two sinks that blame the source for lacking it',
   expect(differences(cluster)).toEqual([])
   expect(rootOf(cluster.brick(1)).entries.has('f')).toBe(false)
 })
+
+it("does not confirm a stale brick's entry whose name is reused during its heal", async () => {
+  const rig = await DirectedVolume.start({
+    ...REPLICA,
+    clients: 2,
+    options: { 'use-anonymous-inode': 'no' },
+  })
+  const { cluster } = rig
+  const [{ volume }, reader] = cluster.clients
+  cluster.stopClient(cluster.healer, true)
+  good(await rig.finish(volume.mkdir('/p')))
+  const loc = await rig.finish(reader.volume.present('/p'))
+  cluster.stopBrick(0, false)
+  good(await rig.finish(volume.rename('/p', '/q')))
+  cluster.network.set(rig.client(0).name, 'brick-0', 'cut')
+  await cluster.startBrick(0)
+  await rig.pass(5000)
+  const looking = reader.volume.graph.xlator('gv0-replicate-0').lookup(reader.volume.ctx, { loc })
+  reader.pausedUntil = cluster.timeline.now + 200
+  await rig.pass(50)
+  good(await rig.finish(volume.mkdir('/p')))
+  expect(errnoOf(await rig.finish(looking))).toBe(Errno.ESTALE)
+})

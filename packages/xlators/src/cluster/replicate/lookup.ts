@@ -364,6 +364,8 @@ async function decide(
   if (answered === set.all) {
     await deps.healName(parent.gfid, args.loc.name)
     latest = await lookupAll(deps, ctx, args)
+    // The name was replaced during the heal, and a stale brick could be alone to confirm it. The caller retries.
+    if (needsFreshLookup(args, latest)) return failure(Errno.EIO)
     if (isAgreed(latest)) return latest
   }
   return byGoodDirectory(deps, ctx, args, latest)
