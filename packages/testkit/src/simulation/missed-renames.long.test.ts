@@ -7,6 +7,7 @@ import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { conflicts } from './placement.ts'
+import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
 
 const NAMES = ['/a', '/b', '/c', '/d', '/e', '/f', '/g', '/h', '/i', '/j']
@@ -66,3 +67,35 @@ it.each([0, 1, 2])(
     }
   },
 )
+
+it('lets an unlink remove the data file too if it has taken the linkto file of a running rename', async () => {
+  const plan = {
+    ...makePlan(1, { shape: 'dispersed' }),
+    clients: 2,
+    sets: 2,
+    setSize: 3,
+    volumeOptions: {},
+  }
+  const rig = await DirectedVolume.start(plan)
+  const [renamer, remover] = [rig.client(0).volume, rig.client(1).volume]
+  const has = (set, name) => rootOf(rig.cluster.brick(3 * set)).entries.has(name)
+  const names = ['a', 'b', 'c', 'd', 'e', 'f']
+  for (const name of names) await rig.finish(renamer.write(`/${name}`, name))
+  const [source, target] = [0, 1].map(set => names.find(name => has(set, name)))
+  const loc = await rig.finish(remover.present(`/${target}`))
+  const { timeline } = rig.cluster
+  const renaming = renamer.rename(`/${source}`, `/${target}`)
+  expect(await timeline.run(timeline.now + 1000, () => has(0, target) && !has(1, source))).toBe(
+    true,
+  )
+  // The rename has moved its linkto file, and its next step on the source's set is late.
+  const releases = [0, 1, 2].map(index =>
+    rig.cluster.network.hold(rig.client(0).name, `brick-${index}`),
+  )
+  const removing = remover.unlink(loc)
+  await rig.pass(500)
+  for (const release of releases) release()
+  good(await rig.finish(renaming))
+  good(await rig.finish(removing))
+  expect([has(0, target), has(1, target)]).toEqual([false, false])
+})

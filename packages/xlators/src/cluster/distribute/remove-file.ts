@@ -52,6 +52,7 @@ export async function unlink(
       await unlinkCopies(volume, ctx, loc, state.cached)
     const missed = reply.ok ? hasTakenLinkto(reply.xdata) : reply.errno === Errno.ENOENT
     if (!missed || look === ATTEMPTS_MAX) return tidyParents(reply)
+    if (reply.ok) await awaitRename(volume, ctx, loc)
     // The file may have migrated since its lookup, or another file may have the name now.
     volume.states.set(loc.inode, undefined)
     loc = newInodeLoc(loc)
@@ -59,6 +60,17 @@ export async function unlink(
     if (!found.ok) return isGone(found) ? tidyParents(reply) : found
     loc = { ...loc, gfid: found.stat.gfid }
   }
+}
+
+/**
+ * The removed linkto file may be that of a running rename. No lookup returns its marked data file until that
+ * has ended, and the file would stay under the name, hidden.
+ */
+async function awaitRename(volume: Distribution, ctx: Ctx, loc: Loc): Promise<void> {
+  const hashed = volume.hashedChild(loc.parent, loc.name)
+  if (hashed === undefined) return
+  const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc(loc), loc.name))
+  if (locks.ok) locks.release()
 }
 
 /**
@@ -168,7 +180,7 @@ export async function unlinkCopies(
   await Promise.all(volume.children.filter(child => child !== cached).map(unlinkOn))
 }
 
-/** A GlusterFS brick also removes a linkto file, and can only report that afterwards. */
+/** A GlusterFS brick or a disperse set also removes a linkto file, and can only report that afterwards. */
 function hasTakenLinkto(xdata: Dict | undefined): boolean {
   const removed = xdata?.getIatt(RETURN_REMOVED_IATT)
   return removed !== undefined && hasLinktoMode(removed)
