@@ -68,7 +68,7 @@ it.each([0, 1, 2])(
   },
 )
 
-it('lets an unlink remove the data file too if it has taken the linkto file of a running rename', async () => {
+it('lets an unlink spare the linkto file of a running rename, and then remove both files', async () => {
   const plan = {
     ...makePlan(1, { shape: 'dispersed' }),
     clients: 2,
@@ -94,6 +94,7 @@ it('lets an unlink remove the data file too if it has taken the linkto file of a
   )
   const removing = remover.unlink(loc)
   await rig.pass(500)
+  expect(has(1, target)).toBe(true)
   for (const release of releases) release()
   good(await rig.finish(renaming))
   good(await rig.finish(removing))

@@ -91,6 +91,13 @@ async function unlinkFrom(
     .setUint(UNLINK_NO_LINKTO, 1)
     .setUint(RETURN_REMOVED_IATT, 1)
   if (hashed === undefined || hashed === cached) {
+    // Disperse ignores UNLINK_NO_LINKTO. Without a rename's linkto file, the name would look free to a create.
+    if (
+      !cached.capabilities().conditionalUnlink &&
+      loc.gfid !== NULL_GFID &&
+      !xdata.has(UNLINK_GFID)
+    )
+      xdata.setGfid(UNLINK_GFID, loc.gfid)
     return cached.unlink(ctx, { ...args, xdata })
   }
   if ([cached, hashed].every(child => child.capabilities().conditionalUnlink)) {
