@@ -1,12 +1,13 @@
 /** One simulation: the rounds of a scenario, a reading of the whole volume, and the oracle's verdict. */
 
 import { createHash } from 'node:crypto'
-import { type LimitName, QUIET_MS } from '@ashlar/core'
+import { type Gfid, type LimitName, parseGfid, QUIET_MS } from '@ashlar/core'
 import { healInfo } from './heal-info.ts'
 import type { HealCounts } from './heal-counts.ts'
 import type { Via } from './mount/habits.ts'
 import { aftermathOf, causeOfDifference, type DifferingCell } from './oracle/aftermath.ts'
 import { EMPTY } from './oracle/cells.ts'
+import { idOf } from './oracle/claims.ts'
 import { type Call, type Finding, type History, UNANSWERED } from './oracle/history.ts'
 import { judge, lostFiles } from './oracle/index.ts'
 import { conflicts } from './placement.ts'
@@ -59,6 +60,7 @@ export function simulate(
 
 class Run {
   readonly #stage: Stage
+  readonly #splitBrains = new Set<string>()
 
   constructor(stage: Stage) {
     this.#stage = stage
@@ -75,6 +77,7 @@ class Run {
         redundancy,
         hasQuorum: splitAt === undefined,
         splitAt,
+        splitBrains: this.#splitBrains,
         kernelCacheMs: 1000 * (scenario.mount?.options.attributeTimeout ?? 0),
         splitsFiles: stripe !== undefined || 'features.shard' in volumeOptions,
         signsFiles: 'features.bitrot' in volumeOptions,
@@ -207,6 +210,7 @@ class Run {
     const { cluster, history, splitAt } = this.#stage
     // Without quorum, the only guarantee is that `heal info` shows the split-brain.
     const listed = splitAt === undefined ? [] : await healInfo(cluster)
+    for (const { gfid } of listed) this.#splitBrains.add(idOf(parseGfid(gfid) as Gfid))
     for (const text of texts) {
       const path = /(?:^|: )(\/\S*) /.exec(text)?.[1] ?? ''
       // A directory in split-brain keeps the entries below it from being healed.

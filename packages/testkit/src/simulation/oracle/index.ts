@@ -46,6 +46,8 @@ export interface Terms {
   readonly hasQuorum: boolean
   /** When that began. */
   readonly splitAt?: number | undefined
+  /** The objects that `heal info` has then listed for good. Calls on them may fail with EIO. */
+  readonly splitBrains?: ReadonlySet<string>
   /** The kernel's timeouts on a mount that gets no notifications. They add to those of the graph's caches. */
   readonly kernelCacheMs?: number
   /** With stripe or shard, a write can go to another set than its file's lock. */
@@ -167,6 +169,8 @@ class Oracle {
     const isSync = call.fop === 'fsync' || isSynchronousWrite(call)
     if (isSync && call.errno === Errno.EIO && this.#registers.mayReportLoss(call)) return []
     if (this.#reportsDamage(call)) return []
+    const isSplit = call.ended > splitAtOf(this.#terms) && this.#terms.splitBrains?.has(gfid)
+    if (call.errno === Errno.EIO && isSplit === true) return []
     if (call.errno === Errno.EDQUOT && this.#met(call, 'limit')) return []
     const isUnlinked = open !== undefined && isDeleted(this.#view(call, {}), gfid)
     if (open === undefined || !(isUnlinked || LOST_FILE.has(call.errno)))

@@ -318,3 +318,12 @@ it('lets a sync vouch for the writes of an earlier graph, even if a handover fol
   read('-')
   expect(verdicts()).toEqual(['data'])
 })
+
+it('lets only a listed split-brain of replica 2 without quorum fail with EIO', () => {
+  for (const gfid of [FILE, OTHER]) call('one', 'stat', { gfid }, Errno.EIO)
+  const failing = hasQuorum =>
+    judge(history, { redundancy: 'replicas', hasQuorum, splitBrains: new Set([FILE]) }).map(
+      each => each.call.gfid,
+    )
+  expect([failing(false), failing(true)]).toEqual([[OTHER], [FILE, OTHER]])
+})
