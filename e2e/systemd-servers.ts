@@ -37,9 +37,9 @@ export async function createImage(deb: string) {
   return image
 }
 
-/** A copy of the image, which takes the name and the network of `host`. */
-export async function containerOf(host: TestServer, image: string) {
-  const root = join(dirname(image), host.name)
+/** A copy of the image in `home`, which takes the name and the network of `host`. */
+export async function containerOf(host: TestServer, image: string, home = dirname(image)) {
+  const root = join(home, host.name)
   await host.powerOn()
   await succeed('cp', ['-a', image, root], SLOW)
   copyFileSync(host.machine.path('/etc/hosts'), join(root, 'etc/hosts'))

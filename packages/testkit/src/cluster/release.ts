@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { succeed } from './processes.ts'
 
@@ -34,6 +34,13 @@ export async function buildReleasePrograms(commit: string): Promise<string> {
   const steps = `npm ci --no-fund --no-audit --ignore-scripts --prefer-offline
     node_modules/.bin/tsc -b --noCheck packages/cli packages/client; node scripts/bundle.mjs`
   return join(await build(commit, `${homeOf(commit)}-programs`, steps), 'bin')
+}
+
+/** Returns a checkout from which the system packages can be built. */
+export async function buildReleaseForPackage(commit: string): Promise<string> {
+  const home = dirname(await buildReleasePrograms(commit))
+  await succeed(process.execPath, [join(home, 'scripts/console.mjs')], { timeoutMs: BUILD_MS_MAX })
+  return home
 }
 
 async function build(commit: string, home: string, steps: string): Promise<string> {
