@@ -43,7 +43,7 @@ export const STATE_ENTRIES: Readonly<Record<string, Fates>> = {
   'quota.json': { ...DROPPED, restore: 'doubted' },
   bitrot: { ...DROPPED, restore: 'doubted' },
   'snapshot.json': { ...DROPPED, snapshot: 'new' },
-  reserved: { ...DROPPED, snapshot: 'new' },
+  reserved: { ...DROPPED, snapshot: 'mirrored' },
   // These two markers last until their operation is complete.
   restoring: { ...DROPPED, restore: 'kept', clone: 'kept' },
   'incoming.json': { ...DROPPED, move: 'kept' },

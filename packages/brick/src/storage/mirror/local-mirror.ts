@@ -63,6 +63,8 @@ export interface LocalMirrorDeps {
   willRead?(gfid: Gfid): void
   /** Returns true if the caller copies the file later. */
   defer?(change: FileChange): boolean
+  /** Called after the copy of a regular file that was not deferred. */
+  copied?(gfid: Gfid): Promise<void>
 }
 
 export class LocalMirror {
@@ -208,5 +210,6 @@ export class LocalMirror {
       sys.close(target)
     }
     this.setAttributes(gfid, attributes)
+    await deps.copied?.(gfid)
   }
 }

@@ -17,7 +17,7 @@ import { clearState, dropOtherFiles, markSynced, syncTree } from './brick-state.
 import type { Builder, BuilderDeps } from './builder.ts'
 import { DeferredData } from './deferred-data.ts'
 import { moveTree, readRecord, setVolumeId, sparePath, writeRecord } from './layout.ts'
-import { recordReservations, updateReservations } from './reservations.ts'
+import { adoptReservations, updateReservations } from './reservations.ts'
 import { estimateSnapshot } from './space.ts'
 
 export const SNAPSHOT_CONSUMER = 'snapshot'
@@ -79,6 +79,9 @@ export class MirrorBuilder implements Builder {
       timesLostAt: brick.custody.timesLostAt,
       step,
       willRead: gfid => brick.storeTimesOf(gfid),
+      copied: async gfid => {
+        if (this.#deferred === undefined) await updateReservations(brick, target, gfid)
+      },
       defer: change => {
         if (this.#deferred === undefined) return false
         this.#changedFiles.add(change.gfid)
@@ -88,9 +91,9 @@ export class MirrorBuilder implements Builder {
     this.#mirror = mirror
     this.#since = env.clock.wall().sec - CLOCK_MARGIN_S
     await mirror.session.begin()
+    await adoptReservations(brick, target, () => mirror.pace())
     brick.storeAllTimes()
     await mirror.session.round()
-    await recordReservations(brick, target, () => mirror.pace())
     this.#deferred = new DeferredData(brick, mirror, step)
     this.#deps.hooks.indexChanged = (kind, folder, name) => {
       if (INDEX_KINDS.includes(kind)) this.#indexChanges.add(`${kind}/${folder}/${name}`)

@@ -12,6 +12,8 @@ import {
   rootSkipReason,
   skipReason,
   SocketBrick,
+  until,
+  WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import { brickStorage } from '../index.ts'
@@ -31,9 +33,9 @@ let home: string
 let brickPath: string
 let brick: SocketBrick
 
-function serve(directory: string) {
+function serve(directory: string, clock = systemClock) {
   createBrickDirectory(directory)
-  return SocketBrick.start({ layers: [[brickStorage, { directory }]] })
+  return SocketBrick.start({ layers: [[brickStorage, { directory }]], env: { clock } })
 }
 
 const mebibytesOf = (root: string) => Math.round((fs.statSync(`${root}/image`).blocks * 512) / MiB)
@@ -118,6 +120,39 @@ describe.skipIf(reason !== undefined).each(['xfs', ...longCases('ext4', 'btrfs')
       await cloneSnapshot(job)
       expect(mebibytesOf(job.target)).toBe(0)
     })
+
+    if (type !== 'btrfs')
+      test('is read again for an unchanged file only if the recycled tree has no records', async () => {
+        await brick.stop()
+        // By this clock, the file's last change is long before the first snapshot.
+        brick = await serve(brickPath, {
+          ...systemClock,
+          wall: () => ({ sec: systemClock.wall().sec + 1000, nsec: 0 }),
+        })
+        let job = await take()
+        const state = () => `${snapshotPath(brickPath, job.id)}/.glusterfs`
+        const changedAt = (path: string) =>
+          fs.statSync(`${state()}/${path}`, { bigint: true }).ctimeNs
+        const records = () =>
+          fs.readdirSync(`${state()}/reserved`).map(name => changedAt(`reserved/${name}`))
+        const recycle = async () => {
+          await until('the tree is newer than its file', WAIT_MS, () => {
+            fs.chmodSync(`${state()}/snapshot.json`, 0o600)
+            return changedAt('snapshot.json') > changedAt('../image')
+          })
+          deleteSnapshot(brickPath, job.id, { keepAsSpare: true })
+          job = await take()
+        }
+        fs.rmSync(`${state()}/reserved`, { recursive: true })
+        await recycle()
+        const before = records()
+        expect(before).toHaveLength(1)
+        await recycle()
+        expect(records()).toEqual(before)
+        good(await brick.volume.unlink('/image'))
+        await recycle()
+        expect(records()).toEqual([])
+      })
 
     test('returns from a rebuilt snapshot', async () => {
       const job = { ...(await take()), brickPath: `${home}/new` }

@@ -3,10 +3,19 @@
  * since each snapshot would otherwise take that space again. A restore or a clone allocates them.
  */
 
-import { type Env, Errno, type Gfid, gfidText, KEEP_SIZE, type Log, type Range } from '@ashlar/core'
+import {
+  type Env,
+  Errno,
+  type Gfid,
+  gfidText,
+  KEEP_SIZE,
+  type Log,
+  parseGfid,
+  type Range,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import * as z from 'zod/mini'
-import { locate, type Located, must, openFile, statOf } from '../disk.ts'
+import { locate, type Located, must, openFile, pagesOf, statOf } from '../disk.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import { readAttributes, writeAttributes } from '../mirror/attributes.ts'
 import { isRegular } from '../posix/brick.ts'
@@ -36,16 +45,28 @@ export function writeReservations({ root }: Tree, gfid: Gfid, ranges: readonly R
   } else if (statOf(sys.AT_FDCWD, record.path(root)) !== undefined) sys.rmSync(record.path(root))
 }
 
-/** Records the reservations of all files in a snapshot that has no records yet. */
-export async function recordReservations(
+/**
+ * Call before a mirror begins. It skips the unchanged files of a recycled tree, so their records stay.
+ * A tree of release 0.4.0 lacks the directory, and has all its files read once.
+ */
+export async function adoptReservations(
   brick: Tree,
   snapshot: Tree,
   pace: () => Promise<void>,
 ): Promise<void> {
-  for await (const gfid of gfidsOf(brick)) {
+  const home = `${snapshot.root}/${HOME}`
+  if (statOf(sys.AT_FDCWD, home) === undefined) {
+    sys.mkdirSync(home, 0o700)
+    for await (const gfid of gfidsOf(snapshot)) {
+      await pace()
+      await updateReservations(brick, snapshot, gfid)
+    }
+  }
+  for (const name of [...pagesOf(snapshot, home)].flat()) {
     await pace()
-    const ranges = await allocatedRanges(brick, gfid)
-    if (ranges !== undefined && ranges.length > 0) writeReservations(snapshot, gfid, ranges)
+    const gfid = parseGfid(name)
+    if (gfid === undefined || statOf(sys.AT_FDCWD, brick.handles.path(gfid)) === undefined)
+      sys.rmSync(`${home}/${name}`)
   }
 }
 
