@@ -1,11 +1,13 @@
 /** ChangeRecord: when objects last changed, so that a cache can reject a reply that is older. */
 
-/** Limits of one generation. The record has two, so it forgets a change after one or two of them. */
+import { isAtLimit, type Limited } from './limits.ts'
+
+/** The record has two generations, so it forgets a change after one or two of them. */
 const GENERATION_MS = 10_000
-const GENERATION_KEYS_MAX = 50_000
 
 /** All times are monotonic. Whatever the record has forgotten counts as changed. */
 export class ChangeRecord {
+  readonly #env: Limited
   #current = new Map<string, number>()
   #previous = new Map<string, number>()
   #rotatedAt = Number.NEGATIVE_INFINITY
@@ -14,12 +16,19 @@ export class ChangeRecord {
   #previousUntil = Number.NEGATIVE_INFINITY
   #forgottenUntil = Number.NEGATIVE_INFINITY
 
+  constructor(env: Limited = {}) {
+    this.#env = env
+  }
+
   get size(): number {
     return this.#current.size + this.#previous.size
   }
 
   add(key: string, now: number): void {
-    if (now - this.#rotatedAt >= GENERATION_MS || this.#current.size >= GENERATION_KEYS_MAX) {
+    if (
+      now - this.#rotatedAt >= GENERATION_MS ||
+      isAtLimit(this.#env, 'recordedChanges', this.#current.size)
+    ) {
       this.#forgottenUntil = Math.max(this.#forgottenUntil, this.#previousUntil)
       this.#previous = this.#current
       this.#previousUntil = this.#addedAt

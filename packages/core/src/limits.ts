@@ -3,6 +3,8 @@
  * The simulator passes smaller ones through `Env`, so that its few small files reach the code beyond each limit.
  */
 
+import { BATCH_FILE_BYTES_MAX } from './batches.ts'
+
 const KiB = 1024
 const MiB = 1024 * KiB
 
@@ -38,6 +40,16 @@ export const LIMITS = {
   mirrorNames: 4096,
   /** Objects that the mirror remembers as verified. One that is forgotten is only compared once more. */
   mirrorVerifiedObjects: 1_000_000,
+  /** A longer write gets several records in the undo log. */
+  undoRecordBytes: 256 * KiB,
+  /** A file's undo records. Beyond this, its writer is asked to release them. */
+  undoFileRecords: 8192,
+  /** New entries in a generation of the record for first locks. Once one has been dropped early, all count as new. */
+  recentEntries: 16_384,
+  /** Records of changes that a brick keeps open. */
+  openRecords: 64,
+  /** A brick or a stripe first limits a longer read to the file's size, and then allocates memory for it. */
+  uncheckedReadBytes: MiB,
 
   // A client.
   /** A brick that still replies so long after a write has written it back. Linux does that after 30 s. */
@@ -66,6 +78,28 @@ export const LIMITS = {
   shardSyncedBlocks: 256,
   /** A longer run of blocks is found by listing `/.shard`, instead of one lookup for each. */
   shardProbedBlocks: 2048,
+  /** Stripe and disperse take a larger buffer from a pool, and use it again. */
+  unpooledScratchBytes: 64 * KiB - 1,
+  /** The bridge and write-behind copy a larger write into a pool's buffer. */
+  unpooledWriteBytes: 32 * KiB - 1,
+  /** write-behind does not hold a new file's larger write, whose transfer matters more than a round trip. */
+  heldWriteBytes: MiB - 1,
+  /** With this many pending writes to a file, write-behind acknowledges no further one early. */
+  pendingWrites: 1024,
+  /** A larger write takes over the buffer of the kernel's request. */
+  copiedWriteBytes: 512 * KiB - 1,
+  /** A longer change takes the size lock at once, instead of first listing its missing blocks. */
+  shardUnlockedBlocks: 1024,
+  /** Eager locks that a set holds without using them. Beyond this, it releases the oldest. */
+  idleLocks: 8192,
+  /** Changes in a generation of a cache's record. A reply from before a forgotten one is not cached. */
+  recordedChanges: 50_000,
+  /** A directory's names that the kernel may cache for long. This bounds the time to revoke them. */
+  grantedNames: 16_384,
+  /** Those of all directories. Beyond this, the mount revokes them. */
+  grantedNamesOfMount: 500_000,
+  /** Files with a write error that no sync has reported. Further ones go into a Bloom filter, so another file's sync can fail too. */
+  unreportedErrors: 50_000,
 
   // Heals.
   /** A brick records the changed ranges of a larger file or fragment. */
@@ -86,12 +120,18 @@ export const LIMITS = {
   comparedNames: 16_384,
   /** Inodes that a catch-up remembers. A further one is compared again for each history that lists it. */
   caughtUpInodes: 500_000,
+  /** Names that are healed under one lock of their directory, for which clients have to wait. */
+  healedNames: 32,
+  /** A brick leaves a larger file out of a batch. */
+  batchFileBytes: BATCH_FILE_BYTES_MAX,
 
   // Migrations.
   /** The data that one request copies. */
   migrationBlockBytes: MiB,
   /** Blocks of one file in flight. */
   migrationWindowBlocks: 4,
+  /** A larger source is truncated after its migration, so that a client's open fd does not keep its space. */
+  migrationStubBytes: MiB,
 } satisfies Record<string, number>
 
 export type LimitName = keyof typeof LIMITS

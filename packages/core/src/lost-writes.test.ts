@@ -4,7 +4,7 @@ import { type Gfid, gfidFromRandom } from './gfid.ts'
 import { InodeTable } from './inode.ts'
 import { LostWrites } from './lost-writes.ts'
 import { systemRandom } from './index.ts'
-import { UNREPORTED_MAX } from './unreported-errors.ts'
+import { LIMITS } from './limits.ts'
 
 const random = systemRandom()
 const newGfid = () => gfidFromRandom(random.bytes(16))
@@ -13,7 +13,7 @@ const open = (gfid: Gfid) => new Fd({ inode: inodes.obtain(gfid), flags: 0, pid:
 
 test('no loss is forgotten when the table is full, and each is reported once', () => {
   const lost = new LostWrites()
-  const gfids = Array.from({ length: UNREPORTED_MAX + 100 }, newGfid)
+  const gfids = Array.from({ length: LIMITS.unreportedErrors + 100 }, newGfid)
   for (const gfid of gfids) lost.record(gfid)
   const fds = [...gfids.slice(0, 100), ...gfids.slice(-100)].map(open)
   expect(fds.filter(fd => lost.report(fd))).toHaveLength(200)

@@ -13,6 +13,7 @@ import { type Ctx, type Failure, failure, type Fops, type Reply } from './fops.t
 import type { Gfid } from './gfid.ts'
 import type { Graph } from './graph.ts'
 import type { Inode } from './inode.ts'
+import type { Limited } from './limits.ts'
 import { asFinal } from './next-graph.ts'
 import { type SavedErrors, UnreportedErrors } from './unreported-errors.ts'
 
@@ -71,12 +72,17 @@ export type SavedLosses = Readonly<Record<'undone' | 'failed', SavedErrors>>
 /** The losses that a process has yet to report. They belong to no set or graph, because a file outlives both. */
 export class LostWrites {
   readonly #keepers = new Set<WriteKeeper>()
-  readonly #undone = new UnreportedErrors()
-  readonly #failed = new UnreportedErrors()
+  readonly #undone: UnreportedErrors
+  readonly #failed: UnreportedErrors
   /** The number of internal syncs in progress. */
   readonly #internalSyncs = new WeakMap<Fd, number>()
   readonly #wholes = new WeakMap<Inode, Gfid>()
   #isUnreportedToMount = false
+
+  constructor(env: Limited = {}) {
+    this.#undone = new UnreportedErrors(env)
+    this.#failed = new UnreportedErrors(env)
+  }
 
   register(keeper: WriteKeeper): void {
     this.#keepers.add(keeper)

@@ -3,9 +3,8 @@
 import { Errno } from './errno.ts'
 import { type Failure, failure } from './fops.ts'
 import type { Gfid } from './gfid.ts'
+import { isAtLimit, type Limited, LIMITS } from './limits.ts'
 
-/** Further files are only recorded in a Bloom filter, so a sync of another file can then fail too. */
-export const UNREPORTED_MAX = 50_000
 /** With a million files in the filter, it matches 3% of the others. */
 const FILTER_BITS = 2 ** 23
 const FILTER_SEEDS = [0x811c_9dc5, 0x9e37_79b9, 0x85eb_ca6b]
@@ -18,13 +17,18 @@ export interface SavedErrors {
 }
 
 export class UnreportedErrors {
+  readonly #env: Limited
   readonly #errors = new Map<Gfid, Failure>()
   #filter: Buffer | undefined
   /** Files that match the filter, and have reported an error since. One that is dropped reports it again. */
   readonly #reported = new Set<Gfid>()
 
+  constructor(env: Limited) {
+    this.#env = env
+  }
+
   add(gfid: Gfid, error: Failure): void {
-    if (this.#errors.size < UNREPORTED_MAX || this.#errors.has(gfid)) {
+    if (this.#errors.has(gfid) || !isAtLimit(this.#env, 'unreportedErrors', this.#errors.size)) {
       this.#errors.set(gfid, error)
       return
     }
@@ -41,7 +45,7 @@ export class UnreportedErrors {
   delete(gfid: Gfid): void {
     this.#errors.delete(gfid)
     if (!this.#isInFilter(gfid)) return
-    if (this.#reported.size >= UNREPORTED_MAX) this.#reported.clear()
+    if (this.#reported.size >= LIMITS.unreportedErrors) this.#reported.clear()
     this.#reported.add(gfid)
   }
 

@@ -45,11 +45,12 @@ export class GraphHost {
   #stopped = false
   #ids = 0
   #rejection: string | undefined
-  readonly #lostWrites = new LostWrites()
+  readonly #lostWrites: LostWrites
   readonly #applying = new Mutex()
 
   constructor(options: GraphHostOptions) {
     this.#options = options
+    this.#lostWrites = new LostWrites(options.env)
   }
 
   get graph(): Graph | undefined {

@@ -15,6 +15,7 @@ import {
   type FopArgs,
   type Gfid,
   type Inode,
+  isAtLimit,
   isGone,
   type Layer,
   OpenFlag,
@@ -29,8 +30,6 @@ import type { Brick } from './posix/brick.ts'
 
 /** Every supported file system has committed an entry after this time. */
 const COMMITTED_MS = 120_000
-/** In each of two generations. Once an entry has been dropped early, every entry counts as recent. */
-const RECENT_ENTRIES_MAX = 16_384
 /** Of one object. More count as dropped entries. */
 const PARENTS_MAX = 16
 /** With more locked files than this, a directory's rename is synced without a search for them below it. */
@@ -206,7 +205,10 @@ export class LockedNames {
   #record(gfid: Gfid, parent: Gfid): void {
     const at = this.#now
     const earlier = this.#recordOf(gfid)?.parents.filter(each => each !== parent)
-    if (this.#recent.size >= RECENT_ENTRIES_MAX || at - this.#rotatedAt >= COMMITTED_MS) {
+    if (
+      isAtLimit(this.#self.env, 'recentEntries', this.#recent.size) ||
+      at - this.#rotatedAt >= COMMITTED_MS
+    ) {
       if (this.#older.size > 0) this.#dropped(this.#rotatedAt)
       this.#older = this.#recent
       this.#recent = new Map()

@@ -5,6 +5,7 @@ import {
   BufferPool,
   type Ctx,
   Errno,
+  exceeds,
   type Failure,
   failure,
   type Fd,
@@ -52,10 +53,6 @@ import { graphOpenFlags, graphWriteFlags, kernelOpenFlags } from './open-flags.t
 import type { Request } from './request.ts'
 import type { BridgeState } from './state.ts'
 
-/** A write of at least this size takes over the request buffer; a smaller one is copied. */
-const HAND_OVER_BYTES = 512 * 1024
-/** A copy of at least this size is made in a pooled buffer. */
-const POOLED_BYTES = 32 * 1024
 const SPARE_COPIES_MAX = 64
 const copies = new BufferPool(SPARE_COPIES_MAX)
 
@@ -176,10 +173,12 @@ async function dropPrivilegesAndInvalidate(
 
 /** The data of a write, in a buffer that is used again. Undefined for a small write. */
 function lend(state: BridgeState, request: Request, size: number): BufferLoan | undefined {
-  if (size < POOLED_BYTES || request.copied) return undefined
+  if (!exceeds(state.env, 'unpooledWriteBytes', size) || request.copied) return undefined
   const { buffer, at } = request
   const data = buffer.subarray(at, Math.min(at + size, request.end))
-  return size < HAND_OVER_BYTES ? copies.join([data], data.length) : state.device.lend(buffer, data)
+  return exceeds(state.env, 'copiedWriteBytes', size)
+    ? state.device.lend(buffer, data)
+    : copies.join([data], data.length)
 }
 
 /**

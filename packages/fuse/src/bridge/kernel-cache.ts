@@ -18,8 +18,11 @@ import {
   type Gfid,
   type Graph,
   type Iatt,
+  isAtLimit,
   isSnapshotGfid,
   isWatched,
+  type Limited,
+  limitOf,
   QUIET_MS,
   REQUEST_MS_MAX,
   UpcallFlag,
@@ -38,18 +41,16 @@ import type { Request } from './request.ts'
  * an invalidation that follows a grant within this time is repeated after it.
  */
 const REPEAT_MS = 500
-/** Limits on the names with a long timeout. They bound the time to revoke them, and the memory. */
-const DIRECTORY_NAMES_MAX = 16_384
-const NAMES_MAX = 500_000
 
 export class KernelCache {
   readonly #clock: Clock
+  readonly #env: Limited
   readonly #nodes: NodeTable
   readonly #invalidations: Invalidations
   /** The kernel drops a file's pages when it sees another mtime or size. */
   readonly #validatesPages: boolean
   /** Notified changes: of objects by gfid, of entries by `entryKey`. */
-  readonly #recent = new ChangeRecord()
+  readonly #recent: ChangeRecord
   /** The kernel and the mount's options allow long timeouts. */
   enabled = false
   /** The kernel evaluates POSIX ACLs. */
@@ -65,12 +66,15 @@ export class KernelCache {
 
   constructor(deps: {
     clock: Clock
+    env: Limited
     nodes: NodeTable
     invalidations: Invalidations
     validatesPages: boolean
   }) {
     this.#validatesPages = deps.validatesPages
     this.#clock = deps.clock
+    this.#env = deps.env
+    this.#recent = new ChangeRecord(deps.env)
     this.#nodes = deps.nodes
     this.#invalidations = deps.invalidations
   }
@@ -255,13 +259,14 @@ export class KernelCache {
   #addName(parent: Node, name: string, now: number): boolean {
     const { cache } = parent
     if (!this.#grantsNames) return false
-    if (this.#nameCount >= NAMES_MAX && !this.#recountNames(now)) return false
+    if (isAtLimit(this.#env, 'grantedNamesOfMount', this.#nameCount) && !this.#recountNames(now))
+      return false
     if (cache.names === undefined) {
       cache.names = new Set()
       cache.namesSince = now
     }
     const before = cache.names.size
-    if (before >= DIRECTORY_NAMES_MAX && !cache.names.has(name)) {
+    if (isAtLimit(this.#env, 'grantedNames', before) && !cache.names.has(name)) {
       // The set also holds names that have been removed or have expired.
       if (now - cache.namesSince > WATCHED_CACHE_MS) this.#revoke(parent, cache.takeNames(), false)
       return false
@@ -276,7 +281,7 @@ export class KernelCache {
   #recountNames(now: number): boolean {
     this.#nameCount = 0
     for (const { cache } of this.#nodes) this.#nameCount += cache.names?.size ?? 0
-    if (this.#nameCount < NAMES_MAX / 2) return true
+    if (this.#nameCount < limitOf(this.#env, 'grantedNamesOfMount') / 2) return true
     this.#activeFrom = Math.max(this.#activeFrom, now + QUIET_MS)
     this.#revokeAll()
     return false

@@ -142,6 +142,7 @@ export class BridgeState {
       lookup: (directory, name) => this.#lookupOnBricks(directory, name),
     })
     this.cache = new KernelCache({
+      env: options.env,
       clock: options.env.clock,
       nodes: this.nodes,
       invalidations: this.invalidations,

@@ -31,6 +31,11 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     undoLogSharedBytes: [8 * cell, 64 * cell],
     mirrorNames: [0, 2],
     mirrorVerifiedObjects: [1, 3],
+    undoRecordBytes: [2 * cell, 4 * cell],
+    undoFileRecords: [2, 8],
+    recentEntries: [1, 3],
+    openRecords: [1, 2],
+    uncheckedReadBytes: [0, 4 * cell],
     // The model has written a page back after 35 s.
     writebackMs: [40_000],
     unsyncedFiles: [1, 2],
@@ -46,6 +51,17 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     shardParallelBlocks: [1],
     shardSyncedBlocks: [1, 2],
     shardProbedBlocks: [0, 1],
+    unpooledScratchBytes: [0, 4 * cell],
+    unpooledWriteBytes: [0, 2 * cell],
+    heldWriteBytes: [cell, 4 * cell],
+    pendingWrites: [1, 2],
+    copiedWriteBytes: [4 * cell],
+    shardUnlockedBlocks: [1],
+    idleLocks: [1, 2],
+    recordedChanges: [1, 4],
+    grantedNames: [1, 2],
+    grantedNamesOfMount: [2, 6],
+    unreportedErrors: [0, 1],
     // By default a window has 8 units on replicate, and 32 on disperse, where it must hold a stripe.
     healWindowUnitBytes: [cell / 4, cell / 2],
     unrecordedFileBytes: [0],
@@ -56,8 +72,11 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     batchBytes: [1, 16 * cell],
     comparedNames: [1, 4],
     caughtUpInodes: [1, 3],
+    healedNames: [1, 3],
+    batchFileBytes: [2 * cell, 8 * cell],
     migrationBlockBytes: [2 * cell, 16 * cell],
     migrationWindowBlocks: [1, 2],
+    migrationStubBytes: [0, 4 * cell],
   }
 }
 

@@ -65,7 +65,7 @@ export class ListingCache {
   /** The fds whose reads or listing a cache will serve. open-behind need not open them on a brick yet. */
   readonly servedFds = new WeakSet<Fd>()
   readonly #env: Env
-  readonly #changes = new ChangeRecord()
+  readonly #changes: ChangeRecord
   readonly #entries = new Map<Gfid, Entry>()
   #contents = 0
   #contentBytes = 0
@@ -73,6 +73,7 @@ export class ListingCache {
 
   constructor(env: Env, gate: ReplyGate) {
     this.gate = gate
+    this.#changes = new ChangeRecord(env)
     this.#env = env
   }
 

@@ -5,6 +5,7 @@ import {
   type BatchRead,
   type BatchRelease,
   Dict,
+  exceeds,
   forEachConcurrently,
   type Iatt,
   type Inode,
@@ -73,7 +74,7 @@ async function lockAndRead(
 }
 
 async function readLocked(
-  { brick, session, ctx }: BatchRequest,
+  { brick, session, storage, ctx }: BatchRequest,
   { directory, xdata, sizeMax, withContent }: BatchRead,
   name: string,
   inode: Inode,
@@ -81,9 +82,9 @@ async function readLocked(
   const found = await brick.onEntry(session, directory, name, loc =>
     brick.child.lookup(ctx, { loc, xdata }),
   )
-  const limit = withContent ? Math.min(sizeMax, BATCH_FILE_BYTES_MAX) : sizeMax
-  if (!found.ok || found.stat.gfid !== inode.gfid || !fits(found.stat, limit)) return undefined
+  if (!found.ok || found.stat.gfid !== inode.gfid || !fits(found.stat, sizeMax)) return undefined
   const { stat, xdata: xattrs } = found
+  if (withContent && exceeds(storage.self.env, 'batchFileBytes', stat.size)) return undefined
   if (xattrBytes(xattrs) > BATCH_FILE_BYTES_MAX) return undefined
   inode.type ||= stat.type
   if (!withContent) return { stat, xattrs, content: EMPTY }

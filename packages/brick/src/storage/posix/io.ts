@@ -36,8 +36,6 @@ import { releaseUnlinked } from './remove.ts'
 const WRITE_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
 /** Reads of this size or more use pooled buffers. */
 const POOLED_BYTES = 4096
-/** Reads up to this size are not clamped to the file's size first. */
-const PLAIN_READ_BYTES = 1024 * 1024
 /** Longest read; a larger request gets a short reply. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
 /** A synchronous write that takes longer than this marks the disk as slow. */
@@ -162,7 +160,7 @@ export class DataPath {
 
   /** The buffer size for a read, or −errno. A large request is clamped to the file's size. */
   #readable(fd: number, args: FopArgs['readv']): number {
-    if (args.size <= PLAIN_READ_BYTES) return args.size
+    if (!exceeds(this.#brick.self.env, 'uncheckedReadBytes', args.size)) return args.size
     const result = sys.fstat(fd, this.#brick.stat)
     if (result < 0) return result
     const there = Math.max(0, this.#brick.stat.size - args.offset)

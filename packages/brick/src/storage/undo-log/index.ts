@@ -18,6 +18,8 @@ import {
   type Fops,
   type Inode,
   isInternal,
+  limitOf,
+  LIMITS,
   OpenFlag,
   type Reply,
   ROOT_CTX,
@@ -49,9 +51,7 @@ import type { FileMedium } from './medium.ts'
 import { checkWrites, NO_CHECKSUM, pageOf } from './pages.ts'
 import { type FragmentXattrs, SyncedSizes } from './synced-sizes.ts'
 
-/** A longer write gets several records. */
-const RECORD_BYTES_MAX = 256 * 1024
-const ZEROS = Buffer.alloc(RECORD_BYTES_MAX)
+const ZEROS = Buffer.alloc(LIMITS.undoRecordBytes)
 const EMPTY = Buffer.alloc(0)
 /** The logs of deleted files are looked for this often. No heal would end them. */
 const SWEEP_MS = 60_000
@@ -384,8 +384,9 @@ class UndoLog {
     file.writtenEnd = Math.max(file.writtenEnd, offset + data.length)
     const changes: [Change, Buffer][] = []
     const releases: (() => void)[] = []
-    for (let at = 0; at < data.length; at += RECORD_BYTES_MAX) {
-      const part = data.subarray(at, at + RECORD_BYTES_MAX)
+    const recordBytes = limitOf(this.#deps.self.env, 'undoRecordBytes', data.length)
+    for (let at = 0; at < data.length; at += recordBytes) {
+      const part = data.subarray(at, at + recordBytes)
       const { length } = part
       const appends = offset + at >= dataEnd
       let previous: Buffer = EMPTY

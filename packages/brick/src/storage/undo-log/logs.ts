@@ -10,6 +10,7 @@ import {
   type Env,
   Errno,
   errnoText,
+  exceeds,
   type Failure,
   failure,
   type Gfid,
@@ -42,7 +43,6 @@ const UNNUMBERED_FILE_BYTES = 4 * 1024 * 1024
 const REPORT_MS = 60_000
 /** Above these limits for one file, its lock is recalled. Without a session, old records expire. */
 const FILE_BYTES_MAX = LIMITS.undoLogSharedBytes / 4
-const FILE_RECORDS_MAX = 8192
 /** While writers use more than half of the shared space, a file with this much is recalled too. */
 const CROWDED_FILE_BYTES = 256 * 1024
 /** A chunk's flushed record serves for this long, so that a power failure undoes only recent writes. */
@@ -281,7 +281,7 @@ export class Logs {
     const used = this.slots.bytes
     const shares = this.#shares
     const isLarge =
-      exceedsLimits(file) || (file.bytes > CROWDED_FILE_BYTES && shares.isCrowded(used))
+      exceedsLimits(this.#env, file) || (file.bytes > CROWDED_FILE_BYTES && shares.isCrowded(used))
     const isFull = file.writer !== undefined && shares.isFullFor(file.writer, used)
     return (isLarge ? UndoFlag.RECALL : 0) | (isFull ? UndoFlag.FULL : 0)
   }
@@ -387,7 +387,7 @@ export class Logs {
     // Without numbers, only the newest writes can be in flight.
     const isCramped = this.slots.bytes > LIMITS.undoLogSharedBytes && this.#unnumbered.has(file)
     const bytesMax = isCramped ? UNNUMBERED_FILE_BYTES : FILE_BYTES_MAX
-    while (file.session === NO_SESSION && exceedsLimits(file, bytesMax))
+    while (file.session === NO_SESSION && exceedsLimits(this.#env, file, bytesMax))
       release((file.changes.shift() as LoggedChange).slot)
   }
 
@@ -403,6 +403,6 @@ function hasExpired(file: FileLog, { number }: Slot): boolean {
   return number !== 0 && number <= file.expired
 }
 
-function exceedsLimits(file: FileLog, bytesMax = FILE_BYTES_MAX): boolean {
-  return file.bytes > bytesMax || file.changes.length > FILE_RECORDS_MAX
+function exceedsLimits(env: Env, file: FileLog, bytesMax = FILE_BYTES_MAX): boolean {
+  return file.bytes > bytesMax || exceeds(env, 'undoFileRecords', file.changes.length)
 }

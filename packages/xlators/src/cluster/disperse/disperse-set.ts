@@ -5,6 +5,7 @@ import {
   type Ctx,
   type Dict,
   Errno,
+  exceeds,
   type Failure,
   failure,
   type Gfid,
@@ -35,9 +36,6 @@ import { Codec, DATA_BRICKS_MAX } from './code/codec.ts'
 import type { DisperseOptions } from './options.ts'
 
 export type Self = XlatorSelf<DisperseOptions>
-
-/** Smaller buffers are cheap to allocate. */
-const POOLED_BYTES = 64 * 1024
 
 /** A buffer with undefined content. `release` allows its reuse; it need not be called. */
 export interface Scratch {
@@ -127,7 +125,8 @@ export class DisperseSet extends ChildSet<Self> {
   }
 
   scratch(length: number): Scratch {
-    if (length < POOLED_BYTES) return { bytes: Buffer.allocUnsafe(length), release: undefined }
+    if (!exceeds(this.env, 'unpooledScratchBytes', length))
+      return { bytes: Buffer.allocUnsafe(length), release: undefined }
     const memory = this.#pool.take(length)
     return { bytes: memory.subarray(0, length), release: () => this.#pool.give(memory) }
   }

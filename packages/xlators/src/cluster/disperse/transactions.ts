@@ -48,8 +48,8 @@ export class Transactions {
     const { options, env } = set
     this.#set = set
     this.#abandoned = new AbandonedFiles(gfid => this.#recover(gfid), onBug(env, 'a recovery'))
-    this.#idleFiles = new IdleSweep(env.clock, () => options['eager-lock-timeout'] * 1000)
-    this.#idleOthers = new IdleSweep(env.clock, () => options['other-eager-lock-timeout'] * 1000)
+    this.#idleFiles = new IdleSweep(env, () => options['eager-lock-timeout'] * 1000)
+    this.#idleOthers = new IdleSweep(env, () => options['other-eager-lock-timeout'] * 1000)
   }
 
   get heldCount(): number {

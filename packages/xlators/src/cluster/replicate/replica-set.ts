@@ -48,7 +48,7 @@ export class ReplicaSet extends ChildSet<Self> {
     )
     this.dirtyKey = self.options['afr-dirty-xattr']
     this.arbiter = self.options['arbiter-count'] > 0 ? this.count - 1 : -1
-    this.idle = new IdleSweep(self.env.clock, () => self.options['post-op-delay-secs'] * 1000)
+    this.idle = new IdleSweep(self.env, () => self.options['post-op-delay-secs'] * 1000)
   }
 
   get options(): OptionValues<ReplicateOptions> {

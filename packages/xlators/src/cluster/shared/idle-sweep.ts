@@ -3,7 +3,7 @@
  * together, so that a brick can flush hundreds of files with one sync.
  */
 
-import type { Clock, Timer } from '@ashlar/core'
+import { type Env, exceeds, type Timer } from '@ashlar/core'
 
 /** An eager lock that is held but unused. */
 export interface Idle {
@@ -14,19 +14,16 @@ export interface Idle {
   released(): Promise<void>
 }
 
-/** Most idle locks that are held; beyond that the oldest are released immediately. */
-const IDLE_MAX = 8192
-
 export class IdleSweep {
-  readonly #clock: Clock
+  readonly #env: Env
   readonly #periodMs: () => number
   /** Idle since the last tick, and since before it; in the order of their last use. */
   #fresh = new Set<Idle>()
   #stale = new Set<Idle>()
   #timer: Timer | undefined
 
-  constructor(clock: Clock, periodMs: () => number) {
-    this.#clock = clock
+  constructor(env: Env, periodMs: () => number) {
+    this.#env = env
     this.#periodMs = periodMs
   }
 
@@ -44,8 +41,8 @@ export class IdleSweep {
     this.#stale.delete(idle)
     this.#fresh.delete(idle)
     this.#fresh.add(idle)
-    if (this.size > IDLE_MAX) this.#dropOldest()
-    this.#timer ??= this.#clock.after(period, this.#tick)
+    if (exceeds(this.#env, 'idleLocks', this.size)) this.#dropOldest()
+    this.#timer ??= this.#env.clock.after(period, this.#tick)
   }
 
   /** Unregisters a lock that is in use again, or released. */
@@ -76,7 +73,8 @@ export class IdleSweep {
     const gone = this.#stale
     this.#stale = this.#fresh
     this.#fresh = new Set()
-    this.#timer = this.#stale.size > 0 ? this.#clock.after(this.#periodMs(), this.#tick) : undefined
+    this.#timer =
+      this.#stale.size > 0 ? this.#env.clock.after(this.#periodMs(), this.#tick) : undefined
     for (const idle of gone) idle.requestRelease()
   }
 

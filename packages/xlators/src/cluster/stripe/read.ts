@@ -4,8 +4,9 @@ import {
   type Ctx,
   EMPTY_IATT,
   Errno,
-  failure,
+  exceeds,
   type Failure,
+  failure,
   type Fd,
   type FopArgs,
   type Iatt,
@@ -18,10 +19,6 @@ import { onPieces, openFile, statFile, statPieces, type StripedFile } from './fa
 import { blocksOf, extents, nextOwned, spans, toFile, toPiece } from './geometry.ts'
 import type { StripeSet } from './stripe-set.ts'
 
-/** Reads from this size on use pooled memory. */
-const POOLED_BYTES = 64 * 1024
-/** A longer read is first limited to the size of the file, before memory is allocated for it. */
-const UNCHECKED_READ_BYTES = 1024 * 1024
 /** The longest read, as on a brick. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
 /** Requests to one sparse piece in search of a hole; then the end of the file is reported. */
@@ -44,13 +41,14 @@ export async function readv(
   if (!file.ok) return file
   const { fd, offset } = args
   let size = Math.max(0, Math.min(args.size, Number.MAX_SAFE_INTEGER - offset))
-  if (size > UNCHECKED_READ_BYTES) {
+  if (exceeds(set.self.env, 'uncheckedReadBytes', size)) {
     const stat = await statFile(file, fd)
     if ('ok' in stat) return stat
     size = Math.max(0, Math.min(size, stat.size - offset, READ_BYTES_MAX))
   }
-  const memory = size < POOLED_BYTES ? Buffer.allocUnsafe(size) : set.buffers.take(size)
-  const done = size < POOLED_BYTES ? undefined : () => set.buffers.give(memory)
+  const isPooled = exceeds(set.self.env, 'unpooledScratchBytes', size)
+  const memory = isPooled ? set.buffers.take(size) : Buffer.allocUnsafe(size)
+  const done = isPooled ? () => set.buffers.give(memory) : undefined
   const data = memory.subarray(0, size)
 
   const reads = await onPieces(file, (child, index) => readPiece(file, child, index, args, data))

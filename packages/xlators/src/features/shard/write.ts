@@ -32,9 +32,6 @@ import { type Io, onBlock } from './read.ts'
 import type { Removals } from './removals.ts'
 import type { Locked } from './sharded-file.ts'
 
-/** A longer fallocate or zerofill takes the size lock at once, instead of first listing its missing blocks. */
-const UNLOCKED_BLOCKS_MAX = 1024
-
 export interface WriteIo extends Io {
   readonly allocation: Allocation
   readonly removals: Removals
@@ -249,7 +246,7 @@ async function fill(
   }
 
   const change = async (): Promise<ChangeReply | Failure> => {
-    const isLong = length > UNLOCKED_BLOCKS_MAX * file.blockSize
+    const isLong = exceeds(io.self.env, 'shardUnlockedBlocks', length / file.blockSize)
     if (offset === undefined || offset + length > file.size || isLong)
       return file.locked(io, fillLocked, () => !mayHaveAppended)
     const prestat = file.attributes()

@@ -70,7 +70,13 @@ class WriteBehind implements Xlator {
     this.#child = self.child
     this.#queues = self.contextKey<WriteQueue>()
     this.#newFiles = self.contextKey<NewFile>()
-    this.#policy = { window: 0, aggregate: 0, trickling: true, ordered: false }
+    this.#policy = {
+      window: 0,
+      aggregate: 0,
+      trickling: true,
+      ordered: false,
+      limits: self.env.limits,
+    }
     this.reconfigure()
     const { brickWaits } = self.graph
     brickWaits.watch(() => {

@@ -25,9 +25,12 @@ import {
   type Ctx,
   type Dict,
   Errno,
+  exceeds,
   type Failure,
   failure,
   type Fd,
+  isAtLimit,
+  type Limited,
   type Loan,
   type Reply,
 } from '@ashlar/core'
@@ -40,17 +43,11 @@ export const TO_END = Number.MAX_SAFE_INTEGER
 /** The reply to a caller that is killed while it waits behind other writes. */
 export const GIVEN_UP: Failure = Object.freeze(failure(Errno.EINTR))
 
-/** With this many pending writes on an inode, further ones are not acknowledged early. */
-const WRITES_MAX = 1024
-/** A write of this size is not held: the transfer matters more than a round trip. */
-const HELD_BYTES_MAX = 1024 * 1024
 const NO_DATA = Buffer.alloc(0)
-/** Merged writes of at least this size are joined in a pooled buffer. */
-const POOLED_BYTES = 32 * 1024
 const joined = new BufferPool()
 
 /** How the writes of all queues are treated; it may change at any time. */
-export interface Policy {
+export interface Policy extends Limited {
   /** Maximum bytes acknowledged but not written. One write may overshoot. */
   readonly window: number
   /** Merged writes grow up to this. */
@@ -136,10 +133,10 @@ class Write {
   }
 
   /** Returns the parts as one buffer. */
-  takeData(): Buffer {
+  takeData(env: Limited): Buffer {
     const parts = this.parts.splice(0)
     if (parts.length === 1) return parts[0] as Buffer
-    if (this.size < POOLED_BYTES) return Buffer.concat(parts, this.size)
+    if (!exceeds(env, 'unpooledWriteBytes', this.size)) return Buffer.concat(parts, this.size)
     const whole = joined.join(parts, this.size)
     for (const loan of this.loans ?? []) loan.release()
     this.loans = [whole]
@@ -351,12 +348,16 @@ export class WriteQueue {
   }
 
   #isHeld(write: Write): boolean {
-    return this.#holding && write.answer === undefined && write.size < HELD_BYTES_MAX
+    return (
+      this.#holding &&
+      write.answer === undefined &&
+      !exceeds(this.#policy, 'heldWriteBytes', write.size)
+    )
   }
 
   #sendReady(): void {
     const writes = this.#writes
-    // The unsent writes are usually the last ones of up to `WRITES_MAX`.
+    // The unsent writes are usually the last ones of up to `LIMITS.pendingWrites`.
     let at = writes.length
     for (let unsent = at - this.#inFlight; unsent > 0; )
       if (!(writes[--at] as Write).sent) unsent -= 1
@@ -373,7 +374,7 @@ export class WriteQueue {
       !this.#hasEarlierConflict(write),
       'a write would overtake an earlier one that it overlaps',
     )
-    const data = write.takeData()
+    const data = write.takeData(this.#policy)
     write.sent = true
     this.#inFlight += 1
     if (write.withdrawn) return void Promise.resolve().then(() => this.#done(write, GIVEN_UP))
@@ -460,7 +461,10 @@ export class WriteQueue {
   }
 
   #hasRoom(): boolean {
-    return this.#acknowledged <= this.#policy.window && this.#writes.length < WRITES_MAX
+    return (
+      this.#acknowledged <= this.#policy.window &&
+      !isAtLimit(this.#policy, 'pendingWrites', this.#writes.length)
+    )
   }
 }
 

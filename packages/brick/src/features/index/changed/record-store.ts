@@ -8,6 +8,7 @@ import {
   type Env,
   Errno,
   errnoText,
+  exceeds,
   type Failure,
   failure,
   gfidText,
@@ -21,7 +22,6 @@ import type { LocalStorage } from '../../../services.ts'
  * `indices/torn`, which it takes for an unused base file.
  */
 export const SEAL_NAME = 'torn-seal'
-const OPEN_FILES_MAX = 64
 const REMOVED_PER_TICK = 64
 const OPENING = sys.O.RDWR | sys.O.NOFOLLOW | sys.O.CLOEXEC
 
@@ -153,7 +153,7 @@ export class RecordStore {
 
   #descriptor(name: string, flags: number): number {
     const fd = this.#open.get(name) ?? sys.openat(sys.AT_FDCWD, this.#path(name), flags, 0o600)
-    if (fd >= 0 && this.#open.set(name, fd).size > OPEN_FILES_MAX)
+    if (fd >= 0 && exceeds(this.#env, 'openRecords', this.#open.set(name, fd).size))
       this.release(this.#open.keys().next().value as string)
     return fd
   }

@@ -10,7 +10,9 @@ import {
   Errno,
   gfidText,
   type Inode,
+  isAtLimit,
   isBrickEntry,
+  limitOf,
   nameByteLength,
 } from '@ashlar/core'
 import {
@@ -33,8 +35,7 @@ import type { NameHealer } from './name.ts'
 import { firstFailure, locked, STOPPED, unhealed, type Unhealed } from './outcome.ts'
 import { copyRules } from './whole-files.ts'
 
-/** Clients get the directory's lock again after so many entries, or after this time. */
-const BATCH_NAMES = 32
+/** Clients get the directory's lock again after this time at the latest. */
 const BATCH_MS = 250
 const PASSES_MAX = 8
 /** NAME_MAX of limits.h. */
@@ -104,7 +105,8 @@ export class EntryHeal {
   async finish(held: InodeLock): Promise<Unhealed | undefined> {
     const changed = await this.#changedNames()
     // Temporary files can leave more changed names than the directory has entries.
-    const lists = changed !== undefined && changed.length > BATCH_NAMES + this.#listed
+    const lists =
+      changed !== undefined && changed.length > limitOf(this.#set.env, 'healedNames') + this.#listed
     return this.#pass(lists ? undefined : changed, held)
   }
 
@@ -191,7 +193,11 @@ export class EntryHeal {
       if (without(this.#bricks, lock.present) !== NO_CHILDREN)
         return unhealed(Errno.ENOTCONN, 'a brick has failed to lock the directory')
       const deadline = clock.monotonic() + BATCH_MS
-      for (let count = 0; count < BATCH_NAMES && names.length > 0; count++) {
+      for (
+        let count = 0;
+        names.length > 0 && !isAtLimit(this.#set.env, 'healedNames', count);
+        count++
+      ) {
         const name = names.pop() as string
         const failed = await this.#names.heal(lock, name)
         if (failed === undefined) this.#failures.delete(name)

@@ -1,12 +1,9 @@
 /** Decides where a file ends after a power failure has interrupted an appending session. */
 
-import type { Fd } from '@ashlar/core'
+import { type Fd, limitOf } from '@ashlar/core'
 import { CHUNK_BYTES, fragmentBytes, has, NO_CHILDREN, only, size } from '@ashlar/formats'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
-
-/** The most that is read from one brick with one request. */
-const READ_BYTES = 1024 * 1024
 
 /**
  * Returns the size up to which the good fragments are valid, after dropping the bricks that have lost
@@ -42,9 +39,10 @@ async function agreedSize(
 ): Promise<number> {
   const end = fragmentBytes(set, lock.size)
   let agreed = synced
-  for (let offset = fragmentBytes(set, synced); offset < end; offset += READ_BYTES) {
+  const readBytes = limitOf(set.env, 'recoveryRunBytes')
+  for (let offset = fragmentBytes(set, synced); offset < end; offset += readBytes) {
     if (size(lock.good) <= set.dataCount) break
-    const args = { fd, offset, size: Math.min(READ_BYTES, end - offset), flags: 0 }
+    const args = { fd, offset, size: Math.min(readBytes, end - offset), flags: 0 }
     const replies = await set.onAll(lock.good, child => child.readv(lock.ctx, args))
     for (const [index, reply] of replies.entries()) if (reply?.ok === false) lock.drop(only(index))
     if (size(lock.good) <= set.dataCount) break

@@ -4,6 +4,7 @@
  * any `dataCount` bricks decide each stripe as the others do.
  */
 
+import { limitOf } from '@ashlar/core'
 import { crc32 } from 'node:zlib'
 import {
   CHUNK_BYTES,
@@ -15,9 +16,6 @@ import {
 import type { Codec } from '../code/codec.ts'
 import { StripeChooser } from './choose.ts'
 import { History } from './history.ts'
-
-/** As much as a brick puts into one record. */
-const RUN_BYTES_MAX = 256 * 1024
 
 /** Consecutive chunks that one write has changed. */
 interface Span {
@@ -44,7 +42,7 @@ export async function rebuildLog(
     return chunk
   }
   const spans: Span[] = []
-  for (const run of history.runs(RUN_BYTES_MAX)) {
+  for (const run of history.runs(limitOf(set.env, 'undoRecordBytes'))) {
     const chunks: Buffer[] = []
     const last = new Map<number, Span>()
     for (let offset = run.offset; offset < run.offset + run.length; offset += CHUNK_BYTES) {

@@ -17,6 +17,7 @@ import {
   COPYING_BITS,
   Dict,
   entryLoc,
+  exceeds,
   type Fd,
   gfidText,
   hasDataXattr,
@@ -67,8 +68,6 @@ const MODE_KEY = 'trusted.ashlar.migration.mode'
 /** On the destination. The mode cannot be the commit point: a crash may set it on some replicas only. */
 const VERIFIED_KEY = 'trusted.ashlar.migration.verified'
 const PERMISSION_BITS = 0o7777
-/** A larger stub is truncated, so that a client's open fd does not keep its space. */
-const STUB_BYTES_MAX = 1024 * 1024
 
 /** None for a deleted open file. */
 type Names = readonly Loc[]
@@ -313,7 +312,8 @@ async function complete(copy: Copy, names: Names, original: Original, times = tr
   await cleanDestination(copy).catch((error: unknown) => {
     if (last?.nlink === names.length) throw error
   })
-  if (stat.size > STUB_BYTES_MAX) await source.ftruncate(ctx, { fd: sourceFd, offset: 0 })
+  if (exceeds(copy.volume.self.env, 'migrationStubBytes', stat.size))
+    await source.ftruncate(ctx, { fd: sourceFd, offset: 0 })
   for (const name of names) replies.push((await removeName(copy, source, name, moved))?.xdata)
   if (replies.some(xdata => xdata?.has(FILE_MOVED) === true))
     await sync(copy, destination, copy.destinationFd, awaiting)

@@ -7,7 +7,7 @@
  * Source: xlators/cluster/afr/src/afr-self-heal-entry.c.
  */
 
-import { BATCH_FILES_MAX, Dict, Errno, errnoText, S_IFDIR, type Step } from '@ashlar/core'
+import { BATCH_FILES_MAX, Dict, Errno, errnoText, limitOf, S_IFDIR, type Step } from '@ashlar/core'
 import {
   ChangeKind,
   type ChildMask,
@@ -46,8 +46,6 @@ import { ctimeOf, greatest } from './split-brain.ts'
 import { blameAbsent, syncFailure, undoStep } from './undo.ts'
 import { copyRules } from './whole-files.ts'
 
-/** Names that are healed under one lock, for which clients have to wait. */
-export const BATCH_NAMES = 32
 const PURGE = 'glusterfs.xattrop-purge-index'
 
 export async function healEntries(job: HealJob): Promise<Outcome> {
@@ -116,7 +114,9 @@ class EntryHeal {
     const names = entryNames(this.#job, replicas, at)
     this.#names = names
     const unread = await names.each(
-      copyRules(this.#job, at) === undefined ? BATCH_NAMES : BATCH_FILES_MAX,
+      copyRules(this.#job, at) === undefined
+        ? limitOf(this.#set.env, 'healedNames')
+        : BATCH_FILES_MAX,
       group => this.#healGroup(group, at),
     )
     if (unread !== undefined) return unread
@@ -136,8 +136,8 @@ class EntryHeal {
     let untried = copyRules(this.#job, initial) === undefined ? [] : names
     let left = names
     const healSome = (at: EntrySource): Promise<void> => {
-      const some = left.slice(0, BATCH_NAMES)
-      left = left.slice(BATCH_NAMES)
+      const some = left.slice(0, limitOf(this.#set.env, 'healedNames', left.length))
+      left = left.slice(some.length)
       return this.#healNames(some, at)
     }
     const copySome = async (at: EntrySource): Promise<void> => {
