@@ -222,3 +222,32 @@ it('leaves no added replica without its writes', async () => {
   await rig.pass()
   expect(rootOf(cluster.brickOf(added)).child('f').content.cached.size).toBe(6)
 })
+
+it('deletes no shards of an open file that is on the new subvolume', async () => {
+  const plan = {
+    ...makePlan(1, { shape: 'distribute' }),
+    sets: 1,
+    clients: 2,
+    volumeOptions: { 'features.shard': 'on' },
+  }
+  const rig = await DirectedVolume.start(plan)
+  const late = rig.client(1).volume
+  const removeLargeFile = async (volume, path) => {
+    const { fd } = await rig.finish(volume.create(path))
+    good(await rig.finish(volume.writeFd(fd, 'data', plan.blockBytes)))
+    good(await rig.finish(volume.unlink(path)))
+    return fd
+  }
+  // While this file is open, the late client repeats its sweep.
+  await removeLargeFile(late, '/first')
+  await rig.addSubvolume([rig.client(0)])
+  const early = rig.client(0).volume
+  good(await rig.finish(early.mkdir('/d')))
+  const fds = []
+  for (const name of NAMES) fds.push(await removeLargeFile(early, `/d/${name}`))
+  await rig.pass(10_000)
+  for (const fd of fds) {
+    const read = early.top.readv(early.ctx, { fd, offset: plan.blockBytes, size: 4, flags: 0 })
+    expect(String(good(await rig.finish(read)).data)).toBe('data')
+  }
+})

@@ -11,10 +11,12 @@ import {
   type FopName,
   type Inode,
   isAppend,
+  isGone,
   type Layer,
   type Loc,
   refusedUntilNextGraph,
   type Reply,
+  UNLINKED_LOOKUP,
   wrapFops,
 } from '@ashlar/core'
 import { viewDirectory } from './directory-view.ts'
@@ -58,6 +60,14 @@ export function whileOutgrown(volume: Distribution): Layer {
     }),
     ...wrapFops<FopArgs['lookup']>(inner, ['lookup'], call => async (ctx, args) => {
       const reply = await call(ctx, args)
+      // An unknown subvolume may have the file. The caller would give it up, or delete its shards.
+      if (
+        volume.isOutgrown &&
+        !reply.ok &&
+        isGone(reply) &&
+        args.xdata?.has(UNLINKED_LOOKUP) === true
+      )
+        return refusedUntilNextGraph()
       // A linkto file that leads to an unknown subvolume causes ENOTCONN.
       const isMissing =
         !reply.ok && (reply.errno === Errno.ENOENT || reply.errno === Errno.ENOTCONN)
