@@ -3,6 +3,7 @@
  * own programs. Each client gets the new volfile at its own time.
  */
 
+import type { Graph } from '@ashlar/core'
 import {
   type Brick,
   changed,
@@ -28,6 +29,7 @@ import type { CommandName } from './vocabulary.ts'
 
 /** A volume does not grow past this size, unless it has begun larger. */
 const BRICKS_MAX = 12
+const SOLE_SOURCES_MS_MAX = 30_000
 const DIRECTORIES_MS_MAX = 60_000
 
 /** `victim` is the brick that the round's faults strike in the first set. */
@@ -158,12 +160,7 @@ async function exchange(
     stage,
     'glfsheal',
     healVolfile(next) as string,
-    async ({ process }) => {
-      const healer = healersOf(process.graph).find(({ bricks }) =>
-        bricks.some(({ brick }) => brick === old.id),
-      )
-      return (await healer?.markEmpty(old.id)) === undefined
-    },
+    async ({ process }) => (await healerOf(process.graph, old.id)?.markEmpty(old.id)) === undefined,
   )
   victim.isOffline = false
   if (isMarked !== true) {
@@ -173,6 +170,24 @@ async function exchange(
   const published = publish(stage, next, undefined)
   await cluster.startBrick(cluster.brickOf(successor))
   await published
+}
+
+/** glusterd's question before it gives a working brick up. */
+export async function isNeeded(stage: Stage, brick: SimulatedBrick): Promise<boolean> {
+  const { cluster } = stage
+  const id = cluster.childName(cluster.bricks.indexOf(brick))
+  const found = await runDaemon(
+    stage,
+    'glfsheal',
+    healVolfile(cluster.definition) as string,
+    async ({ process }) =>
+      healerOf(process.graph, id)?.soleSourcesAmong?.([id], SOLE_SOURCES_MS_MAX),
+  )
+  return found === undefined || found.count > 0 || !found.isComplete
+}
+
+function healerOf(graph: Graph, id: string): ReturnType<typeof healersOf>[number] | undefined {
+  return healersOf(graph).find(({ bricks }) => bricks.some(({ brick }) => brick === id))
 }
 
 function namesOf(bricks: readonly Brick[]): string {

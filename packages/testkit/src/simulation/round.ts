@@ -2,7 +2,7 @@
 
 import type { SimulatedBrick } from './cluster.ts'
 import { type Epilogue, STEP_MS_MAX } from './command-steps.ts'
-import { COMMANDS } from './commands.ts'
+import { COMMANDS, isNeeded } from './commands.ts'
 import { Damage, RECONNECT_MS_MAX } from './damage.ts'
 import { FAULTS } from './faults.ts'
 import { checkHealInfo } from './heal-info.ts'
@@ -33,6 +33,8 @@ const RECONNECT_MS = 3000
 
 const STORM_FAULTS = 8
 
+/** The courses in which the self-heal daemon may be down. */
+const WITHOUT_HEALS = new Set<Course>(['one-brick', 'absence', 'hasty-replacement'])
 const REPLACEMENTS = new Set<CommandName>(['replace-brick', 'reset-brick', 'move-brick'])
 
 export class Round {
@@ -57,7 +59,7 @@ export class Round {
     const stage = this.#stage
     const { pace, rng, scenario } = stage
     stage.note(`a round begins: ${this.#course}`)
-    if (scenario.healsLate && (this.#course === 'one-brick' || this.#course === 'absence')) {
+    if (scenario.healsLate && WITHOUT_HEALS.has(this.#course)) {
       stage.note('the self-heal daemon stops')
       stage.cluster.stopClient(stage.cluster.healer, true)
     }
@@ -107,6 +109,7 @@ export class Round {
     if (this.#course === 'mid-heal') return this.#interruptHeal()
     if (this.#course === 'double-loss') return this.#loseTwice()
     if (this.#course === 'absence') return this.#absence()
+    if (this.#course === 'hasty-replacement') return this.#replaceHastily()
     if (this.#course === 'reboots') return this.#reboots()
     if (this.#course === 'storm') return this.#storm()
     const count = this.#course === 'rolling' ? 2 + rng.integer(3) : 1 + rng.integer(3)
@@ -142,6 +145,21 @@ export class Round {
     stage.pace.hurry(0)
     this.#position += 1
     await this.#strike('kill', false, ABSENCE_MS)
+  }
+
+  async #replaceHastily(): Promise<void> {
+    const stage = this.#stage
+    await this.#strike('kill', false)
+    await stage.until(() => stage.isConnected(), RECONNECT_MS_MAX)
+    this.#position += 1 + stage.rng.integer(stage.scenario.plan.setSize - 1)
+    const victim = this.#victim()
+    if (await isNeeded(stage, victim)) return stage.note(`${victim.name} cannot be replaced yet`)
+    this.#damage.strike(victim, FAULTS.kill)
+    await this.#replace(victim)
+    // Two stale bricks leave the set without a quorum until the heal.
+    await stage.cluster.startHealer()
+    await stage.until(() => differences(stage.cluster).length === 0, HEAL_MS_MAX, HEAL_POLL_MS)
+    this.#damage.repaired()
   }
 
   async #overlap(): Promise<void> {

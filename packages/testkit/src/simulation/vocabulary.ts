@@ -65,6 +65,7 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  * - `overlapping`: they strike different bricks at the same time.
  * - `reboots`: the servers reboot in turn, before the heals have finished. Calls may wait, but none may fail.
  * - `absence`: two bricks of a set are killed in turn, and the second stays down with the only current replica of some files.
+ * - `hasty-replacement`: a brick misses changes, and the operator tries to replace another before the heal.
  * - `blackout`: one strikes all bricks at the same moment, and perhaps the clients.
  * - `aftershock`: a blackout follows a kill, as soon as the heal has ended.
  * - `double-loss`: a power failure or a failed sync, and soon afterwards another power failure.
@@ -78,6 +79,7 @@ export type Course =
   | 'overlapping'
   | 'reboots'
   | 'absence'
+  | 'hasty-replacement'
   | 'blackout'
   | 'aftershock'
   | 'double-loss'

@@ -81,6 +81,11 @@ export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
     original: 'this.#earlierDownAt(index))', replacement: 'undefined)',
   },
   {
+    name: 'fsyncdir-does-nothing', file: 'directories.ts', harms: ['entries'],
+    needs: ({ faults, courses, operations }) => faults.includes('power') && courses.some(each => each === 'blackout' || each === 'double-loss') && operations.some(each => each === 'replace' || each === 'fsync'),
+    original: 'await state.graph.top.fsyncdir(state.callers.ctx(request), { fd, datasync })', replacement: '{ ok: true }',
+  },
+  {
     name: 'close-keeps-a-lock', file: 'data.ts', harms: ['free-lock', 'hang'], needs: locks,
     original: '!file.node.locked && ', replacement: '',
   },

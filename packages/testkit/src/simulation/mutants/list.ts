@@ -41,6 +41,12 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   'brick/src/features/index/changed/record-store.ts': [
     ['range-is-trusted-after-a-power-failure', 'this.#custody.lastLoss', "''"],
   ],
+  'xlators/src/cluster/shared/heal/sole-sources.ts': [
+    ['only-source-is-replaced', 'mayHaveIt && !rules.areSources(replies, rest)', 'false'],
+  ],
+  'xlators/src/cluster/shared/unsynced-writes.ts': [
+    ['outage-counts-as-writeback', 'children[index]?.cacheLink?.repliedAt ?? at', 'this.#set.self.env.clock.monotonic()'],
+  ],
   [`${REPLICATE}/transaction/eager-lock.ts`]: [
     ['no-blame-for-a-failed-write', 'let recorded = await this.#blame(verdict.blamed, done, changedRange(operation, whole))', 'let recorded = done'],
   ],

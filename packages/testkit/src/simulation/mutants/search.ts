@@ -75,6 +75,12 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
     ({ healsLate, plan }) => healsLate && !('features.shard' in plan.volumeOptions),
   ],
   [/in-doubt-is-used|source-is-copied/, strikes('kill', 'stop')],
+  [/only-source/, has('replaced-early')],
+  [/as-writeback/, follows('blackout')],
+  [
+    /as-writeback/,
+    ({ sparesClients, durationsMs }) => sparesClients && durationsMs.includes(700_000),
+  ],
   [/ .*window/, has('heal-race')],
   [/replicate\/.* .*window/, ({ plan }) => plan.disperse === undefined && !plan.arbiter],
   [/size-lock|shard\/tenure/, strikes('partition')],
@@ -161,7 +167,7 @@ const NEEDS: readonly (readonly [RegExp, Need])[] = [
     /medium-error|replica|index\/(?!changed)/,
     ({ plan }) => plan.setSize > 1 && plan.disperse === undefined,
   ],
-  [/failed-fsync|inodelks|shared\//, ({ plan }) => plan.setSize > 1],
+  [/failed-fsync|inodelks|shared\/(?!unsynced)/, ({ plan }) => plan.setSize > 1],
   [/disperse|fragments|undo-log|renamed-set/, ({ plan }) => plan.disperse !== undefined],
   [/performance\/|arbiter-size|refused-request/, follows('calm')],
   [/stripe\//, ({ plan }) => plan.stripe !== undefined],
@@ -182,16 +188,17 @@ const CONTENT: readonly Guarantee[] = [...DATA, 'lost-file', 'entries', 'converg
  */
 const HARMS: readonly (readonly [RegExp, readonly Guarantee[]])[] = [
   [/ (shared-locks-conflict|refused-request)/, ['free-lock']],
+  [/name-claims/, ['hang']],
   [/deadlock/, ['hang', 'availability', 'free-lock']],
   [/new-lock-file/, ['lost-file', 'open-file', 'entries', 'one-holder']],
   // The holder's writes fail with EIO.
   [/displace/, ['availability']],
   [/the-reach|no-history/, ['convergence']],
   [/heal-info/, ['heal-info']],
-  [/drops-records/, [...DATA, 'availability']],
+  [/drops-records|only-source/, [...DATA, 'availability']],
   // A block that outlives a truncate shows its old data, or outlives its file too.
   [/a-hole/, [...DATA, 'convergence']],
-  [/-loss$|size-lock|hides-the-shards|no-error/, DATA],
+  [/-loss$|size-lock|hides-the-shards|no-error|window|as-writeback/, DATA],
   [/posix-(locks|requests)|client-records|grant-history/, ['one-holder']],
   [/open-file|not-located|server\/retention/, ['open-file']],
   [/ (removal-keeps|entrylks|no-blame-for-an-entry)/, ['entries', 'errno', 'links', 'convergence']],

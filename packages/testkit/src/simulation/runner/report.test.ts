@@ -33,7 +33,7 @@ it('lets a listed seed fail only in the listed way, and does not let it pass', (
 
 it('fails if too many seeds meet a known issue', () => {
   const withKnown = count =>
-    Array.from({ length: 100 }, (_, n) => ({ knownFaults: n < count ? ['old'] : [] }))
+    Array.from({ length: 1200 }, (_, n) => ({ knownFaults: n < count ? ['old'] : [] }))
   expect(passes(withKnown(12))).toBe(true)
   expect(passes(withKnown(13))).toBe(false)
 })

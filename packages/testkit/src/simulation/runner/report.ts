@@ -9,7 +9,7 @@ const REPORTS_MAX = 100
 const EXCERPTS_MAX = 1
 const PROBLEMS_MAX = 2
 /** A run fails if more of its seeds meet a known issue: a new fault may be passing for an old one. */
-const KNOWN_SHARE_MAX = 0.12
+const KNOWN_SHARE_MAX = 0.01
 /** So many may meet one in a run of any length. */
 const KNOWN_SEEDS_MIN = 3
 
