@@ -214,3 +214,26 @@ test("a client's own heal waits for the last write of a client with the old volf
   await rig.finish(Promise.all([added.switchClients(), (await added.glfsheal()).createOpenFiles()]))
   await added.expectHealed()
 })
+
+test('no command gives up one of the two replicas of a deleted open file', async () => {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'replica-3' }), clients: 1 })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(0, false)
+  const { fd } = await rig.finish(volume.create('/f'))
+  good(await rig.finish(volume.unlink('/f')))
+  good(await rig.finish(volume.writeFd(fd, 'data')))
+  await rig.pass(3000)
+  cluster.network.set(rig.client(0).name, 'brick-0', 'cut')
+  await cluster.startBrick(0)
+  const idle = withOptions(cluster.definition, { 'cluster.self-heal-daemon': 'off' })
+  const { process } = await cluster.addDaemon('glfsheal', healVolfile(idle))
+  await rig.pass(3000)
+  const count = async () =>
+    (await rig.finish(healersOf(process.graph)[0].soleSourcesAmong(['gv0-client-1'], 5000))).count
+  expect(await count()).toBe(1)
+  await cluster.startHealer()
+  await rig.pass(20_000)
+  expect(await count()).toBe(0)
+})

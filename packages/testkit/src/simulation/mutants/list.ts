@@ -42,7 +42,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['range-is-trusted-after-a-power-failure', 'this.#custody.lastLoss', "''"],
   ],
   'xlators/src/cluster/shared/heal/sole-sources.ts': [
-    ['only-source-is-replaced', 'mayHaveIt && !rules.areSources(replies, rest)', 'false'],
+    ['only-source-is-replaced', '!rules.areSources(replies, rest)', 'false'],
   ],
   'xlators/src/cluster/shared/unsynced-writes.ts': [
     ['outage-counts-as-writeback', 'children[index]?.cacheLink?.repliedAt ?? at', 'this.#set.self.env.clock.monotonic()'],

@@ -70,10 +70,13 @@ export async function findNameless(set: ChildSet, inode: Inode): Promise<Nameles
   const holders = succeeded(replies)
   const sinks = whose(replies, set.all, reply => !reply.ok)
   const isOpen = found.some(({ xdata }) => (xdata?.getNumber(OPEN_FD_COUNT) ?? 0) > 0)
-  // The bricks that have freed the file have freed its changelog too, so a minority may be stale unknowingly.
-  const isHealable =
-    isOpen && 2 * size(holders) >= set.count && set.allSupport(sinks, 'inodeStates')
+  const isHealable = isOpen && canHealNameless(set, holders) && set.allSupport(sinks, 'inodeStates')
   return { stat: one.stat, holders, sinks, isHealable }
+}
+
+/** The bricks that have freed a file have freed its changelog too, so a minority may be stale unknowingly. */
+export function canHealNameless(set: ChildSet, holders: ChildMask): boolean {
+  return 2 * size(holders) >= set.count
 }
 
 /** Creates an open file on the sinks, for the usual heal to fill. Undefined if the file has a name. */

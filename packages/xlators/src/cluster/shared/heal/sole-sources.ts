@@ -19,7 +19,7 @@ import { type Lookups, succeeded } from '../replies.ts'
 import { HEAL_CTX } from './context.ts'
 import type { SoleSources } from './healer.ts'
 import { IndexKind, IndexView } from './index-view.ts'
-import { evenIfNameless } from './nameless.ts'
+import { canHealNameless, evenIfNameless } from './nameless.ts'
 
 const PARALLEL_LOOKUPS = 16
 /** Once a needed heal is found, the rest of the index only makes the number exact. */
@@ -66,7 +66,7 @@ export async function countLosses(
       const reply = replies[index]
       return reply === undefined || reply.ok || !isGone(reply)
     })
-    return mayHaveIt && !rules.areSources(replies, rest)
+    return mayHaveIt && (!rules.areSources(replies, rest) || losesDeletedFile(set, replies, rest))
   })
   const { needed, isComplete } = await search(set, searched, isNeeded, limitMs)
   for (const ms of RECHECK_PAUSES_MS) {
@@ -88,6 +88,14 @@ export async function countLosses(
     isComplete: isComplete && isAllIndexed && (set.lostSince(losses) & searched) === NO_CHILDREN,
     canHeal: set.hasQuorum(set.up & rest),
   }
+}
+
+/** True for a deleted file that some of the `rest` lack, and that could no longer be healed from the others. */
+function losesDeletedFile(set: ChildSet, replies: Lookups, rest: ChildMask): boolean {
+  const holders = succeeded(replies)
+  const isDeleted = replies.some(reply => reply?.ok === true && reply.stat.nlink === 0)
+  const isLacking = without(rest & set.up, holders) !== NO_CHILDREN
+  return isDeleted && isLacking && !canHealNameless(set, holders & rest)
 }
 
 /** Returns a function that looks an inode up on all bricks, and judges their replies. */
