@@ -76,6 +76,9 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   const xdata = created ? bypassingCaches() : known ? undefined : identity(state)
   let reply = await lookUpOrReply(state, graph, request, ctx, { loc, xdata })
   if (reply?.ok === false && known) {
+    // The kernel would go on showing the link count of an open file that has lost this name.
+    const node = state.nodes.find(loc.inode.gfid)
+    if (node !== undefined && node.opened > 0) state.invalidations.attributes(node)
     // Revalidation failed: retry as a fresh lookup.
     if (reply.errno === Errno.ENOENT) inodes.unlink(parent, name)
     loc = { ...loc, inode: inodes.create(), gfid: NULL_GFID }

@@ -251,3 +251,12 @@ test.each(['a handover', 'a graph switch'])(
     expect(await rig.finish(outcomeOf(local.stat('/journal')))).toBe(Errno.ENOENT)
   },
 )
+
+test("a lookup that misses an open file's name drops its link count", async () => {
+  const { rig, local, remote, fd } = await start({}, { attributeTimeout: 1, entryTimeout: 1 })
+  expect((await rig.finish(local.stat('/f'))).nlink).toBe(1)
+  await rig.finish(remote.unlink('/f'))
+  expect(await rig.finish(outcomeOf(local.unlink('/f')))).toBe(Errno.ENOENT)
+  await rig.finish(local.open('/f', RDWR | CREAT | OpenFlag.EXCL))
+  expect((await rig.finish(local.stat(fd))).nlink).toBe(0)
+})
