@@ -714,3 +714,23 @@ test('an open file survives the heal of an unlink that a power failure has undon
   const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 9, flags: 0 }))
   expect(String(data)).toBe('new')
 })
+
+test.each(['xfs', 'btrfs'])(
+  'a power failure on %s leaves no open file with only its handle',
+  async fileSystem => {
+    const { rig, cluster, one } = await start({ ...DISTRIBUTED, sets: 1, fileSystem })
+    const fd = await rig.finish(one.open('/f'))
+    const brick = cluster.brick(0)
+    brick.disk.enter()
+    expect(sys.unlinkat(sys.AT_FDCWD, `${brick.path}/f`)).toBe(0)
+    brick.disk.files.syncAll()
+    cluster.stopBrick(0, true)
+    await cluster.startBrick(0)
+    // Only btrfs tells the brick which inodes have changed.
+    if (fileSystem === 'xfs') await rig.pass(60_000)
+    expect(namelessOn(brick)).toEqual([gfidText(fd.inode.gfid)])
+    fd.unref()
+    await rig.pass(320_000)
+    expect(namelessOn(brick)).toEqual([])
+  },
+)

@@ -31,7 +31,7 @@ import { type Borrowed, type Brick, isRegular, notOpened } from './brick.ts'
 import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
-import { releaseUnlinked } from './remove.ts'
+import { releaseUnlinked, retireHandle } from './remove.ts'
 
 const WRITE_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
 /** Reads of this size or more use pooled buffers. */
@@ -63,6 +63,7 @@ export class DataPath {
     if (object.directory && (args.flags & OpenFlag.ACCMODE) !== OpenFlag.RDONLY)
       return failure(Errno.EISDIR)
     if (!object.directory && !isRegular(brick.stat.mode)) return failure(notOpened(brick.stat.mode))
+    const isNameless = !object.directory && brick.stat.nlink === 1
     const flags =
       (args.flags & ~NOT_FOR_BACKEND) | brick.openFlags | (object.directory ? 0 : sys.O.NOFOLLOW)
     const fd = sys.openat(sys.AT_FDCWD, object.path, flags)
@@ -72,6 +73,11 @@ export class DataPath {
     state.openFds += 1
     if ((args.flags & OpenFlag.TRUNC) !== 0) brick.touch(ctx, inode, object.path, WRITE_TOUCH)
     else if (stampsAtime(ctx)) brick.touch(ctx, inode, object.path, MdataFlag.ATIME)
+    // A crash has interrupted the file's removal, and its client is back.
+    if (isNameless && !state.unlinked && !brick.readOnly && ctx.pid >= 0) {
+      brick.nameless.keep(inode.gfid)
+      retireHandle(brick, inode)
+    }
     return { ok: true }
   }
 

@@ -14,6 +14,7 @@ import {
   ROOT_GFID,
   S_IFDIR,
   S_IFMT,
+  S_IFREG,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { CHANGING_NAME_FILE, removeUnfinished } from './changing-name.ts'
@@ -67,6 +68,14 @@ function restoreHandle(tree: Tree, custody: Custody, path: string): number {
   const stat = new sys.Stat()
   const gfid = sys.statat(handles.rootFd, path, stat) || gfidAt(tree, path)
   if (typeof gfid !== 'number') tree.replayed.push(gfid)
+  if (typeof gfid !== 'number' && isOrphanedHandle(tree, gfid, path, stat))
+    return sys.renameat2(
+      handles.rootFd,
+      path,
+      sys.AT_FDCWD,
+      handles.unlinkedPath(gfid),
+      sys.RENAME_NOREPLACE,
+    )
   if (isBrickEntry(ROOT_GFID, path.split('/')[0] as string)) return 0
   // A sync of the directory has logged an object during its create, but not the record of that.
   if (gfid === -Errno.ENODATA && custody.mayBeCutShort(stat.ctime))
@@ -75,6 +84,16 @@ function restoreHandle(tree: Tree, custody: Custody, path: string): number {
   if ((stat.mode & S_IFMT) !== S_IFDIR) return handles.linkFile(gfid, handles.rootFd, path)
   const parent = gfidAt(tree, dirname(path))
   return typeof parent === 'number' ? parent : handles.repairDirectory(gfid, parent, basename(path))
+}
+
+/** The file is deleted. Drains and moves carry such a file over for its clients only from `.glusterfs/unlink`. */
+function isOrphanedHandle(
+  { handles, root }: Tree,
+  gfid: Gfid,
+  path: string,
+  { mode, nlink }: sys.Stat,
+): boolean {
+  return (mode & S_IFMT) === S_IFREG && nlink === 1 && handles.path(gfid) === `${root}/${path}`
 }
 
 function gfidAt({ handles, xattrs }: Tree, path: string): Gfid | number {
