@@ -21,6 +21,7 @@ import {
   SpecialPid,
   Xattrop,
 } from '@ashlar/core'
+import { encodeCounters } from '@ashlar/formats'
 import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { AT_FDCWD, lsetxattr, mkdirSync, unlinkat, writeFileSync } from '@ashlar/sys/model'
 import { rebalancerOf } from '@ashlar/xlators'
@@ -857,4 +858,23 @@ it("takes a file's mode from the arbiter if the remaining data brick has missed 
   await rig.pass(2000)
   const { stat } = good(await rig.finish(other.top.fstat(other.ctx, { fd })))
   expect([stat.mode & 0o777, stat.size]).toEqual([0o600, 3])
+})
+
+it('keeps the mtime of a write when the arbiter is the source of a metadata heal', async () => {
+  const { rig, cluster, one, other } = await twoClients('arbiter')
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(5000)
+  const fd = await rig.finish(one.open('/f'))
+  const { poststat } = good(await rig.finish(one.writeFd(fd, 'new')))
+  await rig.pass(5000)
+  const dict = new Dict()
+  for (const index of [0, 1])
+    dict.setBytes(`trusted.afr.${cluster.childName(index)}`, encodeCounters([0, 1, 0]))
+  const args = { loc: inodeLoc(fd.inode), op: Xattrop.ADD_ARRAY, dict }
+  good(await rig.finish(one.graph.xlator(cluster.childName(2)).xattrop(one.ctx, args)))
+  cluster.stopClient(cluster.healer, true)
+  await cluster.startHealer()
+  await rig.pass(20_000)
+  expect(differences(cluster)).toEqual([])
+  expect((await rig.finish(other.stat('/f'))).mtime).toBe(poststat.mtime)
 })

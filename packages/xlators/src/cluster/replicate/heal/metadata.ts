@@ -214,7 +214,10 @@ async function blame(job: HealJob, plan: Plan): Promise<void> {
 async function apply(job: HealJob, plan: Plan, replicas: Replicas): Promise<Map<number, Errno>> {
   const failures = new Map<number, Errno>()
   const source = replicas[plan.source] as Replica
-  const outdated = has(judgeReplicas(job.set, ChangeKind.DATA, logsOf(replicas)).stale, plan.source)
+  // A write leaves an arbiter's times as they are.
+  const outdated =
+    (plan.source === job.set.arbiter && source.stat.isRegular) ||
+    has(judgeReplicas(job.set, ChangeKind.DATA, logsOf(replicas)).stale, plan.source)
   await job.set.onAll(plan.sinks, async (child, index) => {
     const sink = replicas[index] as Replica
     // The source has missed a write that the sink has, or was read just before it: the sink keeps its times.
