@@ -2,7 +2,7 @@
 
 import { entryLoc, Errno, inodeLoc, LockHandle } from '@ashlar/core'
 import { expect, it } from 'vitest'
-import { good } from '../test-volume.ts'
+import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { rootOf } from './stored.ts'
@@ -76,5 +76,30 @@ it.each([0, 1, 2])(
       cluster.brick(missing).disk.troubles.full = isFull
       expect(await rig.finish(set.lookup(guarded, { loc }))).toMatchObject({ errno: Errno.ENOENT })
     }
+  },
+)
+
+it.each(['empty', 'not empty'])(
+  'gives a name one directory although a subvolume has lost its rmdir, and is %s',
+  async state => {
+    const rig = await DirectedVolume.start({ ...patientPlan('distribute'), sets: 2 })
+    const { cluster } = rig
+    const [{ volume }, other] = [rig.client(0), rig.client(1).volume]
+    const paths = ['a', 'b', 'c', 'd', 'e', 'f'].map(name => `/d/${name}`)
+    const copyOn = index => rootOf(cluster.brick(index)).child('d')
+    good(await rig.finish(volume.mkdir('/d')))
+    const hashed = [0, 1].find(index => copyOn(index).xattrs.has('trusted.glusterfs.dht.mds'))
+    for (const path of state === 'empty' ? [] : paths) await rig.finish(volume.write(path, 'old'))
+    for (const name of [...copyOn(hashed).entries.keys()])
+      good(await rig.finish(volume.unlink(`/d/${name}`)))
+    const removal = { loc: await rig.finish(volume.present('/d')), xflags: 0 }
+    good(
+      await rig.finish(volume.graph.xlator(cluster.childName(hashed)).rmdir(volume.ctx, removal)),
+    )
+
+    expect(errnoOf(await rig.finish(other.mkdir('/d')))).toBe(state === 'empty' ? 0 : Errno.EEXIST)
+    expect(copyOn(0).xattrs.get('trusted.gfid')).toEqual(copyOn(1).xattrs.get('trusted.gfid'))
+    for (const path of paths) await rig.finish(other.write(path, 'new'))
+    expect(await rig.finish(other.names('/d'))).toHaveLength(paths.length)
   },
 )

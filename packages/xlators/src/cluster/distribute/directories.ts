@@ -26,22 +26,20 @@ import {
 } from '@ashlar/core'
 import { leadingStat, reachableLeader } from './directory-leader.ts'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
-import { lookupXdata } from './directory-view.ts'
 import { newLayout, writeLayout } from './heal.ts'
 import { COMMIT_HASH_INVALID, type Layout, NO_LAYOUT, printRange, type Range } from './layout.ts'
 import { isFailure, locate } from './locate.ts'
 import { acquire, type Work } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { syncUnsettledLayout } from './layout-sync.ts'
-import { isLinkto, makeLinkto } from './linkto.ts'
 import { namespaceLocks } from './locks.ts'
 import { confirmCommitHash, mayBeMisplaced, refreshLayout, refuseMisplaced } from './lookup.ts'
+import { removeLeftover, yieldName } from './taken-names.ts'
 import {
   type Distribution,
   type InodeState,
   internalCtx,
   namelessLoc,
-  newInodeLoc,
   worstFailure,
 } from './volume.ts'
 
@@ -234,15 +232,20 @@ async function mkdirElsewhere(
 ): Promise<Reply<'mkdir'>> {
   const { loc } = args
   const { hashed, layout, first, ranged } = done
-  const target = namelessLoc(loc, first.stat.gfid)
+  const created = first.stat.gfid
+  const target = namelessLoc(loc, created)
   const elsewhere = volume.children.filter(child => child !== hashed)
   const [others] = await Promise.all([
     Promise.all(
-      elsewhere.map(child => {
+      elsewhere.map(async child => {
         const request = args.xdata?.clone() ?? new Dict()
         if (layout !== undefined)
           request.setBytes(volume.layoutKey, printRange(layout.ranges[child.index] as Range))
-        return child.mkdir(ctx, { ...args, xdata: request })
+        const reply = await child.mkdir(ctx, { ...args, xdata: request })
+        const isTaken = !reply.ok && reply.errno === Errno.EEXIST
+        return isTaken && (await removeLeftover(internalCtx(ctx), child, loc, created))
+          ? child.mkdir(ctx, { ...args, xdata: request })
+          : reply
       }),
     ),
     layout === undefined || ranged
@@ -253,7 +256,10 @@ async function mkdirElsewhere(
     const reply = others[i]
     return reply?.ok === false && reply.errno === Errno.EEXIST
   })
-  if (taken.length > 0 && (await rollBackForFile(volume, internalCtx(ctx), loc, { hashed, taken })))
+  if (
+    taken.length > 0 &&
+    (await yieldName(volume, internalCtx(ctx), loc, { created, hashed, taken }))
+  )
     return failure(Errno.EEXIST)
   const made = [first, ...others.filter((reply): reply is EntryReply => reply.ok)]
   const lacking = elsewhere.filter((child, i) => !others[i]?.ok && lacksParent(volume, loc, child))
@@ -283,40 +289,6 @@ async function mkdirElsewhere(
 function lacksParent(volume: Distribution, { parent }: Loc, child: Subvolume): boolean {
   const state = parent && volume.states.get(parent)?.layout?.ranges[child.index]?.state
   return state === Errno.ENOENT || state === Errno.ESTALE
-}
-
-/**
- * Handles a name that belongs to a file on another subvolume, whose linkto file was missing: an
- * unlink of the name's previous file on a GlusterFS brick can remove it. Rolls the mkdir back and
- * recreates the linkto file. Returns false if there is no such file.
- */
-async function rollBackForFile(
-  volume: Distribution,
-  root: Ctx,
-  loc: Loc,
-  { hashed, taken }: { hashed: Subvolume; taken: readonly Subvolume[] },
-): Promise<boolean> {
-  for (const to of taken) {
-    const there = await to.lookup(root, {
-      loc: newInodeLoc(loc),
-      xdata: lookupXdata(volume, undefined),
-    })
-    if (!there.ok || there.stat.isDirectory || isLinkto(volume, there.stat, there.xdata)) continue
-    const { gfid, uid, gid } = there.stat
-    const made = volume.children.filter(child => !taken.includes(child))
-    const removed = await Promise.all(made.map(on => on.rmdir(root, { loc, xflags: 0 })))
-    // Another client may already have created an entry in it.
-    if (removed.some(reply => !reply.ok)) return false
-    await makeLinkto(volume, root, {
-      loc: newInodeLoc(loc),
-      gfid,
-      on: hashed,
-      to,
-      owner: { uid, gid },
-    })
-    return true
-  }
-  return false
 }
 
 function tidy(reply: EntryReply): EntryReply {
