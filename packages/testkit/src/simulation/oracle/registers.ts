@@ -219,6 +219,26 @@ export class Registers {
     return losses.some(at => at > seen.from && at < call.ended) ? undefined : seen
   }
 
+  /** True if another client has taken this entry from the object so recently that a cached link count can include it. */
+  isJustUnlinked(entry: string, gfid: string, { call, horizon }: Sight): boolean {
+    const writes = (this.#writes.get(entry) ?? []).filter(
+      ({ fate }) => fate.call.started < call.ended,
+    )
+    return writes.some(
+      ({ value, fate }) =>
+        value !== gfid &&
+        fate.sure &&
+        fate.settled >= horizon &&
+        fate.call.observer !== call.observer &&
+        this.values(entry, {
+          call: fate.call,
+          horizon: fate.call.started,
+          seesOwn: false,
+          before: true,
+        }).has(gfid),
+    )
+  }
+
   /** The last write that the call must see, for a message. */
   lastVisible(register: string, sight: Sight): string {
     const last = this.#seen(register, sight).visible.at(-1)
@@ -428,7 +448,9 @@ export class View {
     const entries = this.registers.given(gfid, ANY)
     return {
       least: entries.filter(entry => this.mustBe(entry, gfid)).length,
-      most: entries.filter(entry => this.mayBe(entry, gfid)).length,
+      most: entries.filter(
+        entry => this.mayBe(entry, gfid) || this.registers.isJustUnlinked(entry, gfid, this.#sight),
+      ).length,
     }
   }
 }

@@ -327,3 +327,20 @@ it('lets only a listed split-brain of replica 2 without quorum fail with EIO', (
     )
   expect([failing(false), failing(true)]).toEqual([[OTHER], [FILE, OTHER]])
 })
+
+it.each([
+  ['other', 500, []],
+  ['other', 1500, ['links']],
+  ['one', 500, ['links']],
+])(
+  'judges a link count that includes a name which %s has removed %i ms ago',
+  (remover, ms, expected) => {
+    create('a')
+    call(remover, 'unlink', { writes: { [entry('a')]: '-' } })
+    create('a', OTHER)
+    now += ms
+    const refute = view => (view.links(FILE).most === 1 ? undefined : 'it has no link')
+    call('one', 'fstat', { claims: [{ guarantee: 'links', refute }] })
+    expect(verdicts()).toEqual(expected)
+  },
+)
