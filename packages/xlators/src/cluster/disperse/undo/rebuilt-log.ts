@@ -4,7 +4,7 @@
  * any `dataCount` bricks decide each stripe as the others do.
  */
 
-import { limitOf } from '@ashlar/core'
+import { LIMITS } from '@ashlar/core'
 import { crc32 } from 'node:zlib'
 import {
   CHUNK_BYTES,
@@ -42,7 +42,7 @@ export async function rebuildLog(
     return chunk
   }
   const spans: Span[] = []
-  for (const run of history.runs(limitOf(set.env, 'undoRecordBytes'))) {
+  for (const run of history.runs(LIMITS.undoRecordBytes)) {
     const chunks: Buffer[] = []
     const last = new Map<number, Span>()
     for (let offset = run.offset; offset < run.offset + run.length; offset += CHUNK_BYTES) {
