@@ -11,6 +11,7 @@ import {
 import { describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
+import { patientPlan } from './lost-locks.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { rootOf } from './stored.ts'
 
@@ -135,3 +136,32 @@ it.each(SEEDS)('fails if only replicas without the write are left, with seed %i'
   await rig.pass(8000)
   expect(await fsync()).toBe(EIO)
 })
+
+it.each([0, 1, 2])(
+  'takes no size from fragment %i, which has lost it together with its writer',
+  async index => {
+    const plan = {
+      ...patientPlan('dispersed', { 'features.shard': 'on' }),
+      setSize: 3,
+      disperse: { redundancy: 1, undoLog: 'sync' },
+    }
+    const rig = await DirectedVolume.start(plan)
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    const [brick, key] = [cluster.brick(index), 'trusted.glusterfs.shard.file-size']
+    await rig.finish(volume.write('/f', 'old'))
+    await rig.pass(5000)
+    const old = rootOf(brick).child('f').xattrs.get(key)
+    good(
+      await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'new', plan.blockBytes)),
+    )
+    for (const client of [cluster.healer, ...cluster.clients]) cluster.stopClient(client, true)
+    brick.disk.files.syncAll()
+    cluster.stopBrick(brick, true)
+    rootOf(brick).child('f').xattrs.set(key, old)
+    await cluster.startBrick(brick)
+    const reader = await cluster.addClient()
+    await rig.pass(3000)
+    expect((await rig.finish(reader.volume.stat('/f'))).size).toBe(plan.blockBytes + 3)
+  },
+)

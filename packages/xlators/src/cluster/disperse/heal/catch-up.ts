@@ -1,6 +1,6 @@
 /**
  * Marks a recently changed inode after a power failure. Versions and majorities reveal most lost
- * changes, so the inode only has to enter the heal index. They do not reveal the lost writes of a
+ * changes, so the inode only has to enter the heal index. They do not reveal the lost changes of a
  * client that died with the brick: that fragment is marked as being rebuilt.
  */
 
@@ -22,6 +22,7 @@ import {
   only,
   requestState,
   resolveFragments,
+  without,
 } from '@ashlar/formats'
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
@@ -58,11 +59,15 @@ async function mark(
     states.map((state, index) => (has(doubted, index) ? undefined : state)),
   )
   const good = resolveFragments(set, states)?.good ?? NO_CHILDREN
-  const torn = inode.type === S_IFREG && intact?.suspect === true ? doubted & good : NO_CHILDREN
   const found = (index: number): LookupReply => lookups[index] as LookupReply
+  const alike = groupBy(present, index => attributesKey(found(index)))
+  // A stat takes its xattrs from any good fragment, and one of them is the size of a sharded file.
+  const current =
+    alike.find(group => set.hasQuorum(group & (intact?.good ?? NO_CHILDREN))) ?? present
+  const lost = intact?.suspect === true ? doubted : without(doubted, current)
+  const torn = inode.type === S_IFREG ? lost & good : NO_CHILDREN
   const same =
-    groupBy(present, index => attributesKey(found(index))).length === 1 &&
-    withOtherMtime(present, index => found(index).stat) === NO_CHILDREN
+    alike.length === 1 && withOtherMtime(present, index => found(index).stat) === NO_CHILDREN
   if (torn === NO_CHILDREN && same && good === present && failuresIn(lookups).length === 0)
     return undefined
   // The rest of a deleted inode is left to the heal of its directory.
