@@ -136,7 +136,7 @@ async function twoClients(plan = REPLICATED) {
 
 const DISTRIBUTED: Plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, fileSystem: 'xfs' }
 
-knownFault(KnownFault.RETURNED_FILE, [], async () => {
+test('a power failure brings back no file whose linkto file an unlink has removed', async () => {
   const { rig, clients } = await twoClients(DISTRIBUTED)
   const { cluster } = rig
   const { volume } = clients[0]
@@ -154,7 +154,22 @@ knownFault(KnownFault.RETURNED_FILE, [], async () => {
   const lost = []
   for (const name of names.filter(each => rootOf(holder).entries.has(each)))
     if (!(await rig.finish(clients[1].volume.lookup(`/${name}`))).ok) lost.push(name)
-  return lost
+  expect(lost).toEqual([])
+})
+
+knownFault(KnownFault.RETURNED_FILE, [], async () => {
+  const { rig, clients } = await twoClients(DISTRIBUTED)
+  const { cluster } = rig
+  const names = ['a', 'b', 'c', 'd', 'e', 'g', 'h']
+  for (const { disk } of cluster.bricks) disk.files.syncAll()
+  for (const name of names) good(await rig.finish(clients[0].volume.mkdir(`/${name}`)))
+  cluster.stopBrick(1, true)
+  await cluster.startBrick(1)
+  await rig.pass()
+  const hidden = []
+  for (const name of names.filter(each => rootOf(cluster.brick(0)).entries.has(each)))
+    if (!(await rig.finish(clients[1].volume.lookup(`/${name}`))).ok) hidden.push(name)
+  return hidden
 })
 
 knownFault(KnownFault.REPLACED_DIRECTORY, [], async () => {

@@ -122,9 +122,7 @@ function followsUndoneEntry({ history, plan, finding, earlier, entry = '' }: Cas
     (finding.text.endsWith(`not ${gfid}`) || finding.text.endsWith('is listed twice'))
   const undone = new Set(new Registers(history, true).undoneCalls(finding.at))
   const mayBeUndone = (call: Call): boolean =>
-    call.writes.has(entry) &&
-    (call.fop === 'unlink' || call.fop === 'mkdir' || hasReturned(call)) &&
-    undone.has(call)
+    call.writes.has(entry) && (call.fop === 'mkdir' || hasReturned(call)) && undone.has(call)
   const last = earlier.findLast(
     call => call !== finding.call && call.errno === 0 && call.writes.has(entry),
   )

@@ -31,6 +31,7 @@ import {
   removeStaleLinkto,
 } from './linkto.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
+import { isDurablyGone } from './sync.ts'
 import { type Distribution, internalCtx, newInodeLoc, NO_TIMES } from './volume.ts'
 
 /** A subvolume's entry for the name. */
@@ -120,7 +121,7 @@ async function isStale(
   const target = linktoTarget(volume, link.xdata)
   if (child !== hashed || target === undefined || target === child) return true
   const there = await target.lookup(internalCtx(ctx), args)
-  if (!there.ok) return isGone(there)
+  if (!there.ok) return isGone(there) && isDurablyGone(volume, ctx, target, loc)
   return isLinkto(volume, there.stat, there.xdata) || there.stat.gfid !== link.stat.gfid
 }
 

@@ -30,6 +30,7 @@ import { migrateLock, namespaceLocks } from './locks.ts'
 import { repairName } from './lookup.ts'
 import { releaseWithTimeout } from './lock-timeout.ts'
 import { tidyParents } from './remove-directory.ts'
+import { isDurablyGone } from './sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /** Attempts of an unlink whose file keeps moving to another subvolume. */
@@ -101,7 +102,7 @@ async function unlinkFrom(
     return cached.unlink(ctx, { ...args, xdata })
   }
   if ([cached, hashed].every(child => child.capabilities().conditionalUnlink)) {
-    const reply = await unlinkLast(ctx, { ...args, xdata }, cached, hashed)
+    const reply = await unlinkLast(volume, ctx, { ...args, xdata }, cached, hashed)
     if (reply.ok || reply.errno !== Errno.EMLINK) return reply
   }
   const locks = await acquire(volume, ctx, [
@@ -121,7 +122,8 @@ async function unlinkFrom(
       return failure(Errno.ENOENT)
     const guarded = locks.guard(ctx)
     const reply = await cached.unlink(guarded, { ...args, xdata })
-    if (reply.ok) await removeLinkto(guarded, loc, hashed)
+    if (reply.ok && (await isDurablyGone(volume, ctx, cached, loc)))
+      await removeLinkto(guarded, loc, hashed)
     return reply
   } finally {
     await release()
@@ -134,6 +136,7 @@ async function unlinkFrom(
  * EMLINK.
  */
 async function unlinkLast(
+  volume: Distribution,
   ctx: Ctx,
   args: FopArgs['unlink'],
   cached: Subvolume,
@@ -145,7 +148,8 @@ async function unlinkLast(
     .setGfid(UNLINK_GFID, gfid)
     .setUint(UNLINK_LAST, 1)
   const reply = await cached.unlink(ctx, { ...args, xdata })
-  if (reply.ok) await removeLinkto(ctx, args.loc, hashed, gfid)
+  if (reply.ok && (await isDurablyGone(volume, ctx, cached, args.loc)))
+    await removeLinkto(ctx, args.loc, hashed, gfid)
   return reply
 }
 

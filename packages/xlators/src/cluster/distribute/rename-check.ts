@@ -31,8 +31,9 @@ import { parentLoc } from './directories.ts'
 import { lookupXdata } from './directory-view.ts'
 import type { HeldLocks, Work } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
-import { isLinkto } from './linkto.ts'
+import { isLinkto, linktoTarget } from './linkto.ts'
 import { lookup } from './lookup.ts'
+import { syncName } from './sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
@@ -192,7 +193,8 @@ export async function settle(
     const targetCached = places.targetCached ?? places.targetHashed
     return { ...settled, targetCached, target: there.stat }
   }
-  return followTarget(volume, root, args, target, settled)
+  const targetCached = linktoTarget(volume, there.xdata)
+  return followTarget(volume, root, args, target, { ...settled, targetCached })
 }
 
 /**
@@ -249,8 +251,13 @@ async function followTarget(
   places: Places,
 ): Promise<Places | Failure> {
   const reply = await lookup(volume, ctx, { loc: target, xdata: lookupXdata(volume, undefined) })
-  if (!reply.ok)
-    return reply.errno === Errno.ENOENT ? { ...places, targetCached: undefined } : reply
+  if (!reply.ok) {
+    if (reply.errno !== Errno.ENOENT) return reply
+    // The rename can replace a linkto file whose unlink has not synced the data file's removal yet.
+    const unsynced =
+      places.targetCached && (await syncName(volume, ctx, places.targetCached, target))
+    return unsynced ?? { ...places, targetCached: undefined }
+  }
   if (reply.stat.isDirectory) return overDirectory(args)
   const targetCached = volume.states.get(target.inode)?.cached
   return { ...places, targetCached, target: reply.stat }

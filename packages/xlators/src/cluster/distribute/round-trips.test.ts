@@ -239,7 +239,7 @@ describe('round trips', () => {
       ...ALWAYS,
       mkdir: ['COMPOUND(INODELK ENTRYLK MKDIR SETXATTR) > MKDIR | COMPOUND(INODELK ENTRYLK)'],
       // The second is for what leads to the file from where its name hashes.
-      'unlink of a renamed file': ['UNLINK', 'UNLINK > UNLINK'],
+      'unlink of a renamed file': ['UNLINK', 'UNLINK > FSYNCDIR > UNLINK'],
       // What closing a file does, ending its locks, there is no need of here.
       'reading a file of 100 KiB': ['LOOKUP > OPEN > READ'],
       rmdir: ['COMPOUND(INODELK ENTRYLK) > RMDIR > COMPOUND(RMDIR INODELK ENTRYLK)'],
@@ -268,7 +268,7 @@ describe('round trips', () => {
       ...ALWAYS,
       mkdir: ['ENTRYLK, INODELK > MKDIR > MKDIR, SETXATTR | ENTRYLK, INODELK'],
       'unlink of a renamed file': [
-        'ENTRYLK, INODELK, INODELK > LOOKUP > UNLINK > UNLINK | ENTRYLK, INODELK, INODELK',
+        'ENTRYLK, INODELK, INODELK > LOOKUP > UNLINK > FSYNCDIR > UNLINK | ENTRYLK, INODELK, INODELK',
         'UNLINK',
       ],
       'reading a file of 100 KiB': ['LOOKUP > OPEN > READ > FLUSH'],

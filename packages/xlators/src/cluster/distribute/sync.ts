@@ -66,3 +66,16 @@ export async function syncName(
   // Another client may have removed the directory that this name has left.
   return failed === undefined || isGone(failed) ? undefined : failed
 }
+
+/**
+ * Syncs the removal of a data file. Its linkto file must keep the name taken until then: a power failure could
+ * otherwise bring the old file back beside a synced new one. After a failure, the next lookup tries again.
+ */
+export async function isDurablyGone(
+  volume: Distribution,
+  ctx: Ctx,
+  on: Subvolume,
+  name: Loc,
+): Promise<boolean> {
+  return (await syncName(volume, ctx, on, name)) === undefined
+}

@@ -1,0 +1,36 @@
+/** A linkto file and its data file are on different disks, so a power failure must not reorder their changes. */
+
+import { Errno, failure } from '@ashlar/core'
+import { BrickSet, errnoOf, good } from '@ashlar/testkit'
+import { expect, it, onTestFinished } from 'vitest'
+import { distribute } from './index.ts'
+
+/** Each of `paths` is a file on the first brick, where its name hashes, and `far` is one on the second. */
+async function setUp() {
+  const bricks = await BrickSet.start({ count: 2 })
+  onTestFinished(() => bricks.stop())
+  const join = async (options = {}) => {
+    const client = await bricks.join(distribute, { 'min-free-disk': '0%', ...options })
+    good(await client.volume.lookup('/'))
+    return client
+  }
+  const client = await join()
+  for (const name of 'abcdefghij') await client.volume.write(`/${name}`, name)
+  const pathsOn = async index => (await bricks.brick(index).names('/')).map(name => `/${name}`)
+  return { client, join, pathsOn, paths: await pathsOn(0), far: (await pathsOn(1))[0] }
+}
+
+const failingSyncs = fop => (fop === 'fsyncdir' ? failure(Errno.EIO) : undefined)
+
+it("keeps a name taken until its data file's removal is synced", async () => {
+  const { client, pathsOn, paths, far } = await setUp()
+  const { volume } = client
+  good(await volume.rename(far, paths[0]))
+  client.faultInjector(1).interfere(failingSyncs)
+  good(await volume.unlink(paths[0]))
+  expect(errnoOf(await volume.lookup(paths[0]))).toBe(Errno.ENOENT)
+  expect(await pathsOn(0)).toContain(paths[0])
+  expect(errnoOf(await volume.rename(paths[1], paths[0]))).toBe(Errno.EIO)
+  client.faultInjector(1).interfere(() => undefined)
+  await volume.write(paths[0], 'new')
+})
