@@ -67,7 +67,8 @@ async function place(
       const link = { loc, gfid, on: hashed, to: chosen, owner: ctx }
       const failed = await makeLinkto(volume, ctx, link)
       if (failed !== undefined) return failed
-      const reply = await make(chosen, args.xdata)
+      // The file's fsync does not reach this subvolume, and no lookup finds the file without its linkto file.
+      const reply = (await syncName(volume, ctx, hashed, loc)) ?? (await make(chosen, args.xdata))
       // After an unknown outcome the file may exist, and needs its linkto file.
       if (!reply.ok && !isOutcomeUnknown('create', reply)) await removeLinkto(ctx, loc, hashed)
       return remembered(volume, loc, chosen, reply)

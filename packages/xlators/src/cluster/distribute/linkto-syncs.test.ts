@@ -2,7 +2,7 @@
 
 import { Errno, failure } from '@ashlar/core'
 import { BrickSet, errnoOf, good } from '@ashlar/testkit'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { distribute } from './index.ts'
 
 /** Each of `paths` is a file on the first brick, where its name hashes, and `far` is one on the second. */
@@ -17,7 +17,7 @@ async function setUp() {
   const client = await join()
   for (const name of 'abcdefghij') await client.volume.write(`/${name}`, name)
   const pathsOn = async index => (await bricks.brick(index).names('/')).map(name => `/${name}`)
-  return { client, join, pathsOn, paths: await pathsOn(0), far: (await pathsOn(1))[0] }
+  return { bricks, client, join, pathsOn, paths: await pathsOn(0), far: (await pathsOn(1))[0] }
 }
 
 const failingSyncs = fop => (fop === 'fsyncdir' ? failure(Errno.EIO) : undefined)
@@ -32,5 +32,24 @@ it("keeps a name taken until its data file's removal is synced", async () => {
   expect(await pathsOn(0)).toContain(paths[0])
   expect(errnoOf(await volume.rename(paths[1], paths[0]))).toBe(Errno.EIO)
   client.faultInjector(1).interfere(() => undefined)
-  await volume.write(paths[0], 'new')
+  await vi.waitFor(async () => {
+    await volume.lookup(paths[0])
+    expect(await pathsOn(0)).not.toContain(paths[0])
+  })
+})
+
+it('creates no file off its hashed subvolume before the linkto file is synced', async () => {
+  const { bricks, client, join, pathsOn, paths } = await setUp()
+  good(await client.volume.unlink(paths[0]))
+  const draining = await join({ 'decommissioned-bricks': bricks.childName(0) })
+  // A create makes the client ask for the free space, without which it knows of no alternative.
+  let count = 0
+  await vi.waitFor(async () => {
+    await draining.volume.mknod(`/new${count++}`)
+    const second = await pathsOn(1)
+    expect((await pathsOn(0)).filter(path => second.includes(path))).not.toEqual([])
+  })
+  draining.faultInjector(0).interfere(failingSyncs)
+  expect(errnoOf(await draining.volume.mknod(paths[0]))).toBe(Errno.EIO)
+  expect(await pathsOn(1)).not.toContain(paths[0])
 })
