@@ -96,6 +96,12 @@ async function withName<R extends { ok: true }>(
   }
 }
 
+/** Waits for the rename or unlink that has the name's lock. */
+export async function awaitName(volume: Distribution, ctx: Ctx, loc: Loc): Promise<void> {
+  const hashed = volume.hashedChild(loc.parent, loc.name)
+  if (hashed !== undefined) await withName(volume, ctx, loc, hashed, async () => ({ ok: true }))
+}
+
 function remembered(
   volume: Distribution,
   loc: Loc,
@@ -113,6 +119,7 @@ export async function create(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['create'],
+  isRepeated = false,
 ): Promise<Reply<'create'>> {
   const reply = await place(volume, ctx, args, (child, xdata) =>
     child.create(ctx, { ...args, xdata }),
@@ -123,25 +130,33 @@ export async function create(
   const behind = reply.ok
     ? hasLinktoMode(reply.stat)
     : reply.errno === Errno.EACCES || reply.errno === Errno.EEXIST
-  return behind ? openBehindLinkto(volume, ctx, args, reply) : reply
+  if (!behind) return reply
+  const opened = await openBehindLinkto(volume, ctx, args, reply)
+  if (opened !== undefined) return opened
+  // An unlink keeps the linkto file, and perhaps the name's lock, until it has synced the data file's removal.
+  await awaitName(volume, ctx, args.loc)
+  // The fd is open on that linkto file, so only the caller can try again.
+  if (reply.ok) return failure(Errno.ESTALE)
+  return isRepeated ? reply : create(volume, ctx, args, true)
 }
 
 /**
  * A create without O_EXCL hits a linkto file if another client has created the name since this
  * client's lookup. The brick has then opened the linkto file, or failed with EACCES because of its
- * mode. Opens the data file instead.
+ * mode. Opens the data file instead. Undefined if there is none.
  */
 async function openBehindLinkto(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['create'],
   reply: EntryReply | Failure,
-): Promise<Reply<'create'>> {
+): Promise<Reply<'create'> | undefined> {
   const met = reply.ok
     ? volume.states.get(args.loc.inode)?.cached
     : volume.hashedChild(args.loc.parent, args.loc.name)
   volume.states.set(args.loc.inode, undefined)
   const found = await lookup(volume, internalCtx(ctx), { loc: args.loc })
+  if (!found.ok && found.errno === Errno.ENOENT) return undefined
   if (!found.ok) return reply.ok ? found : reply
   const cached = volume.states.get(args.loc.inode)?.cached
   if (cached === undefined) return failure(Errno.EISDIR)

@@ -53,3 +53,14 @@ it('creates no file off its hashed subvolume before the linkto file is synced', 
   expect(errnoOf(await draining.volume.mknod(paths[0]))).toBe(Errno.EIO)
   expect(await pathsOn(1)).not.toContain(paths[0])
 })
+
+it('lets the caller repeat a create that has met the linkto file of an unlink', async () => {
+  const { client, paths, far } = await setUp()
+  const { volume } = client
+  good(await volume.rename(far, paths[0]))
+  client.faultInjector(1).interfere(failingSyncs)
+  good(await volume.unlink(paths[0]))
+  const { reply, fd } = await volume.create(paths[0])
+  fd.unref()
+  expect(errnoOf(reply)).toBe(Errno.ESTALE)
+})

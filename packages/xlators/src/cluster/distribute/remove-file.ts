@@ -23,6 +23,7 @@ import {
 } from '@ashlar/core'
 import { markedPhase, RETURN_REMOVED_IATT } from '@ashlar/formats'
 import { parentLoc } from './directories.ts'
+import { awaitName } from './entries.ts'
 import { acquire } from './held-locks.ts'
 import { removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
@@ -53,7 +54,8 @@ export async function unlink(
       await unlinkCopies(volume, ctx, loc, state.cached)
     const missed = reply.ok ? hasTakenLinkto(reply.xdata) : reply.errno === Errno.ENOENT
     if (!missed || look === ATTEMPTS_MAX) return tidyParents(reply)
-    if (reply.ok) await awaitRename(volume, ctx, loc)
+    // The removed linkto file may be that of a running rename, whose data file no lookup returns yet.
+    if (reply.ok) await awaitName(volume, ctx, loc)
     // The file may have migrated since its lookup, or another file may have the name now.
     volume.states.set(loc.inode, undefined)
     loc = newInodeLoc(loc)
@@ -61,17 +63,6 @@ export async function unlink(
     if (!found.ok) return isGone(found) ? tidyParents(reply) : found
     loc = { ...loc, gfid: found.stat.gfid }
   }
-}
-
-/**
- * The removed linkto file may be that of a running rename. No lookup returns its marked data file until that
- * has ended, and the file would stay under the name, hidden.
- */
-async function awaitRename(volume: Distribution, ctx: Ctx, loc: Loc): Promise<void> {
-  const hashed = volume.hashedChild(loc.parent, loc.name)
-  if (hashed === undefined) return
-  const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc(loc), loc.name))
-  if (locks.ok) locks.release()
 }
 
 /**
