@@ -53,6 +53,7 @@ export class Stage {
     )
     this.cluster.network.bufferBytes = scenario.socketBytes
     this.history.pingMs = 1000 * Number(scenario.plan.timeouts['ping-timeout'])
+    this.history.isSharded = 'features.shard' in scenario.plan.volumeOptions
     const absence = scenario.plan.options['absent-brick-timeout']
     if (absence !== undefined) this.history.absenceMs = 1000 * Number(absence)
     this.pace = new Pace(this.cluster.timeline, new SeededRandom(seed, 'pace'))

@@ -158,6 +158,8 @@ export class History {
   pingMs = 5000
   /** Their `absent-brick-timeout`. */
   absenceMs = 600_000
+  /** The files keep their blocks in one shared directory. */
+  isSharded = false
   readonly #clock: () => number
   #last = 0
 

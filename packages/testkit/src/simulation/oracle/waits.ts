@@ -112,7 +112,15 @@ function mayNeed(history: History, each: ProgramCall, outage: Disturbance, until
     call.started < until &&
     call.ended > faultyFrom - POST_OP_MS &&
     !each.steps.includes(call)
-  return history.calls.some(call => isChange(call) && objects.some(id => call.text.includes(id)))
+  // A change of any file's data can change the directory of the blocks.
+  const usesBlocks = history.isSharded && each.steps.some(changesData)
+  const concerns = (call: Call): boolean =>
+    (usesBlocks && changesData(call)) || objects.some(id => call.text.includes(id))
+  return history.calls.some(call => isChange(call) && concerns(call))
+}
+
+function changesData({ fop }: Call): boolean {
+  return ['writev', 'truncate', 'ftruncate', 'fallocate', 'zerofill'].includes(fop)
 }
 
 /** A lookup that SIGKILL has ended shows no file. The other calls that have looked that entry up do. */
