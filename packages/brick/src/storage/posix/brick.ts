@@ -224,7 +224,9 @@ export class Brick extends Tree {
     const result = sys.statat(sys.AT_FDCWD, path, this.stat)
     if (result < 0) return result === -Errno.ENOENT ? this.#unlinkedObject(inode) : result
     if (state.directory === undefined && (this.stat.mode & S_IFMT) === S_IFLNK) {
-      state.directory = typeof this.handles.readDirectoryHandle(inode.gfid) !== 'number'
+      const handle = this.handles.readDirectoryHandle(inode.gfid)
+      if (typeof handle === 'number' && handle !== -Errno.ENOTDIR) return handle
+      state.directory = typeof handle !== 'number'
       if (state.directory) return this.#directoryObject(inode.gfid)
     }
     state.directory = false
