@@ -734,3 +734,31 @@ test.each(['xfs', 'btrfs'])(
     expect(namelessOn(brick)).toEqual([])
   },
 )
+
+test("a disk error does not make a directory's handle pass for a symbolic link", async () => {
+  const { rig, cluster, one, done } = await start({ ...DISTRIBUTED, sets: 1 })
+  await done(one.mkdir('/d'))
+  const loc = inodeLoc((await rig.finish(one.present('/d'))).inode)
+  await rig.restartInTurn()
+  const stat = () => rig.finish(one.graph.xlator('gv0-client-0').stat(one.ctx, { loc }))
+  const { disk } = cluster.brick(0)
+  const admit = disk.admit.bind(disk)
+  disk.admit = access =>
+    new Error('where').stack.includes('readlinkat') ? -Errno.EIO : admit(access)
+  expect(errnoOf(await stat())).toBe(Errno.EIO)
+  disk.admit = admit
+  expect(good(await stat()).stat.isDirectory).toBe(true)
+})
+
+test('a write through an anonymous fd fails with ESTALE if half of the fragments have just been removed', async () => {
+  const { rig, cluster, one, other, done } = await start({
+    ...DISPERSED,
+    setSize: 6,
+    disperse: { redundancy: 2, undoLog: 'sync' },
+  })
+  const fd = one.graph.anonymousFd((await rig.finish(one.present('/f'))).inode, OpenFlag.RDWR)
+  const removal = { loc: await rig.finish(other.present('/f')), xflags: 0 }
+  for (const index of [3, 4, 5])
+    await done(other.graph.xlator(cluster.childName(index)).unlink(other.ctx, removal))
+  expect(errnoOf(await rig.finish(one.writeFd(fd, 'new')))).toBe(Errno.ESTALE)
+})

@@ -70,6 +70,9 @@ function contestedInode(fop: FopName, args: Args, reply: AnyReply): Gfid | undef
   if (fop === 'link') return reply.outcome && args.oldloc?.inode.gfid
   // Callers of a lookup take its ESTALE for proof, and delete shards and linkto files.
   if (fop === 'lookup' || kindOf(fop) === 'creation' || kindOf(fop) === 'removal') return undefined
+  // Shard uses its blocks through anonymous fds, which keep no file on the bricks.
+  if (args.fd?.anonymous === true && [...args.fd.inode.fds].every(({ anonymous }) => anonymous))
+    return args.fd.inode.gfid
   return args.loc?.inode.linked === true ? args.loc.inode.gfid : undefined
 }
 
