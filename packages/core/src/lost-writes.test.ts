@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest'
+import { Errno } from './errno.ts'
 import { Fd } from './fd.ts'
+import { failure } from './fops.ts'
 import { type Gfid, gfidFromRandom } from './gfid.ts'
 import { InodeTable } from './inode.ts'
 import { LostWrites } from './lost-writes.ts'
@@ -19,4 +21,16 @@ test('no loss is forgotten when the table is full, and each is reported once', (
   expect(fds.filter(fd => lost.report(fd))).toHaveLength(200)
   expect(fds.filter(fd => lost.report(fd))).toEqual([])
   expect(lost.report(open(newGfid()))).toBe(false)
+})
+
+test('an error beyond the table keeps its errno, and is not reported again after a handover', () => {
+  const lost = new LostWrites({
+    limits: { values: { ...LIMITS, unreportedErrors: 0 }, crossed() {} },
+  })
+  const fd = open(newGfid())
+  lost.recordFailure(fd, failure(Errno.EDQUOT))
+  expect(lost.reportFailure(fd).errno).toBe(Errno.EDQUOT)
+  const next = new LostWrites()
+  next.restore(lost.save())
+  expect(next.reportFailure(fd)).toBeUndefined()
 })

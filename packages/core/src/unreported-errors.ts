@@ -14,12 +14,15 @@ export interface SavedErrors {
   readonly files: readonly (readonly [Gfid, Errno])[]
   /** In base64. */
   readonly filter?: string | undefined
+  readonly reported?: readonly Gfid[]
 }
 
 export class UnreportedErrors {
   readonly #env: Limited
   readonly #errors = new Map<Gfid, Failure>()
   #filter: Buffer | undefined
+  /** That of all files in the filter, or EIO if they differ. */
+  #filterErrno: Errno = Errno.EIO
   /** Files that match the filter, and have reported an error since. One that is dropped reports it again. */
   readonly #reported = new Set<Gfid>()
 
@@ -32,6 +35,8 @@ export class UnreportedErrors {
       this.#errors.set(gfid, error)
       return
     }
+    this.#filterErrno =
+      this.#filter === undefined || error.errno === this.#filterErrno ? error.errno : Errno.EIO
     const filter = (this.#filter ??= Buffer.alloc(FILTER_BITS / 8))
     for (const bit of bitsOf(gfid))
       filter.writeUInt8(filter.readUInt8(bit >> 3) | (1 << (bit & 7)), bit >> 3)
@@ -39,7 +44,9 @@ export class UnreportedErrors {
   }
 
   get(gfid: Gfid): Failure | undefined {
-    return this.#errors.get(gfid) ?? (this.#isInFilter(gfid) ? failure(Errno.EIO) : undefined)
+    return (
+      this.#errors.get(gfid) ?? (this.#isInFilter(gfid) ? failure(this.#filterErrno) : undefined)
+    )
   }
 
   delete(gfid: Gfid): void {
@@ -53,12 +60,14 @@ export class UnreportedErrors {
     return {
       files: Array.from(this.#errors, ([gfid, { errno }]) => [gfid, errno]),
       filter: this.#filter?.toString('base64'),
+      reported: [...this.#reported],
     }
   }
 
   /** Call before any error is added. */
-  restore({ files, filter }: SavedErrors): void {
+  restore({ files, filter, reported = [] }: SavedErrors): void {
     if (filter !== undefined) this.#filter = Buffer.alloc(FILTER_BITS / 8, filter, 'base64')
+    for (const gfid of reported) this.#reported.add(gfid)
     for (const [gfid, errno] of files) this.add(gfid, failure(errno))
   }
 
