@@ -233,6 +233,7 @@ export async function setattr(state: BridgeState, request: Request): Promise<voi
     if (!reply.ok) return state.failInode(request, reply)
     latest = reply.stat
   }
+  state.cache.changedAttributes(node, latest)
   state.attributesReply(request, latest)
 }
 

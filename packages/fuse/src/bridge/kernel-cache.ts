@@ -41,6 +41,8 @@ import type { Request } from './request.ts'
  * an invalidation that follows a grant within this time is repeated after it.
  */
 const REPEAT_MS = 500
+/** A program such as tar closes a file within this time after it has set its attributes. */
+const CLOSE_MS = 50
 
 export class KernelCache {
   readonly #clock: Clock
@@ -128,6 +130,19 @@ export class KernelCache {
   /** The kernel updates its own cache, but the graph may return approximate attributes for a while. */
   changedHere(node: Node | undefined): void {
     node?.cache.changed(this.#clock.monotonic())
+  }
+
+  /**
+   * Call before the reply to a SETATTR. The kernel takes its mtime without dropping pages, and would never notice
+   * another client's write. The delay spares a file that is closed next, whose next open drops them.
+   */
+  changedAttributes(node: Node, stat: Iatt): void {
+    const last = node.cache.stat
+    if (node.opened === 0 || !stat.isRegular || !this.#validatesPages) return
+    if (last?.mtime === stat.mtime && last.mtimeNsec === stat.mtimeNsec) return
+    this.#clock.after(CLOSE_MS, () => {
+      if (node.opened > 0) this.#invalidations.data(node.inode)
+    })
   }
 
   /** The kernel keeps the timeout of a renamed dentry, so the grant moves with it. */

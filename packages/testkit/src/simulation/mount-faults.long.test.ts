@@ -260,3 +260,15 @@ test("a lookup that misses an open file's name drops its link count", async () =
   await rig.finish(local.open('/f', RDWR | CREAT | OpenFlag.EXCL))
   expect((await rig.finish(local.stat(fd))).nlink).toBe(0)
 })
+
+test("a chmod does not hide another client's write from the kernel", async () => {
+  const { rig, local, remote, fd } = await start({}, { attributeTimeout: 1, entryTimeout: 1 })
+  const write = text =>
+    rig.finish(remote.write(fd, Buffer.from(text), 0).then(() => remote.fsync(fd)))
+  const readLater = () => rig.pass(3000).then(() => rig.finish(local.read(fd, 3, 0).then(String)))
+  await write('old')
+  expect(await readLater()).toBe('old')
+  await write('new')
+  await rig.finish(local.chmod(fd, 0o600))
+  expect(await readLater()).toBe('new')
+})
