@@ -58,6 +58,9 @@ async function replyAttributes(state: BridgeState, request: Request, node: Node)
       await state.invalidations.sizeNow(node)
       state.invalidating -= 1
     }
+    // During a truncate the kernel takes no size, and the read would end at one that another client has cut off.
+    if (usesSize && node.cache.truncating !== undefined)
+      await state.graph.info.brickWaits.unlessStalled(node.cache.truncating)
     const stat = reply.ok ? reply.stat : unlinkedAttributes(node, reply)
     if (stat !== undefined) state.attributesReply(request, stat)
     else if (!reply.ok) state.failInode(request, reply)
@@ -174,6 +177,20 @@ const GRAPH_BITS =
 
 export async function setattr(state: BridgeState, request: Request): Promise<void> {
   const wanted = request.take(SETATTR_IN)
+  const cache = state.nodes.get(request.nodeid)?.cache
+  const changing = change(state, request, wanted)
+  if (cache === undefined || (wanted.valid & Fattr.SIZE) === 0) return changing
+  cache.truncating = changing
+  await changing.finally(() => {
+    if (cache.truncating === changing) cache.truncating = undefined
+  })
+}
+
+async function change(
+  state: BridgeState,
+  request: Request,
+  wanted: ReturnType<typeof SETATTR_IN.decode>,
+): Promise<void> {
   const inode = state.ready(request.nodeid) ?? (await state.resolveFor(request))
   const node = state.nodes.get(request.nodeid)
   if ('ok' in inode || node === undefined) {

@@ -11,6 +11,8 @@ export class NodeCache {
   /** The attributes last reported to the kernel. */
   stat: Iatt | undefined
   readonly size = new KernelSize()
+  /** Resolves when the running truncate has had its reply. */
+  truncating: Promise<void> | undefined
   /** The end of the long timeouts; 0 if there is none. */
   attributesUntil = 0
   listingUntil = 0

@@ -56,6 +56,20 @@ test('the raised size does not outlast a truncate', async () => {
   }
 })
 
+test("a read beside a truncate shows no zeros up to the size before another mount's truncate", async () => {
+  const { rig, client, remote, fd, read, other } = await enlarged(0)
+  await rig.finish(read())
+  await rig.finish(remote.truncate('/f', 4))
+  await rig.pass(10_000)
+  const { top } = client.process.graph
+  const { ftruncate } = top
+  top.ftruncate = (ctx, args) => rig.cluster.timeline.sleep(100).then(() => ftruncate(ctx, args))
+  const truncating = other.truncate(fd, 4)
+  await rig.pass(20)
+  expect(await rig.finish(read())).toBe('data')
+  await rig.finish(truncating)
+})
+
 describe('known issue: a read between two writes shows zeros up to the size before a truncate', () => {
   let text
   beforeAll(async () => {
