@@ -41,6 +41,9 @@ async function replyAttributes(state: BridgeState, request: Request, node: Node)
   const file = (flags & GETATTR_FH) === 0 ? undefined : state.files.get(fh)
   const removed = state.removedDirectories.get(node)
   if (removed !== undefined) return state.attributesReply(request, removed)
+  // The kernel would serve the file's pages, or fail with ESTALE once the file is deleted.
+  if ((flags & GETATTR_FH) !== 0 && state.files.isLost(fh))
+    return state.fail(request, failure(state.files.errorOf(fh)))
   // Only a read or a seek names a handle. With the write-back cache, the kernel keeps its own size.
   const usesSize = file !== undefined && !state.options.kernelWritebackCache
   const bound = usesSize ? node.cache.size.boundAt(request) : Number.POSITIVE_INFINITY

@@ -138,6 +138,10 @@ export class FileTable {
     return [...this].filter(({ reopenState }) => reopenState === 'disconnected')
   }
 
+  isLost(handle: number): boolean {
+    return this.#byHandle.get(handle)?.reopenState === 'lost'
+  }
+
   /** The error for a handle that `get` does not return. */
   errorOf(handle: number): Errno {
     const file = this.#byHandle.get(handle)

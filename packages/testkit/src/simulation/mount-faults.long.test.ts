@@ -261,14 +261,34 @@ test("a lookup that misses an open file's name drops its link count", async () =
   expect((await rig.finish(local.stat(fd))).nlink).toBe(0)
 })
 
-test("a chmod does not hide another client's write from the kernel", async () => {
-  const { rig, local, remote, fd } = await start({}, { attributeTimeout: 1, entryTimeout: 1 })
+test("a chown does not hide another client's write from the kernel", async () => {
+  const volumeOptions = { 'performance.stat-prefetch': 'off' }
+  const { rig, local, remote, fd } = await start(
+    { volumeOptions },
+    { attributeTimeout: 1, entryTimeout: 1 },
+  )
   const write = text =>
     rig.finish(remote.write(fd, Buffer.from(text), 0).then(() => remote.fsync(fd)))
   const readLater = () => rig.pass(3000).then(() => rig.finish(local.read(fd, 3, 0).then(String)))
   await write('old')
   expect(await readLater()).toBe('old')
   await write('new')
-  await rig.finish(local.chmod(fd, 0o600))
+  await rig.finish(local.chown(fd, 1000, 1000))
   expect(await readLater()).toBe('new')
+})
+
+test('a read fails with EBADF after a switch has lost its lock, even if the file is deleted', async () => {
+  const { rig, cluster, client, local, remote, fd } = await start({ sets: 2 })
+  const brick = cluster.bricks.find(each => rootOf(each).entries.has('f'))
+  await rig.finish(local.fcntl(fd, LockCommand.SETLK, { type: LockType.WRLCK, start: 0n, len: 0n }))
+  await rig.finish(remote.close(fd))
+  cluster.stopBrick(brick, false)
+  await rig.pass(1000)
+  cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
+  await rig.finish(cluster.update(client))
+  await cluster.startBrick(brick)
+  await rig.pass(60_000)
+  await rig.finish(remote.unlink('/f'))
+  await rig.pass(2000)
+  expect(await rig.finish(outcomeOf(local.read(fd, 1, 0)))).toBe(Errno.EBADF)
 })
