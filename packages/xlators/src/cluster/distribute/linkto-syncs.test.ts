@@ -64,3 +64,13 @@ it('lets the caller repeat a create that has met the linkto file of an unlink', 
   fd.unref()
   expect(errnoOf(reply)).toBe(Errno.ESTALE)
 })
+
+it('renames a file that lacks its linkto file over one on the same hashed subvolume', async () => {
+  const { bricks, client, paths, far } = await setUp()
+  const { volume } = client
+  good(await volume.rename(far, paths[0]))
+  const [oldloc, newloc] = [await volume.present(paths[0]), await volume.present(paths[1])]
+  good(await bricks.brick(0).unlink(paths[0]))
+  good(await volume.top.rename(volume.ctx, { oldloc, newloc }))
+  expect(await volume.read(paths[1])).toBe(far.slice(1))
+})

@@ -342,9 +342,12 @@ async function moveLinkto(
 ): Promise<RenameReply | Failure | undefined> {
   const { targetCached, targetHashed } = places
   const moved = await targetHashed.rename(ctx, args)
-  // If the old target is on the hashed subvolume, only this rename can replace it.
-  if (moved.ok || targetCached === targetHashed) return moved
-  if (!isGone(moved)) return moved
+  if (moved.ok || !isGone(moved)) return moved
+  // After a fix-layout the source can lack its linkto file. Only a rename replaces a target on the hashed subvolume.
+  if (targetCached === targetHashed)
+    return (await forceLinkto(volume, ctx, args.oldloc, places)) === undefined
+      ? targetHashed.rename(ctx, args)
+      : moved
   volume.self.env.log.info('recreating a missing linkto file', {
     path: args.newloc.path,
     errno: moved.errno,
