@@ -379,6 +379,8 @@ async function moveTo(
     if (node !== undefined) state.setCreated(node, oldloc.inode.isDirectory)
     state.ok(request)
   } else {
+    // The kernel may never repeat its lookup, and the graph's entry must not pass for the one that it has cached.
+    if (!isSourceKnown) graph.inodes.unlink(oldloc.parent as Inode, oldloc.name)
     // The rename may have succeeded. A write to the old name must not reach the renamed file.
     if (isOutcomeUnknown('rename', reply)) {
       distrustDentry(state, oldloc, oldloc.inode)
@@ -399,7 +401,7 @@ async function renameCached(
   args: FopArgs['rename'],
   isSourceKnown: boolean,
 ): Promise<Reply<'rename'>> {
-  if (uncertainRenames.isRepeated(ctx.pid)) return top.rename(ctx, args)
+  if (uncertainRenames.isRepeated(ctx.pid) && isSourceKnown) return top.rename(ctx, args)
   const reply =
     !isSourceKnown || isOntoItself(args)
       ? failure(Errno.ESTALE)

@@ -292,3 +292,25 @@ test('a read fails with EBADF after a switch has lost its lock, even if the file
   await rig.pass(2000)
   expect(await rig.finish(outcomeOf(local.read(fd, 1, 0)))).toBe(Errno.EBADF)
 })
+
+test('a write reaches the renamed file although the kernel has not repeated a refused rename', async () => {
+  const { rig, cluster, client, local, remote } = await start(
+    {},
+    { attributeTimeout: 1, entryTimeout: 1 },
+  )
+  await rig.finish(local.mkdir('/p'))
+  await rig.finish(local.close(await rig.finish(local.open('/p/g', RDWR | CREAT))))
+  cluster.publish(withOptions(cluster.definition, { 'performance.stat-prefetch': 'off' }))
+  await rig.finish(cluster.update(client))
+  await rig.finish(remote.rename('/p/g', '/old').then(() => remote.rename('/f', '/p/g')))
+  // The repetition fails before it has looked the source up.
+  const { top } = client.process.graph
+  const { lookup } = top
+  await rig.finish(local.mkdir('/q'))
+  top.lookup = async (ctx, args) => (args.loc.name === 'q' ? failure(Errno.EIO) : lookup(ctx, args))
+  expect(await rig.finish(outcomeOf(local.rename('/p/g', '/q/new')))).toBe(Errno.EIO)
+  top.lookup = lookup
+  const fd = await rig.finish(local.rename('/p/g', '/new').then(() => local.open('/new', RDWR)))
+  await rig.finish(local.write(fd, DATA, 0).then(() => local.fsync(fd)))
+  expect(rootOf(cluster.brick(0)).child('new').content.cached.bytes()).toHaveLength(DATA.length)
+})
