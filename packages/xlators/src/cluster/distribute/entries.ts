@@ -28,7 +28,7 @@ import { isFailure, locate } from './locate.ts'
 import { namespaceLocks } from './locks.ts'
 import { lookup, refreshLayout, repairName } from './lookup.ts'
 import { onFile } from './migration.ts'
-import { syncName } from './sync.ts'
+import { syncName } from './name-sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /**

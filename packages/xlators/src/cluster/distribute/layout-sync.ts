@@ -5,7 +5,7 @@
  */
 
 import type { Ctx, Failure, Loc } from '@ashlar/core'
-import { syncName } from './sync.ts'
+import { syncName } from './name-sync.ts'
 import type { Distribution } from './volume.ts'
 
 /**

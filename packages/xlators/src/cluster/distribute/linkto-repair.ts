@@ -31,7 +31,7 @@ import {
   removeStaleLinkto,
 } from './linkto.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
-import { isDurablyGone } from './sync.ts'
+import { isDurablyGone } from './name-sync.ts'
 import { type Distribution, internalCtx, newInodeLoc, NO_TIMES } from './volume.ts'
 
 /** A subvolume's entry for the name. */

@@ -30,8 +30,8 @@ import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
 import { repairName } from './lookup.ts'
 import { releaseWithTimeout } from './lock-timeout.ts'
+import { isDurablyGone } from './name-sync.ts'
 import { tidyParents } from './remove-directory.ts'
-import { isDurablyGone } from './sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /** Attempts of an unlink whose file keeps moving to another subvolume. */

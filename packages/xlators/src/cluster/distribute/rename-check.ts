@@ -33,7 +33,7 @@ import type { HeldLocks, Work } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { lookup } from './lookup.ts'
-import { syncName } from './sync.ts'
+import { syncName } from './name-sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']

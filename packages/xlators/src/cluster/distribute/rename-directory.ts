@@ -26,10 +26,10 @@ import { isLockMisplaced } from './layout-check.ts'
 import { firstEntries } from './leftovers.ts'
 import { type LockRequest, namespaceLocks, namespaceOrder } from './locks.ts'
 import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
+import { syncName } from './name-sync.ts'
 import { STALE_PLACES, stalePlaces } from './rename-check.ts'
 import { healDirectoryLater } from './rename-recovery.ts'
 import { DirectoryRename } from './directory-rename.ts'
-import { syncName } from './sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']

@@ -18,8 +18,8 @@ import {
   storeMark,
   syncMark,
 } from './contested-mark.ts'
+import { syncName } from './name-sync.ts'
 import type { Places } from './rename-check.ts'
-import { syncName } from './sync.ts'
 import type { Distribution } from './volume.ts'
 
 type Role = 'source' | 'target'

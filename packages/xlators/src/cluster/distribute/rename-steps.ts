@@ -37,12 +37,12 @@ import { lookupName } from './contested-entries.ts'
 import { contestedEntry, isSameName } from './contested-mark.ts'
 import type { HeldLocks } from './held-locks.ts'
 import { makeLinkto, removeLinkto } from './linkto.ts'
+import { syncName } from './name-sync.ts'
 import type { Places } from './rename-check.ts'
 import { RenameMarks } from './rename-marks.ts'
 import { rollBackLink, rollBackRename } from './rename-undo.ts'
 import { tidy } from './directory-rename.ts'
 import { type FailedStep, failedUnlink, recoverLater, unlinkOnly } from './rename-recovery.ts'
-import { syncName } from './sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']

@@ -1,19 +1,15 @@
-/** Makes files and entries durable: for the caller, and between the steps of a rename or link. */
+/** Makes files and directories durable for the caller. */
 
 import {
   type Ctx,
-  type Failure,
   type FopArgs,
   isGone,
-  type Loc,
   type Reply,
-  type Subvolume,
   SYNC_WHOLE_BRICK,
   WRITES_LOST,
 } from '@ashlar/core'
-import { syncEntries } from '../../barriers.ts'
 import { changeData } from './file-fops.ts'
-import { type Distribution, internalCtx, worstFailure } from './volume.ts'
+import { type Distribution, worstFailure } from './volume.ts'
 
 /** Also answers for the writes that the file had on another subvolume, or in an earlier graph. */
 export async function fsync(
@@ -47,35 +43,4 @@ export async function fsyncdir(
     replies.find(reply => reply.ok) ??
     worstFailure(failures)
   )
-}
-
-/** Makes the creation, removal or rename of `name` durable on one subvolume. */
-export async function syncName(
-  volume: Distribution,
-  ctx: Ctx,
-  on: Subvolume,
-  name: Loc,
-): Promise<Failure | undefined> {
-  const { self } = volume
-  const failed = await syncEntries(
-    self,
-    internalCtx(ctx),
-    on,
-    name.parent ?? self.inodes.obtain(name.pargfid),
-  )
-  // Another client may have removed the directory that this name has left.
-  return failed === undefined || isGone(failed) ? undefined : failed
-}
-
-/**
- * Syncs the removal of a data file. Its linkto file must keep the name taken until then: a power failure could
- * otherwise bring the old file back beside a synced new one. After a failure, the next lookup tries again.
- */
-export async function isDurablyGone(
-  volume: Distribution,
-  ctx: Ctx,
-  on: Subvolume,
-  name: Loc,
-): Promise<boolean> {
-  return (await syncName(volume, ctx, on, name)) === undefined
 }
