@@ -49,6 +49,11 @@ const HOLD_MS = 100
  * scaled to hold as many requests; otherwise the brick would idle between them.
  */
 const REQUEST_SCALE = 8
+/**
+ * The owner of a flush that outlasts its close. Under the program's own, it would release a lock that the
+ * program has taken since. An empty owner would release all locks of the fd.
+ */
+const LOCKLESS_OWNER = 'flush-behind'
 
 class WriteBehind implements Xlator {
   readonly #self: Self
@@ -433,7 +438,7 @@ class WriteBehind implements Xlator {
 
   #flushBehind(ctx: Ctx, args: FopArgs['flush']): void {
     const fd = args.fd.ref()
-    this.#child.flush(ctx, args).then(
+    this.#child.flush({ ...ctx, lkOwner: LOCKLESS_OWNER }, args).then(
       () => fd.unref(),
       (bug: unknown) => {
         fd.unref()
