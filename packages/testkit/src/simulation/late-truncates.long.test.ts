@@ -20,8 +20,8 @@ const reopen = volume =>
     () => ({ ok: false }),
   )
 
-/** Delays the `nth` message of `late` on its link, while `other` runs. Undefined if it has fewer. */
-async function race(plan, { late, other, nth, delayMs }) {
+/** Delays the `nth` message of `late` on its link or on all links, while `other` runs. Undefined if it has fewer. */
+async function race(plan, { late, other, nth, delayMs, allLinks }) {
   const rig = await DirectedVolume.start(plan)
   const { network, timeline } = rig.cluster
   const [slow, { volume }] = [rig.client(0), rig.client(1)]
@@ -31,7 +31,9 @@ async function race(plan, { late, other, nth, delayMs }) {
   let sent = 0
   let hasEnded = false
   network.filter = (from, to) => {
-    if (from === slow.name && ++sent === nth) network.set(from, to, 'silent')
+    if (from !== slow.name || ++sent !== nth) return true
+    if (allLinks) setLinks(rig, slow, 'silent')
+    else network.set(from, to, 'silent')
     return true
   }
   const delayed = late(slow.volume, own).finally(() => (hasEnded = true))
@@ -48,11 +50,14 @@ async function race(plan, { late, other, nth, delayMs }) {
 
 async function sweep(plan, late, other) {
   const outcomes = []
+  const delays = [{ delayMs: 500 }, { delayMs: RELEASED_MS }]
+  // The truncate then loses its lock on one brick while its step is on the way to another.
+  if (late === truncate) delays.push({ delayMs: RELEASED_MS, allLinks: true })
   for (let nth = 1; ; nth++)
-    for (const delayMs of [500, RELEASED_MS]) {
-      const outcome = await race(plan, { late, other, nth, delayMs })
+    for (const delay of delays) {
+      const outcome = await race(plan, { late, other, nth, ...delay })
       if (outcome === undefined) return outcomes
-      outcomes.push({ nth, delayMs, ...outcome })
+      outcomes.push({ nth, ...delay, ...outcome })
     }
 }
 
