@@ -39,6 +39,14 @@ export interface Verdict<R> {
   readonly agreeing: ChildMask
 }
 
+/** One reply of `members`. A brick whose directory awaits its heal can report another link count after a change. */
+export function replyOf<R extends Success>(replies: Replies<R>, members: ChildMask): R | Failure {
+  const reply = replies[first(members)] as R | Failure
+  if (!('poststat' in reply)) return reply
+  const statOf = (index: number): Iatt => (replies[index] as R & { poststat: Iatt }).poststat
+  return replies[first(withLikeliestLinks(members, statOf))] as R
+}
+
 /** Errors that explain a missing majority better than EIO. */
 const CAUSES: ReadonlySet<Errno> = new Set([Errno.ENOSPC, Errno.EDQUOT, Errno.EROFS])
 
@@ -53,7 +61,7 @@ export function vote<R extends Success>(
 ): Verdict<R> {
   const [agreeing = NO_CHILDREN] = groupReplies(replies, members, keyOf)
   if (size(agreeing) >= dataCount) {
-    const reply = replies[first(agreeing)] as R | Failure
+    const reply = replyOf(replies, agreeing)
     if (reply.ok || !isGone(reply)) return { reply, agreeing }
     // ESTALE can mean that the name has another gfid now, which a stale brick reports as ENOENT.
     const [common = agreeing] = groupBy(agreeing, index => (replies[index] as Failure).errno)

@@ -28,10 +28,10 @@ import {
   type Subvolume,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
-import { first, fragmentBytes, NO_CHILDREN } from '@ashlar/formats'
+import { fragmentBytes, NO_CHILDREN } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { failuresIn, succeeded, whose, worstOf } from '../shared/replies.ts'
-import type { Success } from './combine.ts'
+import { replyOf, type Success } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { Extent } from './eager-lock.ts'
 import { Change, type InodeLock, type WriteFragment } from './inode-lock.ts'
@@ -297,7 +297,7 @@ export class DataFops {
     }
     synced()
     lock.drop(members & ~done)
-    if (done === members) return replies[first(done & lock.good)] as R
+    if (done === members) return replyOf(replies, done & lock.good)
     // The version that outdates the failed bricks must be on the disks too.
     return (await lock.prepare(Change.DATA)) ?? this.#flush(lock, call)
   }

@@ -385,6 +385,20 @@ test('an unreadable file that no client has deleted keeps its fragments', async 
   expect(tree(1)).toContain('f')
 })
 
+test('a change reports the link count of most bricks', async () => {
+  await start(2, 1)
+  await volume.write('/f', 'data')
+  const fd = await volume.open('/f')
+  good(await bricks.brick(0).link('/f', '/old-name'))
+  const replies = [
+    await volume.writeFd(fd, 'more'),
+    await volume.top.fsync(volume.ctx, { fd, datasync: false }),
+    await volume.setattr('/f', SetAttr.MODE, { mode: 0o600 }),
+  ]
+  fd.unref()
+  expect(replies.map(reply => good(reply).poststat.nlink)).toEqual([1, 1, 1])
+})
+
 test('a listing omits the temporary names of self-heal, but not a user’s of that form', async () => {
   await start(2, 1)
   const own = `.heal-${crypto.randomUUID()}`
