@@ -156,6 +156,17 @@ export class AttributeCache {
     return false
   }
 
+  /** A read's link count is that of one brick, where a heal may be between the link and the unlink of a rename. */
+  read(inode: Inode, stat: Iatt, sent: Sent): void {
+    const metadata = this.#of(inode)
+    const known = metadata.lastStat?.nlink
+    if (known === stat.nlink) this.seen(inode, stat, sent)
+    else if (known !== undefined) {
+      this.seen(inode, Object.assign(stat.clone(), { nlink: known }), sent)
+      metadata.invalidate()
+    }
+  }
+
   /** Stores a successful lookup, whose request had `xdata`. */
   found({ loc, xdata }: FopArgs['lookup'], reply: LookupReply, sent: Sent): void {
     const { gfid } = reply.stat

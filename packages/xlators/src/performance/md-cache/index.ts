@@ -257,7 +257,7 @@ class MdCache implements Xlator {
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
     const sent = this.#listings.gate.send()
     const reply = await this.#child.readv(ctx, args)
-    if (reply.ok && !reply.stat.isEmpty) this.#cache.seen(args.fd.inode, reply.stat, sent)
+    if (reply.ok && !reply.stat.isEmpty) this.#cache.read(args.fd.inode, reply.stat, sent)
     return reply
   }
 

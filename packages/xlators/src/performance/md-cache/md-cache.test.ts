@@ -202,6 +202,22 @@ describe('md-cache', () => {
     expect(await stat()).toMatchObject({ stat: { ctime: 30 } })
   })
 
+  test('a read’s reply never changes the link count', async () => {
+    const linked = (nlink: number): Iatt => Object.assign(fileStat('f', 10), { nlink })
+    await learn(linked(1))
+    const fd = world.graph.openFd(file, { flags: 0, pid: 1 })
+    for (const offset of [0, 1]) {
+      const read = world.graph.top.readv(ROOT_CTX, { fd, size: 1, offset, flags: 0 })
+      await world
+        .waiting('readv')
+        .answer({ ok: true, data: Buffer.alloc(1), eof: false, stat: linked(2) })
+      await read
+    }
+    const asked = stat()
+    await answerStat(linked(1))
+    expect(await asked).toMatchObject({ stat: { nlink: 1 } })
+  })
+
   test('a reply from before an early write does not get in after it', async () => {
     const asked = stat()
     const written = write()
