@@ -117,13 +117,13 @@ export class Session {
     } finally {
       this.#switching = undefined
     }
-    if (old.running === 0) return this.#unopened.keep()
+    if (old.running === 0) return this.#unopened.keep(old.graph)
     await new Promise<void>(resolve => {
       old.whenIdle = resolve
     })
     // A use reopens a file that those calls have opened on the old graph.
     await Promise.allSettled([...this.files].map(file => file.use(async () => undefined)))
-    await this.#unopened.keep()
+    await this.#unopened.keep(old.graph)
   }
 
   /** Closes what is open; calls fail from now on. */

@@ -4,7 +4,7 @@
  */
 
 import { forEachConcurrently } from './concurrency.ts'
-import { delay, type Env, type Timer } from './env.ts'
+import type { Env, Timer } from './env.ts'
 import { onBug } from './bug.ts'
 import { inodeLoc } from './loc.ts'
 import { crossing, extensionKey } from './extension-keys.ts'
@@ -20,8 +20,6 @@ export const AWAIT_CLIENTS = extensionKey(
 )
 
 const RENEWAL_MS = 60_000
-/** A brick that does not reply delays a graph switch or a handover by no more than this. */
-const WAIT_MS_MAX = 2000
 const LOOKUPS_AT_ONCE = 16
 
 export class UnopenedFiles {
@@ -37,23 +35,23 @@ export class UnopenedFiles {
     this.#list = list
   }
 
-  /** Asks the bricks to keep the files, now and until the list is empty. Call it before the previous graph stops. */
-  async keep(): Promise<void> {
-    const { clock } = this.#env
+  /**
+   * Asks the bricks to keep the files, now and until the list is empty. The old descriptors must stay open until this
+   * resolves. `previous` is their graph, which may reach a brick that the current one does not.
+   */
+  async keep(previous?: Graph): Promise<void> {
     const gfids = [...new Set(this.#list())]
     this.#renewal?.cancel()
     if (gfids.length === 0) return
-    this.#renewal = clock.after(RENEWAL_MS, () => void this.keep())
-    const graph = this.#graph()
-    const asking = Promise.all(graph.info.leaves.map(name => askToKeep(graph, name, gfids)))
-    await Promise.race([
-      asking.catch(onBug(this.#env, 'a request to keep open files')),
-      delay(clock, WAIT_MS_MAX),
-    ])
+    this.#renewal = this.#env.clock.after(RENEWAL_MS, () => void this.keep())
+    const graphs = previous === undefined ? [this.#graph()] : [previous, this.#graph()]
+    await Promise.all(
+      graphs.flatMap(graph => graph.info.leaves.map(name => askToKeep(graph, name, gfids))),
+    ).catch(onBug(this.#env, 'a request to keep open files'))
   }
 }
 
-/** Bypasses the brick's set, which sends nothing without a quorum. The next renewal repeats a lookup that fails. */
+/** Bypasses the brick's set, which sends nothing without a quorum. A brick keeps the file even if its disk fails the lookup. */
 async function askToKeep(graph: Graph, name: string, gfids: readonly Gfid[]): Promise<void> {
   const leaf = graph.xlator(name)
   await forEachConcurrently(gfids, LOOKUPS_AT_ONCE, async gfid => {

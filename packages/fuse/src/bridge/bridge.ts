@@ -244,9 +244,10 @@ export class FuseBridge {
     this.#current = { graph: next, running: 0, whenIdle: undefined }
     this.#carryOver(use)
     this.#retiring += 1
-    this.#previous = this.#idle(use).then(() => {
-      this.#retiring -= 1
+    this.#previous = this.#idle(use).then(async () => {
       for (const fd of left) fd.unref()
+      await this.#state.unopened.keep(use.graph)
+      this.#retiring -= 1
     })
     const held = this.#held ?? []
     this.#held = undefined

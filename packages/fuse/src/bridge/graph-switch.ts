@@ -75,8 +75,7 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
     state.files.record(file)
     if (file.reopenState === 'open') await flushWrites(state, old, file)
     const moved = await reopenWithLocks(state, file, old)
-    // Left open until the old graph stops, it makes the bricks keep the file even without a name.
-    if (!('ok' in moved) || moved.errno !== Errno.ENOTCONN || before.anonymous) left.push(before)
+    if (!holdsFile(before, moved)) left.push(before)
     if ('ok' in moved) {
       file.fd = placeholderFd(next, before)
       settle(state, file, moved)
@@ -85,9 +84,14 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
       file.reopenState = 'open'
     }
   }
-  await state.unopened.keep()
+  void state.unopened.keep()
   void reopenDisconnected(state, next)
   return left
+}
+
+/** True if `old` must stay open until its graph stops, so that the bricks keep the file even without a name. */
+function holdsFile(old: Fd, moved: Fd | Failure): boolean {
+  return 'ok' in moved && moved.errno === Errno.ENOTCONN && !old.anonymous
 }
 
 /**
@@ -115,7 +119,7 @@ export async function onCurrentGraph<R>(
   }
 }
 
-/** Adds a file whose open has outlasted a switch. `fd` is of the previous graph, and is released. */
+/** Adds a file whose open has outlasted a switch. Takes over `fd`, which is of the previous graph. */
 export async function addLateFile(
   state: BridgeState,
   node: Node,
@@ -127,10 +131,10 @@ export async function addLateFile(
   const file = state.files.add(node, 'ok' in moved ? placeholderFd(state.graph, fd) : moved, opener)
   if ('ok' in moved) {
     settle(state, file, moved)
-    await state.unopened.keep()
+    void state.unopened.keep()
     void reopenDisconnected(state, state.graph)
   }
-  fd.unref()
+  if (!holdsFile(fd, moved)) fd.unref()
   return file
 }
 

@@ -127,7 +127,12 @@ export class BridgeState {
     this.unopened = new UnopenedFiles(
       this.env,
       () => this.graph,
-      () => (this.device.isOpen ? this.files.disconnected().map(({ node }) => node.gfid) : []),
+      () =>
+        this.device.isOpen
+          ? this.files
+              .disconnected()
+              .flatMap(({ node }) => (node.inode.isDirectory ? [] : node.gfid))
+          : [],
     )
     this.gfids = new GfidSource(options.env.random)
     this.callers = new Callers(options.env.clock, options.options)

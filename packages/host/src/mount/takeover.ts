@@ -73,10 +73,13 @@ export class Takeover {
     const unopened = await arrival.reopenFiles()
     if (crash === undefined) {
       await this.awaitBricks(current)
+      await arrival.keepUnopened()
+      // A brick that has disconnected meanwhile may have missed that request.
+      await this.awaitBricks(current)
       await arrival.checkLocks()
       const unlocked = await arrival.claimLocks(await channel.call('locks', { unopened }))
       await channel.call('commit', { pid: process.pid, unlocked })
-    }
+    } else void arrival.keepUnopened()
     bridge.serve(arrival, served.ledger)
     channel.close()
     const { files } = arrival.saved

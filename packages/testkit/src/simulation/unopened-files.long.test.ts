@@ -1,7 +1,8 @@
 /** A deleted file survives a graph switch or a handover during an outage that keeps its client from opening it again. */
 
-import { OpenFlag } from '@ashlar/core'
-import { describe, expect, test } from 'vitest'
+import { AWAIT_CLIENTS, delay, Errno, gfidText, Graph, OpenFlag } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { good } from '../test-volume.ts'
 import { withOptions } from './definition.ts'
@@ -99,3 +100,48 @@ describe.each([
     await program.expectUsable()
   })
 })
+
+test.each([...MOVES.map(move => [move, 'slow']), ['a handover', 'failing']])(
+  '%s waits until a %s brick keeps a deleted file',
+  async (move, fault) => {
+    const { rig, cluster, volume, ...program } = await start(DISPERSED, move)
+    const gfid = gfidText(good(await rig.finish(volume.lookup('/f'))).stat.gfid)
+    await program.open()
+    good(await rig.finish(volume.unlink('/f')))
+    await rig.pass(3000)
+    for (const index of [1, 2]) cluster.stopBrick(index, false)
+    const [{ disk, path, process }] = cluster.bricks
+    const admit = disk.admit.bind(disk)
+    let failing = 0
+    let hasReplied = false
+    vi.spyOn(disk, 'admit').mockImplementation(access => (failing > 0 ? -Errno.EIO : admit(access)))
+    const disturb = async send => {
+      if (fault === 'slow')
+        return delay(process.env.clock, 10_000)
+          .then(send)
+          .finally(() => (hasReplied = true))
+      failing += 1
+      return send().finally(() => (failing -= 1))
+    }
+    const find = Reflect.get(Graph.prototype, 'xlator')
+    const spy = vi.spyOn(Graph.prototype, 'xlator').mockImplementation(function (name) {
+      const leaf = find.call(this, name)
+      if (name !== cluster.childName(0)) return leaf
+      const lookup = (ctx, args) =>
+        args.xdata?.has(AWAIT_CLIENTS)
+          ? disturb(() => leaf.lookup(ctx, args))
+          : leaf.lookup(ctx, args)
+      return new Proxy(leaf, {
+        get: (_, key) => (key === 'lookup' ? lookup : (leaf[key]?.bind?.(leaf) ?? leaf[key])),
+      })
+    })
+    onTestFinished(() => spy.mockRestore())
+    await program.move()
+    expect(hasReplied).toBe(fault === 'slow')
+    await rig.pass(200_000)
+    spy.mockRestore()
+    expect(sys.readdirSync(`${path}/.glusterfs/unlink`)).toContain(gfid)
+    for (const index of [1, 2]) await cluster.startBrick(index)
+    await program.expectUsable()
+  },
+)

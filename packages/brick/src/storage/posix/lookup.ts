@@ -117,13 +117,13 @@ function lookupGfid(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   const { inode } = args.loc
   if (!inode.linked) return failure(Errno.EINVAL)
   const object = brick.object(inode)
+  if (args.xdata?.has(AWAIT_CLIENTS) === true && !isMissing(object)) brick.nameless.keep(inode.gfid)
   if (typeof object === 'number') return isMissing(object) ? stale(brick, args) : unreadable(object)
   const state = brick.state(inode)
   if (state.unlinked && args.xdata?.getNumber(UNLINKED_LOOKUP) === undefined)
     return stale(brick, args)
   const stat = brick.iatt(inode, object.path)
   if (state.unlinked) stat.nlink = 0
-  if (stat.isRegular && args.xdata?.has(AWAIT_CLIENTS) === true) brick.nameless.keep(inode.gfid)
   const xdata = answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat })
   if (typeof xdata === 'number') return failure(-xdata)
   const postparent = inode.gfid === ROOT_GFID ? stat.clone() : new Iatt()

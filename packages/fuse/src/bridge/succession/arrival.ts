@@ -76,8 +76,12 @@ export class Arrival {
         failed.push(file.handle)
       } else file.fd = fd
     })
-    await state.unopened.keep()
     return failed
+  }
+
+  /** Resolves when the connected bricks keep those files without the predecessor's descriptors. */
+  keepUnopened(): Promise<void> {
+    return this.#state.unopened.keep()
   }
 
   /** Throws MountError if the bricks would refuse to move an exclusive lock, as for read-only credentials. */
