@@ -10,6 +10,7 @@ import {
   Errno,
   failure,
   type Failure,
+  Fd,
   type FopArgs,
   gfidInode,
   hasDataXattr,
@@ -61,9 +62,14 @@ export class Listing {
     return { ok: true }
   }
 
-  readdir(_ctx: Ctx, args: FopArgs['readdir']): Reply<'readdir'> {
+  readdir(ctx: Ctx, args: FopArgs['readdir']): Reply<'readdir'> {
     const listed = this.#list(args, ENTRY_BYTES)
-    return 'errno' in listed ? listed : { ok: true, ...listed }
+    if (!('errno' in listed)) return { ok: true, ...listed }
+    const fd = this.#recreated(args.fd, listed)
+    if (fd === undefined) return listed
+    const reply = this.readdir(ctx, { ...args, fd })
+    fd.unref()
+    return reply
   }
 
   /**
@@ -73,11 +79,20 @@ export class Listing {
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
     for (let { offset } = args; ; ) {
       const reply = await this.#describeFrom(ctx, args, offset)
+      const fd = reply.ok ? undefined : this.#recreated(args.fd, reply)
+      if (fd !== undefined) return this.readdirp(ctx, { ...args, fd }).finally(() => fd.unref())
       // An empty reply means the end of the directory, so continue if all entries were filtered
       // out.
       if (!reply.ok || reply.eof || reply.entries.length > 0) return reply
       offset = reply.next
     }
+  }
+
+  /** Distribute undoes a refused rmdir with a mkdir of the same gfid. Open descriptors still have the removed directory. */
+  #recreated({ inode, anonymous, flags }: Fd, { errno }: Failure): Fd | undefined {
+    if (errno !== Errno.ENOENT || anonymous || typeof this.#brick.object(inode) === 'number')
+      return undefined
+    return new Fd({ inode, flags, pid: 0, anonymous: true })
   }
 
   async #describeFrom(

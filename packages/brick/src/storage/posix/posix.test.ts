@@ -664,6 +664,24 @@ describe('entries created directly on the brick', () => {
     expect(errnoOf(await volume.top.fsync(volume.ctx, unopened))).toBe(Errno.EBADF)
   })
 
+  it.each(['readdir', 'readdirp'])(
+    '%s lists an open directory whose rmdir was undone',
+    async fop => {
+      const identity = volume.fresh()
+      good(await volume.mkdir('/d', 0o755, identity))
+      const loc = await volume.loc('/d')
+      const fd = volume.graph.openFd(loc.inode, { flags: 0, pid: 1 })
+      good(await volume.top.opendir(volume.ctx, { loc, fd }))
+      const list = () => volume.top[fop](volume.ctx, { fd, size: 4096, offset: 0n })
+      good(await volume.rmdir('/d'))
+      expect(errnoOf(await list())).toBe(Errno.ENOENT)
+      good(await volume.mkdir('/d', 0o755, identity))
+      await volume.write('/d/f', '')
+      expect(good(await list()).entries.map(({ name }) => name)).toContain('f')
+      fd.unref()
+    },
+  )
+
   it('a second file with the same gfid does not take the handle', async () => {
     const { gfid } = await volume.write('/f', 'data')
     writeFileSync(disk('/copy'), 'copy')
