@@ -130,7 +130,8 @@ export class BrickQuota {
       account.elsewhere = elsewhere
       for (const record of limits) account.limits.set(record.kind, record)
       if (saved.foreign) this.#adopt(account)
-      else if (saved.restored === true)
+      // The checkpoint is synced, but the xattrs are not.
+      else if (saved.restored === true || this.brick.custody.lastStop === 'power-failure')
         for (const { kind, limit } of limits)
           if (limit !== null) this.#write(account, kind, encodeLimit(limit))
       account.exact = exact && !saved.foreign && saved.countsReserved === true
