@@ -298,6 +298,11 @@ export class PosixLocks {
       return !touches
     })
     this.#granted = [...this.#granted, { ...lock, start, end }]
+    // A client that has reconnected can queue an upgrade before it has restored the shared lock.
+    for (const { lock: request, parked } of this.#waiting) {
+      if (request.owner !== lock.owner || request.claimant === undefined || parked) continue
+      if (this.#deadlocks(request)) this.refuse(each => each === request, Errno.EDEADLK)
+    }
   }
 
   #grantWaiting(): void {
