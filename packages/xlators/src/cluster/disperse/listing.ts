@@ -170,7 +170,7 @@ export class Listings {
       state.brick = brick
       const reply = await read(brick, offset)
       if (reply.ok) {
-        let entries = state.progress.record(reply.entries)
+        let entries = state.progress.record(offset, reply.entries)
         if (entries.some(({ name }) => mayBeParked(name)))
           entries = await this.#withoutParked(ctx, args.fd, entries)
         const last = reply.entries.at(-1)

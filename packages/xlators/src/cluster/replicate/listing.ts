@@ -50,7 +50,7 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
     const reply = typeof index === 'number' ? await ask(index, offset) : (index as R)
     const from = typeof index === 'number' ? index : -1
     if (reply.ok) {
-      const entries = listed.record<Dirent>(reply.entries)
+      const entries = listed.record<Dirent>(offset, reply.entries)
       const last = reply.entries.at(-1)
       if (entries.length > 0 || reply.eof || last === undefined)
         return { reply: { ...reply, entries }, index: from }

@@ -7,17 +7,22 @@
 import { decodeDirectoryOffset, type Dirent } from '@ashlar/core'
 import type { ChildSet } from './child-set.ts'
 
-/** Names that are remembered for one listing, about 30 MB. A longer listing cannot fail over. */
+/** Names that are remembered for one listing, about 45 MB. A longer listing cannot fail over. */
 const NAMES_MAX = 300_000
+
+interface Returned {
+  readonly name: string
+  readonly previous: Returned | undefined
+  /** The number of names up to here. */
+  readonly count: number
+}
 
 export class ListingProgress {
   /** The names that earlier bricks have returned, and the previous brick's progress. */
   readonly #earlier: ReadonlySet<string> | undefined
   readonly #before: ListingProgress | undefined
-  /** The names that this brick has returned, in order, each with the offset that follows it. */
-  #returned: Map<string, bigint> | undefined = new Map()
-  /** A reader continues within these, which saves a search of all names for each page. */
-  #lastPage: readonly Dirent[] = []
+  /** By the offset that follows each. A reader that seeks back may have discarded a page, so the latest path counts. */
+  #returned: Map<bigint, Returned> | undefined = new Map()
 
   private constructor(earlier?: ReadonlySet<string>, before?: ListingProgress) {
     this.#earlier = earlier
@@ -42,27 +47,28 @@ export class ListingProgress {
    */
   knows(offset: bigint): boolean {
     if (offset === 0n || this.#before === undefined || this.#returned === undefined) return true
-    if (this.#lastPage.some(entry => entry.offset === offset)) return true
-    for (const place of this.#returned.values()) if (place === offset) return true
-    return false
+    return this.#returned.has(offset)
   }
 
-  /** Records the brick's entries; returns those that no earlier brick has returned. */
-  record<E extends Dirent>(entries: readonly E[]): readonly E[] {
-    for (const { name, offset } of entries) this.#returned?.set(name, offset)
-    if (this.#returned !== undefined && this.#returned.size > NAMES_MAX) this.#returned = undefined
-    if (this.#before !== undefined) this.#lastPage = entries
+  /** Records the brick's entries that follow `from`; returns those that no earlier brick has returned. */
+  record<E extends Dirent>(from: bigint, entries: readonly E[]): readonly E[] {
+    let previous = this.#returned?.get(from)
+    for (const { name, offset } of entries) {
+      previous = { name, previous, count: (previous?.count ?? 0) + 1 }
+      this.#returned?.set(offset, previous)
+    }
+    if (Math.max(this.#returned?.size ?? 0, previous?.count ?? 0) > NAMES_MAX)
+      this.#returned = undefined
     const earlier = this.#earlier
     return earlier === undefined ? entries : entries.filter(({ name }) => !earlier.has(name))
   }
 
   #upTo(offset: bigint): Set<string> | undefined {
+    let last = this.#returned?.get(offset)
+    if (last === undefined) return this.#before && this.#before.#upTo(offset)
     const names = new Set(this.#earlier)
-    for (const [name, place] of this.#returned ?? []) {
-      names.add(name)
-      if (place === offset) return names
-    }
-    return this.#before === undefined ? undefined : this.#before.#upTo(offset)
+    for (; last !== undefined; last = last.previous) names.add(last.name)
+    return names
   }
 }
 
