@@ -878,3 +878,32 @@ it('keeps the mtime of a write when the arbiter is the source of a metadata heal
   expect(differences(cluster)).toEqual([])
   expect((await rig.finish(other.stat('/f'))).mtime).toBe(poststat.mtime)
 })
+
+it('awaits a rename that has reached only the good replica of an arbiter set', async () => {
+  const { rig, cluster, one, other } = await twoClients('arbiter')
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(one.write('/f', 'old'))
+  cluster.stopBrick(1, false)
+  good(await rig.finish(one.writeFd(await rig.finish(one.open('/f')), 'new')))
+  await cluster.startBrick(1)
+  await rig.pass(10_000)
+  const [oldloc, newloc] = await rig.finish(Promise.all([one.present('/f'), one.free('/g')]))
+  const bricks = [0, 1, 2].map(index => one.graph.xlator(cluster.childName(index)))
+  const lock = {
+    domain: 'gv0-replicate-0',
+    loc: inodeLoc(one.graph.inodes.root),
+    name: 'f',
+    type: EntrylkType.WRLCK,
+  }
+  const entrylk = async command => {
+    for (const brick of bricks) good(await rig.finish(brick.entrylk(one.ctx, { ...lock, command })))
+  }
+  await entrylk(EntrylkCommand.LOCK)
+  good(await rig.finish(bricks[0].rename(one.ctx, { oldloc, newloc })))
+  const looking = other.lookup('/f')
+  await rig.pass(100)
+  for (const brick of bricks.slice(1))
+    good(await rig.finish(brick.rename(one.ctx, { oldloc, newloc })))
+  await entrylk(EntrylkCommand.UNLOCK)
+  expect(errnoOf(await rig.finish(looking))).toBe(Errno.ENOENT)
+})

@@ -135,9 +135,9 @@ async function lookupReplicas(
         ? decided.errno === Errno.EIO
         : isArbiterAlone(set, round, decided) ||
           (attempt === 0 &&
-            round.asked !== set.all &&
             isBusy(round) &&
-            !set.hasQuorum(succeeded(decided.replies)))
+            ((round.asked !== set.all && !set.hasQuorum(succeeded(decided.replies))) ||
+              lacksGoodData(deps, decided)))
     if (!unsure || attempt >= ATTEMPTS_MAX) {
       return 'ok' in decided ? decided : staleIfReplaced(args, conclude(deps, ctx, asking, decided))
     }
@@ -410,6 +410,12 @@ function entrySighting(
 ): Sighting {
   const current = without(answered, directory?.accused ?? NO_CHILDREN)
   return { subject: 'entry', holders, lacking: without(answered, holders), current }
+}
+
+/** The only good replica may be the first that a running rename has reached. */
+function lacksGoodData({ set, selector }: LookupDeps, { replies }: Round): boolean {
+  if (succeeded(replies) === NO_CHILDREN) return false
+  return (selector.interpret(replies).data & set.dataBricks) === NO_CHILDREN
 }
 
 /** True if only the arbiter has the entry, and a data brick reports that it does not exist. */
