@@ -47,14 +47,22 @@ export function fchown(fd: number, uid: number, gid: number): number {
 }
 
 export function utimensat(dirfd: number, path: string, times: Times): number {
-  const { atime, atimeNsec, mtime, mtimeNsec } = times
-  return withObject(dirfd, path, 'change', ({ machine, inode }) => {
-    machine.files.setAttributes(inode, {
-      ...(atimeNsec !== UTIME_OMIT && { atime: { sec: atime, nsec: atimeNsec } }),
-      ...(mtimeNsec !== UTIME_OMIT && { mtime: { sec: mtime, nsec: mtimeNsec } }),
-    })
-    return 0
+  return withObject(dirfd, path, 'change', found => setTimes(found, times))
+}
+
+export function futimens(fd: number, times: Times): number {
+  return withOpen(fd, 'change', open => setTimes(open, times))
+}
+
+function setTimes(
+  { machine, inode }: Found,
+  { atime, atimeNsec, mtime, mtimeNsec }: Times,
+): number {
+  machine.files.setAttributes(inode, {
+    ...(atimeNsec !== UTIME_OMIT && { atime: { sec: atime, nsec: atimeNsec } }),
+    ...(mtimeNsec !== UTIME_OMIT && { mtime: { sec: mtime, nsec: mtimeNsec } }),
   })
+  return 0
 }
 
 export function getxattrat(dirfd: number, path: string, name: string): Buffer | number {

@@ -17,7 +17,7 @@ export { type Access, type DiskErrors, FAST_MS, Machine } from './machine.ts'
 export {
   fchmod, fchmodat, fchown, fchownat, fgetxattr, fremovexattr, fsetxattr, fstat, fstatvfs,
   getxattrat, lgetxattr, listxattrat, llistxattr, lremovexattr, lsetxattr, removexattrat,
-  setxattrat, statat, statvfs, utimensat,
+  setxattrat, statat, statvfs, futimens, utimensat,
 } from './attributes.ts'
 // biome-ignore format: a list of names
 export {

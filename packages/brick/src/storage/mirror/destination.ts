@@ -17,7 +17,7 @@ import {
   openFile,
   withAccess,
 } from '../disk.ts'
-import { readStored } from '../posix/allocate.ts'
+import { readStored } from '../posix/page-cache.ts'
 import { isRegular } from '../posix/brick.ts'
 import type { Tree } from '../posix/tree.ts'
 import { writeAttributes } from './attributes.ts'

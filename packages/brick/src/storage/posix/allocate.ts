@@ -18,12 +18,11 @@ import {
 } from '@ashlar/core'
 import { FROM_DISK } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
-import { fdPath } from '../disk.ts'
-import { ALIGN_BYTES } from '../file-reader.ts'
 import type { Brick } from './brick.ts'
 import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
+import { needsRewrite, readCached, readStored, rewriteUnstored } from './page-cache.ts'
 
 const DATA_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
 const ZEROS_BYTES = 128 * 1024
@@ -218,7 +217,7 @@ function attributes(brick: Brick, inode: Inode, fd: number): Iatt {
 /** Weak and strong checksums of a range, which a diff heal compares. */
 export async function rchecksum(
   brick: Brick,
-  _ctx: Ctx,
+  ctx: Ctx,
   args: FopArgs['rchecksum'],
 ): Promise<Reply<'rchecksum'>> {
   const borrowed = brick.borrow(args.fd, sys.O.RDONLY)
@@ -229,6 +228,8 @@ export async function rchecksum(
     const read = args.xdata?.has(FROM_DISK) === true ? readStored : readCached
     const data = await read(borrowed.fd, args.offset, args.length)
     if (typeof data === 'number') return failure(-data)
+    if (read === readCached && needsRewrite(brick, ctx))
+      await rewriteUnstored(brick, { inode: args.fd.inode, fd: borrowed.fd }, args.offset, data)
     const fips = brick.self.options['fips-mode-rchecksum']
     const strong = Buffer.alloc(32)
     createHash(fips ? 'sha256' : 'md5')
@@ -243,28 +244,6 @@ export async function rchecksum(
   } finally {
     borrowed.done()
   }
-}
-
-async function readCached(fd: number, offset: number, length: number): Promise<Buffer | number> {
-  const buffer = Buffer.alloc(length)
-  const count = await sys.preadFully(fd, buffer, offset)
-  return count < 0 ? count : buffer.subarray(0, count)
-}
-
-/** Reads the disk, and evicts the cached pages, which may differ from it. Eviction alone can skip pages. */
-export async function readStored(
-  fd: number,
-  offset: number,
-  length: number,
-): Promise<Buffer | number> {
-  sys.dropCachedPages(fd, offset, length)
-  const direct = sys.openat(sys.AT_FDCWD, fdPath(fd), sys.O.RDONLY | sys.O.DIRECT | sys.O.CLOEXEC)
-  if (direct < 0) return readCached(fd, offset, length)
-  const buffer = sys.alignedBuffer(Math.ceil(length / ALIGN_BYTES) * ALIGN_BYTES, ALIGN_BYTES)
-  const count = await sys.preadAsync(direct, buffer, offset)
-  sys.close(direct)
-  if (count === -Errno.EINVAL) return readCached(fd, offset, length)
-  return count < 0 ? count : buffer.subarray(0, Math.min(count, length))
 }
 
 /** rsync's rolling sum over signed bytes: two 16-bit halves. */

@@ -76,6 +76,8 @@ export interface InodeState {
   openFds: number
   /** The last write in the inode's queue for worker threads. */
   writing: Promise<unknown> | undefined
+  /** A heal has read data that the disk lacks, and the next fsync must report that. */
+  isUnstored: boolean
   /** Whether it is a directory; undefined until the first stat. */
   directory: boolean | undefined
 }
@@ -87,6 +89,7 @@ function unknownInode(): InodeState {
     unlinked: false,
     openFds: 0,
     writing: undefined,
+    isUnstored: false,
     directory: undefined,
   }
 }
@@ -441,6 +444,20 @@ export class Brick extends Tree {
     }
     this.forgetTimes(inode)
     return 0
+  }
+
+  /**
+   * Serializes a file's writes on worker threads. The kernel admits one at a time anyway, and a
+   * thread that waits for the inode lock spins on a core that others need.
+   */
+  async writeInTurn(inode: Inode, write: () => Promise<number>): Promise<number> {
+    const state = this.state(inode)
+    const turn = (state.writing ?? Promise.resolve()).then(write)
+    state.writing = turn
+    const written = await turn
+    this.disk.completed += 1
+    if (state.writing === turn) state.writing = undefined
+    return written
   }
 
   /** The last attempt to store the times of an inode that leaves the inode table. */

@@ -24,6 +24,8 @@ export class Custody {
   readonly lastLoss: string = ''
   /** See `TIMES_LOST_KEY`. A copy of a brick inherits it, with the times. */
   timesLostAt: number
+  /** In this process or the one before, whose cached pages it inherits. */
+  hasFailedWriteback = false
   readonly #root: string
   readonly #home: string
   readonly #random: Random
@@ -106,6 +108,7 @@ export class Custody {
    */
   writebackFailed(): void {
     if (this.#readOnly) return
+    this.hasFailedWriteback = true
     this.#failedWriteback = gfidText(this.#random.uuid())
     attempt(() => sys.writeFileSync(`${this.#home}/last-loss`, ''))
   }
@@ -152,6 +155,7 @@ export class Custody {
   #recordLoss(): string {
     const path = `${this.#home}/last-loss`
     const recorded = readText(path)
+    this.hasFailedWriteback = recorded === ''
     if (this.lastStop !== 'power-failure' && recorded !== '') return recorded ?? ''
     const loss = gfidText(this.#random.uuid())
     attempt(() => sys.writeFileSync(path, loss, { flush: true }))

@@ -31,6 +31,7 @@ import { type Borrowed, type Brick, isRegular, notOpened } from './brick.ts'
 import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
+import { needsRewrite, rewriteUnstored } from './page-cache.ts'
 import { releaseUnlinked, retireHandle } from './remove.ts'
 
 const WRITE_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
@@ -130,9 +131,12 @@ export class DataPath {
       const { inode } = args.fd
       if (stampsAtime(ctx)) brick.touch(ctx, inode, brick.filePath(inode), MdataFlag.ATIME)
       const stat = this.#iatt(inode)
+      const data = length === size ? buffer : buffer.subarray(0, length)
+      if (needsRewrite(brick, ctx))
+        await rewriteUnstored(brick, { inode, fd: borrowed.fd }, args.offset, data)
       return {
         ok: true,
-        data: length === size ? buffer : buffer.subarray(0, length),
+        data,
         stat,
         eof: args.offset + length >= stat.size,
         done: size < POOLED_BYTES ? undefined : () => this.#pool.give(memory),
@@ -233,27 +237,13 @@ export class DataPath {
     const { clock } = this.#brick.self.env
     const start = clock.monotonic()
     if (exceeds(this.#brick.self.env, 'inlineWriteBytes', data.length) || start < this.#slowUntil) {
-      return this.#serialized(inode, () => writeWhole(fd, data, offset))
+      return this.#brick.writeInTurn(inode, () => writeWhole(fd, data, offset))
     }
     const written = sys.pwrite(fd, data, offset)
     if (clock.monotonic() - start > SLOW_WRITE_MS) this.#slowUntil = clock.monotonic() + SLOW_FOR_MS
     return written >= 0 && written < data.length
       ? continueWrite(fd, data, offset, written)
       : written
-  }
-
-  /**
-   * Serializes a file's writes on worker threads. The kernel admits one at a time anyway, and a
-   * thread that waits for the inode lock spins on a core that others need.
-   */
-  async #serialized(inode: Inode, write: () => Promise<number>): Promise<number> {
-    const state = this.#brick.state(inode)
-    const turn = (state.writing ?? Promise.resolve()).then(write)
-    state.writing = turn
-    const written = await turn
-    this.#brick.disk.completed += 1
-    if (state.writing === turn) state.writing = undefined
-    return written
   }
 
   #writeAnswer(args: FopArgs['writev'], atEnd: boolean): Dict | undefined {
@@ -294,6 +284,9 @@ export class DataPath {
       const datasync = args.datasync && brick.stat.size > 0
       const flush = (): Promise<number> => this.#sync(borrowed, datasync)
       result = await (args.xdata?.has(SYNC_BATCHED) === true ? this.#batch.file(flush) : flush())
+      const state = brick.state(inode)
+      if (state.isUnstored) result = -Errno.EIO
+      state.isUnstored = false
       if (result < 0 && mayLoseData('fsync', failure(-result))) brick.custody.writebackFailed()
       if (result < 0) return failure(-result)
       result = sys.fstat(borrowed.fd, brick.stat)

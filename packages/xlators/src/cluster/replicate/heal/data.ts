@@ -11,10 +11,12 @@ import {
   Errno,
   errnoText,
   type Extent,
+  failure,
   gfidText,
   type Iatt,
   isSparse,
   limitOf,
+  mayLoseData,
   OpenFlag,
   SetAttr,
   type Step,
@@ -318,17 +320,27 @@ class DataHeal {
         { fop: 'fsync', args: { fd, datasync: false } },
       ]),
     ])
-    for (const [index, errno] of lost)
-      if (this.#copy?.usedSources.has(index) === true) return this.#unreadable(index, errno)
-    const healed = this.#copy === undefined ? plan.sinks : this.#copy.activeSinks
-    if (healed === NO_CHILDREN) return this.#sinkFailed()
     const sinks = [...lost.keys()].reduce((all, index) => all | only(index), plan.sinks)
+    let lostSources = NO_CHILDREN
+    for (const [index, errno] of lost) {
+      if (this.#copy?.usedSources.has(index) !== true) continue
+      if (this.#job.isPartial || !mayLoseData('fsync', failure(errno)))
+        return this.#unreadable(index, errno)
+      lostSources |= only(index)
+    }
+    // Such a source may have served old data, so its copy counts only if no better replica exists.
+    const hasBetter = lostSources !== NO_CHILDREN && without(set.dataBricks, sinks) !== NO_CHILDREN
+    const healed = hasBetter ? NO_CHILDREN : (this.#copy?.activeSinks ?? plan.sinks)
+    const needed = lostSources === NO_CHILDREN ? set.all : set.dataBricks
+    if (!hasBetter && (healed & needed) === NO_CHILDREN) return this.#sinkFailed()
     const on = without(this.#job.members, sinks) | healed
     const unrecorded = await blameAbsent(this.#job, replicas, ChangeKind.DATA, { absent, on })
     if (unrecorded !== undefined) return unrecorded
     const undone = { kind: ChangeKind.DATA, replicas, sinks, healed }
     // If the sources' blame went first, clients would take the blame of an outvoted sink for a split-brain.
     const outvoted = healed & accusersOf(ChangeKind.DATA, logsOf(replicas), only(plan.source))
+    // Likewise, a source that becomes a sink must stop blaming before it is blamed.
+    const first = lostSources === NO_CHILDREN || hasBetter ? outvoted : lostSources
     const isComplete =
       !this.#job.isPartial && healed === sinks && set.allSupport(set.all, 'changeRecords')
     const xdata = isComplete ? new Dict().setInt(HEAL_COMPLETE, 1) : undefined
@@ -337,9 +349,9 @@ class DataHeal {
       (index: number): Step[] =>
         has(bricks, index) ? [undoStep(set, inode, undone, index, xdata)] : []
     const failed =
-      (await this.#locks.finish([], undoOn(outvoted))) ??
-      (await this.#locks.finish([...this.#whole, this.#guard], undoOn(without(set.all, outvoted))))
-    if (healed !== plan.sinks) return this.#sinkFailed()
+      (await this.#locks.finish([], undoOn(first))) ??
+      (await this.#locks.finish([...this.#whole, this.#guard], undoOn(without(set.all, first))))
+    if (healed !== plan.sinks && !hasBetter) return this.#sinkFailed()
     for (const [index, why] of lost)
       return unhealed(why, `${this.#job.brick(index)} cannot sync it: ${errnoText(why)}`)
     if (failed === undefined) return HEALED
