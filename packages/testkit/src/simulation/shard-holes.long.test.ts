@@ -325,3 +325,29 @@ it.each(['distribute', 'replica-3', 'dispersed'])(
     expect(good(await rig.finish(top.seek(ctx, seek))).offset).toBe(seek.offset)
   },
 )
+
+it('creates /.shard again after all bricks have lost it', async () => {
+  const { rig, cluster, write, fd, blocksOn } = await start('distribute', { sets: 2 })
+  const { volume } = rig.client(0)
+  await rig.finish(volume.write('/removed', 'x'.repeat(2 * cluster.plan.blockBytes)))
+  good(await rig.finish(volume.unlink('/removed')))
+  await rig.pass(10_000)
+  const { graph } = volume
+  const shards = graph.inodes.find(SHARD_DIRECTORY_GFID)
+  for (const index of [0, 1]) {
+    const brick = graph.xlator(cluster.childName(index))
+    for (const [parent, name] of [
+      [shards, '.remove_me'],
+      [graph.inodes.root, SHARD_DIRECTORY],
+    ]) {
+      const loc = entryLoc(parent, name, graph.inodes.create())
+      good(await rig.finish(brick.rmdir(ROOT_CTX, { loc, xflags: 0 })))
+    }
+  }
+  await write(1)
+  expect([0, 1].flatMap(blocksOn)).toEqual([1])
+  fd.unref()
+  good(await rig.finish(volume.unlink('/f')))
+  await rig.pass(10_000)
+  expect([0, 1].flatMap(blocksOn)).toEqual([])
+})

@@ -210,14 +210,14 @@ export class Blocks {
     return outages === this.outages ? [...indices] : failure(Errno.ENOTCONN)
   }
 
-  async #lookup(ctx: Ctx, base: Gfid, index: number): Promise<{ loc: Loc; stat: Iatt } | Failure> {
-    const directory = await this.directory.find(ctx)
-    if (directory === undefined || isFailure(directory)) return directory ?? failure(Errno.ENOENT)
-    const loc = entryLoc(directory, blockName(base, index), this.#self.inodes.create())
-    let reply = await this.#self.child.lookup(ctx, { loc })
-    if (!reply.ok && reply.errno === Errno.ESTALE && (await this.directory.repair(ctx)))
-      reply = await this.#self.child.lookup(ctx, { loc })
-    return reply.ok ? { loc, stat: reply.stat } : reply
+  #lookup(ctx: Ctx, base: Gfid, index: number): Promise<{ loc: Loc; stat: Iatt } | Failure> {
+    return this.directory.repairing(ctx, async () => {
+      const directory = await this.directory.find(ctx)
+      if (directory === undefined || isFailure(directory)) return directory ?? failure(Errno.ENOENT)
+      const loc = entryLoc(directory, blockName(base, index), this.#self.inodes.create())
+      const reply = await this.#self.child.lookup(ctx, { loc })
+      return reply.ok ? { loc, stat: reply.stat } : reply
+    })
   }
 
   async #load(ctx: Ctx, base: Gfid, index: number): Promise<Failure | undefined> {

@@ -10,6 +10,7 @@ import {
   type Gfid,
   type Inode,
   internalFop,
+  isGone,
   type Loc,
 } from '@ashlar/core'
 import { isFailure } from './calls.ts'
@@ -48,12 +49,32 @@ export class InternalDirectory {
     return failure(Errno.EIO)
   }
 
-  /** Looks the directory up again, so that distribute creates it on a subvolume that has lost it in a power failure. */
-  async repair(ctx: Ctx): Promise<boolean> {
+  /**
+   * Repeats `work` if a power failure has undone the directory's creation. A lookup makes distribute create it on a
+   * subvolume that has lost it. If all have, it is forgotten.
+   */
+  async repairing<R extends object | undefined>(
+    ctx: Ctx,
+    work: () => Promise<R | Failure>,
+  ): Promise<R | Failure> {
+    const result = await work()
+    const isStale = isFailure(result) && result.errno === Errno.ESTALE
+    return isStale && (await this.#repair(ctx)) ? work() : result
+  }
+
+  async #repair(ctx: Ctx): Promise<boolean> {
+    const { child, inodes } = this.#self
+    if (this.#parent !== undefined && !(await this.#parent.#repair(ctx))) return false
     const [dentry] = this.#inode?.dentries ?? []
-    if (dentry === undefined) return false
-    const loc = entryLoc(dentry.parent, this.#name, dentry.inode)
-    return (await this.#self.child.lookup(ctx, { loc })).ok
+    if (dentry === undefined) return true
+    const reply = await child.lookup(ctx, {
+      loc: entryLoc(dentry.parent, this.#name, dentry.inode),
+    })
+    if (reply.ok || !isGone(reply)) return reply.ok
+    if (this.#inode === undefined) return true
+    inodes.unref(this.#inode)
+    this.#inode = undefined
+    return true
   }
 
   async obtain(ctx: Ctx): Promise<Inode | Failure> {

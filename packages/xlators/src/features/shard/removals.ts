@@ -73,7 +73,11 @@ export class Removals {
   }
 
   /** Creates the marker of a file, or raises the size that it records. */
-  async mark(caller: Ctx, base: Gfid, xattrs: ShardXattrs): Promise<Failure | undefined> {
+  mark(caller: Ctx, base: Gfid, xattrs: ShardXattrs): Promise<Failure | undefined> {
+    return this.#directory.repairing(unguarded(caller), () => this.#mark(caller, base, xattrs))
+  }
+
+  async #mark(caller: Ctx, base: Gfid, xattrs: ShardXattrs): Promise<Failure | undefined> {
     const { child, env } = this.#self
     const directory = await this.#directory.obtain(unguarded(caller))
     if (isFailure(directory)) return directory
