@@ -25,7 +25,7 @@ const REACH_OFFSET = 8
 export interface ShardSize {
   readonly size: number
   readonly sectors: number
-  /** The end of a write that may have created blocks beyond those of `size`. */
+  /** The end of the blocks that a write or a truncate may have left beyond those of `size`. */
   readonly reach?: number
 }
 

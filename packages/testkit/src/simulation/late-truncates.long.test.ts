@@ -80,9 +80,42 @@ describe.each([
     expect(outcomes.length).toBeGreaterThan(4)
   })
 
-  // A known issue: a failed truncate of a sharded file leaves zeros in the range that it was to remove.
   if (other === write)
-    it('does so even if it fails', { fails: plan === SHARDED }, () => {
+    it('does so even if it fails', () => {
       expect(outcomes.filter(({ runs }) => !/^$|^.1000 B6000/.test(runs))).toEqual([])
     })
+})
+
+describe.each([3000, 20_000])('a sharded file of %i bytes', size => {
+  /** Cuts a truncate's client off at its `nth` message. Undefined if it has fewer. */
+  async function interrupt(nth) {
+    const rig = await DirectedVolume.start(SHARDED)
+    const [slow, { volume }] = [rig.client(0), rig.client(1)]
+    await rig.finish(volume.write('/f', 'x'.repeat(size)))
+    const [own, fd] = await rig.finish(Promise.all([slow.volume.open('/f'), volume.open('/f')]))
+    await rig.pass(3000)
+    let sent = 0
+    let hasEnded = false
+    rig.cluster.network.filter = from => {
+      if (!hasEnded && from === slow.name && ++sent === nth) setLinks(rig, slow, 'silent')
+      return true
+    }
+    const { top, ctx } = slow.volume
+    void top.ftruncate(ctx, { fd: own, offset: 100 }).finally(() => (hasEnded = true))
+    await rig.pass(RELEASED_MS)
+    if (sent < nth) return undefined
+    const left = runsOf(await rig.finish(volume.read('/f')))
+    good(await rig.finish(volume.top.ftruncate(volume.ctx, { fd, offset: size })))
+    return `${left}, then ${runsOf(await rig.finish(volume.read('/f')))}`
+  }
+
+  it('keeps its data or has the new size after an interrupted truncate', async () => {
+    const outcomes = new Set()
+    for (let nth = 1; ; nth++) {
+      const outcome = await interrupt(nth)
+      if (outcome === undefined) break
+      outcomes.add(outcome)
+    }
+    expect([...outcomes]).toEqual([`x${size}, then x${size}`, `x100, then x100 _${size - 100}`])
+  })
 })

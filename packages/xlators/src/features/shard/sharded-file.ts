@@ -122,7 +122,7 @@ export class ShardedFile {
   syncedResizes = 0
   /** As last read from the base file or stored on it. */
   size = 0
-  /** The end of a write that may have created blocks beyond those of the size, or 0. */
+  /** The end of the blocks that a write or a truncate may have left beyond those of the size, or 0. */
   reach = 0
   /** Stores and syncs the reach that this client has last raised. */
   reaching: Promise<Failure | undefined> | undefined
@@ -240,8 +240,9 @@ export class ShardedFile {
     })
   }
 
-  /** Needs the lock. */
+  /** The reach then leads to the blocks that `size` excludes. Needs the lock. */
   resize(caller: Caller, size: number): Promise<Failure | undefined> {
+    if (size < this.size) this.reach = this.extent
     return this.#stores.run(() => this.#store(caller, size))
   }
 
@@ -257,6 +258,10 @@ export class ShardedFile {
 
   allocated(sectors: number): void {
     this.#addedSectors += sectors
+  }
+
+  forgetAllocated(): void {
+    this.#addedSectors = 0
   }
 
   /** Records a change of data. `onBase`: the base file has taken part, and so has its time. */
@@ -334,8 +339,8 @@ export class ShardedFile {
     )
     const { self, tickets } = this.#deps
     const added = this.#addedSectors
-    const sectors = size === 0 ? 0 : this.sectors
     const reach = this.addsBlocks(this.reach, size) ? this.reach : 0
+    const sectors = size === 0 && reach === 0 ? 0 : this.sectors
     const dict = new Dict().setBytes(SHARD_FILE_SIZE_KEY, encodeFileSize({ size, sectors, reach }))
     const xdata = size === this.size ? undefined : new Dict().setInt(PART_OF_DATA, 1)
     const reply = await (fd === undefined

@@ -1,6 +1,6 @@
 /**
  * The fops that change a sharded file's data. Data is written before the size that covers it, and
- * removed before the size that excludes it.
+ * removed after the size that excludes it.
  */
 
 import {
@@ -103,34 +103,63 @@ export async function discard(io: FdIo, args: FopArgs['discard']): Promise<Reply
 }
 
 export function truncate(caller: WriteIo, size: number): Promise<Reply<'truncate'>> {
-  const { file, self, fd } = caller
+  const { file } = caller
   const invalid = checkRange(caller, size, 0)
   if (invalid !== undefined) return Promise.resolve(invalid)
-  /** Another client may have built on the new size, so the truncate must not run again. */
+  let prestat = file.attributes()
+  /** Another client may have built on the new size, so it must not be stored again. */
   let mayHaveResized = false
-  const resize = async (io: Locked<WriteIo>): Promise<Reply<'truncate'>> => {
-    const { ctx } = io
-    const prestat = file.attributes()
-    const untrimmed = size > file.size ? await cut(io, file.size, file.size) : undefined
-    if (untrimmed !== undefined) return untrimmed
-    // The base file comes first, with the caller's credentials: its brick checks the permission.
-    const offset = Math.min(size, file.blockSize)
-    const reply = await (fd === undefined
-      ? self.child.truncate(ctx, { loc: inodeLoc(file.inode), offset })
-      : self.child.ftruncate(ctx, { fd, offset }))
-    if (!reply.ok) return reply
-    file.allocated(reply.poststat.blocks - reply.prestat.blocks)
-    noteChange(io, 0, reply)
-    const changesBlocks = size < file.size ? file.size > file.blockSize : file.addsBlocks(size)
+  /** The smaller size is stored. A new holder of the lock can remove the bytes beyond it. */
+  let hasShrunk = false
+  const resize = async (io: Locked<WriteIo>): Promise<Failure | undefined> => {
+    prestat = file.attributes()
+    const former = file.size
+    const shrinks = size < former
     const unready =
-      size < file.size ? await cut(io, size, file.size) : await coverUnlinked(io, size)
-    mayHaveResized = unready === undefined && io.tenure.lock.isHeld
-    const failed =
-      unready ?? (await file.resize(io, size)) ?? (changesBlocks ? await syncSize(io) : undefined)
-    if (failed === undefined) return changeReply(io, prestat)
-    return mayHaveResized ? asFinal(failed) : failed
+      (shrinks ? undefined : await cut(io, former, former)) ??
+      (await admitTruncate(io, Math.max(size, former))) ??
+      (await coverUnlinked(io, size))
+    if (unready !== undefined) return unready
+    const changesBlocks = shrinks ? former > file.blockSize : file.addsBlocks(size)
+    mayHaveResized = io.tenure.lock.isHeld
+    const failed = (await file.resize(io, size)) ?? (changesBlocks ? await syncSize(io) : undefined)
+    // The next holder of the lock removes the bytes beyond the size before it enlarges the file.
+    if (failed !== undefined) void file.lock.release()
+    hasShrunk = shrinks && failed === undefined
+    return hasShrunk ? free(io, former) : failed
   }
-  return file.gate.run(true, () => file.locked(caller, resize, () => !mayHaveResized))
+  return file.gate.run(true, async () => {
+    const failed = await file.locked(
+      caller,
+      io => (hasShrunk ? free(io, file.size) : resize(io)),
+      () => hasShrunk || !mayHaveResized,
+    )
+    if (failed === undefined) return changeReply(caller, prestat)
+    return mayHaveResized ? asFinal(failed) : failed
+  })
+}
+
+/** Truncates the base file as the caller, so that its brick checks the permission. `end` must cut no data. */
+async function admitTruncate(io: Locked<WriteIo>, end: number): Promise<Failure | undefined> {
+  const { file, self, ctx, fd } = io
+  const offset = Math.min(end, file.blockSize)
+  const reply = await (fd === undefined
+    ? self.child.truncate(ctx, { loc: inodeLoc(file.inode), offset })
+    : self.child.ftruncate(ctx, { fd, offset }))
+  if (reply.ok) file.allocated(reply.poststat.blocks - reply.prestat.blocks)
+  return noteChange(io, 0, reply)
+}
+
+/** Removes the bytes that a truncate has left between the size and `end`, and stores the remaining allocation. */
+async function free(io: Locked<WriteIo>, end: number): Promise<Failure | undefined> {
+  const { file } = io
+  const hasStoredReach = file.addsBlocks(file.reach)
+  const failed = await cut(io, file.size, end)
+  if (failed !== undefined) return failed
+  if (hasStoredReach || file.size > 0) return file.storeReach(io)
+  // An empty file's size is stored without sectors.
+  file.forgetAllocated()
+  return undefined
 }
 
 /** Covers the writes of an earlier process, graph or inode, of which `file.unsynced` has no record. */
@@ -262,7 +291,7 @@ async function fill(
       if (reply !== undefined) return reply
     }
     if (isCovered() && (!lengthened || file.lock.isCurrent)) return changeReply(io, prestat)
-    // Another client may have cut the block. Its truncate stores the size last, under the lock.
+    // Another client may have cut the block. Its truncate holds the lock until it has cut them all.
     return file.locked(io, async holder =>
       isCovered() ? changeReply(io, prestat) : fillLocked(holder),
     )
@@ -333,7 +362,7 @@ function withinSize(
 
 /**
  * Removes the bytes from `size` on, up to the end of the block that holds `end` or the file's reach. It also runs
- * before a file grows, because GlusterFS's truncate or a crashed writer can leave bytes beyond the size.
+ * before a file grows, because a failed truncate, GlusterFS's truncate or a crashed writer can leave bytes beyond the size.
  */
 async function cut(io: Locked<WriteIo>, size: number, end: number): Promise<Failure | undefined> {
   const { file } = io
@@ -365,11 +394,10 @@ async function removeBytes(
   const shorten = async (fd: Fd): Promise<{ readonly ok: true } | Failure> => {
     const busy = index > 0 ? await tenure.lockBlock(fd.inode) : undefined
     if (busy !== undefined) return busy
-    const known = index === 0 && end === size
-    const found = known
-      ? { ok: true as const, stat: file.base }
-      : await self.child.fstat(ctx, { fd })
-    if (!found.ok || found.stat.size <= offset) return found
+    if (index > 0) {
+      const found = await self.child.fstat(ctx, { fd })
+      if (!found.ok || found.stat.size <= offset) return found
+    } else if (end === size && file.base.size <= offset) return { ok: true }
     const send = (guarded: Ctx) => self.child.ftruncate(guarded, { fd, offset })
     const reply = await (index > 0 ? tenure.changeBlock(ctx, fd.inode, send) : send(ctx))
     if (reply.ok) file.allocated(reply.poststat.blocks - reply.prestat.blocks)
