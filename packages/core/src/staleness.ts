@@ -26,6 +26,11 @@ export const IN_SYNC_MS_MAX = 1000
 /** Replicate's choice of an inode's good replicas, while the set is not known to be in sync. */
 export const OUT_OF_SYNC_MS_MAX = 1000
 
+/** A write is expected to reach the bricks within this time of its timestamp: a clock's error and a ping timeout. */
+export const LATE_WRITE_MS = 120_000
+/** The kernel's pages of a file, if neither a watch nor the attributes prove them current (content-age.ts). */
+export const UNPROVEN_PAGES_MS_MAX = 500
+
 /** How long the kernel may cache an object that the bricks watch (change-watch.ts). */
 export const WATCHED_CACHE_MS = 600_000
 /** The kernel must not cache the reply to a request that has taken longer, because it can be as old as the request. */

@@ -8,6 +8,7 @@ import {
   failure,
   Graph,
   Iatt,
+  LATE_WRITE_MS,
   OpenFlag,
   parseVolfile,
   QUIET_MS,
@@ -450,7 +451,7 @@ describe('a change by another client', () => {
   test('drops the pages of a mapping after an outage, and only then', async () => {
     const { kernel, network, overwrite, pass, run, writer } = await start()
     await run(writer.write('/d/same', 'old'))
-    await pass(2 * QUIET_MS)
+    await pass(2 * LATE_WRITE_MS)
     const files = [await run(kernel.open('/d/f')), await run(kernel.open('/d/same'))]
     for (const file of files) await run(kernel.pread(file))
     const pages = () => files.map(({ inode }) => inode.pages)

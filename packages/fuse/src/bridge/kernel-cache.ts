@@ -23,8 +23,10 @@ import {
   isWatched,
   type Limited,
   limitOf,
+  provesContents,
   QUIET_MS,
   REQUEST_MS_MAX,
+  UNPROVEN_PAGES_MS_MAX,
   UpcallFlag,
   WATCHED_CACHE_MS,
 } from '@ashlar/core'
@@ -97,7 +99,7 @@ export class KernelCache {
     const { cache } = node
     const now = this.#clock.monotonic()
     const long = this.#isQuiet(request, node, now)
-    this.#comparePages(node, stat)
+    this.#comparePages(node, stat, long)
     cache.size.found(stat.size, request.receivedAt)
     cache.confirmed(request.receivedAt)
     cache.setAttributes(stat, long ? now + WATCHED_CACHE_MS : 0)
@@ -123,6 +125,18 @@ export class KernelCache {
     cache.listingUntil = now + WATCHED_CACHE_MS
     this.#noteGrant(cache, now)
     return Fopen.CACHE_DIR
+  }
+
+  /** Returns true if these attributes prove the kernel's pages current. Otherwise the caller must drop them. */
+  confirmPages(cache: NodeCache, stat: Iatt): boolean {
+    const isSame = cache.stat?.hasVersionOf(stat) === true
+    if (!this.#validatesPages) return isSame
+    const wasWatched = !cache.watchEnded && cache.pagesCurrentAt >= this.#activeFrom
+    if (isSame && !wasWatched && provesContents(this.#clock, stat, cache.pagesCurrentAt))
+      return true
+    cache.pagesCurrentAt = this.#clock.monotonic()
+    cache.watchEnded = false
+    return isSame && wasWatched
   }
 
   // Changes by this mount.
@@ -175,6 +189,7 @@ export class KernelCache {
       this.#expireDentries(node)
     }
     const unlinked = (flags & UpcallFlag.NLINK) !== 0
+    cache.watchEnded = true
     if (unlinked) cache.mayBeUnlinked = true
     // The watch has ended, so a write that follows is not reported. Only a file that may have been
     // deleted keeps its pages, for the fds whose open was deferred.
@@ -216,7 +231,7 @@ export class KernelCache {
     if (!this.#granted) return
     this.#granted = false
     this.#nameCount = 0
-    // File contents stay until `#comparePages` sees that the file has changed.
+    // File contents stay until `#comparePages` sees that the file may have changed.
     for (const node of this.#nodes)
       if (node.cache.grantedAt > 0) this.#revoke(node, node.cache.takeNames(), false)
   }
@@ -248,12 +263,16 @@ export class KernelCache {
 
   /**
    * The kernel keeps a file's pages while mtime and size stay the same, and utimes can restore the mtime
-   * after an overwrite. Without a watch on the file, only the ctime reveals that change.
+   * after an overwrite. Without a watch on the file, only the ctime reveals that change, and nothing a late write.
    */
-  #comparePages({ cache, inode, opened }: Node, stat: Iatt): void {
+  #comparePages({ cache, inode, opened }: Node, stat: Iatt, long: boolean): void {
+    if (!stat.isRegular || !this.#validatesPages) return
+    if (stat.nlink === 0 && dependsOnPages(inode)) return
     const last = cache.stat
-    if (last === undefined || !stat.isRegular || !this.#validatesPages) return
-    if ((stat.nlink === 0 && dependsOnPages(inode)) || last.hasVersionOf(stat)) return
+    // A drop invalidates the attributes too, so the kernel's next request must not cause another.
+    const isRecent = this.#clock.monotonic() - cache.pagesCurrentAt < UNPROVEN_PAGES_MS_MAX
+    if (isRecent && !long && last?.hasVersionOf(stat) === true) return
+    if (this.confirmPages(cache, stat) || last === undefined) return
     cache.pagesOutdated = true
     const sameMtime = last.mtime === stat.mtime && last.mtimeNsec === stat.mtimeNsec
     if (opened > 0 && sameMtime && last.size === stat.size) this.#invalidations.data(inode)

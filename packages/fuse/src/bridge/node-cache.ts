@@ -27,6 +27,10 @@ export class NodeCache {
   mayBeUnlinked = false
   /** The file has changed since its last open, so the next open must drop the kernel's pages. */
   pagesOutdated = false
+  /** When the pages were last dropped, or known to be current. */
+  pagesCurrentAt = Number.NEGATIVE_INFINITY
+  /** A notification has ended the file's watch since then. A read of a shard does not renew that watch. */
+  watchEnded = false
   /** The number of running GETATTRs, and when the last one has ended. */
   getattrs = 0
   getattrEndedAt = Number.NEGATIVE_INFINITY

@@ -3,7 +3,7 @@
  * the attributes, and a mapping causes no such request. So whenever notifications may have been missed,
  * and before the bricks' watches expire, each open file is looked up, which also renews its watch.
  *
- * Pages are dropped only once the file is known to have changed. During an outage the kernel could not
+ * Pages are dropped only once a brick has replied. During an outage the kernel could not
  * read them again, and would kill the program with SIGBUS.
  */
 
@@ -93,7 +93,7 @@ export class OpenFileCheck {
     const reply = await graph.top.lookup(ROOT_CTX, { loc })
     if (!reply.ok) return !isOutcomeUnknown('lookup', reply)
     const keepsPages = reply.stat.nlink === 0 && dependsOnPages(inode)
-    if (!keepsPages && cache.stat?.hasVersionOf(reply.stat) === false) invalidations.data(inode)
+    if (!keepsPages && !this.#state.cache.confirmPages(cache, reply.stat)) invalidations.data(inode)
     return true
   }
 }

@@ -1,98 +1,84 @@
 /** Overwrites by a client whose clock is behind, which the bricks store without a change of times. */
 
-import { Errno, LockCommand, LockType, MdataFlag, OpenFlag } from '@ashlar/core'
-import { describe, expect, test } from 'vitest'
-import { errnoOf } from '../kernel/process.ts'
+import { LATE_WRITE_MS, MdataFlag, OpenFlag } from '@ashlar/core'
+import { expect, test, vi } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
 
-const { CREAT, RDWR } = OpenFlag
+const { RDWR } = OpenFlag
 const SHARDED = { 'features.shard': 'on' }
-const AHEAD_SECONDS = 40
 const FAR = 100_000
 const VOLUMES = [
   { shape: 'distribute', offset: 0 },
   { shape: 'replica-3', offset: 0 },
   { shape: 'dispersed', offset: 0 },
   { shape: 'replica-3', volumeOptions: SHARDED, offset: FAR },
+  { shape: 'stripe', offset: FAR },
 ]
 
-/** A mount without notifications has cached `offset` of a file whose ctime is ahead of the writer's clock. */
-async function start({ shape, volumeOptions = {}, offset }) {
-  const plan = { ...makePlan(1, { shape }), clients: 0, volumeOptions, timeouts: {} }
+const UNWATCHED = { attributeTimeout: 1, entryTimeout: 1 }
+
+/** Every write has the same time, and is neither synced nor followed by a close. */
+async function start({ shape, volumeOptions = {}, offset }, options = UNWATCHED) {
+  const plan = { ...makePlan(1, { shape }), clients: 0, options: {}, volumeOptions, timeouts: {} }
   const rig = await DirectedVolume.start(plan)
-  const mounts = [await rig.mount({ attributeTimeout: 1, entryTimeout: 1 }), await rig.mount()]
-  const [reader, writer] = mounts.map(({ mount }) => new Task(mount.kernel))
-  const fd = await rig.finish(writer.open('/f', RDWR | CREAT))
-  const readLater = async () => {
-    await rig.pass(5000)
-    const opened = await rig.finish(reader.open('/f', RDWR))
-    return String(await rig.finish(reader.read(opened, 3, offset)))
-  }
-
-  const { volume: ahead } = await rig.mount()
-  const file = await rig.finish(ahead.open('/f'))
-  const sec = (await rig.finish(ahead.stat('/f'))).ctime + AHEAD_SECONDS
-  const ctx = { ...ahead.ctx, time: { flags: MdataFlag.CTIME | MdataFlag.MTIME, sec, nsec: 0 } }
-  good(await rig.finish(ahead.writeFd(file, 'old', offset)))
-  good(await rig.finish(ahead.top.fsync(ahead.ctx, { fd: file, datasync: false })))
-  good(
-    await rig.finish(
-      ahead.top.writev(ctx, { fd: file, data: Buffer.from('x'), offset: 10, flags: 0 }),
-    ),
-  )
-  good(await rig.finish(ahead.top.fsync(ahead.ctx, { fd: file, datasync: false })))
-  expect([await readLater(), await readLater()]).toEqual(['old', 'old'])
-  return { rig, reader, writer, fd, readLater }
-}
-
-async function readAfterOverwrite(volume, end) {
-  const { rig, writer, fd, readLater } = await start(volume)
-  const { offset } = volume
-  await rig.finish(writer.write(fd, Buffer.from('new'), offset).then(() => writer[end](fd)))
-  return readLater()
-}
-
-describe.each(['fsync', 'close'])('%s reveals an overwrite that has changed no time', end => {
-  test.each(VOLUMES)('on $shape at $offset', async volume => {
-    expect(await readAfterOverwrite(volume, end)).toBe('new')
-  })
-
-  // docs/known-issues.md lists this fault.
-  test.fails('on a striped volume', async () => {
-    expect(await readAfterOverwrite({ shape: 'stripe', offset: FAR }, end)).toBe('new')
-  })
-})
-
-test.each([0, 1])("a write to a shard that is %i s behind moves its file's ctime", async behind => {
-  const plan = { ...makePlan(1, { shape: 'distribute' }), clients: 0, volumeOptions: SHARDED }
-  const rig = await DirectedVolume.start(plan)
-  const [{ volume }, observer] = [await rig.mount(), await rig.mount()]
-  const { ctime } = await rig.finish(volume.write('/f', 'data'))
+  const [client, { volume }] = [await rig.mount(options), await rig.mount()]
+  const reader = new Task(client.mount.kernel)
+  const { ctime } = await rig.finish(volume.write('/f', 'x'))
   const fd = await rig.finish(volume.open('/f'))
-  const statAfterWriteAt = async sec => {
-    const time = { flags: MdataFlag.CTIME | MdataFlag.MTIME, sec, nsec: 0 }
-    const write = { fd, data: Buffer.from('x'), offset: FAR, flags: 0 }
-    good(await rig.finish(volume.top.writev({ ...volume.ctx, time }, write)))
-    await rig.pass(5000)
-    return rig.finish(observer.volume.stat('/f'))
+  const time = { flags: MdataFlag.CTIME | MdataFlag.MTIME, sec: ctime + 2, nsec: 0 }
+  const write = async text => {
+    const args = { fd, data: Buffer.from(text), offset, flags: 0 }
+    good(await rig.finish(volume.top.writev({ ...volume.ctx, time }, args)))
   }
-  const before = await statAfterWriteAt(ctime + 2)
-  expect((await statAfterWriteAt(ctime + 2 - behind)).hasVersionOf(before)).toBe(false)
+  const readAfter = async ms => {
+    await rig.pass(ms)
+    const opened = await rig.finish(reader.open('/f', RDWR))
+    const text = String(await rig.finish(reader.read(opened, 3, offset)))
+    await rig.finish(reader.close(opened))
+    return text
+  }
+  await write('old')
+  expect([await readAfter(5000), await readAfter(5000)]).toEqual(['old', 'old'])
+  return { write, readAfter, readv: vi.spyOn(client.process.graph.top, 'readv') }
+}
+
+test.each(VOLUMES)('a mount without notifications sees it on $shape at $offset', async volume => {
+  const { write, readAfter } = await start(volume)
+  await write('new')
+  expect(await readAfter(3000)).toBe('new')
 })
 
-test.each(VOLUMES)('a close does not end a later lock, on $shape at $offset', async volume => {
-  const { rig, reader, writer, fd } = await start(volume)
-  const lock = (task, on) =>
-    task.fcntl(on, LockCommand.SETLK, { type: LockType.WRLCK, start: 0n, len: 0n })
-  const second = await rig.finish(writer.open('/f', RDWR))
-  await rig.finish(writer.fsync(second))
-  await rig.finish(writer.write(fd, Buffer.from('new'), volume.offset))
-  await rig.pass(50)
-  await rig.finish(writer.close(fd).then(() => lock(writer, second)))
-  await rig.pass(3000)
-  const rival = await rig.finish(reader.open('/f', RDWR))
-  expect(await rig.finish(lock(reader, rival).catch(errnoOf))).toBe(Errno.EAGAIN)
+test('it is seen although the ctime is old by the next read', async () => {
+  const { write, readAfter } = await start(VOLUMES[0])
+  await write('new')
+  expect(await readAfter(2 * LATE_WRITE_MS)).toBe('new')
+})
+
+test('a write that is minutes late is seen after as long again', async () => {
+  const { write, readAfter } = await start(VOLUMES[0])
+  await readAfter(LATE_WRITE_MS)
+  await write('new')
+  expect(await readAfter(LATE_WRITE_MS + 20_000)).toBe('new')
+})
+
+test.each([
+  ['an old file without notifications', UNWATCHED, LATE_WRITE_MS],
+  ['a new file with notifications', {}, 0],
+])('the kernel keeps the pages of %s', async (_, options, ageMs) => {
+  const { readAfter, readv } = await start(VOLUMES[0], options)
+  await readAfter(ageMs)
+  readv.mockClear()
+  expect(await readAfter(60_000)).toBe('old')
+  expect(readv).not.toHaveBeenCalled()
+})
+
+// docs/known-issues.md lists this fault.
+test.fails('a write that is minutes late is seen within seconds', async () => {
+  const { write, readAfter } = await start(VOLUMES[0])
+  await readAfter(LATE_WRITE_MS)
+  await write('new')
+  expect(await readAfter(3000)).toBe('new')
 })

@@ -45,6 +45,8 @@ export interface Entry {
   readonly at: number
   /** The whole file, until it is taken. */
   content?: Buffer | undefined
+  /** Set if the content is from an earlier listing. */
+  contentAt?: number
 }
 
 /** md-cache, which lists directories before a caller does. */
@@ -198,8 +200,11 @@ export class ListingCache {
     if (stat.isEmpty || stat.gfid === NULL_GFID || this.hasChangedSince(stat.gfid, at)) return
     const known = this.#entries.get(stat.gfid)
     if (known !== undefined && known.at > at) return
-    if (known?.stat.hasVersionOf(stat) === true && this.get(stat.gfid) === known)
-      entry.content ??= known.content
+    const isSame = known?.stat.hasVersionOf(stat) === true && this.get(stat.gfid) === known
+    if (isSame && entry.content === undefined && known.content !== undefined) {
+      entry.content = known.content
+      entry.contentAt = known.contentAt ?? known.at
+    }
     this.#remove(stat.gfid)
     if (isAtLimit(this.#env, 'listedEntries', this.#entries.size)) return
     if (this.#contentBytes >= CONTENT_BYTES_MAX) entry.content = undefined

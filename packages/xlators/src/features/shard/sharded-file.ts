@@ -33,7 +33,6 @@ import {
   SHARD_FILE_SIZE_KEY,
   type ShardXattrs,
 } from '@ashlar/formats'
-import { timeAfter } from '../utime/hidden-writes.ts'
 import { EagerInodeLock } from '../../cluster/shared/eager-inode-lock.ts'
 import { fenceXdata, ReadFence } from '../../cluster/shared/read-fence.ts'
 import { asRoot } from './calls.ts'
@@ -310,20 +309,12 @@ export class ShardedFile {
     const { time } = change
     // With features/utime the bricks keep the later time, so a newer change by another client wins.
     const stamped = change.ctx.time !== undefined
+    const ctx = { ...asRoot(change.ctx), time: stamped ? time : undefined }
     const stat = Object.assign(new Iatt(), { mtime: time.sec, mtimeNsec: time.nsec })
     const valid = stamped ? 0 : SetAttr.MTIME
-    const touch = (at: OpTime | undefined): Promise<Reply<'setattr'>> => {
-      const ctx = { ...asRoot(change.ctx), time: at }
-      return fd === undefined
-        ? child.setattr(ctx, { loc: inodeLoc(this.inode), stat, valid })
-        : child.fsetattr(ctx, { fd, stat, valid })
-    }
-    let reply = await touch(stamped ? time : undefined)
-    // The base file can have this time already, from its part of the same write. Unless the ctime moves, caches
-    // keep what they have read in between. A further change of this client moves it later.
-    const isLast = stamped && this.#change === change
-    if (isLast && reply.ok && !reply.poststat.isEmpty && reply.prestat.hasVersionOf(reply.poststat))
-      reply = await touch(timeAfter(reply.poststat))
+    const reply = await (fd === undefined
+      ? child.setattr(ctx, { loc: inodeLoc(this.inode), stat, valid })
+      : child.fsetattr(ctx, { fd, stat, valid }))
     if (!reply.ok) return reply
     this.#baseTicket = this.#deps.tickets.next()
     if (!reply.poststat.isEmpty) this.base = reply.poststat

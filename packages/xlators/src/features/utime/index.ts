@@ -21,7 +21,6 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { HiddenWrites } from './hidden-writes.ts'
 
 const { CTIME, MTIME, ATIME, PAR_CTIME, PAR_MTIME } = MdataFlag
 const MADE = ATIME | MTIME | CTIME | PAR_CTIME | PAR_MTIME
@@ -58,11 +57,6 @@ const TOUCHES = {
 /** Fops that update only the atime, which `noatime` suppresses. */
 const READS: ReadonlySet<FopName> = new Set<FopName>(['readv', 'readlink', 'readdir', 'readdirp'])
 
-/** Fops that can change a file's data and keep its size. */
-const OVERWRITES = ['writev', 'fallocate', 'discard', 'zerofill', 'copy_file_range'] as const
-type Overwrite = (typeof OVERWRITES)[number]
-type OverwriteCall = (ctx: Ctx, args: FopArgs[Overwrite]) => Promise<Reply<Overwrite>>
-
 const options = defineOptions({
   noatime: { kind: 'bool', default: 'on', since: 50000, doc: 'Do not update the atime on reads.' },
 })
@@ -88,20 +82,6 @@ function stamp<F extends keyof typeof TOUCHES>(
   return (ctx, args) => call(stamped(self, ctx, flags), args)
 }
 
-function stampOverwrite(self: Self, hidden: HiddenWrites, fop: Overwrite): OverwriteCall {
-  const call = self.child[fop] as OverwriteCall
-  return async (caller, args) => {
-    const ctx = stamped(self, caller, TOUCHES[fop])
-    if (ctx === caller || ctx.time === undefined) return call(ctx, args)
-    const fd = 'fd' in args ? args.fd : args.target
-    hidden.sent(fd.inode, ctx.time)
-    const reply = await call(ctx, args)
-    const revealing = reply.ok ? hidden.answered(ctx, fd, reply.poststat) : undefined
-    if (revealing !== undefined) await revealing
-    return reply
-  }
-}
-
 /** A change of attributes touches ctime; times set explicitly are in the request itself. */
 function setattrFlags(valid: number): number {
   let flags = 0
@@ -119,12 +99,7 @@ function openFlags(self: Self, flags: number): number {
 
 function create(self: Self): Xlator {
   const child: Subvolume = self.child
-  const hidden = new HiddenWrites(self)
   const fops: Record<string, unknown> = {
-    flush: (ctx: Ctx, args: FopArgs['flush']) =>
-      hidden.closing(ctx, args.fd)?.then(() => child.flush(ctx, args)) ?? child.flush(ctx, args),
-    fsync: (ctx: Ctx, args: FopArgs['fsync']) =>
-      hidden.reveal(ctx, args.fd)?.then(() => child.fsync(ctx, args)) ?? child.fsync(ctx, args),
     setattr: (ctx: Ctx, args: FopArgs['setattr']) =>
       child.setattr(stamped(self, ctx, setattrFlags(args.valid)), args),
     open: (ctx: Ctx, args: FopArgs['open']) =>
@@ -133,7 +108,6 @@ function create(self: Self): Xlator {
       child.fsetattr(stamped(self, ctx, setattrFlags(args.valid)), args),
   }
   for (const fop of Object.keys(TOUCHES) as (keyof typeof TOUCHES)[]) fops[fop] = stamp(self, fop)
-  for (const fop of OVERWRITES) fops[fop] = stampOverwrite(self, hidden, fop)
   const stamping = { ...child, ...fops } as Subvolume
   return {
     ...(fops as Xlator),

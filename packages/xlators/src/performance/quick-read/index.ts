@@ -129,7 +129,10 @@ class QuickRead implements Xlator {
     if (this.#self.options['pass-through'] || loc.inode.isDirectory)
       return this.#child.lookup(ctx, args)
     const known = this.#key.get(loc.inode)
-    const prefetches = loc.name !== '' && known?.content === undefined && this.#credit > 0
+    const isCached =
+      known?.content !== undefined &&
+      (this.#isFresh(known, READING_MS) || known.isRenewable(this.#self.env.clock))
+    const prefetches = loc.name !== '' && !isCached && this.#credit > 0
     const sent = this.#listings.gate.send()
     const reply = await this.#child.lookup(
       ctx,
@@ -190,8 +193,8 @@ class QuickRead implements Xlator {
     const file = this.#key.obtain(inode, () => new SmallFile())
     this.#share.took()
     this.#files.keep(file, listed.content)
-    file.describe(listed.stat)
-    file.validatedAt = listed.at
+    file.describe(listed.stat, listed.contentAt ?? listed.at)
+    if (file.isRenewable(this.#self.env.clock)) file.validatedAt = listed.at
     return file
   }
 
@@ -199,7 +202,8 @@ class QuickRead implements Xlator {
   #held(inode: Inode): SmallFile | undefined {
     if (this.#listings.gate.content.isPending(inode.gfid)) return undefined
     const known = this.#key.get(inode)
-    const file = known?.content === undefined ? this.#promoteListed(inode) : known
+    if (known !== undefined && this.#isFresh(known)) return known
+    const file = this.#promoteListed(inode)
     return file !== undefined && this.#isFresh(file) ? file : undefined
   }
 
@@ -274,17 +278,16 @@ class QuickRead implements Xlator {
     if (!this.#listings.gate.content.admits(stat.gfid, sent)) return
     const file = this.#key.obtain(inode, () => new SmallFile())
     this.#files.keep(file, content)
-    file.describe(stat)
-    file.validatedAt = sent.at
+    file.describe(stat, sent.at)
   }
 
-  /** Renews the cached content if it matches `stat`, and drops it otherwise. */
+  /** Renews the cached content if `stat` proves it current, and drops it if they do not match. */
   #validate(inode: Inode, stat: Iatt): void {
     this.#listings.compare(stat)
     const file = this.#key.get(inode)
     if (file?.content === undefined) return
-    if (file.isOf(stat)) file.validatedAt = this.#now()
-    else this.#prune(inode)
+    if (!file.isOf(stat)) this.#prune(inode)
+    else if (file.isRenewable(this.#self.env.clock)) file.validatedAt = this.#now()
   }
 
   /** Drops the content, and that of the replies in flight. */

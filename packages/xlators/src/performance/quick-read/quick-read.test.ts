@@ -8,6 +8,7 @@ import {
   type Iatt,
   type Inode,
   inodeLoc,
+  LATE_WRITE_MS,
   OpenFlag,
   type Reply,
   ROOT_CTX,
@@ -96,6 +97,7 @@ describe('quick-read', () => {
   })
 
   test('is valid again when the attributes are unchanged, and dropped when they changed', async () => {
+    world.clock.advance(2 * LATE_WRITE_MS)
     await lookup('text')
     world.clock.advance(5000)
     // It is there, so it is not sent again.
@@ -105,6 +107,13 @@ describe('quick-read', () => {
     expect(await lookup('next', 11)).toBe(false)
     expect(await read()).toBe('brick')
     expect(await lookup('next', 11)).toBe(true)
+    expect(await read()).toBe('next')
+  })
+
+  test('fetches a recently changed file again, although its attributes are unchanged', async () => {
+    await lookup('text')
+    world.clock.advance(1000)
+    expect(await lookup('next')).toBe(true)
     expect(await read()).toBe('next')
   })
 
@@ -119,6 +128,7 @@ describe('quick-read', () => {
   })
 
   test('attributes from a listing apply, too', async () => {
+    world.clock.advance(2 * LATE_WRITE_MS)
     await lookup('text')
     const entries = (stat: Iatt) => [{ name: 'f', ino: 1n, offset: 1n, type: 8, stat }]
     const list = async (stat: Iatt): Promise<void> => {

@@ -2,14 +2,15 @@
  * SmallFiles: an LRU cache of whole small files, limited in bytes. SmallFile is one entry.
  */
 
-import type { Iatt } from '@ashlar/core'
+import { type Clock, type Iatt, provesContents } from '@ashlar/core'
 
 export class SmallFile {
   /** Undefined if not cached. */
   content: Buffer | undefined
   /** The file's attributes when the content was read. */
   #stat: Iatt | undefined
-  /** Monotonic time of the last validation. */
+  /** Monotonic times of the request for the content, and of its last validation. */
+  #readAt = -Infinity
   validatedAt = -Infinity
 
   /** True if `stat` matches the attributes that came with the content. */
@@ -17,8 +18,14 @@ export class SmallFile {
     return this.content?.length === stat.size && this.#stat?.hasVersionOf(stat) === true
   }
 
+  /** True if matching attributes prove the content current. */
+  isRenewable(clock: Clock): boolean {
+    return this.#stat !== undefined && provesContents(clock, this.#stat, this.#readAt)
+  }
+
   /** Records the attributes that came with the content. */
-  describe(stat: Iatt): void {
+  describe(stat: Iatt, readAt: number): void {
+    this.#readAt = this.validatedAt = readAt
     this.#stat = stat.clone()
   }
 }
