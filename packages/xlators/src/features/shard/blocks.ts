@@ -78,6 +78,10 @@ export class Blocks {
     return this.#byGfid.get(gfid)?.base
   }
 
+  isCached(base: Gfid, index: number): boolean {
+    return this.#cached.has(keyOf(base, index))
+  }
+
   /** Calls `use` on a block. Returns undefined if the block is missing and `creates` is false. */
   async use<R extends { readonly ok: true }>(
     ctx: Ctx,

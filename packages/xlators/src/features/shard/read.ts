@@ -103,11 +103,12 @@ export async function seek(
   for (const piece of piecesOf(offset, size - offset, blockSize)) {
     const at = offset + piece.start
     if (++inspected > SEEK_BLOCKS_MAX) return { ok: true, offset: what === Seek.DATA ? at : size }
+    const isCached = io.blocks.isCached(file.inode.gfid, piece.index)
     const found = await onBlock(io, piece.index, false, async (ctx, fd) => {
       // Only its attributes show that a cached block has been deleted.
       const [sought, inspection] = await Promise.all([
         self.child.seek(ctx, { fd, offset: piece.offset, what }),
-        self.child.fstat(ctx, { fd }),
+        isCached ? self.child.fstat(ctx, { fd }) : { ok: true as const },
       ])
       if (!sought.ok && sought.errno !== Errno.ENXIO) return sought
       return inspection.ok ? { ...inspection, sought } : inspection

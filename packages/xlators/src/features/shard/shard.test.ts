@@ -573,3 +573,19 @@ it("forgets a block's unsynced writes only after a lookup has proved it gone", a
   good(await volume.top.fsync(volume.ctx, { fd, datasync: false }))
   expect(removePart).toHaveBeenCalledOnce()
 })
+
+it('a seek sends no fstat for the blocks that it has just looked up', async () => {
+  // Distribute would send fstats of its own.
+  await (await connect({ cluster: 'replicate' })).volume.write('/f', 'x'.repeat(3 * BLOCK))
+  const { volume, faults } = await connect({ cluster: 'replicate' })
+  const fd = await volume.open('/f')
+  const inspected = new Set<string>()
+  for (const fault of faults)
+    fault.interfere((fop, args) => {
+      if (fop === 'fstat') inspected.add((args as FopArgs['fstat']).fd.inode.gfid)
+      return undefined
+    })
+  const reply = await volume.top.seek(volume.ctx, { fd, offset: 0, what: Seek.HOLE })
+  expect(good(reply).offset).toBe(3 * BLOCK)
+  expect([...inspected]).toEqual([fd.inode.gfid])
+})
