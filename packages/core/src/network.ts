@@ -106,6 +106,8 @@ export interface Stream {
   /** The peer: a TCP address, or the path of the unix socket that was connected to. */
   readonly remote: Address
   readonly local: Address
+  /** The SYN has been sent, and has no reply yet. False while the name is resolved, and during the TLS handshake. */
+  readonly isDialing?: boolean
   /** Bytes written and not yet handed to the system. */
   readonly queued: number
   /** Sends the chunks in order. They must not be changed until they are sent. */

@@ -139,6 +139,9 @@ export class RpcClient {
   #disconnectedAt: number | undefined
   #retry: Timer | undefined
   #connecting: Timer | undefined
+  /** A second attempt beside one whose SYN has no reply. The first that opens becomes the connection. */
+  #spare: RpcConnection | undefined
+  #redial: Timer | undefined
   #pingTimeoutMs: number
   #tick: Timer | undefined
   /** Sum of all ticks: a coarse clock for the age of calls. */
@@ -308,10 +311,49 @@ export class RpcClient {
 
   /** `portAttempts`: privileged source ports left to try; 0 lets the system choose the port. */
   #connectTo(address: Address, portAttempts: number): void {
+    const { clock } = this.#options.env
+    const tls = this.#options.tls?.()
+    const dial = (): RpcConnection => this.#dial(address, portAttempts, tls)
+    this.#connecting = clock.after(this.#options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS, () => {
+      connection.close('connection timed out')
+      if (this.#connection === connection) this.#lost('connection timed out')
+    })
+    const connection = dial()
+    this.#connection = connection
+    this.#redialLater(dial)
+  }
+
+  /**
+   * The kernel doubles the pause between its SYNs, and would find a server seconds after its return. By then a brick can have
+   * released this client's locks. The first attempt goes on, because a slow link may need longer for a round trip.
+   */
+  #redialLater(dial: () => RpcConnection): void {
+    this.#redial = this.#options.env.clock.after(this.#retryMaxMs, () => {
+      const attempts = [this.#connection, this.#spare]
+      if (attempts.every(each => each === undefined || each.stream?.isDialing === true)) {
+        this.#spare?.close('no reply')
+        this.#spare = dial()
+      }
+      this.#redialLater(dial)
+    })
+  }
+
+  #stopDialing(): void {
+    this.#connecting?.cancel()
+    this.#redial?.cancel()
+    this.#spare?.close('the other attempt has ended')
+    this.#spare = undefined
+  }
+
+  #dial(address: Address, portAttempts: number, tls: TlsSettings | undefined): RpcConnection {
     const events: ConnectionEvents = {
       opened: () => {
+        if (this.#spare === connection) {
+          this.#spare = this.#connection
+          this.#connection = connection
+        }
         if (this.#connection !== connection) return
-        this.#connecting?.cancel()
+        this.#stopDialing()
         this.#open = true
         this.#silentTicks = 0
         this.keepaliveChanged()
@@ -319,6 +361,11 @@ export class RpcClient {
       },
       record: (reader, memory) => this.#record(reader, memory),
       closed: reason => {
+        if (this.#spare === connection) {
+          this.#spare = undefined
+          // The host is back, and the caller may know another port.
+          if (reason.includes('ECONNREFUSED')) this.#lost(reason)
+        }
         if (this.#connection !== connection) return
         const binding = portAttempts > 0 && !this.#open
         const denied = binding && reason.includes('EACCES')
@@ -330,24 +377,21 @@ export class RpcClient {
     }
     const { clock, network, random } = this.#options.env
     const connection: RpcConnection = new RpcConnection(events, { clock, pool: this.#pool })
-    this.#connection = connection
-    this.#connecting = clock.after(this.#options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS, () => {
-      connection.close('connection timed out')
-      if (this.#connection === connection) this.#lost('connection timed out')
-    })
     const ports = PRIVILEGED_PORT_END - PRIVILEGED_PORT_MIN
     const localPort = portAttempts > 0 ? PRIVILEGED_PORT_MIN + random.integer(ports) : undefined
-    const tls = this.#options.tls?.()
-    connection.attach(network.connect(address, connection, { localPort, tls }))
+    return connection.attach(network.connect(address, connection, { localPort, tls }))
+  }
+
+  get #retryMaxMs(): number {
+    const since = this.#disconnectedAt ?? Number.NEGATIVE_INFINITY
+    return this.#options.env.clock.monotonic() - since < SOON_MS ? RETRY_SOON_MS : RETRY_MAX_MS
   }
 
   #retryLater(): void {
     if (this.#retry !== undefined) return
     this.#retry = this.#options.env.clock.after(this.#retryMs, () => this.#connect())
-    const now = this.#options.env.clock.monotonic()
-    this.#disconnectedAt ??= now
-    const longest = now - this.#disconnectedAt < SOON_MS ? RETRY_SOON_MS : RETRY_MAX_MS
-    this.#retryMs = Math.min(this.#retryMs * 2, this.#options.retryMaxMs ?? longest)
+    this.#disconnectedAt ??= this.#options.env.clock.monotonic()
+    this.#retryMs = Math.min(this.#retryMs * 2, this.#options.retryMaxMs ?? this.#retryMaxMs)
   }
 
   /** Handles an unexpected disconnect. */
@@ -367,7 +411,7 @@ export class RpcClient {
     const connection = this.#connection
     this.#connection = undefined
     this.#open = false
-    this.#connecting?.cancel()
+    this.#stopDialing()
     connection?.close(reason)
     this.#tick?.cancel()
     this.#tick = undefined

@@ -509,6 +509,42 @@ describe('a connection', () => {
     expect(waits.at(-1)).toBe(3000)
   })
 
+  test.each([0, 2])('without a reply is dialed again, and attempt %i can still open', winner => {
+    const { clock, timers, time } = ownTime()
+    const attempts: { handler: StreamHandler; isDialing: boolean; isClosed: boolean }[] = []
+    const connect: Network['connect'] = (_, handler) => {
+      const attempt = {
+        handler,
+        isDialing: true,
+        isClosed: false,
+        close: () => (attempt.isClosed = true),
+      }
+      attempts.push(attempt)
+      return attempt as unknown as Stream
+    }
+    const client = new RpcClient({
+      env: { ...env, clock, network: { ...offlineNetwork, connect } },
+      name: 't',
+      address: () => LOOPBACK,
+      connected: () => {},
+    })
+    const pass = (ms: number): void => {
+      time.now += ms
+      for (const [timer, { at, action }] of timers)
+        if (at <= time.now && timers.delete(timer)) action()
+    }
+    client.start()
+    pass(3000)
+    pass(3000)
+    // Its TLS handshake takes long.
+    attempts[winner]!.isDialing = false
+    pass(3000)
+    attempts[winner]!.handler.opened()
+    for (const { handler, isClosed } of attempts) if (isClosed) handler.closed('closed')
+    expect(attempts.map(({ isClosed }) => isClosed)).toEqual([0, 1, 2].map(n => n !== winner))
+    expect([client.connected, timers.size]).toEqual([true, 0])
+  })
+
   test('carries callbacks', async () => {
     const { server, address } = await serve(echo)
     const pids: number[] = []

@@ -94,6 +94,11 @@ class SocketStream implements Stream {
     socket.on('close', () => handler.closed(this.#reason))
   }
 
+  get isDialing(): boolean {
+    // Node creates the socket only when it has resolved the name.
+    return this.#socket.connecting && descriptorOf(this.#socket) >= 0
+  }
+
   get queued(): number {
     return this.#socket.writableLength
   }

@@ -195,21 +195,24 @@ test('an idle client keeps its lock through a partition that outlasts its ping t
   expect(await write(HOLDER)).toBe(0)
 })
 
-// docs/known-issues.md: the bricks get a reset, and no notice.
-test.fails('a busy client keeps its lock through such a partition', async () => {
-  const { rig, share, query, link, write, fds } = await start({
-    ...REPLICA,
-    timeouts: { 'ping-timeout': '2' },
-  })
-  const { volume } = rig.client(HOLDER)
-  await share(HOLDER)
-  await rig.pass(5000)
-  await rig.finish(volume.writeFd(fds[HOLDER], 'x'))
-  link('silent')
-  void volume.writeFd(fds[HOLDER], 'y')
-  await rig.pass(5500)
-  link('good')
-  await write(RIVAL)
-  await rig.pass(2500)
-  expect(await query(RIVAL)).toBe(LockType.RDLCK)
-})
+// The bricks get a reset, and no notice.
+test.each([5500, 9200, 15_200])(
+  'a busy client keeps its lock through such a partition of %i ms',
+  async ms => {
+    const { rig, share, query, link, write, fds } = await start({
+      ...REPLICA,
+      timeouts: { 'ping-timeout': '2' },
+    })
+    const { volume } = rig.client(HOLDER)
+    await share(HOLDER)
+    await rig.pass(5000)
+    await rig.finish(volume.writeFd(fds[HOLDER], 'x'))
+    link('silent')
+    void volume.writeFd(fds[HOLDER], 'y')
+    await rig.pass(ms)
+    link('good')
+    await write(RIVAL)
+    await rig.pass(2500)
+    expect(await query(RIVAL)).toBe(LockType.RDLCK)
+  },
+)

@@ -65,6 +65,10 @@ class End implements Stream {
     this.remote = remote
   }
 
+  get isDialing(): boolean {
+    return this.peer === this
+  }
+
   get queued(): number {
     return this.unsent.reduce((sum, { length }) => sum + length, 0)
   }
@@ -336,7 +340,7 @@ export class SimulatedNetwork {
       if (state === 'silent') return void this.#timeline.after(repeatMs, () => arrive(2 * repeatMs))
       if (accept === undefined || state === 'cut') {
         end.closed = true
-        handler.closed('connection refused')
+        handler.closed('connect ECONNREFUSED')
         return
       }
       const other = new End(this, target, address, local)
