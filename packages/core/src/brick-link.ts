@@ -38,6 +38,10 @@ export interface BrickLink {
   /** As of the last probe: how long the disk has made no progress, and the round-trip time. */
   readonly stalledMs: number
   readonly latencyMs: number
+  /** The brick has admitted the client, which is reopening its files. */
+  readonly isReopening: boolean
+  /** Calls `failed` once, when the next attempt to connect has failed; immediately if none is due. Replaces an earlier call. */
+  onFailedAttempt(failed: () => void): void
   /** Without this call the link sends no probes, and the brick never fences it. */
   attach(events: LinkEvents): void
   sample(): LinkSample

@@ -88,6 +88,58 @@ describe.each(Object.entries({ replica: REPLICA, disperse: DISPERSE }))('%s', (_
     good(await rig.finish(creating))
   })
 
+  it.each([
+    ['cut', 400],
+    ['silent', 67_000],
+  ] as const)(
+    'waits for a brick that is just back, after a link was %s for %i ms',
+    async (state, ms) => {
+      const rig = await DirectedVolume.start(plan)
+      const { cluster } = rig
+      const { volume, name } = rig.client(0)
+      cluster.network.set(name, 'brick-0', 'cut')
+      cluster.network.set(name, 'brick-0', state)
+      await rig.pass(ms)
+      cluster.network.set(name, 'brick-0', 'good')
+      cluster.stopBrick(1, false)
+      await rig.pass(10)
+      const creating = volume.mkdir('/d')
+      expect(await rig.endsWithin(3200, creating)).toBe(true)
+      good(await creating)
+    },
+  )
+
+  it('waits for a brick that is back while it reopens its files there', async () => {
+    const rig = await DirectedVolume.start({ ...plan, timeouts: { 'ping-timeout': '42' } })
+    const { cluster } = rig
+    const { name, process, volume } = rig.client(0)
+    await rig.finish(volume.create('/open'))
+    await rig.pass(3000)
+    cluster.stopBrick(0, false)
+    await rig.pass(3000)
+    await cluster.startBrick(0)
+    const { brickLink } = process.graph.xlator('gv0-client-0')
+    expect(
+      await cluster.timeline.run(cluster.timeline.now + 5000, () => brickLink.isReopening),
+    ).toBe(true)
+    const resume = cluster.network.hold(name, 'brick-0')
+    cluster.stopBrick(1, false)
+    await rig.pass(10)
+    const creating = volume.mkdir('/d')
+    expect(await rig.endsWithin(7000, creating)).toBe(false)
+    resume()
+    good(await rig.finish(creating))
+  })
+
+  it('fails calls promptly when all bricks have stopped together', async () => {
+    const rig = await DirectedVolume.start(plan)
+    for (const brick of rig.cluster.bricks) rig.cluster.stopBrick(brick, false)
+    await rig.pass(10)
+    const creating = rig.client(0).volume.mkdir('/d')
+    expect(await rig.endsWithin(200, creating)).toBe(true)
+    expect(errnoOf(await creating)).toBe(Errno.ENOTCONN)
+  })
+
   it("delays a stop until a brick that is back has a rename's locks", async () => {
     const rig = await DirectedVolume.start({ ...plan, sets: 2 })
     const { cluster } = rig

@@ -30,6 +30,8 @@ const STALLED_MS = 1000
 export interface LivenessEvents {
   /** Close the connection, and do not reconnect. */
   drop(): void
+  /** False if the client is connected, or waits for glusterd to announce the brick. */
+  isConnecting(): boolean
   /** `fenced` has changed. */
   fenceChanged(): void
 }
@@ -48,6 +50,7 @@ export class Liveness implements BrickLink {
   fenced = false
   /** How often it has done so. */
   fences = 0
+  isReopening = false
   readonly #self: XlatorSelf<ClientOptions>
   readonly #rpc: RpcClient
   readonly #peer: LivenessEvents
@@ -58,6 +61,7 @@ export class Liveness implements BrickLink {
   #healSerial = 0
   #probing = false
   #dropped = false
+  #onFailedAttempt: (() => void) | undefined
 
   constructor(self: XlatorSelf<ClientOptions>, rpc: RpcClient, peer: LivenessEvents) {
     this.#self = self
@@ -104,6 +108,11 @@ export class Liveness implements BrickLink {
     this.#rpc.start()
   }
 
+  onFailedAttempt(failed: () => void): void {
+    if (this.#peer.isConnecting()) this.#onFailedAttempt = failed
+    else failed()
+  }
+
   report(dropout: Dropout): void {
     if (this.timeoutMs > 0) this.#rpc.cast(livenessProgram, DROPPED, dropout, MANAGEMENT_CREDENTIAL)
   }
@@ -118,13 +127,17 @@ export class Liveness implements BrickLink {
     return !this.#dropped
   }
 
-  /** The connection has closed. */
+  /** The connection has closed, or an attempt has failed. */
   end(): void {
     this.#session = undefined
     this.#announcedMs = 0
     this.#healSerial = 0
     this.stalledMs = 0
     this.fenced = false
+    this.isReopening = false
+    const failed = this.#onFailedAttempt
+    this.#onFailedAttempt = undefined
+    failed?.()
   }
 
   reconfigure(): void {

@@ -170,6 +170,7 @@ export class Peer {
         this.rpc.stop()
         this.#closed()
       },
+      isConnecting: () => !this.#admitted && !this.#isWatching,
       fenceChanged: () => {
         if (!this.#ready) return
         if (this.liveness.fenced) events.down()
@@ -460,8 +461,10 @@ export class Peer {
       if (!current()) return
       if (!works) return this.#later('its disk makes no progress')
     }
+    this.liveness.isReopening = true
     await this.#events.admitted()
     if (!current()) return
+    this.liveness.isReopening = false
     this.rpc.settled()
     this.#admitted = true
     this.#sendGeneration()

@@ -16,10 +16,11 @@ const HOLD_MAX_MS = 300_000
 /** After this time without a drop, a brick's earlier ones no longer count. */
 const FORGIVEN_MS = 600_000
 /**
- * A set that loses its quorum goes on waiting for so long if a brick has been down for a while. That
+ * A set that loses its quorum goes on waiting for so long if another brick was down before. That
  * brick may be back already, and a client reconnects within 3 s.
  */
 const GRACE_MS = 5000
+/** Bricks that go down within this time have usually been stopped together, so one attempt to reconnect decides. */
 const WHILE_MS = 1000
 
 interface Absence {
@@ -116,12 +117,13 @@ export class Absences {
     if (has(this.#down, index) || this.#stopped) return
     const now = set.env.clock.monotonic()
     const losesQuorum = set.hasQuorum(set.up) && !set.hasQuorum(without(set.up, only(index)))
-    if (losesQuorum && indices(this.#down).some(i => now - this.#of(i).downAt >= WHILE_MS))
-      this.#beginGrace()
+    const earlier = losesQuorum ? indices(this.#down) : []
     this.#of(index).downAt =
       (has(this.#seen, index) ? undefined : this.#earlierDownAt(index)) ?? now
     this.#down |= only(index)
     this.#miss(index)
+    if (earlier.some(i => now - this.#of(i).downAt >= WHILE_MS)) this.#beginGrace()
+    else if (earlier.length > 0 && this.#missing !== NO_CHILDREN) this.#beginGraceForAttempts()
     this.#update()
   }
 
@@ -188,15 +190,38 @@ export class Absences {
     })
   }
 
-  /** It goes on while the bricks that would restore the quorum are connected, and catch up. */
+  /** It goes on while the bricks that would restore the quorum are connected, and reopen files or catch up. */
   #beginGrace(): void {
     const set = this.#set
     this.#grace?.cancel()
     this.#grace = set.env.clock.after(GRACE_MS, () => {
       this.#grace = undefined
-      if (!set.hasQuorum(set.up) && set.hasQuorum(set.up | set.arriving)) this.#beginGrace()
+      const reopening = where(set.count, index => set.child(index).brickLink?.isReopening === true)
+      if (!set.hasQuorum(set.up) && set.hasQuorum(set.up | set.arriving | reopening))
+        this.#beginGrace()
       else this.#changed()
     })
+  }
+
+  /** It ends early when so many bricks have proved to be down that the others are no quorum. */
+  #beginGraceForAttempts(): void {
+    const set = this.#set
+    this.#beginGrace()
+    const grace = this.#grace
+    let failed = NO_CHILDREN
+    for (const index of indices(this.#missing)) {
+      this.#link(index).onFailedAttempt(() => {
+        failed |= only(index)
+        if (
+          this.#grace !== grace ||
+          set.hasQuorum(without(set.all, failed & this.#down & ~set.arriving))
+        )
+          return
+        grace?.cancel()
+        this.#grace = undefined
+        this.#changed()
+      })
+    }
   }
 
   #update(): void {
