@@ -284,25 +284,38 @@ it('weighs the files of a set that lacks a brick, whose listings have no sizes',
   expect(servers[0].rebalancer.checkpoint.tally.bytesFound).toBe(7 * moved)
 })
 
-it('a drain ends the interrupted migrations to its set', async () => {
-  const site = await start(2, ['/d'], 12)
-  const { cluster } = site.rig
-  const marked = () =>
-    cluster.bricks.flatMap(brick =>
-      [...treeOf(brick).values()].filter(
-        inode =>
-          holdsData(inode) &&
-          inode.xattrs.get('trusted.glusterfs.dht.linkto')?.includes(cluster.childName(2)) &&
-          (inode.mode & 0o3000) !== 0,
-      ),
-    ).length
-  await site.addSet()
-  const [{ host }] = await runAll(site, jobsOf(many(3), 1))
-  expect(await cluster.timeline.run(cluster.timeline.now + 60_000, () => marked() > 0)).toBe(true)
-  cluster.stopClient(host, true)
-  site.decommission(2)
-  const [job] = jobsOf([2], 1, 'remove-brick')
-  await site.finish([await site.run({ ...job, team: undefined, commitHash: COMMIT_HASH + 1 })])
-  expect(marked()).toBe(0)
-  await site.expectAllFiles()
-})
+it.each(['unchanged', 'renamed'])(
+  'a drain ends the interrupted migrations of %s files to its set',
+  async files => {
+    const site = await start(2, ['/d'], 12)
+    const { cluster } = site.rig
+    const marked = () =>
+      cluster.bricks.flatMap(brick =>
+        [...treeOf(brick).values()].filter(
+          inode =>
+            holdsData(inode) &&
+            inode.xattrs.get('trusted.glusterfs.dht.linkto')?.includes(cluster.childName(2)) &&
+            (inode.mode & 0o3000) !== 0,
+        ),
+      ).length
+    await site.addSet()
+    const [{ host }] = await runAll(site, jobsOf(many(3), 1))
+    expect(await cluster.timeline.run(cluster.timeline.now + 60_000, () => marked() > 0)).toBe(true)
+    cluster.stopClient(host, true)
+    const { volume } = site.rig.client(0)
+    const isCopy = inode => inode !== undefined && (inode.mode & 0o7777) === 0o1000
+    for (const n of files === 'renamed' ? site.paths.keys() : []) {
+      // A new name that hashes to the set keeps the copy as its linkto file.
+      while (isCopy(treeOf(cluster.brick(2)).get(site.paths[n]))) {
+        good(await site.rig.finish(volume.rename(site.paths[n], `${site.paths[n]}x`)))
+        site.paths[n] += 'x'
+      }
+    }
+    expect(marked()).toBeGreaterThan(0)
+    site.decommission(2)
+    const [job] = jobsOf([2], 1, 'remove-brick')
+    await site.finish([await site.run({ ...job, team: undefined, commitHash: COMMIT_HASH + 1 })])
+    expect(marked()).toBe(0)
+    await site.expectAllFiles()
+  },
+)

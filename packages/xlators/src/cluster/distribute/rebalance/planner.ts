@@ -4,6 +4,7 @@
  */
 
 import type { Gfid, Inode, Subvolume } from '@ashlar/core'
+import { markedPhase } from '@ashlar/formats'
 import { Balance } from './balance.ts'
 import { Contents } from './contents.ts'
 import {
@@ -13,6 +14,7 @@ import {
   listSubdirectories,
 } from './directories.ts'
 import { Division, gfidHash } from './division.ts'
+import { endInterruptedMigration } from './interrupted-migration.ts'
 import type { Count, JobDeps, Plan, Planning } from './job.ts'
 import { fixedLayout, fixLayout, isAdjustable, type LayoutChoice, weightsOf } from './layouts.ts'
 import { ringOf } from './ring.ts'
@@ -95,14 +97,29 @@ export class Planner {
     const { volume } = this.#deps
     const contents = new Contents(weightsOf(volume))
     let files = 0
-    const listed = await this.#list(directory, file => {
+    const marked: [DescribedEntry, Subvolume][] = []
+    const listed = await this.#list(directory, (file, entry) => {
+      if (this.#outlivesDrain(entry, file.on) && marked.length < REMEMBERED_FILES_MAX)
+        marked.push([entry, file.on])
       contents.add(volume.names.hash(file.name), file.on.index, file.bytes)
       if (++files <= REMEMBERED_FILES_MAX) remembered.push(file)
     })
     found(listed)
+    for (const [entry, on] of marked)
+      await endInterruptedMigration(this.#deps, directory, entry, on)
     if (this.surveys) return this.#survey(directory, files, contents)
     await this.#fixLayout(directory, listed, contents)
     return this.#count(directory, files === remembered.length ? remembered : undefined)
+  }
+
+  /** True if the file may have the marks of a migration, on a subvolume that no later pass has to list. */
+  #outlivesDrain({ stat }: DescribedEntry, on: Subvolume): boolean {
+    const { volume, job } = this.#deps
+    return (
+      job.kind === 'remove-brick' &&
+      markedPhase(stat) === 'copying' &&
+      !volume.decommissioned.has(on.name)
+    )
   }
 
   get #mayEvenOut(): boolean {
@@ -110,7 +127,10 @@ export class Planner {
     return kind === 'remove-brick' && team !== undefined
   }
 
-  #list(directory: Inode, visit: (file: ListedFile) => void): Promise<ListedDirectory[]> {
+  #list(
+    directory: Inode,
+    visit: (file: ListedFile, entry: DescribedEntry) => void,
+  ): Promise<ListedDirectory[]> {
     const { volume, ctx } = this.#deps
     const visitFile = (entry: DescribedEntry, on: Subvolume): void => {
       throwIfStopped(this.#deps)
@@ -118,7 +138,7 @@ export class Planner {
       const { gfid, size, blocks, nlink } = entry.stat
       const links = Math.max(1, nlink)
       const bytes = (INODE_BYTES + Math.min(size, blocks * 512)) / links
-      visit({ name: entry.name, gfid, size, links, on, bytes })
+      visit({ name: entry.name, gfid, size, links, on, bytes }, entry)
     }
     return listSubdirectories(volume, ctx, directory, { visitFile })
   }
