@@ -204,19 +204,29 @@ it('reports a gfid mismatch that no index lists, with lookup-all-bricks', async 
   expect(errnoOf(await volume.lookup('/file'))).toBe(Errno.EIO)
 })
 
-it("gives an entry without a gfid the other replica's gfid, not the requested one", async () => {
+it("gives an entry without a gfid the other replica's gfid, even if that brick was down at first", async () => {
   await bricks.write('/file', 'content', [0])
-  const paths = [1, 2].map(index => `${bricks.roots[index]}/file`)
+  const paths = [1, 2].flatMap(index =>
+    ['file', 'new'].map(name => `${bricks.roots[index]}/${name}`),
+  )
   for (const path of paths) writeFileSync(path, '')
   await until('the bricks take the create for abandoned', HEARD_MS, () =>
     paths.every(path => Date.now() - statSync(path).ctimeMs > 2000),
   )
   const { gfid } = good(await bricks.brick(0).lookup('/file')).stat
-  const { volume } = client
-  const loc = entryLoc(volume.graph.inodes.root, 'file', volume.graph.inodes.create())
+  const hasty = await bricks.join(replicate, { 'absent-brick-timeout': '0' })
+  const { volume } = hasty
+  const locOf = (name: string) =>
+    entryLoc(volume.graph.inodes.root, name, volume.graph.inodes.create())
+  const loc = locOf('file')
   const xdata = new Dict().setGfid('gfid-req', systemRandom().uuid())
+  await hasty.cut(0)
+  expect(errnoOf(await volume.top.lookup(volume.ctx, { loc, xdata }))).toBe(Errno.ENOTCONN)
+  await hasty.reconnect(0)
   expect(good(await volume.top.lookup(volume.ctx, { loc, xdata })).stat.gfid).toBe(gfid)
   expect(good(await bricks.brick(2).lookup('/file')).stat.gfid).toBe(gfid)
+  const adopted = good(await volume.top.lookup(volume.ctx, { loc: locOf('new'), xdata }))
+  expect(adopted.stat.gfid).toBe(xdata.getGfid('gfid-req'))
 })
 
 it('fails an open for writing of a file in data split-brain', async () => {

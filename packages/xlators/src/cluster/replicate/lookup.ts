@@ -79,7 +79,7 @@ export interface LookupDeps {
 
 /**
  * A brick assigns `gfid-req` to an entry that has no gfid. If another brick already has a gfid for
- * the entry, that would be a split-brain, so the key is sent only after no brick has returned one.
+ * the entry, that would be a split-brain, so the key is sent only after every brick has replied without one.
  */
 export async function lookup(
   deps: LookupDeps,
@@ -90,7 +90,17 @@ export async function lookup(
   const xdata = args.xdata.clone()
   xdata.delete(GFID_REQ)
   const reply = await lookupReplicas(deps, ctx, { loc: args.loc, xdata })
-  return reply.ok || reply.errno !== Errno.ENODATA ? reply : await lookupReplicas(deps, ctx, args)
+  if (reply.ok || reply.errno !== Errno.ENODATA) return reply
+  const { asked, replies } = await lookupAll(deps, ctx, { loc: args.loc, xdata })
+  if (succeeded(replies) !== NO_CHILDREN)
+    return await lookupReplicas(deps, ctx, { loc: args.loc, xdata })
+  const lacking = whose(
+    replies,
+    asked,
+    each => !each.ok && (each.errno === Errno.ENODATA || isGone(each)),
+  )
+  if (lacking === deps.set.all) return await lookupReplicas(deps, ctx, args)
+  return deps.set.up === deps.set.all ? failure(Errno.EIO) : NO_QUORUM
 }
 
 async function lookupReplicas(
