@@ -140,6 +140,13 @@ export class IoStats {
     const microseconds = (clock.monotonic() - start) * 1000
     this.#cumulative.called(fop, microseconds, reply.ok)
     this.#interval.called(fop, microseconds, reply.ok)
+    if (reply.ok && fop === 'copy_file_range') {
+      const { copied } = reply as { copied: number }
+      for (const interval of [this.#cumulative, this.#interval]) {
+        interval.read(copied)
+        interval.wrote(copied)
+      }
+    }
     if (!reply.ok || (fop !== 'readv' && fop !== 'writev')) return reply
     const reading = fop === 'readv'
     const bytes = reading
@@ -170,6 +177,11 @@ export class IoStats {
         if (!reply.ok) return reply
         if (fop === 'readv') meter.bytesRead += (reply as { data: Buffer }).data.length
         else if (fop === 'writev') meter.bytesWritten += (reply as { written: number }).written
+        else if (fop === 'copy_file_range') {
+          const { copied } = reply as { copied: number }
+          meter.bytesRead += copied
+          meter.bytesWritten += copied
+        }
         return reply
       })
     }

@@ -68,6 +68,23 @@ describe('debug/io-stats', () => {
     ])
   })
 
+  it('counts a copy as read and written', async () => {
+    await volume.write('/f', 'x'.repeat(5000))
+    const [source, { fd: target }] = [await volume.open('/f'), await volume.create('/g')]
+    const counter = new IoStats(self)
+    const { top, ctx } = volume
+    const copy = counter.metered('copy_file_range', (_, args) =>
+      top.copy_file_range(ctx, args as never),
+    )
+    counter.meter.running = true
+    stats()['clear-profile']()
+    const range = { sourceOffset: 0, targetOffset: 0, length: 9000, flags: 0 }
+    good(await copy(ctx, { source, target, ...range }))
+    for (const counted of [counter.meter, stats().profile({ advance: false }).cumulative])
+      expect(counted).toMatchObject({ bytesRead: 5000, bytesWritten: 5000 })
+    for (const fd of [source, target]) fd.unref()
+  })
+
   it('begins a new interval only on request, and not for a statedump', async () => {
     good(await volume.mkdir('/a'))
     volume.graph.xlator('s')?.dump?.()
