@@ -1,6 +1,6 @@
 /** Steps of distribute that take a change back, after another client or a failure has intervened. */
 
-import { existsSync } from 'node:fs'
+import { chmodSync, existsSync } from 'node:fs'
 import { Errno, failure, LockCommand, LockType, SetAttr } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -82,4 +82,18 @@ it('withdraws a lock on a file that is being copied to a subvolume which the cli
     errno: Errno.ENOTCONN,
   })
   good(await brick.top.lk(brick.ctx, { fd: own, ...request }))
+})
+
+it('hides the marks of a migration that is aborted just after a write', async () => {
+  const client = await bricks.join(distribute)
+  const { volume } = client
+  good(await volume.lookup('/'))
+  await volume.write('/f', 'text')
+  const fd = await volume.open('/f')
+  const index = bricks.roots.findIndex(root => existsSync(`${root}/f`))
+  chmodSync(`${bricks.roots[index]}/f`, 0o3644)
+  client.faultInjector(index).interfere(fop => {
+    if (fop !== 'writev') chmodSync(`${bricks.roots[index]}/f`, 0o644)
+  })
+  expect(good(await volume.writeFd(fd, 'more')).poststat.mode & 0o7777).toBe(0o644)
 })

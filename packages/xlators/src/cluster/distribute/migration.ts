@@ -212,7 +212,8 @@ class Attempt<F extends FopName> {
     const phase = markedPhase(stat)
     if (phase === undefined) return reply
     const destination = await destinationOf(volume, ctx, fop, child, phase)
-    if (destination === undefined) return stat.nlink === 0 ? this.#deleted(reply, phase) : reply
+    if (destination === undefined)
+      return stat.nlink === 0 ? this.#deleted(reply, phase) : this.#withoutDestination(reply, phase)
     if ('ok' in destination) {
       if (reply.ok) await fop.withdraw?.(child)
       return destination
@@ -231,6 +232,13 @@ class Attempt<F extends FopName> {
     if (marked && !this.#locked) return { retryOn: this.#child, waits: true }
     // A stub has no permission bits.
     return fop.probe === undefined && reply.errno !== Errno.EACCES && !marked ? reply : undefined
+  }
+
+  /** Either a user has set these mode bits, or the migration was aborted after the reply. */
+  async #withoutDestination(reply: Reply<F>, phase: MigrationPhase): Promise<Reply<F>> {
+    if (!reply.ok || phase === 'moved') return reply
+    const now = await probe(this.#ctx, this.#fop, this.#child)
+    return now.ok && markedPhase(now.stat) === undefined ? withoutMarks(reply) : reply
   }
 
   /** A file that was deleted during its migration can keep the marks. */
