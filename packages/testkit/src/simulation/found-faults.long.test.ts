@@ -907,3 +907,13 @@ it('awaits a rename that has reached only the good replica of an arbiter set', a
   await entrylk(EntrylkCommand.UNLOCK)
   expect(errnoOf(await rig.finish(looking))).toBe(Errno.ENOENT)
 })
+
+it('takes no xattr of the root from a new brick while the old one is down', async () => {
+  const { rig, cluster, one } = await twoClients('distribute', { sets: 1 })
+  good(await rig.finish(one.setxattr('/', { 'user.mark': Buffer.from('kept') })))
+  await rig.addSubvolume([])
+  cluster.stopBrick(0, false)
+  const { volume } = await cluster.addClient()
+  await rig.pass(5000)
+  expect(errnoOf(await rig.finish(volume.getxattr('/', 'user.mark')))).toBe(Errno.ENOTCONN)
+})

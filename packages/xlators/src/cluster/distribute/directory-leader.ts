@@ -52,3 +52,15 @@ export function leadingStat(
     lastChanged(stats)
   )
 }
+
+/** The subvolumes that can serve a directory's xattr. `isRootMetadata`: a new brick lacks it until its heal. */
+export function xattrSources(
+  volume: Distribution,
+  isRootMetadata: boolean,
+  { layout, mds }: Placement,
+): readonly Subvolume[] {
+  if (mds !== undefined && volume.childUp[mds.index] === true) return [mds]
+  const isOld = ({ index }: Subvolume): boolean => layout?.ranges[index]?.state !== NO_LAYOUT
+  const up = volume.upChildren()
+  return isRootMetadata && volume.children.some(isOld) ? up.filter(isOld) : up
+}

@@ -22,7 +22,7 @@ import {
   xattrRules,
 } from '@ashlar/core'
 import { REAL_FILENAME } from '@ashlar/formats'
-import { reachableLeader } from './directory-leader.ts'
+import { reachableLeader, xattrSources } from './directory-leader.ts'
 import { count } from './heal-xattrs.ts'
 import { isFailure, locate } from './locate.ts'
 import { onFile } from './migration.ts'
@@ -188,9 +188,12 @@ export async function readXattrs(
   }
   if (name.startsWith(REAL_FILENAME)) return realFilename(volume, name, call)
   if (GATHERED.has(name) && !volume.single) return gather(volume, name, call)
-  const counts = state.mds !== undefined && volume.childUp[state.mds.index] === true
   let reply: Reply<'getxattr'> = failure(Errno.ENOTCONN)
-  for (const child of counts ? [state.mds as Subvolume] : volume.upChildren()) {
+  for (const child of xattrSources(
+    volume,
+    loc.inode.isRoot && xattrRules(name).healedFromMds,
+    state,
+  )) {
     reply = await call(child)
     // This subvolume may have been down during the mkdir; try the next.
     if (!isGone(reply)) break
