@@ -153,8 +153,10 @@ export class WatchingFops {
       this.#watches.watchSince(watcher, gfid, sequence)
   }
 
-  #changed(ctx: Ctx, { gfid, isDirectory }: Inode | Iatt, flags: number): void {
-    this.#watches.changed(ctx.client, gfid, flags, isDirectory)
+  /** The inode table lacks the type of an object that clients have addressed only by its gfid. */
+  #changed(ctx: Ctx, { gfid, type, isDirectory }: Inode | Iatt, flags: number): void {
+    const mayBeDirectory = isDirectory || (type === 0 && flags !== WatchFlags.DATA)
+    this.#watches.changed(ctx.client, gfid, flags, mayBeDirectory)
   }
 
   #entryChanged(ctx: Ctx, loc: Loc): void {

@@ -221,8 +221,7 @@ export class Brick extends Tree {
   object(inode: Inode): ObjectPath | number {
     const state = this.state(inode)
     if (inode.gfid === NULL_GFID) return -Errno.EINVAL
-    if (inode.gfid === ROOT_GFID || state.directory === true)
-      return this.#directoryObject(inode.gfid)
+    if (inode.gfid === ROOT_GFID || state.directory === true) return this.#directoryObject(inode)
     const path = this.filePath(inode)
     const result = sys.statat(sys.AT_FDCWD, path, this.stat)
     if (result < 0) return result === -Errno.ENOENT ? this.#unlinkedObject(inode) : result
@@ -230,7 +229,7 @@ export class Brick extends Tree {
       const handle = this.handles.readDirectoryHandle(inode.gfid)
       if (typeof handle === 'number' && handle !== -Errno.ENOTDIR) return handle
       state.directory = typeof handle !== 'number'
-      if (state.directory) return this.#directoryObject(inode.gfid)
+      if (state.directory) return this.#directoryObject(inode)
     }
     state.directory = false
     return { path, directory: false }
@@ -242,7 +241,10 @@ export class Brick extends Tree {
     return this.state(inode).unlinked ? handles.unlinkedPath(inode.gfid) : handles.path(inode.gfid)
   }
 
-  #directoryObject(gfid: Gfid): ObjectPath | number {
+  #directoryObject(inode: Inode): ObjectPath | number {
+    const { gfid } = inode
+    // The translators above need the type, and a lookup by name does not record it.
+    inode.type ||= S_IFDIR
     let fd = this.handles.directory(gfid)
     if (fd < 0) return fd
     let result = sys.fstat(fd, this.stat)
