@@ -1,10 +1,11 @@
 /** The rename of a directory that a full subvolume lacks, or that a full brick misses. */
 
 import { entryLoc, Errno, inodeLoc, LockHandle } from '@ashlar/core'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
+import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
 
 it('succeeds only if every client finds the directory under its new name', async () => {
@@ -101,5 +102,43 @@ it.each(['empty', 'not empty'])(
     expect(copyOn(0).xattrs.get('trusted.gfid')).toEqual(copyOn(1).xattrs.get('trusted.gfid'))
     for (const path of paths) await rig.finish(other.write(path, 'new'))
     expect(await rig.finish(other.names('/d'))).toHaveLength(paths.length)
+  },
+)
+
+it.each(
+  [0, 1, 2].flatMap(index => [
+    [index, 'rename'],
+    [index, 'mkdir'],
+  ]),
+)(
+  'serves a directory although subvolume %i has lost the %s that replaced another',
+  async (index, call) => {
+    const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 3, clients: 1, volumeOptions: {} }
+    const rig = await DirectedVolume.start(plan)
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    const fill = async path => {
+      good(await rig.finish(volume.mkdir(path)))
+      for (const name of 'abcdefghijkl') await rig.finish(volume.write(`${path}/${name}`, name))
+    }
+    good(await rig.finish(volume.mkdir('/q')))
+    if (call === 'rename') await fill('/p')
+    await rig.pass(5000)
+    const { files } = cluster.brick(index).disk
+    files.syncAll()
+    vi.spyOn(files, 'sync').mockImplementation(() => {})
+    good(await rig.finish(call === 'rename' ? volume.rename('/p', '/q') : volume.rmdir('/q')))
+    if (call === 'mkdir') await fill('/q')
+    await rig.pass(100)
+    const losePower = files.losePower.bind(files, { integer: () => 0, chance: () => false })
+    vi.spyOn(files, 'losePower').mockImplementation(losePower)
+    cluster.stopBrick(index, true)
+    await cluster.startBrick(index)
+    const reader = (await cluster.addClient()).volume
+    await rig.pass(5000)
+    const names = await rig.finish(reader.names('/q'))
+    if (call === 'rename') expect(names).toHaveLength(12)
+    else expect(names).not.toEqual([])
+    for (const name of names) expect(await rig.finish(reader.read(`/q/${name}`))).toBe(name)
   },
 )

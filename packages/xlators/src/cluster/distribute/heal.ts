@@ -11,9 +11,7 @@ import {
   failure,
   type Gfid,
   type Iatt,
-  inodeLoc,
   internalFop,
-  isGone,
   type Loc,
   type PlainFop,
   type Reply,
@@ -40,7 +38,7 @@ import { allInPlace, wantsAudit } from './layout-audit.ts'
 import { isLockMisplaced } from './layout-check.ts'
 import { layoutWriteLocks, namespaceLocks } from './locks.ts'
 import { moveDirectoryOn } from './moved-directory.ts'
-import { type Distribution, internalCtx, namelessLoc, newInodeLoc, ownTimesOnly } from './volume.ts'
+import { type Distribution, internalCtx, namelessLoc, ownTimesOnly } from './volume.ts'
 
 const PERMISSION_BITS = 0o7777
 
@@ -191,46 +189,6 @@ export async function createDirectoryOn(
   ]
   const done = await on.compound(ctx, { steps })
   return done.ok ? (done.replies.at(-1) ?? failure(Errno.EIO)) : done
-}
-
-/**
- * Completes a rename over an empty directory that was interrupted before its last step, on the
- * hashed subvolume. The other subvolumes already have the new directory; it replaces the old one
- * everywhere, if that is still empty. Returns false if the gfid mismatch has another cause.
- */
-export async function finishReplacing(volume: Distribution, ctx: Ctx, loc: Loc): Promise<boolean> {
-  const { parent, name } = loc
-  const hashed = volume.hashedChild(parent, name)
-  if (parent === undefined || hashed === undefined) return false
-  const root = internalCtx(ctx)
-  // Waits for a rename that is still in progress.
-  const locks = await acquire(volume, root, namespaceLocks(hashed, inodeLoc(parent), name))
-  if (!locks.ok) return false
-  try {
-    const fresh = newInodeLoc(loc)
-    const request = { loc: fresh, xdata: fenceXdata(ReadFence.OWN_READS) }
-    const copies = await Promise.all(volume.children.map(each => each.lookup(root, request)))
-    if (copies.some(copy => (copy.ok ? !copy.stat.isDirectory : !isGone(copy)))) return false
-    const stats = copies.map(copy => (copy.ok ? copy.stat : undefined))
-    const replaced = stats[hashed.index]?.gfid
-    if (replaced === undefined) return false
-    const others = stats.filter(stat => stat !== undefined && stat.gfid !== replaced) as Iatt[]
-    const [first] = others
-    if (first === undefined) return true
-    if (others.some(({ gfid }) => gfid !== first.gfid)) return false
-    const removal = { loc: { ...fresh, gfid: replaced }, xflags: 0 }
-    const replace = async (on: Subvolume): Promise<boolean> => {
-      const steps = stats[on.index] === undefined ? [] : [{ fop: 'rmdir', args: removal } as const]
-      return (await createDirectoryOn(root, on, { ...fresh, gfid: first.gfid }, first, steps)).ok
-    }
-    if (!(await replace(hashed))) return false
-    const rest = volume.children.filter(
-      child => child !== hashed && stats[child.index]?.gfid !== first.gfid,
-    )
-    return (await Promise.all(rest.map(replace))).every(Boolean)
-  } finally {
-    locks.release()
-  }
 }
 
 async function makeMissing(

@@ -1,0 +1,67 @@
+/**
+ * Two directories under one name. A rename over an empty directory was interrupted before its last step, on the hashed
+ * subvolume. Or a power failure has undone such a rename, or an rmdir and a mkdir, on any subvolume.
+ */
+
+import {
+  type Ctx,
+  type Iatt,
+  inodeLoc,
+  isGone,
+  type Loc,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
+import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
+import { createDirectoryOn } from './heal.ts'
+import { acquire } from './held-locks.ts'
+import { namespaceLocks } from './locks.ts'
+import { type Distribution, internalCtx, namelessLoc, newInodeLoc } from './volume.ts'
+
+/** Replaces the old directory everywhere, if that is still empty. Returns false if the gfid mismatch has another cause. */
+export async function finishReplacing(volume: Distribution, ctx: Ctx, loc: Loc): Promise<boolean> {
+  const { parent, name } = loc
+  const hashed = volume.hashedChild(parent, name)
+  if (parent === undefined || hashed === undefined) return false
+  const root = internalCtx(ctx)
+  // Waits for a rename that is still in progress.
+  const locks = await acquire(volume, root, namespaceLocks(hashed, inodeLoc(parent), name))
+  if (!locks.ok) return false
+  return unify(volume, root, newInodeLoc(loc), hashed).finally(() => locks.release())
+}
+
+async function unify(
+  { children }: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  hashed: Subvolume,
+): Promise<boolean> {
+  const xdata = fenceXdata(ReadFence.OWN_READS)
+  const copies = await Promise.all(children.map(each => each.lookup(ctx, { loc, xdata })))
+  if (copies.some(copy => (copy.ok ? !copy.stat.isDirectory : !isGone(copy)))) return false
+  const stats = copies.map(copy => (copy.ok ? copy.stat : undefined))
+  const own = stats[hashed.index]
+  if (own === undefined) return false
+  const others = stats.filter(stat => stat !== undefined && stat.gfid !== own.gfid) as Iatt[]
+  const [rival] = others
+  if (rival === undefined) return true
+  if (others.some(({ gfid }) => gfid !== rival.gfid)) return false
+  const replace = async (on: Subvolume, by: Iatt): Promise<boolean> => {
+    const gfid = stats[on.index]?.gfid
+    if (gfid === by.gfid) return true
+    const steps =
+      gfid === undefined
+        ? []
+        : [{ fop: 'rmdir', args: { loc: { ...loc, gfid }, xflags: 0 } } as const]
+    return (await createDirectoryOn(ctx, on, { ...loc, gfid: by.gfid }, by, steps)).ok
+  }
+  // A subvolume that lacks a rename has the new directory under its former name.
+  const find = (on: Subvolume, { gfid }: Iatt): Promise<Reply<'lookup'>> =>
+    on.lookup(ctx, { loc: namelessLoc(newInodeLoc(loc), gfid), xdata })
+  const mayBeOld = isGone(await find(hashed, rival))
+  const isOld = mayBeOld && (await find(children[stats.indexOf(rival)] as Subvolume, own)).ok
+  const winner = !isOld && (await replace(hashed, rival)) ? rival : own
+  if (winner === own && !mayBeOld) return false
+  const rest = children.filter(child => child !== hashed)
+  return (await Promise.all(rest.map(child => replace(child, winner)))).every(Boolean)
+}
