@@ -28,6 +28,7 @@ import {
   S_IFMT,
   valueBytes,
   type WholeFile,
+  SpecialPid,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { type Brick, type Entry, isRegular, notOpened } from './brick.ts'
@@ -364,6 +365,16 @@ export function replacingLinkto(
   return removed || make()
 }
 
+/**
+ * 0 or −errno. A replica that has missed a file's migration keeps the old data for a while after its heal. A new linkto
+ * file must not bring that back, except in a heal, which also replaces the data.
+ */
+function checkRevival(brick: Brick, { pid }: Ctx, gfid: Gfid, mode: number): number {
+  if (pid === SpecialPid.SELF_HEALD || !hasLinktoMode({ mode })) return 0
+  const found = sys.statat(sys.AT_FDCWD, brick.handles.unlinkedPath(gfid), brick.stat)
+  return found < 0 || hasLinktoMode(brick.stat) ? found : -Errno.EEXIST
+}
+
 /** An internal mknod of an existing gfid creates a hard link to it (linkto files, heals). */
 function linkToHandle(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mknod'> | undefined {
   const gfid = args.xdata?.getGfid('gfid-req')
@@ -373,7 +384,7 @@ function linkToHandle(brick: Brick, ctx: Ctx, args: FopArgs['mknod']): Reply<'mk
   const handle = brick.handles.path(gfid)
   const inode = brick.self.inodes.find(gfid)
   if (inode !== undefined && brick.inodes.get(inode)?.unlinked === true) {
-    const restored = brick.handles.restore(gfid)
+    const restored = checkRevival(brick, ctx, gfid, args.mode) || brick.handles.restore(gfid)
     if (restored < 0 && restored !== -Errno.ENOENT) return failure(-restored)
     brick.state(inode).unlinked = false
     // The link below can fail.

@@ -26,6 +26,7 @@ import {
   type Gfid,
   gfidText,
   inodeLoc,
+  internalFop,
   MdataFlag,
   OpenFlag,
   SetAttr,
@@ -681,6 +682,16 @@ describe('entries created directly on the brick', () => {
       fd.unref()
     },
   )
+
+  it('a linkto file does not bring back the data of a deleted file', async () => {
+    const { gfid } = await volume.write('/f', 'stale')
+    const fd = await volume.open('/f')
+    good(await volume.unlink('/f'))
+    const xdata = internalFop().setGfid('gfid-req', gfid)
+    expect(errnoOf(await volume.mknod('/g', 0o101000, xdata))).toBe(Errno.EEXIST)
+    expect(await volume.names('/')).toEqual([])
+    fd.unref()
+  })
 
   it('a second file with the same gfid does not take the handle', async () => {
     const { gfid } = await volume.write('/f', 'data')

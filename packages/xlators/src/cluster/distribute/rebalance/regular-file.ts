@@ -229,8 +229,9 @@ async function prepareDestination(copy: Copy, stat: Iatt, reused: boolean): Prom
   if (reused) {
     await removeXattrs(copy, destination, [VERIFIED_KEY])
     await setXattrs(copy, destination, new Dict().setString(volume.linktoKey, source.name))
-    await must('truncate', destination.ftruncate(ctx, { fd, offset: 0 }))
   }
+  // The mknod revives an earlier copy on a replica that has kept it without a name. The copy skips holes and zeros.
+  await must('truncate', destination.ftruncate(ctx, { fd, offset: 0 }))
   if (reused || stat.uid !== 0 || stat.gid !== 0)
     await setAttributes(copy, destination, stat, OWNER)
   if (stat.size > 0) await must('truncate', destination.ftruncate(ctx, { fd, offset: stat.size }))
