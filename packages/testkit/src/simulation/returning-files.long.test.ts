@@ -17,7 +17,7 @@ it.each([
     volumeOptions: {},
   })
   const { cluster } = rig
-  const names = [...'abcdefgh']
+  const names = 'abcdefgh'.split('')
   const { volume } = rig.client(0)
   for (const name of names) {
     const { fd } = await rig.finish(volume.create(`/${name}`))
