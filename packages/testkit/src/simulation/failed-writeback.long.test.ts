@@ -1,8 +1,8 @@
 /** After a failed writeback, a brick's cache has data that its disk lacks. No heal may take that for a good copy. */
 
 import { Errno } from '@ashlar/core'
-import { expect, it } from 'vitest'
-import { good } from '../test-volume.ts'
+import { expect, it, vi } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { differences, rootOf } from './stored.ts'
@@ -71,3 +71,28 @@ it.each(['replica 3', 'arbiter'])(
     expect(textOf(contentOf(cluster.brick(1)).uncached())).toBe('new')
   },
 )
+
+it('reports a failed writeback that the signer has met first', async () => {
+  const volumeOptions = { 'features.bitrot': 'on' }
+  const rig = await DirectedVolume.start({
+    ...makePlan(1, { shape: 'distribute' }),
+    sets: 1,
+    clients: 1,
+    volumeOptions,
+  })
+  const { volume } = rig.client(0)
+  const { disk } = rig.cluster.brick(0)
+  await rig.finish(volume.write('/f', 'data'))
+  await rig.pass(100)
+  const content = contentOf(rig.cluster.brick(0))
+  const admit = disk.admit.bind(disk)
+  vi.spyOn(disk, 'admit').mockImplementation(access =>
+    access === 'sync' && content.isDirty ? -Errno.EIO : admit(access),
+  )
+  await rig.pass(10_000)
+  expect(textOf(content.uncached())).not.toBe('data')
+  const fd = await rig.finish(volume.open('/f'))
+  expect(errnoOf(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: true })))).toBe(
+    Errno.EIO,
+  )
+})

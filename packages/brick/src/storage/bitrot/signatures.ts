@@ -106,7 +106,9 @@ export class Signatures {
     if (signed !== undefined || typeof brick.xattrs.get(reader.fd, BAD_FILE_KEY) !== 'number')
       return
     await this.#watching(gfid, async watch => {
-      must(await sys.fdatasyncAsync(reader.fd), 'sync a file')
+      const synced = await sys.fdatasyncAsync(reader.fd)
+      if (synced < 0) brick.reportAtNextSync(brick.self.inodes.obtain(gfid))
+      must(synced, 'sync a file')
       const hash = await hashOf(reader, () => watch.changed || stopped())
       if (watch.changed || stopped() || hash === undefined) return
       assert(!this.#isChanging(gfid), 'a file that is changing gets no signature')

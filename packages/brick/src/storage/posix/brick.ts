@@ -76,7 +76,7 @@ export interface InodeState {
   openFds: number
   /** The last write in the inode's queue for worker threads. */
   writing: Promise<unknown> | undefined
-  /** A heal has read data that the disk lacks, and the next fsync must report that. */
+  /** See `reportAtNextSync`. */
   isUnstored: boolean
   /** Whether it is a directory; undefined until the first stat. */
   directory: boolean | undefined
@@ -446,6 +446,12 @@ export class Brick extends Tree {
     }
     this.forgetTimes(inode)
     return 0
+  }
+
+  /** The brick itself has met a failed writeback, which Linux reports to no descriptor that is opened later. */
+  reportAtNextSync(inode: Inode): void {
+    this.state(inode).isUnstored = true
+    this.custody.writebackFailed()
   }
 
   /**
