@@ -31,7 +31,7 @@ import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { makePlan } from './plan.ts'
-import { differences, rootOf, treeOf } from './stored.ts'
+import { differences, heldLocks, rootOf, treeOf } from './stored.ts'
 
 async function twoClients(shape: string, wishes = {}) {
   const rig = await DirectedVolume.start({ ...makePlan(1, { shape }), clients: 2, ...wishes })
@@ -916,4 +916,22 @@ it('takes no xattr of the root from a new brick while the old one is down', asyn
   const { volume } = await cluster.addClient()
   await rig.pass(5000)
   expect(errnoOf(await rig.finish(volume.getxattr('/', 'user.mark')))).toBe(Errno.ENOTCONN)
+})
+
+it('unlocks a name where it was locked, although an earlier subvolume has come back', async () => {
+  const { rig, cluster, one } = await twoClients('distribute', { sets: 2 })
+  const lock = {
+    domain: 'shard',
+    loc: inodeLoc(one.graph.inodes.root),
+    name: 'f',
+    type: EntrylkType.WRLCK,
+  }
+  const entrylk = command => rig.finish(one.top.entrylk(one.ctx, { ...lock, command }))
+  cluster.stopBrick(0, false)
+  await rig.pass(1000)
+  good(await entrylk(EntrylkCommand.LOCK))
+  await cluster.startBrick(0)
+  await rig.pass(5000)
+  await entrylk(EntrylkCommand.UNLOCK)
+  expect(heldLocks(cluster)).toEqual([])
 })

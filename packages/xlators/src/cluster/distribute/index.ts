@@ -46,6 +46,7 @@ import { rename } from './rename.ts'
 import { statfs } from './statfs.ts'
 import { fsync, fsyncdir } from './sync.ts'
 import { Distribution, type Self, worstFailure } from './volume.ts'
+import { UpperNameLocks } from './upper-name-locks.ts'
 import { fremovexattr, fsetxattr, readXattrs, removexattr, setxattr } from './xattrs.ts'
 
 class Distribute implements Xlator {
@@ -53,6 +54,7 @@ class Distribute implements Xlator {
   readonly top: Xlator
   readonly distribution: Distribution
   readonly #volume: Distribution
+  readonly #nameLocks = new UpperNameLocks()
   readonly #migrations: RequestedMigrations
   readonly #transfers: LockTransfers
   readonly #reported: boolean[]
@@ -248,7 +250,10 @@ class Distribute implements Xlator {
   }
 
   entrylk(ctx: Ctx, args: FopArgs['entrylk']): Promise<Reply<'entrylk'>> {
-    return this.#onFile<'entrylk'>(ctx, args.loc.inode, child => child.entrylk(ctx, args))
+    const send = this.#nameLocks.routing(ctx, args.loc.inode, args, child =>
+      child.entrylk(ctx, args),
+    )
+    return this.#onFile<'entrylk'>(ctx, args.loc.inode, send)
   }
 
   lease(ctx: Ctx, args: FopArgs['lease']): Promise<Reply<'lease'>> {
@@ -291,7 +296,10 @@ class Distribute implements Xlator {
   }
 
   fentrylk(ctx: Ctx, args: FopArgs['fentrylk']): Promise<Reply<'fentrylk'>> {
-    return this.#onFd<'fentrylk'>(ctx, args.fd, child => child.fentrylk(ctx, args))
+    const send = this.#nameLocks.routing(ctx, args.fd.inode, args, child =>
+      child.fentrylk(ctx, args),
+    )
+    return this.#onFd<'fentrylk'>(ctx, args.fd, send)
   }
 
   rchecksum(ctx: Ctx, args: FopArgs['rchecksum']): Promise<Reply<'rchecksum'>> {
