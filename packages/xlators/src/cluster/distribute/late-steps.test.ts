@@ -1,6 +1,6 @@
 /** Steps of distribute that take a change back, after another client or a failure has intervened. */
 
-import { chmodSync, existsSync } from 'node:fs'
+import { chmodSync, existsSync, linkSync } from 'node:fs'
 import { Errno, failure, LockCommand, LockType, SetAttr } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -96,4 +96,24 @@ it('hides the marks of a migration that is aborted just after a write', async ()
     if (fop !== 'writev') chmodSync(`${bricks.roots[index]}/f`, 0o644)
   })
   expect(good(await volume.writeFd(fd, 'more')).poststat.mode & 0o7777).toBe(0o644)
+})
+
+it('keeps both names if a link takes the target name during a rename', async () => {
+  const client = await bricks.join(distribute)
+  const { volume } = client
+  good(await volume.lookup('/'))
+  const names = Array.from({ length: 12 }, (_, n) => `/n${n}`)
+  for (const name of names) await volume.write(name, name)
+  const [target, source] = bricks.roots.map(root => names.find(name => existsSync(root + name)))
+  good(await volume.rename(target, source))
+  const [cached, hashed] = bricks.roots
+  client.faultInjector(0).interfere(fop => {
+    if (fop === 'rename') linkSync(cached + source, cached + target)
+  })
+  good(await volume.rename(source, target))
+  expect([cached + source, cached + target, hashed + source].map(existsSync)).toEqual([
+    true,
+    true,
+    true,
+  ])
 })

@@ -131,6 +131,10 @@ class Rename {
     const cleanUp = async (): Promise<unknown> =>
       prepares && removeLinkto(ctx, args.oldloc, targetHashed)
     const finish = async (): Promise<Failure | undefined> => {
+      if (await this.#keepsOldName()) {
+        await cleanUp()
+        return this.#sync(separateTarget(places), args.newloc)
+      }
       const [unsynced] = await Promise.all([
         this.#sync(separateTarget(places), args.newloc),
         targetHashed === sourceCached ? undefined : replaceLinkto(volume, root, args, places),
@@ -160,6 +164,14 @@ class Rename {
     ]
   }
 
+  /** A link takes no lock on its name. If one has just given the source the target name, the brick's rename has done nothing. */
+  async #keepsOldName(): Promise<boolean> {
+    const [volume, , root, { oldloc }, { sourceCached, source }] = this.#parts
+    if ((this.#reply?.stat.nlink ?? 0) <= (source?.nlink ?? 1)) return false
+    const found = await lookupName(volume, root, sourceCached, oldloc)
+    return found.ok && found.stat.gfid === oldloc.gfid
+  }
+
   /** Creates the linkto file of a free target, which needs no atomic replacement. */
   reserveTarget(): Promise<Failure | undefined> {
     const [volume, ctx, , { oldloc, newloc }, { sourceCached, targetHashed, source: owner }] =
@@ -183,15 +195,15 @@ class Rename {
       return failed
     }
     const release = (): Promise<unknown> => removeLinkto(ctx, args.newloc, targetHashed)
+    const dropOldLinkto = async (): Promise<undefined> => {
+      if (!(await this.#keepsOldName())) await removeLinkto(ctx, args.oldloc, sourceHashed)
+    }
     const steps: Step[] = [
       { run: () => this.#sync(targetHashed, args.newloc), cleanUp: release },
       { run: rename },
     ]
     if (sourceHashed !== sourceCached)
-      steps.push(
-        { run: () => this.#sync(sourceCached, args.newloc) },
-        { run: () => removeLinkto(ctx, args.oldloc, sourceHashed).then(() => undefined) },
-      )
+      steps.push({ run: () => this.#sync(sourceCached, args.newloc) }, { run: dropOldLinkto })
     return steps.map(step => ({ ...step, rollBack: NOTHING_CHANGED }))
   }
 
