@@ -49,7 +49,7 @@ it.each([
   expect(new Set(before)).toEqual(new Set([3]))
 })
 
-it('clears no blame when the source cannot be synced', async () => {
+it('needs another heal when the source cannot be synced', async () => {
   const gfid = await blamedFile()
   for (const index of [0, 1])
     healer.faultInjector(index).interfere(fop => (fop === 'fsync' ? failure(Errno.EIO) : undefined))
