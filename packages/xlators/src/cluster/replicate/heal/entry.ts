@@ -67,7 +67,7 @@ class EntryHeal {
   readonly #worker: NameWorker
   /** The first failure. */
   #failed: Unhealed | undefined
-  /** Bricks on which an action failed. */
+  /** The bricks that may still lack a change. */
   #failing: ChildMask = NO_CHILDREN
   #names: EntryNames | undefined
 
@@ -102,10 +102,8 @@ class EntryHeal {
       if (failed?.errno === Errno.ENOTCONN || failed?.errno === Errno.EPERM)
         return unhealed(failed.errno, errnoText(failed.errno))
       // One damaged file must not keep the volume off the new bricks. But without their blame, they would prove it gone.
-      if (failed !== undefined) {
+      if (failed !== undefined)
         this.#fail('an open file', unhealed(failed.errno, errnoText(failed.errno)))
-        this.#failing = this.#job.members
-      }
     }
     this.#worker.begin(replicas)
     const at = this.#sourceOf(replicas)
@@ -158,13 +156,13 @@ class EntryHeal {
   async #locked(action: (at: EntrySource) => Promise<void>): Promise<boolean> {
     const taken = await this.#locks.take([{ lock: this.#whole }], [lookupStep(this.#job)])
     if ('ok' in taken) {
-      this.#failed ??= lockFailed(taken.errno)
+      this.#abort(lockFailed(taken.errno))
       return false
     }
     try {
       const replicas = taken.map(replies => parseReplica(this.#set, replies[0]))
       const missing = this.#obstacle(replicas)
-      if (missing !== undefined) this.#failed ??= missing
+      if (missing !== undefined) this.#abort(missing)
       else await action(this.#sourceOf(replicas))
       return missing === undefined
     } finally {
@@ -209,12 +207,21 @@ class EntryHeal {
     const problem = await this.#worker.perform(plan.name, plan.replicas, action)
     if (problem === undefined) return
     plan.failed = true
-    this.#failing |= only(action.on)
     const text = problem.errno === Errno.ENOSPC ? 'the brick is full' : errnoText(problem.errno)
-    this.#fail(plan.name, unhealed(problem.errno, `${this.#job.brick(action.on)}: ${text}`))
+    this.#fail(
+      plan.name,
+      unhealed(problem.errno, `${this.#job.brick(action.on)}: ${text}`),
+      only(action.on),
+    )
   }
 
-  #fail(name: string, why: Unhealed): void {
+  #abort(why: Unhealed): void {
+    this.#failed ??= why
+    this.#failing = this.#job.members
+  }
+
+  #fail(name: string, why: Unhealed, bricks = this.#job.members): void {
+    this.#failing |= bricks
     if (this.#failed !== undefined && !(why.splitBrain && !this.#failed.splitBrain)) return
     this.#failed = { ...why, reason: `${name}: ${why.reason}` }
   }
@@ -282,7 +289,7 @@ class EntryHeal {
    */
   #healedSinks(at: EntrySource): ChildMask {
     if (this.#failed === undefined) return at.sinks
-    if (this.#failing === NO_CHILDREN || at.source < 0) return NO_CHILDREN
+    if (at.source < 0) return NO_CHILDREN
     return without(at.sinks, this.#failing)
   }
 
