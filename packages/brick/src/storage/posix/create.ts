@@ -26,9 +26,9 @@ import {
   type Reply,
   S_IFDIR,
   S_IFMT,
+  SpecialPid,
   valueBytes,
   type WholeFile,
-  SpecialPid,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { type Brick, type Entry, isRegular, notOpened } from './brick.ts'
