@@ -1,9 +1,9 @@
 /** A copy has equal replicas, even if a blackout follows it, or has left those of its source different. */
 
 import { Errno } from '@ashlar/core'
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { differences } from './stored.ts'
 
@@ -82,8 +82,7 @@ test('a copy over existing data stores the dirty mark, as a write does', async (
   // No journal has committed by itself, and only the first disk has written the data back.
   for (const [index, { disk }] of rig.cluster.bricks.entries()) {
     const dice = { integer: limit => (index === 0 ? limit - 1 : 0), chance: share => share === 1 }
-    const losePower = disk.files.losePower.bind(disk.files, dice)
-    vi.spyOn(disk.files, 'losePower').mockImplementation(losePower)
+    chooseLosses(disk.files, dice)
   }
   await blackout(rig)
   expect(differences(rig.cluster)).toEqual([])

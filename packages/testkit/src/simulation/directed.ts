@@ -11,6 +11,17 @@ import type { Plan } from './plan.ts'
 /** Longer than a ping timeout, a reconnect and a sweep of the self-heal daemon. */
 const SETTLE_MS = 90_000
 
+type Files = SimulatedCluster['bricks'][number]['disk']['files']
+type Dice = Parameters<Files['losePower']>[0]
+
+/** With these dice, a disk loses everything that it has not synced. */
+export const LOSE_ALL: Dice = { integer: () => 0, chance: () => false }
+
+/** Lets `dice` instead of the seed decide what each power failure of this disk loses. */
+export function chooseLosses(files: Files, dice: Dice): void {
+  files.losePower = files.losePower.bind(files, dice)
+}
+
 export class DirectedVolume {
   readonly cluster: SimulatedCluster
 

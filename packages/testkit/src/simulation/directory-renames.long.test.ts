@@ -3,7 +3,7 @@
 import { entryLoc, Errno, inodeLoc, LockHandle } from '@ashlar/core'
 import { expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
@@ -130,8 +130,7 @@ it.each(
     good(await rig.finish(call === 'rename' ? volume.rename('/p', '/q') : volume.rmdir('/q')))
     if (call === 'mkdir') await fill('/q')
     await rig.pass(100)
-    const losePower = files.losePower.bind(files, { integer: () => 0, chance: () => false })
-    vi.spyOn(files, 'losePower').mockImplementation(losePower)
+    chooseLosses(files, LOSE_ALL)
     cluster.stopBrick(index, true)
     await cluster.startBrick(index)
     const reader = (await cluster.addClient()).volume

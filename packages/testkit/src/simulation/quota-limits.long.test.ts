@@ -2,8 +2,8 @@
 
 import { Errno } from '@ashlar/core'
 import { withRootLimit } from '@ashlar/glusterd/volumes'
-import { expect, it, vi } from 'vitest'
-import { DirectedVolume } from './directed.ts'
+import { expect, it } from 'vitest'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { makePlan } from './plan.ts'
 
 it('keeps a limit that was raised just before a blackout', async () => {
@@ -21,11 +21,7 @@ it('keeps a limit that was raised just before a blackout', async () => {
   cluster.publish(withRootLimit(cluster.definition, 2 ** 30))
   await rig.pass(100)
   for (const [index, { disk }] of cluster.bricks.entries()) {
-    const losePower = disk.files.losePower.bind(disk.files, {
-      integer: () => 0,
-      chance: () => false,
-    })
-    vi.spyOn(disk.files, 'losePower').mockImplementation(losePower)
+    chooseLosses(disk.files, LOSE_ALL)
     cluster.stopBrick(index, true)
   }
   for (const brick of cluster.bricks) await cluster.startBrick(brick)
