@@ -1,3 +1,3 @@
 /** The version that every Ashlar program prints. */
 
-export const VERSION = '0.4.0'
+export const VERSION = '0.5.0'

@@ -1,7 +1,7 @@
 module ManageIQ
   module Providers
     module Ashlar
-      VERSION = "0.4.0".freeze
+      VERSION = "0.5.0".freeze
     end
   end
 end
