@@ -78,3 +78,17 @@ it('blames a good replica that cannot be synced', async () => {
   expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'healed' })
   expect(against(1 - source)).toEqual([false, false, false])
 })
+
+it('trusts no copy from a source that cannot be synced, while another good replica can', async () => {
+  const gfid = await blamedFile()
+  // The kernel has evicted the pages that this brick could not write back.
+  await bricks.overwrite(0, '/f', 'old')
+  healer.faultInjector(0).interfere(fop => (fop === 'fsync' ? failure(Errno.EIO) : undefined))
+  healer
+    .faultInjector(1)
+    .interfere(fop => (/readv|rchecksum/.test(fop) ? failure(Errno.EIO) : undefined))
+  expect((await healInode(bareSet(), gfid)).kind).toBe('failed')
+  for (const index of [0, 1]) healer.faultInjector(index).interfere(undefined)
+  expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'healed' })
+  expect(await bricks.contents('/f')).toEqual(['new', 'new', 'new'])
+})
