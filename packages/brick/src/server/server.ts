@@ -57,6 +57,7 @@ import { DiskQueue } from './disk-queue.ts'
 import { FilesShare } from './fd-table.ts'
 import { Fence } from './fence.ts'
 import { HostMatcher } from './host-matcher.ts'
+import type { DropoutQuery } from './liveness/dropouts.ts'
 import { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
 import { hasLeftForGood, Retention, type Shares } from './retention.ts'
@@ -337,8 +338,8 @@ export class Server implements Xlator {
     for (const { session } of this.#clients.values()) yield servedClient(session)
   }
 
-  dropouts(): Dropout[] {
-    return this.#liveness.dropouts.recent()
+  dropouts(query: DropoutQuery): Dropout[] {
+    return this.#liveness.dropouts.query(query)
   }
 
   activity({ ms }: { ms: number }): Promise<ActivitySample> {

@@ -7,6 +7,7 @@ import type { IncomingCall } from '@ashlar/transport'
 import { type CompoundStep, compoundProgram } from '@ashlar/wire'
 import type { ActivitySample } from './activity.ts'
 import type { Brick } from './brick.ts'
+import type { DropoutQuery } from './liveness/dropouts.ts'
 import type { Session } from './session.ts'
 
 /** Open files of a client by their numbers, as they are now. */
@@ -61,7 +62,7 @@ export interface PendingCall {
 export interface ServerControl {
   servedClients(): Iterable<ServedClient>
   pendingCalls(): Iterable<PendingCall>
-  dropouts(): Dropout[]
+  dropouts(query: DropoutQuery): Dropout[]
   /** Resolves after `ms`. */
   activity(request: { ms: number }): Promise<ActivitySample>
 }

@@ -388,7 +388,7 @@ it('takes a brick back ever more slowly, reports it, and recalls it when the set
     await pass(70_000)
   }
   expect(absences).toEqual([0, 5, 10])
-  expect(cluster.brick(1).process.graph.xlator('gv0-server').control.dropouts()).toMatchObject([
+  expect(cluster.brick(1).process.graph.xlator('gv0-server').control.dropouts({})).toMatchObject([
     { brick: 'gv0-client-0', drops: 3 },
   ])
   await dropOut()

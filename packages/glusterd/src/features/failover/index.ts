@@ -2,6 +2,7 @@
 
 import type { HealthProblem } from '@ashlar/contract'
 import type { Dropout } from '@ashlar/core'
+import { lastReset } from '../../model/volume/brick-versions.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import { type Brick, brickName, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { callBrick } from '../../system/brick-call.ts'
@@ -11,7 +12,6 @@ import { brickId } from '../inventory/brick-id.ts'
 import { replaceCommand } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
-import { Inheritance } from './inheritance.ts'
 
 const POLL_MS = 10_000
 const REPLY_MS = 2000
@@ -31,7 +31,6 @@ export function failoverFeature(
 ): Feature {
   /** By brick id. */
   let known = new Map<string, Dropped>()
-  const inheritance = new Inheritance()
   const poll = new Periodic(context.pool.env, 'reading the dropped bricks', POLL_MS, async () => {
     const { pool } = context
     const sets = pool.state
@@ -41,10 +40,10 @@ export function failoverFeature(
     const reports = await Promise.all(
       sets.map(({ volume, set }) => reportsIn(context, volume, set)),
     )
-    const own = inheritance.without(reports.flat())
     // Only the leader of a brick's witnesses reports it, so that the pool has each event once.
     const found = new Map(
-      own
+      reports
+        .flat()
         .filter(({ drops, witnesses }) => drops > 0 && pool.leads(witnesses))
         .map(each => [brickId(each.volume, each.brick), each]),
     )
@@ -78,9 +77,12 @@ async function reportsIn(
   const running = set.filter(
     ({ peer, path }) => peer === pool.state.serverId && portmap.port(path) !== undefined,
   )
+  const directories = Object.fromEntries(
+    set.map(brick => [brick.id, `${brick.peer} ${lastReset(brick)} ${brick.path}`]),
+  )
   const replies = await Promise.all(
     running.map(brick =>
-      callBrick(pool.env, bricks.spec(volume, brick), { kind: 'dropouts' }, REPLY_MS),
+      callBrick(pool.env, bricks.spec(volume, brick), { kind: 'dropouts', directories }, REPLY_MS),
     ),
   )
   const reports = replies
