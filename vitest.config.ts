@@ -85,8 +85,11 @@ const modelFs: Plugin = {
 }
 
 // Node parses these certificates at every start, which can add a third to the cost of a command.
-// Only long tests connect to a registry.
-const env = { NODE_EXTRA_CA_CERTS: '' }
+// The test kit's `registryEnv` restores them for npm.
+const env = {
+  NODE_EXTRA_CA_CERTS: '',
+  ASHLAR_REGISTRY_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
+}
 // Longer than the test kit's WAIT_MS, whose error names the condition that was not met.
 const withDaemons = { testTimeout: 300_000, hookTimeout: 300_000 }
 // Unit tests start no daemons, and many wait for timers.
@@ -198,6 +201,7 @@ export default defineConfig({
           isolate: process.env['ASHLAR_LISTING'] !== '1',
           maxWorkers: LONG_WORKERS,
           ...withDaemons,
+          env,
           sequence: { groupOrder: 2 },
         },
       },

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { Machine, machineObstacle, succeed } from '@ashlar/testkit'
+import { Machine, machineObstacle, registryEnv, succeed } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -44,7 +44,7 @@ let gitUrl: string
 function npm(cwd: string, ...args: string[]): Promise<string> {
   const inherited = /^npm_(config_(local_prefix|loglevel)|package_.*|lifecycle_.*|command)$/
   const env = Object.fromEntries(
-    Object.entries(process.env).filter(([key]) => !inherited.test(key)),
+    Object.entries(registryEnv()).filter(([key]) => !inherited.test(key)),
   )
   const flags = ['--no-audit', '--no-fund', '--prefer-offline']
   return succeed('npm', [...args, ...flags], { cwd, env, timeoutMs: INSTALL_MS_MAX })

@@ -24,6 +24,15 @@ export function releaseObstacle(commit = FORMAT_2): string | undefined {
   return status === 0 ? undefined : `the checkout lacks commit ${commit}`
 }
 
+/** The environment of a program that connects to the npm registry. Tests run other programs without the extra certificates. */
+export function registryEnv(): NodeJS.ProcessEnv {
+  const certificates = process.env['ASHLAR_REGISTRY_CA_CERTS']
+  return {
+    ...process.env,
+    ...(certificates !== undefined && { NODE_EXTRA_CA_CERTS: certificates }),
+  }
+}
+
 /** Returns the built checkout. Needs the npm registry. */
 export function buildRelease(commit = FORMAT_2): Promise<string> {
   return build(commit, homeOf(commit), 'npm ci --no-fund --no-audit')
@@ -48,6 +57,9 @@ async function build(commit: string, home: string, steps: string): Promise<strin
   if (existsSync(stamp)) return home
   mkdirSync(home, { recursive: true })
   const script = `git -C "$1" archive ${commit} | tar -x -C "$2"; cd "$2"; ${steps}; touch "$3"`
-  await succeed('bash', ['-ec', script, 'bash', CHECKOUT, home, stamp], { timeoutMs: BUILD_MS_MAX })
+  await succeed('bash', ['-ec', script, 'bash', CHECKOUT, home, stamp], {
+    env: registryEnv(),
+    timeoutMs: BUILD_MS_MAX,
+  })
   return home
 }
