@@ -56,7 +56,9 @@ async function build(commit: string, home: string, steps: string): Promise<strin
   const stamp = join(home, 'built')
   if (existsSync(stamp)) return home
   mkdirSync(home, { recursive: true })
-  const script = `git -C "$1" archive ${commit} | tar -x -C "$2"; cd "$2"; ${steps}; touch "$3"`
+  // Concurrent tests may need the same release.
+  const script = `exec 9< "$2"; flock 9; [ ! -e "$3" ] || exit 0
+    git -C "$1" archive ${commit} | tar -x -C "$2"; cd "$2"; ${steps}; touch "$3"`
   await succeed('bash', ['-ec', script, 'bash', CHECKOUT, home, stamp], {
     env: registryEnv(),
     timeoutMs: BUILD_MS_MAX,
