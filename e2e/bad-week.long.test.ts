@@ -121,9 +121,8 @@ describe.skipIf((diskPoolSkipReason() ?? mailSkipReason()) !== undefined)('a bad
       )
       await mailed(/Critical: The file system .* full/)
       await operator.problem(/Deleting 2 of them frees 200\.\d MiB/)
-      expect((await one.gluster('pool health')).match(/^(Critical|Warning):/gm)).toEqual([
-        'Critical:',
-      ])
+      const health = await one.gluster('pool health')
+      expect(health.match(/^(Critical|Warning):/gm), health).toEqual(['Critical:'])
       const { snapshots } = await one.get<SnapshotSpace>('/volumes/gv0/snapshot-space')
       expect(snapshots.map(({ freedBytes }) => Math.round(freedBytes! / MiB))).toEqual([0, 0, 200])
       expect(await one.gluster('snapshot status volume gv0')).toMatch(

@@ -350,7 +350,7 @@ export function unsupported(volume: Volume): HealthProblem[] {
   ]
 }
 
-/** `obstacle` is a brick's outage or a split-brain that the heal waits for. A sweep cannot help until then. */
+/** `obstacle` is a brick's outage, a full brick or a split-brain that the heal waits for. A sweep cannot help until then. */
 export function healPending(
   volume: Volume,
   entries: number,
@@ -361,7 +361,9 @@ export function healPending(
   const common = { code: 'HEAL_PENDING', severity: 'warning', volume: volume.name } as const
   if (enabled && obstacle !== undefined) {
     const outlook =
-      obstacle.code === 'SPLIT_BRAIN' ? '' : ' A brick that is down is healed when it returns.'
+      obstacle.code === 'SPLIT_BRAIN' || obstacle.code === 'BRICK_FULL'
+        ? ''
+        : ' A brick that is down is healed when it returns.'
     const reason = `${waiting}.${outlook}`
     return causedBy(obstacle, { ...common, reason, remedy: obstacle.remedy })
   }

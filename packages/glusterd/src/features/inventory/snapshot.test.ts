@@ -231,6 +231,15 @@ test('a heal is not offered while every set with entries has a brick down', () =
   expect(pending([0, 3])?.action).toBeUndefined()
 })
 
+test('a heal that waits for space is a consequence of the full brick', () => {
+  const causes = usedBytes =>
+    groupByCause(
+      snapshotOf(volumeOn('abc', { replica: 3 }), { usedBytes, pendingHeals: 1 }).problems,
+    ).map(({ cause }) => cause.code)
+  expect(causes(95)).toEqual(['BRICK_FILLING', 'HEAL_PENDING'])
+  expect(causes(99)).toEqual(['BRICK_FULL'])
+})
+
 test('the bricks of a stopped volume are counted apart', () => {
   const { pool, servers } = snapshotOf({ ...volumeOn('aab'), status: 'stopped' })
   expect(pool.counts).toMatchObject({ bricks: 3, bricksOnline: 0, bricksStopped: 3 })

@@ -62,12 +62,12 @@ export function volumeEntry(
   )
   const splitBrains = sum(sets.map(set => Math.max(...set.bricks.map(splitBrainsOf(survey)))))
   const split = splitBrains > 0 ? problem.splitBrain(volume, splitBrains) : undefined
-  // A heal cannot help if every entry is in split-brain.
-  const obstacle = healObstacle(sets) ?? (pendingHeals === splitBrains ? split : undefined)
   const retention = retentionOf(volume)
   const ofSpace = sets.flatMap(set =>
     spaceProblems(volume, set.bricks, survey).map(each => ({ ...each, subject: set.name })),
   )
+  // A heal cannot help if every entry is in split-brain.
+  const obstacle = healObstacle(sets, ofSpace) ?? (pendingHeals === splitBrains ? split : undefined)
   return {
     id: volume.id,
     name: volume.name,
@@ -224,12 +224,16 @@ function setProblems(
   return [{ ...whole, unavailable }, ...all]
 }
 
-/** The problem of a brick that is down, if every set with pending heals has such a brick. */
-function healObstacle(sets: readonly InventorySet[]): HealthProblem | undefined {
-  const outages = sets
+/** The problem of a brick that is down or full, if every set with pending heals has such a brick. */
+function healObstacle(
+  sets: readonly InventorySet[],
+  ofSpace: readonly HealthProblem[],
+): HealthProblem | undefined {
+  const full = ofSpace.filter(({ code }) => code === 'BRICK_FULL')
+  const obstacles = sets
     .filter(({ bricks }) => bricks.some(({ pendingHeals }) => (pendingHeals ?? 0) > 0))
-    .map(set => problemsOf(set).find(isOutage))
-  return outages.includes(undefined) ? undefined : outages[0]
+    .map(set => problemsOf(set).find(isOutage) ?? full.find(({ subject }) => subject === set.name))
+  return obstacles.includes(undefined) ? undefined : obstacles[0]
 }
 
 function setName(volume: Volume, index: number): string {
