@@ -5,7 +5,8 @@ import { Machine } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { type Kind, obstacle, PROGRAMS } from './servers.ts'
 
-const ALL_MS_MAX = 400_000
+/** Hundreds of programs start in turn, beside other tests. The limit of each line detects a hang. */
+const ALL_MS_MAX = 1_200_000
 const LINE_SECONDS_MAX = 30
 const MARK = '=== '
 
