@@ -1,4 +1,5 @@
 // A client of one kind writes to open files while the other kind migrates them.
+import { until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { obstacle, Site, VOLUME } from './servers.ts'
 
@@ -18,19 +19,23 @@ for pair in pairs: write(pair, b'last', 0)
 `
 
 describe.skipIf(obstacle !== undefined)("GlusterFS's rebalance", () => {
-  test('loses no acknowledged write', { timeout: 180_000 }, async () => {
+  test('loses no acknowledged write', async () => {
     await using site = await Site.start('glusterfs', 1)
     await site.mount('ours', '/mnt/ours')
     await site.in('/', 'mkdir /run/expected')
-    const writing = site.machine.succeed('python3', ['-c', WRITER])
-    const within = (condition: string) =>
-      site.in('/', `timeout 60 bash -c 'until ${condition}; do sleep 0.2; done'`)
+    const writing = site.machine.succeed('python3', ['-c', WRITER], { timeoutMs: 2 * WAIT_MS })
+    const within = (condition: string) => until(condition, WAIT_MS, () => site.in('/', condition))
     await within('test -e /run/ready')
     await site.gluster(`volume add-brick ${VOLUME} server1:/data/brick2 server1:/data/brick3 force`)
     // A directory reaches the new bricks once the client has loaded the new graph.
     await within('mktemp -d -p /mnt/ours && ls /data/brick3 | grep -q tmp')
     await site.gluster(`volume rebalance ${VOLUME} start force`)
-    await within(`/usr/sbin/gluster volume rebalance ${VOLUME} status | grep -q completed`)
+    await expect
+      .poll(() => site.gluster(`volume rebalance ${VOLUME} status`), {
+        timeout: WAIT_MS,
+        interval: 1000,
+      })
+      .toContain('completed')
     await site.in('/', 'touch /run/stop')
     await writing
 
