@@ -1,6 +1,6 @@
 /** How the long tests are divided, resumed and counted, and which of them CI runs. */
 
-import { execSync } from 'node:child_process'
+import { execSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { expect, onTestFinished, test } from 'vitest'
@@ -124,4 +124,14 @@ test('a test counts once: as failed or passed if it ran, and otherwise as skippe
   add('does not load', 'failed')
   expect(tally.summary).toBe('2 passed, 2 failed, 1 skipped')
   expect(tally.slowest(1)).toEqual([{ file: 'a', seconds: 2 }])
+})
+
+test("a part has its own process group, and gets the runner's signal", () => {
+  const part = `[ $(ps -o pgid= $$) = $$ ] || exit
+    trap 'echo stopped; exit' TERM; kill $PPID; for _ in {1..60}; do sleep 1; done`
+  const runner = `import { runTests } from '${new URL('../scripts/run-vitest.mjs', import.meta.url).href}'
+    await runTests(['bash', '-c', process.argv[1]], { detached: true })`
+  const options = { encoding: 'utf8', env: { ...process.env, TMPDIR: scratch() } } as const
+  const result = spawnSync(process.execPath, ['--input-type=module', '-e', runner, part], options)
+  expect(result).toMatchObject({ signal: 'SIGTERM', stdout: 'stopped\n' })
 })

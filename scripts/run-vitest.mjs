@@ -9,8 +9,16 @@ import { fileURLToPath } from 'node:url'
 export const ROOT = fileURLToPath(new URL('..', import.meta.url))
 export const VITEST = join(ROOT, 'node_modules/.bin/vitest')
 
+/** The terminal's signals do not reach a detached child. */
+const detachedGroups = new Set()
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+  process.once(signal, () => {
+    for (const group of detachedGroups) process.kill(-group, signal)
+    process.kill(process.pid, signal)
+  })
+
 /** `flag` is the one that names the JSON file. */
-async function runForJson([command, ...args], flag, { env, output = 'inherit' }) {
+async function runForJson([command, ...args], flag, { env, output = 'inherit', detached = false }) {
   const directory = mkdtempSync(join(tmpdir(), 'ashlar-tests-'))
   const file = join(directory, 'results.json')
   try {
@@ -18,8 +26,11 @@ async function runForJson([command, ...args], flag, { env, output = 'inherit' })
       cwd: ROOT,
       env: { ...process.env, ASHLAR_COMPILED: '1', ...env },
       stdio: ['ignore', output, output],
+      detached,
     })
+    if (detached) child.once('spawn', () => detachedGroups.add(child.pid))
     const [status] = await once(child, 'exit')
+    detachedGroups.delete(child.pid)
     const json = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined
     return { succeeded: status === 0 && json !== undefined, json }
   } finally {

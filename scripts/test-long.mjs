@@ -50,7 +50,9 @@ async function runPart(part, log, whole) {
     const narrowed = quick.length > 0 ? withoutTests(part, quick) : part
     const command = [VITEST, ...vitestArguments(narrowed), '--reporter=verbose', '--no-color']
     const env = { ASHLAR_LONG: whole ? '1' : 'cases' }
-    return verdictOf(narrowed, await runTests(command, { env, output }))
+    // Linux gives each detached process, and so each daemon, an equal share of the processors.
+    // Otherwise the commands of all parts together would get one share.
+    return verdictOf(narrowed, await runTests(command, { env, output, detached: true }))
   } finally {
     closeSync(output)
   }
