@@ -128,8 +128,9 @@ test('a test counts once: as failed or passed if it ran, and otherwise as skippe
 
 test("a part has its own process group, and gets the runner's signal", () => {
   const part = `[ $(ps -o pgid= $$) = $$ ] || exit
-    trap 'echo stopped; exit' TERM; kill $PPID; for _ in {1..60}; do sleep 1; done`
+    trap 'echo stopped; exit' TERM; kill -USR2 $PPID; for _ in {1..60}; do sleep 1; done`
   const runner = `import { runTests } from '${new URL('../scripts/run-vitest.mjs', import.meta.url).href}'
+    process.on('SIGUSR2', () => process.kill(process.pid))
     await runTests(['bash', '-c', process.argv[1]], { detached: true })`
   const options = { encoding: 'utf8', env: { ...process.env, TMPDIR: scratch() } } as const
   const result = spawnSync(process.execPath, ['--input-type=module', '-e', runner, part], options)

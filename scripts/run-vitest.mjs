@@ -9,13 +9,17 @@ import { fileURLToPath } from 'node:url'
 export const ROOT = fileURLToPath(new URL('..', import.meta.url))
 export const VITEST = join(ROOT, 'node_modules/.bin/vitest')
 
-/** The terminal's signals do not reach a detached child. */
-const detachedGroups = new Set()
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
-  process.once(signal, () => {
-    for (const group of detachedGroups) process.kill(-group, signal)
-    process.kill(process.pid, signal)
-  })
+/** The terminal's signals do not reach a detached child. This process still ends by the signal. */
+function forwardSignals(child) {
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
+    const forward = () => {
+      process.kill(-child.pid, signal)
+      if (process.listenerCount(signal) === 0) process.kill(process.pid, signal)
+    }
+    process.once(signal, forward)
+    child.once('close', () => process.off(signal, forward))
+  }
+}
 
 /** `flag` is the one that names the JSON file. */
 async function runForJson([command, ...args], flag, { env, output = 'inherit', detached = false }) {
@@ -28,9 +32,8 @@ async function runForJson([command, ...args], flag, { env, output = 'inherit', d
       stdio: ['ignore', output, output],
       detached,
     })
-    if (detached) child.once('spawn', () => detachedGroups.add(child.pid))
+    if (detached) forwardSignals(child)
     const [status] = await once(child, 'exit')
-    detachedGroups.delete(child.pid)
     const json = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : undefined
     return { succeeded: status === 0 && json !== undefined, json }
   } finally {
