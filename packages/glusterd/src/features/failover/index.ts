@@ -77,9 +77,7 @@ async function reportsIn(
   const running = set.filter(
     ({ peer, path }) => peer === pool.state.serverId && portmap.port(path) !== undefined,
   )
-  const directories = Object.fromEntries(
-    set.map(brick => [brick.id, `${brick.peer} ${lastReset(brick)} ${brick.path}`]),
-  )
+  const directories = Object.fromEntries(set.map(brick => [brick.id, directoryOf(brick)]))
   const replies = await Promise.all(
     running.map(brick =>
       callBrick(pool.env, bricks.spec(volume, brick), { kind: 'dropouts', directories }, REPLY_MS),
@@ -98,6 +96,11 @@ async function reportsIn(
     brick,
     witnesses: set.filter(each => each !== brick),
   }))
+}
+
+/** Unlike the brick's id, this text changes when the brick is replaced or reset. */
+export function directoryOf(brick: Brick): string {
+  return `${brick.peer} ${lastReset(brick)} ${brick.path}`
 }
 
 function problemOf({ volume, brick, drops, latencyMs, setLatencyMs }: Dropped): HealthProblem {
