@@ -51,6 +51,7 @@ test('CI gives fault tests 15 minutes, also after slow steps', () => {
 
 test('a very slow CI run ends in time, and keeps the upgrade and the torture test', () => {
   expect(share(1100).end).toBeLessThanOrEqual(1680)
+  expect(share(1380).end).toBeLessThanOrEqual(1700)
   expect(share(5000).parts).toEqual([UPGRADE, TORTURE])
 })
 

@@ -1,4 +1,4 @@
-/** The fault tests of every CI run: fixed steps, and two short seeds of the torture test. */
+/** CI's first fault tests: fixed steps, and two short seeds of the torture test. */
 
 import { torture, tortureSkipReason } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'

@@ -8,11 +8,12 @@ const RUN_SECONDS_MAX = 1680
 
 export const [UPGRADE, TORTURE] = namedParts([
   'e2e/short-upgrade.long.test.ts (last release)',
-  'e2e/torture.long',
+  'e2e/torture.long.test.ts (rest)',
 ])
 
 /** Faults of glusterd, mounts and real disks, which the simulator lacks. */
 const FAULT_PARTS = namedParts([
+  'e2e/torture.long.test.ts (seed 12)',
   'e2e/pool-faults.long.test.ts (server quorum',
   'e2e/pool-crashes',
   'e2e/power-stripes',

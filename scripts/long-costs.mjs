@@ -89,7 +89,7 @@ export const LONG_COSTS = {
   'e2e/shares.long.test.ts': { 'an SMB share': 60, 'an NFS share': 80, rest: 60 },
   'e2e/system-packages.long.test.ts': 'it bootstraps Debian',
   'e2e/torture-shares.long.test.ts': 200,
-  'e2e/torture.long.test.ts': 320,
+  'e2e/torture.long.test.ts': { 'seed 12': 90, rest: 230 },
   'e2e/units.long.test.ts': 5,
   'e2e/upgrade.long.test.ts': 'it builds an early release from the git history',
   'e2e/withdrawal.long.test.ts': 180,
