@@ -6,13 +6,8 @@
 import {
   type Ctx,
   delay,
-  entryLoc,
   Errno,
-  type Gfid,
-  gfidText,
-  type Inode,
   inodeLoc,
-  internalFop,
   isGone,
   type Loc,
   type LookupReply,
@@ -23,16 +18,10 @@ import { markedPhase, OPEN_FD_COUNT } from '@ashlar/formats'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
-import {
-  isLinkto,
-  type LinktoRequest,
-  linktoTarget,
-  makeLinkto,
-  removeStaleLinkto,
-} from './linkto.ts'
+import { isLinkto, linktoTarget, makeLinkto, removeStaleLinkto, replaceLinkto } from './linkto.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
 import { isDurablyGone } from './name-sync.ts'
-import { type Distribution, internalCtx, newInodeLoc, NO_TIMES } from './volume.ts'
+import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /** A subvolume's entry for the name. */
 export interface Found {
@@ -189,31 +178,4 @@ export async function repairLinkto(
 
 function isUnused({ xdata }: LookupReply): boolean {
   return (xdata?.getNumber(OPEN_FD_COUNT) ?? 0) === 0
-}
-
-/** Atomic, unless the old linkto file has the same gfid, or a GlusterFS brick could block the rename. */
-async function replaceLinkto(
-  volume: Distribution,
-  ctx: Ctx,
-  request: LinktoRequest,
-  old: Gfid,
-): Promise<void> {
-  const { gfid, on } = request
-  const newloc = newInodeLoc(request.loc)
-  if (old === gfid || !on.capabilities().removesLockedFiles) {
-    await removeStaleLinkto(ctx, newloc, on)
-    await makeLinkto(volume, ctx, request)
-    return
-  }
-  const oldloc = entryLoc(
-    newloc.parent as Inode,
-    `.linkto-${gfidText(gfid)}`,
-    volume.self.inodes.obtain(gfid),
-  )
-  if ((await makeLinkto(volume, ctx, { ...request, loc: oldloc })) !== undefined) return
-  const moved = await on.rename(
-    { ...internalCtx(ctx), time: NO_TIMES },
-    { oldloc, newloc, xdata: internalFop() },
-  )
-  if (!moved.ok) await removeStaleLinkto(ctx, oldloc, on)
 }

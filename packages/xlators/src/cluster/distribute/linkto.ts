@@ -8,9 +8,11 @@ import {
   Dict,
   type DirentPlus,
   EMPTY_IATT,
+  entryLoc,
   Errno,
   type Failure,
   type Gfid,
+  gfidText,
   hasLinktoMode,
   type Iatt,
   internalFop,
@@ -25,7 +27,14 @@ import {
   type Subvolume,
   UNLINK_GFID,
 } from '@ashlar/core'
-import { type Distribution, internalCtx, namelessLoc, NO_TIMES, ownTimesOnly } from './volume.ts'
+import {
+  type Distribution,
+  internalCtx,
+  namelessLoc,
+  newInodeLoc,
+  NO_TIMES,
+  ownTimesOnly,
+} from './volume.ts'
 
 /** The size requested for the xattr in a lookup. */
 export const LINKTO_BYTES_MAX = 256
@@ -53,7 +62,7 @@ export interface LinktoRequest {
   readonly on: Subvolume
   /** Subvolume with the data. */
   readonly to: Subvolume
-  /** Replaces another file's linkto file of that name. The name is briefly missing. */
+  /** Replaces another file's linkto file of that name. */
   readonly force?: boolean
   readonly owner?: { uid: number; gid: number }
 }
@@ -94,12 +103,42 @@ export async function makeLinkto(
   if (!isLinkto(volume, there.stat, there.xdata)) return reply
   if (there.stat.gfid === request.gfid) return undefined
   if (request.force !== true) return reply
-  // GlusterFS's `force-replace` cannot be used: its server rejects a name that it has cached before
-  // posix can replace it (server-resolve.c), and its brick loses the name if it has another linkto
-  // file with that gfid.
-  await removeLinkto(ctx, taken, request.on)
-  const again = await make()
-  return again.ok ? undefined : again
+  return replaceLinkto(volume, ctx, request, there.stat.gfid)
+}
+
+/**
+ * Replaces the linkto file of `old`. No lookup finds a name that its hashed subvolume lacks, whereas
+ * a wrong linkto file there starts a search. So that one stays until its successor is renamed over it,
+ * unless both have the same gfid, or a GlusterFS brick could block the rename.
+ */
+export async function replaceLinkto(
+  volume: Distribution,
+  ctx: Ctx,
+  request: LinktoRequest,
+  old: Gfid,
+): Promise<Failure | undefined> {
+  const { gfid, on } = request
+  const newloc = newInodeLoc(request.loc)
+  const { parent, name } = newloc
+  const make = (loc: Loc) => makeLinkto(volume, ctx, { ...request, loc, force: false })
+  const isHashed = parent !== undefined && on === volume.hashedChild(parent, name)
+  if (!isHashed || old === gfid || !on.capabilities().removesLockedFiles) {
+    // GlusterFS's `force-replace` cannot be used: its server rejects a name that it has cached before
+    // posix can replace it (server-resolve.c), and its brick loses the name if it has another linkto
+    // file with that gfid.
+    await (request.force === true ? removeLinkto : removeStaleLinkto)(ctx, newloc, on)
+    return make(request.loc)
+  }
+  const oldloc = entryLoc(parent, `.linkto-${gfidText(gfid)}`, volume.self.inodes.obtain(gfid))
+  const failed = await make(oldloc)
+  if (failed !== undefined) return failed
+  const moved = await on.rename(
+    { ...internalCtx(ctx), time: NO_TIMES },
+    { oldloc, newloc, xdata: internalFop() },
+  )
+  if (moved.ok) return undefined
+  await removeStaleLinkto(ctx, oldloc, on)
+  return moved
 }
 
 /** Sets the owner of a linkto file. A failure matters only in sticky directories. */

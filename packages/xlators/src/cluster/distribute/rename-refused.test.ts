@@ -9,6 +9,7 @@ import {
   failure,
   layered,
   MODIFYING_FOPS,
+  NO_CAPABILITIES,
   wrapFops,
   type Xlator,
 } from '@ashlar/core'
@@ -31,12 +32,16 @@ let home: string
 let volume: TestVolume
 /** Names that a subvolume neither lets go nor gives to another file: `brick-0/name`. */
 const refusing = new Set<string>()
+/** Names whose linkto file no subvolume can create. */
+const uncreatable = new Set<string>()
 /** Subvolumes that do what they are asked, and whose answers to renames and removals are lost. */
 const mute = new Set<string>()
 /** True: further names are made, and the answers are lost. */
 let muteLinks = false
 /** What is told instead of those to renames. */
 let lost: Errno = Errno.ENOTCONN
+
+let capabilities = NO_CAPABILITIES
 
 /** The changes and syncs that the bricks still get before the client is cut off. */
 let stepsLeft = Number.POSITIVE_INFINITY
@@ -54,7 +59,11 @@ const stubborn = defineXlator({
   create: self =>
     layered(
       {
-        mknod: self.child.mknod,
+        capabilities: () => capabilities,
+        mknod: async (ctx, args) =>
+          uncreatable.has(args.loc.name) && places(args.loc.name).linkto.length === 0
+            ? failure(Errno.EIO)
+            : self.child.mknod(ctx, args),
         fsyncdir: self.child.fsyncdir,
         unlink: async (ctx, args) => {
           const linkto = args.xdata?.has('unlink-only-if-dht-linkto-file') === true
@@ -98,6 +107,8 @@ end-volume`,
 })
 afterEach(async () => {
   refusing.clear()
+  uncreatable.clear()
+  capabilities = NO_CAPABILITIES
   mute.clear()
   stepsLeft = Number.POSITIVE_INFINITY
   muteLinks = false
@@ -182,6 +193,18 @@ it('change nothing: a file whose old name stays', async () => {
     const third = BRICKS - target.data - target.hashed
     await refused(await fileOn(third), target, third)
   }
+})
+
+it('keep the file reachable when its hashed subvolume can neither rename nor create the linkto file', async () => {
+  const [target] = await movedFiles()
+  const source = await fileOn(target.data)
+  refusing.add(`brick-${target.hashed}/${target.name}`)
+  uncreatable.add(target.name)
+  capabilities = { ...NO_CAPABILITIES, removesLockedFiles: true }
+  good(await volume.rename(`/${source}`, `/${target.name}`))
+  expect(places(target.name)).toEqual({ data: [target.data], linkto: [target.hashed] })
+  good(await volume.lookup(await volume.free(`/${target.name}`)))
+  expect(await volume.read(`/${target.name}`)).toBe('new')
 })
 
 it('fail with both names on the file when the new link cannot be rolled back', async () => {

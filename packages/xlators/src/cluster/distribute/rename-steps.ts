@@ -137,7 +137,7 @@ class Rename {
       }
       const [unsynced] = await Promise.all([
         this.#sync(separateTarget(places), args.newloc),
-        targetHashed === sourceCached ? undefined : replaceLinkto(volume, root, args, places),
+        targetHashed === sourceCached ? undefined : redirectTarget(volume, root, args, places),
         sourceHashed === targetHashed ? undefined : dropSourceLinkto(ctx, args, places),
       ])
       return unsynced
@@ -364,7 +364,7 @@ async function moveLinkto(
     path: args.newloc.path,
     errno: moved.errno,
   })
-  // The name is missing for a moment, which must not condemn the marked target.
+  // The name can be missing for a moment, which must not condemn the marked target.
   if (!(await marks.keepTarget())) return moved
   const failed = await forceLinkto(volume, ctx, renamedLoc(args), places)
   return failed === undefined ? undefined : moved
@@ -397,9 +397,9 @@ function separateTarget({
 
 /**
  * Replaces the target's linkto file atomically, by renaming one of the old name over it. Other
- * clients would otherwise briefly get ENOENT.
+ * clients would otherwise briefly get ENOENT. After a failure the next lookup replaces it.
  */
-async function replaceLinkto(
+async function redirectTarget(
   volume: Distribution,
   root: Ctx,
   args: RenameArgs,
