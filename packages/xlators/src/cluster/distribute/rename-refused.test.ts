@@ -207,6 +207,22 @@ it('keep the file reachable when its hashed subvolume can neither rename nor cre
   expect(await volume.read(`/${target.name}`)).toBe('new')
 })
 
+it('restore the linkto file later that their rollback could not create', async () => {
+  const [target] = await movedFiles()
+  const source = await fileOn(target.hashed)
+  const old = await volume.read(`/${target.name}`)
+  refusing.add(`brick-${target.data}/${target.name}`)
+  uncreatable.add(target.name)
+  expect(errnoOf(await volume.rename(`/${source}`, `/${target.name}`))).toBe(Errno.ENOTCONN)
+  refusing.clear()
+  uncreatable.clear()
+  await expect
+    .poll(() => places(target.name), { timeout: 10_000 })
+    .toEqual({ data: [target.data], linkto: [target.hashed] })
+  await expect.poll(() => volume.read(`/${target.name}`)).toBe(old)
+  expect(await volume.read(`/${source}`)).toBe('new')
+})
+
 it('fail with both names on the file when the new link cannot be rolled back', async () => {
   for (const target of (await movedFiles()).slice(0, 4)) {
     const third = BRICKS - target.data - target.hashed

@@ -25,8 +25,7 @@ export async function rollBackRename(
   const { oldloc, newloc } = args
   const back = await places.sourceCached.rename(root, renameBack(args))
   report(volume, oldloc.path, back)
-  if (back.ok) await restoreTargetLinkto(volume, root, newloc, places)
-  return back.ok
+  return back.ok && restoreTargetLinkto(volume, root, newloc, places)
 }
 
 /**
@@ -56,19 +55,22 @@ export async function rollBackLink(
 
 /**
  * Restores the target's linkto file on its hashed subvolume, or removes it if the name was free.
+ * Returns false if the target may lack it.
  */
 async function restoreTargetLinkto(
   volume: Distribution,
   root: Ctx,
   newloc: RenameArgs['newloc'],
   { targetCached, targetHashed, target }: Places,
-): Promise<void> {
+): Promise<boolean> {
   if (targetCached === undefined || target === undefined) {
     await removeLinkto(root, newloc, targetHashed)
-    return
+    return true
   }
   const link = { loc: newInodeLoc(newloc), gfid: target.gfid, on: targetHashed, to: targetCached }
-  report(volume, newloc.path, await makeLinkto(volume, root, { ...link, force: true }))
+  const failed = await makeLinkto(volume, root, { ...link, force: true })
+  report(volume, newloc.path, failed)
+  return failed === undefined
 }
 
 function report(
