@@ -228,6 +228,22 @@ it.each([0, 1])(
   },
 )
 
+it('leaves a striped file no shorter than a truncate that a power failure partly undoes', async () => {
+  for (let seed = 1; seed <= 4; seed++) {
+    const stripe = { count: 2, coalesce: true }
+    const { rig, cluster, one, other } = await twoClients('stripe', { seed, sets: 2, stripe })
+    await rig.finish(one.write('/f', 'old'))
+    const fd = await rig.finish(one.open('/f'))
+    good(await rig.finish(one.writeFd(fd, 'end', 5000)))
+    for (const { disk } of cluster.bricks) disk.files.syncAll()
+    good(await rig.finish(one.top.ftruncate(one.ctx, { fd, offset: 1500 })))
+    cluster.stopBrick(1, true)
+    await cluster.startBrick(1)
+    await rig.pass()
+    expect((await rig.finish(other.stat('/f'))).size).toBe(1500)
+  }
+})
+
 it('fails a mkdir of an existing name with EEXIST, although one replica is full', async () => {
   const { rig, cluster, one, other } = await twoClients('replica-3')
   const loc = await rig.finish(one.free('/d'))

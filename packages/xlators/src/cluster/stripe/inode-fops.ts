@@ -21,7 +21,14 @@ import {
 } from '@ashlar/core'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { mergeChanges, mergeStats } from './attributes.ts'
-import { explain, onPieces, pathlessLoc, stripedFile } from './fan-out.ts'
+import {
+  explain,
+  onPieces,
+  pathlessLoc,
+  statFile,
+  type StripedFile,
+  stripedFile,
+} from './fan-out.ts'
 import { toPiece } from './geometry.ts'
 import { withEnd, withPermissions } from './locks.ts'
 import { isPieceXattr } from './piece-xattrs.ts'
@@ -105,10 +112,36 @@ export async function truncate(
     const first = last < 0 ? undefined : await change(last)
     if (first?.ok === false)
       return explain(file, first, last === pieces.primary ? first : undefined)
+    const unsynced = first && (await syncNewEnd(file, last, size))
+    if (unsynced !== undefined) return unsynced
     const replies = await onPieces(file, (_, index) => (index === last && first) || change(index))
     return 'ok' in replies ? replies : mergeChanges(pieces, replies)
   })
   return reply.ok || isLocked ? reply : explain(file, reply)
+}
+
+/**
+ * Syncs the piece `last`, unless no other reaches beyond `size`. Otherwise a power failure could undo
+ * its length after the others were cut, and leave the file shorter than both sizes.
+ */
+async function syncNewEnd(
+  file: StripedFile,
+  last: number,
+  size: number,
+): Promise<Failure | undefined> {
+  const { set, ctx, loc, pieces } = file
+  const fd = set.self.anonymousFd(loc.inode, OpenFlag.RDONLY)
+  try {
+    const whole = await statFile(file, fd)
+    if (!('ok' in whole) && whole.size <= size) return undefined
+    const failed = await set.self.graph.lostWrites.syncInternally(fd, () =>
+      (pieces.children[last] as Subvolume).fsync(ctx, { fd, datasync: true }),
+    )
+    // A deleted file may be reachable only through its open fds.
+    return failed !== undefined && isAbsent(failed) ? undefined : failed
+  } finally {
+    fd.unref()
+  }
 }
 
 /** For O_TRUNC. */
