@@ -28,7 +28,7 @@ import { acquire } from './held-locks.ts'
 import { removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
-import { repairName } from './lookup.ts'
+import { confirmCommitHash, repairName } from './lookup.ts'
 import { releaseWithTimeout } from './lock-timeout.ts'
 import { isDurablyGone } from './name-sync.ts'
 import { tidyParents } from './remove-directory.ts'
@@ -82,7 +82,10 @@ async function unlinkFrom(
   const xdata = (args.xdata?.clone() ?? new Dict())
     .setUint(UNLINK_NO_LINKTO, 1)
     .setUint(RETURN_REMOVED_IATT, 1)
-  if (hashed === undefined || hashed === cached) {
+  if (isSpecial(loc)) await confirmCommitHash(volume, ctx, cached)
+  // A running migration would create its copy after this unlink.
+  const mayMigrate = mayHaveCopy(volume, loc)
+  if (hashed === undefined || (hashed === cached && !mayMigrate)) {
     // Disperse ignores UNLINK_NO_LINKTO. Without a rename's linkto file, the name would look free to a create.
     if (
       !cached.capabilities().conditionalUnlink &&
@@ -92,7 +95,7 @@ async function unlinkFrom(
       xdata.setGfid(UNLINK_GFID, loc.gfid)
     return cached.unlink(ctx, { ...args, xdata })
   }
-  if ([cached, hashed].every(child => child.capabilities().conditionalUnlink)) {
+  if (!mayMigrate && [cached, hashed].every(child => child.capabilities().conditionalUnlink)) {
     const reply = await unlinkLast(volume, ctx, { ...args, xdata }, cached, hashed)
     if (reply.ok || reply.errno !== Errno.EMLINK) return reply
   }
@@ -113,7 +116,7 @@ async function unlinkFrom(
       return failure(Errno.ENOENT)
     const guarded = locks.guard(ctx)
     const reply = await cached.unlink(guarded, { ...args, xdata })
-    if (reply.ok && (await isDurablyGone(volume, ctx, cached, loc)))
+    if (reply.ok && hashed !== cached && (await isDurablyGone(volume, ctx, cached, loc)))
       await removeLinkto(guarded, loc, hashed)
     return reply
   } finally {
@@ -157,10 +160,18 @@ function wasCopying(xdata: Dict | undefined): boolean {
   return removed !== undefined && markedPhase(removed) === 'copying'
 }
 
-/** A special file has no migration marks, so any can have a copy until rebalance has settled its directory. */
-export function mayHaveCopy(volume: Distribution, { inode, parent }: Loc): boolean {
+export function isSpecial({ inode }: Loc): boolean {
+  return inode.linked && inode.type !== S_IFREG
+}
+
+/**
+ * A special file has no migration marks, so any can have a copy until rebalance has settled its
+ * directory. Call `confirmCommitHash` first.
+ */
+export function mayHaveCopy(volume: Distribution, loc: Loc): boolean {
   const { volumeCommitHash, states } = volume
-  if (volumeCommitHash === 0 || !inode.linked || inode.type === S_IFREG) return false
+  if (volumeCommitHash === 0 || !isSpecial(loc)) return false
+  const { parent } = loc
   return parent === undefined || states.get(parent)?.layout?.commitHash !== volumeCommitHash
 }
 

@@ -26,7 +26,7 @@ import { syncUnsettledLayout } from './layout-sync.ts'
 import { removeStaleLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks, namespaceOrder } from './locks.ts'
-import { lookup, refreshLayout } from './lookup.ts'
+import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
 import { releaseWithTimeout } from './lock-timeout.ts'
 import {
   type Places,
@@ -38,7 +38,7 @@ import {
 } from './rename-check.ts'
 import { renameDirectory } from './rename-directory.ts'
 import { tidy } from './directory-rename.ts'
-import { mayHaveCopy, unlinkCopies } from './remove-file.ts'
+import { isSpecial, mayHaveCopy, unlinkCopies } from './remove-file.ts'
 import { renameLocked } from './rename-steps.ts'
 import type { Distribution } from './volume.ts'
 
@@ -197,6 +197,7 @@ async function renameWithCopies(
   ...parameters: Parameters<typeof renameLocked>
 ): Promise<Reply<'rename'>> {
   const [volume, ctx, { oldloc, newloc }, { sourceCached, targetCached }] = parameters
+  if ([oldloc, newloc].some(isSpecial)) await confirmCommitHash(volume, ctx, sourceCached)
   // The target's copy could be in the way of the source's new link.
   if (targetCached !== undefined && mayHaveCopy(volume, newloc))
     await unlinkCopies(volume, ctx, newloc, targetCached)
