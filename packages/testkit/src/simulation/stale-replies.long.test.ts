@@ -10,6 +10,9 @@ import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
 
+/** GFS3_OP_READLINK. */
+const READLINK = 2
+
 async function twoClients(shape: string, wishes = {}) {
   const plan = { ...makePlan(1, { shape }), clients: 2, options: {}, volumeOptions: {}, ...wishes }
   const rig = await DirectedVolume.start(plan)
@@ -53,23 +56,51 @@ it('reads a hole in front of a write that write-behind has acknowledged', async 
   expect(good(await rig.finish(read)).data).toEqual(Buffer.alloc(100))
 })
 
+/** Starts a rebalance that must move a symbolic link. `other` has looked it up before. */
+async function migratingSymlink() {
+  const { rig, cluster, one, other } = await twoClients('distribute', { sets: 2 })
+  const has = (index: number, name: string) => rootOf(cluster.brick(index)).child(name)?.isSymlink
+  good(await rig.finish(one.symlink('/s', 'target')))
+  await rig.finish(one.write('/f', 'file'))
+  const source = has(0, 's') ? 0 : 1
+  let name = 's'
+  for (let count = 0; !rootOf(cluster.brick(1 - source)).entries.has(name); count++)
+    good(await rig.finish(one.rename(`/${name}`, `/${(name = `s${count}`)}`)))
+  const loc = await rig.finish(other.present(`/${name}`))
+  const volfile = rebalanceVolfile(cluster.definition)
+  const daemon = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+  await rig.pass(1000)
+  const shares = [{ subvolume: source, part: 0, parts: 1 }]
+  const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
+  void rebalancerOf(daemon.process.graph, job).run()
+  return { rig, cluster, other, daemon, has, source, name, loc }
+}
+
+it.each(['with', 'without'])(
+  'keeps no copy of a migrating symbolic link after an unlink %s the migration lock',
+  async how => {
+    const { rig, cluster, other, daemon, has, source, name, loc } = await migratingSymlink()
+    const { timeline, network } = cluster
+    let isRead = false
+    network.filter = (from, _, bytes) => {
+      isRead ||= from === daemon.name && bytes.length > 28 && bytes.readUInt32BE(24) === READLINK
+      return true
+    }
+    expect(await timeline.run(timeline.now + 60_000, () => isRead)).toBe(true)
+    daemon.pausedUntil = timeline.now + 300
+    await rig.pass(50)
+    const on = how === 'with' ? other.top : other.graph.xlator(cluster.childName(source))
+    good(await rig.finish(on.unlink(other.ctx, { loc, xflags: 0 })))
+    if (how === 'without') await rig.pass(5000)
+    const isBack = () => has(0, name) === true || has(1, name) === true
+    expect(await timeline.run(timeline.now + 5000, isBack)).toBe(false)
+  },
+)
+
 it.each(['unlink', 'rename', 'replacement'])(
   'shows no symbolic link after its %s, although an interrupted migration has left two',
   async change => {
-    const { rig, cluster, one, other } = await twoClients('distribute', { sets: 2 })
-    const has = (index: number, name: string) => rootOf(cluster.brick(index)).child(name)?.isSymlink
-    good(await rig.finish(one.symlink('/s', 'target')))
-    await rig.finish(one.write('/f', 'file'))
-    const source = has(0, 's') ? 0 : 1
-    let name = 's'
-    for (let count = 0; !rootOf(cluster.brick(1 - source)).entries.has(name); count++)
-      good(await rig.finish(one.rename(`/${name}`, `/${(name = `s${count}`)}`)))
-    const volfile = rebalanceVolfile(cluster.definition)
-    const daemon = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
-    await rig.pass(1000)
-    const shares = [{ subvolume: source, part: 0, parts: 1 }]
-    const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
-    void rebalancerOf(daemon.process.graph, job).run()
+    const { rig, cluster, other, daemon, has, source, name } = await migratingSymlink()
     await cluster.timeline.run(cluster.timeline.now + 60_000, () => has(1 - source, name) === true)
     cluster.stopClient(daemon, true)
     await rig.pass(5000)

@@ -20,7 +20,19 @@ export async function migrateSpecial(
   names: readonly [Loc, ...Loc[]],
   stat: Iatt,
 ): Promise<number> {
-  const { volume, source, destination } = move
+  try {
+    await copy(move, names, stat)
+  } finally {
+    move.requireStable()
+    // GlusterFS's clients unlink without the migration lock, which can also be why the copy has failed.
+    await dropDeletedNames(move, names)
+  }
+  for (const name of names) await removeName(move, move.source, name)
+  return stat.size
+}
+
+async function copy(move: Move, names: readonly [Loc, ...Loc[]], stat: Iatt): Promise<void> {
+  const { volume, destination } = move
   let exists = false
   // The linkto files have the gfid too, and are regular files.
   for (const name of names) {
@@ -43,11 +55,6 @@ export async function migrateSpecial(
   await setAttributes(move, destination, stat, TIMES)
   // Such a file cannot be opened for an fsync, and that of its directory need not store its attributes.
   for (const name of names) await syncBricks(move, destination, parentLoc(name))
-  move.requireStable()
-  // A client unlinks a file's last name without taking the migration lock.
-  await dropDeletedNames(move, names)
-  for (const name of names) await removeName(move, source, name)
-  return stat.size
 }
 
 async function create(move: Move, loc: Loc, stat: Iatt): Promise<void> {
