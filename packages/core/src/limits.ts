@@ -46,6 +46,8 @@ export const LIMITS = {
   undoFileRecords: 8192,
   /** New entries in a generation of the record for first locks. Once one has been dropped early, all count as new. */
   recentEntries: 16_384,
+  /** Directories with a new blame that an fsync on btrfs stores one by one. Beyond this, it syncs the whole brick. */
+  blamingDirectories: 64,
   /** Records of changes that a brick keeps open. */
   openRecords: 64,
   /** A brick or a stripe first limits a longer read to the file's size, and then allocates memory for it. */

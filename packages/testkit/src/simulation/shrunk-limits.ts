@@ -33,6 +33,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     mirrorVerifiedObjects: [1, 3],
     undoRecordBytes: [2 * cell, 4 * cell],
     undoFileRecords: [2, 8],
+    blamingDirectories: [0, 1],
     recentEntries: [1, 3],
     openRecords: [1, 2],
     uncheckedReadBytes: [0, 4 * cell],

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { differences, treeOf } from './stored.ts'
 
@@ -25,6 +25,39 @@ it.each([13, 21])('heals a name that btrfs has stored with its file alone, seed 
   await rig.pass()
   expect(differences(cluster)).toEqual([])
 })
+
+it.each([64, 0])(
+  'keeps a synced file on btrfs beside a brick that has missed it, with room for %i directories',
+  async blamingDirectories => {
+    const plan = { ...REPLICA, fileSystem: 'btrfs', limits: { blamingDirectories } } as const
+    const rig = await DirectedVolume.start(plan)
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    cluster.stopClient(cluster.healer, true)
+    await rig.finish(volume.mkdir('/d'))
+    await rig.pass(5000)
+    for (const { disk } of cluster.bricks) disk.files.syncAll()
+    cluster.stopBrick(0, false)
+    await rig.pass(200)
+    const { fd } = await rig.finish(volume.create('/d/f'))
+    good(await rig.finish(volume.writeFd(fd, 'synced', 0)))
+    good(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false })))
+    chooseLosses(cluster.brick(2).disk.files, LOSE_ALL)
+    cluster.stopBrick(2, true)
+    await cluster.startBrick(0)
+    await rig.pass(6000)
+    await rig.finish(volume.write('/d/later', 'text'))
+    cluster.stopBrick(1, false)
+    await cluster.startBrick(2)
+    await cluster.startHealer()
+    await rig.pass()
+    expect(treeOf(cluster.brick(2)).has('/d/f')).toBe(true)
+    await cluster.startBrick(1)
+    await rig.pass()
+    expect(await rig.finish(rig.client(1).volume.read('/d/f'))).toBe('synced')
+    expect(differences(cluster)).toEqual([])
+  },
+)
 
 it('keeps the shards of a deleted file that only one brick still has open', async () => {
   const volumeOptions = { 'features.shard': 'on' }

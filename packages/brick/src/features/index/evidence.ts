@@ -29,7 +29,8 @@ import {
   valueBytes,
   type XlatorSelf,
 } from '@ashlar/core'
-import { decodeCounters, isReplicateDomain, peersIn } from '@ashlar/formats'
+import { ChangeKind, decodeCounters, isReplicateDomain, peersIn } from '@ashlar/formats'
+import type { BlamingDirectories } from './blaming-directories.ts'
 import { countersIn } from './held-marks.ts'
 import type { History } from './history.ts'
 import type { CounterRole } from './watch-list.ts'
@@ -61,6 +62,8 @@ export interface EvidenceDeps {
   readonly syncIndex: (directory?: Inode) => Promise<number>
   /** Syncs the list of directories with unsynced names, if it has grown. */
   readonly syncNames: () => Promise<number> | undefined
+  /** Only btrfs needs it. */
+  readonly blaming: BlamingDirectories | undefined
 }
 
 /** How long overwritten data can be in the cache while the file's dirty mark is not on the disk. */
@@ -74,7 +77,7 @@ export class Evidence {
   readonly #counters: ContextKey<Progress>
   /** True while an inode's dirty mark may not be on the disk; undefined if it has had none. */
   readonly #marked: ContextKey<boolean>
-  /** Of the heal index and the held history. */
+  /** Of the heal index, the held history and the blaming directories. */
   readonly #lists = new Progress()
   readonly #syncing = new Mutex()
   readonly #overwritten = new Set<Inode>()
@@ -124,6 +127,8 @@ export class Evidence {
       if (!healer) this.#history.add(inode.gfid)
       if (role === 'dirty') continue
       const amounts = role === 'mark' ? countersIn(added, key) : decodeCounters(added.getBytes(key))
+      if (role === 'blame' && isFirstEntryBlame(key, added, stored))
+        this.#deps.blaming?.add(inode.gfid)
       if (amounts.some(amount => amount < 0)) {
         if (healer) this.#history.returned(key)
       } else if (healer) this.#lists.changes += 1
@@ -236,11 +241,19 @@ export class Evidence {
     return this.#syncing.run(async () => {
       if (this.#lists.covers(wanted)) return 0
       const { changes } = this.#lists
-      const result = (await this.#history.sync()) || (await this.#deps.syncIndex())
+      const result =
+        (await this.#history.sync()) ||
+        (await this.#deps.syncIndex()) ||
+        (this.#deps.blaming === undefined ? 0 : await this.#deps.blaming.sync())
       if (result === 0) this.#lists.synced(changes)
       return result
     })
   }
+}
+
+function isFirstEntryBlame(key: string, added: Dict, stored: Dict): boolean {
+  const amount = decodeCounters(added.getBytes(key))[ChangeKind.ENTRY]
+  return amount > 0 && decodeCounters(stored.getBytes(key))[ChangeKind.ENTRY] === amount
 }
 
 /** A heal syncs its own changes, and blames no brick that is down. */

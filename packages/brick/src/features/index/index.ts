@@ -50,6 +50,7 @@ import * as sys from '@ashlar/sys'
 import { BrickServices, type LocalStorage } from '../../services.ts'
 import { CHANGED_KEPT_MS, RecentChanges, UNSYNCED_KEPT_MS } from './recent-changes.ts'
 import { parseClearLocks } from '../locks/clear-locks.ts'
+import { BlamingDirectories } from './blaming-directories.ts'
 import { ChangeRecords } from './changed/index.ts'
 import { ChangingFiles } from './changing-files.ts'
 import { changesAttributes, ChangingNames } from './changing-names.ts'
@@ -189,6 +190,9 @@ class Index implements Xlator {
       roleOf: key => this.#watch.roleOf(key),
       syncIndex: directory => this.#store.sync(directory),
       syncNames: () => this.#store.syncNames(),
+      blaming: sys.isOnBtrfs(brick.root)
+        ? new BlamingDirectories(this.#self, () => brick.syncAll())
+        : undefined,
     }
     const records = (this.#records = new ChangeRecords({
       self: this.#self,

@@ -14,7 +14,7 @@ import { History } from './history.ts'
 import type { HistoryDirectory } from './history-directory.ts'
 import { type BehindFlag, Standing } from './standing.ts'
 
-export interface PowerSafetyDeps extends Pick<EvidenceDeps, 'roleOf' | 'syncIndex' | 'syncNames'> {
+export interface PowerSafetyDeps extends Omit<EvidenceDeps, 'history'> {
   readonly self: Omit<XlatorSelf, 'options'>
   readonly medium: HistoryDirectory
   readonly flag: BehindFlag
