@@ -11,6 +11,8 @@ export const CLIENT_TOKEN = 'ashlar-client-token'
 export const KEEPS_STATE = 'ashlar-keeps-state'
 /** The only key of a further SETVOLUME, with a `ClientNotice`. */
 export const CLIENT_NOTICE = 'ashlar-client-notice'
+/** The only key of a further SETVOLUME: the token and the id of a connection that the brick must end, with a space between them. */
+export const ABANDONED_CONNECTION = 'ashlar-abandoned-connection'
 
 export const ClientNotice = {
   /** The client has reopened its files and reclaimed its locks. */

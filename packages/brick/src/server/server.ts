@@ -18,6 +18,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import {
+  ABANDONED_CONNECTION,
   ANNOUNCED_GENERATION,
   ANNOUNCED_GROWTH,
   BEHIND,
@@ -417,6 +418,12 @@ export class Server implements Xlator {
       call.reply({ ret: 0, errno: 0, dict: undefined })
       return
     }
+    const abandoned = dict?.size === 1 ? dict.getString(ABANDONED_CONNECTION) : undefined
+    if (admitted !== undefined && abandoned !== undefined) {
+      this.#endAbandoned(abandoned)
+      call.reply({ ret: 0, errno: 0, dict: undefined })
+      return
+    }
     if (dict === undefined || connection.session !== undefined) {
       call.reply({ ret: -1, errno: Errno.EINVAL, dict: undefined })
       return
@@ -481,6 +488,16 @@ export class Server implements Xlator {
     if (notice !== ClientNotice.RECOVERED || token === undefined) return
     this.#retention.release(token)
     this.#records.recovered(token)
+  }
+
+  /** Only a connection's own process knows its token. */
+  #endAbandoned(notice: string): void {
+    const [token = ''] = notice.split(' ', 1)
+    const client = this.#clients.get(notice.slice(token.length + 1))
+    if (client?.session.token !== token || client.session.closed) return
+    client.session.notice = ClientNotice.RETURNING
+    this.#cleanUp(client)
+    client.session.connection.close('the client has abandoned the connection')
   }
 
   /** The late requests of a connection that the client has dropped must not run after those of its next. */

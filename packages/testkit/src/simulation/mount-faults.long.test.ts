@@ -314,3 +314,21 @@ test('a write reaches the renamed file although the kernel has not repeated a re
   await rig.finish(local.write(fd, DATA, 0).then(() => local.fsync(fd)))
   expect(rootOf(cluster.brick(0)).child('new').content.cached.bytes()).toHaveLength(DATA.length)
 })
+
+test("a late write of the old graph does not overwrite the new graph's", async () => {
+  const { rig, cluster, client, local, remote, fd } = await start({
+    timeouts: { 'ping-timeout': '5' },
+  })
+  const release = cluster.network.hold(client.name, cluster.brick(0).name)
+  const failed = outcomeOf(local.write(fd, Buffer.from('late'), 0).then(() => local.fsync(fd)))
+  await rig.pass(100)
+  cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
+  await rig.finish(cluster.update(client))
+  expect(await rig.finish(failed)).toBe(Errno.ENOTCONN)
+  const next = await rig.finish(local.open('/f', RDWR))
+  await rig.finish(outcomeOf(local.fsync(next)))
+  await rig.finish(local.write(next, DATA, 0).then(() => local.fsync(next)))
+  release()
+  await rig.pass(5000)
+  expect(await rig.finish(remote.read(fd, 100, 0))).toEqual(DATA)
+})

@@ -9,6 +9,7 @@ import {
 } from '@ashlar/core'
 import { CLIENT_NOTICE, ClientNotice, KEEPS_STATE } from '@ashlar/formats'
 import { endingOf } from '@ashlar/transport'
+import { AbandonedConnections } from './abandoned-connections.ts'
 import type { ClientOptions } from './options.ts'
 
 const TOKEN_BYTES = 16
@@ -26,6 +27,7 @@ export class ClientState implements LockLink {
   /** The brick's `server.tcp-user-timeout`. */
   #timeoutMs = 0
   #noticedAt = Number.POSITIVE_INFINITY
+  #ended: ReturnType<AbandonedConnections['admitted']> | undefined
 
   /** `send` casts a further SETVOLUME. */
   constructor(self: XlatorSelf<ClientOptions>, send: (dict: Dict) => void) {
@@ -61,14 +63,19 @@ export class ClientState implements LockLink {
   /** Call before this client closes the connection. */
   closing({ forGood }: { forGood: boolean }): void {
     this.#notify(forGood ? ClientNotice.LEAVING : ClientNotice.RETURNING)
+    this.#ended?.({ isAbandoned: !forGood })
   }
 
-  /** `reply` is that of SETVOLUME. */
-  admitted(reply: Dict | undefined): void {
+  /** `reply` is that of SETVOLUME, and `id` the connection's. */
+  admitted(reply: Dict | undefined, id: string): void {
     const seconds = reply?.getNumber(KEEPS_STATE)
     this.#isAdmitted = true
     this.keepsState = seconds !== undefined
     this.#timeoutMs = (seconds ?? DEFAULT_KEEPALIVE.unacknowledged) * 1000
+    const { token } = this
+    if (!this.keepsState || token === undefined) return
+    const { graph, name } = this.#self
+    this.#ended = AbandonedConnections.of(graph.process, name).admitted(token, id, this.#send)
   }
 
   up(): void {
@@ -84,6 +91,7 @@ export class ClientState implements LockLink {
     this.#isAdmitted = false
     // Otherwise the brick notices at its timeout, which a last retransmission can start again.
     const isKnown = endingOf(reason) === 'closed-by-peer'
+    this.#ended?.({ isAbandoned: !isKnown })
     this.#noticedAt = this.#self.env.clock.monotonic() + (isKnown ? 0 : 2 * this.#timeoutMs)
   }
 

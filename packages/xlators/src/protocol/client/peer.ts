@@ -451,7 +451,7 @@ export class Peer {
     }
     this.#capabilities = capabilitiesOf(answer.dict, serves)
     this.#batches = serves(batchProgram)
-    this.state.admitted(answer.dict)
+    this.state.admitted(answer.dict, dict.getString('process-uuid') as string)
     this.cache.admitted(answer.dict)
     this.hasGrowth(answer.dict?.getNumber(ANNOUNCED_GROWTH) ?? 0)
     const childUp = answer.dict?.getNumber('child_up') ?? 1
