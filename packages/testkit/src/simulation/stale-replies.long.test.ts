@@ -141,3 +141,27 @@ it.each([
     expect([errnoOf(reply), (await rig.finish(one.stat('/g'))).size]).toEqual([errno, 3])
   },
 )
+
+it.each(['setattr', 'link'])(
+  'returns the current size from a %s during which the only current replica dies',
+  async fop => {
+    const { rig, cluster, one } = await twoClients('arbiter')
+    cluster.stopClient(cluster.healer, true)
+    await rig.finish(one.write('/f', 'old'))
+    await rig.pass(5000)
+    cluster.stopBrick(0, false)
+    await rig.finish(one.write('/f', 'longer'))
+    await rig.pass(5000)
+    await cluster.startBrick(0)
+    await rig.pass(10_000)
+    const [loc, newloc] = [await rig.finish(one.loc('/f')), await rig.finish(one.free('/g'))]
+    const stat = await rig.finish(one.stat('/f'))
+    const args = { loc, stat, valid: SetAttr.MODE, oldloc: loc, newloc }
+    const pending = one.graph.xlator('gv0-replicate-0')[fop](one.ctx, args)
+    cluster.stopBrick(1, false)
+    await rig.pass(5000)
+    await cluster.startBrick(1)
+    const reply = good(await rig.finish(pending))
+    expect((reply.poststat ?? reply.stat).size).toBe('longer'.length)
+  },
+)

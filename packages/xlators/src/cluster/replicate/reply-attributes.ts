@@ -6,6 +6,7 @@
 import { type Ctx, type Failure, Fd, type Iatt, Inode, type StatReply } from '@ashlar/core'
 import { type ChildMask, first, indices, NO_CHILDREN, without } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
+import { staleSizes } from '../shared/failover/stale-sizes.ts'
 import { failuresIn, succeeded, worstOf } from '../shared/replies.ts'
 import type { InodeState } from './inode-state.ts'
 import type { ReplicaSet } from './replica-set.ts'
@@ -40,7 +41,10 @@ export function joinAttributes(
   stat.size = longest.size
   stat.blocks = longest.blocks
   // The good replica may be down. With size 0 a program would see an empty file instead of EIO.
-  if (sized === NO_CHILDREN && holders !== dataBricks) stat.size ||= 1
+  if (sized === NO_CHILDREN && holders !== dataBricks) {
+    stat.size ||= 1
+    staleSizes.add(stat)
+  }
   return stat
 }
 

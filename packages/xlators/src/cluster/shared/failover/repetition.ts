@@ -1,6 +1,7 @@
 /** Decides whether a failed change may run again, from its outcome and the table of fops. */
 
 import {
+  type Ctx,
   type Dict,
   EntrylkCommand,
   Errno,
@@ -29,8 +30,14 @@ export interface Args {
   readonly xdata?: Dict | undefined
 }
 export type AnyReply =
-  | { readonly ok: true; readonly stat?: Iatt; readonly replies?: readonly AnyReply[] }
+  | {
+      readonly ok: true
+      readonly stat?: Iatt
+      readonly poststat?: Iatt
+      readonly replies?: readonly AnyReply[]
+    }
   | Failure
+export type AnyFop = (ctx: Ctx, args: Args) => Promise<AnyReply>
 
 /** The only compound that runs as a whole is a write with its setattr. */
 export function kindOf(fop: FopName): FopKind {

@@ -9,9 +9,11 @@ import {
   FOP_NAMES,
   type FopArgs,
   type FopName,
+  type Fops,
   type Gfid,
   isIdempotent,
   type Layer,
+  type Loc,
   NULL_GFID,
   OpenFlag,
   UNLINKED_LOOKUP,
@@ -22,10 +24,17 @@ import type { ChildSet } from '../child-set.ts'
 import { NO_QUORUM } from '../replies.ts'
 import { lookUpEntry } from './entry-lookup.ts'
 import type { Failover, Use } from './index.ts'
-import { type AnyReply, type Args, isRepeatable, kindOf, withOutcome } from './repetition.ts'
+import {
+  type AnyFop,
+  type AnyReply,
+  type Args,
+  isRepeatable,
+  kindOf,
+  withOutcome,
+} from './repetition.ts'
+import { SIZED_CHANGES, withCurrentSize } from './stale-sizes.ts'
 
 type EntryOnly = NonNullable<Ctx['entryOnly']>
-type AnyFop = (ctx: Ctx, args: Args) => Promise<AnyReply>
 
 /** One run of a fop. */
 interface Attempt {
@@ -231,10 +240,18 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
   }
 
   const waiting = FOP_NAMES.filter(fop => kindOf(fop) !== 'internal')
-  return inner => ({
-    ...wrapFops<Args, AnyReply>(inner, waiting, (call, fop) =>
+  return inner => {
+    const fops = wrapFops<Args, AnyReply>(inner, waiting, (call, fop) =>
       kindOf(fop) === 'read' ? reading(fop, call) : changing(fop, call),
-    ),
-    ...wrapFops<Args, AnyReply>(inner, ['compound'], compounding),
-  })
+    ) as Fops
+    const stat: AnyFop = (ctx, { fd, loc, oldloc }) =>
+      fd === undefined ? fops.stat(ctx, { loc: (loc ?? oldloc) as Loc }) : fops.fstat(ctx, { fd })
+    return {
+      ...fops,
+      ...wrapFops<Args, AnyReply>(fops, SIZED_CHANGES, call =>
+        withCurrentSize(call, stat, failover),
+      ),
+      ...wrapFops<Args, AnyReply>(inner, ['compound'], compounding),
+    }
+  }
 }
