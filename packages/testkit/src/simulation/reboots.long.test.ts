@@ -469,3 +469,27 @@ it("does not confirm a stale brick's entry whose name is reused during its heal"
   good(await rig.finish(volume.mkdir('/p')))
   expect(errnoOf(await rig.finish(looking))).toBe(Errno.ESTALE)
 })
+
+it('counts the loss of a file whose directory is healed during the count', async () => {
+  const rig = await DirectedVolume.start({ ...REPLICA, setSize: 2 })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(volume.write('/f', 'text'))
+  const [root, file] = await rig.finish(Promise.all([volume.loc('/'), volume.loc('/f')]))
+  const idle = withOptions(cluster.definition, { 'cluster.self-heal-daemon': 'off' })
+  const { process } = await cluster.addDaemon('glfsheal', healVolfile(idle))
+  await rig.pass(3000)
+  const blame = async (loc, kind, amount) => {
+    const key = `trusted.afr.${cluster.childName(0)}`
+    const dict = new Dict().setBytes(key, encodeCounters(countersOf(kind, amount)))
+    const source = volume.graph.xlator(cluster.childName(1))
+    good(await rig.finish(source.xattrop(volume.ctx, { loc, op: Xattrop.ADD_ARRAY, dict })))
+  }
+  await blame(root, ChangeKind.ENTRY, 1)
+  const counting = healersOf(process.graph)[0].soleSourcesAmong([cluster.childName(1)], 5000)
+  await rig.pass(100)
+  await blame(file, ChangeKind.DATA, 1)
+  await blame(root, ChangeKind.ENTRY, -1)
+  expect(await rig.finish(counting)).toMatchObject({ count: 1, isComplete: true })
+})

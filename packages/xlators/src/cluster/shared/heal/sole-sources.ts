@@ -68,14 +68,7 @@ export async function countLosses(
     })
     return mayHaveIt && (!rules.areSources(replies, rest) || losesDeletedFile(set, replies, rest))
   })
-  const { needed, isComplete } = await search(set, searched, isNeeded, limitMs)
-  for (const ms of RECHECK_PAUSES_MS) {
-    if (needed.size === 0 || needed.size > RECHECKED_MAX) break
-    await delay(set.env.clock, ms)
-    await forEachConcurrently([...needed], PARALLEL_LOOKUPS, async gfid => {
-      if (!(await isNeeded(gfid))) needed.delete(gfid)
-    })
-  }
+  const { needed, isComplete } = await search(set, searched, isNeeded, limitMs, RECHECK_PAUSES_MS)
   const query = { loc: inodeLoc(set.self.inodes.root), name: UNINDEXED_COUNT }
   // GlusterFS and earlier releases do not count them.
   const counting = searched & where(set.count, at => set.child(at).capabilities().countsUnindexed)
@@ -117,12 +110,16 @@ function inspector(
     })
 }
 
-/** Finds the needed entries in the heal indices of `bricks`. */
+/**
+ * Finds the needed entries in the heal indices of `bricks`. It inspects those again after each of `pausesMs`,
+ * and before they end the search: a directory that is healed meanwhile leaves new entries in the index.
+ */
 async function search(
   set: ChildSet,
   bricks: ChildMask,
   isNeeded: (gfid: Gfid) => Promise<boolean>,
   limitMs: number,
+  pausesMs: readonly number[] = [],
 ): Promise<{ needed: Set<Gfid>; isComplete: boolean }> {
   const { clock } = set.env
   const began = clock.monotonic()
@@ -141,6 +138,14 @@ async function search(
           if (isLate()) isCut = true
           else if (await isNeeded(gfid)) needed.add(gfid)
         })
+        for (const ms of pausesMs) {
+          const due = page.filter(({ gfid }) => needed.has(gfid))
+          if (due.length === 0 || needed.size > RECHECKED_MAX) break
+          await delay(clock, ms)
+          await forEachConcurrently(due, PARALLEL_LOOKUPS, async ({ gfid }) => {
+            if (!(await isNeeded(gfid))) needed.delete(gfid)
+          })
+        }
         return !isCut
       },
     )
