@@ -372,3 +372,25 @@ it('heals an open deleted file of which a stale replica has only the handle', as
   await rig.pass()
   expect(differences(cluster)).toEqual([])
 })
+
+it.each(['two-sets', 'distributed-dispersed'])(
+  'lists a migrated file on %s, whichever brick still has its linkto file',
+  async shape => {
+    for (const stale of [0, 1, 2]) {
+      const volumeOptions = shape === 'two-sets' ? {} : { 'disperse.background-heals': '0' }
+      const { rig, cluster, one, other } = await twoClients(shape, { volumeOptions })
+      cluster.stopClient(cluster.healer, true)
+      await rig.finish(one.write('/f', 'old'))
+      const away = rootOf(cluster.brick(0)).entries.has('f') ? 3 : 0
+      let name = 'f'
+      for (let count = 0; !rootOf(cluster.brick(away)).entries.has(name); count++)
+        good(await rig.finish(one.rename(`/${name}`, `/${(name = `g${count}`)}`)))
+      await rig.pass(5000)
+      cluster.network.set('client-0', `brick-${away + stale}`, 'cut')
+      await rig.pass(3000)
+      good(await rig.finish(one.setxattr(`/${name}`, { [MIGRATE_DATA]: Buffer.from('force') })))
+      await rig.pass(3000)
+      expect(await rig.finish(other.names('/'))).toEqual([name])
+    }
+  },
+)

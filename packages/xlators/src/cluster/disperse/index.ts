@@ -38,6 +38,7 @@ import {
 } from '@ashlar/core'
 import { LOOKUP_CONTENT } from '@ashlar/formats'
 import { confiningExtensions } from '../../confine-extensions.ts'
+import { confirmingLinktos } from '../shared/listed-linktos.ts'
 import { guardingWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Admission } from '../shared/catch-up/admission.ts'
 import { Failover } from '../shared/failover/index.ts'
@@ -106,6 +107,7 @@ class Disperse implements HealingXlator {
       this,
       this.#reopener.layer,
       guardingWrites,
+      confirmingLinktos,
       waitingForAbsentBricks(set, this.#failover),
       confiningExtensions([
         ...ENTRY_CONDITIONS,

@@ -51,6 +51,7 @@ import {
   type Xlator,
 } from '@ashlar/core'
 import { NO_CHILDREN } from '@ashlar/formats'
+import { confirmingLinktos } from '../shared/listed-linktos.ts'
 import { guardingWrites } from '../shared/posix-locks/guarded-writes.ts'
 import { Failover } from '../shared/failover/index.ts'
 import { waitingForAbsentBricks } from '../shared/failover/waiting-fops.ts'
@@ -149,6 +150,7 @@ class Replicate implements HealingXlator {
       this,
       this.#reopener.layer,
       guardingWrites,
+      confirmingLinktos,
       waitingForAbsentBricks(set, this.#failover),
     )
   }
