@@ -394,3 +394,21 @@ it.each(['two-sets', 'distributed-dispersed'])(
     }
   },
 )
+
+it('keeps a renamed file reachable after a link to its new name has failed on a full brick', async () => {
+  const { rig, cluster, one, other } = await twoClients('distribute', { sets: 2 })
+  await rig.finish(one.write('/f', 'old'))
+  const oldloc = await rig.finish(other.loc('/f'))
+  const home = rootOf(cluster.brick(0)).entries.has('f') ? 0 : 1
+  const { entries } = rootOf(cluster.brick(1 - home))
+  let name = 'f'
+  for (let count = 0; !entries.has(name); count++)
+    good(await rig.finish(one.rename(`/${name}`, `/${(name = `g${count}`)}`)))
+  cluster.brick(home).disk.troubles.full = true
+  await rig.pass(10_000)
+  const newloc = await rig.finish(other.free(`/${name}`))
+  expect(errnoOf(await rig.finish(other.top.link(other.ctx, { oldloc, newloc })))).toBe(
+    Errno.ENOSPC,
+  )
+  expect(entries.has(name)).toBe(true)
+})

@@ -13,17 +13,19 @@ import {
   type Failure,
   type FopArgs,
   hasLinktoMode,
+  isGone,
   isOutcomeUnknown,
   type Loc,
   OpenFlag,
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
+import { lookupName } from './contested-entries.ts'
 import { asDirectory } from './directory-stats.ts'
 import { onHashed, onVerifiedHashed, parentLoc, withParentCheck } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { hashesElsewhere, rangeLookup } from './layout-check.ts'
-import { makeLinkto, removeLinkto } from './linkto.ts'
+import { type LinktoRequest, makeLinkto, removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { namespaceLocks } from './locks.ts'
 import { lookup, refreshLayout, repairName } from './lookup.ts'
@@ -70,10 +72,20 @@ async function place(
       // The file's fsync does not reach this subvolume, and no lookup finds the file without its linkto file.
       const reply = (await syncName(volume, ctx, hashed, loc)) ?? (await make(chosen, args.xdata))
       // After an unknown outcome the file may exist, and needs its linkto file.
-      if (!reply.ok && !isOutcomeUnknown('create', reply)) await removeLinkto(ctx, loc, hashed)
+      if (!reply.ok && !isOutcomeUnknown('create', reply)) await withdrawLinkto(volume, ctx, link)
       return remembered(volume, loc, chosen, reply)
     })
   })
+}
+
+/** Removes the linkto file of a failed call, unless an earlier call has given the same file that name. */
+async function withdrawLinkto(
+  volume: Distribution,
+  ctx: Ctx,
+  { loc, gfid, on, to }: LinktoRequest,
+): Promise<void> {
+  const there = await lookupName(volume, ctx, to, loc)
+  if (there.ok ? there.stat.gfid !== gfid : isGone(there)) await removeLinkto(ctx, loc, on)
 }
 
 /**
@@ -273,7 +285,7 @@ function linkOn(
       const reply = (await syncName(volume, ctx, hashed, newloc)) ?? (await cached.link(ctx, args))
       // After an unknown outcome the link may exist, and needs its linkto file.
       if (!reply.ok && reply.errno !== Errno.EEXIST && !isOutcomeUnknown('link', reply))
-        await removeLinkto(ctx, newloc, hashed)
+        await withdrawLinkto(volume, ctx, link)
       return remembered(volume, newloc, cached, reply)
     })
   }
