@@ -165,3 +165,23 @@ it.each(['setattr', 'link'])(
     expect((reply.poststat ?? reply.stat).size).toBe('longer'.length)
   },
 )
+
+it('does not show a sharded file as empty while too few of its fragments are readable', async () => {
+  const volumeOptions = { 'features.shard': 'on', 'disperse.background-heals': '0' }
+  const disperse = { redundancy: 1, undoLog: 'sync' }
+  const { rig, cluster, one, other } = await twoClients('dispersed', {
+    setSize: 3,
+    disperse,
+    volumeOptions,
+  })
+  cluster.stopClient(cluster.healer, true)
+  const { fd } = await rig.finish(one.create('/f'))
+  await rig.pass(5000)
+  cluster.stopBrick(0, false)
+  good(await rig.finish(one.writeFd(fd, 'data', 0)))
+  await rig.pass(5000)
+  await cluster.startBrick(0)
+  await rig.pass(10_000)
+  cluster.brick(1).disk.troubles.errors = { accesses: ['inspect'], errno: Errno.EIO, chance: 1 }
+  expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe('data'.length)
+})

@@ -28,12 +28,14 @@ import {
   first,
   groupBy,
   has,
+  indices,
   LOOKUP_CONTENT,
   NO_CHILDREN,
   only,
   requestState,
   type Resolved,
   resolveFragments,
+  where,
   withoutEcXattrs,
 } from '@ashlar/formats'
 import { succeeded, whose } from '../shared/replies.ts'
@@ -64,6 +66,13 @@ export function resolveReplies(
     has(holders, index) && reply?.ok === true ? decodeState(reply.xdata) : undefined,
   )
   return resolveFragments(set, states)
+}
+
+/** Those of `holders` with the highest metadata version. */
+function latestOf(replies: Replies<StatReply>, holders: ChildMask): ChildMask {
+  const versionOf = (index: number): number => decodeState(replies[index]?.xdata).version[1]
+  const latest = Math.max(...indices(holders).map(versionOf))
+  return holders & where(replies.length, index => versionOf(index) === latest)
 }
 
 export class Inspector {
@@ -143,9 +152,9 @@ export class Inspector {
     // A brick that is down may have the fragment that is missing, and the size would be a guess.
     if (locked.ok || locked.errno !== Errno.EIO || set.up !== set.all) return locked
     // The fragments cannot be decoded, and reads fail. The lookup succeeds so that unlink is
-    // possible.
+    // possible. A stale fragment's xattrs could make a sharded file look empty.
     const size = Math.max(...replies.map(each => decodeState(each?.xdata).size))
-    return this.#merge(replies, { good: agreeing, size })
+    return this.#merge(replies, { good: latestOf(replies, agreeing), size })
   }
 
   stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
