@@ -116,8 +116,10 @@ async function lookupFresh(
     }
     if (reply.errno !== Errno.ENOENT) return reply
     if (!mayBeElsewhere(volume, loc)) await confirmCommitHash(volume, ctx, hashed)
-    if (!mayBeElsewhere(volume, loc) && (await stillHashesTo(volume, ctx, loc, hashed)))
-      return reply
+    const isCurrent =
+      !mayBeElsewhere(volume, loc) && (await stillHashesTo(volume, ctx, loc, hashed))
+    // Another call may have refreshed the layout since this one has chosen its subvolume.
+    if (isCurrent && hashed === volume.hashedChild(loc.parent, loc.name)) return reply
     return lookupEverywhere(volume, ctx, args, [answer])
   }
   if (reply.stat.isDirectory) return lookupDirectory(volume, ctx, args, [answer])

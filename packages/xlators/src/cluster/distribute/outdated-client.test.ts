@@ -256,3 +256,24 @@ it("leaves a lost write to the program's fsync when it completes an abandoned mi
   expect(syncs).toBeGreaterThan(0)
   expect(lostWrites.isUnreported(gfid)).toBe(true)
 })
+
+it('a lookup finds its file although another call refreshes the layout meanwhile', async () => {
+  let meanwhile: (() => Promise<unknown>) | undefined
+  const slow = defineXlator({
+    type: 'testing/slow',
+    options: {},
+    create: self => ({
+      async lookup(ctx, args) {
+        if (args.loc.name === 'f') await meanwhile?.()
+        return self.child.lookup(ctx, args)
+      },
+    }),
+  })
+  const { bricks, client, hashedOf, swapRanges } = await setUp([slow])
+  const { volume } = client
+  const loc = await volume.free('/f')
+  await swapRanges()
+  await bricks.write('/f', 'text', [hashedOf('f')])
+  meanwhile = () => volume.lookup('/')
+  expect(errnoOf(await volume.top.lookup(volume.ctx, { loc }))).toBe(0)
+})
