@@ -295,4 +295,6 @@ export interface FdLink {
   lacks(fd: Fd): boolean
   /** Opens it by its gfid. Returns 0 or an errno. */
   open(opener: Ctx, fd: Fd): Promise<Errno>
+  /** After a reconnect, the link opens all of the set's `files` before it lets the brick free what it has kept. */
+  track(files: ReadonlyMap<Fd, Ctx>): void
 }

@@ -762,3 +762,28 @@ test('a write through an anonymous fd fails with ESTALE if half of the fragments
     await done(other.graph.xlator(cluster.childName(index)).unlink(other.ctx, removal))
   expect(errnoOf(await rig.finish(one.writeFd(fd, 'new')))).toBe(Errno.ESTALE)
 })
+
+describe.each(SETS)('a file of %s that was opened while a brick was down', (_, plan) => {
+  const writeSynced = async (one, fd) => {
+    good(await one.writeFd(fd, 'new', 0))
+    return one.top.fsync(one.ctx, { fd, datasync: false })
+  }
+
+  test('is open on that brick before the client uses it, although a heal has removed its name', async () => {
+    const { rig, cluster, one, done } = await start(plan)
+    cluster.stopBrick(0, false)
+    await rig.pass(3000)
+    const fd = await rig.finish(one.open('/f'))
+    await done(writeSynced(one, fd))
+    await done(one.unlink('/f'))
+    cluster.network.set('client-0', 'brick-0', 'cut')
+    await cluster.startBrick(0)
+    await rig.pass(10_000)
+    cluster.stopBrick(2, false)
+    cluster.network.set('client-0', 'brick-0', 'good')
+    await done(writeSynced(one, fd))
+    expect(one.graph.xlator('gv0-client-0').fdLink.lacks(fd)).toBe(false)
+    await rig.pass(10_000)
+    expect(namelessOn(cluster.brick(0))).toEqual([gfidText(fd.inode.gfid)])
+  })
+})

@@ -37,6 +37,7 @@ export class Reopener {
   constructor(set: ChildSet, rules: NamelessRules) {
     this.#set = set
     this.#rules = rules
+    for (const child of set.children) child.fdLink?.track(this.#fds)
   }
 
   readonly layer: Layer = inner => ({

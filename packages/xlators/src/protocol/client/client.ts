@@ -5,6 +5,8 @@
 import {
   BrickRules,
   Dict,
+  type Ctx,
+  type Fd,
   type FopArgs,
   IPC_NAMES_RETURNED,
   IPC_UPCALL,
@@ -52,13 +54,14 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
 
   /** The last upcall registration. A brick that restarts, or was down at the time, needs it again. */
   let registration: FopArgs['ipc'] | undefined
+  let filesOfSet: ReadonlyMap<Fd, Ctx> = new Map()
   const subscription = new Subscription(
     self,
     () => fops.ipc(ROOT_CTX, { op: IPC_WATCH }),
     () => (peer.capabilities.reportsSetattrRule ? 0 : BrickRules.SETATTR),
   )
   const peer: Peer = new Peer(self, {
-    admitted: () => recover(link),
+    admitted: () => recover(link, filesOfSet),
     lost: () => {
       subscription.stop()
       link.fds.lose()
@@ -127,6 +130,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     fdLink: {
       lacks: fd => peer.capabilities.inodeStates && link.fds.get(fd)?.open !== true,
       open: (opener, fd) => openLate(link, fd, opener),
+      track: files => void (filesOfSet = files),
     },
     batches: batchLink(link),
     isConnected: () => peer.ready,

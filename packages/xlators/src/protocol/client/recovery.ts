@@ -1,6 +1,6 @@
 /**
  * Recovery after a reconnect: reopens files before child-up is reported (`client_post_handshake`,
- * client-handshake.c). Files that were opened while the brick was down are opened on demand.
+ * client-handshake.c). A GlusterFS brick gets the files that were opened in its absence only on demand.
  */
 
 import {
@@ -26,9 +26,11 @@ const P = fopProgram.procedures
 const REOPEN_PARALLEL = 64
 
 /** Reopens all files of the link. One that cannot be reopened uses an anonymous fd from then on. */
-export async function recover(link: Link): Promise<void> {
+export async function recover(link: Link, filesOfSet: ReadonlyMap<Fd, Ctx>): Promise<void> {
   // The reply to an open can be handled after the disconnect, with a number of the old connection.
   link.fds.lose()
+  if (link.peer.capabilities.inodeStates)
+    for (const [fd, opener] of filesOfSet) if (fd.inode.linked) link.fds.obtain(fd, opener)
   const waiting = [...link.fds]
   const workers = Array.from({ length: Math.min(REOPEN_PARALLEL, waiting.length) }, async () => {
     for (let remote = waiting.pop(); remote !== undefined; remote = waiting.pop()) {
