@@ -786,4 +786,23 @@ describe.each(SETS)('a file of %s that was opened while a brick was down', (_, p
     await rig.pass(10_000)
     expect(namelessOn(cluster.brick(0))).toEqual([gfidText(fd.inode.gfid)])
   })
+
+  test('survives its removal if a heal has just created it there, and the next brick is down', async () => {
+    const { rig, cluster, one, done } = await start(plan)
+    cluster.stopClient(cluster.healer, true)
+    cluster.stopBrick(0, false)
+    await rig.finish(one.write('/g', OLD))
+    const fd = await rig.finish(one.open('/g'))
+    await rig.pass(5000)
+    await cluster.startBrick(0)
+    // The client's attempts to open the file are now half a minute apart.
+    await rig.pass(40_000)
+    await cluster.startHealer()
+    await rig.pass(5000)
+    cluster.stopBrick(2, false)
+    await done(writeSynced(one, fd))
+    await done(one.unlink('/g'))
+    await rig.pass(10_000)
+    expect(namelessOn(cluster.brick(0))).toEqual([gfidText(fd.inode.gfid)])
+  })
 })

@@ -368,6 +368,7 @@ class Disperse implements HealingXlator {
     this.#failover.brickDown(from.index)
     const served = set.hasQuorum(set.up)
     set.lost(from.index)
+    this.#reopener.brickDown()
     this.#transactions.disconnected()
     this.#report(from, served, 'some-descendent-down')
   }

@@ -765,6 +765,7 @@ class Replicate implements HealingXlator {
     this.#failover.brickDown(from.index)
     const before = set.up
     set.lost(from.index)
+    this.#reopener.brickDown()
     if (set.hasQuorum(before) && !set.hasQuorum(set.up)) set.env.log.warning('quorum is not met')
     // Blame the brick for unsynced writes before it can reconnect without them.
     set.idle.brickDisconnected()

@@ -65,6 +65,11 @@ export class Reopener {
     for (const fd of this.#fds.keys()) this.#check(fd)
   }
 
+  /** A replica that has been healed since the last pass may now be needed for the quorum. */
+  brickDown(): void {
+    if (this.#due.size > 0) this.#beginPass()
+  }
+
   #lacking(fd: Fd): ChildMask {
     const set = this.#set
     return set.up & where(set.count, index => set.child(index).fdLink?.lacks(fd) === true)
@@ -79,19 +84,20 @@ export class Reopener {
   }
 
   #schedule(): void {
-    const { env } = this.#set
     this.#pauseMs = this.#backoff.next()
     this.#timer?.cancel()
-    this.#timer = env.clock.after(
-      this.#pauseMs,
-      () => void this.#pass().catch(onBug(env, 'reopening files')),
-    )
+    this.#timer = this.#set.env.clock.after(this.#pauseMs, () => this.#beginPass())
+  }
+
+  #beginPass(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#pass().catch(onBug(this.#set.env, 'reopening files'))
   }
 
   async #pass(): Promise<void> {
     const fds = [...this.#due]
     this.#due.clear()
-    this.#timer = undefined
     await forEachConcurrently(fds, PARALLEL_FILES, async fd => {
       if ((await this.#reopen(fd)) === 'missing' && this.#fds.has(fd)) this.#due.add(fd)
     })
