@@ -7,6 +7,7 @@ import { forEachConcurrently } from './concurrency.ts'
 import type { Env, Timer } from './env.ts'
 import { onBug } from './bug.ts'
 import { inodeLoc } from './loc.ts'
+import type { Dict } from './dict.ts'
 import { crossing, extensionKey } from './extension-keys.ts'
 import { ROOT_CTX } from './fops.ts'
 import type { Gfid } from './gfid.ts'
@@ -18,6 +19,11 @@ export const AWAIT_CLIENTS = extensionKey(
   'await-clients',
   crossing('all pieces of a file have the same gfid, links and descriptors'),
 )
+
+/** The xdata of a lookup that asks a brick to keep a file. */
+export function awaitingXdata(): Dict {
+  return reopenXdata().setUint(AWAIT_CLIENTS, 1)
+}
 
 const RENEWAL_MS = 60_000
 const LOOKUPS_AT_ONCE = 16
@@ -57,6 +63,6 @@ async function askToKeep(graph: Graph, name: string, gfids: readonly Gfid[]): Pr
   await forEachConcurrently(gfids, LOOKUPS_AT_ONCE, async gfid => {
     if (leaf?.isConnected?.() !== true) return
     const loc = { ...inodeLoc(graph.inodes.create()), gfid }
-    await leaf.lookup?.(ROOT_CTX, { loc, xdata: reopenXdata().setUint(AWAIT_CLIENTS, 1) })
+    await leaf.lookup?.(ROOT_CTX, { loc, xdata: awaitingXdata() })
   })
 }

@@ -806,3 +806,26 @@ describe.each(SETS)('a file of %s that was opened while a brick was down', (_, p
     expect(namelessOn(cluster.brick(0))).toEqual([gfidText(fd.inode.gfid)])
   })
 })
+
+test('a brick keeps a deleted file whose reopen its disk has failed', async () => {
+  const { rig, cluster, one, done } = await start(REPLICATED)
+  const fd = await rig.finish(one.open('/f'))
+  await done(one.unlink('/f'))
+  await rig.pass(5000)
+  cluster.stopBrick(1, false)
+  const { graph } = cluster.brick(0).process
+  const { troubles } = cluster.brick(0).disk
+  // The disk fails once the brick has admitted the client.
+  cluster.network.filter = (from, _to, bytes) => {
+    if (from === 'client-0' && bytes.includes(fd.inode.gfid, 0, 'latin1'))
+      troubles.errors = { accesses: ['inspect'], errno: Errno.EIO, chance: 1 }
+    return true
+  }
+  graph.xlator('gv0-server').disconnectAll()
+  await rig.pass(300)
+  expect(one.graph.xlator('gv0-client-0').fdLink.lacks(fd)).toBe(true)
+  cluster.network.filter = () => true
+  troubles.errors = undefined
+  await rig.pass(400_000)
+  expect(namelessOn(cluster.brick(0))).toEqual([gfidText(fd.inode.gfid)])
+})

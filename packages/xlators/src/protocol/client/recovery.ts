@@ -4,11 +4,15 @@
  */
 
 import {
+  awaitingXdata,
   type Ctx,
   Errno,
+  failure,
   type Fd,
   type FopArgs,
+  type Gfid,
   isAppend,
+  isGone,
   LockCommand,
   LockType,
   NULL_GFID,
@@ -64,6 +68,7 @@ async function reopen(link: Link, remote: RemoteFd): Promise<Errno> {
     if (remote.refusal !== reply.errno)
       link.self.env.log.warning('a file could not be opened again', { errno: reply.errno })
     remote.refusal = reply.errno
+    if (!remote.directory && !isGone(failure(reply.errno))) await askToKeep(link, gfid)
     return reply.errno
   }
   if (!link.fds.has(remote)) {
@@ -74,6 +79,13 @@ async function reopen(link: Link, remote: RemoteFd): Promise<Errno> {
   }
   remote.number = reply.fd
   return 0
+}
+
+/** Without a descriptor, a brick whose disk has failed the open would free a deleted file. */
+async function askToKeep({ peer }: Link, gfid: Gfid): Promise<void> {
+  if (!peer.capabilities.inodeStates) return
+  const args = { gfid, pargfid: NULL_GFID, flags: 0, name: '', xdata: awaitingXdata() }
+  await peer.rpc.call(fopProgram, P.LOOKUP, args, BRICK_CREDENTIAL)
 }
 
 /** True for an append whose fd is not open on the brick. An anonymous fd would lose O_APPEND. */
