@@ -39,6 +39,8 @@ export interface Hooks {
   isFollowed?: (gfid: Gfid) => boolean
   /** Set by protocol/server: a connected client has a lower brick generation than another. */
   hasOldClients?: () => boolean
+  /** Set by features/upcall. Call when clients can change the brick's files elsewhere, unseen by this process. */
+  endCaching?: () => void
   /** Set with the storage. */
   disk?: DiskControl
   /** Set by features/bitrot-stub: puts a file that fails its signature into quarantine. */

@@ -1,6 +1,15 @@
 /** The commit of a brick move without redundancy, after which clients switch at different times. */
 
-import { Dict, Errno, LOCK_CARRIED, LOCK_INFO, LockCommand, LockType } from '@ashlar/core'
+import {
+  Dict,
+  Errno,
+  IPC_WATCH,
+  LOCK_CARRIED,
+  LOCK_INFO,
+  LockCommand,
+  LockType,
+  NAMES_LEASE,
+} from '@ashlar/core'
 import { changed } from '@ashlar/glusterd/volumes'
 import { controlOf } from '@ashlar/host'
 import { expect, test } from 'vitest'
@@ -100,4 +109,24 @@ test('a file whose signature has waited for its close is closed during the seal'
   await rig.pass(300_000)
   await commit(() => fd.unref())
   expect(await rig.finish(early.volume.read('/f'))).toBe('new')
+})
+
+test("the old brick grants no lease and no watch, because it does not see the new one's changes", async () => {
+  const { rig, late, commit } = await start()
+  const { graph, ctx } = late.volume
+  const brick = graph.xlator('gv0-client-0')
+  const grants = async () => {
+    const loc = await late.volume.loc('/')
+    const fd = graph.openFd(loc.inode, { flags: 0, pid: 1 })
+    const opened = await brick.opendir(ctx, {
+      loc,
+      fd,
+      xdata: new Dict().setString(NAMES_LEASE, ''),
+    })
+    const watched = await brick.ipc(ctx, { op: IPC_WATCH })
+    return [good(opened).xdata?.has(NAMES_LEASE) === true, watched.ok]
+  }
+  expect(await rig.finish(grants())).toEqual([true, true])
+  await commit()
+  expect(await rig.finish(grants())).toEqual([false, false])
 })

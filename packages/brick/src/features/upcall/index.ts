@@ -45,6 +45,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
+import { BrickServices } from '../../services.ts'
 import { leaseSubscriber, leasingFops, NamesLeases } from './names-leases.ts'
 import { Watches } from './watches.ts'
 import { WatchingFops } from './watching-fops.ts'
@@ -303,12 +304,16 @@ function attributeFlags(valid: number): number {
   return flags
 }
 
-function create(self: Self): Xlator {
+function create(self: Self, { hooks }: BrickServices): Xlator {
   const { clock, random } = self.env
   const leases = new NamesLeases(clock, gfidText(random.uuid()), (client, gfid, lease) =>
     self.notify({ kind: 'names-recall', client, gfid, lease }),
   )
   const watches = new Watches(clock, event => self.notify(event), self.env)
+  hooks.endCaching = () => {
+    leases.close()
+    watches.close()
+  }
   const invalidations = new Invalidations(self)
   const fops = invalidations.fops()
   const below = (): Fops => ({ ...self.child, ...fops })
@@ -339,4 +344,9 @@ function create(self: Self): Xlator {
   })
 }
 
-export const upcall = defineXlator({ type: 'features/upcall', options, create })
+export const upcall = defineXlator({
+  type: 'features/upcall',
+  options,
+  services: BrickServices,
+  create,
+})

@@ -70,6 +70,7 @@ export class NamesLeases {
    */
   readonly #changes: Change[] = []
   #numbers = 0
+  #isClosed = false
   /**
    * A prefix without spaces that distinguishes this process's lease numbers from its predecessor's.
    */
@@ -83,7 +84,7 @@ export class NamesLeases {
 
   /** Grants or renews a lease, and returns its number; undefined if it cannot be granted now. */
   grant(client: string, gfid: Gfid): string | undefined {
-    if (client === '') return undefined
+    if (client === '' || this.#isClosed) return undefined
     if (this.#changes.some(other => other.gfid === gfid && other.client !== client))
       return undefined
     const now = this.#clock.monotonic()
@@ -137,6 +138,13 @@ export class NamesLeases {
       for (const recall of directory.recalls.values()) if (recall.client === client) recall.end()
       this.#tidy(gfid, directory)
     }
+  }
+
+  /** Recalls all leases, and grants no more. */
+  close(): void {
+    this.#isClosed = true
+    for (const [gfid, directory] of this.#directories)
+      for (const lease of directory.leases.values()) this.#recall(gfid, directory, lease)
   }
 
   get size(): number {
@@ -212,8 +220,12 @@ export function leaseSubscriber(leases: NamesLeases): ChangeSubscriber {
 export function leasingFops(leases: NamesLeases, below: Fops): Partial<Fops> {
   return {
     async opendir(ctx, args) {
-      const reply = await below.opendir(ctx, args)
-      if (!reply.ok || args.xdata?.has(NAMES_LEASE) !== true) return reply
+      if (args.xdata?.has(NAMES_LEASE) !== true) return below.opendir(ctx, args)
+      // A moved brick forwards the request, and could not pass its successor's recall on.
+      const xdata = args.xdata.clone()
+      xdata.delete(NAMES_LEASE)
+      const reply = await below.opendir(ctx, { ...args, xdata })
+      if (!reply.ok) return reply
       const lease = leases.grant(ctx.client, args.loc.inode.gfid)
       if (lease === undefined) return reply
       return { ...reply, xdata: (reply.xdata?.clone() ?? new Dict()).setString(NAMES_LEASE, lease) }

@@ -52,6 +52,7 @@ export class Watches {
   #recentFrom = 0
   /** The `BrickRules` that the translators below have reported. */
   #rules = 0
+  #isClosed = false
 
   constructor(clock: Clock, send: (event: GraphEvent) => void, env: Limited = {}) {
     this.#env = env
@@ -160,6 +161,16 @@ export class Watches {
     if (now - this.#revokedAt < REVOKE_INTERVAL_MS) return
     this.#revokedAt = now
     for (const client of this.#watchers.keys()) this.#send({ kind: 'watches-lost', client })
+  }
+
+  /** Revokes all watches. The mounts' next heartbeats must fail. */
+  close(): void {
+    this.#isClosed = true
+    this.revokeAll()
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
   }
 
   /** Discards disconnected watchers once they are the majority, so that reconnects cannot grow the set. */

@@ -6,6 +6,8 @@ import {
   type ChangeSubscriber,
   type Ctx,
   Dict,
+  Errno,
+  failure,
   EMPTY_IATT,
   type FopArgs,
   type Fops,
@@ -47,6 +49,7 @@ export class WatchingFops {
 
   readonly #ipc: Call<'ipc'> = async (ctx, args) => {
     if (args.op !== IPC_WATCH) return this.#below.ipc(ctx, args)
+    if (this.#watches.isClosed) return failure(Errno.EOPNOTSUPP)
     this.#watches.subscribe(ctx.client)
     return { ok: true, xdata: new Dict().setUint(WATCH_RULES_KEY, this.#watches.rules) }
   }

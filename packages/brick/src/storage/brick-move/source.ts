@@ -135,6 +135,7 @@ export class Source {
   async forward(): Promise<void> {
     if (!this.sealed) return
     this.#forwarding = true
+    this.#storage.hooks.endCaching?.()
     const gate = this.#gate
     const deadline = this.#clock.monotonic() + FORWARD_MS_MAX
     const waitFor = async (condition: () => boolean): Promise<void> => {
