@@ -142,9 +142,13 @@ it.each([
   },
 )
 
-it.each(['setattr', 'link'])(
-  'returns the current size from a %s during which the only current replica dies',
-  async fop => {
+it.each([
+  ['setattr', 5, 'longer'.length],
+  ['link', 5, 'longer'.length],
+  ['setattr', 700, undefined],
+])(
+  'returns no stale size from a %s during which the only current replica dies for %i s',
+  async (fop, seconds, size) => {
     const { rig, cluster, one } = await twoClients('arbiter')
     cluster.stopClient(cluster.healer, true)
     await rig.finish(one.write('/f', 'old'))
@@ -159,10 +163,10 @@ it.each(['setattr', 'link'])(
     const args = { loc, stat, valid: SetAttr.MODE, oldloc: loc, newloc }
     const pending = one.graph.xlator('gv0-replicate-0')[fop](one.ctx, args)
     cluster.stopBrick(1, false)
-    await rig.pass(5000)
+    await rig.pass(seconds * 1000)
     await cluster.startBrick(1)
-    const reply = good(await rig.finish(pending))
-    expect((reply.poststat ?? reply.stat).size).toBe('longer'.length)
+    const reply = await rig.finish(pending)
+    expect((reply.poststat ?? reply.stat)?.size).toBe(size)
   },
 )
 

@@ -3,9 +3,8 @@
  * Their size must not reach a cache, because the kernel sends no read beyond it.
  */
 
-import type { Ctx, FopName, Iatt } from '@ashlar/core'
+import { type Ctx, type FopName, type Iatt, isGone } from '@ashlar/core'
 import { NO_QUORUM } from '../replies.ts'
-import type { Failover } from './index.ts'
 import type { AnyFop, AnyReply, Args } from './repetition.ts'
 
 /** The fops that return a file's size, and need no replica with its data. */
@@ -14,8 +13,8 @@ export const SIZED_CHANGES: readonly FopName[] = ['setattr', 'fsetattr', 'fsync'
 /** A set adds the attributes whose size is that of a stale replica. */
 export const staleSizes = new WeakSet<Iatt>()
 
-/** `stat` waits for an absent brick. If it fails all the same, the stale size stays, as in a lookup. */
-export function withCurrentSize(call: AnyFop, stat: AnyFop, failover: Failover): AnyFop {
+/** `stat` waits for an absent brick. If it fails all the same, so does the call, like one whose reply was lost. */
+export function withCurrentSize(call: AnyFop, stat: AnyFop): AnyFop {
   return async (ctx: Ctx, args: Args): Promise<AnyReply> => {
     const reply = await call(ctx, args)
     const stale = reply.ok ? (reply.poststat ?? reply.stat) : undefined
@@ -25,7 +24,7 @@ export function withCurrentSize(call: AnyFop, stat: AnyFop, failover: Failover):
       return reply
     }
     const current = await stat(ctx, args)
-    if (!current.ok) return failover.hasGivenUp(ctx) ? NO_QUORUM : reply
+    if (!current.ok) return isGone(current) ? reply : NO_QUORUM
     const { size, blocks } = current.stat as Iatt
     Object.assign(stale, { size, blocks })
     return reply

@@ -248,9 +248,7 @@ export function waitingForAbsentBricks(set: ChildSet, failover: Failover): Layer
       fd === undefined ? fops.stat(ctx, { loc: (loc ?? oldloc) as Loc }) : fops.fstat(ctx, { fd })
     return {
       ...fops,
-      ...wrapFops<Args, AnyReply>(fops, SIZED_CHANGES, call =>
-        withCurrentSize(call, stat, failover),
-      ),
+      ...wrapFops<Args, AnyReply>(fops, SIZED_CHANGES, call => withCurrentSize(call, stat)),
       ...wrapFops<Args, AnyReply>(inner, ['compound'], compounding),
     }
   }
