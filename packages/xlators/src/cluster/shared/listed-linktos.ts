@@ -3,7 +3,15 @@
  * without changing its directory, so a brick that has missed the migration can still serve the listing.
  */
 
-import { entryLoc, type Fops, forEachConcurrently, hasLinktoMode, type Layer } from '@ashlar/core'
+import {
+  entryLoc,
+  type Fops,
+  forEachConcurrently,
+  hasLinktoMode,
+  isGone,
+  type Layer,
+  S_IFREG,
+} from '@ashlar/core'
 import { internalCtx } from './child-set.ts'
 
 const PARALLEL_LOOKUPS = 16
@@ -23,6 +31,8 @@ export const confirmingLinktos: Layer = inner => {
         const loc = entryLoc(directory, name, directory.table.create())
         const found = await lookup(internalCtx(ctx, ctx.lkOwner), { loc })
         if (found.ok && found.stat.isRegular) modes.set(name, found.stat.mode)
+        // This may be the data file. A name that is listed twice does less harm than a missing one.
+        else if (!found.ok && !isGone(found)) modes.set(name, S_IFREG)
       })
       const entries = reply.entries.map(each => ({
         ...each,
