@@ -15,6 +15,7 @@ import {
   gfidText,
   hasLinktoMode,
   type Iatt,
+  inodeLoc,
   internalFop,
   LINKTO_MODE,
   isUserPid,
@@ -109,7 +110,7 @@ export async function makeLinkto(
 /**
  * Replaces the linkto file of `old`. No lookup finds a name that its hashed subvolume lacks, whereas
  * a wrong linkto file there starts a search. So that one stays until its successor is renamed over it,
- * unless both have the same gfid, or a GlusterFS brick could block the rename.
+ * unless a GlusterFS brick could block the rename. One with the right gfid only gets a new target.
  */
 export async function replaceLinkto(
   volume: Distribution,
@@ -118,11 +119,12 @@ export async function replaceLinkto(
   old: Gfid,
 ): Promise<Failure | undefined> {
   const { gfid, on } = request
+  if (old === gfid) return redirectLinkto(volume, ctx, request)
   const newloc = newInodeLoc(request.loc)
   const { parent, name } = newloc
   const make = (loc: Loc) => makeLinkto(volume, ctx, { ...request, loc, force: false })
   const isHashed = parent !== undefined && on === volume.hashedChild(parent, name)
-  if (!isHashed || old === gfid || !on.capabilities().removesLockedFiles) {
+  if (!isHashed || !on.capabilities().removesLockedFiles) {
     // GlusterFS's `force-replace` cannot be used: its server rejects a name that it has cached before
     // posix can replace it (server-resolve.c), and its brick loses the name if it has another linkto
     // file with that gfid.
@@ -139,6 +141,17 @@ export async function replaceLinkto(
   if (moved.ok) return undefined
   await removeStaleLinkto(ctx, oldloc, on)
   return moved
+}
+
+async function redirectLinkto(
+  volume: Distribution,
+  ctx: Ctx,
+  { gfid, on, to }: LinktoRequest,
+): Promise<Failure | undefined> {
+  const loc = inodeLoc(volume.self.inodes.obtain(gfid))
+  const dict = new Dict().setString(volume.linktoKey, to.name)
+  const reply = await on.setxattr(removerCtx(ctx), { loc, dict, flags: 0, xdata: internalFop() })
+  return reply.ok ? undefined : reply
 }
 
 /** Sets the owner of a linkto file. A failure matters only in sticky directories. */

@@ -5,6 +5,7 @@ import { mkdtemp } from 'node:fs/promises'
 import { locks, posix } from '@ashlar/brick'
 import {
   defineXlator,
+  Dict,
   Errno,
   failure,
   layered,
@@ -195,16 +196,36 @@ it('change nothing: a file whose old name stays', async () => {
   }
 })
 
-it('keep the file reachable when its hashed subvolume can neither rename nor create the linkto file', async () => {
+async function renameWithoutLinkto() {
   const [target] = await movedFiles()
   const source = await fileOn(target.data)
   refusing.add(`brick-${target.hashed}/${target.name}`)
   uncreatable.add(target.name)
-  capabilities = { ...NO_CAPABILITIES, removesLockedFiles: true }
   good(await volume.rename(`/${source}`, `/${target.name}`))
   expect(places(target.name)).toEqual({ data: [target.data], linkto: [target.hashed] })
   good(await volume.lookup(await volume.free(`/${target.name}`)))
   expect(await volume.read(`/${target.name}`)).toBe('new')
+}
+
+it('keep the file reachable when its hashed subvolume can neither rename nor create the linkto file', () => {
+  capabilities = { ...NO_CAPABILITIES, removesLockedFiles: true }
+  return renameWithoutLinkto()
+})
+
+// A known issue: there, a linkto file is removed before its successor is created.
+it.fails("keep the file reachable on GlusterFS's bricks too", renameWithoutLinkto)
+
+it('correct the target of a linkto file without removing it', async () => {
+  const [{ name, data, hashed }] = await movedFiles()
+  const key = 'trusted.glusterfs.dht.linkto'
+  const brick = volume.graph.xlator(`link-${hashed}`)
+  const loc = await volume.loc(`/${name}`)
+  const dict = new Dict().setString(key, `brick-${BRICKS - data - hashed}`)
+  good(await brick.setxattr(volume.ctx, { loc, dict, flags: 0 }))
+  uncreatable.add(name)
+  good(await volume.lookup(await volume.free(`/${name}`)))
+  const stored = good(await brick.getxattr(volume.ctx, { loc, name: key }))
+  expect(stored.dict.getBytes(key).toString()).toBe(`brick-${data}\0`)
 })
 
 it('restore the linkto file later that their rollback could not create', async () => {
