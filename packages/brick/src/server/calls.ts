@@ -293,10 +293,10 @@ export class Calls {
       session,
       Array.isArray(args) ? (args as CompoundStep[]) : [call],
     )
-    if (turn === undefined && !(identity instanceof Promise))
+    const { fences, heldUntil } = session
+    if (turn === undefined && heldUntil === undefined && !(identity instanceof Promise))
       return run(session.ctx(credential, identity))
-    const { fences } = session
-    return Promise.all([identity, turn]).then(([resolved]) =>
+    return Promise.all([identity, turn, heldUntil]).then(([resolved]) =>
       session.rejects(row, args, fences) ? NOT_CONNECTED : run(session.ctx(credential, resolved)),
     )
   }

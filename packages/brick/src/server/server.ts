@@ -420,7 +420,7 @@ export class Server implements Xlator {
     }
     const abandoned = dict?.size === 1 ? dict.getString(ABANDONED_CONNECTION) : undefined
     if (admitted !== undefined && abandoned !== undefined) {
-      this.#endAbandoned(abandoned)
+      this.#endAbandoned(abandoned, admitted.session)
       call.reply({ ret: 0, errno: 0, dict: undefined })
       return
     }
@@ -491,10 +491,12 @@ export class Server implements Xlator {
   }
 
   /** Only a connection's own process knows its token. */
-  #endAbandoned(notice: string): void {
+  #endAbandoned(notice: string, sender: Session): void {
     const [token = ''] = notice.split(' ', 1)
     const client = this.#clients.get(notice.slice(token.length + 1))
-    if (client?.session.token !== token || client.session.closed) return
+    if (client?.session.token !== token) return
+    sender.runAfter(client.session)
+    if (client.session.closed) return
     client.session.notice = ClientNotice.RETURNING
     this.#cleanUp(client)
     client.session.connection.close('the client has abandoned the connection')

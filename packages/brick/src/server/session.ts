@@ -83,6 +83,7 @@ export class Session {
   /** Number of running fops, excluding lock requests. */
   #running = 0
   #idleActions: (() => void)[] = []
+  #heldUntil: Promise<unknown> | undefined
 
   constructor(options: {
     connection: ServerConnection
@@ -175,6 +176,21 @@ export class Session {
   whenIdle(action: () => void): void {
     if (this.#running === 0) action()
     else this.#idleActions.push(action)
+  }
+
+  /** Holds the next requests until the running fops of `earlier` have ended, so that none of those overwrites them. */
+  runAfter(earlier: Session): void {
+    if (earlier.#running === 0) return
+    const idle = new Promise<void>(done => earlier.whenIdle(done))
+    const held = Promise.all([this.#heldUntil, idle]).finally(() => {
+      if (this.#heldUntil === held) this.#heldUntil = undefined
+    })
+    this.#heldUntil = held
+  }
+
+  /** Undefined if a request can run now. */
+  get heldUntil(): Promise<unknown> | undefined {
+    return this.#heldUntil
   }
 
   /** An outsider's requests must not use up the share of heals and rebalance. */
