@@ -43,7 +43,6 @@ export class Damage {
   /** Call `repaired` when the fault has ended. */
   strike(brick: SimulatedBrick, { effect, errnos = [], cutsOff = false }: Fault): void {
     const { history, cluster } = this.#stage
-    const { setSize, options } = cluster.plan
     this.#active += 1
     this.disturb()
     this.#hasOnlyStops &&= effect === 'process'
@@ -54,8 +53,7 @@ export class Damage {
     if (effect === 'power') this.#powerFailures.push({ brick, at: history.now() })
     const set = cluster.sets.find(each => each.includes(brick)) ?? [brick]
     const struck = set.filter(each => this.#struck.has(each))
-    const splits =
-      setSize === 2 && !('quorum-type' in options) && (struck.length > 1 || effect === 'partial')
+    const splits = this.#lacksQuorumRule && (struck.length > 1 || effect === 'partial')
     if (splits) this.#stage.splitAt ??= history.now()
     if (!splits && struck.length <= this.#toleranceOf(set)) return
     const placement = watchPlacement(cluster)
@@ -78,6 +76,8 @@ export class Damage {
     const { history, cluster } = this.#stage
     this.#active += 1
     this.disturb()
+    // The replica that has not been healed may start first.
+    if (this.#lacksQuorumRule && this.#struck.size > 0) this.#stage.splitAt ??= history.now()
     for (const brick of cluster.bricks) this.#struck.add(brick)
     this.#ends.outage.push(history.disturb('outage', undefined, { keepsLocks: true }))
     if (power) history.losePower(history.now())
@@ -102,6 +102,11 @@ export class Damage {
     this.#cutOff.clear()
     this.#powerFailures = []
     for (const end of this.#ends.fault.splice(0)) end()
+  }
+
+  get #lacksQuorumRule(): boolean {
+    const { setSize, options } = this.#stage.cluster.plan
+    return setSize === 2 && !('quorum-type' in options)
   }
 
   /** The bricks that a set can do without. Half of a replica set has quorum only with its first brick. */
