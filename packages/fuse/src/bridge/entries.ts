@@ -3,6 +3,7 @@
 import {
   type Ctx,
   Dict,
+  entryLoc,
   Errno,
   exclusiveXdata,
   failure,
@@ -44,6 +45,11 @@ function identity(state: BridgeState): Dict {
   return new Dict().setGfid('gfid-req', state.gfids.next())
 }
 
+/** The name may still be linked to a file that has lost it. The translators would store the new object's state on that one. */
+function newEntry({ graph }: BridgeState, parent: Inode, name: string): Loc {
+  return entryLoc(parent, name, graph.inodes.create())
+}
+
 /** Resolves a parent that is not `ready`. On failure, replies and returns undefined. */
 async function parentOf(
   state: BridgeState,
@@ -83,6 +89,7 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
     if (reply.errno === Errno.ENOENT) inodes.unlink(parent, name)
     loc = { ...loc, inode: inodes.create(), gfid: NULL_GFID }
     reply = await lookUpOrReply(state, graph, request, ctx, { loc, xdata: identity(state) })
+    if (reply?.ok === false && reply.errno === Errno.ENOENT) inodes.unlink(parent, name)
   }
   if (reply === undefined) return
   if (reply.ok) {
@@ -116,7 +123,7 @@ export async function mkdir(state: BridgeState, request: Request): Promise<void>
   const name = request.name()
   const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
-  const loc = state.entry(parent, name)
+  const loc = newEntry(state, parent, name)
   const ctx = state.callers.ctx(request)
   const reply = await state.graph.top.mkdir(ctx, { loc, mode, umask, xdata: identity(state) })
   if (reply.ok) state.entryReply(request, loc, reply.stat)
@@ -128,7 +135,7 @@ export async function mknod(state: BridgeState, request: Request): Promise<void>
   const name = request.name()
   const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
-  const loc = state.entry(parent, name)
+  const loc = newEntry(state, parent, name)
   const ctx = state.callers.ctx(request)
   const args = { loc, mode, rdev, umask, xdata: identity(state) }
   const reply = await state.graph.top.mknod(ctx, args)
@@ -141,7 +148,7 @@ export async function symlink(state: BridgeState, request: Request): Promise<voi
   const target = request.name()
   const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
-  const loc = state.entry(parent, name)
+  const loc = newEntry(state, parent, name)
   const ctx = state.callers.ctx(request)
   const args = { loc, target, umask: 0, xdata: identity(state) }
   const reply = await state.graph.top.symlink(ctx, args)
@@ -155,7 +162,7 @@ export async function create(state: BridgeState, request: Request): Promise<void
   const parent = state.ready(request.nodeid) ?? (await parentOf(state, request, request.nodeid))
   if (parent === undefined) return
   const { graph } = state
-  const loc = state.entry(parent, name)
+  const loc = newEntry(state, parent, name)
   const ctx = state.callers.ctx(request)
   const openFlags = graphOpenFlags(state, flags)
   const fd = graph.openFd(loc.inode, { flags: openFlags, pid: request.pid })

@@ -332,3 +332,17 @@ test("a late write of the old graph does not overwrite the new graph's", async (
   await rig.pass(5000)
   expect(await rig.finish(remote.read(fd, 100, 0))).toEqual(DATA)
 })
+
+test('an open file keeps its size when a new file gets the name that it has lost', async () => {
+  const { rig, client, local, remote, fd } = await start({ notifications: false })
+  await rig.finish(local.write(fd, DATA, 0).then(() => local.fsync(fd)))
+  await rig.finish(remote.unlink('/f'))
+  await rig.pass(5000)
+  // The lookup meets another file of that name, which is gone before the next one.
+  const { top } = client.volume.graph
+  const { lookup } = top
+  top.lookup = async (ctx, args) =>
+    args.loc.name === 'f' && args.loc.inode.linked ? failure(Errno.ESTALE) : lookup(ctx, args)
+  await rig.finish(local.open('/f', RDWR | CREAT))
+  expect(await rig.finish(local.read(fd, 100, 0))).toEqual(DATA)
+})
