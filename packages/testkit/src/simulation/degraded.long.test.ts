@@ -412,3 +412,22 @@ it('keeps a renamed file reachable after a link to its new name has failed on a 
   )
   expect(entries.has(name)).toBe(true)
 })
+
+it('reports a write that two replicas have lost while it waited for the third', async () => {
+  const volumeOptions = { 'performance.write-behind': 'off' }
+  const timeouts = { 'ping-timeout': '42', 'failover-timeout': '0' }
+  const { rig, cluster, one } = await twoClients('replica-3', { volumeOptions, timeouts })
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  good(await rig.finish(one.writeFd(fd, 'old')))
+  good(await rig.finish(one.top.fsync(one.ctx, { fd, datasync: false })))
+  cluster.network.hold('client-0', 'brick-2')
+  const written = one.writeFd(fd, 'new')
+  await rig.pass(20)
+  for (const index of [0, 1]) cluster.stopBrick(index, true)
+  for (const index of [0, 1]) await cluster.startBrick(index)
+  // A request reveals that the old connections are dead.
+  for (const index of [0, 1]) void one.graph.xlator(cluster.childName(index)).fstat(one.ctx, { fd })
+  good(await rig.finish(written))
+  expect(errnoOf(await rig.finish(one.top.fsync(one.ctx, { fd, datasync: false })))).toBe(Errno.EIO)
+})

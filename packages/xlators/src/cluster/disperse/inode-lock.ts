@@ -115,6 +115,8 @@ export class InodeLock {
 
   readonly #set: DisperseSet
   readonly #locked: ChildMask
+  /** `UnsyncedWrites.serial`. A brick that has lost power since has lost this lock too. */
+  readonly #takenAt: number
   readonly #updates = new Mutex()
   #version: Pair
   #storedSize: number
@@ -183,6 +185,7 @@ export class InodeLock {
     this.suspect = resolved.suspect
     this.untrimmed = resolved.suspect
     this.#locked = locked
+    this.#takenAt = set.unsynced.serial
     this.#version = resolved.version
     this.#storedSize = resolved.size
     this.#mark = mark
@@ -246,7 +249,7 @@ export class InodeLock {
   /** Call before a change of data is acknowledged, unless it is synchronous. */
   wrote(): void {
     const { unsynced } = this.#set
-    unsynced.wrote(this.inode.gfid, this.good)
+    unsynced.wrote(this.inode.gfid, this.good, this.#takenAt)
     if (this.appending.active) unsynced.appended(this.inode.gfid)
   }
 

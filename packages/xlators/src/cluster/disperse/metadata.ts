@@ -66,8 +66,9 @@ export class MetadataFops {
   ): Promise<R | Failure> {
     if ([...names].some(isEcXattr)) return Promise.resolve(failure(Errno.EPERM))
     return this.#transactions.run(ctx, inode, Change.METADATA, EVERYTHING, async lock => {
+      const sent = this.#set.unsynced.serial
       const reply = await this.#transactions.apply(ctx, [lock], call)
-      if (reply.ok) this.#set.unsynced.wroteXattrs(inode.gfid, lock.good, xdata)
+      if (reply.ok) this.#set.unsynced.wroteXattrs(inode.gfid, lock.good, sent, xdata)
       return reply
     })
   }

@@ -95,6 +95,8 @@ export class UnsyncedWrites implements WriteKeeper {
   /** By file: the parts whose writes a quorum of the set lacks. That quorum may deny that the part exists. */
   readonly #doubtedParts = new Map<Gfid, Set<Gfid>>()
   readonly #lost: LostWrites
+  /** By brick: the serial number of its last loss of a cache. */
+  readonly #lostAt: number[] = []
   #serial = 0
   #sweptAt = 0
   #lastFlush: Timer | undefined
@@ -113,9 +115,21 @@ export class UnsyncedWrites implements WriteKeeper {
     )
   }
 
-  /** Call before a change of data is acknowledged, unless it is synchronous. */
-  wrote(gfid: Gfid, holders: ChildMask, isXattr = false): void {
+  /** Read it before a change is sent. A brick can reply, lose power and return while the change waits for another. */
+  get serial(): number {
+    return this.#serial
+  }
+
+  /** Call before a change of data is acknowledged, unless it is synchronous. `sent` is the `serial` from before it. */
+  wrote(gfid: Gfid, holders: ChildMask, sent: number, isXattr = false): void {
     if (!this.#set.children.some(child => child.cacheLink?.reportsLoss === true)) return
+    const writes = this.#add(gfid, holders, isXattr)
+    const rebooted =
+      holders & where(this.#lostAt.length, index => (this.#lostAt[index] ?? 0) > sent)
+    if (rebooted !== NO_CHILDREN) this.#reduce(gfid, writes, rebooted)
+  }
+
+  #add(gfid: Gfid, holders: ChildMask, isXattr: boolean): Writes {
     const at = this.#set.self.env.clock.monotonic()
     const serial = ++this.#serial
     const all = this.#files.get(gfid)
@@ -128,7 +142,7 @@ export class UnsyncedWrites implements WriteKeeper {
       same.postOp = postOp
       same.serial = serial
       same.at = at
-      return
+      return same
     }
     const file = this.#lost.wholeOf(this.#set.self.inodes.find(gfid)) ?? gfid
     const writes = {
@@ -145,6 +159,7 @@ export class UnsyncedWrites implements WriteKeeper {
     }
     this.#files.set(gfid, [...(all ?? []), writes])
     if (all === undefined) this.#limit(at)
+    return writes
   }
 
   /**
@@ -198,8 +213,8 @@ export class UnsyncedWrites implements WriteKeeper {
   }
 
   /** Call before a change of xattrs is acknowledged. */
-  wroteXattrs(gfid: Gfid, holders: ChildMask, xdata: Dict | undefined): void {
-    if (xdata?.has(PART_OF_DATA) === true) this.wrote(gfid, holders, true)
+  wroteXattrs(gfid: Gfid, holders: ChildMask, sent: number, xdata: Dict | undefined): void {
+    if (xdata?.has(PART_OF_DATA) === true) this.wrote(gfid, holders, sent, true)
   }
 
   /** Runs the set's fsync, and fails it if it has succeeded without an earlier write. */
@@ -366,21 +381,23 @@ export class UnsyncedWrites implements WriteKeeper {
   }
 
   #cacheLost(index: number): void {
-    const set = this.#set
-    const connected = this.#connected
+    this.#lostAt[index] = ++this.#serial
     this.#dropWrittenBack()
     for (const [gfid, ofFile] of this.#files)
-      for (const writes of ofFile) {
-        if (!has(without(writes.holders, this.#writtenBack(writes)), index)) continue
-        const holders = without(writes.holders, only(index))
-        writes.holders = holders
-        writes.synced &= holders
-        writes.syncedPostOp &= holders
-        writes.isReduced = true
-        const counted = this.#isDoubted(writes) ? holders & connected : holders
-        if (set.canRestore(counted)) this.#noteDoubt(gfid, writes)
-        else this.#lose(gfid, writes)
-      }
+      for (const writes of ofFile)
+        if (has(without(writes.holders, this.#writtenBack(writes)), index))
+          this.#reduce(gfid, writes, only(index))
+  }
+
+  #reduce(gfid: Gfid, writes: Writes, rebooted: ChildMask): void {
+    const holders = without(writes.holders, rebooted)
+    writes.holders = holders
+    writes.synced &= holders
+    writes.syncedPostOp &= holders
+    writes.isReduced = true
+    const counted = this.#isDoubted(writes) ? holders & this.#connected : holders
+    if (this.#set.canRestore(counted)) this.#noteDoubt(gfid, writes)
+    else this.#lose(gfid, writes)
   }
 
   /** A quorum lacks the writes, and can overrule their holders while those are absent. */

@@ -48,8 +48,8 @@ export function withLoneWrites(
       return call(ctx, args).then(reply => {
         const gfid = reply.ok ? changed(args, reply as Reply<F> & { ok: true }) : undefined
         if (gfid === undefined) return reply
-        if (isXattr) unsynced.wroteXattrs(gfid, BRICK, args.xdata)
-        else unsynced.wrote(gfid, BRICK)
+        if (isXattr) unsynced.wroteXattrs(gfid, BRICK, unsynced.serial, args.xdata)
+        else unsynced.wrote(gfid, BRICK, unsynced.serial)
         return reply
       })
     }

@@ -192,10 +192,11 @@ export class EagerLock {
       if (refused !== undefined) return refused
       if (!this.#set.hasQuorum(members)) return NO_QUORUM
       const guarded = this.#held.lock.guard(ctx)
+      const sent = this.#set.unsynced.serial
       const replies = await this.#set.onAll(members, (child, index) =>
         callStep<R>(child, guarded, operation.step(index)),
       )
-      return await this.#settle(ctx, operation, members, replies)
+      return await this.#settle(ctx, operation, { members, sent }, replies)
     } finally {
       this.#endOperation()
     }
@@ -237,6 +238,7 @@ export class EagerLock {
     const held = (this.#held = new Acquisition(set, this.#owner))
     if (operation.once || operation.admit !== undefined)
       return this.#runAfterWait(ctx, operation, members, NO_CHILDREN)
+    const sent = set.unsynced.serial
     const absent = without(set.all, members)
     // On Ashlar bricks the lock itself implies the pre-op.
     held.hasImplicitPreOp = absent === NO_CHILDREN && set.allSupport(members, 'implicitPreOp')
@@ -289,7 +291,7 @@ export class EagerLock {
     const own = steps.map(each =>
       Array.isArray(each) ? ((each[at] ?? each.at(-1)) as R | Failure) : each,
     )
-    return await this.#settle(ctx, operation, members, own)
+    return await this.#settle(ctx, operation, { members, sent }, own)
   }
 
   /**
@@ -335,12 +337,13 @@ export class EagerLock {
       if (preOp?.ok === true) logs[index] = set.changelog(preOp.dict)
       return (reply.replies[1] ?? reply.replies[0]) as R | Failure
     }
+    const sent = set.unsynced.serial
     const replies = await this.#selector.blaming(this.#lacking(absent), members, ask)
     // The previous lock holder may have blamed a brick since the last refresh.
     this.#selector.blame(this.#inode, judgeReplicas(set, ChangeKind.DATA, logs).stale, 'data')
     if (absent !== NO_CHILDREN && set.lacksGoodReplica(ChangeKind.DATA, logs))
       return this.#abortStale(absent, reporters(logs))
-    return this.#settle(ctx, operation, members, replies)
+    return this.#settle(ctx, operation, { members, sent }, replies)
   }
 
   /**
@@ -412,7 +415,7 @@ export class EagerLock {
   async #settle<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: DataOperation<R>,
-    members: ChildMask,
+    { members, sent }: { readonly members: ChildMask; readonly sent: number },
     replies: readonly (R | Failure | undefined)[],
   ): Promise<R | Failure> {
     const set = this.#set
@@ -449,7 +452,7 @@ export class EagerLock {
         return NO_QUORUM
       }
     }
-    if (operation.unstable) set.unsynced.wrote(this.#inode.gfid, this.#holders(done))
+    if (operation.unstable) set.unsynced.wrote(this.#inode.gfid, this.#holders(done), sent)
     return this.#selector.reply<R>(ctx, this.#inode, { replies, done })
   }
 

@@ -69,6 +69,8 @@ type Replies<R> = readonly (R | Failure | undefined)[]
 
 /** The replies of `members`, by brick. */
 interface BrickReplies<R> {
+  /** `UnsyncedWrites.serial` before the requests. */
+  readonly sent: number
   readonly members: ChildMask
   /** Replies to the first step of the compound. */
   readonly opening: Replies<R>
@@ -215,13 +217,14 @@ export class MetadataTransactions {
     opening: readonly Step[],
   ): Promise<BrickReplies<R>> {
     const set = this.#set
+    const sent = set.unsynced.serial
     const absent = without(set.all, members)
     const hasPreOp = absent !== NO_CHILDREN || !set.options['optimistic-change-log']
     const update = hasPreOp ? [this.#changelogStep(inode, owner, absent, ONCE, ONCE)] : []
     const steps = [...opening, ...update, step]
     if (steps.length === 1) {
       const replies = await set.onAll(members, child => callStep<R>(child, ctx, step))
-      return { members, opening: [], replies, logs: undefined }
+      return { sent, members, opening: [], replies, logs: undefined }
     }
     const answers = await this.#selector.blaming(
       { blamed: absent, of: [inode], what: 'metadata' },
@@ -233,7 +236,7 @@ export class MetadataTransactions {
         answer?.ok === true ? (answer.replies.at(at) as R | Failure | undefined) : answer,
       )
     const logs = hasPreOp ? changelogsOf(set, answers, opening.length) : undefined
-    return { members, opening: from(0), replies: from(-1), logs }
+    return { sent, members, opening: from(0), replies: from(-1), logs }
   }
 
   /** Runs the operation on the locked `members`, then unlocks them. */
@@ -266,8 +269,8 @@ export class MetadataTransactions {
     asked: BrickReplies<R>,
   ): Promise<R | Failure> {
     const set = this.#set
-    const { members, replies, logs } = asked
-    if (logs === undefined) return this.#settle(ctx, operation, owner, members, replies)
+    const { members, logs } = asked
+    if (logs === undefined) return this.#settle(ctx, operation, owner, asked)
     if (members !== set.all && set.lacksGoodReplica(ChangeKind.METADATA, logs)) {
       // Only stale replicas ran the fop. They stay dirty, and must not blame the good one that is
       // down.
@@ -275,7 +278,7 @@ export class MetadataTransactions {
       this.#selector.forget(operation.inode)
       return failure(Errno.EIO)
     }
-    return this.#settle(ctx, operation, owner, members, replies, reporters(logs))
+    return this.#settle(ctx, operation, owner, asked, reporters(logs))
   }
 
   /** Evaluates the replies. `recorded`: the bricks whose pre-op succeeded, if there was one. */
@@ -283,8 +286,7 @@ export class MetadataTransactions {
     ctx: Ctx,
     operation: MetadataOperation,
     owner: Ctx,
-    members: ChildMask,
-    replies: Replies<R>,
+    { members, replies, sent }: BrickReplies<R>,
     recorded?: ChildMask,
   ): Promise<R | Failure> {
     const set = this.#set
@@ -337,7 +339,7 @@ export class MetadataTransactions {
         .onAll(done, child => callStep(child, lazy, clear))
         .catch(onBug(set.env, 'a changelog update'))
     }
-    set.unsynced.wroteXattrs(inode.gfid, done, operation.step.args.xdata)
+    set.unsynced.wroteXattrs(inode.gfid, done, sent, operation.step.args.xdata)
     return this.#selector.reply<R>(ctx, inode, { replies, done })
   }
 
