@@ -431,3 +431,30 @@ it('reports a write that two replicas have lost while it waited for the third', 
   good(await rig.finish(written))
   expect(errnoOf(await rig.finish(one.top.fsync(one.ctx, { fd, datasync: false })))).toBe(Errno.EIO)
 })
+
+it('keeps a dispersed file intact while a full brick prevents the recovery of a zerofill', async () => {
+  const { rig, cluster, one } = await twoClients('dispersed-crash', {
+    setSize: 3,
+    disperse: { redundancy: 1, undoLog: 'sync' },
+    fileSystem: 'btrfs',
+    volumeOptions: { 'performance.write-behind': 'off' },
+    options: { 'absent-brick-timeout': '0' },
+  })
+  const old = 'old.'.repeat(1024)
+  await rig.finish(one.write('/f', old))
+  const fd = await rig.finish(one.open('/f'))
+  cluster.stopBrick(0, false)
+  await rig.pass(10_000)
+  good(await rig.finish(one.writeFd(fd, 'old.')))
+  good(await rig.finish(one.top.fsync(one.ctx, { fd, datasync: false })))
+  cluster.brick(2).disk.troubles.full = true
+  const calls = [
+    () => one.top.zerofill(one.ctx, { fd, offset: 0, length: 1024 }),
+    () => one.top.readv(one.ctx, { fd, offset: 0, size: 1024, flags: 0 }),
+    () => one.writeFd(fd, 'new', 3000),
+  ]
+  for (const call of calls) expect.soft((await rig.finish(call())).ok).toBe(false)
+  cluster.brick(2).disk.troubles.full = false
+  await rig.pass(10_000)
+  expect(await rig.finish(one.read('/f'))).toBe('\0'.repeat(1024) + old.slice(1024))
+})

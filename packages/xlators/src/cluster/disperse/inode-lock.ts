@@ -50,6 +50,7 @@ import {
   versionStep,
   where,
   ZERO_PAIR,
+  type UndoRecord,
 } from '@ashlar/formats'
 import { succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
@@ -104,6 +105,10 @@ export class InodeLock {
   readonly appending: Appending
   /** The offsets of stripes that recovery has found torn and could not repair. */
   torn = NO_STRIPES
+  /** The ranges of the fragments that only some bricks may have zeroed, and that recovery has left so. */
+  halfZeroed: readonly UndoRecord[] = []
+  /** Recovery is still due. No log would protect a change of data, and the repair could overwrite it. */
+  awaitsRecovery = false
   /**
    * A power failure has made the fragments unreliable from this offset on, and recovery could not
    * decide them. Changes and syncs fail, because the bricks would forget that.
@@ -229,6 +234,15 @@ export class InodeLock {
   get oversized(): boolean {
     const expected = fragmentBytes(this.#set, this.initial.size)
     return this.#keepDirty || this.states.some(state => (state?.fragmentBytes ?? 0) > expected)
+  }
+
+  /** True if the fragments of this range of the file may mix two states. */
+  isTorn(offset: number, end: number): boolean {
+    const { dataCount } = this.#set
+    const overlaps = (range: UndoRecord): boolean =>
+      range.offset * dataCount < end && (range.offset + range.length) * dataCount > offset
+    if (this.halfZeroed.some(overlaps)) return true
+    return this.torn.size > 0 && [...this.torn].some(at => at >= offset && at < end)
   }
 
   /** Excludes bricks that missed a change or lost the lock. `record` makes that persistent. */

@@ -71,7 +71,7 @@ export async function readStripes(
     return reply.ok || agreeing === NO_CHILDREN ? set.noQuorum : reply
   }
   const end = offset + data.length
-  const isTorn = lock.torn.size > 0 && [...lock.torn].some(at => at >= offset && at < end)
+  const isTorn = lock.isTorn(offset, end)
   const unverifiable =
     (isTorn || end > (lock.lostFrom ?? end)) && fragments.filter(Boolean).length === dataCount
   const outliers = unverifiable

@@ -146,6 +146,11 @@ export class Transactions {
         if (lock.isRemoved) eager.retire()
         if (lock.recoverable || lock.isRemoved) return undefined
         if (isZeroPair(change)) return await body(lock)
+        if (lock.awaitsRecovery && change[0] === 1) {
+          // The next lock tries the recovery again.
+          eager.retire()
+          return unsent(set.noQuorum)
+        }
         const refused = await lock.prepare(change)
         if (refused !== undefined) return unsent(refused)
         const reply = await body(lock)

@@ -25,6 +25,7 @@ import {
   only,
   RecordKind,
   size,
+  type UndoRecord,
   withTag,
 } from '@ashlar/formats'
 import { untouched } from '../../shared/heal/context.ts'
@@ -58,6 +59,8 @@ export async function takeLock(
     if (failed?.bricks === lock.good || recoveries === RECOVERIES_MAX) {
       lock.undo.inherited = 'preserve'
       lock.torn = failed?.doubtful ?? lock.torn
+      lock.halfZeroed = failed?.intents ?? []
+      lock.awaitsRecovery = (lock.undo.interrupted & lock.good) !== NO_CHILDREN
       const lost = lock.undo.lost & lock.good
       if (lost !== NO_CHILDREN) lock.lostFrom = set.stripeCeiling(lock.undo.syncedSize(lost))
       return lock
@@ -78,6 +81,8 @@ class Recovery {
   readonly torn = new Set<number>()
   /** Those, and the stripes of an interrupted write that cannot be decided. No read may trust them. */
   readonly doubtful = new Set<number>()
+  /** See `History.intents`. */
+  intents: readonly UndoRecord[] = []
   /** The good bricks at the start. */
   readonly bricks: ChildMask
   readonly #set: DisperseSet
@@ -115,6 +120,7 @@ class Recovery {
     // Where a good brick has lost its records, the stripes have just been compared.
     const logged = fragmentBytes(set, Math.min(fileSize, undo.syncedSize(undo.lost & lock.good)))
     const history = await this.#readHistory(logged)
+    this.intents = history.intents
     const runs = history.runs(limitOf(set.env, 'recoveryRunBytes', logged))
     await inBatches(runs, run => this.#inspect(history, run))
     const action = planRecovery(logs, {
@@ -133,6 +139,8 @@ class Recovery {
     if (action === 'defer') {
       lock.undo.inherited = 'preserve'
       lock.torn = this.doubtful
+      lock.halfZeroed = this.intents
+      lock.awaitsRecovery = this.intents.length > 0
     }
     return action === 'retry' ? 'failed' : 'unchanged'
   }
