@@ -60,6 +60,10 @@ async function replyAttributes(state: BridgeState, request: Request, node: Node)
       state.invalidating += 1
       await state.invalidations.sizeNow(node)
       state.invalidating -= 1
+    } else if (reply.ok && state.cache.doubtsPages(request, node, reply.stat)) {
+      state.invalidating += 1
+      await state.graph.info.brickWaits.unlessStalled(state.invalidations.dataNow(node))
+      state.invalidating -= 1
     }
     // During a truncate the kernel takes no size, and the read would end at one that another client has cut off.
     if (usesSize && node.cache.truncating !== undefined)

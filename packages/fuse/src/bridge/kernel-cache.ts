@@ -99,12 +99,17 @@ export class KernelCache {
     const { cache } = node
     const now = this.#clock.monotonic()
     const long = this.#isQuiet(request, node, now)
-    this.#comparePages(node, stat, long)
+    if (this.#comparePages(node, stat, long)) this.#invalidations.data(node.inode)
     cache.size.found(stat.size, request.receivedAt)
     cache.confirmed(request.receivedAt)
     cache.setAttributes(stat, long ? now + WATCHED_CACHE_MS : 0)
     if (long) this.#noteGrant(cache, now)
     return long
+  }
+
+  /** Call before the reply to a GETATTR, whose read would overtake a later invalidation. True: drop the pages first. */
+  doubtsPages(request: Request, node: Node, stat: Iatt): boolean {
+    return this.#comparePages(node, stat, this.#isQuiet(request, node, this.#clock.monotonic()))
   }
 
   /** Returns true if the entry gets the long timeout. */
@@ -264,18 +269,19 @@ export class KernelCache {
   /**
    * The kernel keeps a file's pages while mtime and size stay the same, and utimes can restore the mtime
    * after an overwrite. Without a watch on the file, only the ctime reveals that change, and nothing a late write.
+   * Returns true if the caller must drop the pages.
    */
-  #comparePages({ cache, inode, opened }: Node, stat: Iatt, long: boolean): void {
-    if (!stat.isRegular || !this.#validatesPages) return
-    if (stat.nlink === 0 && dependsOnPages(inode)) return
+  #comparePages({ cache, inode, opened }: Node, stat: Iatt, long: boolean): boolean {
+    if (!stat.isRegular || !this.#validatesPages) return false
+    if (stat.nlink === 0 && dependsOnPages(inode)) return false
     const last = cache.stat
     // A drop invalidates the attributes too, so the kernel's next request must not cause another.
     const isRecent = this.#clock.monotonic() - cache.pagesCurrentAt < UNPROVEN_PAGES_MS_MAX
-    if (isRecent && !long && last?.hasVersionOf(stat) === true) return
-    if (this.confirmPages(cache, stat) || last === undefined) return
+    if (isRecent && !long && last?.hasVersionOf(stat) === true) return false
+    if (this.confirmPages(cache, stat) || last === undefined) return false
     cache.pagesOutdated = true
     const sameMtime = last.mtime === stat.mtime && last.mtimeNsec === stat.mtimeNsec
-    if (opened > 0 && sameMtime && last.size === stat.size) this.#invalidations.data(inode)
+    return opened > 0 && sameMtime && last.size === stat.size
   }
 
   #isQuiet(request: Request, { cache, gfid }: Node, now: number): boolean {

@@ -1,6 +1,6 @@
 /** Directed tests of the faults that seeds have found in the FUSE bridge. */
 
-import { Errno, failure, LockCommand, LockType, OpenFlag, SetAttr } from '@ashlar/core'
+import { Errno, failure, LockCommand, LockType, MdataFlag, OpenFlag, SetAttr } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
@@ -345,4 +345,23 @@ test('an open file keeps its size when a new file gets the name that it has lost
     args.loc.name === 'f' && args.loc.inode.linked ? failure(Errno.ESTALE) : lookup(ctx, args)
   await rig.finish(local.open('/f', RDWR | CREAT))
   expect(await rig.finish(local.read(fd, 100, 0))).toEqual(DATA)
+})
+
+test('the first read after a pause returns an overwrite that has changed no time', async () => {
+  const { rig, cluster, local, fd } = await start({}, { attributeTimeout: 1 })
+  await rig.finish(local.write(fd, DATA, 0).then(() => local.fsync(fd)))
+  const { volume } = await rig.mount()
+  const other = await rig.finish(volume.open('/f'))
+  const brick = volume.graph.xlator(cluster.childName(0))
+  for (const data of ['late', 'next', 'last'].map(text => Buffer.from(text))) {
+    await rig.pass(100)
+    await rig.finish(local.read(fd, 4, 0))
+    const ctx = {
+      ...volume.ctx,
+      time: { flags: MdataFlag.MTIME | MdataFlag.CTIME, sec: 1, nsec: 0 },
+    }
+    good(await rig.finish(brick.writev(ctx, { fd: other, data, offset: 0, flags: 0 })))
+    await rig.pass(5000)
+    expect(await rig.finish(local.read(fd, 4, 0))).toEqual(data)
+  }
 })
