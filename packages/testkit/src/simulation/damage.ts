@@ -26,6 +26,7 @@ export class Damage {
   #powerFailures: { readonly brick: SimulatedBrick; readonly at: number }[] = []
   /** The faults that have not been repaired. */
   #active = 0
+  #hasNewBrick = false
   /** End the disturbances that last until the clients have reconnected, and until the volume is healed. */
   readonly #ends = { outage: [] as ((afterMs?: number) => void)[], fault: [] as (() => void)[] }
   #errnos: Errno[] = []
@@ -38,6 +39,12 @@ export class Damage {
   /** The volume has to heal. */
   disturb(): void {
     this.#ends.fault.push(this.#stage.history.disturb('fault'))
+  }
+
+  /** An empty brick takes another's place. */
+  replace(): void {
+    this.#hasNewBrick = true
+    this.disturb()
   }
 
   /** Call `repaired` when the fault has ended. */
@@ -77,7 +84,8 @@ export class Damage {
     this.#active += 1
     this.disturb()
     // The replica that has not been healed may start first.
-    if (this.#lacksQuorumRule && this.#struck.size > 0) this.#stage.splitAt ??= history.now()
+    if (this.#lacksQuorumRule && (this.#struck.size > 0 || this.#hasNewBrick))
+      this.#stage.splitAt ??= history.now()
     for (const brick of cluster.bricks) this.#struck.add(brick)
     this.#ends.outage.push(history.disturb('outage', undefined, { keepsLocks: true }))
     if (power) history.losePower(history.now())
@@ -99,6 +107,7 @@ export class Damage {
 
   healed(): void {
     this.#struck.clear()
+    this.#hasNewBrick = false
     this.#cutOff.clear()
     this.#powerFailures = []
     for (const end of this.#ends.fault.splice(0)) end()

@@ -220,7 +220,7 @@ export class Round {
   }
 
   async #replace(victim: SimulatedBrick): Promise<void> {
-    this.#damage.disturb()
+    this.#damage.replace()
     await COMMANDS['replace-brick'](this.#stage, victim)
   }
 
