@@ -107,7 +107,7 @@ export class InodeLock {
   torn = NO_STRIPES
   /** The ranges of the fragments that only some bricks may have zeroed, and that recovery has left so. */
   halfZeroed: readonly UndoRecord[] = []
-  /** Recovery is still due. No log would protect a change of data, and the repair could overwrite it. */
+  /** Recovery is still due. No log would protect a change, and it would outdate the absent brick that can decide the stripes. */
   awaitsRecovery = false
   /**
    * A power failure has made the fragments unreliable from this offset on, and recovery could not

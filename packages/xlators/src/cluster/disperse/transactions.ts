@@ -146,7 +146,7 @@ export class Transactions {
         if (lock.isRemoved) eager.retire()
         if (lock.recoverable || lock.isRemoved) return undefined
         if (isZeroPair(change)) return await body(lock)
-        if (lock.awaitsRecovery && change[0] === 1) {
+        if (lock.awaitsRecovery) {
           // The next lock tries the recovery again.
           eager.retire()
           return unsent(set.noQuorum)

@@ -27,7 +27,7 @@ export interface Stripes {
  * - `discard`: they are deleted, and the fragments stay as they are.
  * - `overlay`: reads apply the repairs, which cannot be stored.
  * - `retry`: a new lock may reach the brick that has failed.
- * - `defer`: they stay for an absent brick, and reads distrust the doubtful stripes.
+ * - `defer`: they stay for an absent brick, changes fail, and reads distrust the doubtful stripes.
  * - `repair`: the other bricks are outdated, the fragments written, and the logs deleted.
  */
 export type RecoveryAction = 'ignore' | 'discard' | 'overlay' | 'retry' | 'defer' | 'repair'

@@ -1,6 +1,6 @@
 // Real bricks. A write is torn by failing it on some connections, after which its client is cut off.
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { Errno, failure, type Fd, ROOT_CTX, Xattrop } from '@ashlar/core'
+import { Dict, Errno, failure, type Fd, ROOT_CTX, Xattrop } from '@ashlar/core'
 import { decodeState, EC_VERSION_KEY, encodeDelta, UNDO_KEY } from '@ashlar/formats'
 import { BrickSet, errnoOf, good, SeededRandom, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, describe, expect, test } from 'vitest'
@@ -203,6 +203,28 @@ describe('a torn write', () => {
     expect(await read()).toBe(Errno.EIO)
     await join()
     await expectContent()
+  })
+
+  test.each(['writev', 'fsetxattr', 'fsync'])(
+    'that only an absent brick can decide survives a later %s',
+    async fop => {
+      await start(2, 1, index => (index === 1 ? 'off' : 'on'))
+      await tear([0])
+      await join(2)
+      const { top, ctx } = client.volume
+      const dict = new Dict().setString('user.a', 'b')
+      await top[fop](ctx, { fd, data: content.subarray(0, 1024), offset: 0, flags: 0, dict })
+      await join()
+      await expectContent()
+    },
+  )
+
+  test('that awaits an absent brick lets its file be renamed and deleted', async () => {
+    await start(2, 1, index => (index === 1 ? 'off' : 'on'))
+    await tear([0])
+    await join(2)
+    good(await client.volume.rename('/f', '/g'))
+    good(await client.volume.unlink('/g'))
   })
 
   test('is undone although one brick has no log', async () => {

@@ -140,7 +140,7 @@ class Recovery {
       lock.undo.inherited = 'preserve'
       lock.torn = this.doubtful
       lock.halfZeroed = this.intents
-      lock.awaitsRecovery = this.intents.length > 0
+      lock.awaitsRecovery = true
     }
     return action === 'retry' ? 'failed' : 'unchanged'
   }
