@@ -1,9 +1,9 @@
 /** A brick that is current for a directory can be stale for an inode in it, and the reverse. */
 
 import { truncateSync } from 'node:fs'
-import { Dict, SetAttr, Xattrop } from '@ashlar/core'
+import { Dict, Errno, SetAttr, Xattrop } from '@ashlar/core'
 import { encodeDelta } from '@ashlar/formats'
-import { BrickSet, good } from '@ashlar/testkit'
+import { BrickSet, errnoOf, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { disperse } from '../disperse/index.ts'
 import { replicate } from '../replicate/index.ts'
@@ -95,7 +95,7 @@ describe('replicate', () => {
       expect(stat).toMatchObject({ size: TEXT.length, gid: process.getgid() || 7 })
   })
 
-  test('no reply calls a file empty while its only good replica is down', async () => {
+  test('no reply has a stale size while the only good replica is down', async () => {
     await bricks.write('/f', '')
     await bricks.overwrite(2, '/f', TEXT)
     for (const [accuser, accused] of [
@@ -106,8 +106,8 @@ describe('replicate', () => {
     const client = await bricks.join(replicate, NO_HEALS)
     await client.cut(2)
     const { volume } = client
-    expect(good(await volume.setattr('/f', SetAttr.MODE, { mode: 0o600 })).poststat.size).toBe(1)
-    expect(good(await volume.rename('/f', '/g')).stat.size).toBe(1)
+    expect(errnoOf(await volume.setattr('/f', SetAttr.MODE, { mode: 0o600 }))).toBe(Errno.ENOTCONN)
+    expect(errnoOf(await volume.rename('/f', '/g'))).toBe(Errno.ENOTCONN)
   })
 
   test("mkdir returns the directory's mode from a replica with good metadata", async () => {
