@@ -829,3 +829,30 @@ test('a brick keeps a deleted file whose reopen its disk has failed', async () =
   await rig.pass(400_000)
   expect(namelessOn(cluster.brick(0))).toEqual([gfidText(fd.inode.gfid)])
 })
+
+describe('an open file that is healed while its client is cut off from another brick', () => {
+  async function removeBy(remover: number) {
+    const { rig, cluster, one, done } = await start(DISPERSED)
+    cluster.stopClient(cluster.healer, true)
+    cluster.stopBrick(0, false)
+    await rig.finish(one.write('/g', OLD))
+    const fd = await rig.finish(one.open('/g'))
+    await rig.pass(5000)
+    await cluster.startBrick(0)
+    cluster.network.set('client-0', 'brick-2', 'cut')
+    await rig.pass(40_000)
+    await cluster.startHealer()
+    await rig.pass(5000)
+    await done(one.writeFd(fd, 'new', 0))
+    await done(one.top.fsync(one.ctx, { fd, datasync: false }))
+    await done(rig.client(remover).volume.unlink('/g'))
+    cluster.network.set('client-0', 'brick-2', 'good')
+    await rig.pass(60_000)
+    const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 3, flags: 0 }))
+    expect(data.toString()).toBe('new')
+  }
+
+  test('survives its removal by that client', () => removeBy(0))
+  // A known issue: the healed brick does not know yet that the file is open.
+  test.fails('survives its removal by another', () => removeBy(1))
+})
