@@ -788,7 +788,7 @@ describe.each(SETS)('a file of %s that was opened while a brick was down', (_, p
   })
 
   test('survives its removal if a heal has just created it there, and the next brick is down', async () => {
-    const { rig, cluster, one, done } = await start(plan)
+    const { rig, cluster, one, other, done } = await start(plan)
     cluster.stopClient(cluster.healer, true)
     cluster.stopBrick(0, false)
     await rig.finish(one.write('/g', OLD))
@@ -801,7 +801,7 @@ describe.each(SETS)('a file of %s that was opened while a brick was down', (_, p
     await rig.pass(5000)
     cluster.stopBrick(2, false)
     await done(writeSynced(one, fd))
-    await done(one.unlink('/g'))
+    await done(other.unlink('/g'))
     await rig.pass(10_000)
     expect(namelessOn(cluster.brick(0))).toEqual([gfidText(fd.inode.gfid)])
   })

@@ -213,7 +213,8 @@ describe('a torn write', () => {
       await join(2)
       const { top, ctx } = client.volume
       const dict = new Dict().setString('user.a', 'b')
-      await top[fop](ctx, { fd, data: content.subarray(0, 1024), offset: 0, flags: 0, dict })
+      const args = { fd, data: content.subarray(0, 1024), offset: 0, flags: 0, dict }
+      expect(errnoOf(await top[fop](ctx, args))).toBe(fop === 'fsync' ? 0 : Errno.EIO)
       await join()
       await expectContent()
     },
