@@ -60,11 +60,8 @@ async function replyAttributes(state: BridgeState, request: Request, node: Node)
       state.invalidating += 1
       await state.invalidations.sizeNow(node)
       state.invalidating -= 1
-    } else if (reply.ok && state.cache.doubtsPages(request, node, reply.stat)) {
-      state.invalidating += 1
-      await state.graph.info.brickWaits.unlessStalled(state.invalidations.dataNow(node))
-      state.invalidating -= 1
-    }
+    } else if (reply.ok && state.cache.doubtsPages(request, node, reply.stat))
+      await dropDoubtfulPages(state, node)
     // During a truncate the kernel takes no size, and the read would end at one that another client has cut off.
     if (usesSize && node.cache.truncating !== undefined)
       await state.graph.info.brickWaits.unlessStalled(node.cache.truncating)
@@ -81,6 +78,21 @@ async function replyAttributes(state: BridgeState, request: Request, node: Node)
   const reply = await top.stat(ctx, { loc: inodeLoc(ready) })
   if (reply.ok) state.attributesReply(request, reply.stat)
   else state.failInode(request, reply)
+}
+
+/** The GETATTRs of concurrent reads wait for one drop. */
+async function dropDoubtfulPages(state: BridgeState, node: Node): Promise<void> {
+  const { cache } = node
+  cache.hasDoubtfulPages = true
+  cache.droppingPages ??= state.graph.info.brickWaits
+    .unlessStalled(state.invalidations.dataNow(node))
+    .finally(() => {
+      cache.hasDoubtfulPages = false
+      cache.droppingPages = undefined
+    })
+  state.invalidating += 1
+  await cache.droppingPages
+  state.invalidating -= 1
 }
 
 /**

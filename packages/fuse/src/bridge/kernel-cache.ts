@@ -98,8 +98,13 @@ export class KernelCache {
   grantAttributes(request: Request, node: Node, stat: Iatt): boolean {
     const { cache } = node
     const now = this.#clock.monotonic()
-    const long = this.#isQuiet(request, node, now)
-    if (this.#comparePages(node, stat, long)) this.#invalidations.data(node.inode)
+    const isQuiet = this.#isQuiet(request, node, now)
+    if (this.#comparePages(node, stat, isQuiet)) {
+      cache.hasDoubtfulPages = true
+      // A mapping is read without a GETATTR.
+      this.#invalidations.data(node.inode)
+    } else if (node.opened === 0) cache.hasDoubtfulPages = false
+    const long = isQuiet && !cache.hasDoubtfulPages
     cache.size.found(stat.size, request.receivedAt)
     cache.confirmed(request.receivedAt)
     cache.setAttributes(stat, long ? now + WATCHED_CACHE_MS : 0)
@@ -109,7 +114,8 @@ export class KernelCache {
 
   /** Call before the reply to a GETATTR, whose read would overtake a later invalidation. True: drop the pages first. */
   doubtsPages(request: Request, node: Node, stat: Iatt): boolean {
-    return this.#comparePages(node, stat, this.#isQuiet(request, node, this.#clock.monotonic()))
+    const isQuiet = this.#isQuiet(request, node, this.#clock.monotonic())
+    return this.#comparePages(node, stat, isQuiet) || node.cache.hasDoubtfulPages
   }
 
   /** Returns true if the entry gets the long timeout. */

@@ -27,6 +27,10 @@ export class NodeCache {
   mayBeUnlinked = false
   /** The file has changed since its last open, so the next open must drop the kernel's pages. */
   pagesOutdated = false
+  /** The open file's pages must be dropped before a read. Until a GETATTR has done that, the kernel caches no attributes. */
+  hasDoubtfulPages = false
+  /** That GETATTR's drop, while it runs. */
+  droppingPages: Promise<unknown> | undefined
   /** When the pages were last dropped, or known to be current. */
   pagesCurrentAt = Number.NEGATIVE_INFINITY
   /** A notification has ended the file's watch since then. A read of a shard does not renew that watch. */

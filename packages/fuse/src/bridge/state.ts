@@ -367,9 +367,9 @@ export class BridgeState {
   ): void {
     const parent = this.nodes.get(request.nodeid)
     let entry = this.entryTimeout
-    let attribute = this.attributeTimeout
     // Both are long or both are short: md-cache prefetches for lookups, but not for GETATTR.
     const long = this.cache.grantAttributes(request, node, stat)
+    let attribute = node.cache.hasDoubtfulPages ? NO_TIME : this.attributeTimeout
     if (parent?.shared === true || isSlow(request, this.env.clock.monotonic())) {
       node.cache.attributesUntil = 0
       entry = attribute = NO_TIME
@@ -390,7 +390,9 @@ export class BridgeState {
   attributesReply(request: Request, stat: Iatt): void {
     const node = this.#recordOwner(request, stat)
     const long = node !== undefined && this.cache.grantAttributes(request, node, stat)
-    const short = isSlow(request, this.env.clock.monotonic()) ? NO_TIME : this.attributeTimeout
+    const isUncached =
+      node?.cache.hasDoubtfulPages === true || isSlow(request, this.env.clock.monotonic())
+    const short = isUncached ? NO_TIME : this.attributeTimeout
     this.#sendAttributes(request, stat, long ? LONG_TIME : short)
   }
 

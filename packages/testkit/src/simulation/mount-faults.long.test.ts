@@ -347,7 +347,10 @@ test('an open file keeps its size when a new file gets the name that it has lost
   expect(await rig.finish(local.read(fd, 100, 0))).toEqual(DATA)
 })
 
-test('the first read after a pause returns an overwrite that has changed no time', async () => {
+test.each([
+  ['a pause', async () => {}],
+  ['a lookup', local => local.stat('/f')],
+])('the first read after %s returns an overwrite that has changed no time', async (_, precede) => {
   const { rig, cluster, local, fd } = await start({}, { attributeTimeout: 1 })
   await rig.finish(local.write(fd, DATA, 0).then(() => local.fsync(fd)))
   const { volume } = await rig.mount()
@@ -362,6 +365,6 @@ test('the first read after a pause returns an overwrite that has changed no time
     }
     good(await rig.finish(brick.writev(ctx, { fd: other, data, offset: 0, flags: 0 })))
     await rig.pass(5000)
-    expect(await rig.finish(local.read(fd, 4, 0))).toEqual(data)
+    expect(await rig.finish(precede(local).then(() => local.read(fd, 4, 0)))).toEqual(data)
   }
 })

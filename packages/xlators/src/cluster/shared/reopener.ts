@@ -9,7 +9,6 @@ import {
   type Fd,
   forEachConcurrently,
   type Layer,
-  type Loc,
   onBug,
   S_IFREG,
   type Timer,
@@ -23,8 +22,6 @@ import { createOnSinks, findNameless, type NamelessRules } from './heal/nameless
 const PAUSE_FIRST_MS = 500
 const PAUSE_MAX_MS = 30_000
 const PARALLEL_FILES = 16
-
-type Removal = { readonly loc?: Loc; readonly newloc?: Loc }
 
 export class Reopener {
   readonly #set: ChildSet
@@ -51,13 +48,6 @@ export class Reopener {
         this.#check(args.fd)
       }
       return reply
-    }),
-    ...wrapFops<Removal>(inner, ['unlink', 'rename'], call => (ctx, args) => {
-      const fds = this.#due.size === 0 ? [] : [...((args.loc ?? args.newloc)?.inode.fds ?? [])]
-      const due = fds.filter(fd => this.#due.has(fd))
-      if (due.length === 0) return call(ctx, args)
-      // A heal may have created the file since the last pass.
-      return Promise.all(due.map(fd => this.#open(fd))).then(() => call(ctx, args))
     }),
     release: fd => {
       this.#fds.delete(fd)
@@ -114,16 +104,12 @@ export class Reopener {
     if (this.#due.size > 0 && this.#timer === undefined) this.#schedule()
   }
 
-  async #open(fd: Fd): Promise<void> {
-    const opener = this.#fds.get(fd)
-    if (opener === undefined) return
-    await this.#set.onAll(this.#lacking(fd), async child => child.fdLink?.open(opener, fd))
-  }
-
   /** Begins the heal of a nameless file that a brick lacks. */
   async #reopen(fd: Fd): Promise<'missing' | undefined> {
     const set = this.#set
-    await this.#open(fd)
+    const opener = this.#fds.get(fd)
+    if (opener === undefined) return undefined
+    await set.onAll(this.#lacking(fd), async child => child.fdLink?.open(opener, fd))
     // No heal can restore a file that every brick lacks.
     if (!this.#fds.has(fd) || [NO_CHILDREN, set.all].includes(this.#lacking(fd))) return undefined
     await set.withInode(fd.inode.gfid, S_IFREG, async inode => {
