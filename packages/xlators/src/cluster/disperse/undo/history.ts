@@ -96,8 +96,13 @@ export class History {
     return { current, writes, complete: this.#complete[index] === true, gaps }
   }
 
+  /** Each brick logs an intent, and so does each attempt of a repair. */
   #addIntent(record: UndoRecord): void {
-    if (!this.intents.some(({ number }) => number === record.number)) this.intents.push(record)
+    const isListed = this.intents.some(
+      ({ kind, offset, length }) =>
+        kind === record.kind && offset === record.offset && length === record.length,
+    )
+    if (!isListed) this.intents.push(record)
   }
 
   #addWrite(index: number, record: UndoRecord, fragmentBytes: number): void {
