@@ -5,7 +5,7 @@
  * Source: xlators/cluster/afr/src/afr-self-heald.c (`afr_cleanup_anon_inode_dir`).
  */
 
-import { entryLoc, gfidText, inodeLoc, type Loc, parseGfid, type Subvolume } from '@ashlar/core'
+import { inodeLoc, type Loc, parseGfid, type Subvolume } from '@ashlar/core'
 import { indices, only } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
@@ -84,8 +84,7 @@ async function isWanted(
   const found = await child.lookup(HEAL_CTX, { loc })
   if (!found.ok) return !isAbsent(parseReplica(set, found))
   if (!found.stat.isDirectory && found.stat.nlink !== 1) return found.stat.nlink > 1
-  const parked = entryLoc(anonymous.directory, gfidText(loc.inode.gfid), set.self.inodes.create())
-  return !(await child.lookup(HEAL_CTX, { loc: parked })).ok
+  return !(await anonymous.has(child, loc.inode.gfid))
 }
 
 /** True if the file has another hard link, so that the anonymous one is a leftover. */

@@ -91,3 +91,19 @@ it.each(['on', 'off'])(
     expect(bricks.indices(0)).toMatchObject({ xattrop: [], dirty: [] })
   },
 )
+
+it('merges the name of a directory that a brick has only in its anonymous directory', async () => {
+  await bricks.join(bare, { 'volume-id': VOLUME_ID, 'use-anonymous-inode': 'on' })
+  const { name, gfid } = anonymousDirectoryOf(bareSet())!
+  const parent = await bricks.mkdir('/d')
+  const moved = await bricks.mkdir('/d/moved', [0, 1])
+  good(await bricks.brick(0).mkdir(`/${name}`, 0o755, new Dict().setGfid('gfid-req', gfid)))
+  good(await bricks.brick(0).rename('/d/moved', `/${name}/${gfidText(moved)}`))
+  for (const index of [0, 1]) await bricks.blame(index, '/d', 'dirty', [0, 0, 1])
+  expect(await healInode(bareSet(), parent)).toEqual({ kind: 'healed' })
+  expect(bricks.roots.map(root => readdirSync(`${root}/d`))).toEqual([
+    ['moved'],
+    ['moved'],
+    ['moved'],
+  ])
+})

@@ -68,6 +68,12 @@ export class AnonymousInodeDirectory {
     this.#set.self.inodes.unref(this.#directory)
   }
 
+  /** False also if the brick does not reply. */
+  async has(child: Subvolume, gfid: Gfid): Promise<boolean> {
+    const loc = entryLoc(this.#directory, gfidText(gfid), this.#set.self.inodes.create())
+    return (await child.lookup(this.#ctx, { loc })).ok
+  }
+
   /** Returns true if the entry has been unlinked. */
   async remove(child: Subvolume, name: string): Promise<boolean> {
     const loc = entryLoc(this.#directory, name, this.#set.self.inodes.create())

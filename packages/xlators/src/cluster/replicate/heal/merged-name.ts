@@ -6,6 +6,7 @@
 
 import { Errno, type Gfid, inodeLoc } from '@ashlar/core'
 import { type ChildMask, first, NO_CHILDREN, only, size, where } from '@ashlar/formats'
+import { AnonymousInodeDirectory } from './anonymous-inode.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import type { NameAction } from './name-plan.ts'
@@ -34,7 +35,8 @@ export async function mergedName(
   const { members } = elsewhere
   if (!stat.isDirectory)
     return members === NO_CHILDREN ? [{ kind: 'remove', on: job.set.arbiter }] : planned
-  if (members === NO_CHILDREN || prevails(here, members)) return planned
+  if (prevails(here, members) || prevails(here, await unparked(job, stat.gfid, members)))
+    return planned
   return unhealed(Errno.EAGAIN, 'more bricks have this directory under another name')
 }
 
@@ -43,6 +45,18 @@ function prevails(here: ChildMask, elsewhere: ChildMask): boolean {
   return size(here) === size(elsewhere)
     ? first(here) < first(elsewhere)
     : size(here) > size(elsewhere)
+}
+
+/** Leaves out the bricks on which a heal has parked the directory. It has no name there that could prevail. */
+async function unparked({ set, ctx }: HealJob, gfid: Gfid, holders: ChildMask): Promise<ChildMask> {
+  const anonymous = AnonymousInodeDirectory.of(set, ctx)
+  if (anonymous === undefined) return holders
+  try {
+    const parked = await set.onAll(holders, child => anonymous.has(child, gfid))
+    return where(parked.length, index => parked[index] === false)
+  } finally {
+    await anonymous.end()
+  }
 }
 
 /** The bricks of `asked` that have the gfid, under any name. */
