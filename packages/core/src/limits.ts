@@ -26,6 +26,8 @@ export const LIMITS = {
   recentHeals: 16_384,
   /** Removed inodes in a generation of the brick's record. A call that races with a forgotten removal can fail with ENOTCONN. */
   recentRemovals: 8192,
+  /** Files in a generation of the record of failed opens. Once one has been forgotten, any deleted file awaits its clients. */
+  failedOpens: 65_536,
   /** Inodes whose last unlock is remembered. Beyond this, all count as just unlocked. */
   recentUnlocks: 4096,
   /** Items that a batch of the journal remembers in order to record each only once. */

@@ -19,6 +19,8 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
+import type { Brick as Storage } from '../storage/posix/brick.ts'
+import type { FailedOpens } from '../storage/posix/failed-opens.ts'
 import type { UnsyncedFiles } from '../storage/posix/unsynced-files.ts'
 import { EntryLoc, InodeLoc } from './brick-loc.ts'
 import type { ServerOptions } from './options.ts'
@@ -37,12 +39,14 @@ export function openFlagsFromWire(flags: number): number {
 export class Brick {
   readonly child: Subvolume
   readonly inodes: InodeTable
+  readonly failedOpens: FailedOpens | undefined
   readonly #self: XlatorSelf<ServerOptions>
   readonly #unsynced: UnsyncedFiles | undefined
 
-  constructor(self: XlatorSelf<ServerOptions>, child: Subvolume, unsynced?: UnsyncedFiles) {
+  constructor(self: XlatorSelf<ServerOptions>, child: Subvolume, storage?: Storage) {
     this.#self = self
-    this.#unsynced = unsynced
+    this.#unsynced = storage?.unsynced
+    this.failedOpens = storage?.failedOpens
     this.child = child
     this.inodes = self.inodes
   }

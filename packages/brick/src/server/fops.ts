@@ -13,6 +13,7 @@ import {
   failure,
   type Flock,
   type Iatt,
+  isGone,
   limitOf,
   nameByteLength,
   NULL_GFID,
@@ -228,6 +229,7 @@ on(P.OPEN, ({ brick, session, ctx, args: { gfid, flags, xdata } }) =>
     const fd = brick.newFd(loc.inode, wanted, ctx)
     const reply = await brick.child.open(ctx, { loc, fd, flags: wanted, xdata })
     if (!reply.ok) {
+      if (isGone(reply) && ctx.pid >= 0) brick.failedOpens?.add(loc.inode.gfid)
       fd.unref()
       return reply
     }

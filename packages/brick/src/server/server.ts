@@ -127,7 +127,7 @@ export class Server implements Xlator {
     const patienceMs = (): number => self.options['transport.tcp-user-timeout'] * 1000
     this.#diskQueue = hooks.disk && new DiskQueue(hooks.disk, self.env.clock, patienceMs)
     this.#bricks = new Map(
-      self.children.map(child => [child.name, new Brick(self, child, storage?.unsynced)]),
+      self.children.map(child => [child.name, new Brick(self, child, storage)]),
     )
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)

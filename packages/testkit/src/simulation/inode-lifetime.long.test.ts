@@ -3,6 +3,7 @@
 import {
   AWAIT_CLIENTS,
   Dict,
+  entryLoc,
   Errno,
   failure,
   type Fops,
@@ -853,6 +854,37 @@ describe('an open file that is healed while its client is cut off from another b
   }
 
   test('survives its removal by that client', () => removeBy(0))
-  // A known issue: the healed brick does not know yet that the file is open.
-  test.fails('survives its removal by another', () => removeBy(1))
+  test('survives its removal by another', () => removeBy(1))
+})
+
+describe('a brick that has failed the open of a file that it lacked', () => {
+  async function keptAfter(laterOpens: number) {
+    const { rig, cluster, one, done } = await start({ ...REPLICATED, limits: { failedOpens: 1 } })
+    const { env, graph } = rig.client(0).process
+    const brick = graph.xlator('gv0-client-0')
+    const gfids = Array.from({ length: 1 + laterOpens }, () => env.random.uuid())
+    for (const gfid of gfids) {
+      const inode = graph.inodes.obtain(gfid)
+      const args = { loc: inodeLoc(inode), fd: graph.openFd(inode, { flags: 0, pid: 1 }), flags: 0 }
+      expect(errnoOf(await rig.finish(brick.open(one.ctx, args)))).toBe(Errno.ESTALE)
+    }
+    const loc = entryLoc(graph.inodes.root, 'g', graph.inodes.create())
+    const xdata = new Dict().setGfid('gfid-req', gfids[0])
+    await done(one.top.mknod(one.ctx, { loc, mode: 0o100644, rdev: 0, umask: 0, xdata }))
+    for (const path of ['/f', '/g']) await done(one.unlink(path))
+    await rig.pass(280_000)
+    const kept = namelessOn(cluster.brick(0))
+    expect(kept).toContain(gfidText(gfids[0]))
+    await rig.pass(40_000)
+    expect(namelessOn(cluster.brick(0))).toEqual([])
+    return kept
+  }
+
+  test('keeps only that file, for five minutes', async () => {
+    expect(await keptAfter(1)).toHaveLength(1)
+  })
+
+  test('keeps every deleted file once its record is full', async () => {
+    expect(await keptAfter(2)).toHaveLength(2)
+  })
 })

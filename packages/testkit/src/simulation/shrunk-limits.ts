@@ -24,6 +24,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     watchedChanges: [1, 4],
     recentHeals: [1, 2],
     recentRemovals: [4],
+    failedOpens: [1, 4],
     recentUnlocks: [2, 8],
     journalBatchItems: [1, 4],
     grantHistoryFiles: [1],

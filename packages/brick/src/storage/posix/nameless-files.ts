@@ -45,8 +45,11 @@ export class NamelessFiles {
   readonly #brick: Brick
   /** When each wait ends, in that order. */
   readonly #awaited = new Map<Gfid, number>()
-  /** Deleted while the brick awaited the clients of its previous process. */
-  readonly #maybeOpen = new Set<Gfid>()
+  /**
+   * Deleted while the brick awaited the clients of its previous process, or soon after a failed open. Each has the end of
+   * the wait for that open's client.
+   */
+  readonly #maybeOpen = new Map<Gfid, number>()
   /** Their handles have outlived their names, because the disk was full or has failed. */
   readonly #unretired = new Set<Gfid>()
   #keepsAll = false
@@ -82,7 +85,11 @@ export class NamelessFiles {
     const open = [...brick.self.inodes].filter(
       inode => [...inode.fds].some(fd => !fd.anonymous) && !isMissing(brick.object(inode)),
     )
-    return new Set([...open.map(({ gfid }) => gfid), ...this.#awaited.keys(), ...this.#maybeOpen])
+    return new Set([
+      ...open.map(({ gfid }) => gfid),
+      ...this.#awaited.keys(),
+      ...this.#maybeOpen.keys(),
+    ])
   }
 
   retireLater(gfid: Gfid): void {
@@ -98,16 +105,22 @@ export class NamelessFiles {
   deleting({ gfid }: Inode, { parent, name }: Entry): void {
     // No program opens a shard. Other clients use its gfid until that fails with ESTALE.
     if (needsCertainAbsence({ pargfid: parent, name })) return void this.#awaited.delete(gfid)
-    if (!this.clients.awaitsOpeners) return
+    const until = this.#brick.failedOpens.latest(gfid) + AWAITED_MS
+    if (!this.#awaitsOpener(until)) return
     const stat = new sys.Stat()
     const isKnown = sys.statat(sys.AT_FDCWD, this.#brick.handles.path(gfid), stat) === 0
     if (!isKnown || ((stat.mode & S_IFMT) === S_IFREG && !hasLinktoMode(stat)))
-      this.#maybeOpen.add(gfid)
+      this.#maybeOpen.set(gfid, until)
+  }
+
+  #awaitsOpener(until: number): boolean {
+    return this.clients.awaitsOpeners || this.#brick.self.env.clock.monotonic() < until
   }
 
   /** True if the file must outlive its last name. */
   isNeeded(inode: Inode): boolean {
-    if (this.clients.awaitsOpeners && this.#maybeOpen.has(inode.gfid)) return true
+    const until = this.#maybeOpen.get(inode.gfid)
+    if (until !== undefined && this.#awaitsOpener(until)) return true
     return this.#brick.state(inode).openFds > 0 || this.#keepsAll || this.#awaited.has(inode.gfid)
   }
 
@@ -154,8 +167,9 @@ export class NamelessFiles {
       this.#releaseUnneeded(gfid)
       if (this.#awaited.size === 0) this.forget()
     }
-    for (const gfid of this.#maybeOpen) {
+    for (const [gfid, until] of this.#maybeOpen) {
       if (this.clients.awaitsOpeners || this.#keepsAll) return
+      if (this.#awaitsOpener(until)) continue
       this.#maybeOpen.delete(gfid)
       this.#releaseUnneeded(gfid)
       if (this.#maybeOpen.size % FREED_IN_A_ROW === 0) await delay(clock, 0)
