@@ -11,6 +11,8 @@ import type { Plan } from './plan.ts'
 /** Longer than a ping timeout, a reconnect and a sweep of the self-heal daemon. */
 const SETTLE_MS = 90_000
 
+type Rebalancer = NonNullable<ReturnType<typeof rebalancerOf>>
+type Job = Parameters<typeof rebalancerOf>[1]
 type Files = SimulatedCluster['bricks'][number]['disk']['files']
 type Dice = Parameters<Files['losePower']>[0]
 
@@ -83,14 +85,27 @@ export class DirectedVolume {
     for (const client of informed) await this.finish(cluster.update(client))
   }
 
-  async newRebalancer(): Promise<NonNullable<ReturnType<typeof rebalancerOf>>> {
-    const { cluster } = this
-    const volfile = rebalanceVolfile(cluster.definition)
-    const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+  newRebalancer(): Promise<Rebalancer> {
+    const { definition, sets } = this.cluster
+    const shares = sets.map((_, subvolume) => ({ subvolume, part: 0, parts: 1 }))
+    return this.#newJob(rebalanceVolfile(definition), { kind: 'rebalance', shares })
+  }
+
+  /** One server's part of a remove-brick, of which the clients do not learn. */
+  newDrain(subvolume: number, part = 0, parts = 1): Promise<Rebalancer> {
+    const { definition, plan } = this.cluster
+    const bricks = definition.bricks.map((brick, index) => ({
+      ...brick,
+      decommissioned: Math.floor(index / plan.setSize) === subvolume,
+    }))
+    const volfile = rebalanceVolfile(changed(definition, { bricks }))
+    return this.#newJob(volfile, { kind: 'remove-brick', shares: [{ subvolume, part, parts }] })
+  }
+
+  async #newJob(volfile: string, job: Pick<Job, 'kind' | 'shares'>): Promise<Rebalancer> {
+    const { process } = await this.cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
     await this.pass(1000)
-    const shares = cluster.sets.map((_, subvolume) => ({ subvolume, part: 0, parts: 1 }))
-    const job = { kind: 'rebalance', force: true, commitHash: 7, shares } as const
-    const rebalancer = rebalancerOf(process.graph, job)
+    const rebalancer = rebalancerOf(process.graph, { force: true, commitHash: 7, ...job })
     assert(rebalancer !== undefined, 'the graph has a distribute translator')
     return rebalancer
   }

@@ -19,9 +19,8 @@ import {
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import { FILE_MOVED, inspectionCall } from '@ashlar/formats'
-import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import * as sys from '@ashlar/sys'
-import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, test } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { errnoOf, good } from '../test-volume.ts'
@@ -300,27 +299,9 @@ test.each([undefined, { count: 2, coalesce: true }])(
   },
 )
 
-async function newDrain(rig: DirectedVolume, subvolume: number, part = 0, parts = 1) {
-  const { cluster } = rig
-  const bricks = cluster.definition.bricks.map((brick, index) => ({
-    ...brick,
-    decommissioned: Math.floor(index / cluster.plan.setSize) === subvolume,
-  }))
-  const volfile = rebalanceVolfile(changed(cluster.definition, { bricks }))
-  const { process } = await cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
-  await rig.pass(1000)
-  const shares = [{ subvolume, part, parts }]
-  return rebalancerOf(process.graph, {
-    kind: 'remove-brick',
-    force: true,
-    commitHash: 7,
-    shares,
-  })
-}
-
 test('a drain does not complete with the deleted files of only one replica', async () => {
   const { rig, cluster } = await start({ ...REPLICATED, sets: 2 })
-  const drain = await newDrain(rig, 0)
+  const drain = await rig.newDrain(0)
   for (const name of ['gv0-client-1', 'gv0-client-2']) {
     const brick = cluster.daemons.at(-1).process.graph.xlator(name)
     const ipc = brick.ipc.bind(brick)
@@ -338,7 +319,7 @@ test.each([['distribute', DISTRIBUTED], ...SETS])(
     const fd = await rig.finish(one.open('/f'))
     const subvolume = cluster.sets.findIndex(([brick]) => rootOf(brick).entries.has('f'))
     await done(one.unlink('/f'))
-    const drain = await newDrain(rig, subvolume)
+    const drain = await rig.newDrain(subvolume)
     const draining = drain.run()
     const hasBegun = () =>
       rootOf(cluster.sets[1 - subvolume][0]).entries.has(`.migrating-${gfidText(fd.inode.gfid)}`)
@@ -558,9 +539,9 @@ test('a drain migrates the files that are deleted after its first server has fin
   const { rig, cluster, one, done } = await start(DISTRIBUTED)
   const paths = Array.from({ length: 12 }, (_, n) => `/${n}`)
   const created = await rig.finish(Promise.all(paths.map(path => one.create(path))))
-  await rig.finish((await newDrain(rig, 0, 0, 2)).run())
+  await rig.finish((await rig.newDrain(0, 0, 2)).run())
   for (const path of paths) await done(one.unlink(path))
-  await rig.finish((await newDrain(rig, 0, 1, 2)).run())
+  await rig.finish((await rig.newDrain(0, 1, 2)).run())
   await rig.pass(3000)
   cluster.stopBrick(0, false)
   for (const { fd } of created) await done(one.top.ftruncate(one.ctx, { fd, offset: 1 }))

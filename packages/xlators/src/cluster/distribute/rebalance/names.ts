@@ -65,3 +65,11 @@ export async function dropDeletedNames(move: Move, names: readonly Loc[]): Promi
     if (!(await hasName(move, move.source, name))) await removeName(move, move.destination, name)
   }
 }
+
+/** Until the copy is open, a lookup can take any of its names for a stale linkto file, and remove it. */
+export async function requireNames(move: Move, names: readonly Loc[]): Promise<void> {
+  for (const name of names) {
+    if (!(await hasName(move, move.destination, name)))
+      throw new MigrationError('retry', 'its copy has lost a name')
+  }
+}

@@ -51,7 +51,14 @@ import {
 import { freezeLocks, redirectLocks } from './posix-locks.ts'
 import { excludeResizes } from './size-lock.ts'
 import { dropStaleLinks } from './stale-links.ts'
-import { claimName, dropDeletedNames, hasName, linkNames, removeName } from './names.ts'
+import {
+  claimName,
+  dropDeletedNames,
+  hasName,
+  linkNames,
+  removeName,
+  requireNames,
+} from './names.ts'
 import {
   ArrivingError,
   MigrationError,
@@ -99,6 +106,7 @@ export async function migrateRegular(move: Move, names: Names, stat: Iatt): Prom
       // A replica that has missed a write of the copy holds zeros there.
       const everywhere = fenceXdata(ReadFence.ALL_READS)
       const { poststat: there } = await sync(move, destination, copy.destinationFd, everywhere)
+      await requireNames(move, names)
       if (hasDataXattr(xattrs.source)) sizeLock = await excludeResizes(move)
       const locked = await freezeLocks(move, copy.sourceFd)
       const now = (await must('stat', source.fstat(move.ctx, { fd: copy.sourceFd }))).stat

@@ -1,0 +1,40 @@
+/** A migration keeps every name of its file, and overwrites no other copy of it. */
+
+import { entryLoc } from '@ashlar/core'
+import { expect, test } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { makePlan, type Plan } from './plan.ts'
+import { rootOf } from './stored.ts'
+
+const DISTRIBUTED: Plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, fileSystem: 'xfs' }
+
+async function start(plan: Plan) {
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const one = rig.client(0).volume
+  await rig.finish(one.write('/f', 'old'))
+  await rig.pass(3000)
+  const source = cluster.sets.findIndex(([brick]) => rootOf(brick).entries.has('f'))
+  return { rig, cluster, one, source, done: async call => good(await rig.finish(call)) }
+}
+
+test('a file keeps a hard link that is removed from its copy as a stale linkto file', async () => {
+  const { rig, cluster, one, source, done } = await start(DISTRIBUTED)
+  await done(one.link('/f', '/g'))
+  const drain = await rig.newDrain(source)
+  const { graph } = cluster.daemons.at(-1).process
+  const destination = graph.xlator('gv0-dht').distribution.children[1 - source]
+  const { open } = destination
+  let removal
+  destination.open = async (ctx, args) => {
+    const loc = entryLoc(graph.inodes.root, 'g', graph.inodes.create())
+    removal ??= await destination.unlink(one.ctx, { loc, xflags: 0 })
+    return open(ctx, args)
+  }
+  await rig.finish(drain.run())
+  expect(removal.ok).toBe(true)
+  expect(drain.progress).toMatchObject({ state: 'completed', failures: 0 })
+  await rig.pass(3000)
+  for (const path of ['/f', '/g']) expect(await rig.finish(one.read(path))).toBe('old')
+})
