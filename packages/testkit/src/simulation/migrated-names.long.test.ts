@@ -1,7 +1,7 @@
 /** A migration keeps every name of its file, and overwrites no other copy of it. */
 
-import { entryLoc } from '@ashlar/core'
-import { expect, test } from 'vitest'
+import { AWAIT_CLIENTS, Dict, entryLoc, inodeLoc, S_IFREG } from '@ashlar/core'
+import { describe, expect, test } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
@@ -37,4 +37,33 @@ test('a file keeps a hard link that is removed from its copy as a stale linkto f
   expect(drain.progress).toMatchObject({ state: 'completed', failures: 0 })
   await rig.pass(3000)
   for (const path of ['/f', '/g']) expect(await rig.finish(one.read(path))).toBe('old')
+})
+
+describe('a drain leaves a file alone whose stale copy', () => {
+  async function drainStaleCopy(isDeleted: boolean) {
+    const { rig, cluster, one, source, done } = await start(DISTRIBUTED)
+    const { inode } = await rig.finish(one.present('/f'))
+    const brick = one.graph.xlator(cluster.childName(1 - source))
+    const loc = entryLoc(one.graph.inodes.root, 'stale', inode)
+    const xdata = new Dict().setGfid('gfid-req', inode.gfid)
+    await done(brick.mknod(one.ctx, { loc, mode: S_IFREG | 0o644, rdev: 0, umask: 0, xdata }))
+    if (isDeleted) {
+      const keeping = new Dict().setUint(AWAIT_CLIENTS, 1)
+      await done(brick.lookup(one.ctx, { loc: inodeLoc(inode), xdata: keeping }))
+      await done(brick.unlink(one.ctx, { loc, xflags: 0 }))
+    }
+    const drain = await rig.newDrain(1 - source)
+    expect(await rig.endsWithin(280_000, drain.run())).toBe(true)
+    await rig.pass(3000)
+    expect(await rig.finish(one.read('/f'))).toBe('old')
+    return drain.progress
+  }
+
+  test('has no name', async () => {
+    expect(await drainStaleCopy(true)).toMatchObject({ state: 'completed', failures: 0 })
+  })
+
+  test('has another name, and reports that', async () => {
+    expect((await drainStaleCopy(false)).failures).toBe(1)
+  })
 })

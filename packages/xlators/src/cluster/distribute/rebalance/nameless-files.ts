@@ -20,10 +20,11 @@ import { migrateLock } from '../locks.ts'
 import type { Distribution } from '../volume.ts'
 import { isInShare } from './division.ts'
 import type { JobDeps, Tally } from './job.ts'
+import { hasNamedCopy } from './names.ts'
 import { awaitGrace } from './posix-locks.ts'
 import { migrateRegular, recoverRegular } from './regular-file.ts'
 import { JobEnded } from './retry.ts'
-import { MigrationError, type Move, must, unlessGone } from './steps.ts'
+import { MigrationError, type Move, must, together, unlessGone } from './steps.ts'
 import { addProblem } from './tally.ts'
 
 export type BrickOf = (leaf: string) => Pick<Subvolume, 'ipc'>
@@ -85,6 +86,10 @@ async function migrateNameless(
     return found?.stat.nlink === 0 && !isLinkto(volume, found.stat, found.xdata) ? found : undefined
   }
   if ((await find()) === undefined) return
+  // A replica that has missed the file's migration keeps the old copy for a while after its heal.
+  const others = volume.children.filter(child => child !== source)
+  const named = await together(others.map(child => hasNamedCopy({ volume, ctx, inode }, child)))
+  if (named.includes(true)) return
   await awaitGrace({ volume, ctx, source, inode })
   const locks = await must('locking', acquire(volume, ctx, [migrateLock(source, loc)]))
   const to = (destination: Subvolume): Move => ({

@@ -2,6 +2,7 @@
 
 import {
   Dict,
+  inodeLoc,
   internalFop,
   type Loc,
   type LookupReply,
@@ -57,6 +58,16 @@ export async function removeName(
 export async function hasName({ ctx, inode }: Move, on: Subvolume, name: Loc): Promise<boolean> {
   const found = await unlessGone('lookup', on.lookup(ctx, { loc: newInodeLoc(name) }))
   return found?.stat.gfid === inode.gfid
+}
+
+/** True if the subvolume has the file itself, and not a linkto file, under any name. */
+export async function hasNamedCopy(
+  { volume, ctx, inode }: Pick<Move, 'volume' | 'ctx' | 'inode'>,
+  on: Subvolume,
+): Promise<boolean> {
+  const args = { loc: inodeLoc(inode), xdata: lookupXdata(volume, undefined) }
+  const found = await unlessGone('lookup', on.lookup(ctx, args))
+  return found !== undefined && found.stat.nlink > 0 && !isLinkto(volume, found.stat, found.xdata)
 }
 
 /** Removes from the destination the names that a client has unlinked on the source. */

@@ -55,6 +55,7 @@ import {
   claimName,
   dropDeletedNames,
   hasName,
+  hasNamedCopy,
   linkNames,
   removeName,
   requireNames,
@@ -198,11 +199,16 @@ function temporaryName({ volume, inode }: Move): Loc {
 /** Returns true if the destination already had a linkto file, which may hold an earlier attempt. */
 async function createDestination(move: Move, names: SomeNames, stat: Iatt): Promise<boolean> {
   const { volume, ctx, source, destination } = move
-  const found = await claimName(move, names[0])
+  const [found, isThere] = await together([
+    claimName(move, names[0]),
+    hasNamedCopy(move, destination),
+  ])
   if (found !== undefined && !isLinkto(volume, found.stat, found.xdata)) {
     throw new MigrationError('failed', `a second copy is on ${destination.name}`)
   }
   if (found === undefined) {
+    // The new entry would be a hard link of that copy. It may be a stale replica, which a heal removes.
+    if (isThere) throw new MigrationError('retry', `${destination.name} has it under another name`)
     const link = { loc: names[0], gfid: stat.gfid, on: destination, to: source }
     const failed = await makeLinkto(volume, ctx, link)
     if (failed !== undefined) throw stepError('creating the copy', failed)
