@@ -1,10 +1,11 @@
 /** After restarts and power failures, one brick of a set can have what the others have lost. */
 
+import { Errno, Iatt, SetAttr } from '@ashlar/core'
 import { expect, it } from 'vitest'
-import { good } from '../test-volume.ts'
+import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
-import { differences, treeOf } from './stored.ts'
+import { differences, rootOf, treeOf } from './stored.ts'
 
 const REPLICA: Plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 2, options: {} }
 
@@ -81,4 +82,31 @@ it('keeps the shards of a deleted file that only one brick still has open', asyn
   await rig.pass(60_000)
   const blocks = brick => [...treeOf(brick).keys()].filter(path => path.endsWith('.640'))
   expect(cluster.bricks.map(brick => blocks(brick).length)).toEqual([1, 1, 1])
+})
+
+it('refuses the chmod of a directory until its leader answers a lookup', async () => {
+  const plan = makePlan(1, { shape: 'distribute' })
+  const rig = await DirectedVolume.start({
+    ...plan,
+    sets: 3,
+    clients: 2,
+    notifications: false,
+    volumeOptions: {},
+  })
+  const { volume } = rig.client(0)
+  const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
+  for (const name of names) good(await rig.finish(rig.client(1).volume.mkdir(`/${name}`)))
+  const leader = rig.cluster.brick(2)
+  const path = `/${names.find(name => rootOf(leader).child(name).xattrs.has('trusted.glusterfs.dht.mds'))}`
+  await rig.finish(volume.present(path))
+  await rig.pass(3000)
+  leader.disk.troubles.errors = { accesses: ['inspect'], errno: Errno.EIO, chance: 1 }
+  const loc = await rig.finish(volume.present(path))
+  const stat = Object.assign(new Iatt(), { mode: 0o700 })
+  const chmod = () => rig.finish(volume.top.setattr(volume.ctx, { loc, stat, valid: SetAttr.MODE }))
+  expect(errnoOf(await chmod())).toBe(Errno.EIO)
+  leader.disk.troubles.errors = undefined
+  good(await chmod())
+  await rig.pass(3000)
+  expect((await rig.finish(volume.stat(path))).mode).toBe(0o40700)
 })

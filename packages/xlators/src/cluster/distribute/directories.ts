@@ -335,7 +335,7 @@ export async function changeDirectory(
   const state = await locate(volume, ctx, loc.inode)
   if (isFailure(state)) return state
   const leader = reachableLeader(volume, loc.inode, state)
-  if (leader === undefined) return failure(Errno.ENOTCONN)
+  if ('errno' in leader) return leader
   const first = await call(leader)
   if (!first.ok) return first
   const followers = volume.upChildren().filter(child => child !== leader)

@@ -3,7 +3,7 @@
  * are healed. They cannot change while the leader is down, because its return would undo the change.
  */
 
-import type { Iatt, Inode, Subvolume } from '@ashlar/core'
+import { Errno, failure, type Failure, type Iatt, type Inode, type Subvolume } from '@ashlar/core'
 import { lastChanged } from './directory-stats.ts'
 import { NO_LAYOUT } from './layout.ts'
 import type { Distribution, InodeState } from './volume.ts'
@@ -23,16 +23,18 @@ export function leaderOf(
   return children.find(({ index }) => layout?.ranges[index]?.state !== NO_LAYOUT) ?? children[0]
 }
 
-/** Returns the subvolume to change first, or undefined if the directory must not change now. */
+/** Returns the subvolume to change first, or a failure if the directory must not change now. */
 export function reachableLeader(
   volume: Distribution,
   directory: Inode,
   placement: Placement,
-): Subvolume | undefined {
+): Subvolume | Failure {
   const leader = leaderOf(volume, directory.isRoot, placement)
-  if (leader !== undefined) return volume.childUp[leader.index] === true ? leader : undefined
-  // A subvolume that is down may be the MDS.
-  return volume.childUp.includes(false) ? undefined : volume.firstUp()
+  if (leader !== undefined)
+    return volume.childUp[leader.index] === true ? leader : failure(Errno.ENOTCONN)
+  // A subvolume that is down, or has failed the lookup, may be the MDS.
+  const errno = volume.childUp.includes(false) ? Errno.ENOTCONN : placement.layout?.lookupError()
+  return errno === undefined ? (volume.children[0] as Subvolume) : failure(errno)
 }
 
 /**

@@ -122,6 +122,12 @@ export class Layout {
     return count
   }
 
+  /** The errno of a subvolume that is down or has failed the lookup, whose directory is therefore unknown. */
+  lookupError(): number | undefined {
+    const known: readonly number[] = [0, NO_LAYOUT, Errno.ENOENT, Errno.ESTALE]
+    return this.ranges.find(({ state }) => !known.includes(state))?.state
+  }
+
   /** The same ranges, all with this commit hash. */
   withCommitHash(commitHash: number): Layout {
     return new Layout(

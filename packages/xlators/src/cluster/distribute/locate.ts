@@ -40,13 +40,15 @@ export async function locate(
 }
 
 /**
- * True for a directory's state that was cached while a subvolume was down. That subvolume is back,
- * and may be the MDS.
+ * True for a directory's state that was cached while a subvolume was down or failing. That subvolume is
+ * up, and may be the MDS.
  */
 function isFromOutage(volume: Distribution, inode: Inode, state: InodeState): boolean {
   const { cached, mds, layout } = state
   if (cached !== undefined || mds !== undefined || inode.isRoot) return false
-  return !volume.childUp.includes(false) && (layout === undefined || layout.anomalies().down > 0)
+  return (
+    !volume.childUp.includes(false) && (layout === undefined || layout.lookupError() !== undefined)
+  )
 }
 
 export function isFailure(state: InodeState | Failure): state is Failure {

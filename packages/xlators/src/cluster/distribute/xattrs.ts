@@ -71,7 +71,8 @@ async function change(
   if (!keys.some(key => xattrRules(key).healedFromMds)) return onAllSubvolumes(volume, call)
   // The root has no MDS counter that could record a missed change.
   if (loc.inode.isRoot && volume.childUp.includes(false)) return failure(Errno.ENOTCONN)
-  if (reachableLeader(volume, loc.inode, state) === undefined) return failure(Errno.ENOTCONN)
+  const leader = reachableLeader(volume, loc.inode, state)
+  if ('errno' in leader) return leader
   if (state.mds === undefined) return onAllSubvolumes(volume, call)
   return changeThroughMds(volume, ctx, loc, state.mds, call)
 }
