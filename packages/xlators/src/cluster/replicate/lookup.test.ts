@@ -255,3 +255,21 @@ it('does not return an entry that a heal has removed, with its blame, since the 
     })
   expect(errnoOf(await other.volume.lookup('/removed'))).toBe(Errno.ENOENT)
 })
+
+it('finds no stale entry in a directory that is removed between two replies', async () => {
+  await bricks.mkdir('/d')
+  await bricks.write('/d/file', 'content')
+  const { volume } = client
+  const { inode } = await volume.present('/d')
+  await client.cut(0)
+  good(await volume.unlink('/d/file'))
+  good(await volume.rmdir('/d'))
+  await client.reconnect(0)
+  client
+    .faultInjector(2)
+    .interfere((fop, args) =>
+      fop === 'lookup' && args.loc.name === 'file' ? failure(Errno.ENOENT) : undefined,
+    )
+  const loc = entryLoc(inode, 'file', volume.graph.inodes.create())
+  expect(errnoOf(await volume.top.lookup(volume.ctx, { loc }))).toBe(Errno.ESTALE)
+})

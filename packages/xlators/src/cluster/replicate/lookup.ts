@@ -302,7 +302,9 @@ async function isParentRemoved(
   if (loc.name === '' || there === NO_CHILDREN || set.hasQuorum(there)) return false
   // No client removes `/.shard`, so the bricks that lack it are new.
   if (needsCertainAbsence(loc)) return false
-  const lacking = whose(replies, asked, reply => !reply.ok && reply.errno === Errno.ESTALE)
+  if (!failuresIn(replies).some(({ errno }) => errno === Errno.ESTALE)) return false
+  // A brick that has replied just before its rmdir lacks only the entry.
+  const lacking = whose(replies, asked, reply => !reply.ok && isGone(reply))
   // The refresh succeeds if those bricks have only missed the directory's creation.
   return set.hasQuorum(lacking) && 'ok' in (await selector.refresh(ctx, parentLoc(set, loc).inode))
 }
