@@ -4,7 +4,13 @@ import type { Graph } from '@ashlar/core'
 import { Opcode } from '../protocol/constants.ts'
 
 /** These are refused from the moment that a brick announces an add-brick, also if they are in progress then. */
-const ALWAYS: ReadonlySet<number> = new Set([Opcode.RMDIR, Opcode.RENAME, Opcode.RENAME2])
+const ALWAYS: ReadonlySet<number> = new Set([
+  Opcode.RMDIR,
+  Opcode.RENAME,
+  Opcode.RENAME2,
+  Opcode.SETXATTR,
+  Opcode.REMOVEXATTR,
+])
 const WHILE_OUTGROWN: ReadonlySet<number> = new Set([
   Opcode.LOOKUP,
   Opcode.CREATE,

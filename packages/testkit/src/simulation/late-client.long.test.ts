@@ -49,6 +49,32 @@ it('removes and renames no directory, but creates files in a directory of the ol
   expect(errnoOf(await rig.finish(early.lookup('/empty')))).toBe(Errno.ENOENT)
 })
 
+it.each(['library', 'mount'])(
+  "changes a directory's xattr on the new subvolume too, through the %s",
+  async via => {
+    const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 1, clients: 2, volumeOptions: {} }
+    const rig = await DirectedVolume.start(plan)
+    const { cluster } = rig
+    const early = rig.client(0)
+    const late = via === 'mount' ? await rig.mount() : rig.client(1)
+    good(await rig.finish(early.volume.mkdir('/d')))
+    await rig.addSubvolume([early])
+    good(await rig.finish(early.volume.setxattr('/d', { 'user.mark': Buffer.from('old') })))
+    const args = ['/d', 'user.mark', Buffer.from('new')] as const
+    const change =
+      via === 'mount'
+        ? new Task(late.mount.kernel).setxattr(...args)
+        : new Volume({ session: late.process.session, disconnect: async () => {} }).xattrs.set(
+            ...args,
+          )
+    await rig.pass(1000)
+    await rig.finish(cluster.update(late))
+    await rig.finish(change)
+    const values = cluster.bricks.map(brick => rootOf(brick).child('d').xattrs.get('user.mark'))
+    expect(values.map(String)).toEqual(['new', 'new'])
+  },
+)
+
 it('removes a directory once a remove-brick has undone the add-brick', async () => {
   const { rig, cluster, late, library } = await grow('distribute')
   const removal = library.rmdir('/empty')

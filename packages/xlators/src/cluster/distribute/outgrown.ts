@@ -50,6 +50,9 @@ const ON_OPEN_FILES: readonly FopName[] = [
   'finodelk',
 ]
 
+const XATTR_CHANGES: readonly FopName[] = ['setxattr', 'fsetxattr', 'removexattr', 'fremovexattr']
+
+type InodeArgs = Partial<Record<'loc' | 'fd', { readonly inode: Inode }>>
 type EntryArgs = Partial<Record<'loc' | 'oldloc' | 'newloc', Loc>>
 
 export function whileOutgrown(volume: Distribution): Layer {
@@ -57,6 +60,12 @@ export function whileOutgrown(volume: Distribution): Layer {
     ...wrapFops<EntryArgs>(inner, GUARDED, (call, fop) => (ctx, args) => {
       if (!volume.isOutgrown) return call(ctx, args)
       return refusal(volume, ctx, fop, args).then(refused => refused ?? call(ctx, args))
+    }),
+    ...wrapFops<InodeArgs>(inner, XATTR_CHANGES, call => (ctx, args) => {
+      // A new subvolume would keep the old value, such as an ACL, and no heal would notice.
+      const isRefused =
+        volume.isOutgrown && ctx.pid >= 0 && (args.loc ?? args.fd)?.inode.isDirectory === true
+      return isRefused ? Promise.resolve(refusedUntilNextGraph()) : call(ctx, args)
     }),
     ...wrapFops<FopArgs['lookup']>(inner, ['lookup'], call => async (ctx, args) => {
       const reply = await call(ctx, args)
