@@ -45,6 +45,7 @@ export function count(
  * the MDS is unchanged after the copy, any concurrent change reaches the others after this heal.
  * `counted`, the counter before the heal, is subtracted instead of resetting the counter, so that a
  * concurrent partial change stays recorded. If two heals race, the next lookup heals any remainder.
+ * Returns true if the xattrs are equal.
  */
 export async function healXattrs(
   volume: Distribution,
@@ -53,20 +54,21 @@ export async function healXattrs(
   mds: Subvolume,
   counted: number,
   others = volume.children.filter(child => child !== mds),
-): Promise<void> {
+): Promise<boolean> {
   let wanted = await read(ctx, loc, mds)
   for (let round = 0; wanted !== undefined && round < ROUNDS_MAX; round++) {
     const from = wanted
     const done = await Promise.all(others.map(child => write(ctx, loc, child, from)))
-    if (done.includes(false)) return
+    if (done.includes(false)) return false
     wanted = await read(ctx, loc, mds)
     if (wanted === undefined || differing(from, wanted).length > 0) continue
-    if (counted === 0) return
+    if (counted === 0) return true
     const now = await mds.getxattr(ctx, { loc, name: volume.mdsKey })
     const still = now.ok ? now.dict.getBytes(volume.mdsKey)?.readInt32BE(0) : undefined
     if (still === counted) await count(volume, ctx, loc, mds, -counted)
-    return
+    return true
   }
+  return false
 }
 
 type Values = ReadonlyMap<string, Buffer>

@@ -13,9 +13,10 @@ import {
   XattrFlag,
   xattrRules,
 } from '@ashlar/core'
+import { healXattrs } from '../heal-xattrs.ts'
 import type { Distribution } from '../volume.ts'
 import { userKeys } from './metadata.ts'
-import { stepError, unlessGone } from './steps.ts'
+import { MigrationError, stepError, unlessGone } from './steps.ts'
 
 export const TIMES = SetAttr.MTIME | SetAttr.CTIME
 
@@ -39,6 +40,10 @@ async function handOverXattrs(
   const loc = inodeLoc(directory)
   const listed = await unlessGone('getxattr', leaving.getxattr(ctx, { loc, name: '' }))
   const heirs = volume.children.filter(child => !volume.decommissioned.has(child.name))
+  const isMds = listed !== undefined && volume.states.get(directory)?.mds === leaving
+  // An heir can have missed a change, or lost it in a power failure. After the commit, no heal could restore it.
+  if (isMds && !(await healXattrs(volume, ctx, loc, leaving, 0, heirs)))
+    throw new MigrationError('retry', 'its xattrs have not reached the remaining subvolumes')
   for (const key of userKeys(listed?.dict ?? new Dict()).filter(
     each => !xattrRules(each).healedFromMds,
   )) {

@@ -1,4 +1,4 @@
-/** A migration keeps every name of its file, and overwrites no other copy of it. */
+/** A drain loses no name or xattr, and overwrites no file with a stale copy. */
 
 import { AWAIT_CLIENTS, Dict, entryLoc, inodeLoc, S_IFREG } from '@ashlar/core'
 import { describe, expect, test } from 'vitest'
@@ -66,4 +66,16 @@ describe('a drain leaves a file alone whose stale copy', () => {
   test('has another name, and reports that', async () => {
     expect((await drainStaleCopy(false)).failures).toBe(1)
   })
+})
+
+test("a directory keeps an xattr that only its drained MDS has", async () => {
+  const { rig, cluster, one, done } = await start(DISTRIBUTED)
+  await done(one.mkdir('/d'))
+  const xattrsOn = index => rootOf(cluster.brick(index)).child('d').xattrs
+  const mds = xattrsOn(0).has('trusted.glusterfs.dht.mds') ? 0 : 1
+  const loc = await rig.finish(one.present('/d'))
+  const dict = new Dict().setBytes('user.mark', Buffer.from('new'))
+  await done(one.graph.xlator(cluster.childName(mds)).setxattr(one.ctx, { loc, dict, flags: 0 }))
+  await rig.finish((await rig.newDrain(mds)).run())
+  expect(String(xattrsOn(1 - mds).get('user.mark'))).toBe('new')
 })
