@@ -97,6 +97,16 @@ export function healDirectoryLater(
   })
 }
 
+/** Gives a name its linkto file as soon as its hashed subvolume can store one. */
+export function repairNameLater(volume: Distribution, ctx: Ctx, loc: Loc): void {
+  watch(volume, async () => {
+    const found = await repairName(volume, ctx, newInodeLoc(loc))
+    if (!found.ok) return isGone(found)
+    const hashed = volume.hashedChild(loc.parent, loc.name)
+    return (await hashed?.lookup(ctx, { loc: newInodeLoc(loc) }))?.ok === true
+  })
+}
+
 /** Polls `isDone` with backoff until it is true or the attempts run out, and then calls `ended`. */
 function watch(volume: Distribution, isDone: () => Promise<boolean>, ended?: () => void): void {
   const { signal } = volume.ended

@@ -196,6 +196,35 @@ it('change nothing: a file whose old name stays', async () => {
   }
 })
 
+/** Two files on different subvolumes, whose names hash to the third. */
+async function neighbours(): Promise<[source: Moved, target: Moved]> {
+  const [target, ...others] = await movedFiles()
+  const source = others.find(({ data, hashed }) => hashed === target.hashed && data !== target.data)
+  good(await volume.unlink(`/${source.name}`))
+  good(await volume.rename(`/${await fileOn(source.data)}`, `/${source.name}`))
+  return [source, target]
+}
+
+it.each(['source', 'target'])(
+  "change nothing: a file whose linkto file has replaced the target's, if the %s stays",
+  async kept => {
+    const [source, target] = await neighbours()
+    await refused(source.name, target, kept === 'source' ? source.data : target.data)
+  },
+)
+
+it('restore the linkto file of the old name later, if it has moved but the reply was lost', async () => {
+  const [source, target] = await neighbours()
+  mute.add(`brick-${target.hashed}`)
+  uncreatable.add(source.name)
+  expect(errnoOf(await volume.rename(`/${source.name}`, `/${target.name}`))).toBe(Errno.ENOTCONN)
+  mute.clear()
+  uncreatable.clear()
+  await expect
+    .poll(() => places(source.name))
+    .toEqual({ data: [source.data], linkto: [source.hashed] })
+})
+
 async function renameWithoutLinkto() {
   const [target] = await movedFiles()
   const source = await fileOn(target.data)

@@ -40,9 +40,15 @@ import { makeLinkto, removeLinkto } from './linkto.ts'
 import { syncName } from './name-sync.ts'
 import type { Places } from './rename-check.ts'
 import { RenameMarks } from './rename-marks.ts'
-import { rollBackLink, rollBackRename } from './rename-undo.ts'
+import { restoreSourceLinkto, rollBackLink, rollBackRename } from './rename-undo.ts'
 import { tidy } from './directory-rename.ts'
-import { type FailedStep, failedUnlink, recoverLater, unlinkOnly } from './rename-recovery.ts'
+import {
+  type FailedStep,
+  failedUnlink,
+  recoverLater,
+  repairNameLater,
+  unlinkOnly,
+} from './rename-recovery.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
@@ -215,6 +221,10 @@ class Rename {
     const prepares = targetHashed !== sourceHashed
     const cleanUp = async (): Promise<unknown> =>
       prepares && removeLinkto(ctx, oldloc, targetHashed)
+    const keepOldName = async (): Promise<void> => {
+      if (!(await restoreSourceLinkto(volume, root, oldloc, places)))
+        repairNameLater(volume, unguarded(root), oldloc)
+    }
     const unlinkTarget = async (): Promise<boolean> =>
       (await sourceCached.unlink(root, unlinkOnly(newloc, oldloc.gfid))).ok
     const mark = async (): Promise<Failure | undefined> => {
@@ -262,20 +272,22 @@ class Rename {
       { run: () => this.#link(), rollBack: NOTHING_CHANGED, cleanUp },
       { run: () => this.#sync(sourceCached, newloc), rollBack: unlinkTarget, cleanUp },
       // After an unknown outcome the old target may be gone, and the link is then the only file with the name.
-      { run: move, rollBack: unlinkTarget, cleanUp },
-      { run: () => this.#sync(targetHashed, newloc) },
-      { run: () => this.#marks.unmark('source') },
+      { run: move, rollBack: unlinkTarget, cleanUp: prepares ? cleanUp : keepOldName },
+      { run: () => this.#sync(targetHashed, newloc), cleanUp: keepOldName },
+      { run: () => this.#marks.unmark('source'), cleanUp: keepOldName },
       {
         run: unlinkOldName,
         rollBack: async () =>
           (await this.#marks.keepTarget()) && rollBackLink(volume, root, args, places, false),
         // The file now has both names; the old target must not remain under one of them.
-        cleanUp: async isRolledBack => isRolledBack || dropTarget(root, args, places),
+        cleanUp: async isRolledBack =>
+          isRolledBack || Promise.all([keepOldName(), dropTarget(root, args, places)]),
       },
       {
         run: () => dropTarget(root, args, places),
         rollBack: async () =>
           (await this.#marks.keepTarget()) && rollBackLink(volume, root, args, places, true),
+        cleanUp: async isRolledBack => isRolledBack || keepOldName(),
       },
       { run: finish },
     ]

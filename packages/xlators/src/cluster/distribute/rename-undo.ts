@@ -47,10 +47,28 @@ export async function rollBackLink(
     report(volume, oldloc.path, linked)
     if (!linked.ok) return false
   }
+  if (!(await restoreSourceLinkto(volume, root, oldloc, places))) return false
   const unlinked = await sourceCached.unlink(root, unlinkOnly(newloc, oldloc.gfid))
   report(volume, newloc.path, unlinked)
   if (unlinked.ok) await restoreTargetLinkto(volume, root, newloc, places)
   return unlinked.ok
+}
+
+/**
+ * If both names hash to one subvolume, the old name's linkto file has become the target's, and no lookup
+ * finds the old name any more. Returns false if it may still lack its linkto file.
+ */
+export async function restoreSourceLinkto(
+  volume: Distribution,
+  root: Ctx,
+  oldloc: RenameArgs['oldloc'],
+  { sourceCached, sourceHashed, targetHashed, source: owner }: Places,
+): Promise<boolean> {
+  if (sourceHashed !== targetHashed) return true
+  const link = { loc: oldloc, gfid: oldloc.gfid, on: sourceHashed, to: sourceCached }
+  const failed = await makeLinkto(volume, root, owner === undefined ? link : { ...link, owner })
+  report(volume, oldloc.path, failed)
+  return failed === undefined
 }
 
 /**
