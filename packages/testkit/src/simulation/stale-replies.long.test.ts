@@ -189,3 +189,25 @@ it('does not show a sharded file as empty while too few of its fragments are rea
   cluster.brick(1).disk.troubles.errors = { accesses: ['inspect'], errno: Errno.EIO, chance: 1 }
   expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe('data'.length)
 })
+
+it('takes no size from a stale fragment while a current one has lost its name', async () => {
+  const volumeOptions = { 'disperse.background-heals': '0' }
+  const disperse = { redundancy: 1, undoLog: 'sync' }
+  const { rig, cluster, one, other } = await twoClients('dispersed', {
+    setSize: 3,
+    disperse,
+    volumeOptions,
+  })
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(one.write('/f', 'longer'))
+  const fd = await rig.finish(one.open('/f'))
+  const loc = await rig.finish(one.present('/f'))
+  await rig.pass(5000)
+  cluster.stopBrick(0, false)
+  good(await rig.finish(one.top.ftruncate(one.ctx, { fd, offset: 4 })))
+  await rig.pass(5000)
+  await cluster.startBrick(0)
+  await rig.pass(10_000)
+  good(await rig.finish(one.graph.xlator(cluster.childName(2)).unlink(one.ctx, { loc, xflags: 0 })))
+  expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe(4)
+})

@@ -144,6 +144,10 @@ export class Inspector {
           ? ask(lock.good)
           : set.onAll(lock.good, child => child.lookup(ctx, { ...request, loc: inodeLoc(inode) })))
         const found = vote(set, again, lock.good, gfidOf)
+        // A current fragment can be hidden from lookups, if a power failure has kept only its brick's unlink.
+        const named = whose(again, lock.good, each => each.ok && each.stat.gfid === inode.gfid)
+        if (found.agreeing === NO_CHILDREN && named !== NO_CHILDREN)
+          return this.#merge(again, { good: named, size: lock.size })
         if (!found.reply.ok) return found.reply
         if (found.reply.stat.gfid !== inode.gfid) return failure(Errno.ESTALE)
         return this.#merge(again, { good: found.agreeing, size: lock.size })
