@@ -50,10 +50,13 @@ export const ACL_DEFAULT_KEY = 'system.posix_acl_default'
 export const GEO_STATE_KEY = 'trusted.ashlar.geo-replication'
 /** On a file of a WORM secondary: geo-replication may still change it. Its removal seals the file. */
 export const UNSEALED_KEY = 'trusted.ashlar.unsealed'
+/** On a dispersed file: what a recovery without all bricks has undone. */
+export const UNDONE_KEY = 'trusted.ashlar.undone'
 
 const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
   [GEO_STATE_KEY, { ...PER_SUBVOLUME, healedFromMds: true }],
   [UNSEALED_KEY, { ...ORDINARY, interpreted: true }],
+  [UNDONE_KEY, { ...PER_SUBVOLUME, writer: 'any-client' }],
   ['trusted.gfid', IDENTITY],
   ['trusted.glusterfs.volume-id', IDENTITY],
   [

@@ -14,7 +14,7 @@ import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { setLinks } from './lost-locks.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { differences, rootOf } from './stored.ts'
@@ -479,5 +479,50 @@ it.each(['restart', 'disconnect'])(
       await rig.pass(20_000)
     }
     expect([await fsync(), await fsync()]).toEqual([EIO, 0])
+  },
+)
+
+describe.each([
+  ['overwrite', 0],
+  ['append', 5120],
+])(
+  'a recovery undoes the %s of a cut-off client, which only one fragment has lost',
+  (_, offset) => {
+    async function syncAfterRecovery(reached: number[]) {
+      const { rig, cluster, volume, fd, fsync, write, read } = await start(DISPERSE)
+      await write()
+      expect(await fsync()).toBe(0)
+      await rig.pass(5000)
+      for (const { disk } of cluster.bricks) disk.files.syncAll()
+      good(await rig.finish(volume.writeFd(fd, 'y'.repeat(2048), offset)))
+      good(await rig.finish(volume.top.flush(volume.ctx, { fd })))
+      for (const { name } of cluster.bricks) cluster.network.set('client-0', name, 'cut')
+      cluster.stopBrick(0, false)
+      chooseLosses(cluster.brick(2).disk.files, LOSE_ALL)
+      cluster.stopBrick(2, true)
+      await cluster.startBrick(2)
+      const other = await cluster.addClient()
+      await rig.pass(15_000)
+      expect(await rig.finish(other.volume.read('/f'))).toBe(DATA)
+      await cluster.startBrick(0)
+      await rig.pass(20_000)
+      setLinks(
+        rig,
+        rig.client(0),
+        'good',
+        reached.map(index => cluster.brick(index)),
+      )
+      await rig.pass(20_000)
+      expect(await read()).toBe(DATA)
+      return [await fsync(), await fsync()]
+    }
+
+    it('and its sync fails', async () => {
+      expect(await syncAfterRecovery([0, 1, 2])).toEqual([EIO, 0])
+    })
+
+    it('and its sync fails although it cannot reach that brick', async () => {
+      expect(await syncAfterRecovery([0, 1])).toEqual([EIO, 0])
+    })
   },
 )

@@ -61,6 +61,7 @@ import { Listings } from './listing.ts'
 import { MetadataFops } from './metadata.ts'
 import { disperseOptions } from './options.ts'
 import { Transactions } from './transactions.ts'
+import { verifyWrites } from './undo/undone.ts'
 
 /** How long stopping waits for the release of locks. */
 const STOP_MS = 3000
@@ -90,6 +91,7 @@ class Disperse implements HealingXlator {
     const transactions = new Transactions(set)
     this.#set = set
     this.#transactions = transactions
+    set.unsynced.abandoned.verifier = (gfid, lock) => verifyWrites(set, transactions, gfid, lock)
     this.#inspector = new Inspector(set, transactions)
     this.#data = new DataFops(set, transactions)
     this.#entries = new EntryFops(set, transactions, this.#inspector)

@@ -135,6 +135,9 @@ export class InodeLock {
   #exposed = false
   #changes = 0
   #synced = 0
+  /** The last change whose post-op has succeeded, and the size that this has stored. */
+  #recordedNumber = 0
+  #recordedSize = 0
 
   /** Callers use `takeLock`, which also recovers the file. */
   static async take(
@@ -360,10 +363,13 @@ export class InodeLock {
   /** The post-op. Concurrent callers share one update. */
   record(): Promise<Failure | undefined> {
     return this.#updates.run(async () => {
-      const { answered } = this.undo
+      const { answered, lastAnswered } = this.undo
       const failed = await this.#store(this.#changes > 0)
-      if (failed === undefined && !this.#keepDirty) this.undo.acknowledged = answered
-      return failed
+      if (failed !== undefined) return failed
+      if (!this.#keepDirty) this.undo.acknowledged = answered
+      this.#recordedNumber = lastAnswered
+      this.#recordedSize = this.#storedSize
+      return undefined
     })
   }
 
@@ -433,6 +439,13 @@ export class InodeLock {
   /** If `batched`, the unlock shares its messages with those of other inodes, and can take longer. */
   async release(batched = false): Promise<void> {
     if (this.#changes > 0) await this.#syncAndRecord()
+    if (this.#recordedNumber > 0 && !this.#set.hasQuorum(this.good))
+      this.#set.unsynced.abandon(this.inode.gfid, {
+        firstVersion: this.initial.version[0],
+        lastVersion: this.#version[0],
+        number: this.#recordedNumber,
+        size: this.#recordedSize,
+      })
     this.#set.unsynced.postOpDone(this.inode.gfid)
     const clean = this.#cleanable || (this.#changes === 0 && this.#versioned === '')
     const unversioned = this.#changes > 0 && this.#versioned === '' && this.#flushable

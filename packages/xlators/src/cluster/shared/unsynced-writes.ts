@@ -46,6 +46,7 @@ import {
   where,
   without,
 } from '@ashlar/formats'
+import { type AbandonedLock, AbandonedWrites } from './abandoned-writes.ts'
 import { NO_QUORUM } from './replies.ts'
 
 /** The least time between two searches for writes that have been written back. */
@@ -90,6 +91,7 @@ interface Writes {
 export class UnsyncedWrites implements WriteKeeper {
   readonly graph: number
   readonly leaves: readonly string[]
+  readonly abandoned: AbandonedWrites = new AbandonedWrites(file => this.#reportLoss(file))
   readonly #set: HolderRules
   readonly #files = new Map<Gfid, Writes[]>()
   /** By file: the parts whose writes a quorum of the set lacks. That quorum may deny that the part exists. */
@@ -195,6 +197,12 @@ export class UnsyncedWrites implements WriteKeeper {
     }
   }
 
+  /** Call before `postOpDone`, if a lock of disperse has lost its quorum. */
+  abandon(gfid: Gfid, lock: AbandonedLock): void {
+    const file = this.#files.get(gfid)?.[0]?.file
+    if (file !== undefined) this.abandoned.add(gfid, { file, lock })
+  }
+
   #flushSoon(): void {
     this.#lastFlush ??= this.#set.self.env.clock.after(LAST_FLUSH_MS, () => this.#flushEnds())
   }
@@ -231,6 +239,8 @@ export class UnsyncedWrites implements WriteKeeper {
       const undecided = await this.#judge(inode.gfid, serial, isCurrent)
       if (undecided !== undefined) return undecided
     }
+    const unverified = this.abandoned.isEmpty ? undefined : await this.abandoned.verify(inode.gfid)
+    if (unverified !== undefined) return unverified
     return this.#lost.report(fd) ? WRITES_LOST : reply
   }
 
@@ -247,15 +257,18 @@ export class UnsyncedWrites implements WriteKeeper {
       const undecided = await this.#judge(gfid, serial, isCurrent)
       if (undecided !== undefined) return undecided
     }
-    return this.#lost.reportToMount() ? WRITES_LOST : reply
+    const unverified = this.abandoned.isEmpty ? undefined : await this.abandoned.verify()
+    return unverified ?? (this.#lost.reportToMount() ? WRITES_LOST : reply)
   }
 
   hasUnsynced(gfid: Gfid): boolean {
-    return this.#files.has(gfid)
+    return this.#files.has(gfid) || this.abandoned.has(gfid)
   }
 
   async settle(gfid: Gfid): Promise<void> {
     for (const [, writes] of await this.#syncAndList(gfid)) this.#lose(gfid, writes)
+    if (this.abandoned.has(gfid) && (await this.abandoned.verify(gfid)) !== undefined)
+      this.abandoned.lose(gfid)
   }
 
   loseDoubtedParts(file: Gfid, before: number): void {
@@ -267,6 +280,7 @@ export class UnsyncedWrites implements WriteKeeper {
   loseUnreachable(): void {
     const set = this.#set
     const connected = this.#connected
+    if (!set.hasQuorum(connected)) this.abandoned.lose()
     this.#dropWrittenBack()
     for (const [gfid, all] of this.#files)
       for (const writes of all) {
@@ -285,6 +299,9 @@ export class UnsyncedWrites implements WriteKeeper {
       if (heir instanceof UnsyncedWrites && heir.#inherit(this, gfid, writes))
         this.#remove(gfid, writes)
       else this.#lose(gfid, writes)
+    if (this.abandoned.isEmpty) return
+    if (heir instanceof UnsyncedWrites) this.abandoned.passTo(heir.abandoned)
+    else if ((await this.abandoned.verify()) !== undefined) this.abandoned.lose()
   }
 
   /** Syncs the connected bricks. Returns the earlier writes, to one file or to all, that may still be lost. */
@@ -414,13 +431,18 @@ export class UnsyncedWrites implements WriteKeeper {
 
   #lose(gfid: Gfid, writes: Writes): void {
     if (!this.#remove(gfid, writes)) return
+    this.abandoned.delete(gfid)
+    this.#reportLoss(writes.file)
+  }
+
+  #reportLoss(file: Gfid): void {
     const { env, inodes } = this.#set.self
-    if (this.#lost.record(writes.file))
+    if (this.#lost.record(file))
       env.log.warning('a power failure may have undone writes that were not synced', {
-        gfid: gfidText(writes.file),
+        gfid: gfidText(file),
       })
     // The descriptors are flagged now, because the file may migrate before their next fsync.
-    const inode = inodes.find(writes.file)
+    const inode = inodes.find(file)
     if (inode !== undefined) flagLostWrites(inode)
   }
 
@@ -442,6 +464,8 @@ export class UnsyncedWrites implements WriteKeeper {
   #limit(now: number): void {
     if (now - this.#sweptAt >= SWEEP_MS) {
       this.#sweptAt = now
+      // The writes that this fails to verify stay in the table.
+      this.abandoned.verify().catch(onBug(this.#set.self.env, 'verifying abandoned writes'))
       this.#dropWrittenBack()
     }
     const { size } = this.#files

@@ -45,10 +45,14 @@ export class StripeChooser {
 
   /** The stripe's data; undefined if no combination can be verified. */
   choose(witnesses: Witnesses): Buffer | undefined {
-    const current = witnesses.map(each => each?.current)
+    return this.decide(witnesses).data
+  }
+
+  /** Like `choose`. If the logs have decided, `number` is that of the write whose state it is. */
+  decide(witnesses: Witnesses): { number?: number; data: Buffer | undefined } {
     const [byNumbers] = this.states(witnesses)
-    if (byNumbers !== undefined) return byNumbers.data
-    return this.#verified(current) ?? this.#search(witnesses)
+    const current = witnesses.map(each => each?.current)
+    return byNumbers ?? { data: this.#verified(current) ?? this.#search(witnesses) }
   }
 
   /**

@@ -29,6 +29,7 @@ import {
   withTag,
 } from '@ashlar/formats'
 import { untouched } from '../../shared/heal/context.ts'
+import { failuresIn } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, InodeLock } from '../inode-lock.ts'
 import { StripeChooser } from './choose.ts'
@@ -36,11 +37,13 @@ import { History, readLog } from './history.ts'
 import { validSize } from './lost-appends.ts'
 import { overlayOf, type Repair } from './overlay.ts'
 import { type Logs, mustInspect, planRecovery, type RecoveryAction } from './plan.ts'
+import { undoneXattr } from './undone.ts'
 
 /** Runs that are read or written concurrently. */
 const PARALLEL_RUNS = 32
 /** Recoveries for one lock. Each further one needs another client to fail in between. */
 const RECOVERIES_MAX = 3
+const NONE_UNDONE = Number.MAX_SAFE_INTEGER
 /** The volume rejects this client's changes. The brick is not at fault. */
 const REJECTIONS: ReadonlySet<Errno> = new Set([Errno.EROFS, Errno.EACCES, Errno.EPERM])
 
@@ -92,6 +95,8 @@ class Recovery {
   readonly #chooser: StripeChooser
   readonly #repairs: Repair[] = []
   #unverified = 0
+  /** The first logged write that a stripe's decision undoes. */
+  #firstUndone = NONE_UNDONE
 
   constructor(set: DisperseSet, lock: InodeLock) {
     this.#set = set
@@ -155,6 +160,9 @@ class Recovery {
     let failed = await lock.prepare(Change.DATA)
     if (failed === undefined) {
       lock.changed()
+      failed = await this.#tellWriter(fileSize)
+    }
+    if (failed === undefined) {
       lock.size = fileSize
       failed = (await this.#repair(history)) ?? (await lock.record())
     }
@@ -172,6 +180,21 @@ class Recovery {
       set.env.log.info('cut off the unsynced end of a file', { gfid, size: fileSize })
     undo.inherited = 'discard'
     return 'recovered'
+  }
+
+  /** With all bricks, an acknowledged write is undone only if so many have lost it that its writer knows. */
+  async #tellWriter(fileSize: number): Promise<Failure | undefined> {
+    const set = this.#set
+    const { good, states, initial } = this.#lock
+    const shrinks = indices(good).some(index => (states[index]?.size ?? 0) > fileSize)
+    if (good === set.all || (this.#firstUndone === NONE_UNDONE && !shrinks)) return undefined
+    const dict = undoneXattr({
+      version: initial.version[0],
+      number: this.#firstUndone,
+      size: fileSize,
+    })
+    const args = { fd: this.#fd, dict, flags: 0, xdata: internalFop() }
+    return failuresIn(await set.onAll(good, child => child.fsetxattr(this.#ctx, args)))[0]
   }
 
   async #readHistory(bytes: number): Promise<History> {
@@ -205,7 +228,11 @@ class Recovery {
         const chunk = reply.data.subarray(at, at + CHUNK_BYTES)
         return history.witness(index, offset, chunk.length === CHUNK_BYTES ? chunk : undefined)
       })
-      const data = this.#chooser.choose(witnesses)
+      const { data, number: kept = NONE_UNDONE } = this.#chooser.decide(witnesses)
+      for (const { number } of witnesses.flatMap(each =>
+        each?.complete === true ? each.writes : [],
+      ))
+        if (number > kept) this.#firstUndone = Math.min(this.#firstUndone, number)
       if (data === undefined) this.#unverified += 1
       if (data === undefined && (lock.undo.interrupted & lock.good) !== NO_CHILDREN)
         this.doubtful.add(offset * set.dataCount)

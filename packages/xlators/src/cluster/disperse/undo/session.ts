@@ -47,6 +47,8 @@ export class UndoSession {
   /** See `ChangeTag`. */
   acknowledged = 0
   flushed = 0
+  /** The highest change that every brick has answered. Earlier ones can still be in flight. */
+  lastAnswered = 0
   readonly #random: Random
   #id: number
   #syncedSizes: readonly (number | undefined)[] = []
@@ -128,6 +130,7 @@ export class UndoSession {
       withTag(xdata, { session: this.#id, number, acknowledged, flushed }),
     )
     this.#inFlight.delete(number)
+    this.lastAnswered = Math.max(this.lastAnswered, number)
     return result
   }
 
