@@ -2,7 +2,7 @@
 
 import { accusersOf, ChangeKind, indices, NO_CHILDREN, only, without } from '@ashlar/formats'
 import type { FailoverRules } from '../shared/failover/index.ts'
-import { succeeded, whose } from '../shared/replies.ts'
+import { type Lookups, succeeded, whose } from '../shared/replies.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 
@@ -15,22 +15,7 @@ export function failoverRules(set: ReplicaSet, selector: ReadSelector): Failover
       const { accused, accusedMetadata } = selector.interpret(replies)
       return accused | accusedMetadata
     },
-    isSplit(replies) {
-      const { data, metadata } = selector.interpret(replies)
-      if (data !== NO_CHILDREN && metadata !== NO_CHILDREN) return false
-      const logs = replies.map(reply =>
-        reply?.ok === true ? set.changelog(reply.xdata) : undefined,
-      )
-      const isDirectory = replies.some(reply => reply?.ok === true && reply.stat.isDirectory)
-      const content = isDirectory ? ChangeKind.ENTRY : ChangeKind.DATA
-      const kind = data === NO_CHILDREN ? content : ChangeKind.METADATA
-      // A brick that a quorum blames has missed a change too.
-      const absent = without(
-        set.all,
-        whose(replies, set.all, () => true),
-      )
-      return indices(absent).every(index => set.hasQuorum(accusersOf(kind, logs, only(index))))
-    },
+    isSplit: replies => isSplit(set, selector, replies),
     areSources(replies, bricks) {
       const { data, metadata } = selector.interpret(replies)
       // An arbiter has the entries of a directory, but not the data of the files below it.
@@ -43,4 +28,20 @@ export function failoverRules(set: ReplicaSet, selector: ReadSelector): Failover
       return use === 'read' || set.hasQuorum(without(succeeded(replies), stale))
     },
   }
+}
+
+/** True if no brick that has replied is current, and no absent one can be. */
+export function isSplit(set: ReplicaSet, selector: ReadSelector, replies: Lookups): boolean {
+  const { data, metadata } = selector.interpret(replies)
+  if (data !== NO_CHILDREN && metadata !== NO_CHILDREN) return false
+  const logs = replies.map(reply => (reply?.ok === true ? set.changelog(reply.xdata) : undefined))
+  const isDirectory = replies.some(reply => reply?.ok === true && reply.stat.isDirectory)
+  const content = isDirectory ? ChangeKind.ENTRY : ChangeKind.DATA
+  const kind = data === NO_CHILDREN ? content : ChangeKind.METADATA
+  // A brick that a quorum blames has missed a change too.
+  const absent = without(
+    set.all,
+    whose(replies, set.all, () => true),
+  )
+  return indices(absent).every(index => set.hasQuorum(accusersOf(kind, logs, only(index))))
 }

@@ -273,3 +273,17 @@ it('finds no stale entry in a directory that is removed between two replies', as
   const loc = entryLoc(inode, 'file', volume.graph.inodes.create())
   expect(errnoOf(await volume.top.lookup(volume.ctx, { loc }))).toBe(Errno.ESTALE)
 })
+
+it('returns no size while two replicas blame each other and the third is down', async () => {
+  await bricks.write('/file', 'content')
+  await bricks.blame(0, '/file', 2, [1, 0, 0])
+  await bricks.blame(2, '/file', 0, [1, 0, 0])
+  const impatient = await bricks.join(replicate, {
+    'quorum-type': 'auto',
+    'absent-brick-timeout': '0',
+  })
+  await impatient.cut(1)
+  expect(errnoOf(await impatient.volume.lookup('/file'))).toBe(Errno.ENOTCONN)
+  await impatient.reconnect(1)
+  expect((await impatient.volume.stat('/file')).size).toBe('content'.length)
+})

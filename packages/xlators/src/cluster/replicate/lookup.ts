@@ -47,6 +47,7 @@ import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
 import { sightingOf } from '../shared/sightings.ts'
+import { isSplit } from './failover-rules.ts'
 import type { InodeState } from './inode-state.ts'
 import type { ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
@@ -505,6 +506,17 @@ function conclude(
   const arbiter = without(there, data | found.accusedMetadata)
   const good = both || attributes || (data & found.accusedMetadata && arbiter) || data
   const wanted = both === NO_CHILDREN ? selector.chosenBy(inode, data) : undefined
+  // The replicas blame each other, and only a brick that is down may know the size.
+  const areAllBlamed = found.data === NO_CHILDREN && without(data, found.accused) === NO_CHILDREN
+  if (
+    areAllBlamed &&
+    wanted === undefined &&
+    any.stat.isRegular &&
+    ctx.pid >= 0 &&
+    !isComplete(set, round) &&
+    !isSplit(set, selector, round.replies)
+  )
+    return NO_QUORUM
   const chosen = wanted ?? selector.choose(good, any.stat, ctx)
   const reply = {
     ...(round.replies[chosen] as LookupReply),
