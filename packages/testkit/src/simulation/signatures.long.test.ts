@@ -1,10 +1,12 @@
 /** A signature that outlived a write would make the next scrub take the file for damaged. */
 
 import { Errno } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import { expect, it } from 'vitest'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
-import { rootOf } from './stored.ts'
+import { makePlan } from './plan.ts'
+import { pendingHeals, rootOf } from './stored.ts'
 
 it('changes no file whose signature the disk cannot read', async () => {
   const plan = patientPlan('distribute', { 'features.bitrot': 'on' })
@@ -22,4 +24,30 @@ it('changes no file whose signature the disk cannot read', async () => {
   const replies = await rig.finish(Promise.all(fds.map(fd => volume.writeFd(fd, 'new'))))
   expect(new Set(replies.map(({ ok }) => ok)).size).toBe(2)
   expect(names.filter((name, n) => replies[n].ok && versionOf(name).equals(before[n]))).toEqual([])
+})
+
+it('can read a damaged fragment as soon as a heal has rebuilt it', async () => {
+  const rig = await DirectedVolume.start({
+    ...makePlan(1, { shape: 'dispersed' }),
+    sets: 1,
+    setSize: 3,
+    disperse: { redundancy: 1, undoLog: 'sync' },
+    volumeOptions: { 'features.bitrot': 'on' },
+  })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  const until = async condition =>
+    expect(await cluster.timeline.run(cluster.timeline.now + 200_000, condition)).toBe(true)
+  await rig.finish(volume.write('/f', 'old'))
+  await rig.pass()
+  cluster.stopClient(cluster.healer, true)
+  sys.writeFileSync(`${cluster.definition.bricks[0].path}/f`, Buffer.alloc(512, 'rot'))
+  cluster.brick(0).disk.files.syncAll()
+  await until(() => rootOf(cluster.brick(0)).child('f').xattrs.has('trusted.bit-rot.bad-file'))
+  await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'new'))
+  await rig.pass(5000)
+  await cluster.startHealer()
+  await until(() => cluster.bricks.every(brick => pendingHeals(brick).length === 0))
+  cluster.stopBrick(1, false)
+  expect(await rig.finish(volume.read('/f'))).toBe('new')
 })

@@ -10,8 +10,11 @@ import {
   defineOptions,
   defineXlator,
   Errno,
+  failure,
   type FopArgs,
   type Gfid,
+  gfidText,
+  haltOnAssertion,
   type Inode,
   NULL_GFID,
   OpenFlag,
@@ -21,7 +24,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { inspectionCall, READ_SUSPECT } from '@ashlar/formats'
+import { HEAL_COMPLETE, inspectionCall, READ_SUSPECT } from '@ashlar/formats'
 import { BrickServices } from '../../services.ts'
 import { openTree } from '../posix/setup.ts'
 import { BitrotControl } from './control.ts'
@@ -97,6 +100,37 @@ function create(self: XlatorSelf<typeof options>, { storage }: BrickServices): X
     return signatures.change(inode, () => callFop(child, fop, ctx, args))
   }
 
+  function ftruncate(ctx: Ctx, args: FopArgs['ftruncate']): Promise<Reply<'ftruncate'>> {
+    const { inode } = args.fd
+    const empties = args.offset === 0 && isMarked(inode.gfid)
+    const pending = change('ftruncate', ctx, args, inode)
+    if (!empties) return pending
+    return pending.then(reply => {
+      if (reply.ok) quarantine.emptied(inode.gfid)
+      return reply
+    })
+  }
+
+  /** Frees a marked file that a heal has rewritten whole. Clients would otherwise count on a copy that they cannot read. */
+  function fxattrop(ctx: Ctx, args: FopArgs['fxattrop']): Promise<Reply<'fxattrop'>> {
+    const { gfid } = args.fd.inode
+    const endsHeal = ctx.pid === SpecialPid.SELF_HEALD && args.xdata?.has(HEAL_COMPLETE) === true
+    if (endsHeal && guards() && quarantine.isEmptied(gfid)) {
+      try {
+        quarantine.release(gfid, true)
+        signatures.requestSigning(gfid)
+      } catch (error) {
+        haltOnAssertion(self.env, error)
+        self.env.log.warning('a healed file stays marked', {
+          gfid: gfidText(gfid),
+          reason: String(error),
+        })
+        return Promise.resolve(failure(Errno.EIO))
+      }
+    }
+    return child.fxattrop(ctx, args)
+  }
+
   /** The existing file that a create would truncate. */
   function truncatedBy({ loc, flags }: FopArgs['create']): Inode | undefined {
     if ((flags & OpenFlag.TRUNC) === 0 || !(state.exists || self.options.bitrot)) return undefined
@@ -117,7 +151,8 @@ function create(self: XlatorSelf<typeof options>, { storage }: BrickServices): X
     writev: (ctx, args) =>
       change('writev', ctx, args, args.data.length === 0 ? undefined : args.fd.inode),
     truncate: (ctx, args) => change('truncate', ctx, args, args.loc.inode),
-    ftruncate: (ctx, args) => change('ftruncate', ctx, args, args.fd.inode),
+    ftruncate,
+    fxattrop,
     fallocate: (ctx, args) => change('fallocate', ctx, args, args.fd.inode),
     discard: (ctx, args) => change('discard', ctx, args, args.fd.inode),
     zerofill: (ctx, args) => change('zerofill', ctx, args, args.fd.inode),

@@ -28,6 +28,8 @@ interface Damage {
   reason: string | null
   /** Monotonic. */
   retryAt: number
+  /** A heal has truncated the file since its mark, so none of the damaged data is left. */
+  isEmptied?: true
 }
 
 export class Quarantine {
@@ -138,6 +140,15 @@ export class Quarantine {
     if (!damage.confirmed) data.counts.errors += 1
     this.#state.save()
     brick.self.env.log.warning('a damaged file is repaired', { ...repair, path: repair.path ?? '' })
+  }
+
+  emptied(gfid: Gfid): void {
+    const damage = this.#current(gfid)
+    if (damage?.marked === true) damage.isEmptied = true
+  }
+
+  isEmptied(gfid: Gfid): boolean {
+    return this.#current(gfid)?.isEmptied === true
   }
 
   unrepaired(gfid: Gfid, reason: string): void {
