@@ -68,7 +68,7 @@ describe('a drain leaves a file alone whose stale copy', () => {
   })
 })
 
-test("a directory keeps an xattr that only its drained MDS has", async () => {
+test('a directory keeps an xattr that only its drained MDS has', async () => {
   const { rig, cluster, one, done } = await start(DISTRIBUTED)
   await done(one.mkdir('/d'))
   const xattrsOn = index => rootOf(cluster.brick(index)).child('d').xattrs
