@@ -283,7 +283,7 @@ it('returns no size while two replicas blame each other and the third is down', 
     'absent-brick-timeout': '0',
   })
   await impatient.cut(1)
-  expect(errnoOf(await impatient.volume.lookup('/file'))).toBe(Errno.ENOTCONN)
+  expect(errnoOf(await impatient.volume.lookup('/file'))).toBe(Errno.EIO)
   await impatient.reconnect(1)
   expect((await impatient.volume.stat('/file')).size).toBe('content'.length)
 })

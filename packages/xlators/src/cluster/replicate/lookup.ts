@@ -516,7 +516,7 @@ function conclude(
     !isComplete(set, round) &&
     !isSplit(set, selector, round.replies)
   )
-    return NO_QUORUM
+    return failure(Errno.EIO)
   const chosen = wanted ?? selector.choose(good, any.stat, ctx)
   const reply = {
     ...(round.replies[chosen] as LookupReply),
