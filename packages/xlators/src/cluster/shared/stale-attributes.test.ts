@@ -1,7 +1,7 @@
 /** A brick that is current for a directory can be stale for an inode in it, and the reverse. */
 
 import { truncateSync } from 'node:fs'
-import { Dict, Errno, SetAttr, Xattrop } from '@ashlar/core'
+import { Dict, Errno, Iatt, SetAttr, Xattrop } from '@ashlar/core'
 import { encodeDelta } from '@ashlar/formats'
 import { BrickSet, errnoOf, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -104,10 +104,15 @@ describe('replicate', () => {
     ])
       await bricks.blame(accuser, '/f', accused, [1, 0, 0])
     const client = await bricks.join(replicate, NO_HEALS)
-    await client.cut(2)
     const { volume } = client
-    expect(errnoOf(await volume.setattr('/f', SetAttr.MODE, { mode: 0o600 }))).toBe(Errno.ENOTCONN)
-    expect(errnoOf(await volume.rename('/f', '/g'))).toBe(Errno.ENOTCONN)
+    const loc = await volume.present('/f')
+    await client.cut(2)
+    expect(errnoOf(await volume.lookup(loc))).toBe(Errno.EIO)
+    const { top, ctx } = volume
+    const stat = Object.assign(new Iatt(), { mode: 0o600 })
+    expect(errnoOf(await top.setattr(ctx, { loc, stat, valid: SetAttr.MODE }))).toBe(Errno.ENOTCONN)
+    const newloc = await volume.free('/g')
+    expect(errnoOf(await top.rename(ctx, { oldloc: loc, newloc }))).toBe(Errno.ENOTCONN)
   })
 
   test("mkdir returns the directory's mode from a replica with good metadata", async () => {
