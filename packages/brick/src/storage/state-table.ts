@@ -89,6 +89,7 @@ export const STATE_XATTRS: Readonly<Record<string, Fates>> = {
   'trusted.ashlar.migration.*': MIRRORED,
   'trusted.ashlar.geo-replication': MIRRORED,
   'trusted.ashlar.unsealed': MIRRORED,
+  'trusted.ashlar.undone': MIRRORED,
   'trusted.ashlar.storage-id': MIRRORED,
   'trusted.glusterfs.mdata': MIRRORED,
   'trusted.glusterfs.dht': MIRRORED,
