@@ -103,6 +103,10 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
   const file = state.file(request, fh)
   if (file === undefined) return
   const ctx = state.callers.ctx(request, (readFlags & READ_LOCKOWNER) === 0 ? '' : lockOwner)
+  // The kernel has dropped a page that it is writing, and would keep whatever this read returns.
+  const { writing } = file.node.cache
+  if (writing !== undefined && writing.start < offset + size && offset < writing.end)
+    await state.graph.info.brickWaits.unlessStalled(writing.reply)
   const fd = file.fd.ref()
   const reply = await state.graph.top.readv(ctx, { fd, size, offset, flags })
   fd.unref()
@@ -142,7 +146,15 @@ export async function write(state: BridgeState, request: Request): Promise<void>
   const mapped = graphWriteFlags(state, fd, flags, (writeFlags & WRITE_CACHE) !== 0)
   let refused: Failure | undefined
   for (const locker of lockers) if (locker !== file) refused ??= await lockVerdict(ctx, locker.fd)
-  const reply = refused ?? (await top.writev(ctx, { fd, data, offset, flags: mapped, loan }))
+  const pending =
+    refused === undefined
+      ? top.writev(ctx, { fd, data, offset, flags: mapped, loan })
+      : Promise.resolve(refused)
+  const { cache } = file.node
+  if ((writeFlags & WRITE_CACHE) === 0 && (fd.flags & OpenFlag.DIRECT) === 0)
+    cache.writing = { start: offset, end: offset + size, reply: pending }
+  const reply = await pending
+  if (cache.writing?.reply === pending) cache.writing = undefined
   if (reply.ok && graph !== state.graph) await syncLateWrite(graph, ctx, fd)
   fd.unref()
   if (!reply.ok) {

@@ -31,6 +31,10 @@ export class NodeCache {
   hasDoubtfulPages = false
   /** That GETATTR's drop, while it runs. */
   droppingPages: Promise<unknown> | undefined
+  /** The write through the page cache that the graph has not answered. The kernel sends one at a time. */
+  writing:
+    | { readonly start: number; readonly end: number; readonly reply: Promise<unknown> }
+    | undefined
   /** When the pages were last dropped, or known to be current. */
   pagesCurrentAt = Number.NEGATIVE_INFINITY
   /** A notification has ended the file's watch since then. A read of a shard does not renew that watch. */

@@ -368,3 +368,18 @@ test.each([
     expect(await rig.finish(precede(local).then(() => local.read(fd, 4, 0)))).toEqual(data)
   }
 })
+
+test('a read does not refill a dropped page with the data that a running write replaces', async () => {
+  const { rig, cluster, client, local, fd } = await start({}, { fopenKeepCache: 'off' })
+  const [old, next] = ['o', 'n'].map(letter => Buffer.alloc(4096, letter))
+  await rig.finish(local.write(fd, old, 0).then(() => local.fsync(fd)))
+  const { top } = client.process.graph
+  const { writev } = top
+  top.writev = (ctx, args) => cluster.timeline.sleep(100).then(() => writev(ctx, args))
+  const writing = local.write(fd, next, 0)
+  await rig.pass(10)
+  const reader = new Task(client.mount.kernel)
+  const read = await rig.finish(reader.open('/f', RDWR).then(own => reader.read(own, 4096, 0)))
+  expect(read.toString('latin1', 0, 1)).toBe('n')
+  await rig.finish(writing)
+})
