@@ -43,10 +43,7 @@ import { isUnanimous, type Replies, typical, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Change } from './inode-lock.ts'
 import { FragmentQuery, readsWithLookups } from './small-files.ts'
-import { READ_ALL, type Transactions } from './transactions.ts'
-
-/** Claims no bytes, so it waits for no write. */
-const ATTRIBUTES = { start: 0, end: 0, exclusive: false }
+import { NO_BYTES, READ_ALL, type Transactions } from './transactions.ts'
 
 /** After a majority has differed, this many queries go to all bricks, to avoid second round trips. */
 const FULL_QUERIES = 64
@@ -138,7 +135,7 @@ export class Inspector {
     const resolved = resolveReplies(set, replies, agreeing)
     if (resolved !== undefined) return this.#merge(replies, resolved)
     const locked = await set.withInode(reply.stat.gfid, reply.stat.type, inode =>
-      this.#transactions.run(ctx, inode, Change.NONE, ATTRIBUTES, async lock => {
+      this.#transactions.run(ctx, inode, Change.NONE, NO_BYTES, async lock => {
         // A brick with a current fragment may have missed a rename.
         const again = await ((lock.good & ~agreeing) === NO_CHILDREN
           ? ask(lock.good)
@@ -211,7 +208,7 @@ export class Inspector {
       const resolved = resolveReplies(set, replies, set.all)
       if (resolved !== undefined) return { ok: true, good: resolved.good }
     }
-    return this.#transactions.run(ctx, inode, Change.NONE, ATTRIBUTES, async ({ good }) => ({
+    return this.#transactions.run(ctx, inode, Change.NONE, NO_BYTES, async ({ good }) => ({
       ok: true,
       good,
     }))
@@ -234,7 +231,7 @@ export class Inspector {
       if (reply.ok && resolved !== undefined && !(reply.stat.isRegular && resolved.suspect))
         return this.#merge(replies, resolved)
     }
-    return this.#transactions.run(ctx, inode, Change.READ, ATTRIBUTES, async lock => {
+    return this.#transactions.run(ctx, inode, Change.READ, NO_BYTES, async lock => {
       const replies = await set.late.most(
         lock.good,
         (_, index) => ask(index, xdata),

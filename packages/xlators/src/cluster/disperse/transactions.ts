@@ -31,6 +31,8 @@ import { takeLock } from './undo/recovery.ts'
 
 export const EVERYTHING: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: true }
 export const READ_ALL: Extent = { start: 0, end: Number.POSITIVE_INFINITY, exclusive: false }
+/** Waits for no write. */
+export const NO_BYTES: Extent = { start: 0, end: 0, exclusive: false }
 
 export type Call<R> = (child: Subvolume, index: number) => Promise<R | Failure>
 /** `ctx` is the caller's, with the locks that the change needs. */

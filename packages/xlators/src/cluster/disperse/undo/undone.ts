@@ -17,10 +17,7 @@ import type { AbandonedLock, Verification } from '../../shared/abandoned-writes.
 import { vote } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change } from '../inode-lock.ts'
-import type { Transactions } from '../transactions.ts'
-
-/** Claims no bytes, so it waits for no write. */
-const NO_BYTES = { start: 0, end: 0, exclusive: false }
+import { NO_BYTES, type Transactions } from '../transactions.ts'
 
 export interface Undone {
   /** The file's data version before the recovery. */
