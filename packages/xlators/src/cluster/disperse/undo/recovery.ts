@@ -157,12 +157,10 @@ class Recovery {
     undo.inherited = 'preserve'
     // A brick that is absent or being rebuilt may have another part of the interrupted writes.
     lock.drop(lock.healing)
-    let failed = await lock.prepare(Change.DATA)
+    // The pre-op levels the sizes, so no later recovery would see that this one has undone an append.
+    let failed = (await this.#tellWriter(fileSize)) ?? (await lock.prepare(Change.DATA))
     if (failed === undefined) {
       lock.changed()
-      failed = await this.#tellWriter(fileSize)
-    }
-    if (failed === undefined) {
       lock.size = fileSize
       failed = (await this.#repair(history)) ?? (await lock.record())
     }
@@ -186,6 +184,7 @@ class Recovery {
   async #tellWriter(fileSize: number): Promise<Failure | undefined> {
     const set = this.#set
     const { good, states, initial } = this.#lock
+    if (!set.hasWriteQuorum(good)) return set.noQuorum
     const shrinks = indices(good).some(index => (states[index]?.size ?? 0) > fileSize)
     if (good === set.all || (this.#firstUndone === NONE_UNDONE && !shrinks)) return undefined
     const dict = undoneXattr({
