@@ -488,8 +488,10 @@ describe.each([
 ])(
   'a recovery undoes the %s of a cut-off client, which only one fragment has lost',
   (_, offset) => {
-    async function syncAfterRecovery(reached: number[]) {
-      const { rig, cluster, volume, fd, fsync, write, read } = await start(DISPERSE)
+    async function syncAfterRecovery({ plan = DISPERSE, reached, before, after } = {}) {
+      const { rig, cluster, volume, fd, fsync, write, read } = await start(plan)
+      const set = cluster.sets.findIndex(([brick]) => rootOf(brick).entries.has('f'))
+      const [absent, intact, rebooted] = cluster.sets[set]
       await write()
       expect(await fsync()).toBe(0)
       await rig.pass(5000)
@@ -497,32 +499,59 @@ describe.each([
       good(await rig.finish(volume.writeFd(fd, 'y'.repeat(2048), offset)))
       good(await rig.finish(volume.top.flush(volume.ctx, { fd })))
       for (const { name } of cluster.bricks) cluster.network.set('client-0', name, 'cut')
-      cluster.stopBrick(0, false)
-      chooseLosses(cluster.brick(2).disk.files, LOSE_ALL)
-      cluster.stopBrick(2, true)
-      await cluster.startBrick(2)
+      cluster.stopBrick(absent, false)
+      chooseLosses(rebooted.disk.files, LOSE_ALL)
+      cluster.stopBrick(rebooted, true)
+      await cluster.startBrick(rebooted)
+      await before?.(rig, rootOf(intact).child('f'))
       const other = await cluster.addClient()
       await rig.pass(15_000)
       expect(await rig.finish(other.volume.read('/f'))).toBe(DATA)
-      await cluster.startBrick(0)
+      await cluster.startBrick(absent)
       await rig.pass(20_000)
-      setLinks(
-        rig,
-        rig.client(0),
-        'good',
-        reached.map(index => cluster.brick(index)),
-      )
+      await after?.(rig, set)
+      setLinks(rig, rig.client(0), 'good', cluster.bricks.slice(0, reached))
       await rig.pass(20_000)
       expect(await read()).toBe(DATA)
       return [await fsync(), await fsync()]
     }
 
     it('and its sync fails', async () => {
-      expect(await syncAfterRecovery([0, 1, 2])).toEqual([EIO, 0])
+      expect(await syncAfterRecovery()).toEqual([EIO, 0])
     })
 
     it('and its sync fails although it cannot reach that brick', async () => {
-      expect(await syncAfterRecovery([0, 1])).toEqual([EIO, 0])
+      expect(await syncAfterRecovery({ reached: 2 })).toEqual([EIO, 0])
+    })
+
+    // A sharded append also changes the size's xattr, on which the remaining two bricks would disagree.
+    if (offset === 0)
+      it('and its sync fails on a sharded volume', async () => {
+        const plan = { ...DISPERSE, volumeOptions: SHARDED.volumeOptions }
+        expect(await syncAfterRecovery({ plan })).toEqual([EIO, 0])
+      })
+
+    it('and its sync fails although the file has migrated since', async () => {
+      const after = async (rig, set) => rig.finish((await rig.newDrain(set)).run())
+      expect(await syncAfterRecovery({ plan: { ...DISPERSE, sets: 2 }, after })).toEqual([EIO, 0])
+    })
+
+    it('and its sync fails although the first recovery has died after its pre-op', async () => {
+      const before = async (rig, { xattrs }) => {
+        const { cluster } = rig
+        const state = () =>
+          ['size', 'version'].map(key => xattrs.get(`trusted.ec.${key}`).toString('hex')).join()
+        cluster.stopClient(cluster.healer, true)
+        const initial = state()
+        const reader = await cluster.addClient()
+        await rig.pass(15_000)
+        void Promise.allSettled([reader.volume.read('/f')])
+        const { timeline } = cluster
+        expect(await timeline.run(timeline.now + 60_000, () => state() !== initial)).toBe(true)
+        cluster.stopClient(reader, true)
+        await cluster.startHealer()
+      }
+      expect(await syncAfterRecovery({ before })).toEqual([EIO, 0])
     })
   },
 )

@@ -6,6 +6,8 @@
 import { type Failure, forEachConcurrently, type Gfid, isGone } from '@ashlar/core'
 
 const PARALLEL_FILES = 16
+/** The writes to any further file count as lost. */
+const FILES_MAX = 50_000
 
 export interface AbandonedLock {
   /** The file's data versions under the lock. */
@@ -48,6 +50,7 @@ export class AbandonedWrites {
 
   add(gfid: Gfid, { file, lock }: Entry): void {
     const other = this.#entries.get(gfid)?.lock
+    if (other === undefined && this.#entries.size === FILES_MAX) return this.#reportLoss(file)
     // The numbers of two locks cannot be compared, so whatever is undone counts.
     const merged = other && {
       ...lock,
@@ -69,7 +72,8 @@ export class AbandonedWrites {
       if (!found.ok && !isGone(found)) failed = found
       else if (this.#entries.get(gfid) === entry) {
         this.#entries.delete(gfid)
-        if (found.ok && found.isUndone) this.#reportLoss(entry.file)
+        // A file that has migrated has taken no evidence with it.
+        if (!found.ok || found.isUndone) this.#reportLoss(entry.file)
       }
     })
     return failed

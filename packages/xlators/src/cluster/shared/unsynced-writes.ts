@@ -290,6 +290,7 @@ export class UnsyncedWrites implements WriteKeeper {
   }
 
   dropPart(part: Gfid): void {
+    this.abandoned.delete(part)
     for (const writes of this.#files.get(part) ?? [])
       if (!this.#isDoubted(writes)) this.#remove(part, writes)
   }
