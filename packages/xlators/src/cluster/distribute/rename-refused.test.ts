@@ -42,6 +42,7 @@ let muteLinks = false
 /** What is told instead of those to renames. */
 let lost: Errno = Errno.ENOTCONN
 
+let onSync: ((subvolume: string) => void) | undefined
 let capabilities = NO_CAPABILITIES
 
 /** The changes and syncs that the bricks still get before the client is cut off. */
@@ -65,7 +66,10 @@ const stubborn = defineXlator({
           uncreatable.has(args.loc.name) && places(args.loc.name).linkto.length === 0
             ? failure(Errno.EIO)
             : self.child.mknod(ctx, args),
-        fsyncdir: self.child.fsyncdir,
+        fsyncdir: (ctx, args) => {
+          onSync?.(self.name)
+          return self.child.fsyncdir(ctx, args)
+        },
         unlink: async (ctx, args) => {
           const linkto = args.xdata?.has('unlink-only-if-dht-linkto-file') === true
           if (refusing.has(`${self.name}/${args.loc.name}`) && !linkto)
@@ -109,6 +113,7 @@ end-volume`,
 afterEach(async () => {
   refusing.clear()
   uncreatable.clear()
+  onSync = undefined
   capabilities = NO_CAPABILITIES
   mute.clear()
   stepsLeft = Number.POSITIVE_INFINITY
@@ -212,6 +217,15 @@ it.each(['source', 'target'])(
     await refused(source.name, target, kept === 'source' ? source.data : target.data)
   },
 )
+
+it("sync the old name's linkto file before they remove the new name", async () => {
+  const [source, target] = await neighbours()
+  const synced = []
+  onSync = on =>
+    synced.push([on, places(source.name).linkto, places(target.name).data.includes(source.data)])
+  await refused(source.name, target, target.data)
+  expect(synced).toContainEqual([`brick-${source.hashed}`, [source.hashed], true])
+})
 
 it('restore the linkto file of the old name later, if it has moved but the reply was lost', async () => {
   const [source, target] = await neighbours()

@@ -6,6 +6,7 @@
 
 import type { Ctx, Failure, FopArgs, Reply } from '@ashlar/core'
 import { makeLinkto, removeLinkto } from './linkto.ts'
+import { syncName } from './name-sync.ts'
 import type { Places } from './rename-check.ts'
 import { renameBack, unlinkOnly } from './rename-recovery.ts'
 import { type Distribution, newInodeLoc } from './volume.ts'
@@ -56,7 +57,7 @@ export async function rollBackLink(
 
 /**
  * If both names hash to one subvolume, the old name's linkto file has become the target's, and no lookup
- * finds the old name any more. Returns false if it may still lack its linkto file.
+ * finds the old name any more. Returns false unless its linkto file is on the disks again.
  */
 export async function restoreSourceLinkto(
   volume: Distribution,
@@ -66,7 +67,9 @@ export async function restoreSourceLinkto(
 ): Promise<boolean> {
   if (sourceHashed !== targetHashed) return true
   const link = { loc: oldloc, gfid: oldloc.gfid, on: sourceHashed, to: sourceCached }
-  const failed = await makeLinkto(volume, root, owner === undefined ? link : { ...link, owner })
+  const failed =
+    (await makeLinkto(volume, root, owner === undefined ? link : { ...link, owner })) ??
+    (await syncName(volume, root, sourceHashed, oldloc))
   report(volume, oldloc.path, failed)
   return failed === undefined
 }
