@@ -41,6 +41,8 @@ import { moveDirectoryOn } from './moved-directory.ts'
 import { type Distribution, internalCtx, namelessLoc, ownTimesOnly } from './volume.ts'
 
 const PERMISSION_BITS = 0o7777
+/** Each further copy of a directory's owner and mode needs another concurrent change of them. */
+const ACCESS_HEALS_MAX = 3
 
 /** Returns the view after the heal, or `view` itself if no heal was needed or possible. */
 export async function healDirectory(
@@ -144,6 +146,23 @@ async function healOwnerAndMode(
   view: DirectoryView,
 ): Promise<void> {
   const leading = healSourceStat(volume, view)
+  const leader = view.stats.indexOf(leading)
+  for (let round = 0; round < ACCESS_HEALS_MAX; round++) {
+    await copyOwnerAndMode(volume, ctx, loc, view, leading)
+    // No lock excludes a chmod or a chown, so the copy may have undone one on the followers.
+    const now = await volume.children[leader]?.stat(ctx, { loc: namelessLoc(loc, view.gfid) })
+    if (now?.ok !== true || hasSameAccess(now.stat, leading)) return
+    Object.assign(leading, now.stat)
+  }
+}
+
+async function copyOwnerAndMode(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  view: DirectoryView,
+  leading: Iatt,
+): Promise<void> {
   await Promise.all(
     view.stats.map(async (stat, index) => {
       if (stat === undefined || hasSameAccess(stat, leading)) return

@@ -1,6 +1,6 @@
 /** Steps of distribute that take a change back, after another client or a failure has intervened. */
 
-import { chmodSync, existsSync, linkSync } from 'node:fs'
+import { chmodSync, existsSync, linkSync, statSync } from 'node:fs'
 import { Errno, failure, LockCommand, LockType, SetAttr } from '@ashlar/core'
 import { BrickSet, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -116,4 +116,19 @@ it('keeps both names if a link takes the target name during a rename', async () 
     true,
     true,
   ])
+})
+
+it("keeps a chmod that overtakes the heal of a directory's mode", async () => {
+  const client = await bricks.join(distribute)
+  const { volume } = client
+  good(await volume.lookup('/'))
+  await volume.mkdir('/d')
+  const copies = bricks.roots.map(root => `${root}/d`)
+  chmodSync(copies[0], 0o777)
+  for (const index of copies.keys())
+    client.faultInjector(index).interfere(fop => {
+      if (fop === 'setattr') for (const copy of copies) chmodSync(copy, 0o700)
+    })
+  good(await volume.lookup('/d'))
+  expect(copies.map(copy => statSync(copy).mode & 0o777)).toEqual([0o700, 0o700])
 })
