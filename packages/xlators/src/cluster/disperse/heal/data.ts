@@ -111,12 +111,18 @@ export async function prepareSinks(
   { tail }: HealScope,
 ): Promise<Unhealed | undefined> {
   const { ctx, inode, states } = lock
+  const fd = set.self.anonymousFd(inode, OpenFlag.RDWR)
+  // If too few sources are readable, a sink's old fragment is all from which an operator can rescue data.
+  if (lock.size > 0 && indices(sinks).some(sink => (states[sink]?.fragmentBytes ?? 0) > tail)) {
+    const offset = Math.min(set.stripeFloor(tail * set.dataCount), set.stripeFloor(lock.size - 1))
+    const read = await decode(set, lock, fd, offset, Buffer.allocUnsafe(set.stripeBytes))
+    if (!read.ok) return read
+  }
   const xdata = tail > 0 ? new Dict().setInt(KEEPS_RECORD, 1) : undefined
   const mark = { version: ZERO_PAIR, healing: 1 }
   const marks = await set.addTo(sinks & ~lock.healing, ctx, inode, () => mark, xdata)
   const unmarked = firstFailure(set, marks, 'mark its fragment')
   if (unmarked !== undefined) return unmarked
-  const fd = set.self.anonymousFd(inode, OpenFlag.RDWR)
   const offset = fragmentBytes(set, lock.size)
   const emptied = await set.onAll(sinks, child => child.ftruncate(ctx, { fd, offset: tail }))
   const long = lock.good & where(set.count, index => (states[index]?.fragmentBytes ?? 0) > offset)
@@ -190,6 +196,23 @@ interface Target {
   readonly punchesBefore: number
 }
 
+/** Fills `data`, if need be from fragments that have failed their signatures. */
+async function decode(
+  set: DisperseSet,
+  lock: InodeLock,
+  fd: Fd,
+  offset: number,
+  data: Buffer,
+): Promise<{ readonly ok: true; readonly damaged: ChildMask } | Unhealed> {
+  const request = { ctx: lock.ctx, fd, offset, data }
+  let read = await readStripes(set, lock, request)
+  if (!read.ok)
+    read = await readStripes(set, lock, { ...request, xdata: new Dict().setInt(READ_SUSPECT, 1) })
+  if (read.ok) return read
+  const range = `bytes ${offset} to ${Math.min(offset + data.length, lock.size) - 1}`
+  return unhealed(read.errno, `${range} cannot be decoded: ${errnoText(read.errno)}`)
+}
+
 /** Decodes one window, and writes its `extents`, whose offsets are those of a fragment. */
 async function healWindow(
   set: DisperseSet,
@@ -206,15 +229,8 @@ async function healWindow(
   const last = extents.at(-1) as Extent
   const end = Math.min((last.offset + last.length) * dataCount, set.stripeCeiling(lock.size))
   const data = window.subarray(0, end - offset)
-  let read = await readStripes(set, lock, { ctx, fd, offset, data })
-  if (!read.ok) {
-    const xdata = new Dict().setInt(READ_SUSPECT, 1)
-    read = await readStripes(set, lock, { ctx, fd, offset, data, xdata })
-  }
-  if (!read.ok) {
-    const range = `bytes ${offset} to ${Math.min(end, lock.size) - 1}`
-    return unhealed(read.errno, `${range} cannot be decoded: ${errnoText(read.errno)}`)
-  }
+  const read = await decode(set, lock, fd, offset, data)
+  if (!read.ok) return read
   if (!lock.handle.isIntact) return DISCONNECTED
   const padding = data.subarray(lock.size - offset)
   if (padding.some(byte => byte !== 0)) {
