@@ -122,7 +122,8 @@ export interface Inspections {
   checked: [Nothing, true]
   /** The file's data is right: removes its mark and its signature. */
   release: [OfGfid & { readonly repaired: boolean }, true]
-  unrepaired: [OfGfid & { readonly reason: string }, true]
+  /** `differs`: a heal has freed the file, but its data is still wrong. The brick marks it again. */
+  unrepaired: [OfGfid & { readonly reason: string; readonly differs?: boolean }, true]
   linkHandle: [Place, true]
   /** The gfids of the deleted open files that can migrate. */
   nameless: [Nothing, readonly string[]]

@@ -8,6 +8,8 @@ import { patientPlan } from './lost-locks.ts'
 import { makePlan } from './plan.ts'
 import { pendingHeals, rootOf } from './stored.ts'
 
+const ROT = Buffer.alloc(512, 'rot')
+
 it('changes no file whose signature the disk cannot read', async () => {
   const plan = patientPlan('distribute', { 'features.bitrot': 'on' })
   const rig = await DirectedVolume.start({ ...plan, sets: 1, clients: 1 })
@@ -26,7 +28,8 @@ it('changes no file whose signature the disk cannot read', async () => {
   expect(names.filter((name, n) => replies[n].ok && versionOf(name).equals(before[n]))).toEqual([])
 })
 
-it('can read a damaged fragment as soon as a heal has rebuilt it', async () => {
+/** The first brick has marked its fragment of `/f`, and the self-heal daemon is down. */
+async function withRottenFragment() {
   const rig = await DirectedVolume.start({
     ...makePlan(1, { shape: 'dispersed' }),
     sets: 1,
@@ -38,16 +41,47 @@ it('can read a damaged fragment as soon as a heal has rebuilt it', async () => {
   const { volume } = rig.client(0)
   const until = async condition =>
     expect(await cluster.timeline.run(cluster.timeline.now + 200_000, condition)).toBe(true)
+  const path = `${cluster.definition.bricks[0].path}/f`
+  const rot = () => {
+    sys.writeFileSync(path, ROT)
+    cluster.brick(0).disk.files.syncAll()
+  }
+  const isMarked = () => rootOf(cluster.brick(0)).child('f').xattrs.has('trusted.bit-rot.bad-file')
+  const overwrite = async () => {
+    await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'new'))
+    await rig.pass(5000)
+  }
   await rig.finish(volume.write('/f', 'old'))
   await rig.pass()
   cluster.stopClient(cluster.healer, true)
-  sys.writeFileSync(`${cluster.definition.bricks[0].path}/f`, Buffer.alloc(512, 'rot'))
-  cluster.brick(0).disk.files.syncAll()
-  await until(() => rootOf(cluster.brick(0)).child('f').xattrs.has('trusted.bit-rot.bad-file'))
-  await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'new'))
-  await rig.pass(5000)
+  rot()
+  await until(isMarked)
+  return { rig, cluster, volume, path, until, rot, isMarked, overwrite }
+}
+
+it('can read a damaged fragment as soon as a heal has rebuilt it', async () => {
+  const { rig, cluster, volume, until, overwrite } = await withRottenFragment()
+  await overwrite()
   await cluster.startHealer()
   await until(() => cluster.bricks.every(brick => pendingHeals(brick).length === 0))
   cluster.stopBrick(1, false)
   expect(await rig.finish(volume.read('/f'))).toBe('new')
+})
+
+it('marks a fragment again that still differs after its repair', async () => {
+  const { rig, cluster, until, rot, isMarked } = await withRottenFragment()
+  await cluster.startHealer()
+  await until(() => !isMarked())
+  rot()
+  await rig.pass(100)
+  expect(isMarked()).toBe(true)
+})
+
+it('keeps an outdated fragment while too few others are readable', async () => {
+  const { rig, cluster, path, overwrite } = await withRottenFragment()
+  await overwrite()
+  cluster.brick(1).disk.troubles.errors = { accesses: ['read'], errno: Errno.EIO, chance: 1 }
+  await cluster.startHealer()
+  await rig.pass()
+  expect(sys.readFileSync(path)).toEqual(ROT)
 })

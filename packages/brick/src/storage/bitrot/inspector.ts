@@ -62,7 +62,8 @@ export class Inspector {
         quarantine.release(gfidFrom(gfid), repaired)
         return done(signatures.requestSigning(gfidFrom(gfid)))
       },
-      unrepaired: ({ gfid, reason }) => done(quarantine.unrepaired(gfidFrom(gfid), reason)),
+      unrepaired: ({ gfid, reason, differs }) =>
+        done(quarantine.unrepaired(gfidFrom(gfid), reason, differs)),
       linkHandle: place => durably(done(linkHandle(parts, place))),
       nameless: () =>
         unlinkedGfids(brick.root)

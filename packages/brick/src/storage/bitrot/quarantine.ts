@@ -151,7 +151,9 @@ export class Quarantine {
     return this.#current(gfid)?.isEmptied === true
   }
 
-  unrepaired(gfid: Gfid, reason: string): void {
+  /** Throws if a file that `differs` cannot be marked. */
+  unrepaired(gfid: Gfid, reason: string, differs = false): void {
+    if (differs && !this.has(gfid)) this.#mark(gfid)
     const damage = this.#current(gfid)
     if (damage === undefined) return
     if (!damage.confirmed) this.#state.data.counts.errors += 1

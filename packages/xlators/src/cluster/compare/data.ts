@@ -139,20 +139,33 @@ async function reportData(
       : 'the data does not match its signature'
   const draft = { kind: 'data', path: await exam.pathOf(inode.gfid), bricks, cause } as const
   const undecided = 'no signature and no majority shows which data is right'
-  const result = await exam.found(draft, decision ? () => repair(exam, inode, decision) : undecided)
+  const result = await exam.found(
+    draft,
+    decision ? () => repair(exam, inode, decision, failing) : undecided,
+  )
   if (result.outcome === 'repaired') await exam.sendAll(bricks, 'release', { gfid, repaired: true })
   // A heal that is still running is not a failure.
   else if (exam.repair && (await exam.inspect(inode)) !== 'pending')
     await exam.sendAll(listed, 'unrepaired', { gfid, reason: result.note ?? undecided })
 }
 
-async function repair(exam: Examination, inode: Inode, { wrong, by }: Decision): Promise<Remedy> {
+async function repair(
+  exam: Examination,
+  inode: Inode,
+  { wrong, by }: Decision,
+  failing: ChildMask,
+): Promise<Remedy> {
   const { dataBricks } = exam.redundancy
   const keeps = by === 'majority' ? wrong : NO_CHILDREN
-  const kept = await exam.sendAll(keeps, 'copyAside', { gfid: gfidText(inode.gfid) })
+  const gfid = gfidText(inode.gfid)
+  const kept = await exam.sendAll(keeps, 'copyAside', { gfid })
   const healed = await blameAndHeal(exam, inode, 'data', wrong)
   if (healed !== REPAIRED) return healed
   const left = await compareData(exam, inode, dataBricks)
   const differs = left === 'undecided' || (typeof left === 'number' && left !== NO_CHILDREN)
-  return differs ? unrepaired('the data still differs after the heal') : repairedKeeping(kept)
+  if (!differs) return repairedKeeping(kept)
+  const reason = 'the data still differs after the heal'
+  const marks = wrong & failing & (left === 'undecided' ? dataBricks : left)
+  await exam.sendAll(marks, 'unrepaired', { gfid, reason, differs })
+  return unrepaired(reason)
 }
