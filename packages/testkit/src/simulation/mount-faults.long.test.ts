@@ -369,17 +369,33 @@ test.each([
   }
 })
 
-test('a read does not refill a dropped page with the data that a running write replaces', async () => {
+/** Opens `/f`, which drops its pages, while a write of `n` over `o` is running. */
+async function openBesideWrite() {
   const { rig, cluster, client, local, fd } = await start({}, { fopenKeepCache: 'off' })
   const [old, next] = ['o', 'n'].map(letter => Buffer.alloc(4096, letter))
   await rig.finish(local.write(fd, old, 0).then(() => local.fsync(fd)))
-  const { top } = client.process.graph
+  const { top, info } = client.process.graph
   const { writev } = top
   top.writev = (ctx, args) => cluster.timeline.sleep(100).then(() => writev(ctx, args))
   const writing = local.write(fd, next, 0)
   await rig.pass(10)
   const reader = new Task(client.mount.kernel)
-  const read = await rig.finish(reader.open('/f', RDWR).then(own => reader.read(own, 4096, 0)))
-  expect(read.toString('latin1', 0, 1)).toBe('n')
+  const own = await rig.finish(reader.open('/f', RDWR))
+  const read = async () => (await rig.finish(reader.read(own, 4096, 0))).toString('latin1', 0, 1)
+  return { rig, brickWaits: info.brickWaits, writing, read }
+}
+
+test('a read does not refill a dropped page with the data that a running write replaces', async () => {
+  const { rig, writing, read } = await openBesideWrite()
+  expect(await read()).toBe('n')
   await rig.finish(writing)
+})
+
+test('the kernel drops a page that it has read while its write waited for a brick', async () => {
+  const { rig, brickWaits, writing, read } = await openBesideWrite()
+  brickWaits.unlessStalled = async () => 'stalled'
+  expect(await read()).toBe('o')
+  await rig.finish(writing)
+  await rig.pass(1)
+  expect(await read()).toBe('n')
 })
