@@ -37,6 +37,8 @@ export interface InodeState {
   readonly disputed: boolean
   /** The winner of a split-brain by favorite-child-policy. Reads use it until the heal. */
   readonly favorite?: number | undefined
+  /** No replica is good, but one that its brick has failed to inspect may be. */
+  readonly hasUnread?: boolean | undefined
   /** `ReplicaSet.generation` at the time of the lookup. */
   readonly generation: number
   /** `InSyncCheck.epoch` at the time of the lookup. */
@@ -64,6 +66,7 @@ export interface Interpretation {
   readonly disputed: boolean
   /** As in `InodeState`. */
   readonly favorite?: number | undefined
+  readonly hasUnread?: boolean | undefined
   /** A heal is needed: some pending or dirty counter is not zero. */
   readonly needsHeal: boolean
 }

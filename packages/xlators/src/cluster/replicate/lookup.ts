@@ -49,7 +49,7 @@ import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/repl
 import { sightingOf } from '../shared/sightings.ts'
 import { isSplit } from './failover-rules.ts'
 import type { InodeState } from './inode-state.ts'
-import type { ReadSelector } from './read-selector.ts'
+import { isUnread, type ReadSelector } from './read-selector.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import { joinAttributes } from './reply-attributes.ts'
 import type { EntryLocking } from './transaction/entry-locking.ts'
@@ -494,8 +494,13 @@ function conclude(
   if (found.needsHeal) deps.found(any.stat.gfid)
   const data = there & set.dataBricks
   if (data === NO_CHILDREN) return failure(Errno.ENOTCONN)
-  // Every reachable replica has stale attributes, and the good one may be down.
-  if (found.disputed && round.asked !== set.all && !any.stat.isDirectory) return failure(Errno.EIO)
+  // The failing bricks may be the only ones that blame the others.
+  const read = without(round.asked, whose(round.replies, round.asked, isUnread))
+  if (!set.hasQuorum(read) && any.stat.isRegular && ctx.pid >= 0 && !selector.inSync.holds())
+    return failure(Errno.EIO)
+  // Every replica that was read has stale attributes, and another may be good.
+  const isPartial = round.asked !== set.all || found.hasUnread === true
+  if (found.disputed && isPartial && !any.stat.isDirectory) return failure(Errno.EIO)
   // Only the arbiter and a brick that is down are current, so the size is unknown.
   const isSizeUnknown =
     without(there, found.accused) === (there & ~data) && there !== data && !isComplete(set, round)
@@ -506,15 +511,18 @@ function conclude(
   const arbiter = without(there, data | found.accusedMetadata)
   const good = both || attributes || (data & found.accusedMetadata && arbiter) || data
   const wanted = both === NO_CHILDREN ? selector.chosenBy(inode, data) : undefined
-  // The replicas blame each other, and only a brick that is down may know the size.
+  // The replicas blame each other, and only a brick that is down or failing may know the size.
   const areAllBlamed = found.data === NO_CHILDREN && without(data, found.accused) === NO_CHILDREN
   if (
     areAllBlamed &&
     wanted === undefined &&
     any.stat.isRegular &&
     ctx.pid >= 0 &&
-    !isComplete(set, round) &&
-    !isSplit(set, selector, round.replies)
+    !isSplit(
+      set,
+      selector,
+      round.replies.map(reply => (isUnread(reply) ? undefined : reply)),
+    )
   )
     return failure(Errno.EIO)
   const chosen = wanted ?? selector.choose(good, any.stat, ctx)

@@ -25,6 +25,7 @@ import {
   type Inode,
   inodeLoc,
   isBrickFault,
+  isGone,
   type LookupReply,
   OUT_OF_SYNC_MS_MAX,
   type PlainFop,
@@ -97,6 +98,11 @@ export function statKind({ isDirectory }: Inode, xdata?: Dict): Sought | Fenced 
   if (isDirectory) return 'metadata'
   const kind = hasDataXattr(xdata) ? 'size-xattr' : 'size'
   return xdata?.has(READ_FENCE_KEY) === true ? { fenced: kind } : kind
+}
+
+/** True for a failure that shows neither the replica nor its absence. */
+export function isUnread(reply: Reply<'lookup'> | undefined): boolean {
+  return reply?.ok === false && !isGone(reply) && reply.errno !== Errno.ENODATA
 }
 
 export class ReadSelector {
@@ -183,7 +189,7 @@ export class ReadSelector {
     found: Interpretation,
     cachedAt = this.#set.env.clock.monotonic(),
   ): InodeState {
-    const { data, metadata, accused, accusedMetadata, disputed, favorite } = found
+    const { data, metadata, accused, accusedMetadata, disputed, favorite, hasUnread } = found
     // A lookup on the blamed brick alone would contradict what this client has already seen and built on.
     if ((accused | accusedMetadata) !== NO_CHILDREN) this.inSync.blamed()
     const { epoch } = this.inSync
@@ -194,6 +200,7 @@ export class ReadSelector {
       accusedMetadata,
       disputed,
       favorite,
+      hasUnread,
       generation,
       epoch,
       cachedAt,
@@ -265,8 +272,10 @@ export class ReadSelector {
       replies.map(reply => (reply?.ok === true ? this.replicaReply(reply) : undefined)),
     )
     const split = found.data === NO_CHILDREN || found.metadata === NO_CHILDREN
-    if (!split || this.#set.options['favorite-child-policy'] === 'none') return found
-    return { ...found, favorite: favoriteOf(this.#set, replies) }
+    if (!split) return found
+    const hasPolicy = this.#set.options['favorite-child-policy'] !== 'none'
+    const favorite = hasPolicy ? favoriteOf(this.#set, replies) : undefined
+    return { ...found, favorite, hasUnread: replies.some(isUnread) }
   }
 
   replicaReply(reply: LookupReply): ReplicaReply {
@@ -403,9 +412,10 @@ export class ReadSelector {
       kind === 'size-xattr' || (kind === 'metadata' && (directory || attributes !== NO_CHILDREN))
     const good = both !== NO_CHILDREN ? both : byAttributes ? attributes : state.data & up
     // A directory without a complete replica is still listed, since the entries that it shows do
-    // exist. Not while a brick is down, which may have the complete replica: a program that
+    // exist. Not while a brick is down or failing, which may have the complete replica: a program that
     // compares directories would take the missing entries as deleted.
-    const isIncomplete = directory && good === NO_CHILDREN && up === this.#set.all
+    const isIncomplete =
+      directory && good === NO_CHILDREN && up === this.#set.all && state.hasUnread !== true
     const rotten = kind === 'size' && state.data === NO_CHILDREN
     const usable = isIncomplete ? attributes : rotten ? without(attributes, state.accused) : good
     if (usable === NO_CHILDREN) return []

@@ -1,7 +1,7 @@
 /** A brick that is current for a directory can be stale for an inode in it, and the reverse. */
 
 import { truncateSync } from 'node:fs'
-import { Dict, Errno, Iatt, SetAttr, Xattrop } from '@ashlar/core'
+import { Dict, Errno, failure, Iatt, SetAttr, Xattrop } from '@ashlar/core'
 import { encodeDelta } from '@ashlar/formats'
 import { BrickSet, errnoOf, good } from '@ashlar/testkit'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
@@ -113,6 +113,42 @@ describe('replicate', () => {
     expect(errnoOf(await top.setattr(ctx, { loc, stat, valid: SetAttr.MODE }))).toBe(Errno.ENOTCONN)
     const newloc = await volume.free('/g')
     expect(errnoOf(await top.rename(ctx, { oldloc: loc, newloc }))).toBe(Errno.ENOTCONN)
+  })
+
+  describe.each([Errno.EBADMSG, Errno.ENOTCONN])('the only good replica fails with %i', errno => {
+    async function failingClient(path, counters) {
+      await bricks.blame(0, path, 1, counters)
+      await bricks.blame(1, path, 0, counters)
+      const client = await bricks.join(replicate, NO_HEALS)
+      good(await client.volume.lookup('/'))
+      client.faultInjector(2).interfere(() => failure(errno))
+      return client.volume
+    }
+
+    test.each([
+      ['size', [1, 0, 0]],
+      ['mode', [0, 1, 0]],
+    ])('and a lookup returns no stale %s', async (_, counters) => {
+      await bricks.write('/f', '')
+      const volume = await failingClient('/f', counters)
+      expect(errnoOf(await volume.lookup('/f'))).toBe(Errno.EIO)
+    })
+
+    test('and no stale directory is listed', async () => {
+      await bricks.mkdir('/d')
+      await bricks.write('/d/f', '', [2])
+      const volume = await failingClient('/d', [0, 0, 1])
+      await expect(volume.names('/d')).rejects.toThrow(`errno ${Errno.EIO}`)
+    })
+  })
+
+  test('a lookup returns no stale size while the disks of both good replicas fail', async () => {
+    await bricks.write('/f', TEXT)
+    for (const accuser of [1, 2]) await bricks.blame(accuser, '/f', 0, [1, 0, 0])
+    const client = await bricks.join(replicate, { ...NO_HEALS, 'quorum-type': 'auto' })
+    const loc = await client.volume.present('/f')
+    for (const index of [1, 2]) client.faultInjector(index).interfere(() => failure(Errno.EBADMSG))
+    expect(errnoOf(await client.volume.lookup(loc))).toBe(Errno.EIO)
   })
 
   test("mkdir returns the directory's mode from a replica with good metadata", async () => {
