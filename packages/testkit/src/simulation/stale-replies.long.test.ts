@@ -170,44 +170,64 @@ it.each([
   },
 )
 
-it('does not show a sharded file as empty while too few of its fragments are readable', async () => {
-  const volumeOptions = { 'features.shard': 'on', 'disperse.background-heals': '0' }
-  const disperse = { redundancy: 1, undoLog: 'sync' }
+/** A dispersed volume of three bricks, which nothing heals. The first one misses the call of `missing`. */
+async function unhealedFragments(options = {}) {
   const { rig, cluster, one, other } = await twoClients('dispersed', {
     setSize: 3,
-    disperse,
-    volumeOptions,
+    disperse: { redundancy: 1, undoLog: 'sync' },
+    volumeOptions: { ...options, 'disperse.background-heals': '0' },
   })
   cluster.stopClient(cluster.healer, true)
+  const missing = async call => {
+    await rig.pass(5000)
+    cluster.stopBrick(0, false)
+    good(await rig.finish(call()))
+    await rig.pass(5000)
+    await cluster.startBrick(0)
+    await rig.pass(10_000)
+  }
+  return { rig, cluster, one, other, missing }
+}
+
+it('does not show a sharded file as empty while too few of its fragments are readable', async () => {
+  const { rig, cluster, one, other, missing } = await unhealedFragments({ 'features.shard': 'on' })
   const { fd } = await rig.finish(one.create('/f'))
-  await rig.pass(5000)
-  cluster.stopBrick(0, false)
-  good(await rig.finish(one.writeFd(fd, 'data', 0)))
-  await rig.pass(5000)
-  await cluster.startBrick(0)
-  await rig.pass(10_000)
+  await missing(() => one.writeFd(fd, 'data', 0))
   cluster.brick(1).disk.troubles.errors = { accesses: ['inspect'], errno: Errno.EIO, chance: 1 }
   expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe('data'.length)
 })
 
 it('takes no size from a stale fragment while a current one has lost its name', async () => {
-  const volumeOptions = { 'disperse.background-heals': '0' }
-  const disperse = { redundancy: 1, undoLog: 'sync' }
-  const { rig, cluster, one, other } = await twoClients('dispersed', {
-    setSize: 3,
-    disperse,
-    volumeOptions,
-  })
-  cluster.stopClient(cluster.healer, true)
+  const { rig, cluster, one, other, missing } = await unhealedFragments()
   await rig.finish(one.write('/f', 'longer'))
   const fd = await rig.finish(one.open('/f'))
   const loc = await rig.finish(one.present('/f'))
-  await rig.pass(5000)
-  cluster.stopBrick(0, false)
-  good(await rig.finish(one.top.ftruncate(one.ctx, { fd, offset: 4 })))
-  await rig.pass(5000)
-  await cluster.startBrick(0)
-  await rig.pass(10_000)
+  await missing(() => one.top.ftruncate(one.ctx, { fd, offset: 4 }))
   good(await rig.finish(one.graph.xlator(cluster.childName(2)).unlink(one.ctx, { loc, xflags: 0 })))
   expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe(4)
 })
+
+it.each(['fsync', 'readdirp'])(
+  'returns no mode in a reply to %s from a replica that another client has blamed since',
+  async fop => {
+    const options = { 'read-hash-mode': '0' }
+    const { rig, cluster, one, other } = await twoClients('replica-3', { options })
+    cluster.stopClient(cluster.healer, true)
+    for (const path of ['/f', '/earlier']) await rig.finish(one.write(path, 'data'))
+    cluster.network.set('client-1', 'brick-0', 'cut')
+    await rig.finish(other.write('/earlier', 'out of sync'))
+    await rig.pass()
+    const fd = await rig.finish(one.open('/f'))
+    good(await rig.finish(one.writeFd(fd, 'more')))
+    await rig.pass(5000)
+    await rig.finish(one.stat('/f'))
+    good(await rig.finish(other.setattr('/f', SetAttr.MODE, { mode: 0o600 })))
+    await rig.pass(5000)
+    const set = one.graph.xlator('gv0-replicate-0')
+    const root = one.graph.anonymousFd(one.graph.inodes.root, 0)
+    const args = fop === 'fsync' ? { fd, datasync: true } : { fd: root, size: 65_536, offset: 0n }
+    const { poststat, entries } = good(await rig.finish(set[fop](one.ctx, args)))
+    if (fop === 'fsync') expect(poststat.mode & 0o777).toBe(0o600)
+    else expect(entries.find(({ name }) => name === 'f').stat.isEmpty).toBe(true)
+  },
+)

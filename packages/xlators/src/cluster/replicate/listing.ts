@@ -119,7 +119,7 @@ function trusted({ set, selector }: ListingDeps, entry: DirentPlus, index: numbe
   const { stat } = entry
   if (stat === EMPTY_IATT || stat.isEmpty) return entry
   const inode = set.self.inodes.find(stat.gfid)
-  const state = inode === undefined ? undefined : selector.known(inode)
+  const state = inode === undefined ? undefined : selector.current(inode)
   const good =
     index !== set.arbiter &&
     state !== undefined &&

@@ -62,7 +62,7 @@ import {
 } from './inode-state.ts'
 import { superFastHash } from './read-hash.ts'
 import type { ReplicaSet } from './replica-set.ts'
-import { type Changed, isCrossed, joinedStat, replyOfChange } from './reply-attributes.ts'
+import { areAlike, type Changed, isCrossed, joinedStat, replyOfChange } from './reply-attributes.ts'
 import type { SplitBrainChoices } from './split-brain-choice.ts'
 import { gfidLoc } from './transaction/lock-calls.ts'
 
@@ -425,14 +425,16 @@ export class ReadSelector {
 
   /**
    * The reply of a change. A brick that took part may have missed earlier changes, so the inode's
-   * attributes come from its good replicas. Returns a promise only if no state is cached.
+   * attributes come from its good replicas. Returns a promise only if the inode needs a refresh.
    */
   reply<R extends object>(ctx: Ctx, inode: Inode, changed: Changed<R>): R | Promise<R> {
     const by = (state: InodeState | undefined): R =>
       replyOfChange(this.#set, state, changed, members => this.choose(members, inode, ctx))
     const known = this.known(inode)
-    if (known !== undefined) return by(known)
-    return this.state(ctx, inode).then(state => by('ok' in state ? undefined : state))
+    // Another client may have blamed a brick since the state was cached.
+    if (known !== undefined && (areAlike(this.#set, changed) || this.current(inode) === known))
+      return by(known)
+    return this.state(ctx, inode).then(state => by('ok' in state ? known : state))
   }
 
   /**

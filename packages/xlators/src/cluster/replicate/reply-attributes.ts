@@ -48,6 +48,23 @@ export function joinAttributes(
   return stat
 }
 
+/** True if the data bricks that have made a change report the same size, mode and owner after it. */
+export function areAlike<R>(
+  { dataBricks }: ReplicaSet,
+  { replies, done, fields = CHANGE_FIELDS }: Changed<R>,
+): boolean {
+  const field = fields.at(-1) as keyof R
+  let one: Iatt | undefined
+  for (const index of indices(done & dataBricks)) {
+    const stat = (replies[index] as R)[field] as Iatt | undefined
+    if (stat === undefined) continue
+    one ??= stat
+    if (stat.mode !== one.mode || stat.uid !== one.uid || stat.gid !== one.gid) return false
+    if (stat.isRegular && stat.size !== one.size) return false
+  }
+  return true
+}
+
 /** `state` is undefined if it cannot be read. `choose` picks one of equally good bricks. */
 export function replyOfChange<R extends object>(
   set: ReplicaSet,
