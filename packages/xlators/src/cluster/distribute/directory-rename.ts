@@ -12,6 +12,7 @@ import {
   type FopArgs,
   isGone,
   isOutcomeUnknown,
+  renameOnly,
   type RenameReply,
   type Reply,
   RMDIR_GFID,
@@ -41,7 +42,8 @@ export class DirectoryRename {
     ...done: (readonly [Subvolume, RenameReply])[]
   ) {
     this.#ctx = ctx
-    this.#args = args
+    // After a failed rename, a subvolume can have another directory under the old name.
+    this.#args = renameOnly(args, args.oldloc.gfid)
     this.#sourceHashed = sourceHashed
     this.#renamed = new Map(done)
   }

@@ -132,3 +132,16 @@ it("keeps a chmod that overtakes the heal of a directory's mode", async () => {
   good(await volume.lookup('/d'))
   expect(copies.map(copy => statSync(copy).mode & 0o777)).toEqual([0o700, 0o700])
 })
+
+it.each([0, 1])(
+  'renames no other directory that subvolume %i has under the old name',
+  async index => {
+    const { volume } = await bricks.join(distribute)
+    good(await volume.lookup('/'))
+    for (const path of ['/source', '/other']) await volume.mkdir(path)
+    const args = { oldloc: await volume.present('/source'), newloc: await volume.free('/target') }
+    good(await bricks.brick(index).rename('/other', '/source'))
+    expect((await volume.top.rename(volume.ctx, args)).errno).toBe(Errno.ESTALE)
+    expect(bricks.roots.filter(root => existsSync(`${root}/target`))).toEqual([])
+  },
+)
