@@ -18,6 +18,7 @@ import {
   Iatt,
   isOutcomeUnknown,
   type Loc,
+  type LookupReply,
   OpenFlag,
   renameOnly,
   type Reply,
@@ -50,6 +51,8 @@ interface Name {
   readonly object: Iatt | undefined
   /** The other children on which the name leads to the same object. */
   readonly holders: readonly Subvolume[]
+  /** The holders whose link can go with the name. A piece's last link stays while its file has another. */
+  readonly removable: readonly Subvolume[]
   /** Other objects under this name, left by interrupted operations. */
   readonly leftovers: readonly { readonly child: Subvolume; readonly gfid: Gfid }[]
 }
@@ -70,7 +73,11 @@ async function inspect(set: StripeSet, ctx: Ctx, loc: Loc): Promise<Name | Failu
   })
   const holders = entries.filter(({ gfid }) => gfid === object?.gfid).map(({ child }) => child)
   const leftovers = entries.filter(({ gfid }) => gfid !== object?.gfid)
-  return { ok: true, loc, object, holders, leftovers }
+  const survives = object?.isRegular === true && object.nlink > 1
+  const removable = holders.filter(
+    ({ index }) => !survives || (replies[index] as LookupReply).stat.nlink > 1,
+  )
+  return { ok: true, loc, object, holders, removable, leftovers }
 }
 
 async function clearLeftovers(set: StripeSet, ctx: Ctx, name: Name): Promise<Failure | undefined> {
@@ -120,7 +127,6 @@ interface Addition {
   /** The children other than the first that get the entry. */
   readonly others: readonly Subvolume[]
   add(child: Subvolume): Promise<EntryReply | Failure>
-  beforeCommit?(): Promise<Failure | undefined>
 }
 
 /** Adds an entry under a free name. Returns the replies of the first child and then of `others`. */
@@ -135,7 +141,9 @@ async function addEntry(
   const blocked = await clearLeftovers(set, ctx, name)
   if (blocked !== undefined) return blocked
   const replies = await Promise.all(others.map(child => addition.add(child)))
-  const failed = firstFailure(replies) ?? (await addition.beforeCommit?.())
+  // Without the sync, a power failure could leave a piece with fewer links than its file, or with none.
+  const failed =
+    firstFailure(replies) ?? (directory ? undefined : await syncParent(set, ctx, name.loc, others))
   const committed = failed ?? (await addition.add(set.first))
   if (committed.ok) return [committed, ...(replies as EntryReply[])]
   if (failed !== undefined || (await hasNoEffect(set, ctx, addition, committed))) {
@@ -199,9 +207,7 @@ async function createPieces(
     const isOccupied = !reply.ok && reply.errno === Errno.EEXIST && child !== set.first
     return isOccupied && (await removeOrphan(set, ctx, child, gfid)) ? attempt() : reply
   }
-  // Otherwise a power failure could take a piece of a file that the first child keeps.
-  const beforeCommit = () => syncParent(set, ctx, name.loc, set.rest)
-  const addition = { name, gfid, directory: false, others: set.rest, add, beforeCommit }
+  const addition = { name, gfid, directory: false, others: set.rest, add }
   const replies = await addEntry(set, ctx, addition)
   if ('ok' in replies) return replies
   set.remember(name.loc.inode, gfid, pieces)
@@ -328,7 +334,7 @@ export function remove(
   fop: 'unlink' | 'rmdir',
   args: FopArgs['unlink'],
 ): Promise<Reply<'unlink'>> {
-  return withName(set, caller, args.loc, async (ctx, { object, holders }) => {
+  return withName(set, caller, args.loc, async (ctx, { object, removable }) => {
     if (object === undefined) return failure(Errno.ENOENT)
     const reply = await set.first[fop](ctx, args)
     if (!reply.ok) return reply
@@ -338,7 +344,7 @@ export function remove(
       if (unsynced !== undefined) return unsynced
     }
     const entry = { loc: args.loc, gfid: object.gfid, directory: object.isDirectory }
-    await Promise.all(holders.map(child => removeLink(set, ctx, child, entry)))
+    await Promise.all(removable.map(child => removeLink(set, ctx, child, entry)))
     return reply
   })
 }
@@ -388,7 +394,7 @@ async function followRename(
   from: Name,
   to: Name,
 ): Promise<void> {
-  if (to.object !== undefined && to.holders.includes(child)) {
+  if (to.object !== undefined && to.removable.includes(child)) {
     const { gfid, isDirectory } = to.object
     await removeLink(set, ctx, child, { loc: to.loc, gfid, directory: isDirectory })
   }
