@@ -71,8 +71,16 @@ it.each([0, 1])('reads the blocks although subvolume %i has lost /.shard', async
   for (const index of blocksOn(1 - lacking)) expect(await read(reader, index)).toBe('data')
 })
 
-it.each([0, 1, 2])('a truncate removes a block that replica %i has just missed', async stale => {
-  const { rig, cluster, write, read, newClient } = await start('replica-3')
+/** A truncate then lists `/.shard`, as it does for a large file. */
+const LISTED = { limits: { shardProbedBlocks: 1 } }
+
+it.each(
+  [0, 1, 2].flatMap(stale => [
+    [stale, {}],
+    [stale, LISTED],
+  ]),
+)('a truncate removes a block that replica %i has just missed, with %j', async (stale, changes) => {
+  const { rig, cluster, write, read, newClient } = await start('replica-3', changes)
   await write(1)
   const { volume } = rig.client(1)
   const fd = await rig.finish(volume.open('/f'))

@@ -22,6 +22,7 @@ import {
   NAMES_LEASE,
   OpenFlag,
   type Reply,
+  SHARD_DIRECTORY_GFID,
   type StatfsReply,
   type Subvolume,
 } from '@ashlar/core'
@@ -31,6 +32,7 @@ import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/repl
 import { awaitsEntryHeal, healMissingReplica } from './heal/missing-replica.ts'
 import type { InodeState } from './inode-state.ts'
 import type { ReadSelector } from './read-selector.ts'
+import { decidesChange } from './lookup.ts'
 import type { ReplicaSet } from './replica-set.ts'
 import type { DataTransactions } from './transaction/data.ts'
 
@@ -197,8 +199,13 @@ export class Files {
       return set.isUp(state.listing) ? state.listing : failure(Errno.ENOTCONN)
     }
     if (!set.hasQuorum(set.up)) return NO_QUORUM
-    const inodeState = await this.#selector.state(ctx, fd.inode)
+    // A truncate would leave a block behind that its listing lacks.
+    const listsBlocks = fd.inode.gfid === SHARD_DIRECTORY_GFID
+    const inodeState = await (listsBlocks || decidesChange(ctx)
+      ? this.#selector.refresh(ctx, fd.inode)
+      : this.#selector.state(ctx, fd.inode))
     if ('ok' in inodeState) return inodeState
+    const unusable = failed | (listsBlocks ? inodeState.accused : NO_CHILDREN)
     // An arbiter has all entries too.
     const last = set.arbiter >= 0 && !has(inodeState.accused, set.arbiter) ? [set.arbiter] : []
     const issuer = brickOfOffset(set, offset)
@@ -207,7 +214,7 @@ export class Files {
         ? [...this.#selector.order(inodeState, fd.inode, ctx, 'data'), ...last]
         : [issuer]
     for (const index of bricks) {
-      if (!has(failed, index) && (await this.#openOn(ctx, fd, index))) {
+      if (!has(unusable, index) && (await this.#openOn(ctx, fd, index))) {
         const now = this.#open.get(fd)
         if (now !== undefined) now.listing = index
         return index

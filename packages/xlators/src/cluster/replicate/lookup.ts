@@ -223,7 +223,7 @@ async function lookupOne(
  * A translator above, or rebalance, may change other subvolumes according to the reply. On the word of a replica
  * that has just missed a rename, it would hide the renamed file, or leave two files under one name.
  */
-function decidesChange(ctx: Ctx, { xdata }: FopArgs['lookup']): boolean {
+export function decidesChange(ctx: Ctx, { xdata }: Pick<FopArgs['lookup'], 'xdata'> = {}): boolean {
   const isGuarded = ctx.guard?.lock.scope === 'volume' && ownHandle(ctx) === undefined
   const isInternal = ctx.pid === SpecialPid.DEFRAG || delegatorOf(ctx) !== undefined
   return isGuarded || isInternal || xdata?.has(READ_FENCE_KEY) === true
