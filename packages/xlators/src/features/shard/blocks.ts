@@ -24,6 +24,7 @@ import {
   OpenFlag,
   S_IFREG,
   UNLINK_GFID,
+  WHOLE_LISTING,
 } from '@ashlar/core'
 import { blockName, parseBlockName, SHARD_DIRECTORY, SHARD_DIRECTORY_GFID } from '@ashlar/formats'
 import { syncEntries } from '../../barriers.ts'
@@ -203,6 +204,7 @@ export class Blocks {
       child: self.child,
       ctx,
       loc: inodeLoc(directory),
+      xdata: new Dict().setInt(WHOLE_LISTING, 1),
     })) {
       if (isFailure(page)) return page
       for (const { name } of page) {

@@ -589,3 +589,16 @@ it('a seek sends no fstat for the blocks that it has just looked up', async () =
   expect(good(reply).offset).toBe(3 * BLOCK)
   expect([...inspected]).toEqual([fd.inode.gfid])
 })
+
+it('leaves no old block on a subvolume that a truncate has failed to list', async () => {
+  const { volume, faults } = await connect()
+  await volume.write('/f', 'x'.repeat(20 * BLOCK))
+  const fd = await volume.open('/f')
+  const truncate = blocks => volume.top.ftruncate(volume.ctx, { fd, offset: blocks * BLOCK })
+  good(await truncate(3000))
+  faults[0].interfere(fop => (fop === 'readdirp' ? failure(Errno.ENOTCONN) : undefined))
+  await truncate(0)
+  faults[0].interfere(undefined)
+  for (const blocks of [0, 20]) good(await truncate(blocks))
+  expect((await volume.read('/f')).includes('x')).toBe(false)
+})
