@@ -15,6 +15,7 @@ import {
   type Iatt,
   type Inode,
   inodeLoc,
+  isGone,
   type LookupReply,
   type Reply,
   S_IFDIR,
@@ -38,6 +39,7 @@ import {
   where,
   withoutEcXattrs,
 } from '@ashlar/formats'
+import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { succeeded, whose } from '../shared/replies.ts'
 import { isUnanimous, type Replies, typical, vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
@@ -175,7 +177,7 @@ export class Inspector {
   /**
    * The attributes of the inode that an entry operation has named. Only the directory was locked, so
    * any one of the `fragments` may be stale or still empty. A majority includes a current one.
-   * Undefined if the bricks have disconnected before returning the file's size.
+   * Undefined if too few bricks return the file's size.
    */
   async attributesOf(
     ctx: Ctx,
@@ -191,11 +193,11 @@ export class Inspector {
     const common = own[first(equal)] as Iatt
     if (set.hasQuorum(equal) && (!common.isRegular || common.size === 0)) return common
     const found = await set.withInode(gfid, type, inode =>
-      this.lookup(ctx, { loc: inodeLoc(inode) }),
+      this.lookup(ctx, { loc: inodeLoc(inode), xdata: evenIfNameless() }),
     )
     if (found.ok) return found.stat
-    if (common.isRegular && found.errno === Errno.ENOTCONN) return undefined
-    // The file is deleted or damaged: no caller can read up to the rounded size.
+    if (common.isRegular && !isGone(found)) return undefined
+    // The file is deleted and closed: no caller can read up to the rounded size.
     return set.fileStat(common, Math.max(...own.map(({ size }) => size)) * set.dataCount)
   }
 

@@ -161,3 +161,15 @@ describe('replicate', () => {
     expect(good(await volume.mkdir('/d/e')).postparent.mode).toBe(0o40700)
   })
 })
+
+test('a rename returns no rounded size of a dispersed file whose bricks fail afterwards', async () => {
+  const client = await bricks.join(disperse, { redundancy: '1' })
+  const { volume } = client
+  await volume.write('/f', TEXT)
+  const args = { oldloc: await volume.present('/f'), newloc: await volume.free('/g') }
+  for (const index of [0, 1])
+    client
+      .faultInjector(index)
+      .interfere(fop => (fop === 'lookup' ? failure(Errno.EIO) : undefined))
+  expect(good(await volume.top.rename(volume.ctx, args)).stat.isEmpty).toBe(true)
+})
