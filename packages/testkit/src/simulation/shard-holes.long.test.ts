@@ -19,6 +19,8 @@ import { patientPlan } from './lost-locks.ts'
 import { rootOf } from './stored.ts'
 
 const BLOCKS = 8
+/** GFS3_OP_OPENDIR. */
+const OPENDIR = 20
 
 async function start(shape, changes = {}) {
   const plan = { ...patientPlan(shape, { 'features.shard': 'on' }), ...changes }
@@ -358,4 +360,19 @@ it('creates /.shard again after all bricks have lost it', async () => {
   good(await rig.finish(volume.unlink('/f')))
   await rig.pass(10_000)
   expect([0, 1].flatMap(blocksOn)).toEqual([])
+})
+
+it('finishes a truncate although a replica dies while it lists the blocks', async () => {
+  const { rig, cluster, fd, write } = await start('replica-3', { ...LISTED, sets: 2 })
+  await write(2)
+  const { top, ctx } = rig.client(0).volume
+  let isListing = false
+  cluster.network.filter = (from, _, bytes) => {
+    isListing ||= from === 'client-0' && bytes.readUInt32BE(24) === OPENDIR
+    return true
+  }
+  const truncating = top.ftruncate(ctx, { fd, offset: 0 })
+  expect(await cluster.timeline.run(cluster.timeline.now + 5000, () => isListing)).toBe(true)
+  cluster.stopBrick(1, false)
+  good(await rig.finish(truncating))
 })

@@ -54,8 +54,6 @@ export interface BlockRun {
 
 export class Blocks {
   readonly directory: InternalDirectory
-  /** Counts the disconnects of bricks. */
-  outages = 0
   readonly #self: Self
   readonly #gfids: GfidSource
   /** By `keyOf`, least recently used first. */
@@ -190,9 +188,8 @@ export class Blocks {
     return reply.ok ? found.stat : reply
   }
 
-  /** Distribute lists nothing of a subvolume that is down, so a lookup must prove that all are up. */
+  /** Distribute lists nothing of a subvolume that lacks the directory, so a lookup must first prove that none hides it. */
   async #list(ctx: Ctx, { base, from, to }: BlockRun): Promise<number[] | Failure> {
-    const { outages } = this
     const probe = await this.#lookup(ctx, base, 0)
     if (isFailure(probe) && probe.errno !== Errno.ENOENT) return probe
     const directory = await this.directory.find(ctx)
@@ -213,7 +210,7 @@ export class Blocks {
           indices.add(block.index)
       }
     }
-    return outages === this.outages ? [...indices] : failure(Errno.ENOTCONN)
+    return [...indices]
   }
 
   #lookup(ctx: Ctx, base: Gfid, index: number): Promise<{ loc: Loc; stat: Iatt } | Failure> {

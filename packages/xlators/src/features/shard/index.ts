@@ -292,8 +292,6 @@ class Shard implements Xlator {
     } else if (event.kind === 'cache-invalidation') {
       this.#self.notify({ ...event, change: this.#forBaseFile(event.change) })
     } else {
-      if (event.kind === 'child-down' || event.kind === 'some-descendent-down')
-        this.#blocks.outages += 1
       this.#self.notify(event)
       // Daemons such as `heal info` must not change the volume.
       if (event.kind === 'child-up' && isUserPid(this.#self.graph.process.clientPid ?? 0))
