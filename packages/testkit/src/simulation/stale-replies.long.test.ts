@@ -197,6 +197,15 @@ it('does not show a sharded file as empty while too few of its fragments are rea
   expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe('data'.length)
 })
 
+it('takes no size from a stale fragment while a current one is unreadable', async () => {
+  const { rig, cluster, one, other, missing } = await unhealedFragments()
+  await rig.finish(one.write('/f', 'longer'))
+  const fd = await rig.finish(one.open('/f'))
+  await missing(() => one.top.ftruncate(one.ctx, { fd, offset: 4 }))
+  cluster.brick(1).disk.troubles.errors = { accesses: ['inspect'], errno: Errno.EIO, chance: 1 }
+  expect(good(await rig.finish(other.lookup('/f'))).stat.size).toBe(4)
+})
+
 it('takes no size from a stale fragment while a current one has lost its name', async () => {
   const { rig, cluster, one, other, missing } = await unhealedFragments()
   await rig.finish(one.write('/f', 'longer'))

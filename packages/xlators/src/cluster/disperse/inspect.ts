@@ -67,9 +67,9 @@ export function resolveReplies(
   return resolveFragments(set, states)
 }
 
-/** Those of `holders` with the highest metadata version. */
-function latestOf(replies: Replies<StatReply>, holders: ChildMask): ChildMask {
-  const versionOf = (index: number): number => decodeState(replies[index]?.xdata).version[1]
+/** Those of `holders` with the highest version of the data (0) or of the metadata (1). */
+function latestOf(replies: Replies<StatReply>, holders: ChildMask, kind: 0 | 1): ChildMask {
+  const versionOf = (index: number): number => decodeState(replies[index]?.xdata).version[kind]
   const latest = Math.max(...indices(holders).map(versionOf))
   return holders & where(replies.length, index => versionOf(index) === latest)
 }
@@ -156,8 +156,9 @@ export class Inspector {
     if (locked.ok || locked.errno !== Errno.EIO || set.up !== set.all) return locked
     // The fragments cannot be decoded, and reads fail. The lookup succeeds so that unlink is
     // possible. A stale fragment's xattrs could make a sharded file look empty.
-    const size = Math.max(...replies.map(each => decodeState(each?.xdata).size))
-    return this.#merge(replies, { good: latestOf(replies, agreeing), size })
+    const latest = indices(latestOf(replies, agreeing, 0))
+    const size = Math.max(...latest.map(index => decodeState(replies[index]?.xdata).size))
+    return this.#merge(replies, { good: latestOf(replies, agreeing, 1), size })
   }
 
   stat(ctx: Ctx, args: FopArgs['stat']): Promise<Reply<'stat'>> {
