@@ -272,9 +272,10 @@ export class EntryFops {
     }
     if (!('stat' in reply)) return reply
     const fragments = indices(done).map(index => (replies[index] as StatReply).stat)
-    const stat = await this.#inspector.attributesOf(ctx, reply.stat, fragments)
     // A rename's caller can do without attributes. A link fails as if its replies had been lost.
-    if (stat === undefined && 'preparent' in reply) return failure(Errno.ENOTCONN)
+    const isRename = !('preparent' in reply)
+    const stat = await this.#inspector.attributesOf(ctx, reply.stat, fragments, isRename)
+    if (stat === undefined && !isRename) return failure(Errno.ENOTCONN)
     return { ...reply, stat: stat ?? EMPTY_IATT }
   }
 

@@ -184,6 +184,7 @@ export class Inspector {
     ctx: Ctx,
     { gfid, type }: Iatt,
     fragments: readonly Iatt[],
+    areOptional = false,
   ): Promise<Iatt | undefined> {
     const set = this.#set
     const own = fragments.filter(each => each.gfid === gfid)
@@ -197,7 +198,7 @@ export class Inspector {
       this.lookup(ctx, { loc: inodeLoc(inode), xdata: evenIfNameless() }),
     )
     if (found.ok) return found.stat
-    if (common.isRegular && !isGone(found)) return undefined
+    if (common.isRegular && (areOptional || !isGone(found))) return undefined
     // The file is deleted and closed: no caller can read up to the rounded size.
     return set.fileStat(common, Math.max(...own.map(({ size }) => size)) * set.dataCount)
   }

@@ -162,14 +162,15 @@ describe('replicate', () => {
   })
 })
 
-test('a rename returns no rounded size of a dispersed file whose bricks fail afterwards', async () => {
-  const client = await bricks.join(disperse, { redundancy: '1' })
-  const { volume } = client
-  await volume.write('/f', TEXT)
-  const args = { oldloc: await volume.present('/f'), newloc: await volume.free('/g') }
-  for (const index of [0, 1])
-    client
-      .faultInjector(index)
-      .interfere(fop => (fop === 'lookup' ? failure(Errno.EIO) : undefined))
-  expect(good(await volume.top.rename(volume.ctx, args)).stat.isEmpty).toBe(true)
-})
+test.each([Errno.EIO, Errno.ESTALE])(
+  'a dispersed rename returns no rounded size after errno %i',
+  async errno => {
+    const client = await bricks.join(disperse, { redundancy: '1' })
+    const { volume } = client
+    await volume.write('/f', TEXT)
+    const args = { oldloc: await volume.present('/f'), newloc: await volume.free('/g') }
+    for (const index of [0, 1])
+      client.faultInjector(index).interfere(fop => (fop === 'lookup' ? failure(errno) : undefined))
+    expect(good(await volume.top.rename(volume.ctx, args)).stat.isEmpty).toBe(true)
+  },
+)
