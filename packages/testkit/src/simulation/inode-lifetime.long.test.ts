@@ -869,3 +869,36 @@ describe('a brick that has failed the open of a file that it lacked', () => {
     expect(await keptAfter(2)).toHaveLength(2)
   })
 })
+
+describe.each([false, true])(
+  'a brick restarts without its client records (power failure: %s)',
+  power => {
+    async function stopped() {
+      const { rig, cluster, one, done } = await start({ ...DISTRIBUTED, sets: 1 })
+      const fd = await rig.finish(one.open('/f', OpenFlag.RDWR))
+      await done(one.unlink('/f'))
+      const directory = `${cluster.definition.bricks[0].path}/.glusterfs/unlink`
+      for (const name of sys.readdirSync(directory))
+        if (name.startsWith('.client-')) sys.rmSync(`${directory}/${name}`)
+      cluster.brick(0).disk.files.syncAll()
+      cluster.stopBrick(0, power)
+      return { rig, cluster, one, done, fd }
+    }
+
+    test('and keeps a deleted file that is open', async () => {
+      const { rig, cluster, one, done, fd } = await stopped()
+      await cluster.startBrick(0)
+      await rig.pass()
+      const { data } = await done(one.top.readv(one.ctx, { fd, offset: 0, size: 4096, flags: 0 }))
+      expect(data.toString()).toBe(OLD)
+    })
+
+    test('and frees one whose client does not return', async () => {
+      const { rig, cluster } = await stopped()
+      cluster.stopClient(rig.client(0), true)
+      await cluster.startBrick(0)
+      await rig.pass(330_000)
+      expect(namelessOn(cluster.brick(0))).toEqual([])
+    })
+  },
+)

@@ -14,7 +14,7 @@ import { checkName } from '../disk.ts'
 import { type Begun, checkpointSchema, type Handlers, SessionError } from '../mirror/commands.ts'
 import { Destination } from '../mirror/destination.ts'
 import type { Brick } from '../posix/brick.ts'
-import { CARRIED_MARKER, unlinkedGfids } from '../posix/nameless-files.ts'
+import { unlinkedGfids } from '../posix/nameless-files.ts'
 import { replaceClientFiles } from '../posix/client-files.ts'
 import { inheritLostTimes, writeDurably } from '../posix/custody.ts'
 import { StateFile } from '../state-file.ts'
@@ -89,8 +89,6 @@ export class Receiver {
       inheritLostTimes(root, timesLostAt)
       custody.timesLostAt = Math.max(custody.timesLostAt, timesLostAt)
       replaceClientFiles(root, clients)
-      if (unlinkedGfids(root).length > 0)
-        sys.writeFileSync(`${root}/${CARRIED_MARKER}`, '', { mode: 0o600 })
       return this.#sync()
     },
   }

@@ -20,21 +20,14 @@ import * as sys from '@ashlar/sys'
 import type { ClientRecords } from '../../clients/client-records.ts'
 import { gfidFrom, isMissing, locateUnlinked, must, PERMISSION_BITS } from '../disk.ts'
 import type { Brick, Entry } from './brick.ts'
-import { clientFileNames } from './client-files.ts'
 import { releaseUnlinked, retireHandle } from './remove.ts'
 
-/** Left by a move. */
-export const CARRIED_MARKER = '.glusterfs/unlink/.carried'
 /** How long a file waits for its clients. */
 const AWAITED_MS = 300_000
 /** The event loop serves clients after so many files have been freed. */
 const FREED_IN_A_ROW = 256
 /** A replica that is being created. */
 const STAGED = '.glusterfs/unlink/.staged'
-
-export function hasCarriedFiles(root: string): boolean {
-  return sys.existsSync(`${root}/${CARRIED_MARKER}`)
-}
 
 export function unlinkedGfids(root: string): Gfid[] {
   return sys.readdirSync(`${root}/.glusterfs/unlink`).flatMap(name => parseGfid(name) ?? [])
@@ -58,19 +51,9 @@ export class NamelessFiles {
     this.#brick = brick
   }
 
-  /** Call at the start. */
+  /** Call at the start. A brick without records of clients may have had some: a full disk or a power failure loses those. */
   adopt(): void {
-    const brick = this.#brick
-    const { root, custody, self } = brick
-    // A power failure can take the records of the clients.
-    const hasClients =
-      custody.lastStop === 'power-failure' ||
-      hasCarriedFiles(root) ||
-      clientFileNames(root).length > 0
-    for (const gfid of unlinkedGfids(root)) {
-      if (hasClients) this.keep(gfid)
-      else releaseUnlinked(brick, self.inodes.obtain(gfid))
-    }
+    for (const gfid of unlinkedGfids(this.#brick.root)) this.keep(gfid)
   }
 
   keep(gfid: Gfid): void {
@@ -165,7 +148,6 @@ export class NamelessFiles {
       if (until > clock.monotonic()) break
       this.#awaited.delete(gfid)
       this.#releaseUnneeded(gfid)
-      if (this.#awaited.size === 0) this.forget()
     }
     for (const [gfid, until] of this.#maybeOpen) {
       if (this.clients.awaitsOpeners || this.#keepsAll) return
@@ -192,9 +174,8 @@ export class NamelessFiles {
       releaseUnlinked(brick, inode)
   }
 
-  /** Also called when a new move begins, which owns the files. */
+  /** Call when a new move begins, which owns the files. */
   forget(): void {
     this.#awaited.clear()
-    sys.rmSync(`${this.#brick.root}/${CARRIED_MARKER}`, { force: true })
   }
 }

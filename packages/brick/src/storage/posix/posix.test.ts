@@ -125,12 +125,6 @@ describe('opening a brick', () => {
     sys.lsetxattr(root, key('trusted.gfid'), Buffer.from(`${'00'.repeat(15)}01`, 'hex'), 0)
     volume = make()
   })
-
-  it('deletes files that were unlinked and open when it last stopped', async () => {
-    writeFileSync(disk('/.glusterfs/unlink/11111111-1111-4111-8111-111111111111'), 'x')
-    await restart()
-    expect(readdirSync(disk('/.glusterfs/unlink'))).toEqual([])
-  })
 })
 
 describe('names', () => {

@@ -7,7 +7,7 @@ import { Errno, errnoText, gfidText, gfidToBytes, parseGfid, ROOT_GFID } from '@
 import * as sys from '@ashlar/sys'
 import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { BATCH_RECORD_NAME } from './batch-record.ts'
-import { hasCarriedFiles, unlinkedGfids } from './nameless-files.ts'
+import { unlinkedGfids } from './nameless-files.ts'
 import { clientFileNames } from './client-files.ts'
 import { CUSTODY_FILE } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
@@ -76,7 +76,7 @@ function setUp({ root, rootFd, xattrs, isRoot }: OpenedBrick): void {
   sys.umask(0)
   makeDirectories(root, isRoot)
   makeRootHandle(root, rootFd)
-  if (!hasCarriedFiles(root) && clientFileNames(root).length === 0) emptyUnlinked(root)
+  if (clientFileNames(root).length === 0) emptyUnlinked(root)
 }
 
 function checkVolumeId(xattrs: XattrSpace, root: string, volumeId: string | undefined): void {

@@ -83,7 +83,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['migration-does-not-sync', "return must('fsync', on.fsync(ctx, { fd, datasync: false, xdata }))", "return must('stat', on.fstat(ctx, { fd })).then(({ stat }) => ({ poststat: stat }))"],
   ],
   'xlators/src/cluster/stripe/entries.ts': [
-    ['new-pieces-are-not-synced', 'syncParent(set, ctx, name.loc, set.rest)', 'undefined'],
+    ['new-pieces-are-not-synced', 'syncParent(set, ctx, name.loc, others)', 'undefined'],
   ],
   'xlators/src/features/shard/write.ts': [
     ['shards-are-not-synced', 'const indices = [...file.unsynced]', 'const indices = []'],
