@@ -3,6 +3,7 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
+import { SetAttr } from '@ashlar/core'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -272,4 +273,36 @@ knownFault(KnownFault.LONE_ARBITER, [], async () => {
     pending.push(...cluster.bricks.flatMap(pendingHeals))
   }
   return pending
+})
+
+knownFault("an open during the file's deletion returns an unusable descriptor", 0, async () => {
+  const rig = await DirectedVolume.start({ ...REPLICATED, clients: 1 })
+  const { volume } = rig.client(0)
+  const { ctx, graph } = volume
+  const set = graph.xlator('gv0-replicate-0')
+  await rig.finish(volume.write('/f', OLD))
+  await rig.pass()
+  const loc = await rig.finish(volume.present('/f'))
+  // The first lookup has the client find the replicas in sync, and the second caches that for the file.
+  await rig.pass(50)
+  good(await rig.finish(set.lookup(ctx, { loc })))
+  const unlinkOn = index =>
+    rig.finish(graph.xlator(rig.cluster.childName(index)).unlink(ctx, { loc, xflags: 0 }))
+  for (const index of [0, 1]) good(await unlinkOn(index))
+  const fd = graph.openFd(loc.inode, { flags: 0, pid: 1 })
+  if (!(await rig.finish(set.open(ctx, { loc, fd, flags: 0 }))).ok) return 0
+  good(await unlinkOn(2))
+  await rig.pass(5000)
+  return errnoOf(await rig.finish(set.readv(ctx, { fd: fd.bind(), offset: 0, size: 1, flags: 0 })))
+})
+
+knownFault("the root shows a new brick's mode", false, async () => {
+  const { rig, clients } = await twoClients({ ...DISTRIBUTED, sets: 1 })
+  good(await rig.finish(clients[0].volume.setattr('/', SetAttr.MODE, { mode: 0o700 })))
+  await rig.addSubvolume([])
+  rig.cluster.stopBrick(0, false)
+  const { volume } = await rig.cluster.addClient()
+  await rig.pass()
+  const reply = await rig.finish(volume.lookup('/'))
+  return reply.ok && (reply.stat.mode & 0o777) !== 0o700
 })
