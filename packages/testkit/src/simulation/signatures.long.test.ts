@@ -8,6 +8,8 @@ import { patientPlan } from './lost-locks.ts'
 import { makePlan } from './plan.ts'
 import { pendingHeals, rootOf } from './stored.ts'
 
+/** GFS3_OP_READ, and the place of the caller's pid in a request. */
+const [READ, PID_OFFSET] = [12, 36]
 const ROT = Buffer.alloc(512, 'rot')
 
 it('changes no file whose signature the disk cannot read', async () => {
@@ -84,4 +86,18 @@ it('keeps an outdated fragment while too few others are readable', async () => {
   await cluster.startHealer()
   await rig.pass()
   expect(sys.readFileSync(path)).toEqual(ROT)
+})
+
+it('has no brick verify its fragment under the lock that prepares the sinks', async () => {
+  const { rig, cluster, path, overwrite } = await withRottenFragment()
+  await overwrite()
+  const pids = new Set()
+  cluster.network.filter = (from, _, bytes) => {
+    const isRead = from === 'healer' && bytes.readUInt32BE(24) === READ
+    if (isRead && sys.readFileSync(path).equals(ROT)) pids.add(bytes.readInt32BE(PID_OFFSET))
+    return true
+  }
+  await cluster.startHealer()
+  await rig.pass()
+  expect([...pids]).toEqual([0])
 })

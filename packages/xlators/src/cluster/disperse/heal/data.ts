@@ -115,7 +115,10 @@ export async function prepareSinks(
   // If too few sources are readable, a sink's old fragment is all from which an operator can rescue data.
   if (lock.size > 0 && indices(sinks).some(sink => (states[sink]?.fragmentBytes ?? 0) > tail)) {
     const offset = Math.min(set.stripeFloor(tail * set.dataCount), set.stripeFloor(lock.size - 1))
-    const read = await decode(set, lock, fd, offset, Buffer.allocUnsafe(set.stripeBytes))
+    const data = Buffer.allocUnsafe(set.stripeBytes)
+    // For a healer's read, a brick would verify its whole fragment while clients wait for this lock.
+    const plain = await readStripes(set, lock, { ctx: { ...ctx, pid: 0 }, fd, offset, data })
+    const read = plain.ok ? plain : await decode(set, lock, fd, offset, data)
     if (!read.ok) return read
   }
   const xdata = tail > 0 ? new Dict().setInt(KEEPS_RECORD, 1) : undefined
