@@ -109,11 +109,15 @@ async function glusterfsClient(pool: TestPool): Promise<TestServer> {
   return client
 }
 
-async function healsOfRanges(servers: Servers): Promise<number> {
+async function healLogLines(servers: Servers, text: string): Promise<string[]> {
   const logs = await Promise.all(
     servers.map(server => server.sh('cat /var/log/glusterfs/glustershd.log')),
   )
-  return logs.join().split('healing the changed ranges').length - 1
+  return logs.flatMap(log => log.split('\n')).filter(line => line.includes(text))
+}
+
+async function healsOfRanges(servers: Servers): Promise<number> {
+  return (await healLogLines(servers, 'healing the changed ranges')).length
 }
 
 const skipped =
@@ -160,7 +164,7 @@ describe
           expect(info.bricks[0]?.entries.map(entry => entry.bytesLeft)).toContain(MIB)
         })
         report(`the heal after a ${how} reads`, read)
-        expect(read).toBeLessThan(32)
+        expect(read, (await healLogLines(servers, 'healing ')).join('\n')).toBeLessThan(32)
       },
     )
 
