@@ -61,7 +61,7 @@ import { Listings } from './listing.ts'
 import { MetadataFops } from './metadata.ts'
 import { disperseOptions } from './options.ts'
 import { Transactions } from './transactions.ts'
-import { verifyWrites } from './undo/undone.ts'
+import { verifyWrites } from './undo/verify-writes.ts'
 
 /** How long stopping waits for the release of locks. */
 const STOP_MS = 3000
