@@ -20,9 +20,9 @@ import {
   isGone,
   jointNamesLease,
   NAMES_LEASE,
+  needsCertainAbsence,
   OpenFlag,
   type Reply,
-  SHARD_DIRECTORY_GFID,
   type StatfsReply,
   type Subvolume,
 } from '@ashlar/core'
@@ -199,13 +199,12 @@ export class Files {
       return set.isUp(state.listing) ? state.listing : failure(Errno.ENOTCONN)
     }
     if (!set.hasQuorum(set.up)) return NO_QUORUM
-    // A truncate would leave a block behind that its listing lacks.
-    const listsBlocks = fd.inode.gfid === SHARD_DIRECTORY_GFID
-    const inodeState = await (listsBlocks || decidesChange(ctx)
+    const mustBeWhole = needsCertainAbsence({ pargfid: fd.inode.gfid, name: '' })
+    const inodeState = await (mustBeWhole || decidesChange(ctx)
       ? this.#selector.refresh(ctx, fd.inode)
       : this.#selector.state(ctx, fd.inode))
     if ('ok' in inodeState) return inodeState
-    const unusable = failed | (listsBlocks ? inodeState.accused : NO_CHILDREN)
+    const unusable = failed | (mustBeWhole ? inodeState.accused : NO_CHILDREN)
     // An arbiter has all entries too.
     const last = set.arbiter >= 0 && !has(inodeState.accused, set.arbiter) ? [set.arbiter] : []
     const issuer = brickOfOffset(set, offset)
