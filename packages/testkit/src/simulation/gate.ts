@@ -9,7 +9,12 @@ import type { ExpectedFailure } from './runner/report.ts'
 const seeds = (count: number, shape?: Job['shape']): Job[] =>
   Array.from({ length: count }, (_, n) => ({ seed: 1 + n, shape }))
 
-export const GATE: readonly Job[] = [...seeds(96), ...seeds(4, 'geo-replication')]
+/** Only seed 226 crosses the limit `failedOpens`. */
+export const GATE: readonly Job[] = [
+  ...seeds(96),
+  { seed: 226, shape: undefined },
+  ...seeds(4, 'geo-replication'),
+]
 
 /**
  * The seeds of the gate that fail for an open fault. The gate also fails if one of them passes, or fails
