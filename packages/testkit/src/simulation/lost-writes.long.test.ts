@@ -488,7 +488,14 @@ describe.each([
 ])(
   'a recovery undoes the %s of a cut-off client, which only one fragment has lost',
   (_, offset) => {
-    async function syncAfterRecovery({ plan = DISPERSE, reached, before, after } = {}) {
+    async function syncAfterRecovery({
+      plan = DISPERSE,
+      reached,
+      before,
+      after,
+      waits = false,
+      left = DATA,
+    } = {}) {
       const { rig, cluster, volume, fd, fsync, write, read } = await start(plan)
       const set = cluster.sets.findIndex(([brick]) => rootOf(brick).entries.has('f'))
       const [absent, intact, rebooted] = cluster.sets[set]
@@ -506,13 +513,15 @@ describe.each([
       await before?.(rig, rootOf(intact).child('f'))
       const other = await cluster.addClient()
       await rig.pass(15_000)
-      expect(await rig.finish(other.volume.read('/f'))).toBe(DATA)
+      const reading = other.volume.read('/f')
+      expect(await rig.endsWithin(20_000, reading)).toBe(!waits)
       await cluster.startBrick(absent)
+      expect(await rig.finish(reading)).toBe(left)
       await rig.pass(20_000)
       await after?.(rig, set)
       setLinks(rig, rig.client(0), 'good', cluster.bricks.slice(0, reached))
       await rig.pass(20_000)
-      expect(await read()).toBe(DATA)
+      expect(await read()).toBe(left)
       return [await fsync(), await fsync()]
     }
 
@@ -524,12 +533,12 @@ describe.each([
       expect(await syncAfterRecovery({ reached: 2 })).toEqual([EIO, 0])
     })
 
-    // A sharded append also changes the size's xattr, on which the remaining two bricks would disagree.
-    if (offset === 0)
-      it('and its sync fails on a sharded volume', async () => {
-        const plan = { ...DISPERSE, volumeOptions: SHARDED.volumeOptions }
-        expect(await syncAfterRecovery({ plan })).toEqual([EIO, 0])
-      })
+    it('and its sync fails on a sharded volume', async () => {
+      const plan = { ...DISPERSE, volumeOptions: SHARDED.volumeOptions }
+      // The two remaining bricks differ in the size's xattr, so a read needs the third.
+      const appended = { waits: true, left: DATA.padEnd(6144, '\0') + 'y'.repeat(1024) }
+      expect(await syncAfterRecovery({ plan, ...(offset > 0 && appended) })).toEqual([EIO, 0])
+    })
 
     it('and its sync fails although the file has migrated since', async () => {
       const after = async (rig, set) => rig.finish((await rig.newDrain(set)).run())
