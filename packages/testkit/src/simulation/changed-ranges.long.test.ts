@@ -427,3 +427,21 @@ describe('a dispersed directory', () => {
     expect(sent.listings > 0).toBe(isListed)
   })
 })
+
+it.each([
+  [2000, PART_BY_RECORD],
+  [20_000, 'a brick is down'],
+])('a new daemon reaches its last brick after %i ms, and finds that %s', async (ms, kind) => {
+  const { rig, cluster, write, stop, heal } = await start('replica-3')
+  cluster.stopClient(cluster.healer, false)
+  await stop(1)
+  await write(100 * KIB)
+  await rig.pass(3000)
+  cluster.stopClient(rig.client(0), false)
+  await cluster.startBrick(1)
+  cluster.network.set('healer', 'brick-2', 'silent')
+  await cluster.startHealer()
+  await rig.pass(ms)
+  cluster.network.set('healer', 'brick-2', 'good')
+  expect((await heal())[0]).toBe(kind)
+})

@@ -186,6 +186,11 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
     }
   }
 
+  /** Every child has connected, or has failed to. */
+  get haveAllReported(): boolean {
+    return (this.#reported | this.up) === this.all
+  }
+
   /** Call when a child is no longer awaited. */
   reportDeferred(): void {
     if (!this.#downDeferred || this.awaited !== NO_CHILDREN) return

@@ -139,11 +139,8 @@ export class HealDaemon {
   }
 
   async soleSources(rules: FailoverRules, limitMs: number): Promise<SoleSources> {
-    const set = this.#set
-    const { clock } = set.env
-    const isConnecting = (): boolean =>
-      set.up !== set.all && clock.monotonic() - this.#startedAt < CONNECTING_MS
-    for (const deadline = clock.monotonic() + limitMs; isConnecting(); ) {
+    const { clock } = this.#set.env
+    for (const deadline = clock.monotonic() + limitMs; this.#isConnecting; ) {
       if (clock.monotonic() >= deadline) return { count: 0, isComplete: false, canHeal: true }
       await delay(clock, CONNECTING_POLL_MS)
     }
@@ -156,6 +153,11 @@ export class HealDaemon {
   crawl(): void {
     this.#fullWanted = true
     this.#wake()
+  }
+
+  get #isConnecting(): boolean {
+    const set = this.#set
+    return set.up !== set.all && set.env.clock.monotonic() - this.#startedAt < CONNECTING_MS
   }
 
   get #timeoutMs(): number {
@@ -230,6 +232,9 @@ export class HealDaemon {
   }
 
   async #work(): Promise<void> {
+    // A heal without all replicas cannot use their records of changes, and would compare whole files.
+    while (this.#enabled && this.#isConnecting && !this.#set.haveAllReported)
+      await delay(this.#set.env.clock, CONNECTING_POLL_MS)
     while (this.#enabled && (this.#indexWanted || this.#fullWanted)) {
       const full = this.#fullWanted
       this.#indexWanted = false
