@@ -50,6 +50,9 @@ export type CachingBrick = Pick<Fops, 'fsync'> & {
 /** The reply of a sync that has succeeded, but without an earlier write. Compare it by identity. */
 export const WRITES_LOST: Failure = Object.freeze(failure(Errno.EIO))
 
+/** `missing`: a lookup has not found the part, so either another client or a power failure has removed it. */
+export type PartFate = 'deleted' | 'missing'
+
 /** A set of bricks in one graph, as the keeper of the writes that it has acknowledged but not synced. */
 export interface WriteKeeper {
   readonly graph: number
@@ -60,7 +63,7 @@ export interface WriteKeeper {
   /** Records the loss of the writes to the file's parts, up to a monotonic time, that are still in doubt. */
   loseDoubtedParts(file: Gfid, before: number): void
   /** Drops the writes to a part that has been deleted, unless a power failure may have removed it. */
-  dropPart(part: Gfid): void
+  dropPart(part: Gfid, fate: PartFate): void
   /** Records the loss of the writes for which its connected bricks cannot vouch. */
   loseUnreachable(): void
   /** Settles all writes, but leaves those that it cannot decide to `heir`, the same set in the next graph. */
@@ -94,8 +97,8 @@ export class LostWrites {
   }
 
   /** The file no longer needs the writes to the part, and no fsync would reach them. */
-  removePart(part: Gfid): void {
-    for (const keeper of this.#keepers) keeper.dropPart(part)
+  removePart(part: Gfid, fate: PartFate): void {
+    for (const keeper of this.#keepers) keeper.dropPart(part, fate)
   }
 
   /** The file of which the inode is a part, if any. */

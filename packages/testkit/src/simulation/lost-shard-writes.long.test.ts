@@ -10,8 +10,8 @@ import {
 } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
-import { patientPlan } from './lost-locks.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
+import { patientPlan, setLinks } from './lost-locks.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { rootOf } from './stored.ts'
 
@@ -135,6 +135,40 @@ it.each(SEEDS)('fails if only replicas without the write are left, with seed %i'
   cluster.stopBrick(2, false)
   await rig.pass(8000)
   expect(await fsync()).toBe(EIO)
+})
+
+describe('a new block that one fragment has missed', () => {
+  async function written() {
+    const run = await start(PLANS.disperse)
+    await run.rig.pass(5000)
+    run.cluster.stopBrick(1, false)
+    await run.write(HOLE)
+    setLinks(run.rig, run.rig.client(0), 'cut')
+    return run
+  }
+
+  async function reconnect({ rig, cluster }) {
+    for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    await rig.pass(20_000)
+    setLinks(rig, rig.client(0), 'good', cluster.bricks.slice(0, 2))
+    await rig.pass(20_000)
+  }
+
+  it('is reported if it vanishes in the power failure of a brick that the writer cannot reach', async () => {
+    const { rig, cluster, fsync } = await written()
+    chooseLosses(cluster.brick(2).disk.files, LOSE_ALL)
+    cluster.stopBrick(2, true)
+    await reconnect({ rig, cluster })
+    expect(rootOf(cluster.brick(0)).child(SHARD_DIRECTORY).entries.size).toBe(1)
+    expect([await fsync(), await fsync()]).toEqual([EIO, 0])
+  })
+
+  it.each([10, 2 * HOLE])('is synced without that brick after a truncate to %i', async offset => {
+    const { rig, cluster, volume, fd, fsync } = await written()
+    await reconnect({ rig, cluster })
+    good(await rig.finish(volume.top.ftruncate(volume.ctx, { fd, offset })))
+    expect(await fsync()).toBe(0)
+  })
 })
 
 it.each([0, 1, 2])(

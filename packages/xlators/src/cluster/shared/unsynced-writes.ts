@@ -27,6 +27,7 @@ import {
   type LostWrites,
   onBug,
   PART_OF_DATA,
+  type PartFate,
   type Reply,
   ROOT_CTX,
   SYNC_BATCHED,
@@ -94,7 +95,7 @@ export class UnsyncedWrites implements WriteKeeper {
   readonly abandoned: AbandonedWrites = new AbandonedWrites(file => this.#reportLoss(file))
   readonly #set: HolderRules
   readonly #files = new Map<Gfid, Writes[]>()
-  /** By file: the parts whose writes a quorum of the set lacks. That quorum may deny that the part exists. */
+  /** By file: the parts whose writes some brick lacks. One more power failure can remove such a part unnoticed. */
   readonly #doubtedParts = new Map<Gfid, Set<Gfid>>()
   readonly #lost: LostWrites
   /** By brick: the serial number of its last loss of a cache. */
@@ -160,6 +161,7 @@ export class UnsyncedWrites implements WriteKeeper {
       at,
     }
     this.#files.set(gfid, [...(all ?? []), writes])
+    this.#noteDoubt(gfid, writes)
     if (all === undefined) this.#limit(at)
     return writes
   }
@@ -274,7 +276,7 @@ export class UnsyncedWrites implements WriteKeeper {
   loseDoubtedParts(file: Gfid, before: number): void {
     for (const part of this.#doubtedParts.get(file) ?? [])
       for (const writes of this.#files.get(part) ?? [])
-        if (writes.at <= before && this.#isDoubted(writes)) this.#lose(part, writes)
+        if (writes.at <= before && this.#mayHaveVanished(writes)) this.#lose(part, writes)
   }
 
   loseUnreachable(): void {
@@ -289,10 +291,12 @@ export class UnsyncedWrites implements WriteKeeper {
       }
   }
 
-  dropPart(part: Gfid): void {
+  dropPart(part: Gfid, fate: PartFate): void {
     this.abandoned.delete(part)
-    for (const writes of this.#files.get(part) ?? [])
-      if (!this.#isDoubted(writes)) this.#remove(part, writes)
+    for (const writes of this.#files.get(part) ?? []) {
+      const stays = fate === 'missing' ? this.#mayHaveVanished(writes) : this.#isDoubted(writes)
+      if (!stays) this.#remove(part, writes)
+    }
   }
 
   async retire(heir: WriteKeeper | undefined): Promise<void> {
@@ -424,9 +428,14 @@ export class UnsyncedWrites implements WriteKeeper {
     return isReduced && set.hasQuorum(without(allChildren(set.children.length), holders))
   }
 
-  #noteDoubt(gfid: Gfid, writes: Writes): void {
-    const { file } = writes
-    if (file !== gfid && this.#isDoubted(writes))
+  /** A quorum lacks the writes if the absent holders have lost power. It would then deny that their part exists. */
+  #mayHaveVanished({ holders }: Writes): boolean {
+    const all = allChildren(this.#set.children.length)
+    return holders !== all && this.#set.hasQuorum(without(all, holders & this.#connected))
+  }
+
+  #noteDoubt(gfid: Gfid, { file, holders }: Writes): void {
+    if (file !== gfid && holders !== allChildren(this.#set.children.length))
       this.#doubtedParts.set(file, (this.#doubtedParts.get(file) ?? new Set<Gfid>()).add(gfid))
   }
 

@@ -91,7 +91,8 @@ export class Blocks {
     /** The block that `use` has not found. Only a lookup proves that its unsynced writes are no longer needed. */
     let missed: Gfid | undefined
     const found = (current: Gfid | undefined): undefined => {
-      if (missed !== undefined && missed !== current) this.#self.graph.lostWrites.removePart(missed)
+      if (missed !== undefined && missed !== current)
+        this.#self.graph.lostWrites.removePart(missed, 'missing')
     }
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       if (!this.#cached.has(key)) {
@@ -162,7 +163,8 @@ export class Blocks {
     for (const index of this.#indicesByBase.get(base) ?? []) {
       if (index < from) continue
       const key = keyOf(base, index)
-      this.#self.graph.lostWrites.removePart((this.#cached.get(key) as Block).fd.inode.gfid)
+      const { gfid } = (this.#cached.get(key) as Block).fd.inode
+      this.#self.graph.lostWrites.removePart(gfid, 'deleted')
       this.#evict(key)
     }
   }
@@ -183,7 +185,7 @@ export class Blocks {
     const loc = { ...found.loc, gfid: inode.gfid, inode }
     const xdata = new Dict().setGfid(UNLINK_GFID, inode.gfid)
     const reply = await child.unlink(ctx, { loc, xflags: 0, xdata })
-    if (reply.ok) this.#self.graph.lostWrites.removePart(inode.gfid)
+    if (reply.ok) this.#self.graph.lostWrites.removePart(inode.gfid, 'deleted')
     inodes.unref(inode)
     return reply.ok ? found.stat : reply
   }
