@@ -13,7 +13,7 @@ import {
 import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, it } from 'vitest'
-import { good } from '../test-volume.ts'
+import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { setLinks } from './lost-locks.ts'
 import { makePlan, type Plan } from './plan.ts'
@@ -493,6 +493,7 @@ describe.each([
       reached,
       before,
       after,
+      switches = false,
       waits = false,
       left = DATA,
     } = {}) {
@@ -522,7 +523,12 @@ describe.each([
       setLinks(rig, rig.client(0), 'good', cluster.bricks.slice(0, reached))
       await rig.pass(20_000)
       expect(await read()).toBe(left)
-      return [await fsync(), await fsync()]
+      if (switches) await rig.addSubvolume(cluster.clients)
+      const now = rig.client(0).volume
+      const synced = switches ? await rig.finish(now.open('/f')) : fd
+      const sync = async () =>
+        errnoOf(await rig.finish(now.top.fsync(now.ctx, { fd: synced, datasync: false })))
+      return [await sync(), await sync()]
     }
 
     it('and its sync fails', async () => {
@@ -543,6 +549,10 @@ describe.each([
     it('and its sync fails although the file has migrated since', async () => {
       const after = async (rig, set) => rig.finish((await rig.newDrain(set)).run())
       expect(await syncAfterRecovery({ plan: { ...DISPERSE, sets: 2 }, after })).toEqual([EIO, 0])
+    })
+
+    it('and its sync fails although it has switched graphs since', async () => {
+      expect(await syncAfterRecovery({ switches: true })).toEqual([EIO, 0])
     })
 
     it('and its sync fails although the first recovery has died after its pre-op', async () => {

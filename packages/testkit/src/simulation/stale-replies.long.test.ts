@@ -240,3 +240,20 @@ it.each(['fsync', 'readdirp'])(
     else expect(entries.find(({ name }) => name === 'f').stat.isEmpty).toBe(true)
   },
 )
+
+it('gives a rebalance no listing from a replica that another client has blamed since', async () => {
+  const options = { 'read-hash-mode': '0' }
+  const { rig, cluster, one, other } = await twoClients('replica-3', { options })
+  cluster.stopClient(cluster.healer, true)
+  const list = async () => {
+    const args = { fd: one.graph.anonymousFd(one.graph.inodes.root, 0), size: 65_536, offset: 0n }
+    const ctx = { ...one.ctx, pid: SpecialPid.DEFRAG }
+    const reply = await rig.finish(one.graph.xlator('gv0-replicate-0').readdir(ctx, args))
+    return good(reply).entries.map(({ name }) => name)
+  }
+  cluster.network.set('client-1', 'brick-0', 'cut')
+  await rig.pass(5000)
+  expect(await list()).not.toContain('new')
+  good(await rig.finish(other.mkdir('/new')))
+  expect(await list()).toContain('new')
+})
