@@ -18,7 +18,8 @@ export class Content {
   cached = new Pages()
   readonly #stored = new Pages()
   #unsynced: Unsynced[] = []
-  #hasFailed = false
+  /** The number of writebacks that have dropped data. */
+  failures = 0
 
   get isDirty(): boolean {
     return this.#unsynced.length > 0
@@ -38,13 +39,14 @@ export class Content {
 
   /** As Linux does, marks the pages clean although the disk lacks their data. They stay readable. */
   failWriteBack(serial: number): void {
-    this.#hasFailed = true
-    for (const { edit } of this.#take(serial)) if (edit.kind !== 'write') this.#stored.apply(edit)
+    const due = this.#take(serial)
+    if (due.some(({ edit }) => edit.kind === 'write')) this.failures += 1
+    for (const { edit } of due) if (edit.kind !== 'write') this.#stored.apply(edit)
   }
 
   /** The content without the cache's clean pages, which hide a failed writeback. */
   uncached(): Pages {
-    if (!this.#hasFailed) return this.cached
+    if (this.failures === 0) return this.cached
     const pages = this.#stored.clone()
     for (const { edit } of this.#unsynced) pages.apply(edit)
     return pages

@@ -52,6 +52,23 @@ it.each([
   },
 )
 
+it('reports a failed writeback once to each descriptor that was open', () => {
+  const clock = new Timeline().clock(() => true)
+  const { troubles } = new sys.Machine({
+    name: 'm',
+    type: 'xfs',
+    clock,
+    dice: new SeededRandom(1, 'm'),
+  })
+  sys.writeFileSync('/m/f', 'data')
+  const open = () => sys.openat(sys.AT_FDCWD, '/m/f', sys.O.RDONLY)
+  const [one, other] = [open(), open()]
+  troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+  expect(sys.fsync(one)).toBe(-Errno.EIO)
+  troubles.errors = undefined
+  expect([one, open(), other, other].map(sys.fsync)).toEqual([0, 0, -Errno.EIO, 0])
+})
+
 describe.each(sys.FILE_SYSTEMS)('%s', type => {
   it('keeps a prefix of the unsynced entries', async () => {
     const change = () => ['/m/p/a', '/m/q/b'].map(path => sys.mkdirSync(path))

@@ -29,7 +29,13 @@ export function openat(dirfd: number, path: string, flags: number, mode = 0): nu
     if (inode.isDirectory && has(O.ACCMODE | O.CREAT)) return -Errno.EISDIR
     if (has(O.TRUNC) && place.inode?.isRegular === true)
       machine.files.edit(inode, { kind: 'resize', size: 0 })
-    return machine.open({ machine, inode, flags, position: 0 })
+    return machine.open({
+      machine,
+      inode,
+      flags,
+      position: 0,
+      seenFailures: inode.content.failures,
+    })
   }
   const access = has(O.CREAT | O.TRUNC) ? 'change' : 'inspect'
   return withPlace(dirfd, path, access, open, !has(O.NOFOLLOW) && !exclusive)

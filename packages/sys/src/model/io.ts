@@ -144,7 +144,11 @@ function sync(fd: number, dataOnly: boolean, serial: number): number {
   const result = open.machine.admit('sync')
   if (result === 0) open.machine.files.sync(open.inode, serial, dataOnly)
   else if (Machine.descriptor(fd) === open) open.inode.content.failWriteBack(serial)
-  return result
+  // Linux reports a failed writeback once to each descriptor that was open.
+  const { failures } = open.inode.content
+  const isUnseen = open.seenFailures !== failures
+  open.seenFailures = failures
+  return result || (isUnseen ? -Errno.EIO : 0)
 }
 
 function syncAll(fd: number, serial: number): number {

@@ -21,6 +21,8 @@ export interface Descriptor {
   readonly flags: number
   /** A file's offset, or the cookie of the last entry that was listed. */
   position: number
+  /** The file's failed writebacks that this descriptor has reported, or that came before its open. */
+  seenFailures: number
 }
 
 export interface MachineOptions {

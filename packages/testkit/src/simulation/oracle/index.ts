@@ -168,7 +168,7 @@ class Oracle {
     if (this.#mayReportEarlierWrite(call) || reportsLostLock(history, call)) return []
     const isSync = call.fop === 'fsync' || isSynchronousWrite(call)
     if (isSync && call.errno === Errno.EIO && this.#registers.mayReportLoss(call)) return []
-    if (this.#reportsDamage(call)) return []
+    if (this.#reportsDamage(call) || (isSync && this.#repeatsFailedSync(call))) return []
     const isSplit = call.ended > splitAtOf(this.#terms) && this.#terms.splitBrains?.has(gfid)
     if (call.errno === Errno.EIO && isSplit === true) return []
     if (call.errno === Errno.EDQUOT && this.#met(call, 'limit')) return []
@@ -219,6 +219,28 @@ class Oracle {
         ({ from, to, cutOffMs, spares }) =>
           (cutOffMs?.(to - from) ?? 0) >= RETAINED_MS && spares?.(gfid) !== true,
       )
+  }
+
+  /** A disk has failed a sync of the file since this descriptor's last. Each descriptor and each writer reports that once. */
+  #repeatsFailedSync({ errno, gfid, open, started, ended }: Call): boolean {
+    const history = this.#history
+    const syncs = history.calls.filter(
+      each => each.gfid === gfid && (each.fop === 'fsync' || isSynchronousWrite(each)),
+    )
+    const last = syncs.findLast(
+      each =>
+        each.open === open && each.fop === 'fsync' && each.errno === 0 && each.ended < started,
+    )
+    const hasMetDisk = (each: Call): boolean =>
+      history
+        .during(each.client, each.started, each.ended, 'outage')
+        .some(({ errnos = [] }) => errnos.includes(each.errno))
+    return (
+      errno === Errno.EIO &&
+      syncs.some(
+        each => each.ended > (last?.started ?? 0) && each.started < ended && hasMetDisk(each),
+      )
+    )
   }
 
   /** A failed writeback has damaged the file's only copy, and bitrot detection has noticed that. */
