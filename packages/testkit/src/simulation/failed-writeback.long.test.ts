@@ -1,7 +1,7 @@
 /** After a failed writeback, a brick's cache has data that its disk lacks. No heal may take that for a good copy. */
 
-import { Errno } from '@ashlar/core'
-import { expect, it, vi } from 'vitest'
+import { Errno, OpenFlag } from '@ashlar/core'
+import { describe, expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -96,3 +96,50 @@ it('reports a failed writeback that the signer has met first', async () => {
     Errno.EIO,
   )
 })
+
+describe.each(['fsync', 'synchronous write'])(
+  "another client's %s has failed on the only copy",
+  how => {
+    async function afterFailure(volumeOptions) {
+      const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 1, clients: 2, volumeOptions }
+      const rig = await DirectedVolume.start(plan)
+      const [one, other] = [rig.client(0).volume, rig.client(1).volume]
+      const sync = async ({ top, ctx }, fd) =>
+        errnoOf(await rig.finish(top.fsync(ctx, { fd, datasync: true })))
+      const write = async ({ top, ctx }, fd, at, flags = 0) => {
+        const args = { fd, data: Buffer.from('new'), offset: plan.blockBytes + at, flags }
+        return errnoOf(await rig.finish(top.writev(ctx, args)))
+      }
+      await rig.finish(one.write('/f', 'o'.repeat(2 * plan.blockBytes)))
+      const flags = how === 'fsync' ? 0 : OpenFlag.DSYNC
+      const fd = await rig.finish(one.open('/f'))
+      const others = await rig.finish(other.open('/f', OpenFlag.RDWR | flags))
+      expect([await sync(one, fd), await write(one, fd, 0)]).toEqual([0, 0])
+      await rig.pass(1000)
+      const { troubles } = rig.cluster.brick(0).disk
+      troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+      expect((await write(other, others, 10, flags)) || (await sync(other, others))).toBe(Errno.EIO)
+      troubles.errors = undefined
+      const syncTwice = async on => [await sync(one, on), await sync(one, on)]
+      return { rig, one, fd, syncTwice }
+    }
+
+    it.each(['off', 'on'])('and the writer learns of it, with sharding %s', async value => {
+      const { fd, syncTwice } = await afterFailure({ 'features.shard': value })
+      expect(await syncTwice(fd)).toEqual([Errno.EIO, 0])
+    })
+
+    it('and the writer learns of it through a new descriptor', async () => {
+      const { rig, one, syncTwice } = await afterFailure({})
+      expect(await syncTwice(await rig.finish(one.open('/f')))).toEqual([Errno.EIO, 0])
+    })
+
+    it("and the writer learns of it after the brick's restart", async () => {
+      const { rig, fd, syncTwice } = await afterFailure({})
+      rig.cluster.stopBrick(0, false)
+      await rig.cluster.startBrick(0)
+      await rig.pass(10_000)
+      expect(await syncTwice(fd)).toEqual([Errno.EIO, 0])
+    })
+  },
+)

@@ -107,7 +107,7 @@ export class Signatures {
       return
     await this.#watching(gfid, async watch => {
       const synced = await sys.fdatasyncAsync(reader.fd)
-      if (synced < 0) brick.reportAtNextSync(brick.self.inodes.obtain(gfid))
+      if (synced < 0) brick.writebacks.reportAtNextSync(brick.self.inodes.obtain(gfid))
       must(synced, 'sync a file')
       const hash = await hashOf(reader, () => watch.changed || stopped())
       if (watch.changed || stopped() || hash === undefined) return

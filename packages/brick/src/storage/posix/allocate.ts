@@ -47,7 +47,7 @@ async function changeSpace(
     const prestat = brick.iatt(inode, path)
     const refused = guardOverwrite(brick, inode, xdata)
     if (refused !== undefined) return refused
-    result = await change(borrowed.fd)
+    result = await brick.writebacks.during(inode, ctx.client, change(borrowed.fd))
     if (result < 0) return failure(-result)
     result = sys.fstat(borrowed.fd, brick.stat)
     if (result < 0) return failure(-result)
@@ -167,13 +167,14 @@ export async function copyFileRange(
   }
   try {
     const before = attributes(brick, args.target.inode, target.fd)
-    const copied = await copyFully({
+    const copying = copyFully({
       source: source.fd,
       sourceOffset: args.sourceOffset,
       target: target.fd,
       targetOffset: args.targetOffset,
       length: within(farthest, args.length).length,
     })
+    const copied = await brick.writebacks.during(args.target.inode, ctx.client, copying)
     if (copied < 0) return failure(-copied)
     const statted = sys.fstat(target.fd, brick.stat)
     if (statted < 0) return failure(-statted)

@@ -58,6 +58,7 @@ import { RemovedFiles } from './removed-files.ts'
 import { Tree } from './tree.ts'
 import { UnstoredTimes } from './unstored-times.ts'
 import { UnsyncedFiles } from './unsynced-files.ts'
+import { WritebackErrors } from './writeback-errors.ts'
 import type { Place, Subject } from './xattr-space.ts'
 
 /** glusterd kills a brick 10 s after it has asked it to stop, and the clients may take 2 s of those. */
@@ -77,8 +78,6 @@ export interface InodeState {
   openFds: number
   /** The last write in the inode's queue for worker threads. */
   writing: Promise<unknown> | undefined
-  /** See `reportAtNextSync`. */
-  isUnstored: boolean
   /** Whether it is a directory; undefined until the first stat. */
   directory: boolean | undefined
 }
@@ -90,7 +89,6 @@ function unknownInode(): InodeState {
     unlinked: false,
     openFds: 0,
     writing: undefined,
-    isUnstored: false,
     directory: undefined,
   }
 }
@@ -141,6 +139,7 @@ export class Brick extends Tree {
   readonly #dirty = new Map<Gfid, Inode>()
   readonly changing: ChangingName
   readonly custody: Custody
+  readonly writebacks: WritebackErrors
   readonly nameless: NamelessFiles = new NamelessFiles(this)
   readonly syncs: BatchSync
   readonly unsynced: UnsyncedFiles
@@ -163,6 +162,7 @@ export class Brick extends Tree {
     this.removals = new RecentRemovals(self.env)
     this.removed = new RemovedFiles(self.env.clock)
     this.custody = new Custody(opened.root, self.env.random, opened.readOnly)
+    this.writebacks = new WritebackErrors(self, this.custody)
     const restored = this.custody.behind ? restoreLostHandles(this, this.custody) : 0
     if (restored < 0)
       self.env.log.warning("gfid handles may be missing: run 'volume check'", {
@@ -449,12 +449,6 @@ export class Brick extends Tree {
     }
     this.forgetTimes(inode)
     return 0
-  }
-
-  /** The brick itself has met a failed writeback, which Linux reports to no descriptor that is opened later. */
-  reportAtNextSync(inode: Inode): void {
-    this.state(inode).isUnstored = true
-    this.custody.writebackFailed()
   }
 
   /**

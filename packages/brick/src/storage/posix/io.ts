@@ -194,14 +194,22 @@ export class DataPath {
       const refused = guardOverwrite(brick, inode, args.xdata)
       if (refused !== undefined) return refused
       const prestat = this.#iatt(inode)
+      const isSynchronous = (args.flags & OpenFlag.SYNC) !== 0
+      if (!isSynchronous) brick.writebacks.wrote(inode, ctx.client)
       const writing = this.#write(inode, borrowed.fd, args.data, args.offset)
       const written = typeof writing === 'number' ? writing : await writing
-      if (written < 0) return failure(-written)
-      assert(written <= args.data.length, 'a write reports more bytes than it was given')
-      if ((args.flags & (OpenFlag.DSYNC | OpenFlag.SYNC)) !== 0) {
-        const synced = await this.#sync(borrowed, true)
-        if (synced < 0) return failure(-synced)
+      if (written < 0) {
+        // On such a descriptor the kernel syncs within the write.
+        if ((args.fd.flags & OpenFlag.SYNC) !== 0 && isDiskError('writev', written))
+          brick.writebacks.failed(inode)
+        return failure(-written)
       }
+      assert(written <= args.data.length, 'a write reports more bytes than it was given')
+      if (isSynchronous) {
+        const synced = await this.#sync(borrowed, true)
+        if (synced < 0 && mayLoseData('fsync', failure(-synced))) brick.writebacks.failed(inode)
+        if (synced < 0) return failure(-synced)
+      } else if (typeof writing !== 'number') brick.writebacks.wrote(inode, ctx.client)
       result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
       brick.touch(ctx, inode, brick.filePath(inode), WRITE_TOUCH)
@@ -268,7 +276,7 @@ export class DataPath {
     if (!this.#brick.disk.mayBeFrozen) this.#brick.storeTimes(inode)
   }
 
-  async fsync(_ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+  async fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
     const brick = this.#brick
     if (args.xdata?.has(SYNC_WHOLE_BRICK) === true) return this.#syncBrick()
     const borrowed = brick.borrow(args.fd, sys.O.RDONLY)
@@ -283,11 +291,9 @@ export class DataPath {
       // On ext4, fdatasync stores a new file's gfid and xattrs only with a later change of its size.
       const datasync = args.datasync && brick.stat.size > 0
       const flush = (): Promise<number> => this.#sync(borrowed, datasync)
-      result = await (args.xdata?.has(SYNC_BATCHED) === true ? this.#batch.file(flush) : flush())
-      const state = brick.state(inode)
-      if (state.isUnstored) result = -Errno.EIO
-      state.isUnstored = false
-      if (result < 0 && mayLoseData('fsync', failure(-result))) brick.custody.writebackFailed()
+      const isBatched = args.xdata?.has(SYNC_BATCHED) === true
+      const sync = isBatched ? (): Promise<number> => this.#batch.file(flush) : flush
+      result = await brick.writebacks.sync(inode, ctx.client, sync)
       if (result < 0) return failure(-result)
       result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)

@@ -70,7 +70,7 @@ export async function rewriteUnstored(
   }
   if (blocks.size === 0) return
   const result = await brick.writeInTurn(inode, async () => rewrite(fd, blocks))
-  if (result < 0) brick.reportAtNextSync(inode)
+  if (result < 0) brick.writebacks.reportAtNextSync(inode)
 }
 
 /** 0 or −errno. Changes neither the content nor the mtime. */
