@@ -128,3 +128,17 @@ it('finds a second holder, and a refusal of a free lock', () => {
   lock('other', 'WRLCK')
   expect(broken()).toEqual(['free-lock', 'one-holder'])
 })
+
+it("lets a sync repeat another client's failed one only for that file, and until it has succeeded", () => {
+  const end = history.disturb('outage', undefined, { errnos: [Errno.EIO] })
+  call('other', 'fsync', {}, Errno.EIO)
+  end()
+  now += 5000
+  call('one', 'fsync', {}, Errno.EIO)
+  expect(broken()).toEqual([])
+  call('one', 'fsync', { gfid: 'another file' }, Errno.EIO)
+  call('one', 'fsync')
+  now += 1
+  call('one', 'fsync', {}, Errno.EIO)
+  expect(broken()).toEqual(['availability', 'availability'])
+})
