@@ -151,7 +151,7 @@ export class OpenFile {
     const { ctx } = this.session
     return this.use(async (graph, fd) => {
       const reply = await graph.top.fsync(ctx, { fd, datasync })
-      return graph.info.lostWrites.reportFailure(fd) ?? (reply.ok ? undefined : reply)
+      return graph.info.lostWrites.reportFailure(fd, reply) ?? (reply.ok ? undefined : reply)
     })
   }
 

@@ -8,6 +8,7 @@
  */
 
 import { Errno } from './errno.ts'
+import { mayLoseData } from './error-causes.ts'
 import type { Fd } from './fd.ts'
 import { type Ctx, type Failure, failure, type Fops, type Reply } from './fops.ts'
 import type { Gfid } from './gfid.ts'
@@ -23,6 +24,8 @@ export interface CacheWatcher {
    * too. `commits`: it also commits the file's appends in the undo log.
    */
   syncing(gfid: Gfid | undefined, isFull: boolean, commits?: boolean): () => void
+  /** The disk has failed a sync of the file. Its kernel may have dropped the unsynced data, and reports that only once. */
+  syncFailed(gfid: Gfid): void
   /** The brick is back without its kernel's cache. Called before any fop reaches it. */
   lost(): void
 }
@@ -142,7 +145,9 @@ export class LostWrites {
   }
 
   /** Call at the end of an fsync, whatever its result. Returns the error with which it must fail. */
-  reportFailure(fd: Fd): Failure | undefined {
+  reportFailure(fd: Fd, reply: { readonly ok: true } | Failure): Failure | undefined {
+    // The disk's own error reports the writes that it has dropped.
+    if (!reply.ok && mayLoseData('fsync', reply)) this.report(fd)
     const { inode } = fd
     const unreported = this.#failed.get(inode.gfid)
     if (unreported !== undefined)

@@ -258,7 +258,7 @@ function replyWithWriteError(
   const isSync = request.opcode === Opcode.FSYNC
   const lost = file.damaged || (node.lostWrites && isSync)
   const closing = isWritable(fd) ? fd.writeError : undefined
-  const earlier = isSync ? state.graph.info.lostWrites.reportFailure(fd) : closing
+  const earlier = isSync ? state.graph.info.lostWrites.reportFailure(fd, reply) : closing
   const errno = lost ? Errno.EIO : (earlier?.errno ?? (reply.ok ? undefined : reply.errno))
   if (errno === undefined) return state.ok(request)
   state.failInode(request, failure(errno))

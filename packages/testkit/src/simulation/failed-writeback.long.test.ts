@@ -143,3 +143,29 @@ describe.each(['fsync', 'synchronous write'])(
     })
   },
 )
+
+it.each([
+  ['a truncate', 'one brick', Errno.EIO],
+  ['a post-op', 'replica 3', Errno.EIO],
+  ['a post-op', 'disperse', Errno.EIO],
+  ['a post-op', 'replica 3', 0],
+  ['a post-op', 'disperse', 0],
+])('after a failed sync of %s on %s, the next fsync returns %i', async (syncer, type, errno) => {
+  const plan = PLANS[type] ?? { ...REPLICA, shape: 'distribute', setSize: 1 }
+  const rig = await DirectedVolume.start({ ...plan, volumeOptions: { 'features.shard': 'on' } })
+  const { volume } = rig.client(0)
+  const { top, ctx } = volume
+  await rig.finish(volume.write('/f', 'o'.repeat(2 * plan.blockBytes)))
+  await rig.pass(10_000)
+  const writer = await rig.finish(volume.open('/f'))
+  good(await rig.finish(volume.writeFd(writer, 'new')))
+  // One failing disk of three loses nothing.
+  const disks = rig.cluster.bricks.slice(0, errno === 0 ? 1 : 3).map(({ disk }) => disk.troubles)
+  for (const each of disks) each.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+  if (syncer === 'a truncate') await rig.finish(top.ftruncate(ctx, { fd: writer, offset: 10 }))
+  await rig.pass(3000)
+  for (const each of disks) each.errors = undefined
+  const fd = await rig.finish(volume.open('/f'))
+  const sync = async () => errnoOf(await rig.finish(top.fsync(ctx, { fd, datasync: true })))
+  expect([await sync(), await sync()]).toEqual([errno, 0])
+})

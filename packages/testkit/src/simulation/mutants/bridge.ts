@@ -37,7 +37,7 @@ const survivesGrace = ({ plan, sparesClients, takesOneClient }: Scenario): boole
 export const BRIDGE_MUTANTS: readonly BridgeMutant[] = [
   {
     name: 'close-consumes-a-write-error', file: 'data.ts', harms: DATA, needs: failsWrites,
-    original: 'isSync ? state.graph.info.lostWrites.reportFailure(fd) : closing', replacement: 'state.graph.info.lostWrites.reportFailure(fd)',
+    original: 'isSync ? state.graph.info.lostWrites.reportFailure(fd, reply) : closing', replacement: 'state.graph.info.lostWrites.reportFailure(fd, reply)',
   },
   {
     name: 'close-overtakes-a-close', file: 'data.ts', harms: DATA, needs: failsWrites,

@@ -340,18 +340,21 @@ export class Registers {
     return Math.max(abandoned, ...ends) + SENT_AFTER_MS.calm
   }
 
-  /** A sync that fails on a disk leaves data that is readable, but that no later sync stores. */
+  /**
+   * A sync that fails on a disk leaves data that is readable, but that no later sync stores. If the client has sent it
+   * by itself, the program's next fsync reports that.
+   */
   #failedWriteback({ gfid, started }: Call, until: number): Call | undefined {
     const { history } = this
     return history.calls.find(
       each =>
         each.gfid === gfid &&
         each.errno !== 0 &&
-        (each.fop === 'fsync' || each.fop === 'writev') &&
+        (each.fop === 'fsync' || DATA_FOPS.has(each.fop)) &&
         each.ended > started &&
         each.started < until &&
         history
-          .during(each.client, each.started, each.ended, 'outage')
+          .during(each.client, each.fop === 'fsync' ? started : each.started, each.ended, 'outage')
           .some(({ errnos = [] }) => errnos.includes(Errno.EIO)),
     )
   }

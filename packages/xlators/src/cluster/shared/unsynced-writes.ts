@@ -3,10 +3,10 @@
  * are on its disks. It fails a sync that follows their loss, for replicate, disperse and a lone brick.
  *
  * Each write has holders: the bricks that have it, in their cache or on their disk. A brick that comes
- * back without its cache is no longer a holder. The write is lost when the remaining holders cannot
- * restore it, or when a sync succeeds without enough of them. As with a failed writeback on Linux, each
- * open descriptor then gets EIO from one fsync, and so does the next sync of the mount. If no descriptor
- * has reported the loss yet, one that is opened later does.
+ * back without its cache, or that fails a sync, is no longer a holder. The write is lost when the
+ * remaining holders cannot restore it, or when a sync succeeds without enough of them. As with a failed
+ * writeback on Linux, each open descriptor then gets EIO from one fsync, and so does the next sync of the
+ * mount. If no descriptor has reported the loss yet, one that is opened later does.
  *
  * The file's next sync can go to another set. This one then syncs its bricks, and takes the writes for
  * lost if that fails: a brick may have lost power before the file migrated. A graph switch does the same,
@@ -98,7 +98,7 @@ export class UnsyncedWrites implements WriteKeeper {
   /** By file: the parts whose writes some brick lacks. One more power failure can remove such a part unnoticed. */
   readonly #doubtedParts = new Map<Gfid, Set<Gfid>>()
   readonly #lost: LostWrites
-  /** By brick: the serial number of its last loss of a cache. */
+  /** By brick: the serial number of its last loss of a cache, or of its last failed sync. */
   readonly #lostAt: number[] = []
   #serial = 0
   #sweptAt = 0
@@ -113,6 +113,7 @@ export class UnsyncedWrites implements WriteKeeper {
     set.children.forEach(({ cacheLink }, index) =>
       cacheLink?.attach({
         syncing: (gfid, isFull, commits) => this.#syncing(index, gfid, isFull, commits),
+        syncFailed: gfid => this.#syncFailed(index, gfid),
         lost: () => this.#cacheLost(index),
       }),
     )
@@ -411,6 +412,14 @@ export class UnsyncedWrites implements WriteKeeper {
           this.#reduce(gfid, writes, only(index))
   }
 
+  /** Whichever translator has sent that sync, the program's next one would succeed. */
+  #syncFailed(index: number, gfid: Gfid): void {
+    this.#lostAt[index] = ++this.#serial
+    for (const writes of this.#files.get(gfid) ?? [])
+      if (has(without(writes.holders, writes.synced), index))
+        this.#reduce(gfid, writes, only(index))
+  }
+
   #reduce(gfid: Gfid, writes: Writes, rebooted: ChildMask): void {
     const holders = without(writes.holders, rebooted)
     writes.holders = holders
@@ -448,9 +457,12 @@ export class UnsyncedWrites implements WriteKeeper {
   #reportLoss(file: Gfid): void {
     const { env, inodes } = this.#set.self
     if (this.#lost.record(file))
-      env.log.warning('a power failure may have undone writes that were not synced', {
-        gfid: gfidText(file),
-      })
+      env.log.warning(
+        'a power failure or a disk error may have undone writes that were not synced',
+        {
+          gfid: gfidText(file),
+        },
+      )
     // The descriptors are flagged now, because the file may migrate before their next fsync.
     const inode = inodes.find(file)
     if (inode !== undefined) flagLostWrites(inode)

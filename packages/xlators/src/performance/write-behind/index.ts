@@ -176,7 +176,7 @@ class WriteBehind implements Xlator {
     const writes = this.#behind(ctx, args.fd.inode)
     if (writes !== undefined && (await writes) !== undefined) return GIVEN_UP
     const reply = await this.#child.fsync(ctx, args)
-    return this.#self.graph.lostWrites.reportFailure(args.fd) ?? reply
+    return this.#self.graph.lostWrites.reportFailure(args.fd, reply) ?? reply
   }
 
   async open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {

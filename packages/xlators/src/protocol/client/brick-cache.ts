@@ -5,6 +5,7 @@ import {
   type CacheWatcher,
   type Dict,
   type Fops,
+  mayLoseData,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
 import { isCommitting, LAST_CACHE_LOSS } from '@ashlar/formats'
@@ -64,6 +65,8 @@ export class BrickCache implements CacheLink {
         )
         const reply = await plain[fop](ctx, args)
         if (reply.ok && (!isWhole || reply.xdata?.has(SYNC_WHOLE_BRICK) === true)) synced?.()
+        if (!reply.ok && fop === 'fsync' && gfid !== undefined && mayLoseData(fop, reply))
+          this.#watcher?.syncFailed(gfid)
         return reply
       }
     return { fsync: observed('fsync'), fsyncdir: observed('fsyncdir') } as Syncs
