@@ -57,9 +57,8 @@ export function planData(
  * explains the difference. On replica 2, only GlusterFS before 3.6 lets a replica blame itself.
  */
 export function unblamedSinks(set: ReplicaSet, replicas: Replicas, plan: Plan): ChildMask {
+  if (isInterrupted(replicas)) return NO_CHILDREN
   const logs = logsOf(replicas)
-  if (logs.some(log => log && (log.torn === true || log.dirty[ChangeKind.DATA] !== 0)))
-    return NO_CHILDREN
   return where(replicas.length, index => {
     if (!has(plan.sinks & set.dataBricks, index)) return false
     const { size } = statOf(replicas, index)
@@ -67,6 +66,13 @@ export function unblamedSinks(set: ReplicaSet, replicas: Replicas, plan: Plan): 
     if (accusers === NO_CHILDREN) return size !== statOf(replicas, plan.source).size
     return accusers === only(index) && set.count === 2
   })
+}
+
+/** A change of data may have reached only some of the replicas. */
+export function isInterrupted(replicas: Replicas): boolean {
+  return logsOf(replicas).some(
+    log => log && (log.torn === true || log.dirty[ChangeKind.DATA] !== 0),
+  )
 }
 
 function planByChangelogs(

@@ -50,6 +50,13 @@ export class SourceChoice {
     )
   }
 
+  /** True if the heal may succeed although a plain read of its source has failed. */
+  hasFallback(replicas: Replicas, plan: Plan): boolean {
+    return (
+      this.readsSuspects || without(this.spares(replicas, plan), only(plan.source)) !== NO_CHILDREN
+    )
+  }
+
   needsVerifying(replicas: Replicas, { source, sinks }: Plan): boolean {
     if (has(this.#tried, source) || (sinks & this.#job.set.dataBricks) === NO_CHILDREN) return false
     return (replicas[source] as Replica).xdata?.has(SIGNATURE_KEY) === true

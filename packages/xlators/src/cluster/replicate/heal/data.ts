@@ -56,6 +56,7 @@ import { type Plan, unblamedSinks } from './data-plan.ts'
 import { HealLocks, type Lock, rangeLock, type Wanted } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { absentToBlame, waitsForAbsent } from './partial.ts'
+import { shiftedSinks } from './shifted.ts'
 import { blameAbsent, blameStep, undoStep } from './undo.ts'
 
 const NOT_LOST: ReadonlyMap<number, Errno> = new Map()
@@ -92,6 +93,8 @@ class DataHeal {
   #preserved: ChildMask = NO_CHILDREN
   /** The sinks that have failed a change with EIO: see `DataCopy.resize`. */
   #cut: ChildMask = NO_CHILDREN
+  /** The shifted sinks that this heal has blamed. */
+  #fenced: ChildMask = NO_CHILDREN
 
   constructor(job: HealJob) {
     this.#job = job
@@ -106,7 +109,7 @@ class DataHeal {
     await this.#locks.release()
   }
 
-  /** Each repetition adds a brick to one of three masks, so their number is bounded. */
+  /** Each repetition adds a brick to one of four masks, so their number is bounded. */
   async run(resolution: Resolution | undefined): Promise<Outcome> {
     const whole = this.#whole.map(lock => ({ lock }))
     let outcome = await this.#attempt(
@@ -144,6 +147,11 @@ class DataHeal {
     }
     const unblamed = without(unblamedSinks(set, replicas, plan), this.#preserved)
     if (unblamed !== NO_CHILDREN) return (await this.#preserve(plan, unblamed)) ?? 'again'
+    const unfenced = { ...plan, sinks: without(plan.sinks, this.#fenced) }
+    const { shifted, errno } = await shiftedSinks(this.#job, replicas, unfenced)
+    if (errno !== undefined && !this.#choice.hasFallback(replicas, plan))
+      return this.#unreadable(plan.source, errno)
+    if (shifted !== NO_CHILDREN) return (await this.#fence(plan, shifted)) ?? 'again'
     const source = statOf(replicas, plan.source)
     const times = await this.#transfer(
       plan,
@@ -167,7 +175,7 @@ class DataHeal {
    * would show that an interrupted heal is incomplete.
    */
   async #preserve(plan: Plan, sinks: ChildMask): Promise<Unhealed | undefined> {
-    const { set, ctx, inode, members } = this.#job
+    const { set, inode, members } = this.#job
     // The bricks that are down have a vote too.
     if (this.#job.isPartial) return waitsForAbsent(set, members)
     const gfid = gfidText(inode.gfid)
@@ -182,10 +190,25 @@ class DataHeal {
         set.env.log.warning('an unblamed replica is set aside', { gfid, brick, kept: result.value })
     }
     this.#preserved |= sinks
+    return this.#blame(sinks, without(members, plan.sinks))
+  }
+
+  /** A sink's own blame counts in a quorum without the source. GlusterFS's daemon needs the source's blame. */
+  async #fence(plan: Plan, sinks: ChildMask): Promise<Unhealed | undefined> {
+    this.#fenced |= sinks
+    for (const sink of indices(sinks)) {
+      const failed = await this.#blame(only(sink), only(sink))
+      if (failed !== undefined) return failed
+    }
+    return this.#blame(sinks, without(this.#job.members, plan.sinks))
+  }
+
+  async #blame(sinks: ChildMask, on: ChildMask): Promise<Unhealed | undefined> {
+    const { set, ctx, inode } = this.#job
     const fd = this.#job.fd(OpenFlag.RDONLY)
     const blame = blameStep(set, inode, sinks, countersOf(ChangeKind.DATA, 1))
     const steps: Step[] = [blame, { fop: 'fsync', args: { fd, datasync: false } }]
-    const replies = await set.onAll(without(members, plan.sinks), async child => {
+    const replies = await set.onAll(on, async child => {
       const reply = await child.compound(ctx, { steps })
       return reply.ok ? reply.replies.at(-1) : reply
     })
