@@ -1,7 +1,7 @@
 /** An interrupted append shifts the later ones on some replicas. An interrupted heal must then lose none of them. */
 
 import { OpenFlag } from '@ashlar/core'
-import { describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -11,39 +11,54 @@ const RECORD_BYTES = 2048
 const APPENDING = OpenFlag.RDWR | OpenFlag.APPEND
 
 const textOf = brick => Buffer.from(rootOf(brick).child('f').content.cached.bytes()).toString()
-const lettersOf = text => text.replace(/(.)\1*/gs, '$1')
+const lettersOf = text => text.replace(new RegExp(`(.)\\1{${RECORD_BYTES - 1}}`, 'gs'), '$1')
 
-/** Only the second brick has the record `x`, and `later` follows it. The heal's source dies after `steps` changes of a sink. */
-async function interruptedHeal(shape, later, steps) {
+async function tear(rig, letter) {
+  const { cluster } = rig
+  const dying = await cluster.addClient()
+  await rig.pass(5000)
+  const fd = await rig.finish(dying.volume.open('/f', APPENDING))
+  cluster.network.filter = (from, to, bytes) =>
+    from !== dying.name || (to === 'brick-1') === (letter === 'x') || bytes.length < RECORD_BYTES
+  void dying.volume.writeFd(fd, letter.repeat(RECORD_BYTES), RECORD_BYTES)
+  await rig.pass(300)
+  cluster.stopClient(dying, true)
+  await rig.pass(60_000)
+}
+
+/**
+ * Appends `records`, of which `x` reaches only the second brick, and `y` only the others. The heal's source dies after
+ * `steps` changes of a sink. A client that `isForeign` does not compare the bricks' offsets.
+ */
+async function interruptedHeal(shape, records, steps, isForeign = false) {
   const rig = await DirectedVolume.start({
     ...makePlan(1, { shape }),
-    clients: 2,
+    clients: 1,
     volumeOptions: {},
     options: {},
     limits: { healWindowUnitBytes: 256 },
   })
   const { cluster } = rig
-  const { timeline, network } = cluster
-  const [dying, { volume }] = [rig.client(0), rig.client(1)]
+  const { timeline } = cluster
+  const { volume } = rig.client(0)
   await rig.finish(volume.write('/f', 'a'.repeat(RECORD_BYTES)))
   await rig.pass(5000)
   cluster.stopClient(cluster.healer, true)
-  const torn = await rig.finish(dying.volume.open('/f', APPENDING))
-  network.filter = (from, to, bytes) =>
-    from !== dying.name || to === 'brick-1' || bytes.length < RECORD_BYTES
-  void dying.volume.writeFd(torn, 'x'.repeat(RECORD_BYTES), RECORD_BYTES)
-  await rig.pass(300)
-  cluster.stopClient(dying, true)
-  await rig.pass(60_000)
   const fd = await rig.finish(volume.open('/f', APPENDING))
-  for (const letter of later) {
-    good(await rig.finish(volume.writeFd(fd, letter.repeat(RECORD_BYTES))))
-    good(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: true })))
+  const bricks = cluster.bricks.map((_, index) => volume.graph.xlator(cluster.childName(index)))
+  for (const letter of records) {
+    if ('xy'.includes(letter)) await tear(rig, letter)
+    else
+      for (const target of isForeign ? bricks : [volume.top]) {
+        const args = { fd, data: Buffer.alloc(RECORD_BYTES, letter), offset: 0, flags: 0 }
+        good(await rig.finish(target.writev(volume.ctx, args)))
+        good(await rig.finish(target.fsync(volume.ctx, { fd, datasync: true })))
+      }
   }
   await rig.pass(5000)
   const texts = () => cluster.bricks.slice(0, 2).map(textOf)
   const initial = texts()
-  expect(initial.map(lettersOf)).toEqual([`a${later}`, `ax${later}`])
+  expect(initial.map(lettersOf)).toEqual(['x', 'y'].map(torn => `a${records.replace(torn, '')}`))
   await cluster.startHealer()
   for (let step = 0; step < steps; step++) {
     const before = texts().join()
@@ -63,12 +78,27 @@ async function interruptedHeal(shape, later, steps) {
 }
 
 describe.each(['replica-3', 'arbiter'])('the source of a heal on %s dies', shape => {
-  it.each([1, 2, 3])('after %i changes, and no synced append is lost', async steps => {
-    const { read, stored } = await interruptedHeal(shape, 'bcde', steps)
-    for (const letters of [read, stored]) expect(letters).toMatch(/^ax?bcde$/)
-  })
+  it.each([
+    ['xbcde', false],
+    ['xbcdye', false],
+    ['xbcde', true],
+  ])(
+    'and no synced append of %s is lost; from a foreign client: %s',
+    async (records, isForeign) => {
+      for (const steps of [1, 2, 3]) {
+        const { read, stored } = await interruptedHeal(shape, records, steps, isForeign)
+        for (const letters of [read, stored]) expect(letters).toMatch(/^ax?bcdy?e$/)
+      }
+    },
+  )
 
   it('and the others serve a file that differs only in its length', async () => {
-    expect((await interruptedHeal(shape, '', 1)).hasWaited).toBe(false)
+    expect((await interruptedHeal(shape, 'x', 1)).hasWaited).toBe(false)
   })
+})
+
+describe("known issue: a foreign client's appends leave shifted replicas of equal length", () => {
+  let read
+  beforeAll(async () => void ({ read } = await interruptedHeal('arbiter', 'xbcdye', 2, true)))
+  it.fails('and an interrupted heal loses none', () => expect(read).toMatch(/^ax?bcdy?e$/))
 })

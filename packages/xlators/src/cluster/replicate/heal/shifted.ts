@@ -1,6 +1,6 @@
 /**
- * After an interrupted append, replicas store the later appends at different offsets, and none is blamed. Each has
- * all synced data, but a half-healed one does not. So the heal must blame such a sink before it changes it.
+ * After an interrupted append, replicas store the later appends at different offsets. The clients of GlusterFS and of 0.4.0
+ * blame none for that. Each has all synced data, but a half-healed one does not, so the heal must blame it first.
  */
 
 import { type Errno, type Failure, OpenFlag } from '@ashlar/core'

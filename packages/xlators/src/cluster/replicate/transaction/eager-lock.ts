@@ -52,6 +52,7 @@ import type { ReadSelector } from '../read-selector.ts'
 import type { InodeState } from '../inode-state.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { Acquisition } from './acquisition.ts'
+import { byOffset, shiftedReplicas } from './append-offsets.ts'
 import { changedRange, type DataOperation, shortAsFailures } from './data-operation.ts'
 import {
   CHANGES,
@@ -452,8 +453,31 @@ export class EagerLock {
         return NO_QUORUM
       }
     }
+    const offsets = operation.once ? byOffset(whole, done & set.dataBricks) : undefined
+    if (offsets !== undefined && offsets.length > 1) {
+      const unrecorded = await this.#blameShifted(ctx, offsets, done)
+      if (unrecorded !== undefined) {
+        held.abandon()
+        return unrecorded
+      }
+    }
     if (operation.unstable) set.unsynced.wrote(this.#inode.gfid, this.#holders(done), sent)
     return this.#selector.reply<R>(ctx, this.#inode, { replies, done })
+  }
+
+  /** A shifted replica also blames itself, because the others may be too few to be part of every quorum. */
+  async #blameShifted(
+    ctx: Ctx,
+    offsets: readonly ChildMask[],
+    done: ChildMask,
+  ): Promise<Failure | undefined> {
+    const shifted = await shiftedReplicas(this.#selector, ctx, this.#inode, offsets)
+    if (typeof shifted !== 'number') return shifted
+    if (shifted === NO_CHILDREN) return undefined
+    const { synced } = await this.#flush(without(done, shifted))
+    if (!(await this.#selector.hadGoodReplica(ctx, this.#inode, 'data', synced))) return NO_QUORUM
+    const recorded = await this.#record(shifted, done)
+    return this.#set.hasQuorum(succeeded(await this.#fsync(recorded))) ? undefined : NO_QUORUM
   }
 
   async #judgeSources(
@@ -495,8 +519,12 @@ export class EagerLock {
   }
 
   /** Blames `failed` on the bricks `done`; returns the bricks that recorded it. */
-  async #blame(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
-    assert((failed & done) === NO_CHILDREN, 'a brick does not blame itself')
+  #blame(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
+    assert((failed & done) === NO_CHILDREN, 'a brick does not blame itself for a failure')
+    return this.#record(failed, done, missed)
+  }
+
+  async #record(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
     const update: ChangelogUpdate = {
       ...this.#subject,
       missed,
