@@ -142,3 +142,23 @@ it("lets a sync repeat another client's failed one only for that file, and until
   call('one', 'fsync', {}, Errno.EIO)
   expect(broken()).toEqual(['availability', 'availability'])
 })
+
+it.each([
+  [0, ['data']],
+  [Errno.EIO, []],
+])(
+  'judges a write that a failed truncate has dropped, after an fsync with errno %i',
+  (errno, expected) => {
+    write('one', 'new')
+    const end = history.disturb('outage', undefined, { errnos: [Errno.EIO] })
+    call('one', 'ftruncate', {}, Errno.EIO)
+    end()
+    now += 5000
+    const open = { at: now, flags: 0 }
+    for (const each of [errno, 0]) call('one', 'fsync', { open }, each)
+    history.powerFailures.push(history.now())
+    now += 5000
+    read('other', '-')
+    expect(broken()).toEqual(expected)
+  },
+)

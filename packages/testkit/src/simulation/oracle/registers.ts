@@ -316,8 +316,9 @@ export class Registers {
     const vouchedAt = vouchingSync(call, onFile)?.ended ?? NEVER
     const mayForget =
       this.history.during(call.client, call.started, vouchedAt, 'handover').length > 0
-    // As on Linux, a descriptor does not report a failure that another client's sync had reported before its open.
-    const openBy = Math.min(mayForget ? fate.lost : NEVER, failedSync?.started ?? NEVER)
+    // A brick that evicts a closed file forgets a failure that only another client has met.
+    const forgottenAt = failedSync?.client === call.client ? undefined : failedSync?.started
+    const openBy = Math.min(mayForget ? fate.lost : NEVER, forgottenAt ?? NEVER)
     if (isData && call.fop !== 'create' && vouchingSync(call, onFile, openBy)) fate.lost = NEVER
     if (call.errno === UNANSWERED || fate.settled === NEVER) fate.settled = this.#drainedAt(fate)
     const refusal = { started: call.started, ended: call.ended + ROLLED_BACK_MS }
