@@ -16,7 +16,7 @@ import {
 } from '@ashlar/formats'
 import { isInterrupted, type Plan } from './data-plan.ts'
 import type { HealJob } from './job.ts'
-import { logsOf, type Replicas, statOf } from './replicas.ts'
+import { directionOf, logsOf, type Replicas, statOf } from './replicas.ts'
 
 /** A shift moves everything up to the end of the file, so the end shows it unless the data repeats. */
 const COMPARED_BYTES = 128 * 1024
@@ -36,7 +36,10 @@ export async function shiftedSinks(
   const { set, members } = job
   let shifted = NO_CHILDREN
   let errno: Errno | undefined
-  for (const sink of isInterrupted(replicas) ? indices(sinks & set.dataBricks) : []) {
+  // In a split-brain no replica passes for current, and a further blame would overrule the administrator's choice.
+  if (!isInterrupted(replicas) || directionOf(set, replicas, ChangeKind.DATA).splitBrain)
+    return { shifted, errno }
+  for (const sink of indices(sinks & set.dataBricks)) {
     const accusers = accusersOf(ChangeKind.DATA, logsOf(replicas), only(sink))
     if (has(accusers, sink) || accusers === without(members, only(sink))) continue
     const sizes = [source, sink].map(index => statOf(replicas, index).size)
