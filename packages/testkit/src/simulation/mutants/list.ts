@@ -211,7 +211,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   'brick/src/storage/posix/io.ts': [
     ['fsync-does-not-sync', 'await (datasync ? sys.fdatasyncAsync(fd) : sys.fsyncAsync(fd))', '0'],
     ['failed-fsync-succeeds', 'this.#brick.disk.completed += 1\n    return result', 'return 0'],
-    ['failed-write-succeeds', 'if (written < 0) return failure(-written)', 'if (written < 0) return { ok: true, written: args.data.length, prestat, poststat: prestat }'],
+    ['failed-write-succeeds', 'return failure(-written)', 'return { ok: true, written: args.data.length, prestat, poststat: prestat }'],
     ['append-uses-the-offset', 'const appends = this.#appends(args)', 'const appends = false'],
   ],
   'brick/src/storage/undo-log/logs.ts': [
