@@ -9,9 +9,10 @@ import type { ExpectedFailure } from './runner/report.ts'
 const seeds = (count: number, shape?: Job['shape']): Job[] =>
   Array.from({ length: count }, (_, n) => ({ seed: 1 + n, shape }))
 
-/** Only seed 226 crosses the limit `failedOpens`. */
+/** Seed 147 crosses the limit `undoFileRecords`, and seed 226 `failedOpens`. */
 export const GATE: readonly Job[] = [
   ...seeds(96),
+  { seed: 147, shape: undefined },
   { seed: 226, shape: undefined },
   ...seeds(4, 'geo-replication'),
 ]
@@ -21,4 +22,11 @@ export const GATE: readonly Job[] = [
  * in another way. A change can move a history away from its fault, so each fault needs a strict test in
  * known-issues.long.test.ts too.
  */
-export const EXPECTED_FAILURES: readonly ExpectedFailure[] = []
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
+  {
+    seed: 68,
+    shape: undefined,
+    problem: /client-1 (readv|setxattr) 66131780 \S+: ENOTCONN/,
+    cause: "an open has overtaken the file's deletion on only one replica",
+  },
+]
