@@ -1,6 +1,6 @@
 /**
  * WritebackErrors: reports a failed writeback to every client that had unsynced writes to the file. Linux tells only
- * the descriptors that were open, and the brick opens a file anew for each request on an anonymous fd, such as a shard's.
+ * the descriptors that were open, and the brick reopens a file for each request on an anonymous fd, such as a shard's.
  */
 
 import {
