@@ -1,7 +1,7 @@
 /** An interrupted append shifts the later ones on some replicas. An interrupted heal must then lose none of them. */
 
-import { OpenFlag } from '@ashlar/core'
-import { beforeAll, describe, expect, it } from 'vitest'
+import { Errno, OpenFlag } from '@ashlar/core'
+import { beforeAll, describe, expect, it, vi } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -12,6 +12,18 @@ const APPENDING = OpenFlag.RDWR | OpenFlag.APPEND
 
 const textOf = brick => Buffer.from(rootOf(brick).child('f').content.cached.bytes()).toString()
 const lettersOf = text => text.replace(new RegExp(`(.)\\1{${RECORD_BYTES - 1}}`, 'gs'), '$1')
+
+/** The brick stores no xattr after the next pre-op. */
+function refuseBlame(brick) {
+  const admit = brick.disk.admit.bind(brick.disk)
+  const dirty = () => rootOf(brick).child('f').xattrs.get('trusted.afr.dirty')?.readUInt32BE() ?? 0
+  const before = dirty()
+  return vi
+    .spyOn(brick.disk, 'admit')
+    .mockImplementation(access =>
+      access === 'change' && dirty() > before ? -Errno.ENOSPC : admit(access),
+    )
+}
 
 async function tear(rig, letter) {
   const { cluster } = rig
@@ -28,9 +40,10 @@ async function tear(rig, letter) {
 
 /**
  * Appends `records`, of which `x` reaches only the second brick, and `y` only the others. The heal's source dies after
- * `steps` changes of a sink. A client that `isForeign` does not compare the bricks' offsets.
+ * `steps` changes of a sink. A client that `isForeign` does not compare the bricks' offsets. The bricks
+ * `refusing` cannot store a blame during `f`, which therefore fails.
  */
-async function interruptedHeal(shape, records, steps, isForeign = false) {
+async function interruptedHeal(shape, records, steps, { isForeign = false, refusing = [] } = {}) {
   const rig = await DirectedVolume.start({
     ...makePlan(1, { shape }),
     clients: 1,
@@ -48,7 +61,13 @@ async function interruptedHeal(shape, records, steps, isForeign = false) {
   const bricks = cluster.bricks.map((_, index) => volume.graph.xlator(cluster.childName(index)))
   for (const letter of records) {
     if ('xy'.includes(letter)) await tear(rig, letter)
-    else
+    else if (letter === 'f') {
+      const spies = refusing.map(index => refuseBlame(cluster.brick(index)))
+      await rig.finish(volume.writeFd(fd, letter.repeat(RECORD_BYTES)))
+      const synced = await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: true }))
+      expect(synced.ok).toBe(false)
+      for (const spy of spies) spy.mockRestore()
+    } else
       for (const target of isForeign ? bricks : [volume.top]) {
         const args = { fd, data: Buffer.alloc(RECORD_BYTES, letter), offset: 0, flags: 0 }
         good(await rig.finish(target.writev(volume.ctx, args)))
@@ -86,8 +105,18 @@ describe.each(['replica-3', 'arbiter'])('the source of a heal on %s dies', shape
     'and no synced append of %s is lost; from a foreign client: %s',
     async (records, isForeign) => {
       for (const steps of [1, 2, 3]) {
-        const { read, stored } = await interruptedHeal(shape, records, steps, isForeign)
+        const { read, stored } = await interruptedHeal(shape, records, steps, { isForeign })
         for (const letters of [read, stored]) expect(letters).toMatch(/^ax?bcdy?e$/)
+      }
+    },
+  )
+
+  it.each([[[0, 1, 2]], [[1, 2]]])(
+    'and no synced append is lost after bricks %j have refused a blame',
+    async refusing => {
+      for (const steps of [1, 2, 3]) {
+        const { read, stored } = await interruptedHeal(shape, 'xfbcdye', steps, { refusing })
+        for (const letters of [read, stored]) expect(letters).toMatch(/^ax?f?bcdy?e$/)
       }
     },
   )
@@ -99,6 +128,9 @@ describe.each(['replica-3', 'arbiter'])('the source of a heal on %s dies', shape
 
 describe("known issue: a foreign client's appends leave shifted replicas of equal length", () => {
   let read
-  beforeAll(async () => void ({ read } = await interruptedHeal('arbiter', 'xbcdye', 2, true)))
+  beforeAll(
+    async () =>
+      void ({ read } = await interruptedHeal('arbiter', 'xbcdye', 2, { isForeign: true })),
+  )
   it.fails('and an interrupted heal loses none', () => expect(read).toMatch(/^ax?bcdy?e$/))
 })

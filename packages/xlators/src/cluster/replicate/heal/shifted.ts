@@ -33,7 +33,7 @@ export async function shiftedSinks(
   replicas: Replicas,
   { source, sinks }: Plan,
 ): Promise<Shifted> {
-  const { set, members } = job
+  const { set } = job
   let shifted = NO_CHILDREN
   let errno: Errno | undefined
   // In a split-brain no replica passes for current, and a further blame would overrule the administrator's choice.
@@ -41,7 +41,13 @@ export async function shiftedSinks(
     return { shifted, errno }
   for (const sink of indices(sinks & set.dataBricks)) {
     const accusers = accusersOf(ChangeKind.DATA, logsOf(replicas), only(sink))
-    if (has(accusers, sink) || accusers === without(members, only(sink))) continue
+    const silent = without(set.all, accusers)
+    if (has(accusers, sink) || silent === only(sink) || !set.hasQuorum(silent)) continue
+    // An appender may have failed to store its blame on the others. The ends would not show every shift.
+    if (accusers !== NO_CHILDREN) {
+      shifted |= only(sink)
+      continue
+    }
     const sizes = [source, sink].map(index => statOf(replicas, index).size)
     const end = Math.min(...sizes)
     if (sizes[0] === sizes[1] || end === 0) continue

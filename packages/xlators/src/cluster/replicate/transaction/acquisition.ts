@@ -24,6 +24,8 @@ export class Acquisition {
   isUnstable = false
   /** The lock request carried LOCK_CHANGES, which implies the pre-op on Ashlar bricks. */
   hasImplicitPreOp = false
+  /** The replicas that a lookup under this lock has shown as blamed. No heal can clear that meanwhile. */
+  storedBlame: ChildMask = NO_CHILDREN
   readonly #set: ReplicaSet
   readonly #arrivals: number
   #locked: ChildMask = NO_CHILDREN

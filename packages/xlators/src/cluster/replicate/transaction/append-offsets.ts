@@ -6,6 +6,7 @@
 import { type Ctx, Errno, type Failure, failure, type Iatt, type Inode } from '@ashlar/core'
 import { type ChildMask, groupBy, NO_CHILDREN, without } from '@ashlar/formats'
 import type { ReadSelector } from '../read-selector.ts'
+import type { Acquisition } from './acquisition.ts'
 
 type Replies = readonly ({ readonly ok: boolean; readonly prestat?: Iatt } | undefined)[]
 
@@ -14,19 +15,24 @@ export function byOffset(replies: Replies, replicas: ChildMask): ChildMask[] {
   return groupBy(replicas, index => replies[index]?.prestat?.size)
 }
 
-/** The unblamed replicas outside the largest group that has a good one. The caller holds the file's lock. */
+/**
+ * The unblamed replicas outside the largest group that has a good one. The inode's cached state does not decide that,
+ * because it includes blames that no brick has stored.
+ */
 export async function shiftedReplicas(
   selector: ReadSelector,
   ctx: Ctx,
   inode: Inode,
+  held: Pick<Acquisition, 'storedBlame'>,
   groups: readonly ChildMask[],
 ): Promise<ChildMask | Failure> {
-  const unblamed = (accused = NO_CHILDREN): ChildMask[] =>
-    groups.map(group => without(group, accused)).filter(group => group !== NO_CHILDREN)
-  if (unblamed(selector.current(inode)?.accused).length < 2) return NO_CHILDREN
+  const unblamed = (): ChildMask[] =>
+    groups.map(group => without(group, held.storedBlame)).filter(group => group !== NO_CHILDREN)
+  if (unblamed().length < 2) return NO_CHILDREN
   const state = await selector.refresh(ctx, inode)
   if ('ok' in state) return state
-  const rivals = unblamed(state.accused)
+  held.storedBlame = state.accused
+  const rivals = unblamed()
   if (rivals.length < 2) return NO_CHILDREN
   const kept = rivals.find(group => (group & state.data) !== NO_CHILDREN)
   if (kept === undefined) return failure(Errno.EIO)

@@ -471,7 +471,7 @@ export class EagerLock {
     offsets: readonly ChildMask[],
     done: ChildMask,
   ): Promise<Failure | undefined> {
-    const shifted = await shiftedReplicas(this.#selector, ctx, this.#inode, offsets)
+    const shifted = await shiftedReplicas(this.#selector, ctx, this.#inode, this.#held, offsets)
     if (typeof shifted !== 'number') return shifted
     if (shifted === NO_CHILDREN) return undefined
     const { synced } = await this.#flush(without(done, shifted))
