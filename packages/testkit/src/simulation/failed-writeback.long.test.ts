@@ -13,6 +13,7 @@ const REPLICA = {
   volumeOptions: {},
   options: {},
 }
+const ONE_BRICK = { ...REPLICA, shape: 'distribute', setSize: 1 }
 const PLANS = {
   'replica 3': REPLICA,
   arbiter: { ...REPLICA, arbiter: true },
@@ -151,7 +152,7 @@ it.each([
   ['a post-op', 'replica 3', 0],
   ['a post-op', 'disperse', 0],
 ])('after a failed sync of %s on %s, the next fsync returns %i', async (syncer, type, errno) => {
-  const plan = PLANS[type] ?? { ...REPLICA, shape: 'distribute', setSize: 1 }
+  const plan = PLANS[type] ?? ONE_BRICK
   const rig = await DirectedVolume.start({ ...plan, volumeOptions: { 'features.shard': 'on' } })
   const { volume } = rig.client(0)
   const { top, ctx } = volume
@@ -168,4 +169,58 @@ it.each([
   const fd = await rig.finish(volume.open('/f'))
   const sync = async () => errnoOf(await rig.finish(top.fsync(ctx, { fd, datasync: true })))
   expect([await sync(), await sync()]).toEqual([errno, 0])
+})
+
+it.each(['before', 'after'])(
+  "reports another client's failed sync of a file that the brick evicts %s it",
+  async when => {
+    const volumeOptions = { 'network.inode-lru-limit': '1' }
+    const rig = await DirectedVolume.start({ ...ONE_BRICK, clients: 2, volumeOptions })
+    const [one, other] = [rig.client(0).volume, rig.client(1).volume]
+    const sync = async volume => {
+      const fd = await rig.finish(volume.open('/f'))
+      const reply = await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: true }))
+      fd.unref()
+      return errnoOf(reply)
+    }
+    const evict = async () => {
+      await rig.pass(300)
+      for (const name of 'abc') await rig.finish(other.write(`/${name}`, name))
+      await rig.pass(300)
+    }
+    await rig.finish(one.write('/f', 'old'))
+    expect(await sync(one)).toBe(0)
+    const writer = await rig.finish(one.open('/f'))
+    good(await rig.finish(one.writeFd(writer, 'new')))
+    good(await rig.finish(one.top.flush(one.ctx, { fd: writer })))
+    writer.unref()
+    await rig.pass(1000)
+    if (when === 'before') await evict()
+    const { troubles } = rig.cluster.brick(0).disk
+    troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+    expect(await sync(other)).toBe(Errno.EIO)
+    troubles.errors = undefined
+    expect(textOf(contentOf(rig.cluster.brick(0)).uncached())).toBe('old')
+    if (when === 'after') await evict()
+    expect([await sync(one), await sync(one)]).toEqual([Errno.EIO, 0])
+  },
+)
+
+it("reports a failed sync within a compound, such as a heal's, at the program's next", async () => {
+  const rig = await DirectedVolume.start(ONE_BRICK)
+  const { volume } = rig.client(0)
+  await rig.finish(volume.write('/f', 'new'))
+  const fd = await rig.finish(volume.open('/f'))
+  const args = { fd, datasync: true }
+  const { troubles } = rig.cluster.brick(0).disk
+  troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+  const steps = [
+    { fop: 'fstat', args: { fd } },
+    { fop: 'fsync', args },
+  ]
+  const brick = volume.graph.xlator(rig.cluster.childName(0))
+  const { replies } = good(await rig.finish(brick.compound(volume.ctx, { steps })))
+  expect(replies.map(errnoOf)).toEqual([0, Errno.EIO])
+  troubles.errors = undefined
+  expect(errnoOf(await rig.finish(volume.top.fsync(volume.ctx, args)))).toBe(Errno.EIO)
 })

@@ -467,6 +467,7 @@ export class Brick extends Tree {
 
   /** The last attempt to store the times of an inode that leaves the inode table. */
   evict(inode: Inode): void {
+    this.writebacks.evict(inode)
     const result = this.storeTimes(inode)
     if (result < 0) this.#reportLostTimes(inode.gfid, result)
     this.forgetTimes(inode)

@@ -11,17 +11,18 @@ import {
   failure,
   type Inode,
   mayLoseData,
+  UnreportedErrors,
   type XlatorSelf,
 } from '@ashlar/core'
 import type { Custody } from './custody.ts'
 
+/** By client: the monotonic time of its last unsynced write. */
+type Writers = Map<string, number>
+
+const WRITEBACK_FAILED = failure(Errno.EIO)
+
 interface FileState {
-  /** By client: the monotonic time of its last unsynced write. */
-  readonly writers: Map<string, number>
-  /** The clients whose next fsync fails. */
-  untold: Set<string> | undefined
-  /** The next fsync of any client fails. */
-  isUnreported: boolean
+  readonly writers: Writers
   runningSyncs: number
 }
 
@@ -29,11 +30,16 @@ export class WritebackErrors {
   readonly #env: Env
   readonly #custody: Custody
   readonly #files: ContextKey<FileState>
+  /** The writers of evicted inodes. Each counts as a writer of any file that fails. */
+  readonly #evictedWriters: Writers = new Map()
+  /** By gfid and client. An error under the gfid alone fails the next fsync of any client. */
+  readonly #unreported: UnreportedErrors<string>
 
   constructor(self: Pick<XlatorSelf, 'env' | 'contextKey'>, custody: Custody) {
     this.#env = self.env
     this.#custody = custody
     this.#files = self.contextKey<FileState>()
+    this.#unreported = new UnreportedErrors(self.env)
   }
 
   /** For a change of data on a worker thread. A sync that runs beside it may or may not cover it. */
@@ -45,25 +51,27 @@ export class WritebackErrors {
   }
 
   wrote(inode: Inode, client: string): void {
-    const { writers } = this.#state(inode)
-    const now = this.#env.clock.monotonic()
-    if (!writers.has(client))
-      for (const [other, at] of writers)
-        if (exceeds(this.#env, 'writebackMs', now - at)) writers.delete(other)
-    writers.set(client, now)
+    this.#add(this.#state(inode).writers, client, this.#env.clock.monotonic())
+  }
+
+  evict(inode: Inode): void {
+    for (const [client, at] of this.#files.get(inode)?.writers ?? [])
+      this.#add(this.#evictedWriters, client, at)
   }
 
   /** A client's request has met the failure, and reports it. */
   failed(inode: Inode): void {
-    const file = this.#state(inode)
-    for (const client of file.writers.keys()) (file.untold ??= new Set<string>()).add(client)
-    file.writers.clear()
+    const { writers } = this.#state(inode)
+    this.#dropWrittenBack(this.#evictedWriters)
+    for (const client of [...writers.keys(), ...this.#evictedWriters.keys()])
+      this.#unreported.add(inode.gfid + client, WRITEBACK_FAILED)
+    writers.clear()
     this.#custody.writebackFailed()
   }
 
   /** The brick itself has met the failure. */
   reportAtNextSync(inode: Inode): void {
-    this.#state(inode).isUnreported = true
+    this.#unreported.add(inode.gfid, WRITEBACK_FAILED)
     this.failed(inode)
   }
 
@@ -79,15 +87,27 @@ export class WritebackErrors {
     // A sync that is still running may have consumed the error.
     else if (file.runningSyncs === 0)
       for (const [writer, at] of file.writers) if (at < started) file.writers.delete(writer)
-    const isOwed = file.untold?.delete(client) === true || file.isUnreported
-    file.isUnreported = false
-    return result || (isOwed ? -Errno.EIO : 0)
+    const owed = [inode.gfid, inode.gfid + client].filter(key => this.#unreported.get(key))
+    for (const key of owed) this.#unreported.delete(key)
+    return result || (owed.length > 0 ? -Errno.EIO : 0)
+  }
+
+  #add(writers: Writers, client: string, at: number): void {
+    const last = writers.get(client)
+    if (last === undefined) this.#dropWrittenBack(writers)
+    writers.set(client, Math.max(at, last ?? at))
+  }
+
+  #dropWrittenBack(writers: Writers): void {
+    const now = this.#env.clock.monotonic()
+    for (const [client, at] of writers)
+      if (exceeds(this.#env, 'writebackMs', now - at)) writers.delete(client)
   }
 
   #state(inode: Inode): FileState {
     let file = this.#files.get(inode)
     if (file === undefined) {
-      file = { writers: new Map(), untold: undefined, isUnreported: false, runningSyncs: 0 }
+      file = { writers: new Map(), runningSyncs: 0 }
       this.#files.set(inode, file)
     }
     return file
