@@ -221,7 +221,7 @@ class Oracle {
       )
   }
 
-  /** A disk has failed a sync of the file since this descriptor's last. Each descriptor and each writer reports that once. */
+  /** A disk has failed a sync of the file since this descriptor's last. The brick and the client each report that once. */
   #repeatsFailedSync({ errno, gfid, open, started, ended }: Call): boolean {
     const history = this.#history
     const syncs = history.calls.filter(
@@ -235,12 +235,16 @@ class Oracle {
       history
         .during(each.client, each.started, each.ended, 'outage')
         .some(({ errnos = [] }) => errnos.includes(each.errno))
-    return (
-      errno === Errno.EIO &&
-      syncs.some(
-        each => each.ended > (last?.started ?? 0) && each.started < ended && hasMetDisk(each),
-      )
+    const failed = syncs.findLast(
+      each => each.ended > (last?.started ?? 0) && each.started < ended && hasMetDisk(each),
     )
+    if (errno !== Errno.EIO || failed === undefined) return false
+    const isReport = (each: Call): boolean =>
+      each.open === open &&
+      each.errno === errno &&
+      each.started > failed.ended &&
+      each.ended < started
+    return syncs.filter(isReport).length < 2
   }
 
   /** A failed writeback has damaged the file's only copy, and bitrot detection has noticed that. */

@@ -144,14 +144,15 @@ it("lets a sync repeat another client's failed one only for that file, and until
 })
 
 it.each([
-  [0, ['data']],
-  [Errno.EIO, []],
+  ['one', 0, ['data']],
+  ['other', 0, ['data']],
+  ['one', Errno.EIO, []],
 ])(
-  'judges a write that a failed truncate has dropped, after an fsync with errno %i',
-  (errno, expected) => {
+  'judges a write that a failed truncate by %s has dropped, after an fsync with errno %i',
+  (truncater, errno, expected) => {
     write('one', 'new')
     const end = history.disturb('outage', undefined, { errnos: [Errno.EIO] })
-    call('one', 'ftruncate', {}, Errno.EIO)
+    call(truncater, 'ftruncate', {}, Errno.EIO)
     end()
     now += 5000
     const open = { at: now, flags: 0 }
@@ -162,3 +163,15 @@ it.each([
     expect(broken()).toEqual(expected)
   },
 )
+
+it("lets a descriptor report another client's failed sync twice, and no more", () => {
+  const end = history.disturb('outage', undefined, { errnos: [Errno.EIO] })
+  call('other', 'fsync', {}, Errno.EIO)
+  end()
+  const counts = [1, 2, 3].map(() => {
+    now += 60_000
+    call('one', 'fsync', {}, Errno.EIO)
+    return broken().length
+  })
+  expect(counts).toEqual([0, 0, 1])
+})

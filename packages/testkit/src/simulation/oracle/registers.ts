@@ -309,16 +309,13 @@ export class Registers {
       this.#entriesSyncedAt(call),
       fate.settled + DURABLE_AFTER_MS,
     )
-    const failedSync = isData ? this.#failedWriteback(call, stored) : undefined
-    const durable = failedSync === undefined ? stored : NEVER
+    const durable = isData && this.#hasFailedWriteback(call, stored) ? NEVER : stored
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
     // A handover forgets the unsynced writes to closed files (docs/consistency.md).
     const vouchedAt = vouchingSync(call, onFile)?.ended ?? NEVER
     const mayForget =
       this.history.during(call.client, call.started, vouchedAt, 'handover').length > 0
-    // A brick that evicts a closed file forgets a failure that only another client has met.
-    const forgottenAt = failedSync?.client === call.client ? undefined : failedSync?.started
-    const openBy = Math.min(mayForget ? fate.lost : NEVER, forgottenAt ?? NEVER)
+    const openBy = mayForget ? fate.lost : NEVER
     if (isData && call.fop !== 'create' && vouchingSync(call, onFile, openBy)) fate.lost = NEVER
     if (call.errno === UNANSWERED || fate.settled === NEVER) fate.settled = this.#drainedAt(fate)
     const refusal = { started: call.started, ended: call.ended + ROLLED_BACK_MS }
@@ -345,9 +342,9 @@ export class Registers {
    * A sync that fails on a disk leaves data that is readable, but that no later sync stores. If the client has sent it
    * by itself, the program's next fsync reports that.
    */
-  #failedWriteback({ gfid, started }: Call, until: number): Call | undefined {
+  #hasFailedWriteback({ gfid, started }: Call, until: number): boolean {
     const { history } = this
-    return history.calls.find(
+    return history.calls.some(
       each =>
         each.gfid === gfid &&
         each.errno !== 0 &&
