@@ -58,7 +58,7 @@ export const LIMITS = {
   // A client.
   /** A brick that still replies so long after a write has written it back. Linux does that after 30 s. */
   writebackMs: 300_000,
-  /** Each time that so many more files have unsynced writes, the client syncs the bricks. */
+  /** Each time that so many more files have unsynced writes, the client syncs the bricks. Abandoned writes to further files count as lost. */
   unsyncedFiles: 50_000,
   /** A writer that never pauses releases its eager lock after this time. Only then can the bricks empty their records of changes. */
   busyLockMs: 30_000,

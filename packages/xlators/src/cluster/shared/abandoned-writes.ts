@@ -3,11 +3,16 @@
  * decides them, so a sync must ask the bricks whether they are still there (../disperse/undo/undone.ts).
  */
 
-import { type Failure, forEachConcurrently, type Gfid, isGone } from '@ashlar/core'
+import {
+  type Failure,
+  forEachConcurrently,
+  type Gfid,
+  isAtLimit,
+  isGone,
+  type Limited,
+} from '@ashlar/core'
 
 const PARALLEL_FILES = 16
-/** The writes to any further file count as lost. */
-const FILES_MAX = 50_000
 
 export interface AbandonedLock {
   /** The file's data versions under the lock. */
@@ -35,8 +40,10 @@ export class AbandonedWrites {
   verifier: Verifier | undefined
   readonly #entries = new Map<Gfid, Entry>()
   readonly #reportLoss: (file: Gfid) => void
+  readonly #env: Limited
 
-  constructor(reportLoss: (file: Gfid) => void) {
+  constructor(env: Limited, reportLoss: (file: Gfid) => void) {
+    this.#env = env
     this.#reportLoss = reportLoss
   }
 
@@ -50,7 +57,8 @@ export class AbandonedWrites {
 
   add(gfid: Gfid, { file, lock }: Entry): void {
     const other = this.#entries.get(gfid)?.lock
-    if (other === undefined && this.#entries.size === FILES_MAX) return this.#reportLoss(file)
+    if (other === undefined && isAtLimit(this.#env, 'unsyncedFiles', this.#entries.size))
+      return this.#reportLoss(file)
     // The numbers of two locks cannot be compared, so whatever is undone counts.
     const merged = other && {
       ...lock,

@@ -92,7 +92,7 @@ interface Writes {
 export class UnsyncedWrites implements WriteKeeper {
   readonly graph: number
   readonly leaves: readonly string[]
-  readonly abandoned: AbandonedWrites = new AbandonedWrites(file => this.#reportLoss(file))
+  readonly abandoned: AbandonedWrites
   readonly #set: HolderRules
   readonly #files = new Map<Gfid, Writes[]>()
   /** By file: the parts whose writes some brick lacks. One more power failure can remove such a part unnoticed. */
@@ -106,6 +106,7 @@ export class UnsyncedWrites implements WriteKeeper {
 
   constructor(set: HolderRules) {
     this.#set = set
+    this.abandoned = new AbandonedWrites(set.self.env, file => this.#reportLoss(file))
     this.graph = set.self.graph.id
     this.leaves = set.children.map(({ name }) => name)
     this.#lost = set.self.graph.lostWrites
