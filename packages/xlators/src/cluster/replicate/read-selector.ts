@@ -62,7 +62,13 @@ import {
 } from './inode-state.ts'
 import { superFastHash } from './read-hash.ts'
 import type { ReplicaSet } from './replica-set.ts'
-import { areAlike, type Changed, isCrossed, joinedStat, replyOfChange } from './reply-attributes.ts'
+import {
+  haveEqualStats,
+  type Changed,
+  isCrossed,
+  joinedStat,
+  replyOfChange,
+} from './reply-attributes.ts'
 import type { SplitBrainChoices } from './split-brain-choice.ts'
 import { gfidLoc } from './transaction/lock-calls.ts'
 
@@ -432,7 +438,10 @@ export class ReadSelector {
       replyOfChange(this.#set, state, changed, members => this.choose(members, inode, ctx))
     const known = this.known(inode)
     // Another client may have blamed a brick since the state was cached.
-    if (known !== undefined && (areAlike(this.#set, changed) || this.current(inode) === known))
+    if (
+      known !== undefined &&
+      (haveEqualStats(this.#set, changed) || this.current(inode) === known)
+    )
       return by(known)
     return this.state(ctx, inode).then(state => by('ok' in state ? known : state))
   }

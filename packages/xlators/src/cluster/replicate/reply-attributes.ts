@@ -49,7 +49,7 @@ export function joinAttributes(
 }
 
 /** True if the data bricks that have made a change report the same size, mode and owner after it. */
-export function areAlike<R>(
+export function haveEqualStats<R>(
   { dataBricks }: ReplicaSet,
   { replies, done, fields = CHANGE_FIELDS }: Changed<R>,
 ): boolean {

@@ -62,7 +62,7 @@ function planCopy(
   const replicas = copies.map(
     file => file && { stat: file.stat, xdata: file.xattrs, log: set.changelog(file.xattrs) },
   )
-  if (!areAlike(set, replicas, source, sinks)) return undefined
+  if (!holdersAgree(set, replicas, source, sinks)) return undefined
   const { stat, content } = copies[source] as WholeFile
   const xattrs = new Dict()
   for (const [name, value] of sharedXattrs(replicas[source] as Replica))
@@ -73,7 +73,12 @@ function planCopy(
   }
 }
 
-function areAlike(set: ReplicaSet, replicas: Replicas, source: number, sinks: ChildMask): boolean {
+function holdersAgree(
+  set: ReplicaSet,
+  replicas: Replicas,
+  source: number,
+  sinks: ChildMask,
+): boolean {
   const holders = without(set.all, sinks)
   const logs = logsOf(replicas)
   const isSettled = (kind: ChangeKind): boolean => {
