@@ -94,6 +94,8 @@ export const LIMITS = {
   copiedWriteBytes: 512 * KiB - 1,
   /** A longer change takes the size lock at once, instead of first listing its missing blocks. */
   shardUnlockedBlocks: 1024,
+  /** Overwrites that each read the size. Further ones share the size lock, until a close or another client's request. */
+  shardUnlockedWrites: 16,
   /** Eager locks that a set holds without using them. Beyond this, it releases the oldest. */
   idleLocks: 8192,
   /** Changes in a generation of a cache's record. A reply from before a forgotten one is not cached. */

@@ -1,7 +1,7 @@
 /** A sharded file that grows shows zeros where an interrupted write has left a block. */
 
 import { OpenFlag } from '@ashlar/core'
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan, setLinks } from './lost-locks.ts'
@@ -132,4 +132,52 @@ it('does not cache a size whose reply was delayed for longer than a size may be 
   expect(good(await rig.finish(late)).stat.size).toBe(3)
   const read = await rig.finish(top.readv(ctx, { fd, offset: 0, size: 3, flags: 0 }))
   expect(good(read).stat.size).toBe(6)
+})
+
+describe.each([1, 20])('a client that has made %i overwrites misses a truncate', overwrites => {
+  async function untilStored(rig, text) {
+    const { timeline, bricks } = rig.cluster
+    const hasText = brick =>
+      rootOf(brick).child('.shard').child(blockNames(rig)[0]).content.cached.bytes().includes(text)
+    expect(await timeline.run(timeline.now + 1000, () => bricks.every(hasText))).toBe(true)
+  }
+
+  async function afterTruncate() {
+    const rig = await DirectedVolume.start(PLAN)
+    const [stale, other] = [rig.client(0), rig.client(1)]
+    const { blockBytes } = rig.cluster.plan
+    await rig.finish(stale.volume.write('/f', 'o'.repeat(2 * blockBytes)))
+    const fd = await rig.finish(stale.volume.open('/f'))
+    await rig.pass(5000)
+    for (let n = 0; n < overwrites; n++) good(await rig.finish(stale.volume.writeFd(fd, 'o')))
+    const others = await rig.finish(other.volume.open('/f'))
+    const { top, ctx } = other.volume
+    good(await rig.finish(top.ftruncate(ctx, { fd: others, offset: blockBytes + 1 })))
+    const enlarge = () => other.volume.writeFd(others, 'z', blockBytes + 5)
+    const write = () => stale.volume.writeFd(fd, 'new', blockBytes + 1)
+    const syncedTail = async () => {
+      good(await rig.finish(stale.volume.top.fsync(stale.volume.ctx, { fd, datasync: false })))
+      const { volume } = await rig.cluster.addClient()
+      await rig.pass(5000)
+      return (await rig.finish(volume.read('/f'))).slice(blockBytes)
+    }
+    return { rig, other, enlarge, write, syncedTail }
+  }
+
+  it('and keeps its write to a block that a crashed client has lengthened', async () => {
+    const { rig, other, enlarge, write, syncedTail } = await afterTruncate()
+    void enlarge()
+    await untilStored(rig, 'z')
+    rig.cluster.stopClient(other, true)
+    good(await rig.finish(write()))
+    expect(await syncedTail()).toBe('onew')
+  })
+
+  it('and keeps its write while another client enlarges the file', async () => {
+    const { rig, enlarge, write, syncedTail } = await afterTruncate()
+    const writing = write()
+    await untilStored(rig, 'new')
+    for (const reply of await rig.finish(Promise.all([writing, enlarge()]))) good(reply)
+    expect(await syncedTail()).toBe('onew\0z')
+  })
 })

@@ -59,6 +59,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     pendingWrites: [1, 2],
     copiedWriteBytes: [4 * cell],
     shardUnlockedBlocks: [1],
+    shardUnlockedWrites: [0, 1],
     idleLocks: [1, 2],
     recordedChanges: [1, 4],
     grantedNames: [1, 2],

@@ -270,7 +270,7 @@ class Shard implements Xlator {
   flush: Fops['flush'] = async (ctx, args) => {
     const file = this.#files.cached(args.fd.inode)
     const failed = await file?.settle({ ctx, fd: args.fd })
-    void file?.lock.release()
+    file?.yieldLock()
     const reply = await this.#child.flush(ctx, args)
     return failed === undefined || isGone(failed) ? reply : failed
   }
@@ -288,7 +288,7 @@ class Shard implements Xlator {
 
   notify(event: GraphEvent): void {
     if (event.kind === 'inodelk-contention' && event.domain === this.#self.name) {
-      void this.#files.byGfid(this.#blocks.baseOf(event.gfid) ?? event.gfid)?.lock.release()
+      this.#files.byGfid(this.#blocks.baseOf(event.gfid) ?? event.gfid)?.yieldLock()
     } else if (event.kind === 'cache-invalidation') {
       this.#self.notify({ ...event, change: this.#forBaseFile(event.change) })
     } else {

@@ -6,6 +6,7 @@ import {
   type Ctx,
   Dict,
   Errno,
+  exceeds,
   failure,
   type Failure,
   type Fd,
@@ -45,6 +46,12 @@ import { Tenure } from './tenure.ts'
 const SETTLE_MS = 1000
 const TICKET_STEP_MS = 0.001
 const CHANGED = MdataFlag.MTIME | MdataFlag.CTIME
+
+/**
+ * `fenced`: from no stale replica, whose size would misplace a write. `locked`: also, the lock has just been granted,
+ * so no other reply is newer.
+ */
+type SizeRead = 'plain' | 'fenced' | 'locked'
 
 /** The caller of a fop. Only `fd` can reach a file that has been unlinked. */
 export interface Caller {
@@ -135,6 +142,8 @@ export class ShardedFile {
   #addedSectors = 0
   /** The largest end of the finished writes that wait for `grow`. */
   #wanted = 0
+  /** Counts the calls of `covers` since `yieldLock`. */
+  #overwrites = 0
   #baseTicket = 0
   #sizeTicket = 0
   #expiresAt = 0
@@ -195,17 +204,37 @@ export class ShardedFile {
     this.#sectors = xattrs.sectors
   }
 
-  /** `locked`: the lock has just been granted, so no other reply is newer than this one. */
-  async refresh(caller: Caller, locked = false): Promise<Failure | undefined> {
+  async refresh(caller: Caller, mode: SizeRead = 'plain'): Promise<Failure | undefined> {
+    const size = await this.#readSize(caller, mode)
+    return typeof size === 'number' ? undefined : size
+  }
+
+  /**
+   * True if the file has reached `end` at some time during this call. The cached size does not show that, because
+   * another client may have truncated the file. An unlocked write beyond the real size could be cut off.
+   */
+  async covers(caller: Caller, end: number): Promise<boolean | Failure> {
+    if (exceeds(this.#deps.self.env, 'shardUnlockedWrites', ++this.#overwrites))
+      return (await this.locked(caller, async () => undefined)) ?? end <= this.size
+    const size = await this.#readSize(caller, 'fenced')
+    return typeof size === 'number' ? end <= size : size
+  }
+
+  /** Releases the size lock, and lets the next overwrites do without it. */
+  yieldLock(): void {
+    this.#overwrites = 0
+    void this.lock.release()
+  }
+
+  async #readSize(caller: Caller, mode: SizeRead): Promise<number | Failure> {
     const ticket = this.#deps.tickets.next()
-    // A stale replica's size would make an append overwrite that of the last lock holder.
-    const fence = locked ? fenceXdata(ReadFence.OWN_READS) : undefined
+    const fence = mode === 'plain' ? undefined : fenceXdata(ReadFence.OWN_READS)
     const reply = await statBase(this.#deps.self, caller, this.inode, fence)
     if (!reply.ok) return reply
     const xattrs = decodeShardXattrs(reply.xdata)
     if (xattrs === undefined) return failure(Errno.EIO)
-    this.learn(locked ? this.#deps.tickets.next() : ticket, reply.stat, xattrs)
-    return undefined
+    this.learn(mode === 'locked' ? this.#deps.tickets.next() : ticket, reply.stat, xattrs)
+    return xattrs.size
   }
 
   /** The attributes of the whole file, with the changes that the base file does not have yet. */
@@ -223,7 +252,7 @@ export class ShardedFile {
     mayRepeat = (): boolean => true,
   ): Promise<R | Failure> {
     return this.lock.run(caller.ctx, {
-      load: () => this.refresh(caller, true),
+      load: () => this.refresh(caller, 'locked'),
       run: tenure => work({ tenure, ...caller, ctx: tenure.lock.guard(caller.ctx) }),
       mayRepeat,
     })

@@ -278,6 +278,8 @@ async function fill(
     const isLong = exceeds(io.self.env, 'shardUnlockedBlocks', length / file.blockSize)
     if (offset === undefined || offset + length > file.size || isLong)
       return file.locked(io, fillLocked, () => !mayHaveAppended)
+    const covers = file.lock.isCurrent || (await file.covers(io, offset + length))
+    if (covers !== true) return covers || file.locked(io, fillLocked)
     const prestat = file.attributes()
     const pieces = piecesOf(offset, length, file.blockSize)
     const { failed, lengthened, missing } = await fillPieces(io, pieces, call, false)
