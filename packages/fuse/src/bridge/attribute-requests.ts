@@ -13,11 +13,15 @@ export const APPLIED_MS = 5
 /** A request that waits for a brick must not keep the file's other users on a stale cache. */
 const HELD_MS_MAX = 400
 
+interface Held {
+  /** The bits of the invalidations. */
+  what: number
+}
+
 export class AttributeRequests {
   readonly #clock: Clock
   readonly #send: (node: Node, what: number) => void
-  /** The bits of the invalidations that are held back. */
-  readonly #held = new Map<Node, number>()
+  readonly #held = new Map<Node, Held>()
 
   constructor(clock: Clock, send: (node: Node, what: number) => void) {
     this.#clock = clock
@@ -40,19 +44,27 @@ export class AttributeRequests {
     const held = this.#held.get(node)
     if (opened === 0 || inode.isDirectory) return false
     if (cache.getattrs === 0 && cache.getattrEndedAt < since) return false
-    this.#held.set(node, (held ?? 0) | what)
-    if (held === undefined) this.#wait(node, cache.getattrs === 0 ? since : since + APPLIED_MS)
+    if (held === undefined)
+      this.#wait(node, { what }, cache.getattrs === 0 ? since : since + APPLIED_MS)
+    else held.what |= what
     return true
   }
 
-  #wait(node: Node, since: number): void {
+  /** The kernel is about to drop the pages and attributes. A held invalidation could then only overtake the next reply. */
+  supersede(node: Node): void {
+    this.#held.delete(node)
+    node.cache.getattrEndedAt = Number.NEGATIVE_INFINITY
+  }
+
+  #wait(node: Node, held: Held, since: number): void {
+    this.#held.set(node, held)
     const isLast =
       node.cache.getattrEndedAt >= since || this.#clock.monotonic() - since > HELD_MS_MAX
     this.#clock.after(APPLIED_MS, () => {
-      if (!isLast) return this.#wait(node, since)
-      const what = this.#held.get(node) ?? 0
+      if (this.#held.get(node) !== held) return
+      if (!isLast) return this.#wait(node, held, since)
       this.#held.delete(node)
-      this.#send(node, what)
+      this.#send(node, held.what)
     })
   }
 }

@@ -104,6 +104,7 @@ export class Invalidations {
    * pending reads of the file, so nothing that a read depends on may await this.
    */
   async dataNow(node: Node): Promise<void> {
+    this.attributeRequests.supersede(node)
     if (this.#device.isOpen) await this.#dropInode(node.id, true)
   }
 
