@@ -6,7 +6,7 @@ import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { makePlan } from './plan.ts'
-import { rootOf } from './stored.ts'
+import { differences, rootOf } from './stored.ts'
 
 it('succeeds only if every client finds the directory under its new name', async () => {
   const rig = await DirectedVolume.start({ ...patientPlan('distribute'), sets: 2 })
@@ -139,5 +139,35 @@ it.each(
     if (call === 'rename') expect(names).toHaveLength(12)
     else expect(names).not.toEqual([])
     for (const name of names) expect(await rig.finish(reader.read(`/q/${name}`))).toBe(name)
+  },
+)
+
+it.each([[[2]], [[1, 2]]])(
+  'heals a replaced directory after bricks %j have lost the rename, and brick 1 is blamed',
+  async losers => {
+    const rig = await DirectedVolume.start(patientPlan('replica-3'))
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    for (const path of ['/p', '/q']) good(await rig.finish(volume.mkdir(path)))
+    await rig.finish(volume.write('/p/f', 'synced'))
+    await rig.pass()
+    cluster.stopClient(cluster.healer, true)
+    good(await rig.finish(volume.rename('/p', '/q')))
+    for (const [index, brick] of cluster.bricks.entries()) {
+      if (!losers.includes(index)) brick.disk.files.syncAll()
+      chooseLosses(brick.disk.files, LOSE_ALL)
+      cluster.stopBrick(index, true)
+      expect(rootOf(brick).entries.has('p')).toBe(losers.includes(index))
+    }
+    for (const index of [0, 2]) await cluster.startBrick(index)
+    await rig.pass(5000)
+    await rig.finish(volume.write('/missed', ''))
+    await cluster.startBrick(1)
+    await cluster.startHealer()
+    await rig.pass(200_000)
+    expect(differences(cluster)).toEqual([])
+    const reader = (await cluster.addClient()).volume
+    await rig.pass(5000)
+    expect(await rig.finish(reader.read(losers.length === 1 ? '/q/f' : '/p/f'))).toBe('synced')
   },
 )

@@ -179,6 +179,11 @@ function merge(
   }
   const latest = open || judges === NO_CHILDREN ? undefined : latestFile(set, replicas, holders)
   if (latest !== undefined) return towards(replicas, latest, all)
+  // A blamed brick breaks the tie between unblamed directories. The loser is then on too few bricks to have an
+  // acknowledged entry, unless they have it under another name, where the heal keeps it.
+  const seconded =
+    open || !wanted.isDirectory ? NO_CHILDREN : holders & quorumOf(set, replicas, anywhere)
+  if (seconded !== NO_CHILDREN) return towards(replicas, first(seconded), all)
   const winner = chooseWinner(set, {
     kind: ChangeKind.ENTRY,
     replicas,
