@@ -257,3 +257,20 @@ it('gives a rebalance no listing from a replica that another client has blamed s
   good(await rig.finish(other.mkdir('/new')))
   expect(await list()).toContain('new')
 })
+
+it.each([0, 1, 2])('finds no striped file whose deletion brick %i has missed', async stale => {
+  const { rig, cluster, one, other } = await twoClients('replica-3', {
+    sets: 2,
+    stripe: { count: 2, coalesce: true },
+  })
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(one.write('/f', 'o'.repeat(4 * cluster.plan.blockBytes)))
+  await rig.pass(10_000)
+  cluster.network.set(rig.client(0).name, cluster.brick(stale).name, 'silent')
+  await rig.pass(60_000)
+  const loc = await rig.finish(other.loc('/f'))
+  await rig.pass(50)
+  good(await rig.finish(one.unlink('/f')))
+  const reply = await rig.finish(other.graph.xlator('gv0-stripe-0').lookup(other.ctx, { loc }))
+  expect([Errno.ENOENT, Errno.ESTALE]).toContain(errnoOf(reply))
+})

@@ -46,7 +46,7 @@ import {
 import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
 import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
-import { sightingOf } from '../shared/sightings.ts'
+import { requestRemovals, sightingOf } from '../shared/sightings.ts'
 import { isSplit } from './failover-rules.ts'
 import type { InodeState } from './inode-state.ts'
 import { isUnread, type ReadSelector } from './read-selector.ts'
@@ -122,13 +122,12 @@ async function lookupReplicas(
     let round = await (attempt === 0
       ? lookupAll(deps, ctx, asking)
       : lookupAtRest(deps, ctx, asking, attempt))
-    if (isReplaced(args, round)) {
-      // The caller's fresh lookup must not go just to a brick that has missed the replacement.
+    if (loc.name === '' ? await isDeleted(deps, ctx, args, round) : isReplaced(args, round)) {
+      // The caller's fresh lookup must not go just to a brick that has missed the change.
       if (round.replies.some(reply => reply !== undefined && isAnswer(reply)))
         deps.selector.inSync.renew()
       return failure(Errno.ESTALE)
     }
-    if (loc.name === '' && (await isDeleted(deps, ctx, args, round))) return failure(Errno.ESTALE)
     if (asking === args && needsFreshLookup(args, round)) {
       asking = { ...args, loc: { ...loc, gfid: NULL_GFID, inode: set.self.inodes.create() } }
       round = await lookupAll(deps, ctx, asking)
@@ -285,8 +284,15 @@ async function isDeleted(
   if (size(lacking) < size(holders) && deps.selector.interpret(replies).data !== NO_CHILDREN)
     return false
   // The other bricks hide a deleted open file, and with it their blame of the holders.
-  const all = await lookupAll(deps, ctx, { loc, xdata: evenIfNameless() })
-  const { accusedMetadata } = deps.selector.interpret(all.replies)
+  const all = await lookupAll(deps, ctx, {
+    loc,
+    xdata: requestRemovals(deps.set, evenIfNameless()),
+  })
+  const { accused, accusedMetadata } = deps.selector.interpret(all.replies)
+  const again = sightingOf(deps.set, all.replies, accused | accusedMetadata)
+  // A heal undoes a removal that has reached too few bricks.
+  if (size(again.lacking) > size(again.holders) && judgeExistence(deps.set, again) === 'gone')
+    return true
   const current = without(succeeded(all.replies), accusedMetadata)
   const nameless = whose(all.replies, current, reply => reply.ok && reply.stat.nlink === 0)
   return current !== NO_CHILDREN && nameless === current
