@@ -1,9 +1,11 @@
 /** An interrupted append shifts the later ones on some replicas. An interrupted heal must then lose none of them. */
 
-import { Errno, OpenFlag } from '@ashlar/core'
+import { Dict, Errno, OpenFlag, Xattrop } from '@ashlar/core'
+import { encodeCounters } from '@ashlar/formats'
 import { beforeAll, describe, expect, it, vi } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
+import { patientPlan } from './lost-locks.ts'
 import { makePlan } from './plan.ts'
 import { differences, rootOf } from './stored.ts'
 
@@ -124,6 +126,29 @@ describe.each(['replica-3', 'arbiter'])('the source of a heal on %s dies', shape
   it('and the others serve a file that differs only in its length', async () => {
     expect((await interruptedHeal(shape, 'x', 1)).hasWaited).toBe(false)
   })
+})
+
+it('lets no sink blame itself on the word of an outvoted replica', async () => {
+  const rig = await DirectedVolume.start(patientPlan('replica-3'))
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  await rig.finish(volume.write('/f', 'data'))
+  await rig.pass(5000)
+  cluster.stopClient(cluster.healer, true)
+  const loc = await rig.finish(volume.loc('/f'))
+  const pendingKey = index => `trusted.afr.${cluster.childName(index)}`
+  for (const [index, blamed] of [1, 0, 1].entries()) {
+    const dict = new Dict()
+    for (const key of [pendingKey(blamed), 'trusted.afr.dirty'])
+      dict.setBytes(key, encodeCounters([1, 0, 0]))
+    const brick = volume.graph.xlator(cluster.childName(index))
+    good(await rig.finish(brick.xattrop(volume.ctx, { loc, op: Xattrop.ADD_ARRAY, dict })))
+  }
+  await cluster.startHealer()
+  const blamesItself = () =>
+    rootOf(cluster.brick(0)).child('f').xattrs.get(pendingKey(0))?.some(Boolean) === true
+  expect(await cluster.timeline.run(cluster.timeline.now + 90_000, blamesItself)).toBe(false)
+  expect(differences(cluster)).toEqual([])
 })
 
 describe("known issue: a foreign client's appends leave shifted replicas of equal length", () => {

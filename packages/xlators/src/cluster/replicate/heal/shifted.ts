@@ -36,15 +36,16 @@ export async function shiftedSinks(
   const { set } = job
   let shifted = NO_CHILDREN
   let errno: Errno | undefined
+  const { splitBrain, sources } = directionOf(set, replicas, ChangeKind.DATA)
   // In a split-brain no replica passes for current, and a further blame would overrule the administrator's choice.
-  if (!isInterrupted(replicas) || directionOf(set, replicas, ChangeKind.DATA).splitBrain)
-    return { shifted, errno }
+  if (!isInterrupted(replicas) || splitBrain) return { shifted, errno }
   for (const sink of indices(sinks & set.dataBricks)) {
     const accusers = accusersOf(ChangeKind.DATA, logsOf(replicas), only(sink))
     const silent = without(set.all, accusers)
     if (has(accusers, sink) || silent === only(sink) || !set.hasQuorum(silent)) continue
     // An appender may have failed to store its blame on the others. The ends would not show every shift.
-    if (accusers !== NO_CHILDREN) {
+    // A sink that only stale replicas blame must remain the last resort.
+    if ((accusers & sources) !== NO_CHILDREN) {
       shifted |= only(sink)
       continue
     }
