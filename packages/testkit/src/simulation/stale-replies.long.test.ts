@@ -1,6 +1,14 @@
 /** Replies that must not come from a stale replica or cache. */
 
-import { Errno, LockCommand, LockType, SetAttr, SpecialPid } from '@ashlar/core'
+import {
+  decodeDirectoryOffset,
+  Errno,
+  LockCommand,
+  LockType,
+  OpenFlag,
+  SetAttr,
+  SpecialPid,
+} from '@ashlar/core'
 import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { fopProgram } from '@ashlar/wire'
 import { rebalancerOf } from '@ashlar/xlators'
@@ -274,3 +282,35 @@ it.each([0, 1, 2])('finds no striped file whose deletion brick %i has missed', a
   const reply = await rig.finish(other.graph.xlator('gv0-stripe-0').lookup(other.ctx, { loc }))
   expect([Errno.ENOENT, Errno.ESTALE]).toContain(errnoOf(reply))
 })
+
+it.each([
+  ['replica-3', 'replicate'],
+  ['dispersed', 'disperse'],
+])(
+  'continues a listing on %s although another brick has served a first page since',
+  async (shape, type) => {
+    const { rig, cluster, one } = await twoClients(shape, { sets: 1 })
+    const names = [...'abcdefghijklmnopqrst']
+    good(await rig.finish(one.mkdir('/d')))
+    for (const name of names) await rig.finish(one.write(`/d/${name}`, ''))
+    await rig.pass(10_000)
+    const set = one.graph.xlator(`gv0-${type}-0`)
+    const loc = await rig.finish(one.loc('/d'))
+    const fd = one.graph.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: 1 })
+    good(await rig.finish(set.opendir(one.ctx, { loc, fd })))
+    const pageAt = async offset =>
+      good(await rig.finish(set.readdirp(one.ctx, { fd, offset, size: 1024 }))).entries
+    const brickOf = ([{ offset }]) => decodeDirectoryOffset(offset, cluster.bricks.length).leaf
+    const first = await pageAt(0n)
+    const { troubles } = cluster.brick(brickOf(first)).disk
+    troubles.errors = { accesses: ['inspect', 'read'], errno: Errno.EIO, chance: 1 }
+    expect(brickOf(await pageAt(0n))).not.toBe(brickOf(first))
+    troubles.errors = undefined
+    const listed = []
+    for (let page = first; page.length > 0; page = await pageAt(page.at(-1).offset)) {
+      expect(brickOf(page)).toBe(brickOf(first))
+      listed.push(...page.map(({ name }) => name))
+    }
+    expect(listed.toSorted((a, b) => a.localeCompare(b))).toEqual(['.', '..', ...names])
+  },
+)

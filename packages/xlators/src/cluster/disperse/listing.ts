@@ -46,7 +46,7 @@ import type { Transactions } from './transactions.ts'
 
 interface OpenDirectory {
   opened: ChildMask
-  /** The brick that the offsets belong to. */
+  /** The brick of the latest request. */
   brick: number | undefined
   progress: ListingProgress
 }
@@ -165,7 +165,9 @@ export class Listings {
     else if (!state.progress.knows(offset) && !restart(state.progress.takeOver(offset)))
       return failure(Errno.ENOTCONN)
     for (;;) {
-      const brick = state.brick ?? (await this.#choose(ctx, args.fd, failed, offset))
+      const issuer = brickOfOffset(this.#set, offset) ?? state.brick
+      const isOpen = issuer !== undefined && has(state.opened, issuer) && state.brick !== undefined
+      const brick = isOpen ? issuer : await this.#choose(ctx, args.fd, failed, offset)
       if (typeof brick !== 'number') return brick
       state.brick = brick
       const reply = await read(brick, offset)

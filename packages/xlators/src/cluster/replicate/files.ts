@@ -186,7 +186,7 @@ export class Files {
       : { ok: true, xdata: new Dict().setString(NAMES_LEASE, lease) }
   }
 
-  /** The brick to list a directory from: a good one at offset 0, and the same one afterwards. */
+  /** The brick to list a directory from: a good one at offset 0, and afterwards the one that has issued the offset. */
   async listingBrick(
     ctx: Ctx,
     fd: Fd,
@@ -195,8 +195,11 @@ export class Files {
   ): Promise<number | Failure> {
     const set = this.#set
     const state = this.#open.get(fd)
+    const issuer = brickOfOffset(set, offset)
     if (offset !== 0n && state !== undefined && state.listing >= 0) {
-      return set.isUp(state.listing) ? state.listing : failure(Errno.ENOTCONN)
+      const brick = issuer ?? state.listing
+      if (!set.isUp(brick)) return failure(Errno.ENOTCONN)
+      if (brick === state.listing) return brick
     }
     if (!set.hasQuorum(set.up)) return NO_QUORUM
     const mustBeWhole = needsCertainAbsence({ pargfid: fd.inode.gfid, name: '' })
@@ -207,7 +210,6 @@ export class Files {
     const unusable = failed | (mustBeWhole ? inodeState.accused : NO_CHILDREN)
     // An arbiter has all entries too.
     const last = set.arbiter >= 0 && !has(inodeState.accused, set.arbiter) ? [set.arbiter] : []
-    const issuer = brickOfOffset(set, offset)
     const bricks =
       issuer === undefined
         ? [...this.#selector.order(inodeState, fd.inode, ctx, 'data'), ...last]

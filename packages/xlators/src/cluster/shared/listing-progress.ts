@@ -73,8 +73,8 @@ export class ListingProgress {
 }
 
 /**
- * The brick that has issued an offset; undefined for the start of the set. A listing goes on through a new fd
- * after a graph switch or a handover, and an offset means nothing to another brick.
+ * The brick that has issued an offset; undefined for the start of the set. An offset means nothing to another
+ * brick, which a new fd, a rewind or a late prefetch of the first page may have chosen.
  */
 export function brickOfOffset({ self, children }: ChildSet, offset: bigint): number | undefined {
   const { leaves } = self.graph
