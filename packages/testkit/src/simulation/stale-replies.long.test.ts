@@ -290,7 +290,7 @@ it.each([
   'continues a listing on %s although another brick has served a first page since',
   async (shape, type) => {
     const { rig, cluster, one } = await twoClients(shape, { sets: 1 })
-    const names = [...'abcdefghijklmnopqrst']
+    const names = 'abcdefghijklmnopqrst'.split('')
     good(await rig.finish(one.mkdir('/d')))
     for (const name of names) await rig.finish(one.write(`/d/${name}`, ''))
     await rig.pass(10_000)
