@@ -3,6 +3,7 @@
  *
  * The kernel discards a reply to GETATTR that an invalidation has overtaken (`fuse_change_attributes`, Linux
  * fs/fuse/inode.c). A read then goes on with the previous size, and kernel-size.ts cannot lower that after a truncate.
+ * A short reply to READ lowers it under the same condition, so a READ beyond the end counts as such a request.
  */
 
 import type { Clock } from '@ashlar/core'
@@ -16,6 +17,9 @@ const HELD_MS_MAX = 400
 interface Held {
   /** The bits of the invalidations. */
   what: number
+  readonly deadline: number
+  /** The replies for which it may still wait: that to a GETATTR, and that to the following READ. */
+  replies: number
 }
 
 export class AttributeRequests {
@@ -29,23 +33,20 @@ export class AttributeRequests {
   }
 
   begin({ cache }: Node): void {
-    cache.getattrs += 1
+    cache.attributeRequests += 1
   }
 
   end({ cache }: Node): void {
-    cache.getattrs -= 1
-    cache.getattrEndedAt = this.#clock.monotonic()
+    cache.attributeRequests -= 1
+    cache.attributesRepliedAt = this.#clock.monotonic()
   }
 
-  /** Returns true if it takes the invalidation, and sends it when the kernel has applied one reply. */
+  /** Returns true if it takes the invalidation, and sends it when the kernel has applied the replies. */
   holds(node: Node, what: number): boolean {
-    const { cache, opened, inode } = node
-    const since = this.#clock.monotonic() - APPLIED_MS
+    if (node.opened === 0 || node.inode.isDirectory || !this.#isAwaited(node)) return false
     const held = this.#held.get(node)
-    if (opened === 0 || inode.isDirectory) return false
-    if (cache.getattrs === 0 && cache.getattrEndedAt < since) return false
-    if (held === undefined)
-      this.#wait(node, { what }, cache.getattrs === 0 ? since : since + APPLIED_MS)
+    const deadline = this.#clock.monotonic() + HELD_MS_MAX
+    if (held === undefined) this.#awaitReply(node, { what, deadline, replies: 2 })
     else held.what |= what
     return true
   }
@@ -53,16 +54,30 @@ export class AttributeRequests {
   /** The kernel is about to drop the pages and attributes. A held invalidation could then only overtake the next reply. */
   supersede(node: Node): void {
     this.#held.delete(node)
-    node.cache.getattrEndedAt = Number.NEGATIVE_INFINITY
+    node.cache.attributesRepliedAt = Number.NEGATIVE_INFINITY
+  }
+
+  #isAwaited({ cache }: Node): boolean {
+    return (
+      cache.attributeRequests > 0 ||
+      cache.attributesRepliedAt > this.#clock.monotonic() - APPLIED_MS
+    )
+  }
+
+  #awaitReply(node: Node, held: Held): void {
+    const { attributeRequests, attributesRepliedAt } = node.cache
+    held.replies -= 1
+    this.#held.set(node, held)
+    this.#wait(node, held, attributeRequests === 0 ? attributesRepliedAt : this.#clock.monotonic())
   }
 
   #wait(node: Node, held: Held, since: number): void {
-    this.#held.set(node, held)
     const isLast =
-      node.cache.getattrEndedAt >= since || this.#clock.monotonic() - since > HELD_MS_MAX
+      node.cache.attributesRepliedAt >= since || this.#clock.monotonic() > held.deadline
     this.#clock.after(APPLIED_MS, () => {
       if (this.#held.get(node) !== held) return
       if (!isLast) return this.#wait(node, held, since)
+      if (held.replies > 0 && this.#isAwaited(node)) return this.#awaitReply(node, held)
       this.#held.delete(node)
       this.#send(node, held.what)
     })

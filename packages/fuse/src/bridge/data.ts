@@ -103,12 +103,16 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
   const file = state.file(request, fh)
   if (file === undefined) return
   const ctx = state.callers.ctx(request, (readFlags & READ_LOCKOWNER) === 0 ? '' : lockOwner)
+  const { attributeRequests } = state.invalidations
+  const showsEnd = offset + size > (file.node.cache.stat?.size ?? 0)
+  if (showsEnd) attributeRequests.begin(file.node)
   // The kernel has dropped a page that it is writing, and would keep whatever this read returns.
   const { writing } = file.node.cache
   if (writing !== undefined && writing.start < offset + size && offset < writing.end)
     await state.graph.info.brickWaits.unlessStalled(writing.reply)
   const fd = file.fd.ref()
   const reply = await state.graph.top.readv(ctx, { fd, size, offset, flags })
+  if (showsEnd) attributeRequests.end(file.node)
   fd.unref()
   if (!reply.ok) state.failInode(request, reply)
   else if (reply.data.length <= size) state.device.replyBytes(request.unique, reply.data)

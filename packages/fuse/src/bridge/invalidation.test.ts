@@ -40,3 +40,19 @@ it('drops a held invalidation when a lock empties the cache, and does not hold t
   invalidations.data(node.inode)
   expect([await countAfter(0), await countAfter(3 * APPLIED_MS)]).toEqual([2, 2])
 })
+
+it('also waits for the READ that follows the GETATTR, but for no third reply', async () => {
+  const { invalidations, node, countAfter } = await withHeldInvalidation()
+  const { attributeRequests } = invalidations
+  attributeRequests.begin(node)
+  expect(await countAfter(100)).toBe(0)
+  attributeRequests.end(node)
+  attributeRequests.begin(node)
+  expect(await countAfter(3 * APPLIED_MS)).toBe(2)
+})
+
+it('waits less than half a second for a READ', async () => {
+  const { invalidations, node, countAfter } = await withHeldInvalidation()
+  invalidations.attributeRequests.begin(node)
+  expect(await countAfter(499)).toBe(2)
+})

@@ -39,10 +39,10 @@ export class NodeCache {
   pagesCurrentAt = Number.NEGATIVE_INFINITY
   /** A notification has ended the file's watch since then. A read of a shard does not renew that watch. */
   watchEnded = false
-  /** The number of running GETATTRs, and when the last one has ended. */
-  getattrs = 0
-  getattrEndedAt = Number.NEGATIVE_INFINITY
-  /** Those of them that precede a read or a seek. */
+  /** The number of running GETATTRs and READs beyond the end, and when the last one has ended. */
+  attributeRequests = 0
+  attributesRepliedAt = Number.NEGATIVE_INFINITY
+  /** The GETATTRs that precede a read or a seek. */
   sizeRequests = 0
   /** Set from a provisional entry until the kernel has real attributes, with the threads that repeat an open. */
   #provisional: { at: number; readonly repeating: Set<number> } | undefined
