@@ -197,3 +197,15 @@ export function subscribedFops(
   }
   return fops
 }
+
+/** The fops that change a directory's entries. */
+export const ENTRY_FOPS = [
+  'create',
+  'mknod',
+  'symlink',
+  'link',
+  'unlink',
+  'mkdir',
+  'rmdir',
+  'rename',
+] as const

@@ -17,6 +17,7 @@ import type { Inode } from './inode.ts'
 import type { Limited } from './limits.ts'
 import { asFinal } from './next-graph.ts'
 import { type SavedErrors, UnreportedErrors } from './unreported-errors.ts'
+import { UnsyncedEntries } from './unsynced-entries.ts'
 
 export interface CacheWatcher {
   /**
@@ -77,6 +78,7 @@ export type SavedLosses = Readonly<Record<'undone' | 'failed', SavedErrors>>
 
 /** The losses that a process has yet to report. They belong to no set or graph, because a file outlives both. */
 export class LostWrites {
+  readonly unsyncedEntries: UnsyncedEntries
   readonly #keepers = new Set<WriteKeeper>()
   readonly #undone: UnreportedErrors
   readonly #failed: UnreportedErrors
@@ -86,6 +88,7 @@ export class LostWrites {
   #isUnreportedToMount = false
 
   constructor(env: Limited = {}) {
+    this.unsyncedEntries = new UnsyncedEntries(env)
     this.#undone = new UnreportedErrors(env)
     this.#failed = new UnreportedErrors(env)
   }

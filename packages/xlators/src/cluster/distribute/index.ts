@@ -44,7 +44,7 @@ import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
 import { rename } from './rename.ts'
 import { statfs } from './statfs.ts'
-import { fsync, fsyncdir } from './sync.ts'
+import { fsync, fsyncdir, recordingEntries } from './sync.ts'
 import { Distribution, type Self, worstFailure } from './volume.ts'
 import { UpperNameLocks } from './upper-name-locks.ts'
 import { fremovexattr, fsetxattr, readXattrs, removexattr, setxattr } from './xattrs.ts'
@@ -70,6 +70,7 @@ class Distribute implements Xlator {
       this,
       whileOutgrown(this.#volume),
       needingOnlyEntries(this.#volume),
+      recordingEntries(this.#volume),
       inner => this.#countingChanges(inner),
     )
   }

@@ -2,10 +2,15 @@
 
 import {
   type Ctx,
+  ENTRY_FOPS,
   type FopArgs,
   isGone,
+  type Layer,
+  type Loc,
   type Reply,
+  type Subvolume,
   SYNC_WHOLE_BRICK,
+  wrapFops,
   WRITES_LOST,
 } from '@ashlar/core'
 import { changeData } from './file-fops.ts'
@@ -28,15 +33,56 @@ export async function fsync(
   return lostWrites.report(args.fd) ? WRITES_LOST : reply
 }
 
-/** Fails if any subvolume that is up and has the directory fails: its entries may be lost. */
+/** Records the subvolumes that a directory's next sync needs. */
+export function recordingEntries(volume: Distribution): Layer {
+  const { env, graph } = volume.self
+  const cachedOf = ({ inode }: Loc): Subvolume | undefined => volume.states.get(inode)?.cached
+  return inner =>
+    wrapFops<FopArgs[(typeof ENTRY_FOPS)[number]]>(inner, ENTRY_FOPS, call => async (ctx, args) => {
+      const locs = 'loc' in args ? [args.loc] : [args.oldloc, args.newloc]
+      const wasUp = [...volume.childUp]
+      const before = locs.map(cachedOf)
+      const reply = await call(ctx, args)
+      if (!reply.ok) return reply
+      const hashed = locs.map(({ parent, name }) => volume.hashedChild(parent, name))
+      const cached = locs.map(cachedOf)
+      // A directory is on every subvolume, and a file that has moved may be on any.
+      const changed = new Set(
+        cached[0] === undefined ? volume.children : [...hashed, ...before, ...cached],
+      )
+      for (const { parent, pargfid } of locs)
+        for (const child of changed)
+          if (child !== undefined && (wasUp[child.index] || volume.childUp[child.index]))
+            graph.lostWrites.unsyncedEntries.changed(
+              parent?.gfid ?? pargfid,
+              child,
+              env.clock.monotonic(),
+            )
+      return reply
+    })
+}
+
+/** Skips a subvolume that is down, unless this client has an unsynced change of the directory there. */
 export async function fsyncdir(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['fsyncdir'],
 ): Promise<Reply<'fsyncdir'>> {
-  const children =
-    args.xdata?.has(SYNC_WHOLE_BRICK) === true ? volume.children : volume.upChildren()
-  const replies = await Promise.all(children.map(child => child.fsyncdir(ctx, args)))
+  const { unsyncedEntries } = volume.self.graph.lostWrites
+  const { gfid } = args.fd.inode
+  const now = volume.self.env.clock.monotonic()
+  const isWhole = args.xdata?.has(SYNC_WHOLE_BRICK) === true
+  const children = volume.children.filter(
+    child =>
+      isWhole || volume.childUp[child.index] === true || unsyncedEntries.has(gfid, child, now),
+  )
+  const replies = await Promise.all(
+    children.map(async child => {
+      const reply = await child.fsyncdir(ctx, args)
+      if (reply.ok) unsyncedEntries.synced(gfid, child, now)
+      return reply
+    }),
+  )
   const failures = replies.filter(reply => !reply.ok)
   return (
     failures.find(each => !isGone(each)) ??

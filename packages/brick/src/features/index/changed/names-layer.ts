@@ -5,6 +5,7 @@ import {
   type Dict,
   Errno,
   failure,
+  ENTRY_FOPS,
   type FopArgs,
   type Fops,
   type Inode,
@@ -21,16 +22,6 @@ import type { NameRecords } from './name-records.ts'
 import { isHealer } from './ranges-layer.ts'
 import type { RecordStore } from './record-store.ts'
 
-const ENTRY_FOPS = [
-  'create',
-  'mknod',
-  'mkdir',
-  'symlink',
-  'link',
-  'unlink',
-  'rmdir',
-  'rename',
-] as const
 /** Of limits.h. The brick rejects a longer name. */
 const NAME_MAX = 255
 
