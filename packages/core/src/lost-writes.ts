@@ -40,7 +40,9 @@ export interface CacheLink {
   readonly repliedAt: number
   /** Names the brick's last loss, as of this link's last connection. Undefined before the first. */
   readonly lastLoss: string | undefined
-  /** Continues an earlier graph's link. Returns false if the brick has lost its cache since that link knew it. */
+  /** The brick's host and path. */
+  readonly place: () => string
+  /** Continues an earlier graph's link. Returns false if the brick may have lost its cache since that link knew it. */
   continueFrom(earlier: CacheLink): boolean
   /** Replaces the watcher. Without this call, the link keeps the writes itself, as a set of one. */
   attach(watcher: CacheWatcher): void

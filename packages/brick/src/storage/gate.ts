@@ -47,6 +47,7 @@ export class Gate {
   #held: (() => void)[] | undefined
   #destination: Xlator | undefined
   #closed = false
+  #hasLostWrites = false
   #onDrained: (() => void) | undefined
 
   constructor(brick: Brick, journal: Journal) {
@@ -153,7 +154,11 @@ export class Gate {
   async #forward(fop: FopName, ctx: Ctx, args: never): Promise<Reply<FopName>> {
     this.forwarding += 1
     try {
-      return await ((this.#destination as Xlator)[fop] as AnyFop)(ctx, args)
+      const reply = await ((this.#destination as Xlator)[fop] as AnyFop)(ctx, args)
+      if (!reply.ok || (fop !== 'fsync' && fop !== 'fsyncdir')) return reply
+      // The clients do not notice the destination's power failure, and would take a sync for proof of their writes.
+      this.#hasLostWrites ||= this.#brick.self.graph.lostWrites.reportToMount()
+      return this.#hasLostWrites ? failure(Errno.EIO) : reply
     } finally {
       this.forwarding -= 1
       this.forwardedAt = this.#brick.self.env.clock.monotonic()

@@ -12,9 +12,9 @@ import {
 } from '@ashlar/core'
 import { changed } from '@ashlar/glusterd/volumes'
 import { controlOf } from '@ashlar/host'
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { moveRequest } from './move-brick.ts'
 import { makePlan } from './plan.ts'
 
@@ -129,4 +129,54 @@ test("the old brick grants no lease and no watch, because it does not see the ne
   expect(await rig.finish(grants())).toEqual([true, true])
   await commit()
   expect(await rig.finish(grants())).toEqual([false, false])
+})
+
+describe('the fsync of a closed file after the switch', () => {
+  async function writeAndClose(rig, { volume }) {
+    const fd = await rig.finish(volume.open('/f'))
+    good(await rig.finish(volume.writeFd(fd, 'new')))
+    good(await rig.finish(volume.top.flush(volume.ctx, { fd })))
+    fd.unref()
+    await rig.pass(100)
+  }
+
+  async function losePower({ cluster }, brick) {
+    chooseLosses(brick.disk.files, LOSE_ALL)
+    cluster.stopBrick(brick, true)
+    await cluster.startBrick(brick)
+  }
+
+  async function switchAndSync(rig, client) {
+    await rig.finish(rig.cluster.update(client))
+    await rig.pass(20_000)
+    const { volume } = client
+    const fd = await rig.finish(volume.open('/f'))
+    const reply = await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: true }))
+    return [errnoOf(reply), await rig.finish(volume.read('/f'))]
+  }
+
+  test('fails if the old brick has lost the write, unnoticed by the client', async () => {
+    const { rig, late, commit } = await start()
+    await rig.pass()
+    await writeAndClose(rig, late)
+    const source = rig.cluster.brick(0)
+    rig.cluster.network.set(late.name, source.name, 'silent')
+    await losePower(rig, source)
+    await commit()
+    expect(await switchAndSync(rig, late)).toEqual([Errno.EIO, 'old'])
+  })
+
+  test.each([
+    [true, [Errno.EIO, 'old']],
+    [false, [0, 'new']],
+  ])('answers for a forwarded write; the new brick loses power: %s', async (isLost, expected) => {
+    const { rig, late, commit } = await start()
+    await commit()
+    await writeAndClose(rig, late)
+    if (isLost) await losePower(rig, rig.cluster.brick(0))
+    // The old brick notices the restart at its next request, and reconnects.
+    await rig.finish(late.volume.lookup('/absent'))
+    await rig.pass(1000)
+    expect(await switchAndSync(rig, late)).toEqual(expected)
+  })
 })

@@ -13,6 +13,7 @@ import { isCommitting, LAST_CACHE_LOSS } from '@ashlar/formats'
 type Syncs = Pick<Fops, 'fsync' | 'fsyncdir'>
 
 export class BrickCache implements CacheLink {
+  readonly place: () => string
   isConnected = false
   reportsLoss = false
   repliedAt = Number.NEGATIVE_INFINITY
@@ -21,11 +22,17 @@ export class BrickCache implements CacheLink {
   /** The latest sync that the brick has announced on this connection. */
   #announced: { readonly number: number; readonly synced: (() => void) | undefined } | undefined
 
+  constructor(place: () => string) {
+    this.place = place
+  }
+
   attach(watcher: CacheWatcher): void {
     this.#watcher = watcher
   }
 
   continueFrom(earlier: CacheLink): boolean {
+    // A brick that has moved knows nothing of the losses at its former place.
+    if (earlier.place() !== this.place()) return false
     this.lastLoss ??= earlier.lastLoss
     return this.lastLoss === earlier.lastLoss
   }

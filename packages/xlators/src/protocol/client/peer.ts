@@ -99,7 +99,7 @@ export class Peer {
   readonly rpc: RpcClient
   readonly liveness: Liveness
   readonly state: ClientState
-  readonly cache = new BrickCache()
+  readonly cache = new BrickCache(() => this.#brick)
   readonly #self: XlatorSelf<ClientOptions>
   readonly #events: PeerEvents
   /** The port from the portmap. Valid for one attempt. */
