@@ -60,8 +60,8 @@ export const LIMITS = {
   writebackMs: 300_000,
   /** Each time that so many more files have unsynced writes, the client syncs the bricks. Abandoned writes to further files count as lost. */
   unsyncedFiles: 50_000,
-  /** Directories with unsynced entries, once for each subvolume. Beyond this, any directory's sync may need all subvolumes. */
-  unsyncedDirectories: 16_384,
+  /** Directories with unsynced entries, once for each brick. Beyond this, any directory's sync may need all subvolumes. */
+  unsyncedDirectories: 65_536,
   /** A writer that never pauses releases its eager lock after this time. Only then can the bricks empty their records of changes. */
   busyLockMs: 30_000,
   /** Post-ops and unlocks in one compound. */

@@ -2,6 +2,7 @@
 
 import { Errno, OpenFlag } from '@ashlar/core'
 import { expect, it } from 'vitest'
+import { Task } from '../kernel/task.ts'
 import { errnoOf, good } from '../test-volume.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
@@ -67,4 +68,36 @@ it.each(['has no new entry', 'has synced it'])('succeeds without a brick that %s
   if (how === 'has synced it') expect(await sync()).toBe(0)
   cluster.stopBrick(how === 'has synced it' ? holder : 1 - holder, false)
   expect(await sync()).toBe(0)
+})
+
+it('fails after an unlink whose file another client had replaced with one on the other brick', async () => {
+  const { rig, cluster, client, holder, sync } = await start()
+  const { top, ctx } = client.volume
+  const loc = await rig.finish(client.volume.present('/f'))
+  const other = (await cluster.addClient()).volume
+  await rig.pass(5000)
+  for (const name of 'abcde') await rig.finish(other.write(`/${name}`, ''))
+  const elsewhere = rootOf(cluster.bricks[1 - holder]).entries
+  good(
+    await rig.finish(
+      other.rename(`/${['a', 'b', 'c', 'd', 'e'].find(name => elsewhere.has(name))}`, '/f'),
+    ),
+  )
+  expect(await sync()).toBe(0)
+  good(await rig.finish(top.unlink(ctx, { loc, xflags: 0 })))
+  expect(elsewhere.has('f')).toBe(false)
+  cluster.stopBrick(1 - holder, false)
+  expect(await sync()).toBe(Errno.ENOTCONN)
+})
+
+it("fails after an unlink by the mount's previous process", async () => {
+  const { rig, cluster, holder } = await start()
+  const { mount } = await rig.mount()
+  const task = new Task(mount.kernel)
+  await rig.finish(task.unlink('/f'))
+  expect(await rig.finish(mount.handOver())).toBeUndefined()
+  const fd = await rig.finish(task.open('/', OpenFlag.DIRECTORY))
+  cluster.stopBrick(holder, false)
+  await rig.pass(100)
+  await expect(rig.finish(task.fsync(fd))).rejects.toThrow('ENOTCONN')
 })

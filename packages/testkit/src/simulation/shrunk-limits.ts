@@ -41,7 +41,7 @@ function choices(cell: number): Readonly<Record<LimitName, readonly number[]>> {
     // The model has written a page back after 35 s.
     writebackMs: [40_000],
     unsyncedFiles: [1, 2],
-    unsyncedDirectories: [1, 4],
+    unsyncedDirectories: [1, 12],
     busyLockMs: [200, 2000],
     postOpSteps: [1, 3],
     clientCopyBytes: [0, 0, cell],

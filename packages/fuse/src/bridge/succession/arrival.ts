@@ -57,6 +57,7 @@ export class Arrival {
     }
     for (const file of saved.files) this.#restoreFile(file)
     if (saved.losses !== undefined) state.graph.info.lostWrites.restore(saved.losses)
+    state.graph.info.lostWrites.unsyncedEntries.forgetUntil(state.env.clock.monotonic())
     if (saved.leaves !== undefined && !isDeepStrictEqual(saved.leaves, leafOrder(state.graph)))
       for (const file of state.files)
         if (file.node.inode.isDirectory) file.listedOn ??= saved.leaves

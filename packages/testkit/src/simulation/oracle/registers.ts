@@ -309,7 +309,7 @@ export class Registers {
       this.#entriesSyncedAt(call),
       fate.settled + DURABLE_AFTER_MS,
     )
-    const durable = isData && this.#hasFailedWriteback(call, stored) ? NEVER : stored
+    const durable = isData && this.#hasFailedWriteback(fate, stored) ? NEVER : stored
     fate.lost = this.history.powerFailures.find(at => at > call.started && at < durable) ?? NEVER
     // A handover forgets the unsynced writes to closed files (docs/consistency.md).
     const vouchedAt = vouchingSync(call, onFile)?.ended ?? NEVER
@@ -340,9 +340,9 @@ export class Registers {
 
   /**
    * A sync that fails on a disk leaves data that is readable, but that no later sync stores. If the client has sent it
-   * by itself, the program's next fsync reports that.
+   * by itself, the program's next fsync reports that, however late it comes.
    */
-  #hasFailedWriteback({ gfid, started }: Call, until: number): boolean {
+  #hasFailedWriteback({ call: { client, gfid, started }, synced }: Fate, until: number): boolean {
     const { history } = this
     return history.calls.some(
       each =>
@@ -350,9 +350,9 @@ export class Registers {
         each.errno !== 0 &&
         (each.fop === 'fsync' || DATA_FOPS.has(each.fop)) &&
         each.ended > started &&
-        each.started < until &&
+        each.started < (each.fop === 'fsync' && each.client === client ? synced : until) &&
         history
-          .during(each.client, each.fop === 'fsync' ? started : each.started, each.ended, 'outage')
+          .during(each.client, each.fop === 'fsync' ? started : each.started, each.started < until ? each.ended : until, 'outage')
           .some(({ errnos = [] }) => errnos.includes(Errno.EIO)),
     )
   }

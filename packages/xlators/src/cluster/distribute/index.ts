@@ -44,7 +44,7 @@ import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
 import { rename } from './rename.ts'
 import { statfs } from './statfs.ts'
-import { fsync, fsyncdir, recordingEntries } from './sync.ts'
+import { fsync, fsyncdir } from './sync.ts'
 import { Distribution, type Self, worstFailure } from './volume.ts'
 import { UpperNameLocks } from './upper-name-locks.ts'
 import { fremovexattr, fsetxattr, readXattrs, removexattr, setxattr } from './xattrs.ts'
@@ -70,7 +70,6 @@ class Distribute implements Xlator {
       this,
       whileOutgrown(this.#volume),
       needingOnlyEntries(this.#volume),
-      recordingEntries(this.#volume),
       inner => this.#countingChanges(inner),
     )
   }
@@ -341,8 +340,9 @@ class Distribute implements Xlator {
     return this.#onFile<'setactivelk'>(ctx, args.loc.inode, child => child.setactivelk(ctx, args))
   }
 
-  notify(event: GraphEvent, from: Subvolume): void {
+  notify(event: GraphEvent, { index }: Subvolume): void {
     const volume = this.#volume
+    const from = volume.children[index] as Subvolume
     switch (event.kind) {
       case 'child-up':
         volume.childUp[from.index] = true

@@ -2,15 +2,10 @@
 
 import {
   type Ctx,
-  ENTRY_FOPS,
   type FopArgs,
   isGone,
-  type Layer,
-  type Loc,
   type Reply,
-  type Subvolume,
   SYNC_WHOLE_BRICK,
-  wrapFops,
   WRITES_LOST,
 } from '@ashlar/core'
 import { changeData } from './file-fops.ts'
@@ -31,35 +26,6 @@ export async function fsync(
   if (settling === undefined) return reply
   await settling
   return lostWrites.report(args.fd) ? WRITES_LOST : reply
-}
-
-/** Records the subvolumes that a directory's next sync needs. */
-export function recordingEntries(volume: Distribution): Layer {
-  const { env, graph } = volume.self
-  const cachedOf = ({ inode }: Loc): Subvolume | undefined => volume.states.get(inode)?.cached
-  return inner =>
-    wrapFops<FopArgs[(typeof ENTRY_FOPS)[number]]>(inner, ENTRY_FOPS, call => async (ctx, args) => {
-      const locs = 'loc' in args ? [args.loc] : [args.oldloc, args.newloc]
-      const wasUp = [...volume.childUp]
-      const before = locs.map(cachedOf)
-      const reply = await call(ctx, args)
-      if (!reply.ok) return reply
-      const hashed = locs.map(({ parent, name }) => volume.hashedChild(parent, name))
-      const cached = locs.map(cachedOf)
-      // A directory is on every subvolume, and a file that has moved may be on any.
-      const changed = new Set(
-        cached[0] === undefined ? volume.children : [...hashed, ...before, ...cached],
-      )
-      for (const { parent, pargfid } of locs)
-        for (const child of changed)
-          if (child !== undefined && (wasUp[child.index] || volume.childUp[child.index]))
-            graph.lostWrites.unsyncedEntries.changed(
-              parent?.gfid ?? pargfid,
-              child,
-              env.clock.monotonic(),
-            )
-      return reply
-    })
 }
 
 /** Skips a subvolume that is down, unless this client has an unsynced change of the directory there. */

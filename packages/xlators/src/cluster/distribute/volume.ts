@@ -22,6 +22,7 @@ import {
 } from '@ashlar/core'
 import { onBehalfOf } from '@ashlar/formats'
 import { AbsentNames } from './absent-names.ts'
+import { recordingEntries } from './changed-entries.ts'
 import { FreeSpace } from './free-space.ts'
 import { NameHash } from './hash.ts'
 import { ListedDirectories } from './listed-directories.ts'
@@ -94,7 +95,7 @@ export class Distribution {
 
   constructor(self: Self) {
     this.self = self
-    this.children = self.children
+    this.children = self.children.map(child => recordingEntries(self, child))
     this.childUp = self.children.map(() => false)
     this.layoutSyncs = self.contextKey()
     this.states = self.contextKey<InodeState>()

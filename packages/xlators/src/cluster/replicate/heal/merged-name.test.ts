@@ -24,11 +24,15 @@ afterEach(() => bricks.stop())
 const holders = (path: string): number[] =>
   [0, 1, 2].filter(index => existsSync(`${bricks.roots[index]}${path}`))
 
-async function heal(options: Readonly<Record<string, string>> = {}): Promise<void> {
+async function startHealer(options = {}) {
   // As the bricks are after everything has died at once.
   for (const index of [0, 1, 2]) await bricks.blame(index, '/', 'dirty', [0, 0, 1])
   const daemon = await bricks.join(replicate, { ...DAEMON, ...options })
-  const healer = healerOf(daemon.top as HealingXlator)
+  return healerOf(daemon.top as HealingXlator)
+}
+
+async function heal(options: Readonly<Record<string, string>> = {}): Promise<void> {
+  const healer = await startHealer(options)
   await until('nothing is left to be healed', HEAL_MS, () => {
     const { dirty, xattrop } = bricks.indices(0)
     const idle = healer?.statistics().every(crawl => crawl.ended !== undefined) === true
@@ -57,4 +61,31 @@ it.each([
   await heal()
   expect(holders('/old').length + holders('/new').length).toBe(3)
   expect(holders(`${place}/f`)).toEqual([0, 1, 2])
+})
+
+/** Brick 2 has its own `/d`. It is as unblamed as brick 0, which the blamed brick 1 agrees with. */
+async function tie() {
+  bricks = await BrickSet.start({ count: 3 })
+  await bricks.mkdir('/d', [0, 1])
+  await bricks.write('/d/theirs', '', [0, 1])
+  await bricks.mkdir('/d', [2])
+  for (const index of [0, 2]) await bricks.blame(index, '/', 1, [0, 0, 1])
+}
+
+it('replaces an empty directory that loses a tie-break', async () => {
+  await tie()
+  await heal()
+  expect(holders('/d/theirs')).toEqual([0, 1, 2])
+})
+
+it('keeps the only copy of a file in a directory that would lose a tie-break', async () => {
+  await tie()
+  await bricks.write('/d/only', 'content', [2])
+  const healer = await startHealer()
+  await until('each brick has been crawled', HEAL_MS, () => {
+    const crawls = healer.statistics()
+    return crawls.length >= 3 && crawls.every(crawl => crawl.ended !== undefined)
+  })
+  expect([holders('/d/theirs'), holders('/d/only')]).toEqual([[0, 1], [2]])
+  expect(healer.statistics().some(crawl => crawl.splitBrain > 0)).toBe(true)
 })

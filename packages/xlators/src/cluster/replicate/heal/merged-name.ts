@@ -4,8 +4,9 @@
  * no longer exists, and the second name of a directory.
  */
 
-import { Errno, type Gfid, inodeLoc } from '@ashlar/core'
+import { Errno, type Gfid, inodeLoc, S_IFDIR } from '@ashlar/core'
 import { type ChildMask, first, NO_CHILDREN, only, size, where } from '@ashlar/formats'
+import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
@@ -38,6 +39,41 @@ export async function mergedName(
   if (prevails(here, members) || prevails(here, await unparked(job, stat.gfid, members)))
     return planned
   return unhealed(Errno.EAGAIN, 'more bricks have this directory under another name')
+}
+
+/** False only if each directory that loses a tie-break is empty, or has another name on the winner's brick. */
+export async function mayDeleteEntries(
+  job: HealJob,
+  replicas: Replicas,
+  planned: readonly NameAction[],
+): Promise<boolean> {
+  for (const action of planned) {
+    if (action.kind !== 'replace' || action.isTieBreak !== true) continue
+    const { on, from } = action
+    const { gfid } = statOf(replicas, on)
+    const elsewhere = await holdersOf(job, gfid, only(from))
+    if ('kind' in elsewhere) return true
+    const isKept = (await unparked(job, gfid, elsewhere.members)) !== NO_CHILDREN
+    if (!isKept && !(await isEmpty(job, gfid, on))) return true
+  }
+  return false
+}
+
+/** False also if the brick cannot list the directory. */
+async function isEmpty({ set, ctx }: HealJob, gfid: Gfid, on: number): Promise<boolean> {
+  const { inodes } = set.self
+  const directory = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFDIR }))
+  let entries = 0
+  try {
+    const reading = { set, ctx, child: set.child(on), directory, plus: false }
+    const failed = await readDirectory(reading, async page => {
+      entries += page.length
+      return false
+    })
+    return failed === undefined && entries === 0
+  } finally {
+    inodes.unref(directory)
+  }
 }
 
 /** Chooses one of a directory's two names, with the same result from either side. */

@@ -25,7 +25,7 @@ import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import type { HealJob, Unhealed } from './job.ts'
-import { mergedName } from './merged-name.ts'
+import { mayDeleteEntries, mergedName } from './merged-name.ts'
 import { type EntrySource, type NameAction, planName } from './name-plan.ts'
 import { blameStep } from './undo.ts'
 
@@ -89,8 +89,10 @@ export async function planFor(
   const merges = at.source < 0 && at.disputed !== true && resolution === undefined
   const plan = async (replicas: Replicas): Promise<PlannedName> => {
     const planned = planName(set, at, replicas, resolution)
-    const known = !merges || 'kind' in planned
-    return { replicas, planned: known ? planned : await mergedName(job, replicas, planned) }
+    if (!merges || 'kind' in planned) return { replicas, planned }
+    if (await mayDeleteEntries(job, replicas, planned))
+      return { replicas, planned: planName(set, { ...at, disputed: true }, replicas) }
+    return { replicas, planned: await mergedName(job, replicas, planned) }
   }
   const first = await plan(await repairGfidless(job, name, await lookupName(job, name)))
   const { replicas, planned } = first

@@ -27,8 +27,8 @@ import { chooseWinner, ctimeOf } from './split-brain.ts'
 export type NameAction =
   /** The brick does not have the name. */
   | { readonly kind: 'create'; readonly on: number; readonly from: number }
-  /** The brick has another inode under the name. */
-  | { readonly kind: 'replace'; readonly on: number; readonly from: number }
+  /** The brick has another inode under the name. `isTieBreak`: that directory may have acknowledged entries. */
+  | { readonly kind: 'replace'; readonly on: number; readonly from: number; readonly isTieBreak?: boolean }
   | { readonly kind: 'remove'; readonly on: number }
 
 /** The heal source of a directory's entries; −1 means a conservative merge. */
@@ -179,11 +179,10 @@ function merge(
   }
   const latest = open || judges === NO_CHILDREN ? undefined : latestFile(set, replicas, holders)
   if (latest !== undefined) return towards(replicas, latest, all)
-  // A blamed brick breaks the tie between unblamed directories. The loser is then on too few bricks to have an
-  // acknowledged entry, unless they have it under another name, where the heal keeps it.
+  // A blamed brick breaks the tie between unblamed directories.
   const seconded =
     open || !wanted.isDirectory ? NO_CHILDREN : holders & quorumOf(set, replicas, anywhere)
-  if (seconded !== NO_CHILDREN) return towards(replicas, first(seconded), all)
+  if (seconded !== NO_CHILDREN) return towards(replicas, first(seconded), all).map(action => ({ ...action, isTieBreak: true }))
   const winner = chooseWinner(set, {
     kind: ChangeKind.ENTRY,
     replicas,
