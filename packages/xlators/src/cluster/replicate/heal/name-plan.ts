@@ -28,7 +28,12 @@ export type NameAction =
   /** The brick does not have the name. */
   | { readonly kind: 'create'; readonly on: number; readonly from: number }
   /** The brick has another inode under the name. `isTieBreak`: that directory may have acknowledged entries. */
-  | { readonly kind: 'replace'; readonly on: number; readonly from: number; readonly isTieBreak?: boolean }
+  | {
+      readonly kind: 'replace'
+      readonly on: number
+      readonly from: number
+      readonly isTieBreak?: boolean
+    }
   | { readonly kind: 'remove'; readonly on: number }
 
 /** The heal source of a directory's entries; −1 means a conservative merge. */
@@ -182,7 +187,8 @@ function merge(
   // A blamed brick breaks the tie between unblamed directories.
   const seconded =
     open || !wanted.isDirectory ? NO_CHILDREN : holders & quorumOf(set, replicas, anywhere)
-  if (seconded !== NO_CHILDREN) return towards(replicas, first(seconded), all).map(action => ({ ...action, isTieBreak: true }))
+  if (seconded !== NO_CHILDREN)
+    return towards(replicas, first(seconded), all).map(action => ({ ...action, isTieBreak: true }))
   const winner = chooseWinner(set, {
     kind: ChangeKind.ENTRY,
     replicas,
