@@ -147,16 +147,19 @@ it.each([
   [0, 0, true],
   [0, Errno.EIO, false],
   [100_000, Errno.EIO, true],
-])('judges the loss of a write %i ms before a disk fault, after a late fsync with errno %i', (ms, errno, isFinding) => {
-  write('one', 'new')
-  now += ms
-  history.disturb('outage', undefined, { errnos: [Errno.EIO] })(1000)
-  now += 100_000
-  history.powerFailures.push(history.now())
-  call('one', 'fsync', {}, errno)
-  read('other', '-')
-  expect(broken().includes('data')).toBe(isFinding)
-})
+])(
+  'judges the loss of a write %i ms before a disk fault, after a late fsync with errno %i',
+  (ms, errno, isFinding) => {
+    write('one', 'new')
+    now += ms
+    history.disturb('outage', undefined, { errnos: [Errno.EIO] })(1000)
+    now += 100_000
+    history.powerFailures.push(history.now())
+    call('one', 'fsync', {}, errno)
+    read('other', '-')
+    expect(broken().includes('data')).toBe(isFinding)
+  },
+)
 
 it.each([
   ['one', 0, ['data']],

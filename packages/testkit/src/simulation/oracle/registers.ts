@@ -352,7 +352,12 @@ export class Registers {
         each.ended > started &&
         each.started < (each.fop === 'fsync' && each.client === client ? synced : until) &&
         history
-          .during(each.client, each.fop === 'fsync' ? started : each.started, each.started < until ? each.ended : until, 'outage')
+          .during(
+            each.client,
+            each.fop === 'fsync' ? started : each.started,
+            each.started < until ? each.ended : until,
+            'outage',
+          )
           .some(({ errnos = [] }) => errnos.includes(Errno.EIO)),
     )
   }
