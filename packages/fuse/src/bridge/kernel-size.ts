@@ -12,6 +12,8 @@ import type { Request } from './request.ts'
 
 /** The kernel sets the size before it waits for the page, which it may release only after the truncate. */
 const RAISE_MS_MAX = 100
+/** A stream of new readers must not hold the first one for good. */
+const REFRESH_WAITS_MAX = 16
 
 export interface SizeNotifier {
   dropPages(): Promise<void>
@@ -68,10 +70,17 @@ export class KernelSize {
     return this.#atLeast
   }
 
-  /** Gives the kernel the latest size, and drops its pages. */
-  refresh(kernel: SizeNotifier): Promise<void> {
+  /**
+   * Gives the kernel the latest size, and drops its pages. It also waits for the refreshes that were requested meanwhile.
+   * One of them could otherwise show the caller's read an append that the kernel has cached at the earlier size.
+   */
+  async refresh(kernel: SizeNotifier): Promise<void> {
     this.#refreshing = this.#refresh(kernel, this.#refreshing)
-    return this.#refreshing
+    for (let wait = 0; wait < REFRESH_WAITS_MAX; wait++) {
+      const last: Promise<void> = this.#refreshing
+      await last
+      if (last === this.#refreshing) return
+    }
   }
 
   async #refresh(kernel: SizeNotifier, previous: Promise<void> | undefined): Promise<void> {

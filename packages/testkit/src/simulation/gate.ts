@@ -14,7 +14,6 @@ export const GATE: readonly Job[] = [
   ...seeds(96),
   { seed: 147, shape: undefined },
   { seed: 226, shape: undefined },
-  { seed: 3_360_953, shape: undefined },
   ...seeds(4, 'geo-replication'),
 ]
 
@@ -29,11 +28,5 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     shape: undefined,
     problem: /client-1 (readv|setxattr) 66131780 \S+: ENOTCONN/,
     cause: "an open has overtaken the file's deletion on only one replica",
-  },
-  {
-    seed: 3_360_953,
-    shape: undefined,
-    problem: /client-2 readv f6c8b956 .* follows a record that was appended later/,
-    cause: "the kernel has cached an append in the place of another client's",
   },
 ]

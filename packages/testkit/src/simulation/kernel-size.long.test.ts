@@ -87,3 +87,30 @@ describe('known issue: a read between two writes shows zeros up to the size befo
   })
   test.fails('does not happen', () => expect(text).toBe(''))
 })
+
+test("a read shows no append in another record's place while a second reader raises the size", async () => {
+  const { rig, client, remote, fd, read, other } = await enlarged(APPEND | DSYNC)
+  const { cache } = client.mount.kernel
+  const raiseSize = cache.raiseSize.bind(cache)
+  const { timeline } = rig.cluster
+  const { top } = client.process.graph
+  const { readv } = top
+  top.readv = (ctx, args) => timeline.sleep(100).then(() => readv(ctx, args))
+  const calls = []
+  const beforeRaise = [
+    async () => {
+      const theirs = await remote.open('/f', RDWR | DSYNC)
+      await remote.write(theirs, Buffer.from('MORE'), 20)
+      await timeline.sleep(2000)
+      calls.push(other.fork().read(fd, 200, 0))
+    },
+    () => timeline.sleep(20).then(() => calls.push(other.write(fd, DATA, 0))),
+  ]
+  cache.raiseSize = async (nodeid, size) => {
+    await beforeRaise.shift()?.()
+    await timeline.sleep(20)
+    return raiseSize(nodeid, size)
+  }
+  expect(await rig.finish(read())).toMatch(/^dataOF ANOTHER MOUNTMORE(data)?$/)
+  expect(await rig.finish(Promise.all(calls))).toHaveLength(2)
+})
