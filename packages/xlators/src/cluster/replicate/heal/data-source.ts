@@ -58,7 +58,10 @@ export class SourceChoice {
   }
 
   needsVerifying(replicas: Replicas, { source, sinks }: Plan): boolean {
-    if (has(this.#tried, source) || (sinks & this.#job.set.dataBricks) === NO_CHILDREN) return false
+    const { dataBricks } = this.#job.set
+    // The arbiter can be the source of an empty file, but it refuses every read.
+    if (!has(without(dataBricks, this.#tried), source) || (sinks & dataBricks) === NO_CHILDREN)
+      return false
     return (replicas[source] as Replica).xdata?.has(SIGNATURE_KEY) === true
   }
 

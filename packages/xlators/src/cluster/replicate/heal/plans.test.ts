@@ -29,6 +29,7 @@ import { replicateOptions } from '../options.ts'
 import { ReplicaSet } from '../replica-set.ts'
 import { logsOf, type Replica, type Replicas } from './replicas.ts'
 import { planData, settleSources } from './data-plan.ts'
+import { requestChoice, SourceChoice } from './data-source.ts'
 import { entrySource, planName } from './name-plan.ts'
 import { HealQueue } from './heal-queue.ts'
 import { newEntryBlame } from './recreate.ts'
@@ -298,6 +299,16 @@ describe('planData', () => {
     expect(planData(set, dirty, undefined)).toMatchObject({ sinks: 0b100 })
     const bad = replicas({ size: 9 }, { size: 9 }, { data: [1, 1, 0] })
     expect(planData(set, bad, undefined)).toMatchObject({ kind: 'failed' })
+  })
+
+  it('does not verify the signature of an arbiter, as the source of an empty file', () => {
+    const choice = new SourceChoice({ set: setOf(3, { 'arbiter-count': '1' }) })
+    const empty = replicas({ size: 0 }, { size: 0 }, { size: 0, data: [1, 1, 0] })
+    const signed = empty.map(replica => ({ ...replica, xdata: requestChoice() }))
+    const plan = choice.plan(empty, undefined)
+    expect(plan).toEqual({ source: 2, sinks: 0b011 })
+    expect(choice.needsVerifying(signed, plan)).toBe(false)
+    expect(choice.needsVerifying(signed, { source: 0, sinks: 0b010 })).toBe(true)
   })
 
   // Found by simulation: a brick that was cut off had blamed one of those that went on without it.
