@@ -101,3 +101,16 @@ it("fails after an unlink by the mount's previous process", async () => {
   await rig.pass(100)
   await expect(rig.finish(task.fsync(fd))).rejects.toThrow('ENOTCONN')
 })
+
+it.each([
+  [0, Errno.ENOTCONN],
+  [100, 0],
+])("after a failed unlink %i ms after the brick's stop, ends with errno %i", async (ms, errno) => {
+  const { rig, cluster, client, holder, sync } = await start()
+  expect(await sync()).toBe(0)
+  const loc = await rig.finish(client.volume.present('/f'))
+  cluster.stopBrick(holder, false)
+  if (ms > 0) await rig.pass(ms)
+  expect(errnoOf(await rig.finish(client.volume.unlink(loc)))).toBe(Errno.ENOTCONN)
+  expect(await sync()).toBe(errno)
+})

@@ -95,8 +95,8 @@ export class Distribution {
 
   constructor(self: Self) {
     this.self = self
-    this.children = self.children.map(child => recordingEntries(self, child))
     this.childUp = self.children.map(() => false)
+    this.children = self.children.map(child => recordingEntries(self, child, this.childUp))
     this.layoutSyncs = self.contextKey()
     this.states = self.contextKey<InodeState>()
     this.files = new OpenFiles(self.contextKey(), self.env.log)
