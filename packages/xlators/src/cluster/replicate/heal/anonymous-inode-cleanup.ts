@@ -84,7 +84,7 @@ async function isWanted(
   const found = await child.lookup(HEAL_CTX, { loc })
   if (!found.ok) return !isAbsent(parseReplica(set, found))
   if (!found.stat.isDirectory && found.stat.nlink !== 1) return found.stat.nlink > 1
-  return !(await anonymous.has(child, loc.inode.gfid))
+  return (await anonymous.has(child, loc.inode.gfid)) !== true
 }
 
 /** True if the file has another hard link, so that the anonymous one is a leftover. */

@@ -18,6 +18,7 @@ import {
   gfidToBytes,
   type Inode,
   inodeLoc,
+  isGone,
   parseGfid,
   S_IFDIR,
   type Subvolume,
@@ -68,10 +69,11 @@ export class AnonymousInodeDirectory {
     this.#set.self.inodes.unref(this.#directory)
   }
 
-  /** False also if the brick does not reply. */
-  async has(child: Subvolume, gfid: Gfid): Promise<boolean> {
+  /** Undefined if the brick fails the lookup. */
+  async has(child: Subvolume, gfid: Gfid): Promise<boolean | undefined> {
     const loc = entryLoc(this.#directory, gfidText(gfid), this.#set.self.inodes.create())
-    return (await child.lookup(this.#ctx, { loc })).ok
+    const reply = await child.lookup(this.#ctx, { loc })
+    return reply.ok || isGone(reply) ? reply.ok : undefined
   }
 
   /** Returns true if the entry has been unlinked. */

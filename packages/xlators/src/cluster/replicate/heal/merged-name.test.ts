@@ -1,11 +1,15 @@
 /** What removals and renames leave that were cut off on all bricks, with no one blamed. */
 
+import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { arbiter } from '@ashlar/brick'
+import { Errno, failure, ROOT_CTX } from '@ashlar/core'
 import { BrickSet, good, until } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { healerOf, type HealingXlator } from '../../shared/heal/healer.ts'
 import { replicate } from '../index.ts'
+import { bare, bareSet } from './fixtures/bare-set.ts'
+import { mayDeleteEntries } from './merged-name.ts'
 
 const HEAL_MS = 30_000
 const DAEMON = {
@@ -89,3 +93,23 @@ it('keeps the only copy of a file in a directory that would lose a tie-break', a
   expect([holders('/d/theirs'), holders('/d/only')]).toEqual([[0, 1], [2]])
   expect(healer.statistics().some(crawl => crawl.splitBrain > 0)).toBe(true)
 })
+
+it.each([
+  [Errno.ENOENT, false],
+  [Errno.EIO, true],
+])(
+  'takes a loser for renamed only if it is known not to be parked: errno %i',
+  async (errno, mayDelete) => {
+    bricks = await BrickSet.start({ count: 3 })
+    await bricks.mkdir('/d')
+    await bricks.write('/d/only', '', [2])
+    await bricks.join(bare, { 'use-anonymous-inode': 'yes', 'volume-id': randomUUID() })
+    const set = bareSet()
+    const winner = set.child(0)
+    const lookup = winner.lookup.bind(winner)
+    winner.lookup = async (ctx, args) => (args.loc.name ? failure(errno) : lookup(ctx, args))
+    const replicas = [undefined, undefined, { stat: await bricks.brick(2).stat('/d') }]
+    const planned = [{ kind: 'replace', on: 2, from: 0, isTieBreak: true }]
+    expect(await mayDeleteEntries({ set, ctx: ROOT_CTX }, replicas, planned)).toBe(mayDelete)
+  },
+)

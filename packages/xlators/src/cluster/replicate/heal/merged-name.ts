@@ -5,7 +5,7 @@
  */
 
 import { Errno, type Gfid, inodeLoc, S_IFDIR } from '@ashlar/core'
-import { type ChildMask, first, NO_CHILDREN, only, size, where } from '@ashlar/formats'
+import { type ChildMask, first, indices, NO_CHILDREN, only, size, where } from '@ashlar/formats'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
@@ -36,7 +36,10 @@ export async function mergedName(
   const { members } = elsewhere
   if (!stat.isDirectory)
     return members === NO_CHILDREN ? [{ kind: 'remove', on: job.set.arbiter }] : planned
-  if (prevails(here, members) || prevails(here, await unparked(job, stat.gfid, members)))
+  if (
+    prevails(here, members) ||
+    prevails(here, (await unparked(job, stat.gfid, members)) ?? members)
+  )
     return planned
   return unhealed(Errno.EAGAIN, 'more bricks have this directory under another name')
 }
@@ -50,10 +53,12 @@ export async function mayDeleteEntries(
   for (const action of planned) {
     if (action.kind !== 'replace' || action.isTieBreak !== true) continue
     const { on, from } = action
-    const { gfid } = statOf(replicas, on)
+    const { gfid, isDirectory } = statOf(replicas, on)
+    // Only a blamed brick can have another type here.
+    if (!isDirectory) continue
     const elsewhere = await holdersOf(job, gfid, only(from))
     if ('kind' in elsewhere) return true
-    const isKept = (await unparked(job, gfid, elsewhere.members)) !== NO_CHILDREN
+    const isKept = (await unparked(job, gfid, elsewhere.members)) === only(from)
     if (!isKept && !(await isEmpty(job, gfid, on))) return true
   }
   return false
@@ -83,12 +88,20 @@ function prevails(here: ChildMask, elsewhere: ChildMask): boolean {
     : size(here) > size(elsewhere)
 }
 
-/** Leaves out the bricks on which a heal has parked the directory. It has no name there that could prevail. */
-async function unparked({ set, ctx }: HealJob, gfid: Gfid, holders: ChildMask): Promise<ChildMask> {
+/**
+ * Leaves out the bricks on which a heal has parked the directory. It has no name there that could prevail.
+ * Undefined if a brick fails the lookup.
+ */
+async function unparked(
+  { set, ctx }: HealJob,
+  gfid: Gfid,
+  holders: ChildMask,
+): Promise<ChildMask | undefined> {
   const anonymous = AnonymousInodeDirectory.of(set, ctx)
   if (anonymous === undefined) return holders
   try {
     const parked = await set.onAll(holders, child => anonymous.has(child, gfid))
+    if (indices(holders).some(index => parked[index] === undefined)) return undefined
     return where(parked.length, index => parked[index] === false)
   } finally {
     await anonymous.end()
