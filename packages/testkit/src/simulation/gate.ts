@@ -9,11 +9,12 @@ import type { ExpectedFailure } from './runner/report.ts'
 const seeds = (count: number, shape?: Job['shape']): Job[] =>
   Array.from({ length: count }, (_, n) => ({ seed: 1 + n, shape }))
 
-/** Seed 147 crosses the limit `undoFileRecords`, and seed 226 `failedOpens`. */
+/** Seed 147 crosses the limit `undoFileRecords`, and seed 226 `failedOpens`. In seed 3360953, two readers race an append. */
 export const GATE: readonly Job[] = [
   ...seeds(96),
   { seed: 147, shape: undefined },
   { seed: 226, shape: undefined },
+  { seed: 3_360_953, shape: undefined },
   ...seeds(4, 'geo-replication'),
 ]
 
