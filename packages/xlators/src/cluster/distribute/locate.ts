@@ -9,11 +9,14 @@ import { lookup } from './lookup.ts'
 import { lookupOn } from './migration-target.ts'
 import { type Distribution, internalCtx, type InodeState, namelessLoc } from './volume.ts'
 
+const ATTEMPTS_MAX = 8
+
 /** Returns the inode's state, after a nameless lookup if necessary. */
 export async function locate(
   volume: Distribution,
   ctx: Ctx,
   inode: Inode,
+  attempt = 1,
 ): Promise<InodeState | Failure> {
   const known = volume.placed(inode)
   if (known !== undefined && !isFromOutage(volume, inode, known)) return known
@@ -36,7 +39,10 @@ export async function locate(
     reply = await lookup(volume, internalCtx(ctx), { loc, xdata: evenIfNameless() })
   }
   if (!reply.ok) return isGone(reply) ? failure(Errno.ESTALE) : reply
-  return volume.states.get(inode) ?? failure(Errno.ESTALE)
+  const state = volume.states.get(inode)
+  if (state !== undefined) return state
+  // A concurrent call has missed the file under a former name, and has dropped the state.
+  return attempt < ATTEMPTS_MAX ? locate(volume, ctx, inode, attempt + 1) : failure(Errno.ESTALE)
 }
 
 /**
