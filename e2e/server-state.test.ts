@@ -133,8 +133,8 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
     await server.sh(`gluster api enable; cd /var/lib/glusterd
       openssl verify -x509_strict -CAfile api-ca.pem pool/api-server.pem
       openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=server1 -keyout /data/key -out /data/csr
-      for days in -1 5; do openssl x509 -req -in /data/csr -key /data/key -days $days -out /data/cert$days; done`)
-    expect((await server.attempt('api enable cert /data/cert-1 key /data/key')).err).toMatch(
+      for days in 0 5; do openssl x509 -req -in /data/csr -key /data/key -days $days -out /data/cert$days; done`)
+    expect((await server.attempt('api enable cert /data/cert0 key /data/key')).err).toMatch(
       /Nothing was changed.* expired on /,
     )
     await server.gluster('api enable cert /data/cert5 key /data/key')

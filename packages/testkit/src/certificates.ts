@@ -10,7 +10,7 @@ export interface IssueOptions {
   /** Default: true if self-signed. */
   readonly authority?: boolean
   readonly extension?: string
-  /** Negative for an expired certificate. Needs an issuer. */
+  /** With 0, the certificate expires within a second. Recent versions of OpenSSL refuse a negative number. */
   readonly days?: number
 }
 

@@ -78,19 +78,21 @@ function echo(address: TcpAddress, tls: TlsSettings | undefined, data = randomBy
 }
 
 describe.skipIf(skipReason('TLS', programObstacle('openssl')) !== undefined)('TLS', () => {
-  beforeAll(() => {
+  beforeAll(async () => {
     files = new TestCertificates(mkdtempSync(join(tmpdir(), 'ashlar-tls-')))
     const serverOnly = 'extendedKeyUsage=serverAuth'
     files.issue('root')
     files.issue('stranger', { extension: serverOnly })
     files.issue('server', { issuer: 'root' })
     files.issue('client', { issuer: 'root', extension: serverOnly })
-    files.issue('expired', { issuer: 'root', days: -1 })
+    files.issue('expired', { issuer: 'root', days: 0 })
+    const expiredBy = Date.now() + 1000
     files.issue('first', { issuer: 'root', authority: true })
     files.issue('second', { issuer: 'first', authority: true })
     files.issue('near', { issuer: 'first' })
     files.issue('far', { issuer: 'second' })
     files.issue('unentitled', { issuer: 'server', extension: serverOnly })
+    await until('the certificate has expired', WAIT_MS, () => Date.now() > expiredBy)
   })
   afterAll(() => rmSync(files.directory, { recursive: true }))
 
