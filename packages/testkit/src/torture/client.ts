@@ -29,8 +29,10 @@ export class Client {
   readonly recovers: boolean
   /** The machine is one of the volume's servers. */
   readonly isServer: boolean
-  /** Set by a fault under which this client's calls may fail. It ends with the next `start`. */
+  /** Set by a fault under which this client's calls may fail. It ends with the round. */
   mayFail = false
+  /** The client has not started yet, or the end of the round restarts it. Otherwise its open files must stay usable. */
+  needsRestart = true
   /** Counts the starts, each of which closes all files. */
   starts = 0
   readonly #historyFile: string
@@ -71,6 +73,7 @@ export class Client {
     })
     await this.#mount(site, site.volume, MOUNT)
     this.mayFail = false
+    this.needsRestart = false
   }
 
   /** Ends the client's programs and its mount. */

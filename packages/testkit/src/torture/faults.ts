@@ -97,6 +97,19 @@ export const FAULTS = {
     },
     end: boot,
   },
+  /** The clients that have a machine of their own survive. */
+  'power-servers': {
+    weight: 4,
+    async begin({ rig, site }) {
+      await rig.survivors.writeDrafts()
+      rig.expectErrors()
+      rig.expectLoss(rig.clients.filter(client => client.isServer))
+      const running = site.servers.filter(each => each.isOn)
+      site.outages.push(...running.map(victim => ({ victim, at: performance.now() })))
+      await rig.pool.pullPlug(...running)
+    },
+    end: boot,
+  },
   'power-client': {
     weight: 1,
     async begin({ rig, random }) {

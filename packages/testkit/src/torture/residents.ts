@@ -13,8 +13,8 @@ export class Residents {
   readonly #standby: Client
   /** The clients' starts when the programs began. */
   #starts: { readonly service: number; readonly standby: number } | undefined
-  /** What the deleted file contains; undefined while there is none. */
-  #content: string | undefined
+  /** What the deleted file may contain: two texts after a failed write. Undefined while there is no file. */
+  #content: readonly string[] | undefined
   #writes = 0
 
   constructor([service, standby]: readonly Client[]) {
@@ -33,11 +33,12 @@ export class Residents {
     await this.#service.call('exchangeHeld', LOCK, text)
     const before = this.#content
     if (before !== undefined) {
-      this.#content = text
+      this.#content = [...before, text]
       const found = await this.#service.call('exchangeHeld', DELETED, text)
+      this.#content = [text]
       requireNone(
         'a deleted file keeps its data',
-        found === before ? [] : [`it has '${found}', not '${before}'`],
+        before.includes(found) ? [] : [`it has '${found}', not '${before.join("' or '")}'`],
       )
     }
     if (!this.#isWaiting) return
@@ -50,6 +51,12 @@ export class Residents {
         'a lock has one holder',
         state === 'waiting' ? [] : [`the standby's request: ${state}`],
       )
+  }
+
+  /** Collects the errors that a blackout has left on the open files of a surviving client. */
+  async syncAfterLoss(client: Client): Promise<void> {
+    if (client !== this.#service || !this.#isServing) return
+    for (const path of [LOCK, DELETED]) await client.call('syncHeldAfterLoss', path)
   }
 
   /** Starts again what a reboot of a client has ended. The load must be stopped. */
@@ -71,7 +78,7 @@ export class Residents {
     })
     await service.call('openHeld', DELETED)
     await service.call('unlink', DELETED)
-    this.#content = ''
+    this.#content = ['']
   }
 
   get #isServing(): boolean {

@@ -11,6 +11,7 @@ import { Load } from './load.ts'
 import { Residents } from './residents.ts'
 import type { Tree } from './scan.ts'
 import { Site, type VolumeType } from './site.ts'
+import { Survivors } from './survivors.ts'
 
 const PRIMARY_SERVERS = [1, 2, 3]
 export const SECONDARY_SERVER = 4
@@ -51,6 +52,7 @@ export class Rig {
   readonly clients: readonly Client[]
   readonly residents: Residents
   readonly history = new History()
+  readonly survivors = new Survivors(this)
   load = new Load([])
   /** The volume as the last check has read it. */
   verified: { readonly facts: Facts; readonly tree: Tree } = { facts: {}, tree: {} }
@@ -95,9 +97,15 @@ export class Rig {
   }
 
   /** Announces a fault under which these clients' calls may fail, and unsynced writes may be lost. */
-  expectLoss(clients = this.clients): void {
+  expectErrors(clients = this.clients): void {
     this.history.isLossy = true
     for (const client of clients) client.mayFail = true
+  }
+
+  /** As `expectErrors`, for a fault that may also cost these clients their open files. */
+  expectLoss(clients = this.clients): void {
+    this.expectErrors(clients)
+    for (const client of clients) client.needsRestart = true
   }
 
   /** Stops the load, and reboots the clients with the volume of `site`. */

@@ -16,6 +16,8 @@ const FAULT_MS_MAX = 16_000
 /** Long enough for delayed post-ops, and shorter than the 5 s after which ext4 commits its journal. */
 const REST_MS = 3000
 
+const BLACKOUTS = { 'power-all': FAULTS['power-all'], 'power-servers': FAULTS['power-servers'] }
+
 type Named<Row> = Row & { readonly name: string }
 
 /** Draws a row by its weight. Each row has its own random stream, so a new row changes few schedules. */
@@ -48,10 +50,9 @@ function workDuring({ rig, site }: Scene, fault: Fault): Promise<void> {
 
 /** The victim or all servers lose power, and boot again. */
 export async function aftershock(scene: Scene, stream: string): Promise<void> {
-  const { 'power-one': one, 'power-all': all } = FAULTS
   const fault = draw<Fault>(scene.rig, `${stream} aftershock`, {
-    'power-one': one,
-    'power-all': all,
+    'power-one': FAULTS['power-one'],
+    ...BLACKOUTS,
   })
   if (fault === undefined) return
   await begin(scene, fault)
@@ -83,8 +84,9 @@ async function endure(
   if (!isQuiet || worksDuring) await workDuring(scene, fault)
   if (fault.isSilent) await operate(scene, stream)
   if (isQuiet) rig.load.halt()
-  if (endsInBlackout && fault.endsAtBoot && rig.options.allows('power-all')) {
-    await begin(scene, { ...FAULTS['power-all'], name: 'power-all' })
+  const blackout = draw<Fault>(rig, `${stream} blackout`, BLACKOUTS)
+  if (endsInBlackout && fault.endsAtBoot && blackout !== undefined) {
+    await begin(scene, blackout)
     await rig.bootAll()
   } else {
     rig.options.log(`end of ${fault.name}`)
@@ -129,14 +131,16 @@ export async function verify(rig: Rig): Promise<void> {
   await site.healed()
   await rig.remount(
     site,
-    rig.clients.filter(client => client.mayFail),
+    rig.clients.filter(client => client.needsRestart),
   )
   await site.settled()
+  const survivors = await rig.survivors.resume()
   await rig.residents.step()
   await rig.residents.renew()
   await rig.residents.step()
   rig.options.log('checks')
   await runChecks(rig)
+  for (const survivor of survivors) await rig.survivors.check(survivor)
   await site.healed()
   await Promise.all(site.servers.map(server => server.flush()))
   rig.history.reset(exactly(rig.verified.facts))

@@ -6,10 +6,10 @@ import { encodeName } from '@ashlar/core'
 import { flockAsync, LOCK_EX, LOCK_UN, lsetxattr } from '@ashlar/sys'
 import { succeed } from '../../cluster/processes.ts'
 import { digest, scanTree, type Tree } from '../scan.ts'
-import { HELD_FILE_CALLS } from './held-files.ts'
+import { HELD_FILE_CALLS, syncAfterLoss } from './held-files.ts'
 import { type Content, stamped, stampOf } from './stamps.ts'
 
-export type SyncMethod = 'fsync' | 'fdatasync' | 'O_DSYNC'
+export type SyncMethod = 'fsync' | 'fdatasync' | 'O_DSYNC' | 'none'
 
 const COUNTER_DIGITS = 12
 const BUSY_MS_MAX = 110_000
@@ -65,6 +65,7 @@ export const CALLS = {
   chmod: (path: string, mode: string) => fs.chmod(encodeName(path), mode),
   truncate: (path: string, bytes: number) => withFile(path, 'a', file => file.truncate(bytes)),
   fsync: (path: string) => withFile(path, 'r', file => file.sync()),
+  syncAfterLoss: (path: string) => withFile(path, 'r', syncAfterLoss),
   list: (path: string) => fs.readdir(path),
   readText: (path: string) => fs.readFile(path, 'latin1'),
   readStamp: async (path: string) => stampOf(await fs.readFile(path)),

@@ -17,6 +17,19 @@ function heldAs(path: string): Held {
   return found
 }
 
+/** Returns false if an `fsync` reports lost writes. A second one must then succeed. */
+export async function syncAfterLoss(file: fs.FileHandle): Promise<boolean> {
+  try {
+    await file.sync()
+    return true
+  } catch (error) {
+    // ENOTCONN is the error of a cached write that was sent during the outage.
+    if (!['EIO', 'ENOTCONN'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+    await file.sync()
+    return false
+  }
+}
+
 export const HELD_FILE_CALLS = {
   async openHeld(path: string): Promise<void> {
     held.set(path, { file: await fs.open(path, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o644) })
@@ -27,6 +40,8 @@ export const HELD_FILE_CALLS = {
     held.delete(path)
     await found?.file.close()
   },
+
+  syncHeldAfterLoss: (path: string) => syncAfterLoss(heldAs(path).file),
 
   /** Does not wait for the lock. */
   requestLock(path: string): void {

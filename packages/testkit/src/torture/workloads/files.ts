@@ -20,6 +20,9 @@ const LOG = 'appends/log'
 const RECORD_BYTES = 700
 const DOCUMENTS = numbers(8).map(n => `saves/document${n}`)
 export const ARCHIVED = numbers(8).map(n => `archive/file${n}`)
+/** One for each client. */
+export const DRAFTS = numbers(2).map(n => `drafts/file${n}`)
+export const DRAFT_BYTES = 5000
 
 async function createAll(client: Client, paths: readonly string[], bytes: number): Promise<Facts> {
   for (const path of paths) await client.call('create', `${MOUNT}/${path}`, { stamp: path, bytes })
@@ -141,4 +144,11 @@ export const archive: Workload = {
   prepare: client => createAll(client, ARCHIVED, 20_000),
   actors: async () => [],
   observe: (client, root) => readAll(client, root, ARCHIVED),
+}
+
+/** Files that `Survivors` overwrites just before a blackout, and syncs after it. */
+export const drafts: Workload = {
+  prepare: client => createAll(client, DRAFTS, DRAFT_BYTES),
+  actors: async () => [],
+  observe: (client, root) => readAll(client, root, DRAFTS),
 }

@@ -3,7 +3,7 @@
 import type { Client } from '../client.ts'
 import type { Facts } from '../history.ts'
 import { register, sqlite } from './counters.ts'
-import { appends, archive, blocks, saves } from './files.ts'
+import { appends, archive, blocks, drafts, saves } from './files.ts'
 import { tree } from './tree.ts'
 import type { Workload } from './workload.ts'
 
@@ -15,6 +15,7 @@ export const WORKLOADS: Readonly<Record<string, Workload>> = {
   sqlite,
   tree,
   archive,
+  drafts,
 }
 
 export async function observeAll(client: Client, root: string): Promise<Facts> {
