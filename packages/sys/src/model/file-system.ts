@@ -64,13 +64,18 @@ export class FileSystem {
     for (const inode of inodes) this.#stamps.prepare(inode)
     for (const parent of parents) parent.mtime = parent.ctime = now
     for (const object of objects) object.ctime = now
+    const names = steps.map(({ slot }) => `${slot.parent.ino}/${slot.name}`)
+    const isUnlink = steps.every(
+      ({ before, after }) => !after && before?.inode.isDirectory === false,
+    )
+    if (isUnlink && this.type === 'btrfs') this.#commitOld()
     const change = this.#journal.add(
       {
         apply: () => steps.forEach(({ slot, after }) => put(slot, after)),
         undo: () => steps.forEach(({ slot, before }) => put(slot, before)),
         inodes: inodes.map(({ ino }) => ino),
         writes: [
-          ...steps.map(({ slot }) => `${slot.parent.ino}/${slot.name}`),
+          ...names,
           ...steps.flatMap(({ slot, after }) => (after ? [] : `removals ${slot.parent.ino}`)),
           ...steps.flatMap(({ before }) => (before ? `unlinks ${before.inode.ino}` : [])),
           ...objects.filter(each => each.isDirectory).map(({ ino }) => `place ${ino}`),
@@ -79,6 +84,7 @@ export class FileSystem {
           ...parents.map(({ ino }) => `place ${ino}`),
           ...objects.flatMap(({ ino }) => [`attributes ${ino}`, `removals ${ino}`]),
         ],
+        unlinks: isUnlink ? names[0] : undefined,
         forData: objects.some(({ links }) => links === 0),
       },
       this.#next(),
@@ -144,16 +150,22 @@ export class FileSystem {
 
   /** Returns a description of the loss. */
   losePower(dice: Dice): string {
-    const serialAt = (ageMs: number): number =>
-      this.#times.findLastIndex(time => time <= this.#clock.monotonic() - ageMs)
-    this.#writeBack(serialAt(WRITEBACK_MS))
-    this.#journal.commit(serialAt(COMMIT_MS[this.type]))
+    this.#writeBack(this.#serialAt(WRITEBACK_MS))
+    this.#commitOld()
     const undone = this.#journal.losePower(dice)
     this.#stamps.losePower(this.#journal.committed)
     const dirty = [...this.#dirty].filter(({ content }) => content.isDirty).length
     for (const { content } of this.#dirty) content.losePower(dice)
     this.#dirty.clear()
     return `${undone} changes of metadata are undone, ${dirty} files had unsynced data`
+  }
+
+  #serialAt(ageMs: number): number {
+    return this.#times.findLastIndex(time => time <= this.#clock.monotonic() - ageMs)
+  }
+
+  #commitOld(): void {
+    this.#journal.commit(this.#serialAt(COMMIT_MS[this.type]))
   }
 
   #writeBack(serial: number): void {

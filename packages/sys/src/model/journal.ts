@@ -3,7 +3,8 @@
  *
  * XFS and ext4 store changes in order, so a prefix survives, and a sync commits all earlier changes of
  * any inode. btrfs commits everything every 30 s. Between commits a sync stores only the changes of
- * its inode and those that they depend on, so each directory becomes durable on its own.
+ * its inode and those that they depend on, so each directory becomes durable on its own. If a name
+ * is only in the log, its unlink edits the log, and so becomes durable with the next sync of any inode.
  */
 
 export const FILE_SYSTEMS = ['xfs', 'ext4', 'btrfs'] as const
@@ -26,6 +27,8 @@ export interface Effect {
   readonly writes: readonly string[]
   /** Names of further state that must be durable with it, such as the entry of its directory. */
   readonly needs: readonly string[]
+  /** If it is an unlink: the name of its entry's state. */
+  readonly unlinks?: string | undefined
   /** It changes a file's existence, size or allocation, so that ext4's fdatasync commits it. */
   readonly forData: boolean
 }
@@ -42,6 +45,9 @@ export class Journal {
   readonly #type: FileSystemType
   /** Oldest first. The first is never durable. */
   #changes: Change[] = []
+  /** On btrfs: the last change of each state, until a commit covers it. */
+  readonly #last = new Map<string | undefined, Change>()
+  #logEdits: Change[] = []
 
   constructor(type: FileSystemType) {
     this.#type = type
@@ -52,6 +58,8 @@ export class Journal {
     const change = { effect, serial, durable: false }
     effect.apply()
     this.#changes.push(change)
+    if (this.#last.get(effect.unlinks)?.durable === true) this.#logEdits.push(change)
+    if (this.#type === 'btrfs') for (const name of effect.writes) this.#last.set(name, change)
     return change
   }
 
@@ -59,6 +67,7 @@ export class Journal {
   commit(serial: number): void {
     this.committed = Math.max(this.committed, serial)
     for (const change of this.#changes) change.durable ||= change.serial <= serial
+    for (const [name, change] of this.#last) if (change.serial <= serial) this.#last.delete(name)
     this.#trim()
   }
 
@@ -82,6 +91,7 @@ export class Journal {
       change.durable ||=
         change.serial <= serial &&
         change.effect.writes.some(name => name.startsWith('attributes') && needed.has(name))
+    for (const change of this.#logEdits.splice(0)) change.durable = true
     this.#trim()
   }
 
@@ -91,6 +101,8 @@ export class Journal {
     if (this.#changes.length > 0 && dice.chance(0.5))
       this.commit((this.#changes[dice.integer(this.#changes.length)] as Change).serial)
     const changes = this.#changes.splice(0)
+    this.#last.clear()
+    this.#logEdits = []
     for (const { effect } of changes.toReversed()) effect.undo()
     for (const { effect, durable } of changes) if (durable) effect.apply()
     return changes.filter(({ durable }) => !durable).length
