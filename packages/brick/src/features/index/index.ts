@@ -44,6 +44,7 @@ import {
   countersOf,
   decodeCounters,
   encodeCounters,
+  encodeDelta,
   UNINDEXED_COUNT,
 } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
@@ -126,6 +127,7 @@ class Index implements Xlator {
   readonly #recent: RecentChanges
   /** Directories with changes that may not be on the disk yet. */
   readonly #unsynced: RecentChanges
+  readonly #isOnBtrfs: boolean
   #watch: WatchList
   #records: ChangeRecords | undefined
   readonly #hooks: BrickServices['hooks']
@@ -134,6 +136,7 @@ class Index implements Xlator {
     this.#hooks = services.hooks
     this.#self = self
     this.#brick = services.storage?.brick
+    this.#isOnBtrfs = this.#brick !== undefined && sys.isOnBtrfs(this.#brick.root)
     this.#child = self.child
     const { random, log } = self.env
     this.#store = new IndexStore({
@@ -190,7 +193,7 @@ class Index implements Xlator {
       roleOf: key => this.#watch.roleOf(key),
       syncIndex: directory => this.#store.sync(directory),
       syncNames: () => this.#store.syncNames(),
-      blaming: sys.isOnBtrfs(brick.root)
+      blaming: this.#isOnBtrfs
         ? new BlamingDirectories(this.#self, () => brick.syncAll())
         : undefined,
     }
@@ -223,6 +226,7 @@ class Index implements Xlator {
     await this.#changing.recover(dirty, this.#child)
     const changed = new Set([...this.#recent.takeOver(), ...(rebooted ? unsynced : [])])
     await this.#names.recover(changed, this.#child)
+    if (rebooted && this.#isOnBtrfs) for (const gfid of unsynced) await this.#markDispersed(gfid)
     // The boot id is stored in the list as a change that never ends, to detect the next reboot.
     this.#unsynced.begin(boot)
   }
@@ -431,6 +435,24 @@ class Index implements Xlator {
       this.#self.env.log.warning('the heal index cannot be synced', { errno: -result })
   }
 
+  /** Bypasses the records of changes, so that the heal lists the directory. */
+  async #markDispersed(gfid: Gfid): Promise<void> {
+    const { env, inodes, options } = this.#self
+    if (options['xattrop64-watchlist'].length === 0) return
+    const args = {
+      loc: inodeLoc(inodes.obtain(gfid)),
+      op: Xattrop.ADD_ARRAY64,
+      dict: encodeDelta({ dirty: [0, 1] }),
+    }
+    const reply = await this.#child.xattrop(ROOT_CTX, args)
+    if (reply.ok) await this.#relist(gfid)
+    else if (!isGone(reply))
+      env.log.error("a changed directory cannot be marked: run 'volume check'", {
+        gfid: gfidText(gfid),
+        errno: reply.errno,
+      })
+  }
+
   /** Adds an inode to the indices that its stored counters require. */
   #relist(gfid: Gfid): Promise<void> {
     const inode = this.#self.inodes.obtain(gfid)
@@ -527,8 +549,12 @@ class Index implements Xlator {
         return reply
       }
       const [mark] = this.#self.options['xattrop64-watchlist']
-      if (op === Xattrop.ADD_ARRAY64 && mark !== undefined)
+      if (op === Xattrop.ADD_ARRAY64 && mark !== undefined) {
         this.#held.changed(ctx, inode.gfid, countersIn(dict, mark), countersIn(reply.dict, mark))
+        // btrfs can store the removal of a new name without the mark of its directory.
+        if (this.#isOnBtrfs && before.nonZero !== 0 && this.#brick?.state(inode).directory === true)
+          this.#unsynced.touch(inode.gfid)
+      }
       const after = await this.#withUnnamed(inode, op, this.#watch.inspect(op, reply.dict))
       this.#store.add(inode, after.nonZero)
       const isDirty = (after.nonZero & Watch.DIRTY) !== 0
