@@ -19,11 +19,13 @@ import {
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import type { Brick as Storage } from '../storage/posix/brick.ts'
 import type { FailedOpens } from '../storage/posix/failed-opens.ts'
 import type { UnsyncedFiles } from '../storage/posix/unsynced-files.ts'
 import { EntryLoc, InodeLoc } from './brick-loc.ts'
 import type { ServerOptions } from './options.ts'
+import { syncOtherNames } from './other-names.ts'
 import type { Session } from './session.ts'
 
 /** Fd numbers up to this one request an anonymous fd. */
@@ -42,10 +44,13 @@ export class Brick {
   readonly failedOpens: FailedOpens | undefined
   readonly #self: XlatorSelf<ServerOptions>
   readonly #unsynced: UnsyncedFiles | undefined
+  /** The storage, if it is on btrfs. */
+  readonly #btrfs: Storage | undefined
 
   constructor(self: XlatorSelf<ServerOptions>, child: Subvolume, storage?: Storage) {
     this.#self = self
     this.#unsynced = storage?.unsynced
+    this.#btrfs = storage !== undefined && sys.isOnBtrfs(storage.root) ? storage : undefined
     this.failedOpens = storage?.failedOpens
     this.child = child
     this.inodes = self.inodes
@@ -101,6 +106,23 @@ export class Brick {
     } finally {
       loc.release()
     }
+  }
+
+  /** Runs a fop that removes or replaces an entry, once no power failure can take its file's other names. */
+  onRemovedEntry<R>(
+    session: Session,
+    pargfid: Gfid,
+    name: string,
+    run: (loc: EntryLoc) => Promise<R>,
+  ): Promise<R | Failure> {
+    const storage = this.#btrfs
+    if (storage === undefined) return this.onEntry(session, pargfid, name, run)
+    return this.onEntry(
+      session,
+      pargfid,
+      name,
+      async loc => (await syncOtherNames(storage, this.child, loc)) ?? run(loc),
+    )
   }
 
   /** Runs a rename on its source, once no crash can remove an entry of that directory any more. */

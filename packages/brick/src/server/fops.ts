@@ -159,7 +159,7 @@ on(P.SYMLINK, ({ brick, session, ctx, args: { pargfid, name, target, umask, xdat
   }),
 )
 on(P.UNLINK, ({ brick, session, ctx, args: { pargfid, name, xflags, xdata } }) =>
-  brick.onEntry(session, pargfid, name, async loc =>
+  brick.onRemovedEntry(session, pargfid, name, async loc =>
     replies.parents(session, await brick.child.unlink(ctx, { loc, xflags, xdata })),
   ),
 )
@@ -179,7 +179,7 @@ on(P.LINK, ({ brick, session, ctx, args: { oldgfid, newpargfid, newname, xdata }
 )
 on(P.RENAME, ({ brick, session, ctx, args }) =>
   brick.onOldEntry(session, args.oldpargfid, args.oldname, oldloc =>
-    brick.onEntry(session, args.newpargfid, args.newname, async newloc => {
+    brick.onRemovedEntry(session, args.newpargfid, args.newname, async newloc => {
       const reply = await brick.child.rename(ctx, { oldloc, newloc, xdata: args.xdata })
       if (!reply.ok) return reply
       brick.learn(oldloc, reply.stat)

@@ -19,6 +19,9 @@ import type { Custody } from './custody.ts'
 /** By client: the monotonic time of its last unsynced write. */
 type Writers = Map<string, number>
 
+/** The client of a sync that the brick starts. Its errors stay for the next client's sync. */
+export const BRICK_ITSELF = 'the brick'
+
 const WRITEBACK_FAILED = failure(Errno.EIO)
 
 interface FileState {
@@ -83,6 +86,10 @@ export class WritebackErrors {
     const result = await flush()
     file.runningSyncs -= 1
     if (result < 0 && !mayLoseData('fsync', failure(-result))) return result
+    if (client === BRICK_ITSELF) {
+      if (result < 0) this.reportAtNextSync(inode)
+      return result
+    }
     if (result < 0) this.failed(inode)
     // A sync that is still running may have consumed the error.
     else if (file.runningSyncs === 0)
