@@ -105,6 +105,7 @@ export const LONG_COSTS = {
   'interop/pool.long.test.ts': { 'taken over': 130, rest: 130 },
   'interop/quota.long.test.ts': { 'goes from GlusterFS|has limits on type': 110, rest: 130 },
   'interop/growth.long.test.ts': 200,
+  'interop/hand-back.long.test.ts': 20,
   'interop/rebalance.long.test.ts': 110,
   'interop/shard.long.test.ts': { 'passes fsx': 'it needs ASHLAR_FSX', rest: 140 },
   ...Object.fromEntries(SIMULATIONS.map(file => [file, SIMULATION_SECONDS])),

@@ -52,6 +52,12 @@ const IDLE_STATE: readonly KeyValue[] = [
   ['run-time', '0.000000'],
 ]
 
+/** GlusterFS's glusterd does not start without these files of a volume. It needs the second for `features.uss`. */
+const HAND_BACK_FILES: Readonly<Record<string, readonly KeyValue[]>> = {
+  'node_state.info': IDLE_STATE,
+  'snapd.info': [['snapd-port', '0']],
+}
+
 /** Creates the directories of the layout. */
 export function createLayout(directory: string): void {
   for (const name of DIRECTORIES) mkdirSync(join(directory, name), { recursive: true })
@@ -135,8 +141,8 @@ export class LayoutWriter {
     const info = printKeyFile(volumeLines(volume))
     const changed = updateFile(join(directory, 'info'), info)
     updateFile(join(directory, 'cksum'), `info=${infoChecksum(info)}\n`)
-    const nodeState = join(directory, 'node_state.info')
-    if (!existsSync(nodeState)) updateFile(nodeState, printKeyFile(IDLE_STATE))
+    for (const [name, lines] of Object.entries(HAND_BACK_FILES))
+      if (!existsSync(join(directory, name))) updateFile(join(directory, name), printKeyFile(lines))
     // GlusterFS's own volfiles name the thin arbiter, and it serves these files after a hand-back.
     for (const [name, render] of volume.thinArbiterCount === 0 ? volfiles : []) {
       yield
