@@ -169,6 +169,7 @@ test.skipIf(skipped)(
     expect(report).toMatch(/failure .*network.compression on, with which Ashlar's bricks/)
     expect(report).toMatch(/failure .*cluster.nufa on, with which Ashlar's mounts/)
     expect(report).toMatch(/warning .*locks.trace on/)
+    expect(report).toMatch(/^ok +ports/m)
 
     await old.powerOff()
     old.software = 'ashlar'

@@ -23,7 +23,7 @@ import {
 import { checkMounts } from './mounts.ts'
 import { checkClock, checkFreePorts, checkServerPorts } from './network.ts'
 import { checkSelinux } from './selinux.ts'
-import { checkLibgfapi, checkTakeover } from './takeover.ts'
+import { checkLibgfapi, checkTakeover, runsGlusterfs } from './takeover.ts'
 import { checkZfs } from './zfs.ts'
 
 const API_MS_MAX = 20_000
@@ -85,7 +85,14 @@ async function checkServer(settings: Settings): Promise<Finding[]> {
     }
     const fix = "On a server, run 'systemctl start glusterd' or 'glusterd'. A client needs none."
     const takeover = checkTakeover(settings.workDirectory, false)
-    return [etcd, await checkFreePorts(settings), ...takeover, warning('glusterd', unchecked, fix)]
+    const isGlusterfs = runsGlusterfs(glusterdPid(settings))
+    const glusterd = isGlusterfs
+      ? ok(
+          'glusterd',
+          "GlusterFS's glusterd is running, so bricks, peers and clocks were not checked",
+        )
+      : warning('glusterd', unchecked, fix)
+    return [etcd, await checkFreePorts(settings, isGlusterfs), ...takeover, glusterd]
   }
   const running = ok('glusterd', `version ${server.version}, on ${settings.apiSocket}`)
   const log = `Read ${server.logDirectory}/glusterd.log`

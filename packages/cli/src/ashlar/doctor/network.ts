@@ -11,9 +11,12 @@ const CONNECT_MS_MAX = 3_000
 /** The HTTP Date header has a resolution of one second. */
 const CLOCK_OFFSET_SECONDS_MAX = 2
 
-/** For a machine whose glusterd is not running: its four ports must be free. */
-export async function checkFreePorts(settings: Settings): Promise<Finding> {
-  const ports = [settings.port, ...Object.values<number>({ ...poolPorts(settings) })]
+/** For a machine whose glusterd is not running: its four ports must be free, except one that GlusterFS's glusterd holds. */
+export async function checkFreePorts(settings: Settings, hasGlusterfs: boolean): Promise<Finding> {
+  const ports = [
+    ...(hasGlusterfs ? [] : [settings.port]),
+    ...Object.values<number>({ ...poolPorts(settings) }),
+  ]
   const errors = await Promise.all(ports.map(port => listenError(settings.bindAddress, port)))
   const blocked = describeErrors(ports, errors)
   if (blocked === '') return ok('ports', `${ports.join(', ')} are free`)

@@ -1,6 +1,6 @@
 /** Checks of the state and the libraries that GlusterFS leaves on a machine. They need no glusterd. */
 
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { machine } from 'node:os'
 import { join } from 'node:path'
 import { inspectTakeover, type OptionObstacle } from '@ashlar/glusterd'
@@ -25,6 +25,17 @@ export function checkTakeover(workDirectory: string, served: boolean): Finding[]
   ])
   if (served || findings.length > 0 || reports.length === 0) return findings
   return [ok(CHECK, `Ashlar supports the options of ${reports.length} volume(s)`)]
+}
+
+/** False also if the process has ended, or belongs to another user. */
+export function runsGlusterfs(pid: number | undefined): boolean {
+  try {
+    return (
+      pid !== undefined && readFileSync(`/proc/${pid}/maps`, 'utf8').includes('/libglusterfs.so')
+    )
+  } catch {
+    return false
+  }
 }
 
 function findingOf(volume: string, { key, value, blocks }: OptionObstacle): Finding {
