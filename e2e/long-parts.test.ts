@@ -94,6 +94,8 @@ test('a result holds for its revision, and a failed part comes first on any', ()
   expect(same.last(parts[1]).seconds).toBe(8)
   expect(next.verdict(parts[1])).toBe('not run')
   expect(next.ordered(parts).map(({ name }) => name)).toEqual(['a', 'c', 'b'])
+  for (const part of parts) same.begin(part)
+  expect(parts.map(part => same.verdict(part))).toEqual(['failed', 'not run', 'not run'])
 })
 
 test('every change of the checkout is a new revision', () => {
@@ -104,6 +106,7 @@ test('every change of the checkout is a new revision', () => {
     'echo 2 > a',
     'echo 1 > b',
     'echo 2 > b',
+    'ln -s .. link',
     commit,
   ]
   const revisions = changes.map(script => {

@@ -1,7 +1,7 @@
 // Stores the last result of each part of the long tests, so that a run can be resumed.
 import { execFileSync } from 'node:child_process'
 import { createHash, randomUUID } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 const DIFF_BYTES_MAX = 1024 ** 3
@@ -21,8 +21,11 @@ export function revisionOf(checkout) {
       maxBuffer: DIFF_BYTES_MAX,
     })
   const untracked = git('ls-files --others --exclude-standard')
-  const changes =
-    git('diff --binary HEAD') + untracked + git('hash-object --stdin-paths', untracked)
+  // git cannot hash a link to a directory.
+  const files = untracked.replaceAll(/(.+)\n/g, (line, path) =>
+    statSync(join(checkout, path), { throwIfNoEntry: false })?.isDirectory() ? '' : line,
+  )
+  const changes = git('diff --binary HEAD') + untracked + git('hash-object --stdin-paths', files)
   const commit = git('rev-parse HEAD').trim()
   return changes === '' ? commit : `${commit}+${digest(changes)}`
 }
@@ -50,6 +53,11 @@ export class LongResults {
   verdict(part) {
     const last = this.last(part)
     return last?.revision === this.#revision ? last.verdict : 'not run'
+  }
+
+  /** An earlier pass must not stand for a repetition that is interrupted. */
+  begin(part) {
+    if (this.verdict(part) === 'passed') this.record(part, 'not run', 0)
   }
 
   record(part, verdict, seconds) {

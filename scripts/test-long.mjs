@@ -73,6 +73,7 @@ async function runParts(results, revision, { parts, again, whole, jobs, minutes 
   const worker = async () => {
     while (queue.length > 0 && process.uptime() < Number(minutes) * 60) {
       const part = queue.shift()
+      results.begin(part)
       const started = process.uptime()
       const verdict = await runPart(part, results.pathOf(part, 'log'), whole)
       if (revisionOf(ROOT) !== revision)
