@@ -143,7 +143,14 @@ export class KernelCache {
     const isSame = cache.stat?.hasVersionOf(stat) === true
     if (!this.#validatesPages) return isSame
     const wasWatched = !cache.watchEnded && cache.pagesCurrentAt >= this.#activeFrom
-    if (isSame && !wasWatched && provesContents(this.#clock, stat, cache.pagesCurrentAt))
+    // A power failure can undo a change, and so restore the version from before the pages got its data.
+    const isUntouched = !cache.watchEnded && cache.pagesCurrentAt - cache.changedAt >= QUIET_MS
+    if (
+      isSame &&
+      !wasWatched &&
+      isUntouched &&
+      provesContents(this.#clock, stat, cache.pagesCurrentAt)
+    )
       return true
     cache.pagesCurrentAt = this.#clock.monotonic()
     cache.watchEnded = false
