@@ -119,7 +119,9 @@ describe('a commit', () => {
     expect(new LocalState(directory, env).epoch?.id).toBe('ab')
     expect(readFileSync(info, 'utf8')).toBe(text)
     writeFileSync(info, text.replace(/^version=.*/m, 'version=999'))
-    expect(() => new LocalState(directory, env)).toThrow('GlusterFS has changed it')
+    expect(() => new LocalState(directory, env)).toThrow(
+      /GlusterFS has changed it.*discards.*snapshots/,
+    )
   })
 })
 

@@ -380,7 +380,8 @@ export class LocalState extends EventEmitter<Events> {
     if (newer === undefined) return found
     throw new StoreError(
       `${this.#directory}/vols/${newer.name} is newer than ${this.copyFile.directory}/state.json: ` +
-        `GlusterFS has changed it. Remove ${this.copyFile.directory} to take the server over again`,
+        `GlusterFS has changed it. Remove ${this.copyFile.directory} to take the server over again. ` +
+        'That discards what only Ashlar records, such as snapshots and their schedules',
     )
   }
 
