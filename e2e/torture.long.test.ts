@@ -21,8 +21,8 @@ describe.skipIf(tortureSkipReason() !== undefined)(
         steps: ['power-one', 'replace', 'snapshot'],
       }))
 
-    test('btrfs: a snapshot is taken and restored', () =>
-      expectPromisesKept({ ...plain, fileSystem: 'btrfs', steps: ['restore'] }))
+    test('btrfs: a snapshot is taken and restored, and the clients survive a blackout', () =>
+      expectPromisesKept({ ...plain, fileSystem: 'btrfs', steps: ['restore', 'power-servers'] }))
 
     test.each([
       [12, 'replica-3'],
