@@ -51,6 +51,10 @@ export class Client {
     this.#historyFile = historyFile
   }
 
+  get isRunning(): boolean {
+    return this.#agent !== undefined && this.host.isOn
+  }
+
   /** Boots or reboots the machine, and mounts the site's volume. */
   async start(site: Site): Promise<void> {
     this.starts += 1

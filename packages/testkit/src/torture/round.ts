@@ -196,7 +196,7 @@ export async function playRound(rig: Rig, number: number): Promise<void> {
     rig.options.log('healed')
   }
   if (shock !== 'never') {
-    await site.connected(rig.hosts.filter(host => host.isOn))
+    await site.connected(rig.clients.filter(each => each.isRunning).map(each => each.host))
     await aftershock(scene, stream)
   }
   if (!isQuiet && !rig.history.isLossy) await rig.load.work()
