@@ -97,9 +97,10 @@ export const FAULTS = {
     },
     end: boot,
   },
-  /** The clients that have a machine of their own survive. */
+  /** The clients that have a machine of their own survive. Without quorum they could write to a stale brick that boots first. */
   'power-servers': {
     weight: 4,
+    applies: hasQuorum,
     async begin({ rig, site }) {
       await rig.survivors.writeDrafts()
       rig.expectErrors()
