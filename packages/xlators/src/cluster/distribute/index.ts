@@ -229,7 +229,14 @@ class Distribute implements Xlator {
   }
 
   readlink(ctx: Ctx, args: FopArgs['readlink']): Promise<Reply<'readlink'>> {
-    return this.#onFile<'readlink'>(ctx, args.loc.inode, child => child.readlink(ctx, args))
+    const call = (child: Subvolume): Promise<Reply<'readlink'>> => child.readlink(ctx, args)
+    // The subvolume that the link has left can have a linkto file with its gfid, which fails with EINVAL.
+    return onFile<'readlink'>(this.#volume, ctx, {
+      class: 'read',
+      inode: args.loc.inode,
+      probe: 'after',
+      call,
+    })
   }
 
   open(ctx: Ctx, args: FopArgs['open']): Promise<Reply<'open'>> {
