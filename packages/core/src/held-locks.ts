@@ -16,7 +16,8 @@ export const LOCK_INFO = 'trusted.glusterfs.lockinfo'
 export const ONLY_GRANTED = extensionKey('only-granted', OF_OWN_LOCKS)
 /**
  * On a request for a lock: the client's previous graph has just confirmed that it holds the lock. A
- * brick grants it even while it waits for earlier holders, as the destination of a move does.
+ * brick grants it even while it waits for earlier holders, as the destination of a move does. A set also
+ * sends it for a new lock that a quorum has granted.
  */
 export const LOCK_CARRIED = extensionKey('lock-carried', OF_OWN_LOCKS)
 

@@ -4,11 +4,13 @@ import {
   assert,
   type Ctx,
   delay,
+  Dict,
   Errno,
   type Failure,
   failure,
   type Flock,
   type FopArgs,
+  LOCK_CARRIED,
   LockCommand,
   LockType,
   overlappingLocks,
@@ -34,6 +36,8 @@ import { rollBack } from './requests.ts'
 const CONTEST_MS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512]
 /** For so many of these pauses, a request that has its turn expects a rival with a quorum to give way. */
 const TURN_ROUNDS = 7
+/** For so many of them, a request that has won waits for its rivals to give up the other bricks. */
+const COMPLETING_ROUNDS = 5
 
 /**
  * The place of a request in the first brick's queue, which orders the blocking ones. A `newcomer` does not overrule
@@ -126,7 +130,10 @@ export async function query(
   return outcome.kind === 'failed' ? outcome.reply : undefined
 }
 
-/** Asks all bricks. If simultaneous requests split them, the one that has the first brick asks again. */
+/**
+ * Asks all bricks. If simultaneous requests split them, the one that has the first brick asks again. So does a
+ * winner that lacks a brick: the failure of one more would leave its lock in doubt.
+ */
 async function contest(
   bricks: LockBricks,
   asked: ChildMask,
@@ -137,23 +144,41 @@ async function contest(
   const { connections } = bricks
   const request = { ...args, command: LockCommand.SETLK }
   let touched = NO_CHILDREN
+  let overruled = NO_CHILDREN
   for (let round = 0; ; round++) {
     const members = asked & bricks.unchangedSince(connections)
     if (!bricks.set.hasQuorum(members)) return { replies: [], touched }
-    const replies = await bricks.onAll(members, index => bricks.child(index).lk(ctx, request))
+    const replies = await bricks.onAll(members, index =>
+      bricks.child(index).lk(ctx, has(overruled, index) ? despiteGrace(request) : request),
+    )
     const granted = succeeded(replies)
     const conflicts = conflictsIn(replies)
     // A brick whose disk fails may have granted the lock all the same.
     touched |= whose(replies, members, reply => reply.ok || reply.errno !== Errno.EAGAIN)
     const pause = CONTEST_MS[round]
-    const isOpen =
-      conflicts !== NO_CHILDREN &&
-      has(granted, first(granted | conflicts)) &&
-      !wins(bricks, replies, granted) &&
-      ((turn === 'due' && round < TURN_ROUNDS) || !hasRivalWon(bricks, replies))
+    const hasFirst = has(granted, first(granted | conflicts))
+    let isOpen = conflicts !== NO_CHILDREN
+    if (!wins(bricks, replies, granted))
+      isOpen &&=
+        hasFirst && ((turn === 'due' && round < TURN_ROUNDS) || !hasRivalWon(bricks, replies))
+    else if (turn === 'newcomer' && !hasFirst) isOpen = false
+    else {
+      const inGrace = whose(
+        replies,
+        without(members, overruled),
+        reply => !reply.ok && isInGrace(reply),
+      )
+      overruled |= inGrace
+      isOpen = inGrace !== NO_CHILDREN || (isOpen && round < COMPLETING_ROUNDS)
+    }
     if (!isOpen || pause === undefined) return { replies, touched }
     await delay(bricks.set.self.env.clock, pause)
   }
+}
+
+/** A quorum has granted the range, so no absent holder can reclaim it. */
+function despiteGrace(request: FopArgs['lk']): FopArgs['lk'] {
+  return { ...request, xdata: (request.xdata?.clone() ?? new Dict()).setInt(LOCK_CARRIED, 1) }
 }
 
 /**
