@@ -10,10 +10,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isAlive, type Outcome, run, type RunOptions, succeed } from './processes.ts'
+import { abortMountsOf } from './stuck-mounts.ts'
 import { until, WAIT_MS } from './until.ts'
 
 const CHECKOUT = fileURLToPath(new URL('../../../..', import.meta.url)).replace(/\/$/, '')
 const END_MS_MAX = 60_000
+const STUCK_MS = 5000
 
 /** Node's pipes are sockets, so bash may take itself for a remote shell and run the user's .bashrc. */
 export const BASH_FLAGS = ['--norc', '-ec'] as const
@@ -158,7 +160,9 @@ export class Machine implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     const first = this.#first
     this.#child.kill('SIGKILL')
-    await until('the machine ends', END_MS_MAX, () => !isAlive(first))
+    const hasEnded = (): boolean => !isAlive(first)
+    await until('the machine ends', STUCK_MS, hasEnded).catch(() => abortMountsOf(first))
+    await until('the machine ends', END_MS_MAX, hasEnded)
     rmSync(this.#root, { recursive: true, force: true })
   }
 }
