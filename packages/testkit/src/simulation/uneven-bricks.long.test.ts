@@ -1,6 +1,6 @@
 /** After restarts and power failures, one brick of a set can have what the others have lost. */
 
-import { Errno, Iatt, SetAttr } from '@ashlar/core'
+import { EntrylkCommand, EntrylkType, Errno, Iatt, SetAttr } from '@ashlar/core'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
@@ -109,4 +109,21 @@ it('refuses the chmod of a directory until its leader answers a lookup', async (
   good(await chmod())
   await rig.pass(3000)
   expect((await rig.finish(volume.stat(path))).mode).toBe(0o40700)
+})
+
+it('finds no removed file on a stale brick of replica 2 while its name is locked', async () => {
+  const rig = await DirectedVolume.start({ ...REPLICA, setSize: 2, arbiter: false })
+  const { cluster } = rig
+  const [one, other] = cluster.clients.map(({ volume }) => volume)
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(one.write('/f', 'text'))
+  cluster.stopBrick(0, false)
+  await rig.pass(200)
+  good(await rig.finish(one.unlink('/f')))
+  await cluster.startBrick(0)
+  await rig.pass(6000)
+  const lock = { domain: 'test', name: 'f', command: EntrylkCommand.LOCK, type: EntrylkType.WRLCK }
+  good(await rig.finish(one.top.entrylk(one.ctx, { ...lock, loc: await rig.finish(one.loc('/')) })))
+  expect(treeOf(cluster.brick(0)).has('/f')).toBe(true)
+  expect(errnoOf(await rig.finish(other.lookup('/f')))).toBe(Errno.ENOENT)
 })

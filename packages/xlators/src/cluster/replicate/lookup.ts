@@ -369,9 +369,11 @@ async function decide(
   if (isBusy(round)) {
     // Another client holds the entry lock and is creating or removing the entry: a quorum decides.
     // If neither side has one, because a brick is down, a brick may merely have missed the entry.
+    // Where one brick is a quorum, both sides can have one, and the lock can be that of a heal.
+    const isDenied = set.hasQuorum(without(answered, there))
     if (set.hasQuorum(there)) {
-      if (gfids(round, there).size === 1) return restricted(round, there)
-    } else if (set.hasQuorum(without(answered, there))) {
+      if (!isDenied && gfids(round, there).size === 1) return restricted(round, there)
+    } else if (isDenied) {
       // New bricks can be a quorum that lacks every entry, and the lock that of their heal.
       const state = await selector.state(ctx, parent.inode)
       const isRemoved =
