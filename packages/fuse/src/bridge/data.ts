@@ -119,6 +119,9 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
   else state.device.replyBytes(request.unique, reply.data.subarray(0, size))
   if (!reply.ok) return
   if ((fd.flags & OpenFlag.DIRECT) === 0) file.node.cache.read(offset, reply.data.length)
+  // The pages are now newer than the cached version, which a power failure can restore.
+  if (reply.stat.ctime > (file.node.cache.stat?.ctime ?? Infinity))
+    state.cache.changedHere(file.node)
   if (reply.data.length < size) file.node.cache.size.lower(offset + reply.data.length)
   reply.done?.()
 }

@@ -8,6 +8,16 @@ import { makePlan } from './plan.ts'
 
 const PLAN = { ...makePlan(1, { shape: 'replica-3' }), clients: 0, options: {}, timeouts: {} }
 
+async function blackout(rig) {
+  const { cluster } = rig
+  for (const brick of cluster.bricks) {
+    chooseLosses(brick.disk.files, LOSE_ALL)
+    cluster.stopBrick(brick, true)
+  }
+  for (const brick of cluster.bricks) await cluster.startBrick(brick)
+  await rig.pass()
+}
+
 test.each([
   ['closed', 'with', {}],
   ['open', 'with', {}],
@@ -16,7 +26,6 @@ test.each([
   'the writer reads the stored data of its %s file, %s notifications',
   async (state, _, options) => {
     const rig = await DirectedVolume.start(PLAN)
-    const { cluster } = rig
     const { volume, mount } = await rig.mount(options)
     const task = new Task(mount.kernel)
     await rig.finish(volume.write('/f', 'old'))
@@ -26,14 +35,28 @@ test.each([
     expect(await read()).toBe('old')
     await rig.finish(task.write(fd, Buffer.from('new'), 0))
     await (state === 'closed' ? rig.finish(task.close(fd)) : rig.pass(50))
-    for (const brick of cluster.bricks) {
-      chooseLosses(brick.disk.files, LOSE_ALL)
-      cluster.stopBrick(brick, true)
-    }
-    for (const brick of cluster.bricks) await cluster.startBrick(brick)
-    await rig.pass()
+    await blackout(rig)
     expect(await rig.finish(volume.read('/f'))).toBe('old')
     if (state === 'closed') fd = await rig.finish(task.open('/f', OpenFlag.RDONLY))
+    expect(await read()).toBe('old')
+  },
+)
+
+test.each(['on', 'off'])(
+  'so does a reader without notifications, with stat-prefetch %s',
+  async value => {
+    const volumeOptions = { 'performance.quick-read': 'off', 'performance.stat-prefetch': value }
+    const rig = await DirectedVolume.start({ ...PLAN, clients: 1, volumeOptions })
+    const { volume } = rig.client(0)
+    const task = new Task((await rig.mount({ attributeTimeout: 1, entryTimeout: 1 })).mount.kernel)
+    await rig.finish(volume.write('/f', 'old'))
+    await rig.pass(5 * LATE_WRITE_MS)
+    const fd = await rig.finish(task.open('/f', OpenFlag.RDONLY))
+    const read = () => rig.finish(task.read(fd, 3, 0).then(String))
+    await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'new', 0))
+    await rig.pass(50)
+    expect(await read()).toBe('new')
+    await blackout(rig)
     expect(await read()).toBe('old')
   },
 )
