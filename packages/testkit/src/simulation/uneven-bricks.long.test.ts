@@ -127,3 +127,30 @@ it('finds no removed file on a stale brick of replica 2 while its name is locked
   expect(treeOf(cluster.brick(0)).has('/f')).toBe(true)
   expect(errnoOf(await rig.finish(other.lookup('/f')))).toBe(Errno.ENOENT)
 })
+
+it('shows no stale mode while an unlink has reached only the current replica', async () => {
+  const rig = await DirectedVolume.start({ ...REPLICA, arbiter: false })
+  const { cluster } = rig
+  const [one, other] = cluster.clients.map(({ volume }) => volume)
+  cluster.stopClient(cluster.healer, true)
+  await rig.finish(one.write('/f', 'text'))
+  await rig.pass(6000)
+  cluster.stopBrick(0, false)
+  await rig.pass(200)
+  good(await rig.finish(one.setattr('/f', SetAttr.MODE, { mode: 0o600 })))
+  await cluster.startBrick(0)
+  await rig.pass(6000)
+  cluster.stopBrick(2, false)
+  await rig.pass(6000)
+  const UNLINK = 5
+  cluster.network.filter = (from, to, bytes) => {
+    if (to === cluster.brick(0).name && bytes.length > 28 && bytes.readUInt32BE(24) === UNLINK)
+      void cluster.timeline.sleep(200).then(cluster.network.hold(from, to))
+    return true
+  }
+  const removing = one.unlink('/f')
+  await rig.pass(50)
+  expect([0, 1].map(index => treeOf(cluster.brick(index)).has('/f'))).toEqual([true, false])
+  expect(errnoOf(await rig.finish(other.lookup('/f')))).toBe(Errno.ENOENT)
+  good(await rig.finish(removing))
+})

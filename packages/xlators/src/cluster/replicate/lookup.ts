@@ -145,7 +145,7 @@ async function lookupReplicas(
         ? decided.errno === Errno.EIO
         : isArbiterAlone(set, round, decided) ||
           (attempt === 0 &&
-            isBusy(round) &&
+            (isBusy(round) || decided.isDisputed === true) &&
             ((round.asked !== set.all && !set.hasQuorum(succeeded(decided.replies))) ||
               lacksGoodData(deps, decided)))
     if (!unsure || attempt >= ATTEMPTS_MAX) {
@@ -235,6 +235,8 @@ interface Round {
   readonly began: number
   readonly asked: ChildMask
   readonly replies: readonly (Reply<'lookup'> | undefined)[]
+  /** Current bricks disagree, as during a change under the lock of the whole directory, which `isBusy` misses. */
+  readonly isDisputed?: boolean
 }
 
 async function lookupAll(deps: LookupDeps, ctx: Ctx, args: FopArgs['lookup']): Promise<Round> {
@@ -420,7 +422,7 @@ async function byGoodDirectory(
     if (whose(again.replies, again.asked, isAnswer) === set.all)
       return byGoodDirectory(deps, ctx, args, again, true)
   }
-  return restricted(round, there)
+  return { ...restricted(round, there), isDisputed: there !== judges }
 }
 
 /** Without the state of the `directory`, no brick is known to be stale. */
