@@ -3,7 +3,7 @@
 import { existsSync, rmSync } from 'node:fs'
 import { mkdtemp, readdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { decodeName, Dict, Errno, type Gfid, gfidText, inodeLoc } from '@ashlar/core'
+import { decodeName, Dict, entryLoc, Errno, type Gfid, gfidText, inodeLoc } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { errnoOf, FakeClock, good, TestVolume, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
@@ -37,6 +37,13 @@ function handle(gfid: Gfid): boolean {
   return existsSync(`${root}/.glusterfs/${text.slice(0, 2)}/${text.slice(2, 4)}/${text}`)
 }
 
+async function recreate(path, gfid) {
+  const xdata = new Dict().setGfid('gfid-req', gfid).setString('glusterfs-internal-fop', 'yes')
+  const { inodes } = volume.graph
+  const loc = entryLoc(inodes.root, path.slice(1), inodes.create())
+  good(await volume.top.mknod(volume.ctx, { loc, mode: 0o100644, rdev: 0, umask: 0, xdata }))
+}
+
 it('removes the handles of a deleted tree', async () => {
   for (const path of ['/tree', '/tree/sub']) good(await volume.mkdir(path))
   const inside = await volume.write('/tree/sub/file', 'gone')
@@ -58,6 +65,25 @@ it('removes the handles of a deleted tree', async () => {
   expect(errnoOf(await volume.top.lookup(volume.ctx, { loc }))).toBe(Errno.ESTALE)
   expect(await volume.read('/outside')).toBe('has another name')
   expect(names()).toBe(1)
+})
+
+it('keeps an open file, so that its descriptor reaches the replica that a heal links again', async () => {
+  good(await volume.mkdir('/tree'))
+  const { gfid } = await volume.write('/tree/file', 'old')
+  const fd = await volume.open('/tree/file')
+  good(await volume.rmdir('/tree', 1))
+  clock.advance(10_000)
+  await until('the landfill is empty', 5000, async () => {
+    return (await readdir(`${root}/.glusterfs/landfill`)).length === 0
+  })
+  await recreate('/file', gfid)
+  good(await volume.writeFd(fd, 'new', 0))
+  expect(await volume.read('/file')).toBe('new')
+  fd.unref()
+  good(await volume.unlink('/file'))
+  await until('the file is freed', 5000, async () => {
+    return (await readdir(`${root}/.glusterfs/unlink`)).length === 0
+  })
 })
 
 // Found by outages one after the other: heals of such directories never ended.

@@ -6,6 +6,7 @@ import { isDirectory, must, pagesOf, statOf } from '../disk.ts'
 import { removeTree } from '../remove-tree.ts'
 import type { Brick } from './brick.ts'
 import { eraseName } from './names-record.ts'
+import { retireHandle } from './remove.ts'
 
 /** If an object fails, deletes the others and then throws the first error. */
 export async function emptyLandfill(brick: Brick, signal: AbortSignal): Promise<void> {
@@ -44,11 +45,15 @@ function dropHandle(brick: Brick, directoryFd: number, name: string): void {
     if (handles.directory(gfid) < 0) handles.unlink(gfid)
     return
   }
-  if (statOf(sys.AT_FDCWD, handles.path(gfid))?.ino === stat.ino) {
+  const hasHandle = statOf(sys.AT_FDCWD, handles.path(gfid))?.ino === stat.ino
+  // Two links are this entry and the handle, so there is no other.
+  if (hasHandle && stat.nlink === 2) {
+    const inode = brick.self.inodes.obtain(gfid)
+    brick.nameless.deleting(inode, { parent, directoryFd, name })
+    retireHandle(brick, inode)
+  } else if (hasHandle) {
     const recreated = handles.directory(parent)
-    // Two links are this entry and the handle, so there is no other.
-    if (stat.nlink === 2) handles.unlink(gfid)
-    else if (recreated < 0 || statOf(recreated, name) === undefined)
+    if (recreated < 0 || statOf(recreated, name) === undefined)
       eraseName(brick, handles.path(gfid), { parent, name })
   }
   must(sys.unlinkat(directoryFd, name), `delete ${JSON.stringify(name)}`)
