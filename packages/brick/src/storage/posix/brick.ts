@@ -12,6 +12,7 @@ import {
   type Fd,
   type Gfid,
   gfidText,
+  hasLinktoMode,
   Iatt,
   IATT_FLAGS_STAT,
   type Inode,
@@ -100,6 +101,8 @@ export interface FdState {
   cookie: bigint
   /** A create's fd is bound to its inode only after the reply. Until then the table could evict it, with `openFds`. */
   readonly held?: Inode
+  /** Another file has got its gfid; see `disownDescriptors`. */
+  isDisowned?: boolean
 }
 
 /** An entry of a directory, as system calls take it. */
@@ -503,9 +506,25 @@ export class Brick extends Tree {
     if (state !== undefined) state.mdataDirty = false
   }
 
+  /**
+   * Call when a new file has got this gfid. A repair or an operator may have removed an open replica, whose descriptors
+   * would accept writes that the new one misses. They now fail, so that clients blame the brick. The mode of a linkto
+   * file already sends its clients elsewhere.
+   */
+  disownDescriptors(inode: Inode): void {
+    this.state(inode).openFds = 0
+    for (const fd of inode.fds) {
+      const open = this.fds.get(fd)
+      if (open === undefined) continue
+      if (sys.fstat(open.fd, this.stat) < 0 || !hasLinktoMode(this.stat)) open.isDisowned = true
+      else this.state(inode).openFds += 1
+    }
+  }
+
   /** The descriptor of an open fd; opened for this one request when the fd is anonymous. */
   borrow(fd: Fd, flags: number): Borrowed | number {
     const open = this.fds.get(fd)
+    if (open?.isDisowned === true) return -Errno.EBADF
     if (open !== undefined) return { fd: open.fd, done: () => {} }
     const object = this.object(fd.inode)
     if (typeof object === 'number') {
@@ -526,7 +545,7 @@ export class Brick extends Tree {
   borrowWritable(fd: Fd, append: boolean): Borrowed | number {
     const wanted = append ? sys.O.APPEND : 0
     const open = this.fds.get(fd)
-    if (open === undefined || (fd.flags & OpenFlag.APPEND) === wanted)
+    if (open === undefined || open.isDisowned === true || (fd.flags & OpenFlag.APPEND) === wanted)
       return this.borrow(fd, sys.O.RDWR | wanted)
     if ((fd.flags & OpenFlag.ACCMODE) === OpenFlag.RDONLY) return -Errno.EBADF
     const flags = sys.O.WRONLY | sys.O.CLOEXEC | wanted | (fd.flags & OpenFlag.SYNC)

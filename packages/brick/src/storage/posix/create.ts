@@ -136,6 +136,7 @@ function createObject(
     brick.inodes.set(inode, known)
     return failure(-failed)
   }
+  if (!directory) brick.disownDescriptors(inode)
   // A directory's fsync commits the journal only up to that directory's last change. It must cover the
   // new object's gfid and xattrs, so some change of the directory must follow them: its times, or this one.
   if (!brick.touchParent(ctx, entry.parent, ENTRY_TOUCH))

@@ -88,7 +88,7 @@ export class DataPath {
     if (open === undefined) return
     brick.fds.set(fd, undefined)
     sys.close(open.fd)
-    this.#closed(fd)
+    if (open.isDisowned !== true) this.#closed(fd)
     if (open.held !== undefined) brick.self.inodes.unref(open.held)
   }
 

@@ -160,7 +160,7 @@ export function fstat(brick: Brick, ctx: Ctx, args: FopArgs['fstat']): Reply<'fs
       xdata: args.xdata,
     })
   }
-  const result = sys.fstat(open.fd, brick.stat)
+  const result = open.isDisowned === true ? -Errno.EBADF : sys.fstat(open.fd, brick.stat)
   if (result < 0) return failure(-result)
   const { inode } = args.fd
   const iatt = brick.iatt(

@@ -136,7 +136,9 @@ export class NamelessFiles {
       sys.renameat2(sys.AT_FDCWD, staged, sys.AT_FDCWD, brick.handles.unlinkedPath(gfid)),
       'create a nameless file',
     )
-    brick.state(brick.self.inodes.obtain(gfid)).mdata = undefined
+    const inode = brick.self.inodes.obtain(gfid)
+    brick.state(inode).mdata = undefined
+    brick.disownDescriptors(inode)
     this.keep(gfid)
   }
 
