@@ -75,6 +75,17 @@ it('returns the attributes that only an arbiter has', async () => {
   expect([stat.mode & 0o777, stat.size]).toEqual([0o600, 7])
 })
 
+it('returns the times of the last write beside the attributes of an arbiter', async () => {
+  await bricks.write('/file', 'content')
+  good(await bricks.brick(2).setattr('/file', SetAttr.MTIME, { mtime: 1000 }))
+  await bricks.blame(2, '/file', 1, [0, 1, 0])
+  await bricks.overwrite(1, '/file', 'written')
+  const other = await bricks.join(replicate, { 'quorum-type': 'auto', 'arbiter-count': '1' })
+  await other.cut(0)
+  const { mtime, mtimeNsec, ctime, ctimeNsec } = await bricks.brick(1).stat('/file')
+  expect(await other.volume.stat('/file')).toMatchObject({ mtime, mtimeNsec, ctime, ctimeNsec })
+})
+
 // Renames look with the directory locked whether their new name is taken: it was not, and there were two
 // files of that name then, on two sets.
 it('finds an entry that one brick missed and another has moved, while its directory is locked', async () => {

@@ -4,7 +4,7 @@
  */
 
 import { type Ctx, type Failure, Fd, type Iatt, Inode, type StatReply } from '@ashlar/core'
-import { type ChildMask, first, indices, NO_CHILDREN, without } from '@ashlar/formats'
+import { type ChildMask, first, has, indices, NO_CHILDREN, without } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
 import { staleSizes } from '../shared/failover/stale-sizes.ts'
 import { failuresIn, succeeded, worstOf } from '../shared/replies.ts'
@@ -22,7 +22,7 @@ export interface Changed<R> {
 }
 const CHANGE_FIELDS = ['prestat', 'poststat']
 
-/** Joins the owner and mode of one replica with the size of another. `done` have replied. */
+/** Joins the owner and mode of one replica with the size and the later times of another. `done` have replied. */
 export function joinAttributes(
   set: ReplicaSet,
   state: Pick<InodeState, 'data' | 'metadata' | 'accusedMetadata'>,
@@ -31,7 +31,8 @@ export function joinAttributes(
 ): Iatt {
   const { dataBricks } = set
   const holders = done & dataBricks
-  const stat = statOf(first(describing(set, state, done) || holders || done)).clone()
+  const described = first(describing(set, state, done) || holders || done)
+  const stat = statOf(described).clone()
   if (!stat.isRegular) return stat
   // Without a good replica, a smaller size would hide a split-brain in which one side is empty.
   const sized = done & state.data
@@ -40,12 +41,23 @@ export function joinAttributes(
     .sort((one, other) => other.size - one.size)
   stat.size = longest.size
   stat.blocks = longest.blocks
+  // Caches and backups would miss each write that the describing replica has not stored.
+  if (!has(sized || holders, described)) takeLaterTimes(stat, longest)
   // The good replica may be down. With size 0 a program would see an empty file instead of EIO.
   if (sized === NO_CHILDREN && holders !== dataBricks) {
     stat.size ||= 1
     staleSizes.add(stat)
   }
   return stat
+}
+
+function takeLaterTimes(stat: Iatt, other: Iatt): void {
+  for (const time of ['mtime', 'ctime'] as const) {
+    const nsec = `${time}Nsec` as const
+    if ((other[time] - stat[time] || other[nsec] - stat[nsec]) <= 0) continue
+    stat[time] = other[time]
+    stat[nsec] = other[nsec]
+  }
 }
 
 /** True if the data bricks that have made a change report the same size, mode and owner after it. */
