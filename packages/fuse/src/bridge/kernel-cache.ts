@@ -294,7 +294,8 @@ export class KernelCache {
     if (this.confirmPages(cache, stat) || last === undefined) return false
     cache.pagesOutdated = true
     const sameMtime = last.mtime === stat.mtime && last.mtimeNsec === stat.mtimeNsec
-    return opened > 0 && sameMtime && last.size === stat.size
+    // A new size proves no drop: the kernel has it already if it comes from this mount's write.
+    return opened > 0 && sameMtime
   }
 
   #isQuiet(request: Request, { cache, gfid }: Node, now: number): boolean {

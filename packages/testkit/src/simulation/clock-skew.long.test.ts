@@ -1,6 +1,6 @@
 /** Overwrites by a client whose clock is behind, which the bricks store without a change of times. */
 
-import { LATE_WRITE_MS, MdataFlag, OpenFlag } from '@ashlar/core'
+import { LATE_WRITE_MS, MdataFlag, OpenFlag, SetAttr } from '@ashlar/core'
 import { expect, test, vi } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { good } from '../test-volume.ts'
@@ -42,13 +42,28 @@ async function start({ shape, volumeOptions = {}, offset }, options = UNWATCHED)
   }
   await write('old')
   expect([await readAfter(5000), await readAfter(5000)]).toEqual(['old', 'old'])
-  return { write, readAfter, readv: vi.spyOn(client.process.graph.top, 'readv') }
+  return { rig, reader, write, readAfter, readv: vi.spyOn(client.process.graph.top, 'readv') }
 }
 
 test.each(VOLUMES)('a mount without notifications sees it on $shape at $offset', async volume => {
   const { write, readAfter } = await start(volume)
   await write('new')
   expect(await readAfter(3000)).toBe('new')
+})
+
+test('an open file shows it after its own mount has made it longer', async () => {
+  const { rig, reader, write } = await start(VOLUMES[0])
+  const fd = await rig.finish(reader.open('/f', RDWR))
+  const read = () => rig.finish(reader.read(fd, 3, 0).then(String))
+  const { volume } = rig.client(1)
+  const stat = await rig.finish(volume.stat('/f'))
+  expect(await read()).toBe('old')
+  await rig.finish(reader.write(fd, Buffer.from('er'), 3))
+  await rig.pass(3000)
+  await write('new')
+  good(await rig.finish(volume.setattr('/f', SetAttr.MTIME, stat)))
+  await rig.pass(3000)
+  expect(await read()).toBe('new')
 })
 
 test('it is seen although the ctime is old by the next read', async () => {
