@@ -283,7 +283,7 @@ export class Registers {
           errno !== Errno.EINTR && (fop === 'flush' || fop === 'fsync' || lock !== undefined),
       )
       const failed = own.some(each => each.errno !== 0 && each.started <= (flush?.ended ?? NEVER))
-      const dueAt = this.#dueAt(call)
+      const dueAt = this.#dueAt(call, onFile)
       const isSent = dueAt < NEVER && !own.some(each => each.errno !== 0 && each.started < dueAt)
       fate.sure &&= (flush !== undefined && !failed) || isSent
       fate.settled = sent === undefined || (isLate && !fate.sure) ? NEVER : sent.ended
@@ -363,8 +363,13 @@ export class Registers {
   }
 
   /** When write-behind has sent a write of its own accord. Never if the write may have failed by then. */
-  #dueAt({ client, started, ended }: Call): number {
+  #dueAt({ client, started, ended: repliedAt }: Call, onFile: readonly Call[]): number {
     const { history } = this
+    // It queues behind a running sync or read, which a rival's lock or a slow link can prolong.
+    const ahead = onFile.filter(
+      each => ['fsync', 'readv'].includes(each.fop) && each.started < started,
+    )
+    const ended = Math.max(repliedAt, ...ahead.map(each => each.ended))
     const isCalm = !history.isDisturbed({ started, ended: ended + SENT_AFTER_MS.calm })
     const dueAt = ended + SENT_AFTER_MS[isCalm ? 'calm' : 'fault']
     const mayFail =

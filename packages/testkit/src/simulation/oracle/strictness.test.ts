@@ -129,6 +129,18 @@ it('lets write-behind hold a write back for a second only', () => {
   expect(verdicts()).toEqual(['data'])
 })
 
+it('counts that second from the end of a sync that is ahead of the write', () => {
+  const ahead = history.begin({ client: 'one', observer: 'one', fop: 'fsync', open })
+  ahead.gfid = FILE
+  now += 1
+  write('new', { buffered: true })
+  read('-')
+  history.end(ahead, 0)
+  expect(verdicts()).not.toContain('data')
+  read('-')
+  expect(verdicts()).toContain('data')
+})
+
 it.each([
   ['flush', ['data']],
   ['fsync', []],
