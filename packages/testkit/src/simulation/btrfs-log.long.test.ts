@@ -3,7 +3,7 @@
 import { Errno } from '@ashlar/core'
 import { describe, expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
-import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
+import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { differences, treeOf } from './stored.ts'
 
@@ -30,17 +30,14 @@ async function start(plan) {
         ? await rig.finish(volume.open(path))
         : volume.graph.anonymousFd(await rig.finish(volume.inode(path)), 0)
     const reply = await rig.finish(volume.top[fop](volume.ctx, { fd, datasync: false }))
+    // The mount and the library end each fsync so.
+    const failed = volume.graph.info.lostWrites.reportFailure(fd, reply)
     fd.unref()
-    return errnoOf(reply)
+    return errnoOf(failed ?? reply)
   }
   const blackout = async () => {
     cluster.stopClient(rig.client(0), true)
-    for (const brick of cluster.bricks) {
-      chooseLosses(brick.disk.files, LOSE_ALL)
-      cluster.stopBrick(brick, true)
-    }
-    for (const brick of cluster.bricks) await cluster.startBrick(brick)
-    await rig.pass()
+    await rig.blackout()
   }
   return { rig, cluster, volume, sync, blackout }
 }
@@ -59,18 +56,23 @@ describe.each(Object.entries({ LONE, REPLICA, STRIPED, DISPERSED }))('%s', (_, p
   })
 })
 
-it('keeps the old name and the error if the new link cannot be synced', async () => {
-  const { rig, cluster, volume, sync } = await start(LONE)
-  const { troubles } = cluster.brick(0).disk
-  // Otherwise the error would hit the brick's indices, or an unsynced write that the client reports by itself.
-  expect(await sync('/a/file')).toBe(0)
-  good(await rig.finish(volume.link('/a/file', '/b/file')))
-  troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
-  expect(errnoOf(await rig.finish(volume.unlink('/a/file')))).toBe(Errno.EIO)
-  troubles.errors = undefined
-  good(await rig.finish(volume.unlink('/a/file')))
-  expect([await sync('/b/file'), await sync('/b/file')]).toEqual([Errno.EIO, 0])
-})
+it.each([false, true])(
+  'keeps the old name and the error if the new link cannot be synced (unsynced write: %s)',
+  async isWritten => {
+    const { rig, cluster, volume, sync } = await start(LONE)
+    const { troubles } = cluster.brick(0).disk
+    // Otherwise the error would hit the brick's indices.
+    expect(await sync('/a/file')).toBe(0)
+    if (isWritten)
+      good(await rig.finish(volume.writeFd(await rig.finish(volume.open('/a/file')), 'new', 0)))
+    good(await rig.finish(volume.link('/a/file', '/b/file')))
+    troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+    expect(errnoOf(await rig.finish(volume.unlink('/a/file')))).toBe(Errno.EIO)
+    troubles.errors = undefined
+    good(await rig.finish(volume.unlink('/a/file')))
+    expect([await sync('/b/file'), await sync('/b/file')]).toEqual([Errno.EIO, 0])
+  },
+)
 
 it('removes the only name of a file without a sync', async () => {
   const { rig, cluster, volume } = await start(LONE)

@@ -115,6 +115,17 @@ export class DirectedVolume {
     await this.pass(5000)
   }
 
+  /** All bricks lose power and whatever was not synced, and start again. The clients survive. */
+  async blackout(): Promise<void> {
+    const { cluster } = this
+    for (const brick of cluster.bricks) {
+      chooseLosses(brick.disk.files, LOSE_ALL)
+      cluster.stopBrick(brick, true)
+    }
+    for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    await this.pass()
+  }
+
   /** Kills and restarts every brick in turn, with a heal after each. */
   async restartInTurn(): Promise<void> {
     for (const index of this.cluster.bricks.keys()) {

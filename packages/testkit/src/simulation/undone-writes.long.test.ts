@@ -3,20 +3,10 @@
 import { LATE_WRITE_MS, OpenFlag } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { Task } from '../kernel/task.ts'
-import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
+import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
 
 const PLAN = { ...makePlan(1, { shape: 'replica-3' }), clients: 0, options: {}, timeouts: {} }
-
-async function blackout(rig) {
-  const { cluster } = rig
-  for (const brick of cluster.bricks) {
-    chooseLosses(brick.disk.files, LOSE_ALL)
-    cluster.stopBrick(brick, true)
-  }
-  for (const brick of cluster.bricks) await cluster.startBrick(brick)
-  await rig.pass()
-}
 
 test.each([
   ['closed', 'with', {}],
@@ -35,7 +25,7 @@ test.each([
     expect(await read()).toBe('old')
     await rig.finish(task.write(fd, Buffer.from('new'), 0))
     await (state === 'closed' ? rig.finish(task.close(fd)) : rig.pass(50))
-    await blackout(rig)
+    await rig.blackout()
     expect(await rig.finish(volume.read('/f'))).toBe('old')
     if (state === 'closed') fd = await rig.finish(task.open('/f', OpenFlag.RDONLY))
     expect(await read()).toBe('old')
@@ -56,7 +46,7 @@ test.each(['on', 'off'])(
     await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'new', 0))
     await rig.pass(50)
     expect(await read()).toBe('new')
-    await blackout(rig)
+    await rig.blackout()
     expect(await read()).toBe('old')
   },
 )
