@@ -118,3 +118,43 @@ test.each([
     expect(states.length).toBeGreaterThan(500)
   },
 )
+
+const ERASURES = [
+  { healing: true, complete: false },
+  { healing: false, complete: false, version: 0, dirty: false },
+]
+
+test.each([
+  { count: 3, dataCount: 2, depth: 3 },
+  { count: 6, dataCount: 4, depth: 1 },
+])(
+  '$dataCount of $count: so they do after the loss of a fragment',
+  ({ count, dataCount, depth }) => {
+    const { all, resolve, explore } = model(count, dataCount)
+    const broken = explore(depth)
+      .flatMap(bricks => ERASURES.map(erasure => changed(bricks, 1, () => erasure)))
+      .filter(bricks =>
+        indices(resolve(bricks, all)?.good ?? 0).some(index => !bricks[index].complete),
+      )
+    expect(broken.slice(0, 5)).toEqual([])
+  },
+)
+
+test.each(ERASURES)('an interrupted update outlasts the loss of a fragment: %o', erasure => {
+  const { all, resolve } = model(6, 4)
+  const start = indices(all).map(() => ({
+    version: 1,
+    dirty: true,
+    healing: false,
+    complete: true,
+  }))
+  // It was to outdate brick 4, and has missed brick 0.
+  const version = 1 + versionStep([1, 1], 0b101111)
+  const bricks = changed(
+    changed(start, 0b001110, () => ({ version })),
+    0b100000,
+    () => erasure,
+  )
+  expect(resolve(bricks, all)).toMatchObject({ good: 0b001111, version: [version, version] })
+  expect(resolve(bricks, 0b011111)).toBeUndefined()
+})

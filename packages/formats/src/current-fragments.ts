@@ -13,8 +13,10 @@ import {
   has,
   indices,
   NO_CHILDREN,
+  only,
   size,
   where,
+  without,
 } from './child-mask.ts'
 import {
   CHUNK_BYTES,
@@ -61,24 +63,37 @@ export function versionStep(version: Pair, good: ChildMask): number {
 }
 
 /**
- * Finds a quorum whose update by `versionStep` has reached only its part `newer`. The step proves that
- * no other brick took part, so nothing has been acknowledged since, whatever the others hold.
+ * Finds a quorum whose update by `versionStep` has reached only its part `newer`. The step proves which bricks took
+ * part. A brick that misses it is outdated by another step, so nothing has been acknowledged since, whatever the
+ * others hold. `erased` may have taken part, but have lost their versions.
  */
 function interruptedStep(
   { dataCount }: Geometry,
   groups: readonly ChildMask[],
   versionOf: (group: ChildMask) => Pair,
+  erased: ChildMask,
 ): { good: ChildMask; newer: ChildMask } | undefined {
   for (const newer of groups) {
     for (const older of groups) {
-      const good = newer | older
-      if (size(good) < dataCount) continue
       const [data, metadata] = pairDifference(versionOf(newer), versionOf(older))
-      const step = versionStep(versionOf(older), good)
-      if (metadata === step && (data === 0 || data === step)) return { good, newer }
+      for (const others of possibleAddressees(older, erased)) {
+        const good = newer | (older & others)
+        if (size(good) < dataCount) continue
+        const step = versionStep(versionOf(older), newer | others)
+        if (metadata === step && (data === 0 || data === step)) return { good, newer }
+      }
     }
   }
   return undefined
+}
+
+/** Each could match by chance, so they leave out at most one brick: the one that the update was to outdate. */
+function possibleAddressees(older: ChildMask, erased: ChildMask): ChildMask[] {
+  if (erased === NO_CHILDREN) return [older]
+  return [older, older | erased].flatMap(all => [
+    all,
+    ...indices(all).map(index => without(all, only(index))),
+  ])
 }
 
 /** Returns undefined if no `dataCount` fragments are known to belong together. */
@@ -88,14 +103,26 @@ export function resolveFragments(geometry: Geometry, states: FragmentStates): Re
   const healing = where(count, index => states[index]?.healing === true)
   const complete = where(count, index => states[index]?.healing === false)
   const dirty = where(count, index => states[index] !== undefined && !isZeroPair(of(index).dirty))
+  const empty = where(
+    count,
+    index => has(complete & ~dirty, index) && isZeroPair(of(index).version),
+  )
+  const allSeen = size(complete | healing) === count
 
   const versions = groupBy(complete, index => of(index).version.join())
   let good = versions[0] ?? NO_CHILDREN
   let newest = first(good)
   const versionOf = (group: ChildMask): Pair => of(first(group)).version
+  // An absent brick may complete a quorum that has more of the unsynced changes.
+  const erased = allSeen ? healing | empty : NO_CHILDREN
   const stepped =
     size(good) < dataCount
-      ? interruptedStep(geometry, versions.map(group => group & dirty).filter(Boolean), versionOf)
+      ? interruptedStep(
+          geometry,
+          versions.map(group => group & dirty).filter(Boolean),
+          versionOf,
+          erased,
+        )
       : undefined
   if (stepped !== undefined) {
     good = stepped.good
@@ -105,7 +132,7 @@ export function resolveFragments(geometry: Geometry, states: FragmentStates): Re
     // An interrupted version update. Nothing is acknowledged until an update has reached a quorum,
     // so the bricks with the preceding version have lost nothing. This holds only if every brick is
     // seen, and none is an empty replacement, which has version 0 and is not dirty.
-    if (indices(complete & ~dirty).some(index => isZeroPair(of(index).version))) return undefined
+    if (empty !== NO_CHILDREN) return undefined
     versions.sort((a, b) => versionOf(b)[0] - versionOf(a)[0] || versionOf(b)[1] - versionOf(a)[1])
     newest = first(versions[0] as ChildMask)
     good = NO_CHILDREN
@@ -126,7 +153,6 @@ export function resolveFragments(geometry: Geometry, states: FragmentStates): Re
   let fileSize = Math.min(...indices(good).map(index => of(index).size))
   // A blackout can keep the size of an unsynced append without its data. The file then ends where
   // enough fragments do. A brick that is down could still have more.
-  const allSeen = size(complete | healing) === count
   if (allSeen && indices(good).every(index => of(index).dirty[0] !== 0)) {
     const lengths = indices(good).map(index => of(index).fragmentBytes ?? Number.MAX_SAFE_INTEGER)
     const stored = lengths.sort((a, b) => b - a)[dataCount - 1] as number
