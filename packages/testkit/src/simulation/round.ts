@@ -103,7 +103,7 @@ export class Round {
   async #faults(): Promise<void> {
     const { rng, scenario } = this.#stage
     if (this.#course === 'calm') return
-    if (this.#course === 'blackout') return this.#blackout()
+    if (this.#course === 'blackout' || this.#course === 'burnout') return this.#blackout()
     if (this.#course === 'overlapping') return this.#overlap()
     if (this.#course === 'aftershock') return this.#strike('kill', false)
     if (this.#course === 'mid-heal') return this.#interruptHeal()
@@ -363,7 +363,9 @@ export class Round {
       await cluster.startHealer()
       await stage.fillClients()
     }
-    await Promise.all([...bricks.map(start), startOthers()])
+    const dead = this.#course === 'burnout' ? this.#victim() : undefined
+    await Promise.all([...bricks.filter(brick => brick !== dead).map(start), startOthers()])
+    if (dead !== undefined) await this.#replaceDead(dead)
     stage.focus.phase += 1
     this.#damage.repaired()
     if (!scenario.isSpread) return
@@ -371,6 +373,14 @@ export class Round {
     stage.pace.rest(0)
     stage.pace.allow(STRUCK_OPERATIONS)
     stage.pace.hurry(STRUCK_OPERATIONS)
+  }
+
+  /** What only the dead disk could have decided waits for the heal. */
+  async #replaceDead(dead: SimulatedBrick): Promise<void> {
+    const stage = this.#stage
+    await stage.sleep(RECONNECT_MS + this.#duration())
+    await this.#replace(dead)
+    await stage.until(() => differences(stage.cluster).length === 0, HEAL_MS_MAX, HEAL_POLL_MS)
   }
 
   #victim(): SimulatedBrick {

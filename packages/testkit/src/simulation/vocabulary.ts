@@ -67,6 +67,7 @@ export type CommandName = (typeof COMMAND_NAMES)[number]
  * - `absence`: two bricks of a set are killed in turn, and the second stays down with the only current replica of some files.
  * - `hasty-replacement`: a brick misses changes, and the operator tries to replace another before the heal.
  * - `blackout`: one strikes all bricks at the same moment, and perhaps the clients.
+ * - `burnout`: one disk does not survive a blackout, and is replaced.
  * - `aftershock`: a blackout follows a kill, as soon as the heal has ended.
  * - `double-loss`: a power failure or a failed sync, and soon afterwards another power failure.
  * - `mid-heal`: a fault interrupts the heal after a kill or a `replace-brick`. It strikes the same brick, or all machines.
@@ -81,6 +82,7 @@ export type Course =
   | 'absence'
   | 'hasty-replacement'
   | 'blackout'
+  | 'burnout'
   | 'aftershock'
   | 'double-loss'
   | 'mid-heal'
