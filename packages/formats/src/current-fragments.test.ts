@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { allChildren, has, indices, size, where, without } from './child-mask.ts'
-import { resolveFragments, versionStep } from './current-fragments.ts'
+import { resolveFragments, UNLOCK_STEP, versionStep } from './current-fragments.ts'
 
 interface Brick {
   version: number
@@ -54,7 +54,7 @@ function model(count: number, dataCount: number) {
       const acknowledged = changed(stepped, without(all, written), () => ({ complete: false }))
       yield acknowledged
       if (written === all)
-        yield* update(acknowledged, all, () => ({ version: next + 1, dirty: false }))
+        yield* update(acknowledged, all, () => ({ version: next + UNLOCK_STEP, dirty: false }))
     }
   }
 
@@ -157,4 +157,27 @@ test.each(ERASURES)('an interrupted update outlasts the loss of a fragment: %o',
   )
   expect(resolve(bricks, all)).toMatchObject({ good: 0b001111, version: [version, version] })
   expect(resolve(bricks, 0b011111)).toBeUndefined()
+})
+
+test.each([
+  ['an undone unlock', UNLOCK_STEP, true, 0b011],
+  ['an old copy of a brick', UNLOCK_STEP, false, undefined],
+  ["a missed write of GlusterFS's client", 1, true, undefined],
+])('two of three fragments differ by %s', (_, step, dirty, good) => {
+  const bricks = [{ version: 5, dirty }, { version: 5 + step, dirty: true }, {}]
+  expect(
+    model(3, 2).resolve(
+      changed(bricks, 0b111, () => ({ healing: false })),
+      0b011,
+    )?.good,
+  ).toBe(good)
+})
+
+test('an interrupted unlock of 0.4.0 is resolved with all bricks', () => {
+  const bricks = [5, 5, 5, 6, 6, 6].map(version => ({
+    version,
+    dirty: version === 5,
+    healing: false,
+  }))
+  expect(model(6, 4).resolve(bricks, 0b111111)?.good).toBe(0b111111)
 })

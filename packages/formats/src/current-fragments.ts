@@ -51,7 +51,18 @@ export interface Resolved {
   readonly suspect: boolean
 }
 
+/** The bricks that belong together, although an update of the version has reached only `newer`. */
+interface Interrupted {
+  readonly good: ChildMask
+  readonly newer: ChildMask
+}
+
 const VERSION_STEP_MAX = 2 ** 20
+/**
+ * The amount by which an unlock advances the version after every brick has synced every change. A small step would
+ * prove nothing: GlusterFS outdates a brick by the number of changes that it has missed.
+ */
+export const UNLOCK_STEP = 4099
 
 /**
  * The amount by which the bricks `good` advance from `version` to outdate the others. It depends on
@@ -72,7 +83,7 @@ function interruptedStep(
   groups: readonly ChildMask[],
   versionOf: (group: ChildMask) => Pair,
   erased: ChildMask,
-): { good: ChildMask; newer: ChildMask } | undefined {
+): Interrupted | undefined {
   for (const newer of groups) {
     for (const older of groups) {
       const [data, metadata] = pairDifference(versionOf(newer), versionOf(older))
@@ -96,6 +107,25 @@ function possibleAddressees(older: ChildMask, erased: ChildMask): ChildMask[] {
   ])
 }
 
+/** An unlock is not synced, so a blackout can undo it on any bricks. Those have kept its changes and their dirty marks. */
+function interruptedUnlock(
+  { count, dataCount }: Geometry,
+  groups: readonly ChildMask[],
+  of: (index: number) => FragmentState,
+): Interrupted | undefined {
+  const complete = groups.reduce((all, group) => all | group, NO_CHILDREN)
+  for (const newer of groups) {
+    const isLevelOrBefore = ({ version, dirty }: FragmentState): boolean =>
+      pairDifference(of(first(newer)).version, version).every(
+        (step, kind) =>
+          step === 0 || (step === UNLOCK_STEP && version[kind] !== 0 && dirty[kind] !== 0),
+      )
+    const good = where(count, index => has(complete, index) && isLevelOrBefore(of(index)))
+    if (size(good) >= dataCount) return { good, newer }
+  }
+  return undefined
+}
+
 /** Returns undefined if no `dataCount` fragments are known to belong together. */
 export function resolveFragments(geometry: Geometry, states: FragmentStates): Resolved | undefined {
   const { count, dataCount } = geometry
@@ -117,12 +147,13 @@ export function resolveFragments(geometry: Geometry, states: FragmentStates): Re
   const erased = allSeen ? healing | empty : NO_CHILDREN
   const stepped =
     size(good) < dataCount
-      ? interruptedStep(
+      ? (interruptedUnlock(geometry, versions, of) ??
+        interruptedStep(
           geometry,
           versions.map(group => group & dirty).filter(Boolean),
           versionOf,
           erased,
-        )
+        ))
       : undefined
   if (stepped !== undefined) {
     good = stepped.good
@@ -137,7 +168,7 @@ export function resolveFragments(geometry: Geometry, states: FragmentStates): Re
     newest = first(versions[0] as ChildMask)
     good = NO_CHILDREN
     for (const group of versions) if (size(good) < dataCount) good |= group
-    // An interrupted unlock, which adds 1 and clears the mark after every brick has synced.
+    // An interrupted unlock of 0.4.0, which adds 1 and clears the mark after every brick has synced.
     const latest = versions[0] as ChildMask
     const isUnlock = indices(good & ~latest).every(index =>
       pairDifference(of(newest).version, of(index).version).every(step => step === 0 || step === 1),

@@ -47,6 +47,7 @@ import {
   resolveFragments,
   SessionAction,
   UNDO_KEY,
+  UNLOCK_STEP,
   versionStep,
   where,
   ZERO_PAIR,
@@ -449,7 +450,10 @@ export class InodeLock {
     this.#set.unsynced.postOpDone(this.inode.gfid)
     const clean = this.#cleanable || (this.#changes === 0 && this.#versioned === '')
     const unversioned = this.#changes > 0 && this.#versioned === '' && this.#flushable
-    const version = unversioned ? this.#mark : undefined
+    const [data, metadata] = this.#mark
+    const version: Pair | undefined = unversioned
+      ? [data * UNLOCK_STEP, metadata * UNLOCK_STEP]
+      : undefined
     const xdata = this.#keepDirty ? undefined : this.undo.ending()
     const parting = clean ? { mark: this.#mark, version, xdata } : { mark: ZERO_PAIR, xdata }
     const unlocking = this.#unlock(parting, batched)
