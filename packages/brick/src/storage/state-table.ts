@@ -54,6 +54,7 @@ export const STATE_ENTRIES: Readonly<Record<string, Fates>> = {
   running: DROPPED,
   behind: DROPPED,
   'last-loss': DROPPED,
+  origin: DROPPED,
   'times-lost': { ...DROPPED, snapshot: 'new', restore: 'kept', clone: 'new', move: 'new' },
   unchecked: DROPPED,
   'changing-name': DROPPED,

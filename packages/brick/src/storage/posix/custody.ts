@@ -33,6 +33,7 @@ export class Custody {
   /** Identifies the kernel's cache of the brick: the boot, the mount namespace and the mount. */
   readonly #cache: string
   #failedWriteback: string | undefined
+  #origin: string
   #recorded = false
   #behind = false
   #id: string | undefined
@@ -46,6 +47,7 @@ export class Custody {
     this.#home = `${root}/.glusterfs`
     this.#random = random
     this.#id = readText(`${this.#home}/unlink/${CUSTODY_FILE}`) || undefined
+    this.#origin = readText(`${this.#home}/origin`) ?? ''
     const running = `${this.#home}/running`
     this.#cache = `${sys.bootId()} ${sys.mountId('/')} ${sys.mountId(root)} `
     const lastCache = readText(running)
@@ -97,9 +99,15 @@ export class Custody {
     return this.#behind
   }
 
-  /** For clients that connect: like `lastLoss`, but it also differs after each failed writeback. */
+  /** For clients that connect: like `lastLoss`, but it also differs after each failed writeback, and on a new disk. */
   get announcedLoss(): string {
-    return this.#failedWriteback ?? this.lastLoss
+    return this.#failedWriteback ?? (this.lastLoss || this.#origin)
+  }
+
+  /** The brick may replace one that had unsynced writes. Clients must not take its syncs for theirs. */
+  beginEmpty(): void {
+    this.#origin = gfidText(this.#random.uuid())
+    attempt(() => sys.writeFileSync(`${this.#home}/origin`, this.#origin, { flush: true }))
   }
 
   /**

@@ -29,7 +29,8 @@ export function openBrick(
   volumeId: string | undefined,
   readOnly = false,
 ): OpenedBrick {
-  return openDirectory(root, readOnly, opened => {
+  const isNew = !readOnly && !sys.existsSync(`${root}/.glusterfs/00`)
+  const brick = openDirectory(root, readOnly, opened => {
     if (sys.statat(opened.rootFd, RESTORE_MARKER, new sys.Stat()) === 0) {
       throw new BrickError(
         `${root} holds only a part of a snapshot, because a restore or clone has not finished`,
@@ -39,6 +40,7 @@ export function openBrick(
     if (readOnly) checkRootGfid(opened.xattrs, root)
     else setUp(opened)
   })
+  return { ...brick, isNew }
 }
 
 /** Opens a brick directory as it is. Another process may be serving it. Throws BrickError. */

@@ -41,11 +41,9 @@ export class BrickCache implements CacheLink {
   admitted(reply: Dict | undefined): void {
     const loss = reply?.getString(LAST_CACHE_LOSS)
     this.reportsLoss = loss !== undefined
-    this.lastLoss ??= ''
-    if (loss !== undefined && loss !== '' && loss !== this.lastLoss) {
-      this.lastLoss = loss
-      this.#watcher?.lost()
-    }
+    const isLost = loss !== undefined && loss !== '' && loss !== this.lastLoss
+    this.lastLoss = loss ?? this.lastLoss ?? ''
+    if (isLost) this.#watcher?.lost()
     this.#announced = undefined
     this.isConnected = true
   }
