@@ -519,9 +519,13 @@ export class EagerLock {
   }
 
   /** Blames `failed` on the bricks `done`; returns the bricks that recorded it. */
-  #blame(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
+  async #blame(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
     assert((failed & done) === NO_CHILDREN, 'a brick does not blame itself for a failure')
-    return this.#record(failed, done, missed)
+    const sources = done & this.#set.dataBricks
+    if (sources === done || sources === NO_CHILDREN) return this.#record(failed, done, missed)
+    // If the other data brick has died too, an arbiter's blame would leave the file without a source.
+    const recorded = await this.#record(failed, sources, missed)
+    return recorded && recorded | (await this.#record(failed, without(done, sources), missed))
   }
 
   async #record(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {

@@ -1,0 +1,80 @@
+/** A blackout, after which the first disk of a set does not come back. */
+
+import { Errno } from '@ashlar/core'
+import { describe, expect, it } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
+import { patientPlan } from './lost-locks.ts'
+import { differences } from './stored.ts'
+
+const dispersed = (setSize, redundancy) => ({
+  ...patientPlan('dispersed'),
+  setSize,
+  disperse: { redundancy, undoLog: 'sync' },
+})
+
+/** `/f` is open, and has an unsynced overwrite. */
+async function start(plan) {
+  const rig = await DirectedVolume.start({ ...plan, fileSystem: 'ext4' })
+  const { cluster } = rig
+  const [writer, reader] = cluster.clients.map(({ volume }) => volume)
+  await rig.finish(writer.write('/f', 'old'))
+  await rig.pass(60_000)
+  const fd = await rig.finish(writer.open('/f'))
+  good(await rig.finish(writer.writeFd(fd, 'new', 0)))
+  const sync = () => rig.finish(writer.top.fsync(writer.ctx, { fd, datasync: false })).then(errnoOf)
+  const burnOut = async (bricks = cluster.bricks) => {
+    for (const brick of bricks) {
+      chooseLosses(brick.disk.files, LOSE_ALL)
+      cluster.stopBrick(brick, true)
+    }
+    for (const brick of bricks.slice(1)) await cluster.startBrick(brick)
+    await rig.pass(60_000)
+  }
+  const replace = async () => {
+    await rig.finish(cluster.replaceBrick(0))
+    await rig.pass(60_000)
+    expect(differences(cluster)).toEqual([])
+  }
+  return { rig, cluster, writer, sync, burnOut, replace, read: () => rig.finish(reader.read('/f')) }
+}
+
+describe.each([dispersed(3, 1), dispersed(6, 2)])('a dispersed set of $setSize', plan => {
+  it.each(['file', 'directory'])(
+    'keeps a %s whose unlock only some disks have stored',
+    async kind => {
+      const { rig, cluster, writer, sync, burnOut, replace, read } = await start(plan)
+      expect(await sync()).toBe(0)
+      if (kind === 'directory') {
+        await rig.pass(60_000)
+        good(await rig.finish(writer.mkdir('/d')))
+      }
+      await rig.pass(2500)
+      for (const { disk } of cluster.bricks.slice(-plan.disperse.redundancy))
+        disk.files.commitJournal()
+      await burnOut()
+      expect(await read()).toBe('new')
+      await replace()
+      expect(await read()).toBe('new')
+    },
+  )
+})
+
+it('reports a lost write, although the new disk syncs the file', async () => {
+  const { sync, burnOut, replace, read } = await start({
+    ...patientPlan('replica-3'),
+    arbiter: false,
+  })
+  await burnOut()
+  await replace()
+  expect([await read(), await sync()]).toEqual(['old', Errno.EIO])
+})
+
+it('does not let an arbiter blame the last data brick', async () => {
+  const { cluster, sync, burnOut, replace, read } = await start(patientPlan('arbiter'))
+  expect(await sync()).toBe(0)
+  cluster.stopBrick(1, false)
+  await burnOut(cluster.bricks.slice(0, 2))
+  await replace()
+  expect(await read()).toBe('new')
+})
