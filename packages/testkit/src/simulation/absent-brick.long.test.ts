@@ -245,6 +245,19 @@ describe.each(PLANS)('while an open file on %s needs the brick', (_, plan) => {
     expect(await promptly(two.read(needy, 4, 0))).toEqual(DATA)
   })
 
+  test('a graph switch does not wait for a brick that it replaces', async () => {
+    const { rig, client, two, needy, other, promptly, waits } = await withAbsentBrick(plan)
+    const { cluster } = rig
+    const { bricks } = cluster.definition
+    const successor = cluster.newBrick(bricks[1].id)
+    const next = { ...cluster.definition, bricks: bricks.with(1, successor) }
+    cluster.publish(withOptions(next, { 'performance.open-behind': 'off' }))
+    await cluster.startBrick(1)
+    await waits(two.fsync(needy))
+    expect(await rig.endsWithin(10 * PROMPT_MS, cluster.update(client))).toBe(true)
+    await promptly(two.fsync(other))
+  })
+
   test('the file outlives a graph switch after the wait has timed out', async () => {
     const volumeOptions = { ...plan.volumeOptions, 'cluster.absent-brick-timeout': '5' }
     const { rig, client, two, needy, restart } = await withAbsentBrick({ ...plan, volumeOptions })

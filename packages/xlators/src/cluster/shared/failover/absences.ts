@@ -134,6 +134,7 @@ export class Absences {
     this.#seen |= only(index)
     this.#miss(index)
     this.#end(only(index))
+    this.#endWaitsForReplaced(index)
   }
 
   /** Resolves when a brick has come up or is no longer awaited, and at the latest after `ms`. */
@@ -169,6 +170,21 @@ export class Absences {
       for (const at of indices(other.#down))
         if (other.#set.child(at).name === name) return other.#of(at).downAt
     return undefined
+  }
+
+  /** An earlier graph would wait for a brick that this one has replaced, and hold up the switch. */
+  #endWaitsForReplaced(index: number): void {
+    const { name, cacheLink } = this.#set.child(index)
+    for (const earlier of this.#ofProcess) {
+      if (earlier === this) return
+      for (const at of indices(earlier.#down)) {
+        const old = earlier.#set.child(at)
+        if (old.name !== name || old.cacheLink?.place() === cacheLink?.place()) continue
+        earlier.#of(at).downAt = Number.NEGATIVE_INFINITY
+        earlier.#miss(at)
+        earlier.#end(only(at))
+      }
+    }
   }
 
   get #missing(): ChildMask {
