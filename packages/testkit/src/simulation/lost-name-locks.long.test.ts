@@ -370,3 +370,23 @@ it("a late rename of a linkto file does not move another client's file", () =>
     'source',
     ['B x', '- B', 'B y'],
   ))
+
+it('an rmdir does not succeed after another client has healed the directory', async () => {
+  let nth = 1
+  for (; ; nth++) {
+    const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 2, arbiter: false })
+    const [cutOff, { volume }] = rig.cluster.clients
+    good(await rig.finish(cutOff.volume.mkdir('/d')))
+    await rig.pass(3000)
+    const struck = await silenceAt(rig, cutOff, nth, () => cutOff.volume.rmdir('/d'))
+    if (struck === undefined) break
+    await rig.pass(RELEASED_MS)
+    await rig.finish(volume.lookup('/d'))
+    setLinks(rig, cutOff, 'good')
+    const reply = await rig.finish(struck.result.catch(() => {}))
+    await rig.pass()
+    const holders = rig.cluster.bricks.filter(brick => rootOf(brick).entries.has('d'))
+    expect(reply?.ok === true ? holders.length : 0, `message ${nth}`).toBe(0)
+  }
+  expect(nth).toBeGreaterThan(4)
+})

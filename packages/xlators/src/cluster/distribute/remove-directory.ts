@@ -112,7 +112,8 @@ async function rmdirLocked(
   const others = volume.children.filter(child => child !== hashed)
   const rest = await removeFrom(volume, ctx, args, others)
   if (!rest.ok && rest.errno !== Errno.ENOENT) return rest
-  const last = await locks.finish<'rmdir'>(ctx, hashed, { fop: 'rmdir', args })
+  // Once the lock is lost, a lookup may have healed the directory on the others.
+  const last = await locks.finish<'rmdir'>(locks.guard(ctx), hashed, { fop: 'rmdir', args })
   if (!last.ok) {
     if (rest.ok && last.errno !== Errno.ENOENT) volume.states.set(args.loc.inode, undefined)
     return last
