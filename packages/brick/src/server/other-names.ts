@@ -4,6 +4,7 @@
  */
 
 import {
+  Errno,
   failure,
   type Failure,
   type Fops,
@@ -13,6 +14,7 @@ import {
   NULL_GFID,
   OpenFlag,
   ROOT_CTX,
+  S_IFDIR,
   S_IFMT,
   S_IFREG,
 } from '@ashlar/core'
@@ -34,7 +36,10 @@ export async function syncOtherNames(
   if (typeof entry === 'number') return diskFailure(entry)
   const found = sys.statat(entry.directoryFd, entry.name, stat)
   if (found < 0) return diskFailure(found)
-  if ((stat.mode & S_IFMT) !== S_IFREG || stat.nlink <= SINGLE_NAME_LINKS) return undefined
+  const type = stat.mode & S_IFMT
+  if (type === S_IFDIR || stat.nlink <= SINGLE_NAME_LINKS) return undefined
+  // A symbolic link or a device cannot be opened for a sync.
+  if (type !== S_IFREG) return (await storage.syncAll()) < 0 ? failure(Errno.EIO) : undefined
   const gfid = storage.readGfid(entry)
   if (typeof gfid === 'number') return failure(-gfid)
   if (gfid === NULL_GFID) return undefined

@@ -74,6 +74,17 @@ it.each([false, true])(
   },
 )
 
+it('keeps the new link of a symbolic link', async () => {
+  const { rig, cluster, volume, sync, blackout } = await start(LONE)
+  good(await rig.finish(volume.symlink('/a/link', 'target')))
+  await rig.pass(200_000)
+  good(await rig.finish(volume.link('/a/link', '/b/link')))
+  good(await rig.finish(volume.unlink('/a/link')))
+  expect(await sync('/a', 'fsyncdir')).toBe(0)
+  await blackout()
+  expect(treeOf(cluster.brick(0)).has('/b/link')).toBe(true)
+})
+
 it('removes the only name of a file without a sync', async () => {
   const { rig, cluster, volume } = await start(LONE)
   const syncs = vi.spyOn(cluster.brick(0).disk.files, 'sync')
