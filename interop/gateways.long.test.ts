@@ -170,6 +170,7 @@ test.skipIf(skipped)(
     expect(report).toMatch(/failure .*cluster.nufa on, with which Ashlar's mounts/)
     expect(report).toMatch(/warning .*locks.trace on/)
     expect(report).toMatch(/^ok +ports/m)
+    expect(report).toMatch(/^warning +glusterd .*were not checked/m)
 
     await old.powerOff()
     old.software = 'ashlar'

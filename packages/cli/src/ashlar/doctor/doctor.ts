@@ -87,9 +87,10 @@ async function checkServer(settings: Settings): Promise<Finding[]> {
     const takeover = checkTakeover(settings.workDirectory, false)
     const isGlusterfs = runsGlusterfs(glusterdPid(settings))
     const glusterd = isGlusterfs
-      ? ok(
+      ? warning(
           'glusterd',
           "GlusterFS's glusterd is running, so bricks, peers and clocks were not checked",
+          'Run the doctor again after the takeover.',
         )
       : warning('glusterd', unchecked, fix)
     return [etcd, await checkFreePorts(settings, isGlusterfs), ...takeover, glusterd]

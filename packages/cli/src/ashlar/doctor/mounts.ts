@@ -6,6 +6,7 @@ import { NO_CONTROL, ownMounts } from '../remount.ts'
 import { type Finding, ok, warning } from './finding.ts'
 
 const MOUNT_AGAIN = 'Stop the programs that use it, unmount it, and mount again.'
+const UNLESS_GLUSTERFS = `${MOUNT_AGAIN} A working mount of GlusterFS can stay as it is.`
 
 export function checkMounts(): Promise<Finding[]> {
   return Promise.all(ownMounts().map(checkMount))
@@ -15,7 +16,7 @@ async function checkMount(mount: MountedVolume): Promise<Finding> {
   const name = listed([mount.mountpoint])
   try {
     using worker = await findWorker(mount)
-    if (worker === undefined) return warning('mounts', `${name}: ${NO_CONTROL}.`, MOUNT_AGAIN)
+    if (worker === undefined) return warning('mounts', `${name}: ${NO_CONTROL}.`, UNLESS_GLUSTERFS)
     const { build, version, pid, recovery } = worker.status
     if (build !== installedBuild())
       return warning(
