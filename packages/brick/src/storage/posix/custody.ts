@@ -33,7 +33,7 @@ export class Custody {
   /** Identifies the kernel's cache of the brick: the boot, the mount namespace and the mount. */
   readonly #cache: string
   #failedWriteback: string | undefined
-  #origin: string
+  #origin = ''
   #recorded = false
   #behind = false
   #id: string | undefined
@@ -47,7 +47,6 @@ export class Custody {
     this.#home = `${root}/.glusterfs`
     this.#random = random
     this.#id = readText(`${this.#home}/unlink/${CUSTODY_FILE}`) || undefined
-    this.#origin = readText(`${this.#home}/origin`) ?? ''
     const running = `${this.#home}/running`
     this.#cache = `${sys.bootId()} ${sys.mountId('/')} ${sys.mountId(root)} `
     const lastCache = readText(running)
@@ -56,6 +55,7 @@ export class Custody {
     this.#uncheckedSince = Number(readText(`${this.#home}/unchecked`)) || undefined
     this.timesLostAt = inheritedLoss(root)
     if (readOnly) return
+    this.#origin = readText(`${this.#home}/origin`) ?? ''
     this.lastLoss = this.#recordLoss()
     if (this.lastLoss !== '') {
       const isRecorded = readText(`${this.#home}/last-loss`) === this.lastLoss
