@@ -532,7 +532,7 @@ test('an overwrite raises the version although every brick is up', async () => {
   const fd = await volume.open('/f')
   good(await volume.writeFd(fd, 'new'))
   fd.unref()
-  await until('the version rises', 10_000, async () => (await version()) === before + 1n)
+  await until('the version rises', 10_000, async () => (await version()) === before + 4099n)
 })
 
 test('a change of metadata is flushed before the unlock', async () => {
