@@ -65,7 +65,8 @@ test('the bricks copy only files that are newer than their last power failure', 
   await rig.pass(SETTLE_MS)
   const errnos = [await rig.finish(copy('/torn')), await rig.finish(copy('/new'))]
   await rig.pass(SETTLE_MS)
-  expect(differences(rig.cluster)).toEqual([expect.stringContaining('/torn differs')])
+  const differing = new Set(differences(rig.cluster).map(line => line.split(':')[0]))
+  expect([...differing]).toEqual(['/torn differs in data'])
   expect(errnos).toEqual([Errno.EXDEV, 0])
 })
 
