@@ -13,6 +13,7 @@ import {
 } from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { replicate } from './index.ts'
 
 const HEARD_MS = 4000
@@ -84,6 +85,17 @@ it('returns the times of the last write beside the attributes of an arbiter', as
   await other.cut(0)
   const { mtime, mtimeNsec, ctime, ctimeNsec } = await bricks.brick(1).stat('/file')
   expect(await other.volume.stat('/file')).toMatchObject({ mtime, mtimeNsec, ctime, ctimeNsec })
+})
+
+it('takes a deleted file that only the arbiter keeps for gone', async () => {
+  await bricks.write('/file', 'content')
+  const other = await bricks.join(replicate, { 'quorum-type': 'auto', 'arbiter-count': '1' })
+  const { top, ctx } = other.volume
+  const loc = inodeLoc(await other.volume.inode('/file'))
+  const kept = await bricks.brick(2).open('/file')
+  for (const index of [0, 1, 2]) good(await bricks.brick(index).unlink('/file'))
+  expect(errnoOf(await top.lookup(ctx, { loc, xdata: evenIfNameless() }))).toBe(Errno.ESTALE)
+  kept.unref()
 })
 
 // Renames look with the directory locked whether their new name is taken: it was not, and there were two

@@ -503,7 +503,11 @@ function conclude(
   }
   if (found.needsHeal) deps.found(any.stat.gfid)
   const data = there & set.dataBricks
-  if (data === NO_CHILDREN) return failure(Errno.ENOTCONN)
+  if (data === NO_CHILDREN) {
+    // An arbiter that has restarted keeps a deleted file for minutes after the data bricks have freed it.
+    const freed = whose(round.replies, set.dataBricks, reply => !reply.ok && isGone(reply))
+    return failure(any.stat.nlink === 0 && freed === set.dataBricks ? Errno.ESTALE : Errno.ENOTCONN)
+  }
   // The failing bricks may be the only ones that blame the others.
   const read = without(round.asked, whose(round.replies, round.asked, isUnread))
   if (!set.hasQuorum(read) && any.stat.isRegular && ctx.pid >= 0 && !selector.inSync.holds())
