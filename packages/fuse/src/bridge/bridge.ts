@@ -167,7 +167,7 @@ export class FuseBridge {
     )
     for (const { unique } of ledger?.requests() ?? [])
       if (!repeated.has(unique)) ledger?.dropRequest(unique)
-    for (const message of messages) this.#receive(message, message.length, true)
+    for (const message of messages) this.#receive(message, message.length, true, true)
     this.#listen()
     this.#guard()
     this.#markReady()
@@ -313,8 +313,9 @@ export class FuseBridge {
     })
   }
 
-  #receive(buffer: Buffer, length: number, copied = false): void {
+  #receive(buffer: Buffer, length: number, copied = false, isInherited = false): void {
     const request = new Request(buffer, length, this.#state.env.clock.monotonic(), copied)
+    request.isInherited = isInherited
     const ledger = this.#requestLedger
     ledger?.putRequest(request)
     if (this.#held !== undefined) this.#held.push(request.message())

@@ -30,6 +30,10 @@ const OFFSET_MAX = 0x7fff_ffff_ffff_ffffn
 /** A hung brick must not stall the locks of other bricks' files. The sync goes on after this wait. */
 const PATH_SYNC_MS_MAX = 1000
 
+/** Sets let a blocked request outlast an outage of this length, but a new graph does not know that it has blocked. */
+const RESUMED_OUTAGE_MS_MAX = 600_000
+const RESUMED_POLL_MS = 200
+
 interface LockRequest {
   readonly file: OpenFile
   readonly flock: Flock
@@ -191,12 +195,21 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
   state.waiting.set(request.unique, waiting)
   let running = state.lateGrants.begin(file.fd.inode, flock)
   let outcome = await waitForLock(state, request, wanted, waiting, running)
-  while (outcome === 'switched' || (outcome === Errno.EDEADLK && wanted.isFlock)) {
+  const { clock } = state.env
+  let resumedAt = request.isInherited ? request.receivedAt : Number.NEGATIVE_INFINITY
+  const isOutage = (): boolean =>
+    outcome === Errno.ENOTCONN &&
+    waiting.reason !== 'interrupted' &&
+    clock.monotonic() - resumedAt < RESUMED_OUTAGE_MS_MAX
+  while (outcome === 'switched' || isOutage() || (outcome === Errno.EDEADLK && wanted.isFlock)) {
     running.end()
+    if (outcome === 'switched') resumedAt = clock.monotonic()
+    else if (outcome === Errno.ENOTCONN) await delay(clock, RESUMED_POLL_MS)
     // flock(2) has no EDEADLK: a conversion gives up the old lock before it waits.
-    if (outcome !== 'switched') await unlockAll(state, request, file, flock.lkOwner)
+    else await unlockAll(state, request, file, flock.lkOwner)
     await state.moved
-    if (file.reopenState !== 'open')
+    if (outcome === Errno.ENOTCONN && waiting.reason === 'interrupted') outcome = 'interrupted'
+    else if (file.reopenState !== 'open')
       outcome = file.reopenState === 'disconnected' ? Errno.ENOTCONN : Errno.EBADF
     else {
       waiting.controller = new AbortController()

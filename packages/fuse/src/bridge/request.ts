@@ -25,6 +25,8 @@ export class Request {
   readonly receivedAt: number
   /** The bridge has kept a copy, and can repeat the request on the next graph. */
   isPostponable = false
+  /** The mount's previous process had begun the request. */
+  isInherited = false
   #at = IN_HEADER_BYTES
 
   constructor(buffer: Buffer, length: number, receivedAt: number, copied = false) {

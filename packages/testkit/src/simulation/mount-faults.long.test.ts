@@ -415,3 +415,23 @@ test('a read ends with its truncated file although the notification arrives duri
   release()
   expect(String(await rig.finish(read))).toBe('xxx')
 })
+
+test.each(['a handover', 'a graph switch'])(
+  'a blocked lock request outlasts an outage just after %s',
+  async move => {
+    const { rig, cluster, client, local, remote, fd } = await start()
+    const range = { type: LockType.WRLCK, start: 0n, len: 0n }
+    await rig.finish(remote.fcntl(fd, LockCommand.SETLK, range))
+    const blocked = outcomeOf(local.fcntl(fd, LockCommand.SETLKW, range))
+    await rig.pass(1000)
+    if (move === 'a graph switch')
+      cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
+    await rig.finish(move === 'a handover' ? client.mount.handOver() : cluster.update(client))
+    cluster.stopBrick(0, true)
+    expect(await rig.endsWithin(90_000, blocked)).toBe(false)
+    await cluster.startBrick(0)
+    await rig.pass(60_000)
+    await rig.finish(remote.close(fd))
+    expect(await rig.finish(blocked)).toBe(0)
+  },
+)
