@@ -2,10 +2,10 @@
 
 import { expect, test } from 'vitest'
 import { allChildren, has, indices, size, where, without } from './child-mask.ts'
-import { resolveFragments, UNLOCK_STEP, versionStep } from './current-fragments.ts'
+import { resolveFragments, unlockStep, versionStep } from './current-fragments.ts'
 
 interface Brick {
-  version: number
+  version: readonly number[]
   dirty: boolean
   healing: boolean
   /** It has every acknowledged write. The rule cannot see this. */
@@ -18,6 +18,9 @@ const subsetsOf = (mask: number) =>
 const changed = (bricks: Brick[], mask: number, change: (brick: Brick) => Partial<Brick>) =>
   bricks.map((brick, index) => (has(mask, index) ? { ...brick, ...change(brick) } : brick))
 
+const sum = (a, b) => [a[0] + b[0], a[1] + b[1]]
+const outdating = (version, good) => version.map(each => each + versionStep(version, good))
+
 function model(count: number, dataCount: number) {
   const all = allChildren(count)
   const quorumsOf = (mask: number) => subsetsOf(mask).filter(each => size(each) >= dataCount)
@@ -26,7 +29,7 @@ function model(count: number, dataCount: number) {
     resolveFragments(
       { count, dataCount },
       bricks.map(({ version, dirty, healing }, index) => {
-        const state = { version: [version, version], dirty: [+dirty, +dirty], healing, size: 1 }
+        const state = { version, dirty: [+dirty, +dirty], healing, size: 1 }
         return has(reachable, index) ? state : undefined
       }),
     )
@@ -41,27 +44,30 @@ function model(count: number, dataCount: number) {
     const resolved = resolve(start, reachable)
     if (resolved === undefined) return
     const { good } = resolved
-    let [version] = resolved.version
+    let { version } = resolved
     let bricks = yield* update(start, reachable, () => ({ dirty: true }))
     bricks = yield* update(bricks, good, () => ({ version }))
     if (good !== all) {
-      version += versionStep([version, version], good)
+      version = outdating(version, good)
       bricks = yield* update(bricks, good, () => ({ version }))
     }
     for (const written of quorumsOf(good)) {
-      const next = written === good ? version : version + versionStep([version, version], written)
+      const next = written === good ? version : outdating(version, written)
       const stepped = yield* update(bricks, written, () => ({ version: next }))
       const acknowledged = changed(stepped, without(all, written), () => ({ complete: false }))
       yield acknowledged
       if (written === all)
-        yield* update(acknowledged, all, () => ({ version: next + UNLOCK_STEP, dirty: false }))
+        yield* update(acknowledged, all, () => ({
+          version: sum(next, unlockStep(true)),
+          dirty: false,
+        }))
     }
   }
 
   function* heal(start: Brick[], reachable: number) {
     const resolved = resolve(start, reachable)
     if (resolved === undefined) return
-    const [version] = resolved.version
+    const { version } = resolved
     const sinks = without(reachable, resolved.good)
     let bricks = yield* update(start, resolved.good, () => ({ version }))
     bricks = yield* update(bricks, sinks, () => ({ healing: true, complete: false }))
@@ -72,7 +78,7 @@ function model(count: number, dataCount: number) {
   /** Every state after at most `depth` writes and heals. */
   function explore(depth: number): Brick[][] {
     const start = indices(all).map(() => ({
-      version: 1,
+      version: [1, 1],
       dirty: false,
       healing: false,
       complete: true,
@@ -121,7 +127,7 @@ test.each([
 
 const ERASURES = [
   { healing: true, complete: false },
-  { healing: false, complete: false, version: 0, dirty: false },
+  { healing: false, complete: false, version: [0, 0], dirty: false },
 ]
 
 test.each([
@@ -143,28 +149,31 @@ test.each([
 test.each(ERASURES)('an interrupted update outlasts the loss of a fragment: %o', erasure => {
   const { all, resolve } = model(6, 4)
   const start = indices(all).map(() => ({
-    version: 1,
+    version: [1, 1],
     dirty: true,
     healing: false,
     complete: true,
   }))
   // It was to outdate brick 4, and has missed brick 0.
-  const version = 1 + versionStep([1, 1], 0b101111)
+  const version = outdating([1, 1], 0b101111)
   const bricks = changed(
     changed(start, 0b001110, () => ({ version })),
     0b100000,
     () => erasure,
   )
-  expect(resolve(bricks, all)).toMatchObject({ good: 0b001111, version: [version, version] })
+  expect(resolve(bricks, all)).toMatchObject({ good: 0b001111, version })
   expect(resolve(bricks, 0b011111)).toBeUndefined()
 })
 
 test.each([
-  ['an undone unlock', UNLOCK_STEP, true, 0b011],
-  ['an old copy of a brick', UNLOCK_STEP, false, undefined],
-  ["a missed write of GlusterFS's client", 1, true, undefined],
+  ['an undone unlock', unlockStep(true), true, 0b011],
+  ['an undone unlock of metadata', unlockStep(false), true, 0b011],
+  ['an old copy of a brick', unlockStep(true), false, undefined],
+  ["a missed write of GlusterFS's client", [1, 1], true, undefined],
+  ['4,099 missed writes', [4099, 4099], true, undefined],
+  ['4,099 missed writes, after a heal of the metadata', [4099, 0], true, undefined],
 ])('two of three fragments differ by %s', (_, step, dirty, good) => {
-  const bricks = [{ version: 5, dirty }, { version: 5 + step, dirty: true }, {}]
+  const bricks = [{ version: [5, 5], dirty }, { version: sum([5, 5], step), dirty: true }, {}]
   expect(
     model(3, 2).resolve(
       changed(bricks, 0b111, () => ({ healing: false })),
@@ -175,7 +184,7 @@ test.each([
 
 test('an interrupted unlock of 0.4.0 is resolved with all bricks', () => {
   const bricks = [5, 5, 5, 6, 6, 6].map(version => ({
-    version,
+    version: [version, version],
     dirty: version === 5,
     healing: false,
   }))

@@ -58,11 +58,15 @@ interface Interrupted {
 }
 
 const VERSION_STEP_MAX = 2 ** 20
+const UNLOCK_STEP = 4099
+
 /**
- * The amount by which an unlock advances the version after every brick has synced every change. A small step would
- * prove nothing: GlusterFS outdates a brick by the number of changes that it has missed.
+ * The amount by which an unlock advances the version after every brick has synced every change. It must not look like
+ * missed writes. Those advance the metadata version at least as far as the data version, in GlusterFS too.
  */
-export const UNLOCK_STEP = 4099
+export function unlockStep(changedData: boolean): Pair {
+  return changedData ? [UNLOCK_STEP, 1] : [0, UNLOCK_STEP]
+}
 
 /**
  * The amount by which the bricks `good` advance from `version` to outdate the others. It depends on
@@ -115,11 +119,14 @@ function interruptedUnlock(
 ): Interrupted | undefined {
   const complete = groups.reduce((all, group) => all | group, NO_CHILDREN)
   for (const newer of groups) {
-    const isLevelOrBefore = ({ version, dirty }: FragmentState): boolean =>
-      pairDifference(of(first(newer)).version, version).every(
-        (step, kind) =>
-          step === 0 || (step === UNLOCK_STEP && version[kind] !== 0 && dirty[kind] !== 0),
+    const isLevelOrBefore = ({ version, dirty }: FragmentState): boolean => {
+      const steps = pairDifference(of(first(newer)).version, version)
+      if (isZeroPair(steps)) return true
+      return (
+        isZeroPair(pairDifference(steps, unlockStep(steps[0] !== 0))) &&
+        steps.every((step, kind) => step === 0 || (version[kind] !== 0 && dirty[kind] !== 0))
       )
+    }
     const good = where(count, index => has(complete, index) && isLevelOrBefore(of(index)))
     if (size(good) >= dataCount) return { good, newer }
   }

@@ -47,7 +47,7 @@ import {
   resolveFragments,
   SessionAction,
   UNDO_KEY,
-  UNLOCK_STEP,
+  unlockStep,
   versionStep,
   where,
   ZERO_PAIR,
@@ -451,9 +451,7 @@ export class InodeLock {
     const clean = this.#cleanable || (this.#changes === 0 && this.#versioned === '')
     const unversioned = this.#changes > 0 && this.#versioned === '' && this.#flushable
     const [data, metadata] = this.#mark
-    const version: Pair | undefined = unversioned
-      ? [data * UNLOCK_STEP, metadata * UNLOCK_STEP]
-      : undefined
+    const version = unversioned && metadata === 1 ? unlockStep(data === 1) : undefined
     const xdata = this.#keepDirty ? undefined : this.undo.ending()
     const parting = clean ? { mark: this.#mark, version, xdata } : { mark: ZERO_PAIR, xdata }
     const unlocking = this.#unlock(parting, batched)
