@@ -165,7 +165,6 @@ export class Brick extends Tree {
     this.removals = new RecentRemovals(self.env)
     this.removed = new RemovedFiles(self.env.clock)
     this.custody = new Custody(opened.root, self.env.random, opened.readOnly)
-    if (opened.isNew === true) this.custody.beginEmpty()
     this.writebacks = new WritebackErrors(self, this.custody)
     const restored = this.custody.behind ? restoreLostHandles(this, this.custody) : 0
     if (restored < 0)

@@ -12,6 +12,8 @@ import * as sys from '@ashlar/sys'
 export const CUSTODY_FILE = '.custody'
 /** Exists while `Custody.behind` is true. */
 export const BEHIND_FILE = '.glusterfs/behind'
+/** Exists in a brick that began empty. It may replace one that had unsynced writes. */
+export const ORIGIN_FILE = '.glusterfs/origin'
 /** In a copy of a brick: `Custody.timesLostAt` of its source. */
 const TIMES_LOST_FILE = '.glusterfs/times-lost'
 /** The health check's interval, and the time until every file system has committed a change. */
@@ -33,7 +35,7 @@ export class Custody {
   /** Identifies the kernel's cache of the brick: the boot, the mount namespace and the mount. */
   readonly #cache: string
   #failedWriteback: string | undefined
-  #origin = ''
+  readonly #origin: string = ''
   #recorded = false
   #behind = false
   #id: string | undefined
@@ -55,7 +57,7 @@ export class Custody {
     this.#uncheckedSince = Number(readText(`${this.#home}/unchecked`)) || undefined
     this.timesLostAt = inheritedLoss(root)
     if (readOnly) return
-    this.#origin = readText(`${this.#home}/origin`) ?? ''
+    this.#origin = this.#recordOrigin()
     this.lastLoss = this.#recordLoss()
     if (this.lastLoss !== '') {
       const isRecorded = readText(`${this.#home}/last-loss`) === this.lastLoss
@@ -102,12 +104,6 @@ export class Custody {
   /** For clients that connect: like `lastLoss`, but it also differs after each failed writeback, and on a new disk. */
   get announcedLoss(): string {
     return this.#failedWriteback ?? (this.lastLoss || this.#origin)
-  }
-
-  /** The brick may replace one that had unsynced writes. Clients must not take its syncs for theirs. */
-  beginEmpty(): void {
-    this.#origin = gfidText(this.#random.uuid())
-    attempt(() => sys.writeFileSync(`${this.#home}/origin`, this.#origin, { flush: true }))
   }
 
   /**
@@ -168,6 +164,17 @@ export class Custody {
     const loss = gfidText(this.#random.uuid())
     attempt(() => sys.writeFileSync(path, loss, { flush: true }))
     return loss
+  }
+
+  /** Until an id is stored, each start takes a new one: clients must not take this disk's syncs for another's. */
+  #recordOrigin(): string {
+    const path = `${this.#root}/${ORIGIN_FILE}`
+    if (sys.statat(sys.AT_FDCWD, path, new sys.Stat()) === -Errno.ENOENT) return ''
+    const recorded = readText(path)
+    if (recorded) return recorded
+    const origin = gfidText(this.#random.uuid())
+    attempt(() => sys.writeFileSync(path, origin, { flush: true }))
+    return origin
   }
 
   get #keepsOldRecord(): boolean {

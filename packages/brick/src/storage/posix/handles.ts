@@ -46,8 +46,6 @@ export interface OpenedBrick {
   readonly isRoot: boolean
   /** Nothing in the directory may change, not even to repair it. */
   readonly readOnly: boolean
-  /** The directory was empty: neither served before, nor a copy of another brick. */
-  readonly isNew?: boolean
 }
 
 export class Handles {

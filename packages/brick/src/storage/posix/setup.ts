@@ -9,7 +9,7 @@ import { UNDO_LOG_NAME } from '../undo-log/medium.ts'
 import { BATCH_RECORD_NAME } from './batch-record.ts'
 import { unlinkedGfids } from './nameless-files.ts'
 import { clientFileNames } from './client-files.ts'
-import { CUSTODY_FILE } from './custody.ts'
+import { CUSTODY_FILE, ORIGIN_FILE } from './custody.ts'
 import { GFID_KEY, type OpenedBrick } from './handles.ts'
 import { Tree } from './tree.ts'
 import { readOnlySpace, trustedSpace, UserSpace, type XattrSpace } from './xattr-space.ts'
@@ -29,8 +29,7 @@ export function openBrick(
   volumeId: string | undefined,
   readOnly = false,
 ): OpenedBrick {
-  const isNew = !readOnly && !sys.existsSync(`${root}/.glusterfs/00`)
-  const brick = openDirectory(root, readOnly, opened => {
+  return openDirectory(root, readOnly, opened => {
     if (sys.statat(opened.rootFd, RESTORE_MARKER, new sys.Stat()) === 0) {
       throw new BrickError(
         `${root} holds only a part of a snapshot, because a restore or clone has not finished`,
@@ -38,9 +37,8 @@ export function openBrick(
     }
     checkVolumeId(opened.xattrs, root, volumeId)
     if (readOnly) checkRootGfid(opened.xattrs, root)
-    else setUp(opened)
+    else setUp(opened, !sys.existsSync(`${root}/.glusterfs/00`))
   })
-  return { ...brick, isNew }
 }
 
 /** Opens a brick directory as it is. Another process may be serving it. Throws BrickError. */
@@ -73,9 +71,12 @@ function openDirectory(
   return opened
 }
 
-function setUp({ root, rootFd, xattrs, isRoot }: OpenedBrick): void {
+/** `isNew`: the directory was neither served before, nor is it a copy of another brick. */
+function setUp({ root, rootFd, xattrs, isRoot }: OpenedBrick, isNew = false): void {
   checkRootGfid(xattrs, root)
   sys.umask(0)
+  makeHome(root)
+  if (isNew) markNew(root)
   makeDirectories(root, isRoot)
   makeRootHandle(root, rootFd)
   if (clientFileNames(root).length === 0) emptyUnlinked(root)
@@ -119,7 +120,7 @@ function checkRootGfid(xattrs: XattrSpace, root: string): void {
     throw new BrickError(`the gfid of ${root} cannot be stored: ${errnoText(-result)}`)
 }
 
-function makeDirectories(root: string, isRoot: boolean): void {
+function makeHome(root: string): void {
   const home = `${root}/.glusterfs`
   const created = sys.mkdirat(sys.AT_FDCWD, home, 0o700)
   const stat = new sys.Stat()
@@ -128,6 +129,23 @@ function makeDirectories(root: string, isRoot: boolean): void {
   if (sys.statat(sys.AT_FDCWD, home, stat) < 0 || (stat.mode & 0o170000) !== 0o040000) {
     throw new BrickError(`${home} is not a directory; move it away`)
   }
+}
+
+/** Precedes the handle directories, so that a start which fails midway leaves the brick new. */
+function markNew(root: string): void {
+  const path = `${root}/${ORIGIN_FILE}`
+  const fd = sys.openat(
+    sys.AT_FDCWD,
+    path,
+    sys.O.WRONLY | sys.O.CREAT | sys.O.TRUNC | sys.O.CLOEXEC,
+    0o600,
+  )
+  if (fd < 0) throw new BrickError(`${path} cannot be created: ${errnoText(-fd)}`)
+  sys.close(fd)
+}
+
+function makeDirectories(root: string, isRoot: boolean): void {
+  const home = `${root}/.glusterfs`
   for (let i = 0; i < 256; i++)
     sys.mkdirat(sys.AT_FDCWD, `${home}/${i.toString(16).padStart(2, '0')}`, 0o700)
   sys.mkdirat(sys.AT_FDCWD, `${home}/00/00`, 0o700)
