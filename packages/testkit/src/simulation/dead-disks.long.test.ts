@@ -1,6 +1,6 @@
 /** A blackout, after which the first disk of a set does not come back. */
 
-import { Errno } from '@ashlar/core'
+import { Errno, OpenFlag } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
@@ -78,3 +78,29 @@ it('does not let an arbiter blame the last data brick', async () => {
   await replace()
   expect(await read()).toBe('new')
 })
+
+/** The second data brick is down, and has every write. */
+async function degradedArbiterSet() {
+  const started = await start(patientPlan('arbiter'))
+  expect(await started.sync()).toBe(0)
+  await started.rig.pass(60_000)
+  started.cluster.stopBrick(1, false)
+  await started.rig.pass(10_000)
+  return started
+}
+
+it.each([0, OpenFlag.APPEND])(
+  'nor does the pre-op of a failed write with the flags %i',
+  async flags => {
+    const { rig, cluster, writer, replace, read } = await degradedArbiterSet()
+    const fd = await rig.finish(writer.open('/f', OpenFlag.RDWR | OpenFlag.SYNC | flags))
+    await rig.finish(writer.read('/f'))
+    const writing = writer.writeFd(fd, 'bad', 3)
+    cluster.stopBrick(0, true)
+    expect(errnoOf(await rig.finish(writing))).toBe(Errno.ENOTCONN)
+    await cluster.startBrick(1)
+    await rig.pass(60_000)
+    await replace()
+    expect(await read()).toBe('new')
+  },
+)

@@ -284,6 +284,7 @@ export class EagerLock {
     held.granted(locks.granted)
     if (!set.hasQuorum(locks.granted)) {
       held.abandon()
+      await this.#spareLastReplica(absent, reporters(logs))
       const last = steps.map(each => (Array.isArray(each) ? each.at(-1) : each))
       return quorumError(set, locks.granted, last)
     }
@@ -359,6 +360,12 @@ export class EagerLock {
     await this.#rollBackBlame(absent, recorded)
     this.#selector.forget(this.#inode)
     return failure(Errno.EIO)
+  }
+
+  /** If the other data brick has died before the pre-op, an arbiter's blame would leave the file without a source. */
+  async #spareLastReplica(absent: ChildMask, recorded: ChildMask): Promise<void> {
+    if (absent !== NO_CHILDREN && (recorded & this.#set.dataBricks) === NO_CHILDREN)
+      await this.#rollBackBlame(absent, recorded)
   }
 
   async #rollBackBlame(absent: ChildMask, recorded: ChildMask): Promise<void> {
