@@ -141,6 +141,21 @@ it('reports the metadata error when neither metadata nor data can be resolved', 
   expect(resolved).toMatchObject([{ outcome: 'failed', reason: Refusal.NEEDS_SOURCE }])
 })
 
+it('lets an operator name the source of a file whose arbiter blames both replicas', async () => {
+  bricks = await BrickSet.start({ count: 3, layers: index => (index === 2 ? [arbiter] : []) })
+  await bricks.join(bare, { 'arbiter-count': '1' })
+  const gfid = await bricks.write('/f', '')
+  await bricks.overwrite(1, '/f', 'last copy')
+  for (const index of [0, 1]) await bricks.blame(2, '/f', index, [1, 0, 0])
+  const resolve = (brick, file) =>
+    resolveSplitBrain(bareSet(), { policy: 'source-brick', brick }, file)
+  expect(await healInode(bareSet(), gfid)).toMatchObject({ kind: 'failed' })
+  expect(await resolve('gv0-client-2', '/f')).toMatchObject([{ outcome: 'failed' }])
+  expect(await resolve('gv0-client-1', '/f')).toMatchObject([{ outcome: 'healed' }])
+  for (const index of [0, 1]) expect(await bricks.brick(index).read('/f')).toBe('last copy')
+  expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'clean' })
+})
+
 it('sets the times on an arbiter that has missed a write', async () => {
   bricks = await BrickSet.start({ count: 3, layers: index => (index === 2 ? [arbiter] : []) })
   await bricks.join(bare, { 'arbiter-count': '1' })

@@ -19,6 +19,7 @@ import {
 } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { sizeMajority } from '../inode-state.ts'
+import type { Direction } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, directionOf, logsOf, marked, present, statOf } from './replicas.ts'
 import { type Unhealed, unhealed } from './job.ts'
@@ -75,6 +76,14 @@ export function isInterrupted(replicas: Replicas): boolean {
   )
 }
 
+/** If only the arbiter is unblamed, every replica may lack writes. Only an operator who names one can accept that. */
+export function needsChoice(direction: Direction, resolution: Resolution | undefined): boolean {
+  return (
+    direction.splitBrain ||
+    (resolution?.policy === 'source-brick' && direction.contentSources === NO_CHILDREN)
+  )
+}
+
 function planByChangelogs(
   set: ReplicaSet,
   replicas: Replicas,
@@ -86,7 +95,7 @@ function planByChangelogs(
   const members = present(replicas)
   const data = members & set.dataBricks
   const direction = directionOf(set, replicas, ChangeKind.DATA)
-  if (direction.splitBrain) return planSplit(set, replicas, data, resolution)
+  if (needsChoice(direction, resolution)) return planSplit(set, replicas, data, resolution)
   if (resolution !== undefined) return unhealed(Errno.EINVAL, Refusal.NOT_SPLIT)
   if (direction.contentSources === NO_CHILDREN) return arbiterOnly(set, replicas, direction.sinks)
   const current = confirmed(replicas, direction.contentSources, direction.sinks)

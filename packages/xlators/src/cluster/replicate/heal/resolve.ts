@@ -16,6 +16,7 @@ import { ChangeKind } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { Resolution, Resolved, ResolveStage } from '../../shared/heal/healer.ts'
 import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
+import type { Direction } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import {
   type Replicas,
@@ -26,6 +27,7 @@ import {
   missingReplica,
 } from './replicas.ts'
 import { healData } from './data.ts'
+import { needsChoice } from './data-plan.ts'
 import { healEntries } from './entry.ts'
 import { healInode } from './inode.ts'
 import { HEALED, HealJob, type Outcome, unhealed } from './job.ts'
@@ -133,10 +135,10 @@ async function resolveFile(
   resolution: Resolution,
 ): Promise<Outcome | Failure> {
   if (missingReplica(job, replicas) !== undefined) return failure(Errno.ENOTCONN)
-  const split = (kind: ChangeKind): boolean => directionOf(job.set, replicas, kind).splitBrain
+  const of = (kind: ChangeKind): Direction => directionOf(job.set, replicas, kind)
   const heals: Heal[] = []
-  if (split(ChangeKind.DATA)) heals.push(() => healData(job, resolution))
-  if (split(ChangeKind.METADATA)) heals.push(() => healMetadata(job, { resolution }))
+  if (needsChoice(of(ChangeKind.DATA), resolution)) heals.push(() => healData(job, resolution))
+  if (of(ChangeKind.METADATA).splitBrain) heals.push(() => healMetadata(job, { resolution }))
   // Metadata that has a heal source is healed along with the data.
   else if (heals.length > 0) heals.push(() => healMetadata(job))
   return runSequentially(heals)
