@@ -129,8 +129,8 @@ it('lets write-behind hold a write back for a second only', () => {
   expect(verdicts()).toEqual(['data'])
 })
 
-it('counts that second from the end of a sync that is ahead of the write', () => {
-  const ahead = history.begin({ client: 'one', observer: 'one', fop: 'fsync', open })
+it.each(['fsync', 'readv'])('counts that second from the end of an earlier %s', fop => {
+  const ahead = history.begin({ client: 'one', observer: 'one', fop, open })
   ahead.gfid = FILE
   now += 1
   write('new', { buffered: true })
