@@ -269,6 +269,13 @@ export class UnsyncedWrites implements WriteKeeper {
     return this.#files.has(gfid) || this.abandoned.has(gfid)
   }
 
+  /** The files with writes that `bricks` have received, and can lose or may have lost. */
+  filesAtRiskOn(bricks: ChildMask): Gfid[] {
+    const isAtRisk = ({ holders, synced, isReduced }: Writes): boolean =>
+      isReduced || (without(holders, synced) & bricks) !== NO_CHILDREN
+    return [...this.#files].filter(([, all]) => all.some(isAtRisk)).map(([gfid]) => gfid)
+  }
+
   async settle(gfid: Gfid): Promise<void> {
     for (const [, writes] of await this.#syncAndList(gfid)) this.#lose(gfid, writes)
     if (this.abandoned.has(gfid) && (await this.abandoned.verify(gfid)) !== undefined)
