@@ -1,8 +1,8 @@
-/** The data bricks of an arbiter set lose power in turn: one before a sync, and the other right after it. */
+/** The bricks of an arbiter set lose power in turn, around a sync. */
 
-import { Dict, OpenFlag, SYNC_MOUNT, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import { Dict, Errno, OpenFlag, SYNC_MOUNT, SYNC_WHOLE_BRICK } from '@ashlar/core'
 import { expect, it } from 'vitest'
-import { good } from '../test-volume.ts'
+import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { differences } from './stored.ts'
@@ -44,4 +44,21 @@ it.each(['fsync', 'syncfs'])('%s outdates the data brick that has missed it', as
   await rig.pass(120_000)
   expect(await rig.finish(reading)).toBe('new')
   expect(differences(cluster)).toEqual([])
+})
+
+it('reports a write whose blame the arbiter has lost, although its only replica has synced it', async () => {
+  const { rig, cluster, writer, reader, fd, cutPower } = await start()
+  const sync = () => writer.top.fsync(writer.ctx, { fd, datasync: false })
+  cluster.stopBrick(1, false)
+  await rig.pass(10_000)
+  good(await rig.finish(writer.writeFd(fd, 'new', 0)))
+  await rig.finish(writer.read('/f'))
+  cutPower(2)
+  // The post-op syncs the replica.
+  await rig.pass(3000)
+  cutPower(0)
+  for (const index of [1, 2]) await cluster.startBrick(index)
+  await rig.pass(60_000)
+  expect(await rig.finish(reader.read('/f'))).toBe('old')
+  expect(errnoOf(await rig.finish(sync()))).toBe(Errno.EIO)
 })

@@ -397,7 +397,7 @@ export class UnsyncedWrites implements WriteKeeper {
   }
 
   #isFlushed(writes: Writes): boolean {
-    const unsynced = without(writes.holders & this.#set.dataBricks, writes.synced)
+    const unsynced = this.#unstored(writes.holders, writes.synced)
     if (unsynced === NO_CHILDREN && !writes.isReduced) return true
     return !this.#isDoubted(writes) && this.#isDurable(writes, writes.syncedPostOp)
   }
@@ -405,10 +405,17 @@ export class UnsyncedWrites implements WriteKeeper {
   /** One stored replica is not enough: after a blackout, a heal can take another for its source. */
   #isDurable({ holders }: Writes, stored: ChildMask): boolean {
     const set = this.#set
-    const unstored = without(holders & set.dataBricks, stored)
+    const unstored = this.#unstored(holders, stored)
     if (unstored === NO_CHILDREN) return true
     const isLeftOut = (unstored & this.#connected) === NO_CHILDREN
     return isLeftOut && set.canRestore(stored) && set.hasQuorum(without(holders, unstored))
+  }
+
+  /** The holders that have yet to store the writes. If a data brick lacks them, an arbiter must store its blame. */
+  #unstored(holders: ChildMask, stored: ChildMask): ChildMask {
+    return without(this.#set.dataBricks, stored) === NO_CHILDREN
+      ? NO_CHILDREN
+      : without(holders, stored)
   }
 
   #cacheLost(index: number): void {
