@@ -374,8 +374,10 @@ export class UnsyncedWrites implements WriteKeeper {
         const counted = this.#isDoubted(writes) ? synced & this.#connected : synced
         const isKept = set.canRestore(counted) && (await isCurrent?.(gfid, synced)) !== false
         if (!isKept) this.#lose(gfid, writes)
-      } else if (!set.canRestore(synced) && (await isCurrent?.(gfid, this.#connected)) === false) {
-        return NO_QUORUM
+      } else if (!set.canRestore(synced) && isCurrent !== undefined) {
+        if (!(await isCurrent(gfid, this.#connected))) return NO_QUORUM
+        // A heal has copied the file from an absent holder, which may have lost power before that.
+        if (!writes.isXattr && !set.canRestore(writes.holders & this.#connected)) this.#lose(gfid, writes)
       }
       if (writes.serial <= serial) this.#remove(gfid, writes)
     }

@@ -1,14 +1,14 @@
-/** The bricks of an arbiter set lose power in turn, around a sync. */
+/** The bricks of a replica set lose power in turn, around a sync. */
 
 import { Dict, Errno, OpenFlag, SYNC_MOUNT, SYNC_WHOLE_BRICK } from '@ashlar/core'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
-import { patientPlan } from './lost-locks.ts'
+import { patientPlan, setLinks } from './lost-locks.ts'
 import { differences } from './stored.ts'
 
-async function start() {
-  const rig = await DirectedVolume.start({ ...patientPlan('arbiter'), fileSystem: 'ext4' })
+async function start(arbiter = true) {
+  const rig = await DirectedVolume.start({ ...patientPlan('arbiter'), arbiter, fileSystem: 'ext4' })
   const { cluster } = rig
   const [writer, reader] = cluster.clients.map(({ volume }) => volume)
   const cutPower = index => {
@@ -62,3 +62,19 @@ it('reports a write whose blame the arbiter has lost, although its only replica 
   expect(await rig.finish(reader.read('/f'))).toBe('old')
   expect(errnoOf(await rig.finish(sync()))).toBe(Errno.EIO)
 })
+
+it('reports a write that its only replica lost before a heal, without reaching that brick', async () => {
+  const { rig, cluster, writer, reader, fd, cutPower } = await start()
+  cluster.stopBrick(1, false)
+  await rig.pass(10_000)
+  good(await rig.finish(writer.writeFd(fd, 'new', 0)))
+  await rig.finish(writer.read('/f'))
+  setLinks(rig, cluster.clients[0], 'silent', [cluster.bricks[0]])
+  cutPower(0)
+  for (const index of [0, 1]) await cluster.startBrick(index)
+  await rig.pass(180_000)
+  expect(await rig.finish(reader.read('/f'))).toBe('old')
+  const synced = await rig.finish(writer.top.fsync(writer.ctx, { fd, datasync: false }))
+  expect(errnoOf(synced)).toBe(Errno.EIO)
+})
+
