@@ -78,3 +78,23 @@ it('reports a write that its only replica lost before a heal, without reaching t
   expect(errnoOf(synced)).toBe(Errno.EIO)
 })
 
+it.each([true, false])(
+  'does not serve a replica that only an absent brick has found stale (arbiter: %s)',
+  async arbiter => {
+    const { rig, cluster, writer, reader, fd, cutPower } = await start(arbiter)
+    good(await rig.finish(writer.writeFd(fd, 'new', 0)))
+    await rig.finish(writer.read('/f'))
+    setLinks(rig, cluster.healer, 'silent')
+    for (const index of [1, 2]) cutPower(index)
+    await cluster.startBrick(1)
+    await rig.pass(60_000)
+    good(await rig.finish(writer.top.fsync(writer.ctx, { fd, datasync: false })))
+    cluster.stopBrick(0, false)
+    await cluster.startBrick(2)
+    await rig.pass(60_000)
+    const reading = reader.read('/f')
+    await rig.pass(10_000)
+    await cluster.startBrick(0)
+    expect(await rig.finish(reading)).toBe('new')
+  },
+)

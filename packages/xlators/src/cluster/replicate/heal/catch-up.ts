@@ -6,6 +6,7 @@
 
 import { Dict, type Failure, type Inode, inodeLoc, isGone, Xattrop } from '@ashlar/core'
 import {
+  accusersOf,
   CatchUpCall,
   CatchUpKey,
   ChangeKind,
@@ -20,6 +21,7 @@ import {
   only,
   setPeers,
   where,
+  without,
 } from '@ashlar/formats'
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
 import type { Doubt } from '../../shared/catch-up/doubts.ts'
@@ -40,6 +42,8 @@ import {
 import { mtimeOf } from './split-brain.ts'
 
 export function catchUpRules(set: ReplicaSet): CatchUpRules {
+  const keysOf = (bricks: ChildMask): string[] =>
+    set.pendingKeys.filter((_, index) => has(bricks, index))
   return {
     peers: set.pendingKeys,
     request: () => set.requestChangelog(requestXattrs()),
@@ -48,14 +52,16 @@ export function catchUpRules(set: ReplicaSet): CatchUpRules {
       for (const doubt of doubts) {
         const { brick, witnesses } = doubt
         const blame = blameOf(set, replicas, doubt)
+        const accusers = witnesses & present(replicas)
+        const suspects = suspectsOf(set, replicas, brick, accusers)
         const failed =
-          (await raise(
-            set,
-            inode,
-            witnesses & present(replicas),
-            set.pendingKeys[brick] as string,
-            blame,
-          )) ?? (await raise(set, inode, only(brick), set.dirtyKey, dirtOf(set, replicas, doubt)))
+          (await raise(set, inode, accusers, keysOf(only(brick)), blame)) ??
+          (await raise(set, inode, only(brick), keysOf(suspects), [
+            blame[ChangeKind.DATA],
+            0,
+            0,
+          ])) ??
+          (await raise(set, inode, only(brick), [set.dirtyKey], dirtOf(set, replicas, doubt)))
         if (failed !== undefined) return failed
       }
       return undefined
@@ -99,6 +105,24 @@ function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doub
   return [Number(data), Number(metadata), 0]
 }
 
+/**
+ * The bricks that a stale replica must blame, if it forms a quorum with a third brick and without its accusers.
+ * That quorum would take it for current, or an absent replica, which may have lost the same writes.
+ */
+function suspectsOf(
+  set: ReplicaSet,
+  replicas: Replicas,
+  brick: number,
+  accusers: ChildMask,
+): ChildMask {
+  const own = replicas[brick]
+  if (!isReplica(own) || !own.stat.isRegular) return NO_CHILDREN
+  const earlier = accusersOf(ChangeKind.DATA, logsOf(replicas), only(brick))
+  const others = without(set.all, accusers | earlier | only(brick))
+  if (others === NO_CHILDREN || !set.hasQuorum(others | only(brick))) return NO_CHILDREN
+  return only(brick) | without(set.dataBricks, present(replicas))
+}
+
 function dirtOf(set: ReplicaSet, replicas: Replicas, { brick, equals }: Doubt): Counters {
   const others = equals & present(replicas)
   const own = replicas[brick]
@@ -125,15 +149,13 @@ async function raise(
   set: ReplicaSet,
   inode: Inode,
   bricks: ChildMask,
-  key: string,
+  keys: readonly string[],
   counters: Counters,
 ): Promise<Failure | undefined> {
-  if (isZero(counters)) return undefined
-  const args = {
-    loc: inodeLoc(inode),
-    op: Xattrop.ADD_ARRAY,
-    dict: new Dict().setBytes(key, encodeCounters(counters)),
-  }
+  if (isZero(counters) || keys.length === 0) return undefined
+  const dict = new Dict()
+  for (const key of keys) dict.setBytes(key, encodeCounters(counters))
+  const args = { loc: inodeLoc(inode), op: Xattrop.ADD_ARRAY, dict }
   const replies = await set.onAll(bricks, child => child.xattrop(HEAL_CTX, args))
   return succeeded(replies) === NO_CHILDREN
     ? failuresIn(replies).find(each => !isGone(each))
