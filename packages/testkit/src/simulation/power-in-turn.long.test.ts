@@ -98,3 +98,13 @@ it.each([true, false])(
     expect(await rig.finish(reading)).toBe('new')
   },
 )
+
+it('keeps the dirty mark until a disconnected brick is blamed', async () => {
+  const { rig, cluster, writer, fd } = await start()
+  good(await rig.finish(writer.writeFd(fd, 'new', 0)))
+  await rig.finish(writer.read('/f'))
+  setLinks(rig, cluster.clients[0], 'silent', [cluster.bricks[2]])
+  cluster.stopBrick(1, false)
+  await rig.pass(3000)
+  expect(differences(cluster).join()).toMatch(/brick-0: \S+ is in the heal index/)
+})

@@ -589,6 +589,8 @@ export class EagerLock {
         this.#drained = resolve
       })
     }
+    // Until a disconnected brick is blamed, only the dirty mark shows that it may have lost writes.
+    await this.#held.dropping
     const { lost } = this.#held
     const locked = this.#held.unlock()
     const flushes = this.#held.isUnstable && this.#set.options['ensure-durability']
