@@ -2,7 +2,7 @@ import { BrickSet, good, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { replicate } from '../index.ts'
 
-const UNLOCK_MS_MAX = 8000
+const WAIT_MS = 8000
 
 let bricks: BrickSet
 let client: SetGraph
@@ -12,7 +12,7 @@ beforeEach(async () => {
   await bricks.write('/file', 'content')
 })
 afterEach(() => bricks.stop())
-it('sends no write after the eager lock is released', async () => {
+it('sends no write after the release of the eager lock has begun', async () => {
   const fd = await client.volume.open('/file')
   good(await client.volume.writeFd(fd, 'before'))
   const seen: string[] = []
@@ -29,14 +29,15 @@ it('sends no write after the eager lock is released', async () => {
   })
   await client.cut(1)
   const writing = client.volume.writeFd(fd, 'behind')
-  await until(
-    'unlocked',
-    UNLOCK_MS_MAX,
-    () => seen.includes('inodelk') || seen.includes('compound'),
-  )
+  await until('the blame is sent', WAIT_MS, () => !first)
+  // After a brick has come up, the next write begins the release.
+  await client.reconnect(1)
+  const releasing = client.volume.writeFd(fd, 'next', 100)
+  await client.volume.stat('/')
   seen.push('| released |')
   resume()
   good(await writing)
+  good(await releasing)
   fd.unref()
   expect(seen.slice(seen.indexOf('| released |') + 1)[0]).not.toBe('writev')
 })
