@@ -108,3 +108,26 @@ it('keeps the dirty mark until a disconnected brick is blamed', async () => {
   await rig.pass(3000)
   expect(differences(cluster).join()).toMatch(/brick-0: \S+ is in the heal index/)
 })
+
+it.each([true, false])(
+  'keeps a synced file that the only current directory has lost (arbiter: %s)',
+  async arbiter => {
+    const { rig, cluster, writer, reader, cutPower } = await start(arbiter)
+    setLinks(rig, cluster.healer, 'silent')
+    for (const index of [0, 1]) {
+      good(await rig.finish(writer.mkdir(`/lost-by-${index}`)))
+      cutPower(index)
+      await cluster.startBrick(index)
+      await rig.pass(60_000)
+    }
+    await rig.finish(writer.write('/new', 'synced'))
+    const fd = await rig.finish(writer.open('/new'))
+    cutPower(2)
+    good(await rig.finish(writer.top.fsync(writer.ctx, { fd, datasync: false })))
+    await cluster.startBrick(2)
+    setLinks(rig, cluster.healer, 'good')
+    await rig.pass(180_000)
+    expect(await rig.finish(reader.read('/new'))).toBe('synced')
+    expect(differences(cluster)).toEqual([])
+  },
+)

@@ -39,7 +39,7 @@ import {
   type Replicas,
   statOf,
 } from './replicas.ts'
-import { mtimeOf } from './split-brain.ts'
+import { ctimeOf, mtimeOf } from './split-brain.ts'
 
 export function catchUpRules(set: ReplicaSet): CatchUpRules {
   const keysOf = (bricks: ChildMask): string[] =>
@@ -78,7 +78,7 @@ export async function announceReturn(set: ReplicaSet, index: number): Promise<vo
   )
 }
 
-/** The counters for which the witnesses blame the brick. Without a good witness that would be a split-brain. */
+/** The counters for which the witnesses blame the brick. Without a good witness a file would be in split-brain. */
 function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doubt): Counters {
   const good = (kind: ChangeKind): number[] =>
     indices(witnesses & judgeReplicas(set, kind, logsOf(replicas)).current)
@@ -90,7 +90,9 @@ function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doub
       attributesDiffer(replicas, only(brick) | only(other)) ||
       mtimesDiffer(set, replicas, brick, other),
   )
-  const entries = good(ChangeKind.ENTRY).some(other => statOf(replicas, other).isDirectory)
+  const entries =
+    good(ChangeKind.ENTRY).some(other => statOf(replicas, other).isDirectory) ||
+    mayDeleteLostNames(set, replicas, brick, witnesses)
   // The lost names are in no granular index. A directory's data counter requests a full heal.
   if (entries) return [Number(set.options['granular-entry-heal']), Number(metadata), 1]
   const data = good(ChangeKind.DATA).some(other => {
@@ -103,6 +105,25 @@ function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doub
     )
   })
   return [Number(data), Number(metadata), 0]
+}
+
+/**
+ * A stale witness can have names that the brick has lost, unless its directory is the older one. As the heal
+ * source, the brick would delete them. Without any source, the heal merges the directory.
+ */
+function mayDeleteLostNames(
+  set: ReplicaSet,
+  replicas: Replicas,
+  brick: number,
+  witnesses: ChildMask,
+): boolean {
+  const own = replicas[brick]
+  if (!isReplica(own) || !own.stat.isDirectory) return false
+  // An acknowledged sync that the brick has missed is on a quorum of the others.
+  if (!set.hasQuorum(without(set.all, only(brick)))) return false
+  return indices(witnesses & present(replicas)).some(
+    other => ctimeOf(statOf(replicas, other)) >= ctimeOf(own.stat),
+  )
 }
 
 /**

@@ -145,9 +145,10 @@ it('ends the absence of a brick that has missed only a sync, so that the next on
   await until('the absence has ended', WAIT_MS, () => !isAbsent())
 })
 
-it('does not blame the only good replica', async () => {
+it('does not blame the only good replica of a directory, if the others are older', async () => {
   await change()
   await losePower(0)
+  await bricks.brick(0).write('/d/later', '')
   for (const stale of [1, 2]) await bricks.blame(0, '/d', stale, [0, 0, 1])
   await (await join()).allUp()
   expect(bricks.xattr(1, '/d', 'trusted.afr.gv0-client-0')?.readInt32BE(8) ?? 0).toBe(0)
