@@ -218,14 +218,18 @@ it('fails if the only replica that has kept the write is down', async () => {
   expect(await fsync()).toBe(EIO)
 })
 
-it('fails if that replica goes down after the others are back, and before their heal', async () => {
-  const { rig, cluster, fsync, write, restart } = await start(REPLICA)
+it('waits for that replica if it goes down after the others are back, and before their heal', async () => {
+  const { rig, cluster, volume, fd, read, write, restart } = await start(REPLICA)
   await write()
   cluster.stopClient(cluster.healer, true)
   await restart(true, cluster.bricks.slice(0, 2))
   cluster.stopBrick(2, false)
   await rig.pass(8000)
-  expect(await fsync()).toBe(EIO)
+  const syncing = volume.top.fsync(volume.ctx, { fd, datasync: false })
+  expect(await rig.endsWithin(30_000, syncing)).toBe(false)
+  await cluster.startBrick(2)
+  good(await rig.finish(syncing))
+  expect(await read()).toBe(DATA)
 })
 
 it('succeeds only when the replica that alone has the write is back', async () => {

@@ -377,7 +377,8 @@ export class UnsyncedWrites implements WriteKeeper {
       } else if (!set.canRestore(synced) && isCurrent !== undefined) {
         if (!(await isCurrent(gfid, this.#connected))) return NO_QUORUM
         // A heal has copied the file from an absent holder, which may have lost power before that.
-        if (!writes.isXattr && !set.canRestore(writes.holders & this.#connected)) this.#lose(gfid, writes)
+        if (!writes.isXattr && !set.canRestore(writes.holders & this.#connected))
+          this.#lose(gfid, writes)
       }
       if (writes.serial <= serial) this.#remove(gfid, writes)
     }
