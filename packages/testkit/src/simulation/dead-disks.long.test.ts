@@ -104,3 +104,22 @@ it.each([0, OpenFlag.APPEND])(
     expect(await read()).toBe('new')
   },
 )
+
+it('does not take a deleted open file for empty, if a new fragment matches a stale one', async () => {
+  const { rig, cluster, writer } = await start(dispersed(3, 1))
+  const { fd } = await rig.finish(writer.create('/deleted'))
+  good(await rig.finish(writer.unlink('/deleted')))
+  await rig.pass(60_000)
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(1, false)
+  good(await rig.finish(writer.writeFd(fd, 'synced', 0)))
+  good(await rig.finish(writer.top.fsync(writer.ctx, { fd, datasync: false })))
+  cluster.stopBrick(0, true)
+  await cluster.startBrick(1)
+  await rig.finish(cluster.startHealer())
+  await rig.pass(60_000)
+  await rig.finish(cluster.replaceBrick(0))
+  await rig.pass(60_000)
+  const read = writer.top.readv(writer.ctx, { fd, size: 6, offset: 0, flags: 0 })
+  expect(errnoOf(await rig.finish(read))).toBe(Errno.EIO)
+})

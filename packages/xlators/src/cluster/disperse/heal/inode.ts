@@ -7,6 +7,7 @@ import {
   Dict,
   Errno,
   errnoText,
+  failure,
   type Gfid,
   type Inode,
   type LockHandle,
@@ -95,8 +96,13 @@ export function healInode(set: DisperseSet, gfid: Gfid, request: HealRequest): P
 
 export function namelessRules(set: DisperseSet): NamelessRules {
   return {
-    mark: async (inode, holders) =>
-      failuresIn(await set.addTo(holders, HEAL_CTX, inode, () => ({ dirty: Change.METADATA })))[0],
+    async mark(inode, holders) {
+      // Without a source, the empty fragments could form a quorum with those that have missed every write.
+      if ((await survey(set, inode)).stale === undefined) return failure(Errno.EIO)
+      return failuresIn(
+        await set.addTo(holders, HEAL_CTX, inode, () => ({ dirty: Change.METADATA })),
+      )[0]
+    },
     emptyState: () => withInitialState(undefined, set.config),
   }
 }
