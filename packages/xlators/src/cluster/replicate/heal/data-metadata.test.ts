@@ -150,6 +150,9 @@ it('lets an operator name the source of a file whose arbiter blames both replica
   const resolve = (brick, file) =>
     resolveSplitBrain(bareSet(), { policy: 'source-brick', brick }, file)
   expect(await healInode(bareSet(), gfid)).toMatchObject({ kind: 'failed' })
+  // A new brick blames itself, so its index has the file.
+  await bricks.blame(0, '/f', 0, [1, 0, 0])
+  expect(await resolve('gv0-client-0', undefined)).toMatchObject([{ reason: Refusal.NOT_SPLIT }])
   expect(await resolve('gv0-client-2', '/f')).toMatchObject([{ outcome: 'failed' }])
   expect(await resolve('gv0-client-1', '/f')).toMatchObject([{ outcome: 'healed' }])
   for (const index of [0, 1]) expect(await bricks.brick(index).read('/f')).toBe('last copy')

@@ -102,6 +102,7 @@ async function resolveGfid(
   resolution: Resolution,
   gfid: Gfid,
   file: string,
+  isNamed = true,
 ): Promise<Resolved> {
   if (resolution.policy === 'source-brick') {
     const index = set.children.findIndex(child => child.name === resolution.brick)
@@ -117,7 +118,8 @@ async function resolveGfid(
       return resultOf(file, failure(errno), 'lookup')
     }
     job.inode.type ||= one.stat.type
-    if (!one.stat.isDirectory) return resultOf(file, await resolveFile(job, replicas, resolution))
+    if (!one.stat.isDirectory)
+      return resultOf(file, await resolveFile(job, replicas, resolution, isNamed))
     if (resolution.policy === 'bigger-file')
       return resultOf(file, unhealed(Errno.EINVAL, NOT_FOR_DIRECTORIES), 'refused')
     const resolved = resultOf(file, await resolveDirectory(job, replicas, resolution))
@@ -129,15 +131,18 @@ async function resolveGfid(
 
 type Heal = () => Promise<Outcome>
 
+/** A file that is not in split-brain must be named: the source could otherwise overwrite its last copy unnoticed. */
 async function resolveFile(
   job: HealJob,
   replicas: Replicas,
   resolution: Resolution,
+  isNamed: boolean,
 ): Promise<Outcome | Failure> {
   if (missingReplica(job, replicas) !== undefined) return failure(Errno.ENOTCONN)
   const of = (kind: ChangeKind): Direction => directionOf(job.set, replicas, kind)
   const heals: Heal[] = []
-  if (needsChoice(of(ChangeKind.DATA), resolution)) heals.push(() => healData(job, resolution))
+  if (needsChoice(of(ChangeKind.DATA), isNamed ? resolution : undefined))
+    heals.push(() => healData(job, resolution))
   if (of(ChangeKind.METADATA).splitBrain) heals.push(() => healMetadata(job, { resolution }))
   // Metadata that has a heal source is healed along with the data.
   else if (heals.length > 0) heals.push(() => healMetadata(job))
@@ -192,7 +197,7 @@ async function resolveAll(set: ReplicaSet, resolution: Resolution): Promise<Reso
   if (failed !== undefined) return [resultOf(resolution.brick, failed)]
   const resolved: Resolved[] = []
   for (const gfid of gfids) {
-    const one = await resolveGfid(set, resolution, gfid, `${GFID_PREFIX}${gfidText(gfid)}`)
+    const one = await resolveGfid(set, resolution, gfid, `${GFID_PREFIX}${gfidText(gfid)}`, false)
     resolved.push(one)
     if (one.errno === Errno.ENOENT) await view.remove(IndexKind.PENDING, gfid)
   }
