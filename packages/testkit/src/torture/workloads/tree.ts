@@ -10,6 +10,7 @@ import { requireNone } from '../broken-promise.ts'
 import { type Client, MOUNT } from '../client.ts'
 import { ABSENT, ANY, exactly, type Facts, violations, type Write } from '../history.ts'
 import { describeXattrs, type Entry, inodeFacts, type Tree } from '../scan.ts'
+import { FormerNames } from './former-names.ts'
 import { type Actor, numbers, type RoundContext, type Workload } from './workload.ts'
 
 const DIRECTORIES = numbers(12).map(n => `d${n}`)
@@ -151,6 +152,7 @@ class TreeActor implements Actor {
   readonly #isSynced: boolean
   /** The entries below `#tops`. */
   readonly #tree: Tree
+  readonly #formerNames: FormerNames | undefined
 
   constructor(client: Client, context: RoundContext, tops: readonly string[], tree: Tree) {
     this.client = client
@@ -158,6 +160,7 @@ class TreeActor implements Actor {
     this.#tops = tops
     this.#tree = tree
     this.#isSynced = !context.isQuiet && context.random.chance(0.5)
+    this.#formerNames = this.#isSynced ? undefined : new FormerNames(tops, tree)
   }
 
   async step(): Promise<void> {
@@ -169,6 +172,8 @@ class TreeActor implements Actor {
     for (const key of Object.keys({ ...old, ...facts }))
       if (old[key] !== facts[key])
         writes[key] = { value: facts[key] ?? ABSENT, partial: ANY, isSynced: this.#isSynced }
+    for (const key of Object.keys(entryFacts(this.#formerNames?.add(this.#tree) ?? {})))
+      writes[key] = { value: ABSENT, partial: ANY, isSynced: false }
     await this.#context.history.record(writes, async () => {
       await change.call()
       if (this.#isSynced) await this.#sync(before)
