@@ -105,21 +105,29 @@ it.each([0, OpenFlag.APPEND])(
   },
 )
 
-it('does not take a deleted open file for empty, if a new fragment matches a stale one', async () => {
-  const { rig, cluster, writer } = await start(dispersed(3, 1))
-  const { fd } = await rig.finish(writer.create('/deleted'))
-  good(await rig.finish(writer.unlink('/deleted')))
-  await rig.pass(60_000)
-  cluster.stopClient(cluster.healer, true)
-  cluster.stopBrick(1, false)
-  good(await rig.finish(writer.writeFd(fd, 'synced', 0)))
-  good(await rig.finish(writer.top.fsync(writer.ctx, { fd, datasync: false })))
-  cluster.stopBrick(0, true)
-  await cluster.startBrick(1)
-  await rig.finish(cluster.startHealer())
-  await rig.pass(60_000)
-  await rig.finish(cluster.replaceBrick(0))
-  await rig.pass(60_000)
-  const read = writer.top.readv(writer.ctx, { fd, size: 6, offset: 0, flags: 0 })
-  expect(errnoOf(await rig.finish(read))).toBe(Errno.EIO)
-})
+it.each(['named', 'deleted'])(
+  'does not take a %s file for empty, if a new fragment matches a stale one',
+  async kind => {
+    const { rig, cluster, writer } = await start(dispersed(3, 1))
+    const { fd } = await rig.finish(writer.create('/lost'))
+    if (kind === 'deleted') good(await rig.finish(writer.unlink('/lost')))
+    await rig.pass(60_000)
+    cluster.stopClient(cluster.healer, true)
+    cluster.stopBrick(1, false)
+    good(await rig.finish(writer.writeFd(fd, 'synced', 0)))
+    good(await rig.finish(writer.top.fsync(writer.ctx, { fd, datasync: false })))
+    cluster.stopBrick(0, true)
+    await cluster.startBrick(1)
+    await rig.finish(cluster.startHealer())
+    await rig.pass(60_000)
+    await rig.finish(cluster.replaceBrick(0))
+    await rig.pass(60_000)
+    const read = writer.top.readv(writer.ctx, { fd, size: 6, offset: 0, flags: 0 })
+    expect(errnoOf(await rig.finish(read))).toBe(Errno.EIO)
+    if (kind === 'deleted') return
+    fd.unref()
+    good(await rig.finish(writer.unlink('/lost')))
+    await rig.pass(660_000)
+    expect(differences(cluster)).toEqual([])
+  },
+)

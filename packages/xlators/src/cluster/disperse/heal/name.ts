@@ -31,6 +31,7 @@ import {
   indices,
   isZeroPair,
   NO_CHILDREN,
+  requestState,
   size,
   withInitialState,
 } from '@ashlar/formats'
@@ -45,6 +46,7 @@ import { groupReplies, type Replies } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
 import { parkedName } from '../parked-name.ts'
+import { wouldReadAsEmpty } from './lost-file.ts'
 import { volumeXattrs } from './metadata.ts'
 import { DISCONNECTED, firstFailure, type Unhealed, unhealed } from './outcome.ts'
 import { removedBy } from './removal.ts'
@@ -69,7 +71,7 @@ export class NameHealer {
   async heal(lock: InodeLock, name: string): Promise<Unhealed | undefined> {
     const set = this.#set
     const { inode: parent, present } = lock
-    const xdata = new Dict().setInt(LIST_XATTRS, 1)
+    const xdata = requestState().setInt(LIST_XATTRS, 1)
     const replies = await set.onAll(present, child => this.#lookUp(child, parent, name, xdata))
     const errors = replies.map(reply => (reply?.ok === false && !isGone(reply) ? reply : undefined))
     const unread = firstFailure(set, errors, `look up ${name}`)
@@ -77,6 +79,8 @@ export class NameHealer {
     const sources = await this.#decide(lock, name, replies)
     if (sources === undefined)
       return unhealed(Errno.EIO, `the bricks do not show whether ${name} should exist`)
+    if (wouldReadAsEmpty(set, lock, replies, sources))
+      return unhealed(Errno.EIO, `too few fragments of ${name} are left: delete or restore it`)
     if (!lock.handle.isIntact) return DISCONNECTED
     const source = replies[first(sources)]
     const results = await set.onAll(present & ~sources, async (child, index) => {
