@@ -1,7 +1,7 @@
 /** The bricks of a replica set lose power in turn, around a sync. */
 
-import { Dict, Errno, OpenFlag, SYNC_MOUNT, SYNC_WHOLE_BRICK } from '@ashlar/core'
-import { expect, it } from 'vitest'
+import { Dict, Errno, OpenFlag, SetAttr, SYNC_MOUNT, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { patientPlan, setLinks } from './lost-locks.ts'
@@ -131,3 +131,75 @@ it.each([true, false])(
     expect(differences(cluster)).toEqual([])
   },
 )
+
+describe('a change that the first brick has missed and the third has lost', () => {
+  const syncMount = new Dict().setInt(SYNC_WHOLE_BRICK, 1).setInt(SYNC_MOUNT, 1)
+  const data = {
+    change: ({ writer, fd }) => writer.writeFd(fd, 'new', 0).finally(() => writer.read('/f')),
+    sync: ({ writer, fd }) => writer.top.fsync(writer.ctx, { fd, datasync: false }),
+    isKept: async reader => (await reader.read('/f')) === 'new',
+  }
+  const cases = {
+    data,
+    'data, with syncfs': {
+      ...data,
+      sync: ({ writer, root }) =>
+        writer.top.fsyncdir(writer.ctx, { fd: root, datasync: false, xdata: syncMount }),
+    },
+    mode: {
+      ...data,
+      change: ({ writer }) => writer.setattr('/f', SetAttr.MODE, { mode: 0o600 }),
+      isKept: async reader => ((await reader.stat('/f')).mode & 0o777) === 0o600,
+    },
+    entry: {
+      change: ({ writer }) => writer.mkdir('/new'),
+      sync: ({ writer, root }) => writer.top.fsyncdir(writer.ctx, { fd: root, datasync: false }),
+      isKept: async reader => (await reader.names('/')).includes('new'),
+    },
+  }
+
+  it.each(Object.entries(cases))('survives its sync: %s', async (_, { change, sync, isKept }) => {
+    const started = await start(false)
+    const { rig, cluster, reader, cutPower } = started
+    setLinks(rig, cluster.healer, 'silent')
+    cluster.stopBrick(0, false)
+    await rig.pass(60_000)
+    good(await rig.finish(change(started)))
+    cutPower(2)
+    await rig.pass(60_000)
+    await cluster.startBrick(0)
+    await rig.pass(60_000)
+    good(await rig.finish(sync(started)))
+    cluster.stopBrick(1, false)
+    await cluster.startBrick(2)
+    await rig.pass(60_000)
+    const waiting = isKept(reader)
+    await rig.pass(10_000)
+    await cluster.startBrick(1)
+    setLinks(rig, cluster.healer, 'good')
+    await rig.pass(180_000)
+    expect(await rig.finish(waiting)).toBe(true)
+    expect(await rig.finish(isKept(reader))).toBe(true)
+    expect(differences(cluster)).toEqual([])
+  })
+})
+
+it('syncs a directory only when a current replica is back', async () => {
+  const { rig, cluster, writer, root } = await start(false)
+  setLinks(rig, cluster.healer, 'silent')
+  for (const index of [0, 1]) {
+    cluster.stopBrick(index, false)
+    good(await rig.finish(writer.mkdir(`/missed-by-${index}`)))
+    await cluster.startBrick(index)
+    await rig.pass(60_000)
+  }
+  let isSynced = false
+  const syncing = writer.top
+    .fsyncdir(writer.ctx, { fd: root, datasync: false })
+    .finally(() => (isSynced = true))
+  cluster.stopBrick(2, false)
+  await rig.pass(10_000)
+  expect(isSynced).toBe(false)
+  await cluster.startBrick(2)
+  good(await rig.finish(syncing))
+})

@@ -17,6 +17,7 @@ import {
   S_IFREG,
   type Subvolume,
   SYNC_MOUNT,
+  SYNC_WHOLE_BRICK,
   SYNC_WITHOUT,
 } from '@ashlar/core'
 import {
@@ -37,6 +38,7 @@ import type { ReplicaSet } from '../replica-set.ts'
 import type { DataTransactions } from './data.ts'
 import { gfidLoc } from './lock-calls.ts'
 import { judge } from './outcome.ts'
+import { markStaleMembers } from './stale-members.ts'
 
 export class Syncs {
   readonly #set: ReplicaSet
@@ -73,6 +75,8 @@ export class Syncs {
     const set = this.#set
     const { inode } = args.fd
     if (!set.hasQuorum(members)) return NO_QUORUM
+    const unmarked = members === set.all ? undefined : await this.#markStale(args, members)
+    if (unmarked !== undefined) return unmarked
     const unwitnessed = hasBlamed ? NO_CHILDREN : this.#unwitnessed(members)
     const lacksBlame =
       unwitnessed !== NO_CHILDREN &&
@@ -105,6 +109,8 @@ export class Syncs {
     hasBlamed = false,
   ): Promise<Reply<'fsyncdir'>> {
     const set = this.#set
+    const unmarked = members === set.all ? undefined : await this.#markStale(args, members)
+    if (unmarked !== undefined) return unmarked
     const coversFiles = !hasBlamed && args.xdata?.has(SYNC_MOUNT) === true
     const unwitnessed = coversFiles ? this.#unwitnessed(members) : NO_CHILDREN
     const files = unwitnessed === NO_CHILDREN ? [] : set.unsynced.filesAtRiskOn(unwitnessed)
@@ -125,6 +131,24 @@ export class Syncs {
       if (!set.hasQuorum(recorded)) return NO_QUORUM
     }
     return files.length === 0 ? { ok: true } : this.#fsyncdir(ctx, args, done, true)
+  }
+
+  /** A sync of whole bricks marks the files that this client has written. */
+  async #markStale(
+    { fd, xdata }: FopArgs['fsync'],
+    members: ChildMask,
+  ): Promise<Failure | undefined> {
+    const set = this.#set
+    if (xdata?.has(SYNC_WHOLE_BRICK) !== true)
+      return markStaleMembers(set, this.#selector, fd, members)
+    for (const gfid of set.unsynced.filesAtRiskOn(without(set.all, members))) {
+      const failed = await set.withInode(gfid, S_IFREG, inode => {
+        const file = set.self.anonymousFd(inode, 0)
+        return markStaleMembers(set, this.#selector, file, members).finally(() => file.unref())
+      })
+      if (failed !== undefined) return failed
+    }
+    return undefined
   }
 
   /** The absent data brick of an arbiter set, which can return while only the arbiter is up. */

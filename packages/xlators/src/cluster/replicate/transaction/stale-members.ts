@@ -1,0 +1,80 @@
+/**
+ * A sync whose quorum includes a stale replica. The changes that this replica has missed, and its blame, are
+ * stored only by the current members. An absent brick can have lost both. With the stale one it would form a
+ * quorum that overrules the synced state, so the stale replica first blames itself and the absent bricks.
+ */
+
+import { Dict, Errno, type Failure, type Fd, isGone, ROOT_CTX, Xattrop } from '@ashlar/core'
+import {
+  addCounters,
+  ChangeKind,
+  type Changelogs,
+  type ChildMask,
+  type Counters,
+  countersOf,
+  encodeCounters,
+  has,
+  indices,
+  isZero,
+  judgeReplicas,
+  NO_CHILDREN,
+  only,
+  reporters,
+  without,
+  ZERO_COUNTERS,
+} from '@ashlar/formats'
+import { internalCtx } from '../../shared/child-set.ts'
+import { failuresIn, NO_QUORUM } from '../../shared/replies.ts'
+import type { ReadSelector } from '../read-selector.ts'
+import type { ReplicaSet } from '../replica-set.ts'
+
+/** Call before `members` sync. Fails with ENOTCONN if none of them has the current entries of a directory. */
+export async function markStaleMembers(
+  set: ReplicaSet,
+  selector: ReadSelector,
+  fd: Fd,
+  members: ChildMask,
+): Promise<Failure | undefined> {
+  const { isDirectory } = fd.inode
+  const ctx = internalCtx(ROOT_CTX, set.nextOwner())
+  const state = await selector.state(ctx, fd.inode)
+  if (!('ok' in state) && ((state.accused | state.accusedMetadata) & members) === NO_CHILDREN)
+    return undefined
+  const xdata = set.requestChangelog()
+  const stats = await set.onAll(members, child => child.fstat(ctx, { fd, xdata }))
+  const logs = stats.map(reply => (reply?.ok === true ? set.changelog(reply.xdata) : undefined))
+  if (!set.hasQuorum(reporters(logs))) return failuresIn(stats).find(each => !isGone(each))
+  if (isDirectory && set.lacksGoodReplica(ChangeKind.ENTRY, logs)) return NO_QUORUM
+  const marks = await set.onAll(reporters(logs), async (child, index) => {
+    const dict = new Dict()
+    for (const accused of indices(only(index) | without(set.all, reporters(logs)))) {
+      const counters = missingBlame(set, logs, { isDirectory, index, accused })
+      if (!isZero(counters))
+        dict.setBytes(set.pendingKeys[accused] as string, encodeCounters(counters))
+    }
+    return dict.size === 0 ? undefined : child.fxattrop(ctx, { fd, op: Xattrop.ADD_ARRAY, dict })
+  })
+  // A client that may only read has changed nothing.
+  return failuresIn(marks).find(each => !isGone(each) && each.errno !== Errno.EROFS)
+}
+
+/** The counters that the member `index` has yet to raise against `accused`. */
+function missingBlame(
+  set: ReplicaSet,
+  logs: Changelogs,
+  { isDirectory, index, accused }: { isDirectory: boolean; index: number; accused: number },
+): Counters {
+  let counters = ZERO_COUNTERS
+  for (const kind of [isDirectory ? ChangeKind.ENTRY : ChangeKind.DATA, ChangeKind.METADATA]) {
+    const { current } = judgeReplicas(set, kind, logs)
+    const others = without(set.all, current)
+    const isArbitersData = kind === ChangeKind.DATA && index === set.arbiter
+    if (!has(others, index) || !set.hasQuorum(others) || isArbitersData) continue
+    if (set.lacksGoodReplica(kind, logs) || logs[index]?.pending[accused]?.[kind] !== 0) continue
+    counters = addCounters(counters, countersOf(kind, 1))
+    // No granular index has the names that an absent brick may have lost. The data counter requests a full heal.
+    if (kind === ChangeKind.ENTRY && accused !== index && set.options['granular-entry-heal'])
+      counters = addCounters(counters, countersOf(ChangeKind.DATA, 1))
+  }
+  return counters
+}
