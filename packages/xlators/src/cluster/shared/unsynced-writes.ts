@@ -336,7 +336,8 @@ export class UnsyncedWrites implements WriteKeeper {
     for (const file of files)
       for (const writes of this.#files.get(file) ?? []) {
         if (writes.serial > serial) continue
-        if (!writes.isReduced && this.#set.canRestore(writes.synced)) this.#remove(file, writes)
+        const isStored = this.#set.canRestore(writes.synced) && this.#set.hasQuorum(writes.synced)
+        if (isStored && !writes.isReduced) this.#remove(file, writes)
         else undecided.push([file, writes])
       }
     return undecided
