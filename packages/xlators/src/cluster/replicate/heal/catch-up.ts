@@ -79,7 +79,8 @@ export async function announceReturn(set: ReplicaSet, index: number): Promise<vo
 }
 
 /** The counters for which the witnesses blame the brick. Without a good witness a file would be in split-brain. */
-function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doubt): Counters {
+function blameOf(set: ReplicaSet, replicas: Replicas, doubt: Doubt): Counters {
+  const { brick, witnesses } = doubt
   const good = (kind: ChangeKind): number[] =>
     indices(witnesses & judgeReplicas(set, kind, logsOf(replicas)).current)
   const lacks = !isReplica(replicas[brick])
@@ -92,7 +93,7 @@ function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doub
   )
   const entries =
     good(ChangeKind.ENTRY).some(other => statOf(replicas, other).isDirectory) ||
-    mayDeleteLostNames(set, replicas, brick, witnesses)
+    mayDeleteLostNames(set, replicas, doubt)
   // The lost names are in no granular index. A directory's data counter requests a full heal.
   if (entries) return [Number(set.options['granular-entry-heal']), Number(metadata), 1]
   const data = good(ChangeKind.DATA).some(other => {
@@ -108,21 +109,21 @@ function blameOf(set: ReplicaSet, replicas: Replicas, { brick, witnesses }: Doub
 }
 
 /**
- * A stale witness can have names that the brick has lost, unless its directory is the older one. As the heal
- * source, the brick would delete them. Without any source, the heal merges the directory.
+ * A stale witness can have names that the brick has lost. As the heal source, the brick would delete them. Without
+ * any source, the heal merges the directory. Times come from the clients' clocks, so an older directory rules
+ * that out only if its brick has synced nothing without this one.
  */
 function mayDeleteLostNames(
   set: ReplicaSet,
   replicas: Replicas,
-  brick: number,
-  witnesses: ChildMask,
+  { brick, witnesses, survivors }: Doubt,
 ): boolean {
   const own = replicas[brick]
   if (!isReplica(own) || !own.stat.isDirectory) return false
   // An acknowledged sync that the brick has missed is on a quorum of the others.
   if (!set.hasQuorum(without(set.all, only(brick)))) return false
   return indices(witnesses & present(replicas)).some(
-    other => ctimeOf(statOf(replicas, other)) >= ctimeOf(own.stat),
+    other => has(survivors, other) || ctimeOf(statOf(replicas, other)) >= ctimeOf(own.stat),
   )
 }
 

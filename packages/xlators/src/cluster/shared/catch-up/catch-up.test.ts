@@ -74,6 +74,14 @@ async function change() {
   return client
 }
 
+async function syncWithoutFirst(client) {
+  const { volume } = client
+  await client.cut(0)
+  const fd = await volume.open('/d', 0)
+  good(await volume.top.fsyncdir(volume.ctx, { fd, datasync: false }))
+  fd.unref()
+}
+
 it('does not read from a brick that has lost changes, and heals it', async () => {
   await change()
   await losePower(0)
@@ -114,13 +122,7 @@ it.each([
   ['keeps changes that were synced without the brick that failed first', true, ['mode', 'new']],
 ])('%s', async (_, syncs, names) => {
   const client = await change()
-  if (syncs) {
-    await client.cut(0)
-    const { volume } = client
-    const fd = await volume.open('/d', 0)
-    good(await volume.top.fsyncdir(volume.ctx, { fd, datasync: false }))
-    fd.unref()
-  }
+  if (syncs) await syncWithoutFirst(client)
   await bricks.leave()
   for (const index of [1, 2]) commit(index)
   for (const index of [0, 1, 2]) await losePower(index)
@@ -133,25 +135,27 @@ it.each([
 
 it('ends the absence of a brick that has missed only a sync, so that the next one holds the history', async () => {
   const client = await change()
-  const { volume } = client
   const isAbsent = () =>
     existsSync(`${bricks.roots[1]}/.glusterfs/history/absent.trusted.afr.gv0-client-0`)
-  await client.cut(0)
-  const fd = await volume.open('/d', 0)
-  good(await volume.top.fsyncdir(volume.ctx, { fd, datasync: false }))
-  fd.unref()
+  await syncWithoutFirst(client)
   expect(isAbsent()).toBe(true)
   await client.reconnect(0)
   await until('the absence has ended', WAIT_MS, () => !isAbsent())
 })
 
-it('does not blame the only good replica of a directory, if the others are older', async () => {
-  await change()
+it.each([
+  ['does not blame the only good replica of a directory, if the others are older', false],
+  ['blames it despite their times, if they have synced without it', true],
+])('%s', async (_, syncs) => {
+  const client = await change()
+  if (syncs) await syncWithoutFirst(client)
+  await bricks.leave()
   await losePower(0)
   await bricks.brick(0).write('/d/later', '')
   for (const stale of [1, 2]) await bricks.blame(0, '/d', stale, [0, 0, 1])
   await (await join()).allUp()
-  expect(bricks.xattr(1, '/d', 'trusted.afr.gv0-client-0')?.readInt32BE(8) ?? 0).toBe(0)
+  const blame = bricks.xattr(1, '/d', 'trusted.afr.gv0-client-0')?.readInt32BE(8) ?? 0
+  expect(blame > 0).toBe(syncs)
 })
 
 it.each([

@@ -15,6 +15,8 @@ export interface Doubt {
   readonly brick: number
   /** They have kept the changes that `brick` may have lost. */
   readonly witnesses: ChildMask
+  /** The witnesses that have changed or synced something without `brick`. */
+  readonly survivors: ChildMask
   /** They have lost their caches too, so that neither side may overrule the other. */
   readonly equals: ChildMask
 }
@@ -33,7 +35,9 @@ export function doubtOf(
     if (other === undefined || !has(peers, index)) return false
     return !has(other.behind, brick) || (has(other.outlived, brick) && !has(own.outlived, index))
   })
-  return { brick, witnesses, equals: without(peers, witnesses) }
+  const survivors =
+    witnesses & where(standings.length, index => has(standings[index]?.outlived ?? 0, brick))
+  return { brick, witnesses, survivors, equals: without(peers, witnesses) }
 }
 
 /** Those of `waiting` that may serve beside `up`: a brick and its witness may not. Witnesses go first. */
