@@ -89,6 +89,15 @@ export function judgeReplicas(
 }
 
 /**
+ * The current replicas, and those whose blame is obsolete. An unblamed replica is preferred to the latter, but
+ * it can have lost their unsynced changes in a power failure.
+ */
+export function completeReplicas(rule: ReplicaRule, kind: ChangeKind, logs: Changelogs): ChildMask {
+  const { current, overruled } = judgeReplicas(rule, kind, logs)
+  return current | without(exonerated(rule, blameIn(rule, kind, logs)), overruled)
+}
+
+/**
  * The replicas of a WORM file that have missed its commit, and accepted a change since. It requires that
  * those with the commit share a brick with every quorum, and that none blames another. They then have
  * every acknowledged change, so the others' blame or dirty mark stands for one that was refused.

@@ -11,12 +11,12 @@ import {
   CatchUpKey,
   ChangeKind,
   type ChildMask,
+  completeReplicas,
   type Counters,
   encodeCounters,
   has,
   indices,
   isZero,
-  judgeReplicas,
   NO_CHILDREN,
   only,
   setPeers,
@@ -82,7 +82,7 @@ export async function announceReturn(set: ReplicaSet, index: number): Promise<vo
 function blameOf(set: ReplicaSet, replicas: Replicas, doubt: Doubt): Counters {
   const { brick, witnesses } = doubt
   const good = (kind: ChangeKind): number[] =>
-    indices(witnesses & judgeReplicas(set, kind, logsOf(replicas)).current)
+    indices(witnesses & completeReplicas(set, kind, logsOf(replicas)))
   const lacks = !isReplica(replicas[brick])
   const metadata = good(ChangeKind.METADATA).some(
     other =>

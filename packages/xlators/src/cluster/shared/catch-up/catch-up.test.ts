@@ -158,6 +158,22 @@ it.each([
   expect(blame > 0).toBe(syncs)
 })
 
+it('keeps the unsynced writes of a witness that only a stale replica blames', async () => {
+  bricks = await BrickSet.start({ count: 3 })
+  await bricks.write('/f', 'old')
+  for (const current of [0, 1]) await bricks.blame(current, '/f', 2, [1, 0, 0])
+  await bricks.blame(2, '/f', 1, [1, 0, 0])
+  commit(0)
+  const writer = await join()
+  good(await writer.volume.writeFd(await writer.volume.open('/f'), 'longer'))
+  await bricks.leave()
+  await losePower(0)
+  const { volume, healer, allUp } = await join()
+  await allUp()
+  expect(await healer.healPending!()).toBe(0)
+  expect(await volume.read('/f')).toBe('longer')
+})
+
 it.each([
   ['replica', replicate, OPTIONS],
   ['fragment', disperse, { redundancy: '1' }],
