@@ -166,6 +166,19 @@ test.each(ERASURES)('an interrupted update outlasts the loss of a fragment: %o',
 })
 
 test.each([
+  ['has missed it', [1, 1], 0b101],
+  ['has received it', outdating([1, 1], 0b110), undefined],
+  ['has lost its version', [0, 0], undefined],
+])('an update was to outdate a fragment, and one that is being rebuilt %s', (_, version, good) => {
+  const bricks = [
+    { version: [1, 1], dirty: true, healing: false },
+    { version, dirty: true, healing: true },
+    { version: outdating([1, 1], 0b110), dirty: true, healing: false },
+  ]
+  expect(model(3, 2).resolve(bricks, 0b111)?.good).toBe(good)
+})
+
+test.each([
   ['an undone unlock', unlockStep(true), true, 0b011],
   ['an undone unlock of metadata', unlockStep(false), true, 0b011],
   ['an old copy of a brick', unlockStep(true), false, undefined],

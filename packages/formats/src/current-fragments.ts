@@ -80,7 +80,8 @@ export function versionStep(version: Pair, good: ChildMask): number {
 /**
  * Finds a quorum whose update by `versionStep` has reached only its part `newer`. The step proves which bricks took
  * part. A brick that misses it is outdated by another step, so nothing has been acknowledged since, whatever the
- * others hold. `erased` may have taken part, but have lost their versions.
+ * others hold. `erased` may have taken part, but have lost their data. If their versions still show that the update
+ * has reached no quorum, the brick that it was to outdate can take their place.
  */
 function interruptedStep(
   { dataCount }: Geometry,
@@ -92,7 +93,11 @@ function interruptedStep(
     for (const older of groups) {
       const [data, metadata] = pairDifference(versionOf(newer), versionOf(older))
       for (const others of possibleAddressees(older, erased)) {
-        const good = newer | (older & others)
+        const unknown = indices(others & erased).filter(
+          index => !hasKeptVersion(versionOf(only(index)), versionOf(older)),
+        )
+        let good = newer | (older & others)
+        if (size(good) < dataCount && size(newer) + unknown.length < dataCount) good |= older
         if (size(good) < dataCount) continue
         const step = versionStep(versionOf(older), newer | others)
         if (metadata === step && (data === 0 || data === step)) return { good, newer }
@@ -100,6 +105,11 @@ function interruptedStep(
     }
   }
   return undefined
+}
+
+/** A new disk has version 0 too. */
+function hasKeptVersion(version: Pair, before: Pair): boolean {
+  return !isZeroPair(version) && isZeroPair(pairDifference(version, before))
 }
 
 /** Each could match by chance, so they leave out at most one brick: the one that the update was to outdate. */

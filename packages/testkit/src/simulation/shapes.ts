@@ -129,6 +129,7 @@ export const SHAPES = {
   young: { weight: 0, share: 0.02, layouts: [...DISTRIBUTE, { setSize: 1, subvolumes: 5 }, ...twice([REPLICA_3])], courses: ['blackout'], faults: ['power'], commands: [], operations: ['write', 'write', 'create', 'unlink'], habits: ['narrow', 'syncing'], volumeOptions: SHARDED, traits: { isYoung: true, isSettled: true, isSpread: false } },
   'replaced-early': { weight: 0, share: 0.01, layouts: [REPLICA_3, ARBITER, DISPERSE_3], courses: ['hasty-replacement'], faults: ['kill'], commands: [], healsLate: true },
   burnout: { weight: 0, share: 0.02, layouts: [REPLICA_3, ARBITER, ...DISPERSE.map(set => ({ ...set, undoLog: 'sync' as const }))], courses: ['burnout'], faults: ['power'], commands: [] },
+  'dispersed-relapse': { weight: 0, onRequest: true, layouts: [{ ...DISPERSE_3, undoLog: 'sync' }], courses: ['aftershock', 'rolling', 'rolling'], faults: ['power'], commands: [] },
   wide: { weight: 0, onRequest: true, layouts: [{ setSize: 1, subvolumes: 100 }], courses: ['calm', 'one-brick'], faults: ['kill', 'daemon-crash'], commands: ['add-brick', 'remove-brick'], clients: 1 },
   // Only seeds with mounts choose these; see `mountShapeOf`.
   'absent-brick': { weight: 0, layouts: [ARBITER, DISPERSE_3, DISPERSE_3], courses: ['absence'], faults: ['kill'], outages: 'long', commands: [], healsLate: true, operations: ['read', 'stat', 'read', 'write'], habits: ['narrow', 'threaded'] },
