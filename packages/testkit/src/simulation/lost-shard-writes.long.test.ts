@@ -127,18 +127,14 @@ it('succeeds if one connected replica has kept the new block', async () => {
   expect((await rig.finish(volume.read('/f'))).slice(HOLE, HOLE + 4)).toBe('data')
 })
 
-// Replicas that have kept the block know that they are stale, so the sync waits for the third in vain.
-it.each([
-  [2, EIO],
-  [4, Errno.ENOTCONN],
-])('fails if only replicas without the write are left, with seed %i', async (seed, errno) => {
+it.each(SEEDS)('fails if only replicas without the write are left, with seed %i', async seed => {
   const { rig, cluster, write, cutPower, fsync } = await start({ ...REPLICA, seed })
   await write(HOLE)
   cluster.stopClient(cluster.healer, true)
   await cutPower(cluster.bricks.slice(0, 2))
   cluster.stopBrick(2, false)
   await rig.pass(8000)
-  expect(await fsync()).toBe(errno)
+  expect(await fsync()).toBe(EIO)
 })
 
 describe('a new block that one fragment has missed', () => {
