@@ -14,7 +14,7 @@ import { fopProgram } from '@ashlar/wire'
 import { rebalancerOf } from '@ashlar/xlators'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
 
@@ -314,3 +314,32 @@ it.each([
     expect(listed.toSorted((a, b) => a.localeCompare(b))).toEqual(['.', '..', ...names])
   },
 )
+
+it.each([
+  ['replica-3', 'replicate'],
+  ['dispersed', 'disperse'],
+])('omits no name on %s if the listing brick loses power between pages', async (shape, type) => {
+  const { rig, cluster, one } = await twoClients(shape, { sets: 1, fileSystem: 'xfs' })
+  const names = 'abcdefghijklmnopqrst'.split('')
+  good(await rig.finish(one.mkdir('/d')))
+  await rig.pass(60_000)
+  cluster.stopClient(cluster.healer, true)
+  for (const name of names) good(await rig.finish(one.mknod(`/d/${name}`)))
+  const set = one.graph.xlator(`gv0-${type}-0`)
+  const loc = await rig.finish(one.loc('/d'))
+  const fd = one.graph.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: 1 })
+  good(await rig.finish(set.opendir(one.ctx, { loc, fd })))
+  const pageAt = async offset =>
+    good(await rig.finish(set.readdirp(one.ctx, { fd, offset, size: 1024 }))).entries
+  const first = await pageAt(0n)
+  const { leaf } = decodeDirectoryOffset(first[0].offset, cluster.bricks.length)
+  chooseLosses(cluster.brick(leaf).disk.files, LOSE_ALL)
+  cluster.stopBrick(leaf, true)
+  await cluster.startBrick(leaf)
+  await rig.finish(one.top.statfs(one.ctx, { loc }))
+  await rig.pass(10_000)
+  const listed = []
+  for (let page = first; page.length > 0; page = await pageAt(page.at(-1).offset))
+    listed.push(...page.map(({ name }) => name))
+  expect(listed.toSorted((a, b) => a.localeCompare(b))).toEqual(['.', '..', ...names])
+})

@@ -142,7 +142,7 @@ export class Listings {
     return this.#open.obtain(fd, () => ({
       opened: NO_CHILDREN,
       brick: undefined,
-      progress: ListingProgress.begin(),
+      progress: ListingProgress.begin(this.#set),
     }))
   }
 
@@ -161,9 +161,11 @@ export class Listings {
       offset = 0n
       return true
     }
-    if (offset === 0n) restart(ListingProgress.begin())
+    if (offset === 0n) restart(ListingProgress.begin(this.#set))
     else if (!state.progress.knows(offset) && !restart(state.progress.takeOver(offset)))
       return failure(Errno.ENOTCONN)
+    if (state.progress.isUndone(offset) && !restart(state.progress.takeOver(offset)))
+      return failure(Errno.EIO)
     for (;;) {
       const issuer = brickOfOffset(this.#set, offset) ?? state.brick
       const isOpen = issuer !== undefined && has(state.opened, issuer) && state.brick !== undefined

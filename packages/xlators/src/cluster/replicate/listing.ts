@@ -39,14 +39,16 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
 ): Promise<{ reply: R; index: number }> {
   const { set, files, progress } = deps
   let { offset } = args
-  let listed = (offset === 0n ? undefined : progress.get(args.fd)) ?? ListingProgress.begin()
+  let listed = (offset === 0n ? undefined : progress.get(args.fd)) ?? ListingProgress.begin(set)
   progress.set(args.fd, listed)
   let failed = NO_CHILDREN
   let lastFailure: R | undefined
   for (let attempt = 0; ; ) {
-    const index = listed.knows(offset)
-      ? await files.listingBrick(ctx, args.fd, offset, failed)
-      : failure(Errno.ENOTCONN)
+    const isUndone = listed.isUndone(offset)
+    const index =
+      listed.knows(offset) && !isUndone
+        ? await files.listingBrick(ctx, args.fd, offset, failed)
+        : failure(Errno.ENOTCONN)
     const reply = typeof index === 'number' ? await ask(index, offset) : (index as R)
     const from = typeof index === 'number' ? index : -1
     if (reply.ok) {
@@ -71,7 +73,9 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
       return { reply: reply.errno === Errno.EIO ? (lastFailure ?? reply) : reply, index: from }
     }
     const next = begins ? listed : listed.takeOver(offset)
-    if (next === undefined) return { reply, index: from }
+    // After ENOTCONN distribute would omit the rest of the set.
+    if (next === undefined)
+      return { reply: isUndone ? (failure(Errno.EIO) as R) : reply, index: from }
     attempt += 1
     offset = 0n
     listed = next

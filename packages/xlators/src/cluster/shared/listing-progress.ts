@@ -5,7 +5,9 @@
  */
 
 import { decodeDirectoryOffset, type Dirent } from '@ashlar/core'
+import { has } from '@ashlar/formats'
 import type { ChildSet } from './child-set.ts'
+import type { UnsyncedWrites } from './unsynced-writes.ts'
 
 /** Names that are remembered for one listing, about 45 MB. A longer listing cannot fail over. */
 const NAMES_MAX = 300_000
@@ -17,20 +19,32 @@ interface Returned {
   readonly count: number
 }
 
+type ListedSet = ChildSet & { readonly unsynced: UnsyncedWrites }
+
 export class ListingProgress {
+  readonly #set: ListedSet
+  readonly #began: number
   /** The names that earlier bricks have returned, and the previous brick's progress. */
   readonly #earlier: ReadonlySet<string> | undefined
   readonly #before: ListingProgress | undefined
   /** By the offset that follows each. A reader that seeks back may have discarded a page, so the latest path counts. */
   #returned: Map<bigint, Returned> | undefined = new Map()
 
-  private constructor(earlier?: ReadonlySet<string>, before?: ListingProgress) {
+  private constructor(set: ListedSet, earlier?: ReadonlySet<string>, before?: ListingProgress) {
+    this.#set = set
+    this.#began = set.unsynced.serial
     this.#earlier = earlier
     this.#before = before
   }
 
-  static begin(): ListingProgress {
-    return new ListingProgress()
+  static begin(set: ListedSet): ListingProgress {
+    return new ListingProgress(set)
+  }
+
+  /** True if the brick that issued `offset` has lost power during this listing, and may lack the remaining names. */
+  isUndone(offset: bigint): boolean {
+    const issuer = brickOfOffset(this.#set, offset)
+    return issuer !== undefined && has(this.#set.unsynced.lostSince(this.#began), issuer)
   }
 
   /**
@@ -39,7 +53,7 @@ export class ListingProgress {
    */
   takeOver(offset: bigint): ListingProgress | undefined {
     const names = this.#upTo(offset)
-    return names === undefined ? undefined : new ListingProgress(names, this)
+    return names === undefined ? undefined : new ListingProgress(this.#set, names, this)
   }
 
   /**

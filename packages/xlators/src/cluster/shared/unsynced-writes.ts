@@ -125,12 +125,16 @@ export class UnsyncedWrites implements WriteKeeper {
     return this.#serial
   }
 
+  /** The bricks that have lost their cache, or failed a sync, since `serial` was read. */
+  lostSince(serial: number): ChildMask {
+    return where(this.#lostAt.length, index => (this.#lostAt[index] ?? 0) > serial)
+  }
+
   /** Call before a change of data is acknowledged, unless it is synchronous. `sent` is the `serial` from before it. */
   wrote(gfid: Gfid, holders: ChildMask, sent: number, isXattr = false): void {
     if (!this.#set.children.some(child => child.cacheLink?.reportsLoss === true)) return
     const writes = this.#add(gfid, holders, isXattr)
-    const rebooted =
-      holders & where(this.#lostAt.length, index => (this.#lostAt[index] ?? 0) > sent)
+    const rebooted = holders & this.lostSince(sent)
     if (rebooted !== NO_CHILDREN) this.#reduce(gfid, writes, rebooted)
   }
 
