@@ -3,8 +3,8 @@ import { Report } from './report.ts'
 
 const EXPECTED = [{ seed: 1, problem: /^errno: .* rmdir /, cause: 'an open fault' }]
 
-function passes(outcomes, expected = []) {
-  const report = new Report(() => {}, expected)
+function passes(outcomes, expected = [], say = _line => {}) {
+  const report = new Report(say, expected)
   for (const [index, outcome] of outcomes.entries())
     report.add({
       seed: index + 1,
@@ -36,4 +36,12 @@ it('fails if too many seeds meet a known issue', () => {
     Array.from({ length: 1200 }, (_, n) => ({ knownFaults: n < count ? ['old'] : [] }))
   expect(passes(withKnown(12))).toBe(true)
   expect(passes(withKnown(13))).toBe(false)
+})
+
+it('reports a loss that follows other problems of its seed', () => {
+  const lines = []
+  const problems = ['entries: a', 'entries: b', 'entries: c', 'lost-file: d']
+  passes([{ problems }], [], line => lines.push(line))
+  expect(lines).toContain('  lost-file: d')
+  expect(lines).toContain('lost-file fails in 1 seeds: 1')
 })

@@ -7,6 +7,7 @@ import { commandOf, type Job, type Outcome } from './job.ts'
 /** Failing seeds that are printed with their problems, and with an excerpt of their history. */
 const REPORTS_MAX = 100
 const EXCERPTS_MAX = 1
+/** Of each guarantee, so that harmless problems cannot hide a loss. */
 const PROBLEMS_MAX = 2
 /** A run fails if more of its seeds meet a known issue: a new fault may be passing for an old one. */
 const KNOWN_SHARE_MAX = 0.01
@@ -24,7 +25,7 @@ export class Report {
   readonly #say: (line: string) => void
   readonly #expected: readonly ExpectedFailure[]
   readonly #total = { operations: 0, disturbed: 0, migrated: 0, events: 0 }
-  /** The failing seeds, by the guarantee of their first problem. */
+  /** The failing seeds, under each guarantee that they break. */
   readonly #failures = new Map<string, number[]>()
   readonly #known = new Map<string, number[]>()
   readonly #uncrossed = new Set(LIMIT_NAMES)
@@ -76,15 +77,18 @@ export class Report {
   }
 
   #fail(outcome: Outcome, problems: readonly string[]): void {
-    append(this.#failures, problems[0]?.split(':')[0] as string, outcome.seed)
+    const broken = new Map<string, string[]>()
+    for (const problem of problems) append(broken, problem.split(':')[0] as string, problem)
+    for (const guarantee of broken.keys()) append(this.#failures, guarantee, outcome.seed)
     if (++this.#failed > REPORTS_MAX) return
     this.#say(`seed ${outcome.seed} (${outcome.description}):`)
     if (this.#failed <= EXCERPTS_MAX) for (const line of outcome.excerpt) this.#say(line)
-    for (const problem of problems.slice(0, PROBLEMS_MAX)) this.#say(`  ${problem}`)
+    for (const ofOne of broken.values())
+      for (const problem of ofOne.slice(0, PROBLEMS_MAX)) this.#say(`  ${problem}`)
     this.#say(`  again: ${commandOf(outcome)}`)
   }
 }
 
-function append(lists: Map<string, number[]>, key: string, seed: number): void {
-  lists.set(key, [...(lists.get(key) ?? []), seed])
+function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
+  lists.set(key, [...(lists.get(key) ?? []), item])
 }
