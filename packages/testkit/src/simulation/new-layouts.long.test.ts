@@ -129,3 +129,27 @@ it('places a file by the layout that its client has learned while the create wai
   )
   for (const name of NAMES) good(await rig.finish(volume.lookup(`/d/${name}`)))
 })
+
+it('finds the files that a client with old layouts creates on full subvolumes', async () => {
+  const rig = await DirectedVolume.start({
+    ...makePlan(1, { shape: 'distribute' }),
+    sets: 2,
+    clients: 2,
+    volumeOptions: { 'cluster.min-free-disk': '100TB' },
+  })
+  // The first refused create renews a directory's layout, so each file has its own.
+  const names = Array.from({ length: 30 }, (_, n) => `name-${n}`)
+  for (const name of names) good(await rig.finish(rig.client(0).volume.mkdir(`/${name}`)))
+  await rig.addSubvolume(rig.cluster.clients)
+  const [{ volume: writer }, { volume: reader }] = rig.cluster.clients
+  const locs = []
+  for (const name of names) locs.push(await rig.finish(writer.entry(`/${name}/${name}`)))
+  await rig.finish(writer.write('/measures-the-space', ''))
+  await rig.finish((await rig.newRebalancer()).run())
+  for (const loc of locs) {
+    const args = { loc, mode: S_IFREG | 0o644, rdev: 0, umask: 0, xdata: writer.fresh() }
+    good(await rig.finish(writer.top.mknod(writer.ctx, args)))
+  }
+  await rig.finish(reader.lookup('/'))
+  for (const name of names) good(await rig.finish(reader.lookup(`/${name}/${name}`)))
+})

@@ -130,7 +130,8 @@ export function onVerifiedHashed<R extends { ok: true; xdata?: Dict | undefined 
   })
 }
 
-function outdatedLayout(): Failure {
+/** Makes `onHashed` read the layout and try again. */
+export function outdatedLayout(): Failure {
   return failure(Errno.EIO, new Dict().setInt(PREOP_FAILED, 1))
 }
 

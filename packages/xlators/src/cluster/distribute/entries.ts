@@ -22,9 +22,15 @@ import {
 } from '@ashlar/core'
 import { lookupName } from './contested-entries.ts'
 import { asDirectory } from './directory-stats.ts'
-import { onHashed, onVerifiedHashed, parentLoc, withParentCheck } from './directories.ts'
+import {
+  onHashed,
+  onVerifiedHashed,
+  outdatedLayout,
+  parentLoc,
+  withParentCheck,
+} from './directories.ts'
 import { acquire } from './held-locks.ts'
-import { hashesElsewhere, rangeLookup } from './layout-check.ts'
+import { hashesElsewhere, isLockMisplaced, rangeLookup } from './layout-check.ts'
 import { type LinktoRequest, makeLinkto, removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { namespaceLocks } from './locks.ts'
@@ -53,19 +59,16 @@ async function place(
     )
   volume.space.refreshSoon()
   return onHashed<EntryReply>(volume, ctx, loc, async hashed => {
-    if (!volume.space.isFilled(hashed) && !volume.decommissioned.has(hashed.name)) {
-      return remembered(
-        volume,
-        loc,
-        hashed,
-        await make(hashed, withParentCheck(volume, args.xdata, loc, hashed)),
-      )
+    const isAvoided = volume.space.isFilled(hashed) || volume.decommissioned.has(hashed.name)
+    const chosen = isAvoided ? volume.space.alternative(hashed) : hashed
+    if (chosen === hashed) {
+      const xdata = withParentCheck(volume, args.xdata, loc, hashed)
+      return remembered(volume, loc, hashed, await make(hashed, xdata))
     }
-    const chosen = volume.space.alternative(hashed)
-    if (chosen === hashed) return remembered(volume, loc, hashed, await make(hashed, args.xdata))
     const gfid = args.xdata?.getGfid('gfid-req')
     if (gfid === undefined) return failure(Errno.EINVAL)
     return withName(volume, ctx, loc, hashed, async () => {
+      if (await isLockMisplaced(volume, ctx, loc, hashed)) return outdatedLayout()
       const link = { loc, gfid, on: hashed, to: chosen, owner: ctx }
       const failed = await makeLinkto(volume, ctx, link)
       if (failed !== undefined) return failed

@@ -38,8 +38,8 @@ export function hashesElsewhere(
 }
 
 /**
- * For a directory's name that is locked on `hashed`. Under an outdated layout the locks of a directory heal
- * and of an rmdir or rename do not exclude each other, and the heal would recreate the name.
+ * For a name that is locked on `hashed`. Under an outdated layout no lookup would find a linkto file there. Nor do the
+ * locks of a directory heal and of an rmdir or rename exclude each other then, so the heal would recreate the name.
  */
 export async function isLockMisplaced(
   volume: Distribution,
