@@ -153,3 +153,26 @@ it('finds the files that a client with old layouts creates on full subvolumes', 
   await rig.finish(reader.lookup('/'))
   for (const name of names) good(await rig.finish(reader.lookup(`/${name}/${name}`)))
 })
+
+it('finds the symbolic links whose creation a rebalance has overtaken', async () => {
+  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, clients: 2, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const names = Array.from({ length: 30 }, (_, n) => `name-${n}`)
+  for (const name of names) good(await rig.finish(rig.client(0).volume.mkdir(`/${name}`)))
+  const paths = names.map(name => `/${name}/${name}`)
+  await rig.addSubvolume(rig.cluster.clients)
+  const [{ volume: writer }, { volume: reader }] = rig.cluster.clients
+  let release
+  const rebalanced = new Promise(resolve => (release = resolve))
+  for (const child of writer.graph.xlator('gv0-dht').distribution.children) {
+    const symlink = child.symlink.bind(child)
+    child.symlink = (ctx, args) => rebalanced.then(() => symlink(ctx, args))
+  }
+  const creating = Promise.all(paths.map(path => writer.symlink(path, 'target')))
+  await rig.pass(1000)
+  await rig.finish((await rig.newRebalancer()).run())
+  release()
+  for (const reply of await rig.finish(creating)) good(reply)
+  await rig.finish(reader.lookup('/'))
+  for (const path of paths) good(await rig.finish(reader.lookup(path)))
+})

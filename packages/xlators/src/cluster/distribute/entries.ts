@@ -199,9 +199,11 @@ export async function symlink(
   ctx: Ctx,
   args: FopArgs['symlink'],
 ): Promise<Reply<'symlink'>> {
-  return onVerifiedHashed<EntryReply>(volume, ctx, args.loc, async hashed =>
-    remembered(volume, args.loc, hashed, await hashed.symlink(ctx, args)),
-  )
+  return onVerifiedHashed<EntryReply>(volume, ctx, args.loc, async hashed => {
+    const reply = remembered(volume, args.loc, hashed, await hashed.symlink(ctx, args))
+    if (reply.ok) await followLayout(volume, ctx, args.loc, hashed)
+    return reply
+  })
 }
 
 /** Links on the cached subvolume. If the new name hashes elsewhere, it gets a linkto file there. */
@@ -295,8 +297,8 @@ function linkOn(
 }
 
 /**
- * A link can wait long for its locks. If a fix-layout has run meanwhile, rebalance may have passed
- * the directory already, so the new hashed subvolume gets its linkto file here.
+ * A link or symlink can wait long for its locks. If a fix-layout has run meanwhile, rebalance may have
+ * passed the directory already, so the new hashed subvolume gets its linkto file here.
  */
 async function followLayout(
   volume: Distribution,
