@@ -306,3 +306,28 @@ knownFault("the root shows a new brick's mode", false, async () => {
   const reply = await rig.finish(volume.lookup('/'))
   return reply.ok && (reply.stat.mode & 0o777) !== 0o700
 })
+
+knownFault(
+  "a name is in split-brain after its directory's only current replica has lost power",
+  0,
+  async () => {
+    const rig = await DirectedVolume.start({ ...REPLICATED, clients: 1 })
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    for (const name of ['/f', '/next']) await rig.finish(volume.write(name, name))
+    await rig.pass(SETTLE_MS)
+    cluster.stopClient(cluster.healer, true)
+    const missed = [() => volume.rename('/next', '/f'), () => volume.mkdir('/d')]
+    for (const [index, change] of missed.entries()) {
+      cluster.stopBrick(index, false)
+      good(await rig.finish(change()))
+      await cluster.startBrick(index)
+      await rig.pass(SETTLE_MS)
+    }
+    cluster.stopBrick(2, true)
+    await cluster.startBrick(2)
+    await rig.finish(cluster.startHealer())
+    await rig.pass(SETTLE_MS)
+    return errnoOf(await rig.finish(volume.lookup('/f')))
+  },
+)
