@@ -9,6 +9,7 @@ import {
   Crawler,
   decodeName,
   encodeName,
+  Errno,
   hasLinktoMode,
   parseGfid,
   type Subdirectory,
@@ -135,8 +136,11 @@ function isUserEntry(name: string): boolean {
   return name !== HANDLES && !name.startsWith(`${HANDLES}-`)
 }
 
+/** A client can remove a linkto file between its stat and this call. */
 function isLinkto({ place, stats }: BrickFile): boolean {
-  return hasLinktoMode(stats) && typeof lgetxattr(place, LINKTO_KEY) !== 'number'
+  if (!hasLinktoMode(stats)) return false
+  const target = lgetxattr(place, LINKTO_KEY)
+  return typeof target !== 'number' || target === -Errno.ENOENT
 }
 
 /**
