@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { programObstacle, skipReason } from '../cluster/requirements.ts'
 import { canLosePower } from '../cluster/server-disk.ts'
 import { diskPoolSkipReason, TestPool } from '../cluster/test-pool.ts'
+import { within } from '../cluster/until.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { BrokenPromise, explain } from './broken-promise.ts'
 import { MOUNT } from './client.ts'
@@ -19,6 +20,7 @@ import { VOLUME_TYPES } from './site.ts'
 import { WORKLOADS } from './workloads/index.ts'
 
 export const ROUNDS_DEFAULT = 8
+const LISTING_MS_MAX = 10_000
 const FILE_SYSTEMS = ['xfs', 'ext4', 'btrfs'] as const
 
 /** The names that `TortureOptions.without` takes, beside the keys of volume options. */
@@ -77,6 +79,15 @@ async function prepare(rig: Rig, mayLosePower: boolean): Promise<void> {
   }
   rig.history.reset(exactly(facts))
   await verify(rig)
+}
+
+/** The disks do not outlast the run. A server that cannot list its own leaves the reason instead. */
+async function saveListings({ site, options }: Rig): Promise<void> {
+  for (const server of site.servers.filter(each => each.isOn)) {
+    const finding = server.sh(`find /data -ignore_readdir_race -printf '%i %n %M %s %p\\n'`)
+    const listing = await within('the listing', LISTING_MS_MAX, finding).catch(explain)
+    writeFileSync(join(options.directory, `${server.name}-files.log`), listing)
+  }
 }
 
 /** Saves the logs, and returns the report. */
@@ -140,7 +151,9 @@ export async function torture(options: TortureOptions): Promise<TortureOutcome> 
     await Promise.race([play(), ...(interrupted === undefined ? [] : [interrupted])])
   } catch (error) {
     rig.load.halt()
-    return { schedule, failure: recordFailure(rig, error, schedule) }
+    const failure = recordFailure(rig, error, schedule)
+    await saveListings(rig)
+    return { schedule, failure }
   }
   rmSync(directory, { recursive: true })
   return { schedule }
