@@ -4,7 +4,18 @@
  * quorum that overrules the synced state, so the stale replica first blames itself and the absent bricks.
  */
 
-import { Dict, Errno, type Failure, type Fd, isGone, ROOT_CTX, Xattrop } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  EMPTY_IATT,
+  Errno,
+  type Failure,
+  failure,
+  type Fd,
+  isGone,
+  ROOT_CTX,
+  Xattrop,
+} from '@ashlar/core'
 import {
   addCounters,
   ChangeKind,
@@ -24,9 +35,10 @@ import {
   ZERO_COUNTERS,
 } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
-import { failuresIn, NO_QUORUM } from '../../shared/replies.ts'
+import { failuresIn, NO_QUORUM, whose } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
+import { isRefusal } from './refusal.ts'
 
 /** Call before `members` sync. Fails with ENOTCONN if none of them has the current entries of a directory. */
 export async function markStaleMembers(
@@ -54,8 +66,22 @@ export async function markStaleMembers(
     }
     return dict.size === 0 ? undefined : child.fxattrop(ctx, { fd, op: Xattrop.ADD_ARRAY, dict })
   })
-  // A client that may only read has changed nothing.
-  return failuresIn(marks).find(each => !isGone(each) && each.errno !== Errno.EROFS)
+  const failed = failuresIn(marks).find(each => !isGone(each))
+  if (failed === undefined || !isRefusal(failed)) return failed
+  // Programs take EROFS from fsync for a file that needs no sync.
+  return (await mayOnlyRead(set, ctx, fd, reporters(logs))) ? undefined : failure(Errno.EIO)
+}
+
+/** Such a client has changed nothing. A disk that has become read-only returns EROFS too, but on one member alone. */
+async function mayOnlyRead(
+  set: ReplicaSet,
+  ctx: Ctx,
+  fd: Fd,
+  members: ChildMask,
+): Promise<boolean> {
+  const noChange = { fd, stat: EMPTY_IATT, valid: 0 }
+  const replies = await set.onAll(members, child => child.fsetattr(ctx, noChange))
+  return whose(replies, members, isRefusal) === members
 }
 
 /** The counters that the member `index` has yet to raise against `accused`. */
