@@ -154,25 +154,75 @@ it('finds the files that a client with old layouts creates on full subvolumes', 
   for (const name of names) good(await rig.finish(reader.lookup(`/${name}/${name}`)))
 })
 
-it('finds the symbolic links whose creation a rebalance has overtaken', async () => {
+/** Thirty directories whose layouts the next rebalance changes, and a free name in each. */
+async function beforeRebalance() {
   const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, clients: 2, volumeOptions: {} }
   const rig = await DirectedVolume.start(plan)
   const names = Array.from({ length: 30 }, (_, n) => `name-${n}`)
   for (const name of names) good(await rig.finish(rig.client(0).volume.mkdir(`/${name}`)))
-  const paths = names.map(name => `/${name}/${name}`)
+  await rig.finish(rig.client(0).volume.write('/file', 'data'))
   await rig.addSubvolume(rig.cluster.clients)
   const [{ volume: writer }, { volume: reader }] = rig.cluster.clients
-  let release
-  const rebalanced = new Promise(resolve => (release = resolve))
-  for (const child of writer.graph.xlator('gv0-dht').distribution.children) {
-    const symlink = child.symlink.bind(child)
-    child.symlink = (ctx, args) => rebalanced.then(() => symlink(ctx, args))
+  const { children } = writer.graph.xlator('gv0-dht').distribution
+  return { rig, writer, reader, children, paths: names.map(name => `/${name}/${name}`) }
+}
+
+/** Fails the lookups for which `isChosen` holds, until the returned function is called. */
+function failLookups(children, isChosen) {
+  let fails = true
+  for (const child of children) {
+    const lookup = child.lookup.bind(child)
+    child.lookup = async (ctx, args) =>
+      fails && isChosen(args) ? failure(Errno.EIO) : lookup(ctx, args)
   }
-  const creating = Promise.all(paths.map(path => writer.symlink(path, 'target')))
-  await rig.pass(1000)
-  await rig.finish((await rig.newRebalancer()).run())
-  release()
-  for (const reply of await rig.finish(creating)) good(reply)
-  await rig.finish(reader.lookup('/'))
-  for (const path of paths) good(await rig.finish(reader.lookup(path)))
+  return () => (fails = false)
+}
+
+it.each([false, true])(
+  'finds the symbolic links whose creation a rebalance has overtaken (lookups fail: %s)',
+  async lookupsFail => {
+    const { rig, writer, reader, children, paths } = await beforeRebalance()
+    let release
+    const rebalanced = new Promise(resolve => (release = resolve))
+    for (const child of children) {
+      const symlink = child.symlink.bind(child)
+      child.symlink = (ctx, args) => rebalanced.then(() => symlink(ctx, args))
+    }
+    const creating = Promise.all(paths.map(path => writer.symlink(path, 'target')))
+    await rig.pass(1000)
+    await rig.finish((await rig.newRebalancer()).run())
+    const recover = failLookups(children, () => lookupsFail)
+    release()
+    for (const reply of await rig.finish(creating)) good(reply)
+    recover()
+    if (lookupsFail) await rig.pass()
+    await rig.finish(reader.lookup('/'))
+    for (const path of paths) good(await rig.finish(reader.lookup(path)))
+  },
+)
+
+it.each([
+  ['symlink', writer => writer.symlink('/new', 'target')],
+  ['link', writer => writer.link('/file', '/new')],
+  ['rename of a file', writer => writer.rename('/file', '/new')],
+  ['rename of a directory', writer => writer.rename('/name-0', '/new')],
+  ['rmdir', writer => writer.rmdir('/name-0')],
+])('a %s changes nothing if it cannot verify the layout', async (_, call) => {
+  const { rig, writer, reader, children } = await beforeRebalance()
+  await rig.rebalance()
+  good(await rig.finish(writer.lookup('/')))
+  const before = await rig.finish(reader.names('/'))
+  const readsRange = ({ xdata }) => xdata?.size === 1 && xdata.has(LAYOUT)
+  failLookups(children, readsRange)
+  for (const child of children) {
+    const compound = child.compound.bind(child)
+    child.compound = async (ctx, args) => {
+      const reply = await compound(ctx, args)
+      const at = args.steps.findIndex(step => step.fop === 'lookup' && readsRange(step.args))
+      return at < 0 ? reply : { ok: true, replies: reply.replies.with(at, failure(Errno.EIO)) }
+    }
+  }
+  expect((await rig.finish(call(writer))).errno).toBe(Errno.EIO)
+  await rig.pass()
+  expect(await rig.finish(reader.names('/'))).toEqual(before)
 })

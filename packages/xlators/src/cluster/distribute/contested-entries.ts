@@ -33,7 +33,7 @@ import {
 } from './contested-mark.ts'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
-import { hashesElsewhere, rangeLookup } from './layout-check.ts'
+import { placementIn, rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget, makeLinkto } from './linkto.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
 import { type Distribution, internalCtx } from './volume.ts'
@@ -191,11 +191,9 @@ async function judge(
   if (!isGone(leader)) return leader
   const { args } = rangeLookup(volume, volume.self.inodes.obtain(entry.pargfid))
   const range = await hashed.lookup(internalCtx(ctx), args)
-  if (!range.ok && !isGone(range)) return range
-  if (
-    range.xdata?.has(volume.layoutKey) !== true ||
-    hashesElsewhere(volume, entry.name, hashed, range)
-  )
+  const placement = placementIn(volume, entry.name, hashed, range)
+  if (typeof placement !== 'string') return placement
+  if (range.xdata?.has(volume.layoutKey) !== true || placement === 'outdated')
     return judgeByRivals(volume, ctx, entry)
   return isDispensable(entry, stat) ? 'superseded' : 'unreachable'
 }

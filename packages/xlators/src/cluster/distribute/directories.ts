@@ -30,7 +30,7 @@ import { newLayout, writeLayout } from './heal.ts'
 import { COMMIT_HASH_INVALID, type Layout, NO_LAYOUT, printRange, type Range } from './layout.ts'
 import { isFailure, locate } from './locate.ts'
 import { acquire, type Work } from './held-locks.ts'
-import { hashesElsewhere, rangeLookup } from './layout-check.ts'
+import { placementOn } from './layout-check.ts'
 import { syncUnsettledLayout } from './layout-sync.ts'
 import { namespaceLocks } from './locks.ts'
 import { confirmCommitHash, mayBeMisplaced, refreshLayout, refuseMisplaced } from './lookup.ts'
@@ -121,17 +121,29 @@ export function onVerifiedHashed<R extends { ok: true; xdata?: Dict | undefined 
   loc: Loc,
   operation: (hashed: Subvolume) => Promise<R | Failure>,
 ): Promise<R | Failure> {
-  const { parent, name } = loc
-  if (volume.single || parent === undefined) return onHashed(volume, ctx, loc, operation)
-  return onHashed<R>(volume, ctx, loc, async hashed => {
-    const range = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
-    if (!hashesElsewhere(volume, name, hashed, range)) return operation(hashed)
-    return outdatedLayout()
-  })
+  if (volume.single) return onHashed(volume, ctx, loc, operation)
+  return onHashed<R>(
+    volume,
+    ctx,
+    loc,
+    async hashed => (await verifyHashed(volume, ctx, loc, hashed)) ?? operation(hashed),
+  )
+}
+
+/** For an operation of `onHashed`, which must return this failure. */
+export async function verifyHashed(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  hashed: Subvolume,
+): Promise<Failure | undefined> {
+  const placement = await placementOn(volume, ctx, loc, hashed)
+  if (placement === 'current') return undefined
+  return placement === 'outdated' ? outdatedLayout() : placement
 }
 
 /** Makes `onHashed` read the layout and try again. */
-export function outdatedLayout(): Failure {
+function outdatedLayout(): Failure {
   return failure(Errno.EIO, new Dict().setInt(PREOP_FAILED, 1))
 }
 

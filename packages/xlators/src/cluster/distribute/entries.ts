@@ -25,18 +25,19 @@ import { asDirectory } from './directory-stats.ts'
 import {
   onHashed,
   onVerifiedHashed,
-  outdatedLayout,
   parentLoc,
+  verifyHashed,
   withParentCheck,
 } from './directories.ts'
 import { acquire } from './held-locks.ts'
-import { hashesElsewhere, isLockMisplaced, rangeLookup } from './layout-check.ts'
+import { placementOn } from './layout-check.ts'
 import { type LinktoRequest, makeLinkto, removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { namespaceLocks } from './locks.ts'
-import { lookup, refreshLayout, repairName } from './lookup.ts'
+import { lookup } from './lookup.ts'
 import { onFile } from './migration.ts'
 import { syncName } from './name-sync.ts'
+import { repairNameSoon } from './rename-recovery.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /**
@@ -68,7 +69,8 @@ async function place(
     const gfid = args.xdata?.getGfid('gfid-req')
     if (gfid === undefined) return failure(Errno.EINVAL)
     return withName(volume, ctx, loc, hashed, async () => {
-      if (await isLockMisplaced(volume, ctx, loc, hashed)) return outdatedLayout()
+      const unverified = await verifyHashed(volume, ctx, loc, hashed)
+      if (unverified !== undefined) return unverified
       const link = { loc, gfid, on: hashed, to: chosen, owner: ctx }
       const failed = await makeLinkto(volume, ctx, link)
       if (failed !== undefined) return failed
@@ -306,10 +308,6 @@ async function followLayout(
   loc: Loc,
   hashed: Subvolume,
 ): Promise<void> {
-  if (volume.single || loc.parent === undefined) return
-  const root = internalCtx(ctx)
-  const range = await hashed.lookup(root, rangeLookup(volume, loc.parent).args)
-  if (!hashesElsewhere(volume, loc.name, hashed, range)) return
-  await refreshLayout(volume, root, loc.parent)
-  await repairName(volume, root, newInodeLoc(loc))
+  if ((await placementOn(volume, ctx, loc, hashed)) === 'current') return
+  await repairNameSoon(volume, internalCtx(ctx), loc)
 }

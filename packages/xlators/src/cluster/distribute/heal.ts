@@ -35,7 +35,7 @@ import {
 import { healXattrs } from './heal-xattrs.ts'
 import { acquire } from './held-locks.ts'
 import { allInPlace, wantsAudit } from './layout-audit.ts'
-import { isLockMisplaced } from './layout-check.ts'
+import { placementOn } from './layout-check.ts'
 import { layoutWriteLocks, namespaceLocks } from './locks.ts'
 import { moveDirectoryOn } from './moved-directory.ts'
 import { type Distribution, internalCtx, namelessLoc, ownTimesOnly } from './volume.ts'
@@ -224,7 +224,7 @@ async function makeMissing(
   const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc, loc.name))
   if (!locks.ok) return view
   try {
-    if (await isLockMisplaced(volume, ctx, loc, hashed)) {
+    if ((await placementOn(volume, ctx, loc, hashed)) !== 'current') {
       // The next lookup reads the parent's layout, and heals the directory under the right lock.
       volume.states.set(parent, undefined)
       return view

@@ -7,8 +7,10 @@
 import {
   type Ctx,
   Dict,
+  type Failure,
   type Inode,
   inodeLoc,
+  isGone,
   type Loc,
   type Reply,
   type Step,
@@ -23,31 +25,36 @@ export function rangeLookup(volume: Distribution, directory: Inode): Step & { fo
   return { fop: 'lookup', args: { loc: inodeLoc(directory), xdata } }
 }
 
-/** True if the reply to `rangeLookup` shows that `name` no longer hashes to `child`. */
-export function hashesElsewhere(
+/** Whether a name still hashes to the subvolume that the cached layout has chosen. A failure proves neither. */
+export type Placement = 'current' | 'outdated' | Failure
+
+/** Judges the reply to `rangeLookup`. If `child` lacks the directory, the caller's fop reports that. */
+export function placementIn(
   volume: Distribution,
   name: string,
   child: Subvolume,
   reply: Reply<'lookup'>,
-): boolean {
+): Placement {
+  if (!reply.ok && !isGone(reply)) return reply
   const value = reply.ok ? reply.xdata?.getBytes(volume.layoutKey) : undefined
   const range = value === undefined ? undefined : parseRange(child.index, value)
-  if (range === undefined) return false
+  if (range === undefined) return 'current'
   const hash = volume.names.hash(name)
-  return range.start === range.stop || hash < range.start || hash > range.stop
+  const isOutside = range.start === range.stop || hash < range.start || hash > range.stop
+  return isOutside ? 'outdated' : 'current'
 }
 
 /**
- * For a name that is locked on `hashed`. Under an outdated layout no lookup would find a linkto file there. Nor do the
+ * Reads the parent's range on `hashed`. Under an outdated layout no lookup would find a new entry there. Nor do the
  * locks of a directory heal and of an rmdir or rename exclude each other then, so the heal would recreate the name.
  */
-export async function isLockMisplaced(
+export async function placementOn(
   volume: Distribution,
   ctx: Ctx,
   { parent, name }: Loc,
   hashed: Subvolume,
-): Promise<boolean> {
-  if (parent === undefined) return false
+): Promise<Placement> {
+  if (volume.single || parent === undefined) return 'current'
   const range = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
-  return hashesElsewhere(volume, name, hashed, range)
+  return placementIn(volume, name, hashed, range)
 }

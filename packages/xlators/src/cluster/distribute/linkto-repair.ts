@@ -17,7 +17,7 @@ import {
 import { markedPhase, OPEN_FD_COUNT } from '@ashlar/formats'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
-import { hashesElsewhere, rangeLookup } from './layout-check.ts'
+import { placementOn } from './layout-check.ts'
 import { isLinkto, linktoTarget, makeLinkto, removeStaleLinkto, replaceLinkto } from './linkto.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
 import { isDurablyGone } from './name-sync.ts'
@@ -68,7 +68,7 @@ export async function dropStaleLinks(
   const locks = await acquire(volume, ctx, name, { wait: false })
   if (!locks.ok) return
   try {
-    if (await layoutIsStale(volume, ctx, loc, hashed)) return
+    if (await mayLayoutBeStale(volume, ctx, loc, hashed)) return
     await Promise.all(
       unused.map(async ({ child }) => {
         if (await isStale(volume, ctx, loc, { child, hashed }))
@@ -81,16 +81,13 @@ export async function dropStaleLinks(
 }
 
 /** After a fix-layout, a repair by the cached layout would remove the linkto file that is needed. */
-async function layoutIsStale(
+async function mayLayoutBeStale(
   volume: Distribution,
   ctx: Ctx,
-  { parent, name }: Loc,
+  loc: Loc,
   hashed: Subvolume,
 ): Promise<boolean> {
-  if (parent === undefined) return true
-  if (volume.single) return false
-  const range = await hashed.lookup(internalCtx(ctx), rangeLookup(volume, parent).args)
-  return hashesElsewhere(volume, name, hashed, range)
+  return loc.parent === undefined || (await placementOn(volume, ctx, loc, hashed)) !== 'current'
 }
 
 /**
@@ -154,7 +151,7 @@ export async function repairLinkto(
   const migration = wrong === undefined ? [] : [migrateLock(file.child, inodeLoc(inode))]
   const locks = await acquire(volume, ctx, [...migration, ...name], { wait: false })
   try {
-    if (!locks.ok || (await layoutIsStale(volume, ctx, loc, hashed))) return
+    if (!locks.ok || (await mayLayoutBeStale(volume, ctx, loc, hashed))) return
     const args = { loc: newInodeLoc(loc), xdata: lookupXdata(volume, undefined) }
     const [there, still] = await Promise.all([
       hashed.lookup(internalCtx(ctx), args),

@@ -18,7 +18,7 @@ import {
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
 import { parentLoc } from './directories.ts'
 import { acquire, type HeldLocks } from './held-locks.ts'
-import { isLockMisplaced } from './layout-check.ts'
+import { placementOn } from './layout-check.ts'
 import { dropLeftovers } from './leftovers.ts'
 import { namespaceLocks } from './locks.ts'
 import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
@@ -95,9 +95,10 @@ async function lockName(
   const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc(loc), name))
   if (!locks.ok) return locks
   const rebalanced = volume.volumeCommitHash !== 0
-  if (!verify || !rebalanced || !(await isLockMisplaced(volume, ctx, loc, hashed)))
-    return { hashed, locks }
+  const placement = verify && rebalanced ? await placementOn(volume, ctx, loc, hashed) : 'current'
+  if (placement === 'current') return { hashed, locks }
   locks.release()
+  if (placement !== 'outdated') return placement
   return (await refreshLayout(volume, ctx, parent)) ?? lockName(volume, ctx, loc, false)
 }
 

@@ -30,7 +30,7 @@ import { type ContestedEntry, contestedEntry } from './contested-mark.ts'
 import { parentLoc } from './directories.ts'
 import { lookupXdata } from './directory-view.ts'
 import type { HeldLocks, Work } from './held-locks.ts'
-import { hashesElsewhere, rangeLookup } from './layout-check.ts'
+import { placementIn, rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { lookup } from './lookup.ts'
 import { syncName } from './name-sync.ts'
@@ -161,8 +161,8 @@ export async function settle(
   // Rebalance may have migrated the source, or changed the layout of the target's directory.
   if (!source.ok) return isGone(source) ? stalePlaces(source.errno) : source
   if (isLinkto(volume, source.stat, source.xdata)) return stalePlaces(Errno.EBUSY)
-  if (hashesElsewhere(volume, args.newloc.name, places.targetHashed, range))
-    return stalePlaces(Errno.EIO)
+  const placement = placementIn(volume, args.newloc.name, places.targetHashed, range)
+  if (placement !== 'current') return placement === 'outdated' ? stalePlaces(Errno.EIO) : placement
   if (source.stat.gfid !== args.oldloc.gfid) return failure(Errno.ESTALE)
   const file = { inode: args.oldloc.inode, source: places.sourceCached }
   const moved = await finishAbandoned(volume, ctx, file, source)

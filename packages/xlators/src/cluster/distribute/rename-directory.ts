@@ -22,7 +22,7 @@ import {
 } from '@ashlar/core'
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire, type Work } from './held-locks.ts'
-import { isLockMisplaced } from './layout-check.ts'
+import { placementOn } from './layout-check.ts'
 import { firstEntries } from './leftovers.ts'
 import { type LockRequest, namespaceLocks, namespaceOrder } from './locks.ts'
 import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
@@ -140,11 +140,12 @@ async function renameChecked(
   let replaces: boolean
   try {
     if (volume.volumeCommitHash !== 0) {
-      const misplaced = await Promise.all([
-        isLockMisplaced(volume, ctx, oldloc, sourceHashed),
-        isLockMisplaced(volume, ctx, newloc, targetHashed),
+      const placements = await Promise.all([
+        placementOn(volume, ctx, oldloc, sourceHashed),
+        placementOn(volume, ctx, newloc, targetHashed),
       ])
-      if (misplaced.includes(true)) return stalePlaces(Errno.EBUSY)
+      const wrong = placements.find(placement => placement !== 'current')
+      if (wrong !== undefined) return wrong === 'outdated' ? stalePlaces(Errno.EBUSY) : wrong
     }
     const [source, target] = attempts.map(
       each => locks.reply(each, 'lookup') ?? failure(Errno.ENOTCONN),

@@ -24,7 +24,7 @@ import {
 } from '@ashlar/core'
 import { settleEntry } from './contested-entries.ts'
 import type { ContestedEntry } from './contested-mark.ts'
-import { repairName } from './lookup.ts'
+import { refreshLayout, repairName } from './lookup.ts'
 import { type Distribution, newInodeLoc } from './volume.ts'
 
 type RenameArgs = FopArgs['rename']
@@ -99,12 +99,23 @@ export function healDirectoryLater(
 
 /** Gives a name its linkto file as soon as its hashed subvolume can store one. */
 export function repairNameLater(volume: Distribution, ctx: Ctx, loc: Loc): void {
-  watch(volume, async () => {
-    const found = await repairName(volume, ctx, newInodeLoc(loc))
-    if (!found.ok) return isGone(found)
-    const hashed = volume.hashedChild(loc.parent, loc.name)
-    return (await hashed?.lookup(ctx, { loc: newInodeLoc(loc) }))?.ok === true
-  })
+  watch(volume, () => isRepaired(volume, ctx, loc))
+}
+
+/** The same under the parent's newest layout, with a first attempt at once. */
+export async function repairNameSoon(volume: Distribution, ctx: Ctx, loc: Loc): Promise<void> {
+  const attempt = async (): Promise<boolean> => {
+    const failed = loc.parent && (await refreshLayout(volume, ctx, loc.parent))
+    return failed === undefined ? isRepaired(volume, ctx, loc) : isGone(failed)
+  }
+  if (!(await attempt())) watch(volume, attempt)
+}
+
+async function isRepaired(volume: Distribution, ctx: Ctx, loc: Loc): Promise<boolean> {
+  const found = await repairName(volume, ctx, newInodeLoc(loc))
+  if (!found.ok) return isGone(found)
+  const hashed = volume.hashedChild(loc.parent, loc.name)
+  return (await hashed?.lookup(ctx, { loc: newInodeLoc(loc) }))?.ok === true
 }
 
 /** Polls `isDone` with backoff until it is true or the attempts run out, and then calls `ended`. */

@@ -3,6 +3,7 @@
  * up, and each inode's cached subvolume or layout.
  */
 
+import { setMaxListeners } from 'node:events'
 import {
   type ContextKey,
   type Ctx,
@@ -94,6 +95,8 @@ export class Distribution {
   readonly upperLocks = new UpperLocks()
 
   constructor(self: Self) {
+    // Each pending repair listens to it.
+    setMaxListeners(0, this.ended.signal)
     this.self = self
     this.childUp = self.children.map(() => false)
     this.children = self.children.map(child => recordingEntries(self, child, this.childUp))
