@@ -131,3 +131,25 @@ it.each(['named', 'deleted'])(
     expect(differences(cluster)).toEqual([])
   },
 )
+
+it.each(['/free', '/f', '/d/free', '/d/f'].flatMap(target => [1, 2].map(kept => [target, kept])))(
+  'keeps a dispersed file whose rename to %s only brick %i has stored',
+  async (target, kept) => {
+    const { rig, cluster, writer, burnOut, replace } = await start(dispersed(3, 1))
+    good(await rig.finish(writer.mkdir('/d')))
+    await rig.finish(writer.write('/d/f', 'replaced'))
+    await rig.finish(writer.write('/source', 'synced'))
+    await rig.pass(60_000)
+    // The directories are locked and dirty before the rename.
+    for (const path of ['/other', '/d/other']) good(await rig.finish(writer.mkdir(path)))
+    for (const { disk } of cluster.bricks) disk.files.syncAll()
+    good(await rig.finish(writer.rename('/source', target)))
+    cluster.brick(kept).disk.files.commitJournal()
+    const { volume: reader } = rig.client(1)
+    cluster.stopClient(rig.client(0), true)
+    await burnOut()
+    await replace()
+    const isUndone = (await rig.finish(reader.lookup('/source'))).ok
+    expect(await rig.finish(reader.read(isUndone ? '/source' : target))).toBe('synced')
+  },
+)

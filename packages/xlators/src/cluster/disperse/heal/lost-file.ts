@@ -1,15 +1,19 @@
-/** Recognizes a file that has lost too many fragments with a replaced disk. Pure. */
+/** Recognizes a file that has lost too many fragments with a replaced disk. */
 
-import type { LookupReply } from '@ashlar/core'
+import { inodeLoc, type LookupReply } from '@ashlar/core'
 import {
   type ChildMask,
   decodeState,
-  indices,
+  first,
+  has,
   isZeroPair,
   NO_CHILDREN,
+  requestState,
+  where,
   without,
 } from '@ashlar/formats'
-import { whose } from '../../shared/replies.ts'
+import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { succeeded, whose } from '../../shared/replies.ts'
 import type { Replies } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
@@ -19,22 +23,42 @@ import type { InodeLock } from '../inode-lock.ts'
  * written ones. That is right only if a power failure has undone an unsynced file. A brick whose `parent` is still
  * unfilled says nothing of that: the disk that it replaces may have had the data.
  */
-export function wouldReadAsEmpty(
+export async function wouldReadAsEmpty(
   set: DisperseSet,
   parent: InodeLock,
   entries: Replies<LookupReply>,
   holders: ChildMask,
-): boolean {
-  const written = whose(entries, holders, reply => reply.ok && decodeState(reply.xdata).size > 0)
+): Promise<boolean> {
+  const entry = entries[first(holders)]
+  const unfilled = where(
+    set.count,
+    index => !has(parent.good | holders, index) && parent.states[index]?.version[0] === 0,
+  )
+  if (entry?.ok !== true || !entry.stat.isRegular || unfilled === NO_CHILDREN) return false
+  const named = classify(entries, holders)
+  if (set.hasQuorum(named.written) || set.hasQuorum(named.blank)) return false
+  // After an interrupted rename, other bricks have their fragments under another name.
+  const replies = await set.withInode(entry.stat.gfid, entry.stat.type, inode =>
+    set.onAll(without(parent.present, holders), child =>
+      child.lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata: requestState() }),
+    ),
+  )
+  const renamed = classify(replies, succeeded(replies))
+  const blank = named.blank | renamed.blank
+  const lacking = without(parent.present, holders | succeeded(replies))
+  if ((named.written | renamed.written) === NO_CHILDREN || set.hasQuorum(blank)) return false
+  return set.hasQuorum(blank | lacking) && (lacking & unfilled) !== NO_CHILDREN
+}
+
+function classify(
+  replies: Replies<LookupReply>,
+  holders: ChildMask,
+): { written: ChildMask; blank: ChildMask } {
+  const written = whose(replies, holders, reply => reply.ok && decodeState(reply.xdata).size > 0)
   const blank = whose(
-    entries,
+    replies,
     without(holders, written),
     reply => reply.ok && isZeroPair(decodeState(reply.xdata).version),
   )
-  const lacking = without(parent.present, holders)
-  if (written === NO_CHILDREN || set.hasQuorum(blank) || !set.hasQuorum(blank | lacking))
-    return false
-  return indices(without(lacking, parent.good)).some(
-    index => parent.states[index]?.version[0] === 0,
-  )
+  return { written, blank }
 }

@@ -79,7 +79,7 @@ export class NameHealer {
     const sources = await this.#decide(lock, name, replies)
     if (sources === undefined)
       return unhealed(Errno.EIO, `the bricks do not show whether ${name} should exist`)
-    if (wouldReadAsEmpty(set, lock, replies, sources))
+    if (await wouldReadAsEmpty(set, lock, replies, sources))
       return unhealed(Errno.EIO, `too few fragments of ${name} are left: delete or restore it`)
     if (!lock.handle.isIntact) return DISCONNECTED
     const source = replies[first(sources)]
