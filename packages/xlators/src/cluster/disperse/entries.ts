@@ -76,15 +76,15 @@ export class EntryFops {
     if (type !== S_IFREG && type !== 0)
       return this.#make(ctx, args, (child, guarded) => child.mknod(guarded, args))
     const request = { ...args, xdata: withInitialState(args.xdata, set.config) }
-    let created = 0
+    const links: number[] = []
     const reply = await this.#make(ctx, args, async (child, guarded) => {
       const own = await child.mknod(guarded, request)
-      if (own.ok) created += 1
+      if (own.ok) links.push(own.stat.nlink)
       return own
     })
-    if (!reply.ok || created === set.count) return reply
-    // A linkto file has its file's gfid. A stale brick can still have that file's old fragment
-    // under this name, which no entry heal would notice. An empty change leaves a dirty mark.
+    if (!reply.ok || (links.length === set.count && new Set(links).size === 1)) return reply
+    // A linkto file has its file's gfid. A stale brick can still have that file's old fragment under this name,
+    // or link the name to it. No entry heal would notice that. An empty change leaves a dirty mark.
     const marked = await set.withInode(reply.stat.gfid, S_IFREG, inode =>
       this.#transactions.run(ctx, inode, Change.METADATA, EVERYTHING, async () => reply),
     )

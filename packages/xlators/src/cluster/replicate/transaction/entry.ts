@@ -55,6 +55,7 @@ import { deletedByMajority, gfidLoc } from './lock-calls.ts'
 import { changelogsOf } from './changelog-update.ts'
 import { judge, CONTENT_ERRORS, undecided } from './outcome.ts'
 import { isRefusal } from './refusal.ts'
+import { membersForLinkto } from './returning-gfid.ts'
 import { callStep } from './steps.ts'
 import { isVetoed } from './veto.ts'
 
@@ -131,11 +132,13 @@ export class EntryTransactions {
         const replies = await set.onAll(members, child => callStep<R>(child, ctx, step))
         return await this.#settleOptimistic(ctx, operation, { replies, generation })
       }
+      const fit = await membersForLinkto(set, step, members)
+      if (typeof fit !== 'number') return unsent(fit)
       const refused =
-        (await this.#checkLoneArbiter(ctx, operation, members)) ??
-        (await this.#checkSourceEntry(ctx, operation, members))
+        (await this.#checkLoneArbiter(ctx, operation, fit)) ??
+        (await this.#checkSourceEntry(ctx, operation, fit))
       if (refused !== undefined) return unsent(refused)
-      const run = await this.#perform(ctx, exclusive(operation), members)
+      const run = await this.#perform(ctx, exclusive(operation), fit)
       if ('ok' in run) return run
       return await this.#settle(ctx, operation, run)
     } finally {
