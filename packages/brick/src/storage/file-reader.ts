@@ -7,7 +7,7 @@ import { isMissing, isUnreadable, must, statOf, withAccess } from './disk.ts'
 import { isRegular } from './posix/brick.ts'
 import type { Tree } from './posix/tree.ts'
 
-const CHUNK_BYTES = 512 * 1024
+export const CHUNK_BYTES = 512 * 1024
 /** O_DIRECT needs addresses, offsets and lengths that are multiples of the disk's block size. */
 export const ALIGN_BYTES = 4096
 const IDLE_BUFFERS_MAX = 16

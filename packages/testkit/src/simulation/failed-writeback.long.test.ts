@@ -29,14 +29,19 @@ function textOf(pages) {
 }
 
 /** Brick 1 misses an overwrite, and brick 0 cannot store that file until `recover` is called. */
-async function start(type) {
-  const rig = await DirectedVolume.start(PLANS[type])
+async function start(type, volumeOptions = {}) {
+  const rig = await DirectedVolume.start({ ...PLANS[type], volumeOptions })
   const { cluster } = rig
   const { volume } = rig.client(0)
   await rig.finish(volume.write('/f', 'old'))
   await rig.pass(10_000)
   cluster.stopBrick(1, false)
   const fd = await rig.finish(volume.open('/f'))
+  if ('features.bitrot' in volumeOptions) {
+    // The failing disk could not invalidate the signature.
+    good(await rig.finish(volume.writeFd(fd, 'old')))
+    await rig.pass(100)
+  }
   const { troubles } = cluster.brick(0).disk
   troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
   good(await rig.finish(volume.writeFd(fd, 'new')))
@@ -72,6 +77,18 @@ it.each(['replica 3', 'arbiter'])(
     expect(textOf(contentOf(cluster.brick(1)).uncached())).toBe('new')
   },
 )
+
+it.each(Object.keys(PLANS))('signs no data that only the cache has: %s', async type => {
+  const { rig, cluster, recover } = await start(type, { 'features.bitrot': 'on' })
+  recover()
+  await rig.pass(300_000)
+  const content = contentOf(cluster.brick(0))
+  expect(textOf(content.uncached())).toBe(textOf(content.cached))
+  await cluster.startBrick(1)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+  expect(await rig.finish(rig.client(0).volume.read('/f'))).toBe('new')
+})
 
 it('reports a failed writeback that the signer has met first', async () => {
   const volumeOptions = { 'features.bitrot': 'on' }

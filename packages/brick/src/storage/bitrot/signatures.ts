@@ -20,7 +20,8 @@ import type { Verification } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { LocalStorage } from '../../services.ts'
 import { isMissing, must, withAccess } from '../disk.ts'
-import { FileReader } from '../file-reader.ts'
+import { CHUNK_BYTES, FileReader } from '../file-reader.ts'
+import { readCached, rewriteUnstored } from '../posix/page-cache.ts'
 import {
   BAD_FILE_KEY,
   encodeSignature,
@@ -106,11 +107,13 @@ export class Signatures {
     if (signed !== undefined || typeof brick.xattrs.get(reader.fd, BAD_FILE_KEY) !== 'number')
       return
     await this.#watching(gfid, async watch => {
+      const aborted = (): boolean => watch.changed || stopped()
+      if (brick.custody.hasFailedWriteback) await this.#storeCached(gfid, reader, aborted)
       const synced = await sys.fdatasyncAsync(reader.fd)
       if (synced < 0) brick.writebacks.reportAtNextSync(brick.self.inodes.obtain(gfid))
       must(synced, 'sync a file')
-      const hash = await hashOf(reader, () => watch.changed || stopped())
-      if (watch.changed || stopped() || hash === undefined) return
+      const hash = await hashOf(reader, aborted)
+      if (aborted() || hash === undefined) return
       assert(!this.#isChanging(gfid), 'a file that is changing gets no signature')
       const inode = brick.self.inodes.find(gfid)
       if (inode !== undefined) this.#files.obtain(inode, unknownFile).unsigned = false
@@ -161,6 +164,17 @@ export class Signatures {
       how.judge?.(verification)
       return verification
     })
+  }
+
+  /** A signature of data that only the cache has would condemn the file, and its verification would evict that data. */
+  async #storeCached(gfid: Gfid, { fd, stat }: FileReader, aborted: () => boolean): Promise<void> {
+    const { brick } = this.#storage
+    for (let offset = 0; offset < stat.size && !aborted(); offset += CHUNK_BYTES) {
+      const length = Math.min(CHUNK_BYTES, stat.size - offset)
+      await brick.throttle.turn(length)
+      const cached = must(await readCached(fd, offset, length), 'read a file')
+      await rewriteUnstored(brick, { inode: brick.self.inodes.obtain(gfid), fd }, offset, cached)
+    }
   }
 
   async #watching<R>(gfid: Gfid, action: (watch: Watch) => Promise<R>): Promise<R> {
