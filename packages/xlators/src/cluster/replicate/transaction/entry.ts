@@ -50,6 +50,7 @@ import type { ReplicaSet } from '../replica-set.ts'
 import { type RepliedChange, bestReply } from './entry-reply.ts'
 import type { EntryLocking, Lockee } from './entry-locking.ts'
 import { EntryChangelog } from './entry-changelog.ts'
+import { withoutDoubtfulRenames } from './doubtful-rename.ts'
 import { intoItself } from './into-itself.ts'
 import { deletedByMajority, gfidLoc } from './lock-calls.ts'
 import { changelogsOf } from './changelog-update.ts'
@@ -444,7 +445,11 @@ export class EntryTransactions {
     const replies =
       operation.moves === undefined
         ? sameCreated(operation, run.replies)
-        : this.#sameMoved(operation, run)
+        : withoutDoubtfulRenames(
+            set,
+            this.#sameMoved(operation, run),
+            this.#accused(operation.changes),
+          )
     const outcome = judge(operation.step.fop, replies, members)
     if (outcome.kind === 'refused') {
       this.#changelog.rollBack(ctx, operation, absent, recorded)
