@@ -145,8 +145,8 @@ export class Invalidations {
   }
 
   async #distrustIfStalled(cached: readonly Inode[], expired: Promise<void>): Promise<void> {
-    if ((await this.#brickWaits().unlessStalled(expired)) === 'stalled')
-      await this.stalledNames.add(cached, expired)
+    const outcome = await this.stalledNames.unlessOverdue(this.#brickWaits().unlessStalled(expired))
+    if (outcome === 'stalled') await this.stalledNames.add(cached, expired)
   }
 
   /** The names of `expireNames` that the kernel may still have. */

@@ -9,6 +9,8 @@ import { LATE_CALL_MS_MAX } from './uncertain-renames.ts'
 
 /** Limit on the threads whose repetition is expected. The oldest is evicted first. */
 const THREADS_MAX = 4096
+/** A slower expiry counts as stalled whatever holds the lock, such as a call to a brick that has fallen silent. */
+const EXPIRY_MS_MAX = 2000
 
 export class StalledNames {
   readonly #clock: Clock
@@ -23,6 +25,13 @@ export class StalledNames {
 
   get isEmpty(): boolean {
     return this.#stalled.size === 0
+  }
+
+  unlessOverdue<T>(expiry: Promise<T>): Promise<T | 'stalled'> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#clock.after(EXPIRY_MS_MAX, () => resolve('stalled'))
+      expiry.finally(() => timer.cancel()).then(resolve, reject)
+    })
   }
 
   async add(inodes: readonly Inode[], expired: Promise<void>): Promise<void> {

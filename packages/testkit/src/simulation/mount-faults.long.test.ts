@@ -435,3 +435,28 @@ test.each(['a handover', 'a graph switch'])(
     expect(await rig.finish(blocked)).toBe(0)
   },
 )
+
+test('an open reaches the new file of a path whose directory a slow call has locked', async () => {
+  const { rig, client, local, remote } = await start()
+  const fill = () => remote.mkdir('/d').then(() => remote.open('/d/f', RDWR | CREAT))
+  await rig.finish(fill())
+  await rig.pass(5000)
+  await rig.finish(local.stat('/d/f'))
+  const { top } = client.process.graph
+  const { mkdir } = top
+  let resume
+  top.mkdir = (ctx, args) => new Promise(resolve => (resume = () => resolve(mkdir(ctx, args))))
+  const locking = local.fork().mkdir('/slow')
+  await rig.pass(10)
+  await rig.finish(remote.rename('/d', '/old').then(fill))
+  await rig.pass(15_000)
+  const opening = local.open('/d/f', RDWR)
+  await rig.pass(100)
+  resume()
+  const [fd] = await rig.finish(Promise.all([opening, locking]))
+  await rig.finish(local.write(fd, DATA, 0))
+  await rig.finish(local.fsync(fd))
+  await rig.pass(2000)
+  const stats = await rig.finish(Promise.all([remote.stat('/old/f'), remote.fork().stat('/d/f')]))
+  expect(stats.map(({ size }) => size)).toEqual([0, DATA.length])
+})
