@@ -31,6 +31,7 @@ import {
   S_IFREG,
   SpecialPid,
   type StatReply,
+  unsent,
 } from '@ashlar/core'
 import { type ChildMask, first, has, indices, withInitialState } from '@ashlar/formats'
 import { internalCtx } from '../shared/child-set.ts'
@@ -363,9 +364,13 @@ export class EntryFops {
     if (victim !== undefined && !names.has(victim)) order.push(victim)
     order.sort().reverse()
 
+    let victimLock: InodeLock | undefined
     const next = (position: number, locks: readonly InodeLock[]): Promise<R | Failure> => {
       const gfid = order[position]
-      if (gfid === undefined) return body(locks)
+      if (gfid === undefined)
+        return this.#keepLockedBricks(victimLock, locks)
+          ? body(locks)
+          : Promise.resolve(unsent(this.#set.noQuorum))
       const changed = names.get(gfid)
       return this.#set.withInode(gfid, S_IFDIR, async inode => {
         // A brick delays the removal of a locked file, so its holder must not wait for a parent.
@@ -376,23 +381,35 @@ export class EntryFops {
             next(position + 1, [...locks, lock]),
           )
         }
-        let entered = false
         const reply = await this.#transactions.run(
           ctx,
           inode,
           Change.NONE,
           EVERYTHING,
           async lock => {
-            entered = true
+            victimLock = lock
             const removal = await next(position + 1, locks)
             if (removal.ok) lock.removed()
             return removal
           },
         )
         // The victim is deleted or damaged: the bricks decide about the entry.
-        return entered ? reply : next(position + 1, locks)
+        return victimLock === undefined ? next(position + 1, locks) : reply
       })
     }
     return next(0, [])
+  }
+
+  /**
+   * Excludes the bricks that have connected since the victim was locked. Another client can hold its lock there while it
+   * waits for the other bricks, and would block the removal for good. False if too few bricks would be left.
+   */
+  #keepLockedBricks(victim: InodeLock | undefined, parents: readonly InodeLock[]): boolean {
+    if (victim === undefined) return true
+    const { held } = victim
+    const good = parents.reduce((mask, lock) => mask & lock.good, held)
+    if (!this.#set.hasWriteQuorum(good)) return false
+    for (const lock of parents) lock.drop(lock.members & ~held)
+    return true
   }
 }

@@ -211,6 +211,11 @@ export class InodeLock {
     return this.good | this.healing
   }
 
+  /** The bricks that have granted the lock, and have not lost it. */
+  get held(): ChildMask {
+    return this.#locked & ~this.#set.lostBy(this.handle)
+  }
+
   /** The bricks that had the inode when the lock was taken. */
   get present(): ChildMask {
     return where(this.#set.count, index => this.states[index] !== undefined)
