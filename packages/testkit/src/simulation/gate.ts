@@ -30,12 +30,4 @@ export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
     problem: /client-1 (readv|setxattr) 66131780 \S+: ENOTCONN/,
     cause: "an open has overtaken the file's deletion on only one replica",
   },
-  {
-    seed: 226,
-    shape: undefined,
-    problem:
-      /lookup 00000001\/b: EIO|: \/b differs in gfid|brick-[012]: (\/ has trusted\.afr\.|[0-]+1 is in the heal index)/,
-    cause:
-      "the root's only current replica has lost power, and its merge leaves a name in split-brain",
-  },
 ]
