@@ -234,7 +234,8 @@ describe.skipIf((obstacle ?? poolSkipReason()) !== undefined)(
         `mount -o remount,nr_inodes=$(df --output=iused /data/${volume}-1 | tail -1 | xargs) /data/${volume}-1`,
       )
       const drain = `volume remove-brick ${volume} server1:/data/${volume}-0`
-      expect((await first.attempt(`--wait ${drain} start`)).status).toBe(1)
+      const waited = await first.attempt(`--wait ${drain} start`, { timeoutMs: WAIT_MS_MAX })
+      expect(waited.status).toBe(1)
       expect((await first.attempt(`${drain} commit`)).err).toMatch(/failed to move:\n  "\/d/)
       await first.gluster(`volume stop ${volume}`)
     })
