@@ -1,4 +1,4 @@
-/** A brick connects after a client has locked a dispersed directory on the others. */
+/** A brick connects after a client has locked a dispersed inode on the others. */
 
 import { LockCommand, LockType } from '@ashlar/core'
 import { expect, it } from 'vitest'
@@ -41,4 +41,40 @@ it.each([
   await rig.pass(900_000)
   expect(differences(cluster)).toEqual([])
   expect(await rig.finish(rival.names('/'))).toEqual(names)
+})
+
+it('its catching up takes no fragment from a writer', async () => {
+  const disperse = { redundancy: 2, undoLog: 'sync' }
+  const rig = await DirectedVolume.start({
+    ...patientPlan('dispersed'),
+    sets: 1,
+    setSize: 6,
+    disperse,
+  })
+  const { cluster } = rig
+  const [{ volume: writer }, { volume: reader }] = cluster.clients
+  await rig.finish(writer.write('/f', 'old and synced'))
+  await rig.pass()
+  cluster.stopClient(cluster.healer, true)
+  for (const index of [1, 5]) cluster.stopBrick(index, true)
+  await cluster.startBrick(1)
+  await rig.pass()
+  setLinks(rig, rig.client(0), 'cut', [cluster.brick(5)])
+  const fd = await rig.finish(writer.open('/f'))
+  const write = async () => {
+    good(await rig.finish(writer.writeFd(fd, 'new', 0)))
+    good(await rig.finish(writer.top.fsync(writer.ctx, { fd, datasync: false })))
+  }
+  await write()
+  await cluster.startBrick(5)
+  // The writer keeps its lock while the other client compares the bricks.
+  for (let n = 0; n < 50; n++) await write().then(() => rig.pass(100))
+  cluster.stopBrick(3, false)
+  await write()
+  fd.unref()
+  await cluster.startBrick(3)
+  await cluster.startHealer()
+  await rig.pass()
+  expect(await rig.finish(reader.read('/f'))).toBe('new and synced')
+  expect(differences(cluster)).toEqual([])
 })

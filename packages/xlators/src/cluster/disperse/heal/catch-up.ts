@@ -19,13 +19,12 @@ import {
   groupBy,
   has,
   NO_CHILDREN,
-  only,
   requestState,
   resolveFragments,
   without,
 } from '@ashlar/formats'
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
-import type { Doubt } from '../../shared/catch-up/doubts.ts'
+import { bricksOf, type Doubt } from '../../shared/catch-up/doubts.ts'
 import { LIST_XATTRS, withOtherMtime } from '../../shared/heal/attributes.ts'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { failuresIn, type Lookups, succeeded } from '../../shared/replies.ts'
@@ -53,7 +52,7 @@ async function mark(
       ? decodeState(reply.xdata, reply.stat.isRegular ? reply.stat.size : undefined)
       : undefined,
   )
-  const doubted = doubts.reduce((bricks, { brick }) => bricks | only(brick), NO_CHILDREN)
+  const doubted = bricksOf(doubts)
   const intact = resolveFragments(
     set,
     states.map((state, index) => (has(doubted, index) ? undefined : state)),
@@ -65,7 +64,14 @@ async function mark(
   const current =
     alike.find(group => set.hasQuorum(group & (intact?.good ?? NO_CHILDREN))) ?? present
   const lost = intact?.suspect === true ? doubted : without(doubted, current)
-  const torn = inode.type === S_IFREG ? lost & good : NO_CHILDREN
+  // A brick that has been compared with all intact ones is in use, and the holder of the file's lock counts on it.
+  const uncompared = bricksOf(
+    doubts.filter(
+      ({ witnesses, equals }) =>
+        ((witnesses | equals) & (intact?.good ?? NO_CHILDREN)) !== NO_CHILDREN,
+    ),
+  )
+  const torn = inode.type === S_IFREG ? lost & good & uncompared : NO_CHILDREN
   const same =
     alike.length === 1 && withOtherMtime(present, index => found(index).stat) === NO_CHILDREN
   if (torn === NO_CHILDREN && same && good === present && failuresIn(lookups).length === 0)

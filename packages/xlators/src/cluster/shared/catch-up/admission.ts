@@ -20,7 +20,7 @@ import { type ChildMask, has, indices, NO_CHILDREN, only, without } from '@ashla
 import type { ChildSet } from '../child-set.ts'
 import type { BrickHealInfo, HealEntry } from '../heal/healer.ts'
 import { type CatchUpRules, Comparison } from './comparison.ts'
-import { admissible, type Doubt } from './doubts.ts'
+import { admissible, bricksOf } from './doubts.ts'
 
 /** The delay before the next attempt doubles from the first to the last. */
 const RETRY_FIRST_MS = 50
@@ -190,8 +190,4 @@ export class Admission {
     this.#announced |= bricks
     for (const index of indices(bricks)) this.#events.down(this.#set.child(index))
   }
-}
-
-function bricksOf(doubts: readonly Doubt[]): ChildMask {
-  return doubts.reduce((bricks, { brick }) => bricks | only(brick), NO_CHILDREN)
 }

@@ -1,7 +1,7 @@
 /** Decides from the bricks' standings which bricks must be compared, and which of two is trusted. Pure. */
 
 import { assert } from '@ashlar/core'
-import { type ChildMask, has, indices, only, where, without } from '@ashlar/formats'
+import { type ChildMask, has, indices, NO_CHILDREN, only, where, without } from '@ashlar/formats'
 
 export interface BrickStanding {
   /** The bricks whose changes this one may have lost, and with which it has not been compared. */
@@ -52,4 +52,8 @@ export function admissible(doubts: readonly Doubt[], up: ChildMask, waiting: Chi
     if (!conflicts) serving |= only(index)
   }
   return without(serving, up)
+}
+
+export function bricksOf(doubts: readonly Doubt[]): ChildMask {
+  return doubts.reduce((bricks, { brick }) => bricks | only(brick), NO_CHILDREN)
 }
