@@ -1,7 +1,8 @@
 /** A set gets a linkto file for a gfid whose data only some of its bricks have. */
 
-import { Errno, internalFop, LINKTO_KEY, LINKTO_MODE, S_IFREG } from '@ashlar/core'
-import { expect, it } from 'vitest'
+import { Errno, failure, internalFop, LINKTO_KEY, LINKTO_MODE, S_IFREG } from '@ashlar/core'
+import { replicate } from '@ashlar/xlators'
+import { expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { setLinks } from './lost-locks.ts'
@@ -54,20 +55,33 @@ it.each([
   for (const link of links) expect(await rig.finish(reader.read(link))).toBe('newer')
 })
 
-it('a linkto file does not outdate the only replica of a new file', async () => {
-  const { rig, cluster, writer, reader } = await start('replica-2', { sets: 1 })
-  cluster.stopBrick(1, false)
-  await rig.finish(writer.write('/from/f', 'only copy'))
-  const { gfid } = await rig.finish(writer.stat('/from/f'))
-  await cluster.startBrick(1)
-  await rig.pass()
-  const loc = await rig.finish(reader.free('/to/link'))
-  const xdata = internalFop().setGfid('gfid-req', gfid).setString(LINKTO_KEY, 'elsewhere')
-  const args = { loc, mode: S_IFREG | LINKTO_MODE, rdev: 0, umask: 0, xdata }
-  const made = await rig.finish(reader.graph.xlator('gv0-replicate-0').mknod(reader.ctx, args))
-  expect(errnoOf(made)).toBe(Errno.ENOTCONN)
-  setLinks(rig, cluster.healer, 'good')
-  await rig.pass(900_000)
-  expect(differences(cluster)).toEqual([])
-  expect(await rig.finish(reader.read('/from/f'))).toBe('only copy')
-})
+it.each(['no other fault', 'a failed lookup', 'no blame in the directory'])(
+  'a linkto file does not outdate the only replica of a new file: %s',
+  async fault => {
+    const created = vi.spyOn(replicate, 'create')
+    const { rig, cluster, writer, reader } = await start('replica-2', { sets: 1 })
+    cluster.stopBrick(1, false)
+    await rig.finish(writer.write('/from/f', 'only copy'))
+    const { gfid } = await rig.finish(writer.stat('/from/f'))
+    await cluster.startBrick(1)
+    await rig.pass()
+    const loc = await rig.finish(reader.free('/to/link'))
+    const xdata = internalFop().setGfid('gfid-req', gfid).setString(LINKTO_KEY, 'elsewhere')
+    const args = { loc, mode: S_IFREG | LINKTO_MODE, rdev: 0, umask: 0, xdata }
+    const [{ children }] = created.mock.calls.find(([self]) => self.inodes === reader.graph.inodes)
+    if (fault === 'a failed lookup')
+      vi.spyOn(children[0], 'lookup').mockResolvedValue(failure(Errno.EIO))
+    const { xattrs } = rootOf(cluster.brick(0)).child('from')
+    const key = `trusted.afr.${cluster.childName(1)}`
+    const blame = xattrs.get(key)
+    if (fault === 'no blame in the directory') expect(xattrs.delete(key)).toBe(true)
+    const made = await rig.finish(reader.graph.xlator('gv0-replicate-0').mknod(reader.ctx, args))
+    expect(errnoOf(made)).toBe(Errno.ENOTCONN)
+    vi.restoreAllMocks()
+    xattrs.set(key, blame)
+    setLinks(rig, cluster.healer, 'good')
+    await rig.pass(900_000)
+    expect(differences(cluster)).toEqual([])
+    expect(await rig.finish(reader.read('/from/f'))).toBe('only copy')
+  },
+)

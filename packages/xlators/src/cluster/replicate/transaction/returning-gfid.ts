@@ -11,7 +11,6 @@ import {
   type Iatt,
   type Inode,
   inodeLoc,
-  isGone,
   type Loc,
   ROOT_CTX,
   S_IFDIR,
@@ -22,6 +21,7 @@ import {
   blamedBy,
   ChangeKind,
   type ChildMask,
+  indices,
   majority,
   NO_CHILDREN,
   size,
@@ -29,6 +29,7 @@ import {
 } from '@ashlar/formats'
 import { namesOn } from '../../shared/paths-on-brick.ts'
 import { NO_QUORUM, whose } from '../../shared/replies.ts'
+import { sightingOf } from '../../shared/sightings.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
 /** The members that may run `step`. The transaction blames the others as if they were down. */
@@ -50,15 +51,19 @@ async function agreeingMembers(
   file: Inode,
   members: ChildMask,
 ): Promise<ChildMask> {
-  const args = { loc: inodeLoc(file) }
+  const args = { loc: inodeLoc(file), xdata: set.requestChangelog() }
   const replies = await set.onAll(members, child => child.lookup(ROOT_CTX, args))
-  const answered = whose(replies, members, reply => reply.ok || isGone(reply))
-  const lacking = whose(replies, answered, reply => !reply.ok || reply.stat.nlink === 0)
-  const found = without(answered, lacking)
+  const sighting = sightingOf(set, replies)
+  const answered = sighting.holders | sighting.lacking
+  // A brick that cannot answer may have the only copy.
+  if (answered !== members && size(answered) < majority(set.count)) return NO_CHILDREN
+  const found = without(sighting.holders, sighting.nameless ?? NO_CHILDREN)
+  const lacking = without(answered, found)
   const holders = whose(replies, found, reply => reply.ok && hasContent(reply.stat))
   if (holders === NO_CHILDREN || lacking === NO_CHILDREN) return answered
   if (size(found) >= majority(set.count)) return found
-  let witnesses = lacking
+  const logs = indices(holders).map(index => set.changelog(replies[index]?.xdata))
+  let witnesses = without(lacking, blamedBy(ChangeKind.DATA, logs))
   for (const blamed of await set.onAll(holders, child => blamedAbove(set, child, file)))
     if (blamed !== undefined) witnesses = without(witnesses, blamed)
   return witnesses === NO_CHILDREN ? NO_CHILDREN : lacking
