@@ -90,6 +90,19 @@ it.each(Object.keys(PLANS))('signs no data that only the cache has: %s', async t
   expect(await rig.finish(rig.client(0).volume.read('/f'))).toBe('new')
 })
 
+it('signs no cached data that the disk refuses again', async () => {
+  const { rig, cluster, recover } = await start('arbiter', { 'features.bitrot': 'on' })
+  const content = contentOf(cluster.brick(0))
+  cluster.brick(0).disk.troubles.errors = { accesses: ['write'], errno: Errno.ENOSPC, chance: 1 }
+  await rig.pass(300_000)
+  expect([textOf(content.uncached()), textOf(content.cached)]).toEqual(['old', 'new'])
+  recover()
+  await cluster.startBrick(1)
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+  expect(await rig.finish(rig.client(0).volume.read('/f'))).toBe('new')
+})
+
 it('reports a failed writeback that the signer has met first', async () => {
   const volumeOptions = { 'features.bitrot': 'on' }
   const rig = await DirectedVolume.start({

@@ -173,7 +173,8 @@ export class Signatures {
       const length = Math.min(CHUNK_BYTES, stat.size - offset)
       await brick.throttle.turn(length)
       const cached = must(await readCached(fd, offset, length), 'read a file')
-      await rewriteUnstored(brick, { inode: brick.self.inodes.obtain(gfid), fd }, offset, cached)
+      const file = { inode: brick.self.inodes.obtain(gfid), fd }
+      must(await rewriteUnstored(brick, file, offset, cached), 'store cached data')
     }
   }
 

@@ -52,15 +52,15 @@ export function needsRewrite(brick: Brick, { pid }: Ctx): boolean {
 }
 
 /**
- * Writes those blocks of `cached` again that the disk lacks, so that the heal's sync stores them or fails. The read
- * itself succeeds in any case, because this may be the only copy.
+ * Writes those blocks of `cached` again that the disk lacks, so that the heal's sync stores them or fails. Returns
+ * 0 or −errno. A heal's read succeeds in any case, because this may be the only copy.
  */
 export async function rewriteUnstored(
   brick: Brick,
   { inode, fd }: { readonly inode: Inode; readonly fd: number },
   offset: number,
   cached: Buffer,
-): Promise<void> {
+): Promise<number> {
   const stored = await readDirectly(fd, offset, cached.length)
   const blocks = new Map<number, Buffer>()
   for (let at = 0; at < cached.length; at += ALIGN_BYTES) {
@@ -68,9 +68,10 @@ export async function rewriteUnstored(
     if (typeof stored !== 'object' || !block.equals(stored.subarray(at, at + ALIGN_BYTES)))
       blocks.set(offset + at, block)
   }
-  if (blocks.size === 0) return
+  if (blocks.size === 0) return 0
   const result = await brick.writeInTurn(inode, async () => rewrite(fd, blocks))
   if (result < 0) brick.writebacks.reportAtNextSync(inode)
+  return result
 }
 
 /** 0 or −errno. Changes neither the content nor the mtime. */
