@@ -1,11 +1,12 @@
 /** A blackout, after which the first disk of a set does not come back. */
 
-import { Errno, OpenFlag } from '@ashlar/core'
-import { describe, expect, it } from 'vitest'
+import { Errno, failure, OpenFlag } from '@ashlar/core'
+import { disperse } from '@ashlar/xlators'
+import { describe, expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
-import { differences } from './stored.ts'
+import { differences, rootOf } from './stored.ts'
 
 const dispersed = (setSize, redundancy) => ({
   ...patientPlan('dispersed'),
@@ -153,3 +154,39 @@ it.each(['/free', '/f', '/d/free', '/d/f'].flatMap(target => [1, 2].map(kept => 
     expect(await rig.finish(reader.read(isUndone ? '/source' : target))).toBe('synced')
   },
 )
+
+it('does not take a file for empty while its only written fragment cannot be looked up', async () => {
+  const { rig, cluster, writer, burnOut } = await start(dispersed(3, 1))
+  const { fd } = await rig.finish(writer.create('/source'))
+  await rig.pass(60_000)
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(1, false)
+  good(await rig.finish(writer.writeFd(fd, 'synced', 0)))
+  good(await rig.finish(writer.top.fsync(writer.ctx, { fd, datasync: false })))
+  await rig.pass(60_000)
+  await cluster.startBrick(1)
+  await rig.pass(60_000)
+  good(await rig.finish(writer.mkdir('/other')))
+  for (const { disk } of cluster.bricks) disk.files.syncAll()
+  good(await rig.finish(writer.rename('/source', '/target')))
+  cluster.brick(2).disk.files.commitJournal()
+  const { content } = rootOf(cluster.brick(2)).child('target')
+  const { size } = content.cached
+  cluster.stopClient(rig.client(0), true)
+  await burnOut()
+  const created = vi.spyOn(disperse, 'create')
+  await rig.finish(cluster.startHealer())
+  await rig.pass(60_000)
+  const child = created.mock.lastCall[0].children[2]
+  const lookup = child.lookup.bind(child)
+  vi.spyOn(child, 'lookup').mockImplementation(async (ctx, args) =>
+    args.loc.inode.gfid === fd.inode.gfid ? failure(Errno.EIO) : lookup(ctx, args),
+  )
+  await rig.finish(cluster.replaceBrick(0))
+  await rig.pass(60_000)
+  vi.restoreAllMocks()
+  await rig.pass(660_000)
+  expect([...rootOf(cluster.brick(0)).entries.keys()]).not.toContain('source')
+  expect(size).toBeGreaterThan(0)
+  expect(rootOf(cluster.brick(2)).child('target').content.cached.size).toBe(size)
+})

@@ -46,9 +46,9 @@ import { groupReplies, type Replies } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
 import { parkedName } from '../parked-name.ts'
-import { wouldReadAsEmpty } from './lost-file.ts'
+import { checkEnoughFragments } from './lost-file.ts'
 import { volumeXattrs } from './metadata.ts'
-import { DISCONNECTED, firstFailure, type Unhealed, unhealed } from './outcome.ts'
+import { DISCONNECTED, failedLookup, firstFailure, type Unhealed, unhealed } from './outcome.ts'
 import { removedBy } from './removal.ts'
 
 const TARGET_BYTES_MAX = 4096
@@ -73,14 +73,13 @@ export class NameHealer {
     const { inode: parent, present } = lock
     const xdata = requestState().setInt(LIST_XATTRS, 1)
     const replies = await set.onAll(present, child => this.#lookUp(child, parent, name, xdata))
-    const errors = replies.map(reply => (reply?.ok === false && !isGone(reply) ? reply : undefined))
-    const unread = firstFailure(set, errors, `look up ${name}`)
+    const unread = failedLookup(set, replies, name)
     if (unread !== undefined) return unread
     const sources = await this.#decide(lock, name, replies)
     if (sources === undefined)
       return unhealed(Errno.EIO, `the bricks do not show whether ${name} should exist`)
-    if (await wouldReadAsEmpty(set, lock, replies, sources))
-      return unhealed(Errno.EIO, `too few fragments of ${name} are left: delete or restore it`)
+    const lost = await checkEnoughFragments(set, lock, name, replies, sources)
+    if (lost !== undefined) return lost
     if (!lock.handle.isIntact) return DISCONNECTED
     const source = replies[first(sources)]
     const results = await set.onAll(present & ~sources, async (child, index) => {

@@ -1,8 +1,9 @@
 /** How the heal of one inode ended, and the helpers that its steps share. */
 
-import { errnoText, Errno, type Failure, type Inode } from '@ashlar/core'
+import { errnoText, Errno, type Failure, type Inode, isGone } from '@ashlar/core'
 import { type ChildMask, indices } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
+import type { Lookups } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, type InodeLock } from '../inode-lock.ts'
 import { takeLock } from '../undo/recovery.ts'
@@ -37,6 +38,16 @@ export function firstFailure(
     return unhealed(reply.errno, reason)
   }
   return undefined
+}
+
+/** A brick that cannot answer is no evidence that it lacks the file. */
+export function failedLookup(
+  set: DisperseSet,
+  replies: Lookups,
+  name: string,
+): Unhealed | undefined {
+  const errors = replies.map(reply => (reply?.ok === false && !isGone(reply) ? reply : undefined))
+  return firstFailure(set, errors, `look up ${name}`)
 }
 
 /** Runs `action` under the lock that clients take. */
