@@ -331,34 +331,3 @@ knownFault(
     return errnoOf(await rig.finish(volume.lookup('/f')))
   },
 )
-
-knownFault(
-  'a dispersed listing omits an unsynced name whose client has lost power with one brick',
-  [true, true, true],
-  async () => {
-    const rig = await DirectedVolume.start({
-      ...REPLICATED,
-      shape: 'dispersed',
-      disperse: { redundancy: 1, undoLog: 'sync' },
-      options: { 'read-policy': 'round-robin' },
-      clients: 2,
-    })
-    const { cluster } = rig
-    const [writer, { volume: reader }] = cluster.clients
-    cluster.stopClient(cluster.healer, true)
-    good(await rig.finish(writer.volume.mkdir('/kept')))
-    cluster.brick(1).disk.files.syncAll()
-    good(await rig.finish(writer.volume.mkdir('/new')))
-    cluster.stopClient(writer, true)
-    chooseLosses(cluster.brick(1).disk.files, LOSE_ALL)
-    cluster.stopBrick(1, true)
-    await cluster.startBrick(1)
-    await rig.pass(SETTLE_MS)
-    const listed = []
-    while (listed.length < BRICKS.length) {
-      listed.push((await rig.finish(reader.names('/'))).includes('new'))
-      await rig.pass(5000)
-    }
-    return listed
-  },
-)

@@ -27,6 +27,7 @@ import {
   type ChildMask,
   decodeState,
   first,
+  type FragmentStates,
   groupBy,
   has,
   indices,
@@ -65,6 +66,24 @@ export function resolveReplies(
     has(holders, index) && reply?.ok === true ? decodeState(reply.xdata) : undefined,
   )
   return resolveFragments(set, states)
+}
+
+interface GoodBricks {
+  readonly ok: true
+  /** The bricks that have a directory's current version. */
+  readonly good: ChildMask
+  /** Those with the most dirty marks. The others may have lost unsynced entries (heal/catch-up.ts). */
+  readonly preferred: ChildMask
+}
+
+function ranked(good: ChildMask, states: FragmentStates): GoodBricks {
+  const marksOf = (index: number): number => states[index]?.dirty[1] ?? 0
+  const most = Math.max(...indices(good).map(marksOf))
+  return {
+    ok: true,
+    good,
+    preferred: good & where(states.length, index => marksOf(index) === most),
+  }
 }
 
 /** Those of `holders` with the highest version of the data (0) or of the metadata (1). */
@@ -203,19 +222,20 @@ export class Inspector {
     return set.fileStat(common, Math.max(...own.map(({ size }) => size)) * set.dataCount)
   }
 
-  /** The bricks on which a directory is up to date. */
-  async goodBricks(ctx: Ctx, inode: Inode): Promise<{ ok: true; good: ChildMask } | Failure> {
+  async goodBricks(ctx: Ctx, inode: Inode): Promise<GoodBricks | Failure> {
     const set = this.#set
     if (!this.#transactions.holds(inode)) {
       const request = { loc: inodeLoc(inode), xdata: requestState() }
       const replies = await set.onAll(set.up, child => child.lookup(ctx, request))
-      const resolved = resolveReplies(set, replies, set.all)
-      if (resolved !== undefined) return { ok: true, good: resolved.good }
+      const states = replies.map(reply =>
+        reply?.ok === true ? decodeState(reply.xdata) : undefined,
+      )
+      const resolved = resolveFragments(set, states)
+      if (resolved !== undefined) return ranked(resolved.good, states)
     }
-    return this.#transactions.run(ctx, inode, Change.NONE, NO_BYTES, async ({ good }) => ({
-      ok: true,
-      good,
-    }))
+    return this.#transactions.run(ctx, inode, Change.NONE, NO_BYTES, async ({ good, states }) =>
+      ranked(good, states),
+    )
   }
 
   async #stat(

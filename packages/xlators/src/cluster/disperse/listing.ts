@@ -211,7 +211,9 @@ export class Listings {
     if (!found.ok) return found
     const issuer = brickOfOffset(set, offset)
     const usable = issuer === undefined ? found.good : set.up & only(issuer)
-    for (const index of set.readOrder(usable & ~excluded, fd.inode.gfid)) {
+    const rank = (index: number): number => (has(found.preferred, index) ? 0 : 1)
+    const order = [...set.readOrder(usable & ~excluded, fd.inode.gfid)]
+    for (const index of order.sort((a, b) => rank(a) - rank(b))) {
       if (has(state.opened, index)) return index
       const reply = await set.child(index).opendir(ctx, { loc: inodeLoc(fd.inode), fd })
       if (!reply.ok) continue

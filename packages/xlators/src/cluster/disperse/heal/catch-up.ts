@@ -1,7 +1,8 @@
 /**
  * Marks a recently changed inode after a power failure. Versions and majorities reveal most lost
  * changes, so the inode only has to enter the heal index. They do not reveal the lost changes of a
- * client that died with the brick: that fragment is marked as being rebuilt.
+ * client that died with the brick: that fragment is marked as being rebuilt. A directory stays
+ * in the quorum, but gets more dirty marks on the intact bricks, which listings then prefer.
  */
 
 import {
@@ -10,6 +11,7 @@ import {
   inodeLoc,
   isGone,
   type LookupReply,
+  S_IFDIR,
   S_IFREG,
   Xattrop,
 } from '@ashlar/core'
@@ -31,6 +33,8 @@ import { failuresIn, type Lookups, succeeded } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change } from '../inode-lock.ts'
 import { attributesKey } from './survey.ts'
+
+const DOUBLE_MARK: Change = [0, 2]
 
 export function catchUpRules(set: DisperseSet): CatchUpRules {
   return {
@@ -72,13 +76,21 @@ async function mark(
     ),
   )
   const torn = inode.type === S_IFREG ? lost & good & uncompared : NO_CHILDREN
+  const preferred = inode.type === S_IFDIR && intact?.suspect === true ? intact.good : NO_CHILDREN
   const same =
     alike.length === 1 && withOtherMtime(present, index => found(index).stat) === NO_CHILDREN
-  if (torn === NO_CHILDREN && same && good === present && failuresIn(lookups).length === 0)
+  if (
+    (torn | preferred) === NO_CHILDREN &&
+    same &&
+    good === present &&
+    failuresIn(lookups).length === 0
+  )
     return undefined
   // The rest of a deleted inode is left to the heal of its directory.
   if (!set.hasQuorum(present)) return undefined
-  const listed = await set.addTo(present, HEAL_CTX, inode, () => ({ dirty: Change.METADATA }))
+  const listed = await set.addTo(present, HEAL_CTX, inode, index => ({
+    dirty: has(preferred, index) ? DOUBLE_MARK : Change.METADATA,
+  }))
   // Set, not added: two clients may do this at the same time.
   const outdated = await set.onAll(torn, (child, index) => {
     const dict = encodeDelta({ version: states[index]?.version, healing: 1 })
