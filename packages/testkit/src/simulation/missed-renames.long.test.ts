@@ -101,26 +101,38 @@ it('lets an unlink spare the linkto file of a running rename, and then remove bo
   expect([has(0, target), has(1, target)]).toEqual([false, false])
 })
 
-it('removes the source from a replica that still has the target as a link of the same file', async () => {
-  const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 1 })
-  const { cluster } = rig
-  const { volume } = rig.client(0)
-  cluster.stopClient(cluster.healer, true)
-  good(await rig.finish(volume.mkdir('/d')))
-  await rig.finish(volume.write('/target', 'data'))
-  good(await rig.finish(volume.link('/target', '/d/source')))
-  await rig.pass()
-  cluster.network.set(rig.client(0).name, cluster.brick(0).name, 'cut')
-  await rig.pass(10_000)
-  good(await rig.finish(volume.unlink('/target')))
-  const [oldloc, newloc] = await rig.finish(
-    Promise.all([volume.entry('/d/source'), volume.free('/target')]),
-  )
-  cluster.network.set(rig.client(0).name, cluster.brick(0).name, 'good')
-  await rig.pass()
-  good(await rig.finish(volume.top.rename(volume.ctx, { oldloc, newloc })))
-  await cluster.startHealer()
-  await rig.pass()
-  expect(differences(cluster)).toEqual([])
-  expect(await rig.finish(volume.names('/d'))).toEqual([])
-})
+it.each(['current', 'stale', 'down'])(
+  'removes the source from a replica that still has the target as a link of the same file: third one %s',
+  async third => {
+    const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 1 })
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    cluster.stopClient(cluster.healer, true)
+    good(await rig.finish(volume.mkdir('/d')))
+    await rig.finish(volume.write('/target', 'data'))
+    good(await rig.finish(volume.link('/target', '/d/source')))
+    await rig.pass()
+    cluster.network.set(rig.client(0).name, cluster.brick(0).name, 'cut')
+    await rig.pass(10_000)
+    good(await rig.finish(volume.unlink('/target')))
+    const [oldloc, newloc] = await rig.finish(
+      Promise.all([volume.entry('/d/source'), volume.free('/target')]),
+    )
+    cluster.network.set(rig.client(0).name, cluster.brick(0).name, 'good')
+    await rig.pass()
+    if (third !== 'current') cluster.stopBrick(2, false)
+    if (third === 'stale') {
+      good(await rig.finish(volume.mkdir('/missed')))
+      await cluster.startBrick(2)
+      await rig.pass()
+    }
+    const renaming = volume.top.rename(volume.ctx, { oldloc, newloc })
+    await rig.pass(10_000)
+    if (third === 'down') await cluster.startBrick(2)
+    good(await rig.finish(renaming))
+    await cluster.startHealer()
+    await rig.pass()
+    expect(differences(cluster)).toEqual([])
+    expect(await rig.finish(volume.names('/d'))).toEqual([])
+  },
+)

@@ -1,23 +1,44 @@
 /**
- * A rename between two names of one file succeeds and keeps both. A stale replica can have such a target where the
- * others have none, and no heal would remove the source that it keeps.
+ * A rename between two names of one file succeeds and keeps both. If only some replicas have such a target, they keep
+ * the source while the others remove it, and no heal would notice.
  */
 
-import { type EntryReply, Errno, type Failure, failure } from '@ashlar/core'
-import { type ChildMask, has, without } from '@ashlar/formats'
-import { succeeded } from '../../shared/replies.ts'
+import { type Ctx, entryLoc, type Failure, isGone, type Step } from '@ashlar/core'
+import { type ChildMask, NO_CHILDREN, where, without } from '@ashlar/formats'
+import { type Lookups, NO_QUORUM, succeeded, whose } from '../../shared/replies.ts'
+import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 
-/** Fails the rename of a file with hard links on the bricks `stale`, so that they are blamed for both names. */
-export function withoutDoubtfulRenames<R extends { ok: true } & Partial<Pick<EntryReply, 'stat'>>>(
-  set: ReplicaSet,
-  replies: readonly (R | Failure | undefined)[],
-  stale: ChildMask,
-): readonly (R | Failure | undefined)[] {
-  const hasLinks = replies.some(
-    reply => reply?.ok === true && reply.stat?.isDirectory === false && reply.stat.nlink > 1,
+/**
+ * The members on which a rename has the same effect as on the current replicas of the target's directory. The
+ * transaction blames the others as if they were down. `sources` are the members' lookups of the source.
+ */
+export async function membersForRename(
+  { set, selector }: { readonly set: ReplicaSet; readonly selector: ReadSelector },
+  ctx: Ctx,
+  step: Step,
+  members: ChildMask,
+  sources: Lookups,
+): Promise<ChildMask | Failure> {
+  const linked = whose(
+    sources,
+    members,
+    reply => reply.ok && !reply.stat.isDirectory && reply.stat.nlink > 1,
   )
-  const done = succeeded(replies)
-  if (!hasLinks || !set.hasQuorum(without(done, stale))) return replies
-  return replies.map((reply, index) => (has(done & stale, index) ? failure(Errno.ESTALE) : reply))
+  if (step.fop !== 'rename' || linked === NO_CHILDREN) return members
+  const { parent, name } = step.args.newloc
+  if (parent === undefined) return members
+  const loc = entryLoc(parent, name, parent.table.create())
+  const targets = await set.onAll(linked, child => child.lookup(ctx, { loc }))
+  const unread = whose(targets, linked, reply => !reply.ok && !isGone(reply))
+  const keeping = where(set.count, index => {
+    const [source, target] = [sources[index], targets[index]]
+    return source?.ok === true && target?.ok === true && source.stat.gfid === target.stat.gfid
+  })
+  const moving = without(members, keeping | unread)
+  if (moving === members || keeping === members) return members
+  const state = await selector.state(ctx, parent)
+  if ('ok' in state) return state
+  const alike = without(keeping, state.accused) === NO_CHILDREN ? moving : keeping
+  return set.hasQuorum(alike & succeeded(sources)) ? alike : NO_QUORUM
 }

@@ -50,7 +50,7 @@ import type { ReplicaSet } from '../replica-set.ts'
 import { type RepliedChange, bestReply } from './entry-reply.ts'
 import type { EntryLocking, Lockee } from './entry-locking.ts'
 import { EntryChangelog } from './entry-changelog.ts'
-import { withoutDoubtfulRenames } from './doubtful-rename.ts'
+import { membersForRename } from './doubtful-rename.ts'
 import { intoItself } from './into-itself.ts'
 import { deletedByMajority, gfidLoc } from './lock-calls.ts'
 import { changelogsOf } from './changelog-update.ts'
@@ -135,11 +135,11 @@ export class EntryTransactions {
       }
       const fit = await membersForLinkto(set, step, members)
       if (typeof fit !== 'number') return unsent(fit)
-      const refused =
+      const able =
         (await this.#checkLoneArbiter(ctx, operation, fit)) ??
         (await this.#checkSourceEntry(ctx, operation, fit))
-      if (refused !== undefined) return unsent(refused)
-      const run = await this.#perform(ctx, exclusive(operation), fit)
+      if (typeof able !== 'number') return unsent(able)
+      const run = await this.#perform(ctx, exclusive(operation), able)
       if ('ok' in run) return run
       return await this.#settle(ctx, operation, run)
     } finally {
@@ -203,35 +203,41 @@ export class EntryTransactions {
    * with ENOTCONN if the source entry exists on fewer bricks than a quorum: the fop would miss
    * quorum, yet destroy the entry or the rename's target there. With all bricks up, fails a rename
    * whose source exists only on stale bricks: the entry was deleted, and self-heal would recreate
-   * it under the new name.
+   * it under the new name. Returns the members that get the fop.
    */
   async #checkSourceEntry<R extends EntryFopReply>(
     ctx: Ctx,
-    { changes, moves, removes }: EntryOperation<R>,
+    operation: EntryOperation<R>,
     members: ChildMask,
-  ): Promise<Failure | undefined> {
+  ): Promise<ChildMask | Failure> {
     const set = this.#set
+    const { changes, moves, removes, step } = operation
     const loc = moves ?? removes
     const complete = members === set.all
-    if (loc === undefined || (complete && moves === undefined)) return undefined
+    if (loc === undefined || (complete && moves === undefined)) return members
     let good = members
     if (complete || moves === undefined) {
       const found = await this.#goodFor(ctx, changes, members)
       if (typeof found !== 'number') return found
-      if (found === members) return undefined
+      if (found === members) return members
       good = found
     }
     const internal = internalCtx(ctx, ctx.lkOwner)
     const replies = await set.onAll(members, child => child.lookup(internal, { loc }))
     // If no brick has the entry, the operation runs and reports that itself.
     const there = succeeded(replies)
-    if (there === NO_CHILDREN) return undefined
-    if (!complete) return set.hasQuorum(there) ? undefined : NO_QUORUM
+    if (there === NO_CHILDREN) return members
+    if (!complete && !set.hasQuorum(there)) return NO_QUORUM
     const lacking = without(members, there)
-    return judgeExistence(set, { subject: 'entry', holders: there, lacking, current: good }) ===
-      'gone'
-      ? worstOf(failuresIn(replies))
-      : undefined
+    if (
+      complete &&
+      judgeExistence(set, { subject: 'entry', holders: there, lacking, current: good }) === 'gone'
+    )
+      return worstOf(failuresIn(replies))
+    const deps = { set, selector: this.#selector }
+    const alike = await membersForRename(deps, internal, step, members, replies)
+    if (typeof alike !== 'number' || alike === members) return alike
+    return (await this.#checkLoneArbiter(ctx, operation, alike)) ?? alike
   }
 
   /** The members that are not blamed for the entries of any parent. */
@@ -445,11 +451,7 @@ export class EntryTransactions {
     const replies =
       operation.moves === undefined
         ? sameCreated(operation, run.replies)
-        : withoutDoubtfulRenames(
-            set,
-            this.#sameMoved(operation, run),
-            this.#accused(operation.changes),
-          )
+        : this.#sameMoved(operation, run)
     const outcome = judge(operation.step.fop, replies, members)
     if (outcome.kind === 'refused') {
       this.#changelog.rollBack(ctx, operation, absent, recorded)
