@@ -1,8 +1,9 @@
 /** Another client looks a file up just after one replica has missed its rename. */
 
-import { entryLoc, SpecialPid } from '@ashlar/core'
+import { entryLoc, Errno, failure, SpecialPid } from '@ashlar/core'
 import { onBehalfOf } from '@ashlar/formats'
-import { expect, it } from 'vitest'
+import { replicate } from '@ashlar/xlators'
+import { expect, it, vi } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
@@ -101,9 +102,10 @@ it('lets an unlink spare the linkto file of a running rename, and then remove bo
   expect([has(0, target), has(1, target)]).toEqual([false, false])
 })
 
-it.each(['current', 'stale', 'down'])(
-  'removes the source from a replica that still has the target as a link of the same file: third one %s',
-  async third => {
+it.each(['no other fault', 'another is stale', 'another is down', 'its lookups fail'])(
+  'removes the source from a replica that still has the target as a link of the same file: %s',
+  async fault => {
+    const created = vi.spyOn(replicate, 'create')
     const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 1 })
     const { cluster } = rig
     const { volume } = rig.client(0)
@@ -120,15 +122,20 @@ it.each(['current', 'stale', 'down'])(
     )
     cluster.network.set(rig.client(0).name, cluster.brick(0).name, 'good')
     await rig.pass()
-    if (third !== 'current') cluster.stopBrick(2, false)
-    if (third === 'stale') {
+    if (fault.startsWith('another')) cluster.stopBrick(2, false)
+    if (fault === 'another is stale') {
       good(await rig.finish(volume.mkdir('/missed')))
       await cluster.startBrick(2)
       await rig.pass()
     }
+    const [{ children }] = created.mock.calls.find(([self]) => self.inodes === volume.graph.inodes)
+    const { lookup } = children[0]
+    if (fault === 'its lookups fail')
+      children[0].lookup = async (ctx, args) =>
+        args.loc.name === 'source' ? failure(Errno.EIO) : lookup(ctx, args)
     const renaming = volume.top.rename(volume.ctx, { oldloc, newloc })
     await rig.pass(10_000)
-    if (third === 'down') await cluster.startBrick(2)
+    if (fault === 'another is down') await cluster.startBrick(2)
     good(await rig.finish(renaming))
     await cluster.startHealer()
     await rig.pass()

@@ -20,22 +20,23 @@ export async function membersForRename(
   members: ChildMask,
   sources: Lookups,
 ): Promise<ChildMask | Failure> {
+  if (step.fop !== 'rename') return members
+  const { parent, name } = step.args.newloc
+  if (parent === undefined) return members
   const linked = whose(
     sources,
     members,
     reply => reply.ok && !reply.stat.isDirectory && reply.stat.nlink > 1,
   )
-  if (step.fop !== 'rename' || linked === NO_CHILDREN) return members
-  const { parent, name } = step.args.newloc
-  if (parent === undefined) return members
   const loc = entryLoc(parent, name, parent.table.create())
   const targets = await set.onAll(linked, child => child.lookup(ctx, { loc }))
-  const unread = whose(targets, linked, reply => !reply.ok && !isGone(reply))
+  const unread = (replies: Lookups): ChildMask =>
+    whose(replies, members, reply => !reply.ok && !isGone(reply))
   const keeping = where(set.count, index => {
     const [source, target] = [sources[index], targets[index]]
     return source?.ok === true && target?.ok === true && source.stat.gfid === target.stat.gfid
   })
-  const moving = without(members, keeping | unread)
+  const moving = without(members, keeping | unread(sources) | unread(targets))
   if (moving === members || keeping === members) return members
   const state = await selector.state(ctx, parent)
   if ('ok' in state) return state
