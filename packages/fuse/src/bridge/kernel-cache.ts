@@ -99,7 +99,7 @@ export class KernelCache {
     const { cache } = node
     const now = this.#clock.monotonic()
     const isQuiet = this.#isQuiet(request, node, now)
-    if (this.#comparePages(node, stat, isQuiet)) {
+    if (this.#comparePages(request, node, stat, isQuiet)) {
       cache.hasDoubtfulPages = true
       // A mapping is read without a GETATTR.
       this.#invalidations.data(node.inode)
@@ -115,7 +115,7 @@ export class KernelCache {
   /** Call before the reply to a GETATTR, whose read would overtake a later invalidation. True: drop the pages first. */
   doubtsPages(request: Request, node: Node, stat: Iatt): boolean {
     const isQuiet = this.#isQuiet(request, node, this.#clock.monotonic())
-    return this.#comparePages(node, stat, isQuiet) || node.cache.hasDoubtfulPages
+    return this.#comparePages(request, node, stat, isQuiet) || node.cache.hasDoubtfulPages
   }
 
   /** Returns true if the entry gets the long timeout. */
@@ -142,7 +142,7 @@ export class KernelCache {
   confirmPages(cache: NodeCache, stat: Iatt): boolean {
     const isSame = cache.stat?.hasVersionOf(stat) === true
     if (!this.#validatesPages) return isSame
-    const wasWatched = !cache.watchEnded && cache.pagesCurrentAt >= this.#activeFrom
+    const wasWatched = this.#wasWatched(cache)
     // A power failure can undo a change, and so restore the version from before the pages got its data.
     const isUntouched = !cache.watchEnded && cache.pagesCurrentAt - cache.changedAt >= QUIET_MS
     if (
@@ -284,18 +284,32 @@ export class KernelCache {
    * after an overwrite. Without a watch on the file, only the ctime reveals that change, and nothing a late write.
    * Returns true if the caller must drop the pages.
    */
-  #comparePages({ cache, inode, opened }: Node, stat: Iatt, long: boolean): boolean {
+  #comparePages(
+    request: Request,
+    { cache, inode, opened }: Node,
+    stat: Iatt,
+    long: boolean,
+  ): boolean {
     if (!stat.isRegular || !this.#validatesPages) return false
     if (stat.nlink === 0 && dependsOnPages(inode)) return false
     const last = cache.stat
     // A drop invalidates the attributes too, so the kernel's next request must not cause another.
     const isRecent = this.#clock.monotonic() - cache.pagesCurrentAt < UNPROVEN_PAGES_MS_MAX
     if (isRecent && !long && last?.hasVersionOf(stat) === true) return false
+    // The kernel does not compare the mtime of a reply that a write has overtaken.
+    const mayGoUnnoticed =
+      !this.#wasWatched(cache) &&
+      cache.pagesCurrentAt < request.receivedAt &&
+      cache.size.overlapsWrite(request)
     if (this.confirmPages(cache, stat) || last === undefined) return false
     cache.pagesOutdated = true
     const sameMtime = last.mtime === stat.mtime && last.mtimeNsec === stat.mtimeNsec
     // A new size proves no drop: the kernel has it already if it comes from this mount's write.
-    return opened > 0 && sameMtime
+    return opened > 0 && (sameMtime || mayGoUnnoticed)
+  }
+
+  #wasWatched({ watchEnded, pagesCurrentAt }: NodeCache): boolean {
+    return !watchEnded && pagesCurrentAt >= this.#activeFrom
   }
 
   #isQuiet(request: Request, { cache, gfid }: Node, now: number): boolean {

@@ -63,10 +63,14 @@ export class KernelSize {
     this.#atLeast = size
   }
 
+  /** True if a write may end after the kernel has sent the request, so that it discards the reply's attributes. */
+  overlapsWrite({ pid, receivedAt }: Request): boolean {
+    return pid !== this.#writer && receivedAt - this.#writtenAt <= APPLIED_MS
+  }
+
   /** The size that the kernel had for certain when it sent the request. */
-  boundAt({ pid, receivedAt }: Request): number {
-    if (pid === this.#writer || receivedAt - this.#writtenAt > APPLIED_MS)
-      this.#atLeast = Math.max(this.#atLeast, this.#written)
+  boundAt(request: Request): number {
+    if (!this.overlapsWrite(request)) this.#atLeast = Math.max(this.#atLeast, this.#written)
     return this.#atLeast
   }
 

@@ -36,6 +36,31 @@ test('a read beside a write reaches the new end', async () => {
   expect(text).toBe('dataOF ANOTHER MOUNT')
 })
 
+test("a read beside a write shows another client's overwrite without notifications", async () => {
+  const rig = await DirectedVolume.start(PLAN)
+  const client = await rig.mount({ attributeTimeout: 1, entryTimeout: 1 })
+  const { volume } = await rig.mount()
+  const task = new Task(client.mount.kernel)
+  await rig.finish(volume.write('/f', 'old'.padEnd(10_000)))
+  await rig.pass(10_000)
+  const fd = await rig.finish(task.open('/f', RDWR))
+  const read = () => rig.finish(task.read(fd, 3, 0).then(String))
+  expect(await read()).toBe('old')
+  await rig.finish(volume.writeFd(await rig.finish(volume.open('/f')), 'new'))
+  await rig.pass(100)
+  // md-cache attributes the new mtime to this write.
+  await rig.finish(task.write(fd, DATA, 9000))
+  await rig.pass(10_000)
+  const { top } = client.process.graph
+  const { fstat } = top
+  top.fstat = (ctx, args) =>
+    task
+      .fork()
+      .write(fd, DATA, 9000)
+      .then(() => fstat(ctx, args))
+  expect(await read()).toBe('new')
+})
+
 test('a read beside appends finds each at its offset', async () => {
   const { rig, client, fd, read, other } = await enlarged(APPEND | DSYNC)
   await rig.finish(other.write(fd, DATA, 0))
