@@ -171,3 +171,32 @@ it.each([[[2]], [[1, 2]]])(
     expect(await rig.finish(reader.read(losers.length === 1 ? '/q/f' : '/p/f'))).toBe('synced')
   },
 )
+
+it('keeps a new directory whose only file is neither on its hashed subvolume nor beside the old directory', async () => {
+  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 3, clients: 1, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  good(await rig.finish(volume.mkdir('/d')))
+  await rig.pass(5000)
+  const [loser, holder] = cluster.bricks.filter(
+    brick => !rootOf(brick).child('d').xattrs.has('trusted.glusterfs.dht.mds'),
+  )
+  loser.disk.files.syncAll()
+  vi.spyOn(loser.disk.files, 'sync').mockImplementation(() => {})
+  good(await rig.finish(volume.rmdir('/d')))
+  good(await rig.finish(volume.mkdir('/d')))
+  let name = 'f'
+  for (; ; name += 'f') {
+    await rig.finish(volume.write(`/d/${name}`, 'kept'))
+    if (rootOf(holder).child('d').entries.has(name)) break
+    good(await rig.finish(volume.unlink(`/d/${name}`)))
+  }
+  await rig.pass(100)
+  chooseLosses(loser.disk.files, LOSE_ALL)
+  cluster.stopBrick(loser, true)
+  await cluster.startBrick(loser)
+  const reader = (await cluster.addClient()).volume
+  await rig.pass(5000)
+  expect(await rig.finish(reader.read(`/d/${name}`))).toBe('kept')
+})

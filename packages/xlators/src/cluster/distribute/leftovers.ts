@@ -10,7 +10,10 @@ import {
   delay,
   type DirentPlus,
   entryLoc,
+  Errno,
   type Failure,
+  failure,
+  type Gfid,
   type Inode,
   inodeLoc,
   isGone,
@@ -39,6 +42,23 @@ export async function firstEntries(
   }))
     return 'ok' in entries && isGone(entries) ? [] : entries
   return []
+}
+
+/** Returns ENOTEMPTY if the directory to be replaced has entries on any subvolume. */
+export async function isOccupied(
+  volume: Distribution,
+  ctx: Ctx,
+  gfid: Gfid,
+): Promise<Failure | undefined> {
+  const inode = volume.self.inodes.obtain(gfid)
+  const copies = await Promise.all(
+    volume.children.map(child => firstEntries(volume, ctx, inode, child)),
+  )
+  const refused = copies.find(copy => 'ok' in copy)
+  if (refused !== undefined) return refused
+  return copies.some(copy => 'length' in copy && copy.length > 0)
+    ? failure(Errno.ENOTEMPTY)
+    : undefined
 }
 
 /**

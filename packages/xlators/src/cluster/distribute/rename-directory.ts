@@ -11,7 +11,6 @@ import {
   failure,
   type Failure,
   type FopArgs,
-  type Gfid,
   type Inode,
   isExclusive,
   isGone,
@@ -23,7 +22,7 @@ import {
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire, type Work } from './held-locks.ts'
 import { placementOn } from './layout-check.ts'
-import { firstEntries } from './leftovers.ts'
+import { isOccupied } from './leftovers.ts'
 import { type LockRequest, namespaceLocks, namespaceOrder } from './locks.ts'
 import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
 import { syncName } from './name-sync.ts'
@@ -181,21 +180,4 @@ async function renameChecked(
   // The replaced directory keeps its name but is missing on some subvolumes; a lookup heals it.
   if (!reply.ok && replaces) await lookup(volume, internalCtx(ctx), { loc: newInodeLoc(newloc) })
   return reply
-}
-
-/** Returns ENOTEMPTY if the directory to be replaced has entries on any subvolume. */
-async function isOccupied(
-  volume: Distribution,
-  ctx: Ctx,
-  gfid: Gfid,
-): Promise<Failure | undefined> {
-  const inode = volume.self.inodes.obtain(gfid)
-  const copies = await Promise.all(
-    volume.children.map(child => firstEntries(volume, ctx, inode, child)),
-  )
-  const refused = copies.find(copy => 'ok' in copy)
-  if (refused !== undefined) return refused
-  return copies.some(copy => 'length' in copy && copy.length > 0)
-    ? failure(Errno.ENOTEMPTY)
-    : undefined
 }

@@ -5,6 +5,7 @@
 
 import {
   type Ctx,
+  Errno,
   type Iatt,
   inodeLoc,
   isGone,
@@ -15,6 +16,7 @@ import {
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { createDirectoryOn } from './heal.ts'
 import { acquire } from './held-locks.ts'
+import { isOccupied } from './leftovers.ts'
 import { namespaceLocks } from './locks.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc } from './volume.ts'
 
@@ -31,11 +33,12 @@ export async function finishReplacing(volume: Distribution, ctx: Ctx, loc: Loc):
 }
 
 async function unify(
-  { children }: Distribution,
+  volume: Distribution,
   ctx: Ctx,
   loc: Loc,
   hashed: Subvolume,
 ): Promise<boolean> {
+  const { children } = volume
   const xdata = fenceXdata(ReadFence.OWN_READS)
   const copies = await Promise.all(children.map(each => each.lookup(ctx, { loc, xdata })))
   if (copies.some(copy => (copy.ok ? !copy.stat.isDirectory : !isGone(copy)))) return false
@@ -60,7 +63,10 @@ async function unify(
     on.lookup(ctx, { loc: namelessLoc(newInodeLoc(loc), gfid), xdata })
   const mayBeOld = isGone(await find(hashed, rival))
   const isOld = mayBeOld && (await find(children[stats.indexOf(rival)] as Subvolume, own)).ok
-  const winner = !isOld && (await replace(hashed, rival)) ? rival : own
+  // The hashed subvolume's copy can be empty although the directory is in use.
+  const occupied = mayBeOld && !isOld ? await isOccupied(volume, ctx, own.gfid) : undefined
+  if (occupied !== undefined && occupied.errno !== Errno.ENOTEMPTY) return false
+  const winner = !isOld && occupied === undefined && (await replace(hashed, rival)) ? rival : own
   if (winner === own && !mayBeOld) return false
   const rest = children.filter(child => child !== hashed)
   return (await Promise.all(rest.map(child => replace(child, winner)))).every(Boolean)
