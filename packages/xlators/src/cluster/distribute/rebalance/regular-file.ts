@@ -12,6 +12,7 @@
  */
 
 import {
+  ACL_ACCESS_KEY,
   AWAIT_CLIENTS,
   confirmGuard,
   COPYING_BITS,
@@ -165,8 +166,7 @@ export async function recoverRegular(move: Move, names: Names): Promise<boolean>
   const original = { stat: withPermissions(stat, originalPermissions(stat, xattrs)), xattrs }
   await withOpenCopies(move, async open => {
     const locked = await freezeLocks(move, open.sourceFd)
-    // A client may have changed the times of a copy that is in use.
-    await complete(open, names, original, !inUse)
+    await complete(open, names, original, inUse ? copy.stat : undefined)
     if (locked) await redirectLocks(move, open.sourceFd)
   })
   return true
@@ -296,13 +296,28 @@ function requireUndisturbed(marked: Iatt, now: Iatt, names: number, linksOfCopy:
   }
 }
 
+/** Clients of GlusterFS and 0.4.0 can change the times, mode and ACL of a committed copy (`used`) without its source. */
+async function giveMode(move: Move, { stat, xattrs }: Original, used?: Iatt): Promise<void> {
+  const { volume, destination } = move
+  // An ACL sets the permission bits, and leaves the sticky bit of the linkto file.
+  const unfinished = withPermissions(stat, (stat.mode & 0o777) | LINKTO_MODE).mode
+  if (used === undefined || (xattrs.has(ACL_ACCESS_KEY) && used.mode === unfinished)) {
+    await copyAcl(move, xattrs)
+    await setAttributes(move, destination, stat, SetAttr.MODE | (used === undefined ? TIMES : 0))
+    if (hasLinktoMode(stat)) await removeXattrs(move, destination, [volume.linktoKey])
+    return
+  }
+  // A crash may have left the mode on some replicas only.
+  const before = await setAttributes(move, destination, used, SetAttr.MODE)
+  if (!before.isEmpty && !hasLinktoMode(before) && ![used.mode, unfinished].includes(before.mode))
+    await setAttributes(move, destination, before, SetAttr.MODE)
+}
+
 /** Steps 4 and 5. Each of them can be repeated. */
-async function complete(copy: Copy, names: Names, original: Original, times = true): Promise<void> {
-  const { volume, ctx, source, destination, sourceFd } = copy
+async function complete(copy: Copy, names: Names, original: Original, used?: Iatt): Promise<void> {
+  const { ctx, source, destination, sourceFd } = copy
   const { stat } = original
-  await copyAcl(copy, original.xattrs)
-  await setAttributes(copy, destination, stat, SetAttr.MODE | (times ? TIMES : 0))
-  if (hasLinktoMode(stat)) await removeXattrs(copy, destination, [volume.linktoKey])
+  await giveMode(copy, original, used)
   const awaiting = new Dict().setUint(AWAIT_CLIENTS, 1)
   // Without a name, the destination would not survive a crash of this process.
   const { poststat } = await sync(
