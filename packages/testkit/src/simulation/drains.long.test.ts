@@ -1,8 +1,17 @@
 /** A drain loses no name or xattr, and overwrites no file with a stale copy. */
 
-import { AWAIT_CLIENTS, Dict, entryLoc, inodeLoc, S_IFREG } from '@ashlar/core'
+import {
+  AWAIT_CLIENTS,
+  Dict,
+  entryLoc,
+  Errno,
+  inodeLoc,
+  LINKTO_KEY,
+  S_IFREG,
+  SetAttr,
+} from '@ashlar/core'
 import { describe, expect, test } from 'vitest'
-import { good } from '../test-volume.ts'
+import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { rootOf } from './stored.ts'
@@ -78,4 +87,55 @@ test('a directory keeps an xattr that only its drained MDS has', async () => {
   await done(one.graph.xlator(cluster.childName(mds)).setxattr(one.ctx, { loc, dict, flags: 0 }))
   await rig.finish((await rig.newDrain(mds)).run())
   expect(String(xattrsOn(1 - mds).get('user.mark'))).toBe('new')
+})
+
+describe('a migrator has died between the commit and the stub', () => {
+  async function interrupt({ rig, cluster, source }) {
+    const drain = await rig.newDrain(source)
+    const daemon = cluster.daemons.at(-1)
+    const child = daemon.process.graph.xlator('gv0-dht').distribution.children[source]
+    const stubbing = new Promise(resolve => (child.fsetattr = () => new Promise(resolve)))
+    void drain.run()
+    await rig.finish(stubbing)
+    cluster.stopClient(daemon, false)
+  }
+
+  test.each(['its name', 'an earlier linkto file'])(
+    '%s does not lead to the copy while the source is down',
+    async way => {
+      const started = await start({ ...DISTRIBUTED, sets: 3 })
+      const { rig, cluster, one, source, done } = started
+      const names = ['f', ...(way === 'its name' ? [] : 'ghijklmn')]
+      for (const name of names.slice(1)) await done(one.link('/f', `/${name}`))
+      await interrupt(started)
+      const filesOn = index => names.flatMap(name => rootOf(cluster.brick(index)).child(name) ?? [])
+      const others = [0, 1, 2].filter(index => index !== source)
+      const copy = others.find(index => filesOn(index)[0]?.content.cached.size > 0)
+      for (const { xattrs } of filesOn(others.find(index => index !== copy)))
+        xattrs.set(LINKTO_KEY, Buffer.from(`${cluster.childName(copy)}\0`))
+      cluster.stopBrick(source, false)
+      const other = (await cluster.addClient()).volume
+      await rig.pass(60_000)
+      for (const name of names)
+        expect(errnoOf(await rig.finish(other.lookup(`/${name}`)))).toBe(Errno.ENOTCONN)
+      await cluster.startBrick(source)
+      await rig.pass(60_000)
+      expect(await rig.finish(other.read('/f'))).toBe('old')
+    },
+  )
+
+  test('the next drain keeps a mode that an older client has given the copy alone', async () => {
+    const started = await start(DISTRIBUTED)
+    const { rig, cluster, one, source, done } = started
+    const loc = await rig.finish(one.present('/f'))
+    const stat = Object.assign((await rig.finish(one.stat('/f'))).clone(), {
+      mode: S_IFREG | 0o600,
+    })
+    await interrupt(started)
+    const brick = one.graph.xlator(cluster.childName(1 - source))
+    await done(brick.setattr(one.ctx, { loc, stat, valid: SetAttr.MODE }))
+    await rig.finish((await rig.newDrain(source)).run())
+    expect(rootOf(cluster.brick(source)).entries.has('f')).toBe(false)
+    expect((await done(brick.stat(one.ctx, { loc }))).stat.mode).toBe(stat.mode)
+  })
 })

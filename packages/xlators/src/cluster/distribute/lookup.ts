@@ -188,6 +188,10 @@ function isUnfinishedCopy(volume: Distribution, { stat, xdata }: LookupReply): b
   return markedPhase(stat) === undefined && xdata?.has(volume.linktoKey) === true
 }
 
+function sourceOfCopy(volume: Distribution, reply: LookupReply): Subvolume | undefined {
+  return isUnfinishedCopy(volume, reply) ? linktoTarget(volume, reply.xdata) : undefined
+}
+
 async function followLinkto(
   volume: Distribution,
   ctx: Ctx,
@@ -202,7 +206,8 @@ async function followLinkto(
     reply.ok &&
     !reply.stat.isDirectory &&
     !isLinkto(volume, reply.stat, reply.xdata) &&
-    reply.stat.gfid === link.reply.stat.gfid
+    reply.stat.gfid === link.reply.stat.gfid &&
+    (sourceOfCopy(volume, reply) ?? link.child) === link.child
   ) {
     return found(volume, args.loc, target, reply)
   }
@@ -319,6 +324,10 @@ async function lookupEverywhere(
     if (failures.every(isGone)) volume.absent.add(args.loc, layout)
     return worstFailure(failures.length > 0 ? failures : [failure(Errno.ENOENT)])
   }
+  // A source that cannot answer would miss the changes of its copy, and serve its old data later.
+  const source = sourceOfCopy(volume, file.reply)
+  const ofSource = answers.find(({ child }) => child === source)?.reply
+  if (ofSource?.ok === false && !isGone(ofSource)) return ofSource
   if (files.length === 1 || !isCopying(volume, file.reply))
     await repairLinkto(volume, ctx, args.loc, file, links)
   return found(volume, args.loc, file.child, file.reply)
