@@ -105,7 +105,7 @@ describe('a migrator has died between the commit and the stub', () => {
     async way => {
       const started = await start({ ...DISTRIBUTED, sets: 3 })
       const { rig, cluster, one, source, done } = started
-      const names = ['f', ...(way === 'its name' ? [] : 'ghijklmn')]
+      const names = way === 'its name' ? ['f'] : 'f g h i j k l m n'.split(' ')
       for (const name of names.slice(1)) await done(one.link('/f', `/${name}`))
       await interrupt(started)
       const filesOn = index => names.flatMap(name => rootOf(cluster.brick(index)).child(name) ?? [])
