@@ -331,3 +331,16 @@ knownFault(
     return errnoOf(await rig.finish(volume.lookup('/f')))
   },
 )
+
+knownFault('a paused client blocks the growth of a sharded file', true, async () => {
+  const volumeOptions = { 'features.shard': 'on', 'performance.write-behind': 'off' }
+  const { rig, clients, fds } = await twoClients({ ...REPLICATED, volumeOptions })
+  const [paused, { volume }] = clients
+  good(await rig.finish(paused.volume.writeFd(fds[0], NEW, OLD.length)))
+  paused.pausedUntil = rig.cluster.timeline.now + 2 * SETTLE_MS
+  const writing = volume.writeFd(fds[1], NEW, 2 * OLD.length)
+  const hasEnded = await rig.endsWithin(SETTLE_MS, writing)
+  await rig.pass(SETTLE_MS)
+  good(await rig.finish(writing))
+  return hasEnded
+})
