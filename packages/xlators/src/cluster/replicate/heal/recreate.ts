@@ -48,6 +48,7 @@ import type { HealJob } from './job.ts'
 import { confirmAbsent } from './name-lookup.ts'
 import { moveHere } from './moved-directory.ts'
 import type { NameAction } from './name-plan.ts'
+import { replaceOnCurrent } from './replacement.ts'
 import { ctimeOf } from './split-brain.ts'
 import { copiesElsewhere, removeTree } from './tree-removal.ts'
 import { blameStep, touchCounters } from './undo.ts'
@@ -68,6 +69,7 @@ export class NameWorker {
   readonly #anonymous: AnonymousInodeDirectory | undefined
   /** The bricks that blame themselves for the directory, because it was created empty there. */
   #unfilled: ChildMask = NO_CHILDREN
+  #blamed: ChildMask = NO_CHILDREN
 
   constructor(job: HealJob) {
     this.#job = job
@@ -77,6 +79,7 @@ export class NameWorker {
   /** Call with the directory's replicas, as read under the lock. */
   begin(directory: Replicas): void {
     this.#unfilled = judgeReplicas(this.#job.set, ChangeKind.ENTRY, logsOf(directory)).unfilled
+    this.#blamed = blamedBy(ChangeKind.ENTRY, logsOf(directory))
   }
 
   /** Call after the directory's locks have been released. */
@@ -90,9 +93,12 @@ export class NameWorker {
     action: NameAction,
   ): Promise<Failure | undefined> {
     if (action.kind === 'create') return this.#create(name, replicas, action)
-    const removed = await this.#remove(name, replicas, action.on)
-    if (removed !== undefined || action.kind === 'remove') return removed
-    return this.#create(name, replicas, action)
+    const remove = (): Promise<Failure | undefined> => this.#remove(name, replicas, action.on)
+    if (action.kind === 'remove') return remove()
+    const create = (): Promise<Failure | undefined> => this.#create(name, replicas, action)
+    if (!has(this.#blamed, action.on))
+      return replaceOnCurrent(this.#job, action.on, { remove, create })
+    return (await remove()) ?? create()
   }
 
   #loc(name: string): Loc {

@@ -1,0 +1,48 @@
+/** A heal settles a half-done rename between the unblamed replicas, and dies between its unlink and its create. */
+
+import { Dict, inodeLoc, Xattrop } from '@ashlar/core'
+import { encodeCounters } from '@ashlar/formats'
+import { expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { patientPlan } from './lost-locks.ts'
+import { differences, rootOf } from './stored.ts'
+
+it.each(['before', 'after'])(
+  'keeps the name if a replica is blamed %s that, and another then fails',
+  async when => {
+    const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 1 })
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    const brick = index => volume.graph.xlator(cluster.childName(index))
+    const hasName = index => rootOf(cluster.brick(index)).entries.has('f')
+    const add = async (indices, name) => {
+      const dict = new Dict().setBytes(`trusted.afr.${name}`, encodeCounters([0, 0, 1]))
+      const args = { loc: inodeLoc(volume.graph.inodes.root), op: Xattrop.ADD_ARRAY, dict }
+      for (const index of indices) good(await rig.finish(brick(index).xattrop(volume.ctx, args)))
+    }
+    for (const path of ['/f', '/next']) await rig.finish(volume.write(path, 'synced'))
+    await rig.pass()
+    cluster.stopClient(cluster.healer, false)
+    const [oldloc, newloc] = await rig.finish(
+      Promise.all([volume.entry('/next'), volume.entry('/f')]),
+    )
+    good(await rig.finish(brick(2).rename(volume.ctx, { oldloc, newloc })))
+    await add([0, 2], 'dirty')
+    if (when === 'before') await add([0, 2], cluster.childName(1))
+
+    await cluster.startHealer()
+    const { timeline } = cluster
+    expect(await timeline.run(timeline.now + 700_000, () => ![0, 2].every(hasName))).toBe(true)
+    cluster.stopClient(cluster.healer, false)
+    if (when === 'after') await add([0, 2], cluster.childName(1))
+    const holder = [0, 2].find(hasName)
+    cluster.stopBrick(holder, false)
+    await cluster.startHealer()
+    await rig.pass(700_000)
+    await cluster.startBrick(holder)
+    await rig.pass(700_000)
+    expect(differences(cluster)).toEqual([])
+    expect(await rig.finish(rig.client(1).volume.read('/f'))).toBe('synced')
+  },
+)
