@@ -267,7 +267,12 @@ export class KernelCache {
     cache.revoke()
     cache.invalidated(now)
     invalidate()
-    if (now - cache.grantedAt < REPEAT_MS) this.#clock.after(REPEAT_MS, invalidate)
+    if (now - cache.grantedAt >= REPEAT_MS) return
+    if (names.length > 0) (cache.revokedNames ??= new Set()).add(names)
+    this.#clock.after(REPEAT_MS, () => {
+      cache.revokedNames?.delete(names)
+      invalidate()
+    })
   }
 
   /** Makes the kernel look a directory up by name, which refreshes distribute's layout. */

@@ -19,6 +19,8 @@ export class NodeCache {
   /** A directory's entries with a long timeout, and when the set was created. */
   names: Set<string> | undefined
   namesSince = 0
+  /** The entries whose expiry is still to be repeated, because it may have overtaken their grant. */
+  revokedNames: Set<readonly string[]> | undefined
   /** The last grant of a long timeout; 0 if there was none. */
   grantedAt = 0
   /** The last change through this mount. */

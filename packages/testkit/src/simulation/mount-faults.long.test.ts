@@ -460,3 +460,20 @@ test('an open reaches the new file of a path whose directory a slow call has loc
   const stats = await rig.finish(Promise.all([remote.stat('/old/f'), remote.fork().stat('/d/f')]))
   expect(stats.map(({ size }) => size)).toEqual([0, DATA.length])
 })
+
+test('a handover repeats the expiry of a name that has overtaken its grant', async () => {
+  const { rig, client, local, remote, fd } = await start()
+  await rig.finish(local.close(fd))
+  await rig.pass(30_000)
+  await rig.finish(local.stat('/f'))
+  const dentry = client.mount.kernel.cache.root.children.get('f')
+  const { validUntil } = dentry
+  expect(validUntil).toBeGreaterThan(rig.cluster.timeline.now + 60_000)
+  await rig.finish(remote.rename('/f', '/g'))
+  await rig.pass(100)
+  // Only now does the thread that has looked the name up apply the reply.
+  dentry.validUntil = validUntil
+  expect(await rig.finish(client.mount.handOver())).toBeUndefined()
+  await rig.pass(5000)
+  expect(await rig.finish(outcomeOf(local.stat('/f')))).toBe(Errno.ENOENT)
+})

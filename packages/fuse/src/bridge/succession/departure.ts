@@ -74,7 +74,11 @@ export class Departure {
       nextHandle: state.files.nextHandle,
       names: directories.map(node => [
         node.id,
-        [...(node.cache.names ?? []), ...state.invalidations.expiringNames(node)],
+        [
+          ...(node.cache.names ?? []),
+          ...[...(node.cache.revokedNames ?? [])].flat(),
+          ...state.invalidations.expiringNames(node),
+        ],
       ]),
       removedDirectories: directories
         .filter(node => state.removedDirectories.has(node))
