@@ -50,7 +50,10 @@ export function recorder(history: History, cells: Cells, client: string): AnyXla
           call.buffered =
             (fop === 'writev' && !isSynchronous(fd)) || fop === 'fsetattr' || creator !== undefined
           meaning?.request?.(context, args as never)
-          const reply = await (self.child[fop] as AnyFop)(ctx, args)
+          let reply = await (self.child[fop] as AnyFop)(ctx, args)
+          // As the library does (client/src/open-file.ts): the graph may no longer have write-behind.
+          if (fop === 'fsync' && fd !== undefined)
+            reply = self.graph.lostWrites.reportFailure(fd, reply) ?? reply
           recordReply(context, args, reply)
           return reply
         }
