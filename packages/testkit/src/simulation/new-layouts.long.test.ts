@@ -226,3 +226,38 @@ it.each([
   await rig.pass()
   expect(await rig.finish(reader.names('/'))).toEqual(before)
 })
+
+it('finds all files after a blackout in which btrfs has kept only a new layout', async () => {
+  const rig = await DirectedVolume.start({
+    ...makePlan(1, { shape: 'distribute' }),
+    sets: 2,
+    clients: 1,
+    fileSystem: 'btrfs',
+    volumeOptions: {},
+  })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  good(await rig.finish(volume.mkdir('/d')))
+  for (const name of NAMES) await rig.finish(volume.write(`/d/${name}`, name))
+  await rig.pass()
+  const drain = await rig.newDrain(1)
+  for (const { disk } of cluster.bricks) disk.files.syncAll()
+  const ranges = () =>
+    cluster.bricks.map(brick => rootOf(brick).child('d').xattrs.get(LAYOUT).toString('hex'))
+  const before = ranges()
+  void drain.run()
+  const { timeline } = cluster
+  expect(
+    await timeline.run(timeline.now + 10_000, () =>
+      ranges().every(range => !before.includes(range)),
+    ),
+  ).toBe(true)
+  cluster.stopClient(cluster.daemons.at(-1), true)
+  for (const brick of cluster.bricks)
+    brick.disk.files.sync(rootOf(brick).child('d'), brick.disk.files.serial, false)
+  await rig.blackout()
+  expect(ranges()).not.toEqual(before)
+  const reader = (await cluster.addClient()).volume
+  await rig.pass(5000)
+  for (const name of NAMES) expect(await rig.finish(reader.read(`/d/${name}`))).toBe(name)
+})

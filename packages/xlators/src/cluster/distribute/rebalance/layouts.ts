@@ -43,7 +43,13 @@ export type LayoutChoice = (current: Layout, even: Layout) => Layout
 export async function setCommitHash(volume: Distribution, ctx: Ctx, hash: number): Promise<void> {
   const dict = new Dict().setUint(volume.commitHashKey, hash)
   const args = { loc: inodeLoc(volume.self.inodes.root), dict, flags: 0, xdata: internalFop() }
-  await together(volume.children.map(child => must('setxattr', child.setxattr(ctx, args))))
+  const store = async (child: Subvolume): Promise<void> => {
+    await must('setxattr', child.setxattr(ctx, args))
+    // A new layout that outlasts a power failure without this hash would pass for settled.
+    const failed = await syncEntries(volume.self, ctx, child, args.loc.inode)
+    if (failed !== undefined) throw stepError('fsyncdir', failed)
+  }
+  await together(volume.children.map(store))
   volume.volumeCommitHash = hash
 }
 
