@@ -203,3 +203,14 @@ test('an interrupted unlock of 0.4.0 is resolved with all bricks', () => {
   }))
   expect(model(6, 4).resolve(bricks, 0b111111)?.good).toBe(0b111111)
 })
+
+test('an interrupted update is resolved although it was to outdate a dirty and a clean brick', () => {
+  const version = outdating([5, 5], 0b111010)
+  const start = [0, 1, 2, 3, 4, 5].map(index => ({
+    version: [5, 5],
+    dirty: index !== 2,
+    healing: false,
+  }))
+  const bricks = changed(start, 0b101010, () => ({ version }))
+  expect(model(6, 4).resolve(bricks, 0b111111)).toMatchObject({ good: 0b111011, version })
+})

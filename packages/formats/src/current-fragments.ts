@@ -190,7 +190,10 @@ export function resolveFragments(geometry: Geometry, states: FragmentStates): Re
     const isUnlock = indices(good & ~latest).every(index =>
       pairDifference(of(newest).version, of(index).version).every(step => step === 0 || step === 1),
     )
-    if ((good & ~dirty & ~(isUnlock ? latest : NO_CHILDREN)) !== NO_CHILDREN) return undefined
+    if (!isUnlock && without(latest, dirty) !== NO_CHILDREN) return undefined
+    // A clean brick has taken no part in the update, like one that a heal has just completed.
+    good &= dirty | latest
+    if (size(good) < dataCount) return undefined
   }
 
   const [sameSize = NO_CHILDREN] = groupBy(good, index => of(index).size)
