@@ -5,61 +5,15 @@
  * xlators/cluster/dht/src/dht-common.c.
  */
 
-import {
-  type Ctx,
-  delay,
-  type DirentPlus,
-  entryLoc,
-  Errno,
-  type Failure,
-  failure,
-  type Gfid,
-  type Inode,
-  inodeLoc,
-  isGone,
-  type Reply,
-  type Subvolume,
-} from '@ashlar/core'
-import { listSubvolume } from './subvolume-listing.ts'
+import { type Ctx, delay, entryLoc, type Inode, isGone, type Reply } from '@ashlar/core'
+import { firstEntries } from './subvolume-listing.ts'
 import { isLinktoEntry } from './linkto.ts'
 import { repairName } from './lookup.ts'
-import { type Distribution, internalCtx } from './volume.ts'
+import type { Distribution } from './volume.ts'
 
 /** For about a second, a brick reports ENOENT for a new entry without a gfid: its creator may still be at work. */
 const GFID_WAIT_MS = 2500
 const GFID_POLL_MS = 100
-
-/** The first page of a directory on one subvolume; empty if the directory is missing there. */
-export async function firstEntries(
-  volume: Distribution,
-  ctx: Ctx,
-  inode: Inode,
-  child: Subvolume,
-): Promise<readonly DirentPlus[] | Failure> {
-  for await (const entries of listSubvolume(volume, internalCtx(ctx), {
-    child,
-    loc: inodeLoc(inode),
-  }))
-    return 'ok' in entries && isGone(entries) ? [] : entries
-  return []
-}
-
-/** Returns ENOTEMPTY if the directory to be replaced has entries on any subvolume. */
-export async function isOccupied(
-  volume: Distribution,
-  ctx: Ctx,
-  gfid: Gfid,
-): Promise<Failure | undefined> {
-  const inode = volume.self.inodes.obtain(gfid)
-  const copies = await Promise.all(
-    volume.children.map(child => firstEntries(volume, ctx, inode, child)),
-  )
-  const refused = copies.find(copy => 'ok' in copy)
-  if (refused !== undefined) return refused
-  return copies.some(copy => 'length' in copy && copy.length > 0)
-    ? failure(Errno.ENOTEMPTY)
-    : undefined
-}
 
 /**
  * Looks up the entries of a directory whose listing is empty. That removes stale linkto files, and

@@ -22,7 +22,7 @@ import {
 import { parentLoc, placeOf } from './directories.ts'
 import { acquire, type Work } from './held-locks.ts'
 import { placementOn } from './layout-check.ts'
-import { isOccupied } from './leftovers.ts'
+import { isOccupied } from './subvolume-listing.ts'
 import { type LockRequest, namespaceLocks, namespaceOrder } from './locks.ts'
 import { confirmCommitHash, lookup, refreshLayout } from './lookup.ts'
 import { syncName } from './name-sync.ts'

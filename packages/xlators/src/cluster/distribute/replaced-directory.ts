@@ -16,7 +16,7 @@ import {
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { createDirectoryOn } from './heal.ts'
 import { acquire } from './held-locks.ts'
-import { isOccupied } from './leftovers.ts'
+import { isOccupied } from './subvolume-listing.ts'
 import { namespaceLocks } from './locks.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc } from './volume.ts'
 

@@ -7,13 +7,19 @@ import {
   type Ctx,
   Dict,
   type DirentPlus,
+  Errno,
   type Failure,
+  failure,
+  type Gfid,
+  type Inode,
+  inodeLoc,
+  isGone,
   listDirectory,
   type Loc,
   type Subvolume,
 } from '@ashlar/core'
 import { LINKTO_BYTES_MAX } from './linkto.ts'
-import type { Distribution } from './volume.ts'
+import { type Distribution, internalCtx } from './volume.ts'
 
 type Pages = AsyncGenerator<readonly DirentPlus[] | Failure, void>
 
@@ -25,4 +31,36 @@ export function listSubvolume(
 ): Pages {
   const xdata = new Dict().setUint(linktoKey, LINKTO_BYTES_MAX)
   return listDirectory({ self, child, ctx, loc, plus: true, xdata }) as Pages
+}
+
+/** The first page of a directory on one subvolume; empty if the directory is missing there. */
+export async function firstEntries(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  child: Subvolume,
+): Promise<readonly DirentPlus[] | Failure> {
+  for await (const entries of listSubvolume(volume, internalCtx(ctx), {
+    child,
+    loc: inodeLoc(inode),
+  }))
+    return 'ok' in entries && isGone(entries) ? [] : entries
+  return []
+}
+
+/** Returns ENOTEMPTY if the directory to be replaced has entries on any subvolume. */
+export async function isOccupied(
+  volume: Distribution,
+  ctx: Ctx,
+  gfid: Gfid,
+): Promise<Failure | undefined> {
+  const inode = volume.self.inodes.obtain(gfid)
+  const copies = await Promise.all(
+    volume.children.map(child => firstEntries(volume, ctx, inode, child)),
+  )
+  const refused = copies.find(copy => 'ok' in copy)
+  if (refused !== undefined) return refused
+  return copies.some(copy => 'length' in copy && copy.length > 0)
+    ? failure(Errno.ENOTEMPTY)
+    : undefined
 }
