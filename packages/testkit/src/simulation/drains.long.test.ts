@@ -1,6 +1,7 @@
 /** A drain loses no name or xattr, and overwrites no file with a stale copy. */
 
 import {
+  ACL_ACCESS_KEY,
   AWAIT_CLIENTS,
   Dict,
   entryLoc,
@@ -139,3 +140,37 @@ describe('a migrator has died between the commit and the stub', () => {
     expect((await done(brick.stat(one.ctx, { loc }))).stat.mode).toBe(stat.mode)
   })
 })
+
+test.each(['a client', 'the next drain'])(
+  "%s restores the mode and mtime of a file whose migrator has died just after the copy's ACL",
+  async who => {
+    const { rig, cluster, one, source, done } = await start(DISTRIBUTED)
+    // u::rwx,u:5:r-x,g::r-x,m::r-x,o::---
+    const acl =
+      '0200000001000700ffffffff020005000500000004000500ffffffff10000500ffffffff20000000ffffffff'
+    await done(one.setxattr('/f', { [ACL_ACCESS_KEY]: Buffer.from(acl, 'hex') }))
+    const loc = await rig.finish(one.present('/f'))
+    const wanted = { mode: S_IFREG | 0o6750, mtime: 1000 }
+    const stat = Object.assign((await rig.finish(one.stat('/f'))).clone(), wanted)
+    await done(one.top.setattr(one.ctx, { loc, stat, valid: SetAttr.MODE | SetAttr.MTIME }))
+    const drain = await rig.newDrain(source)
+    const daemon = cluster.daemons.at(-1)
+    const child = daemon.process.graph.xlator('gv0-dht').distribution.children[1 - source]
+    const { setxattr } = child
+    const aclSet = new Promise(resolve => {
+      child.setxattr = async (ctx, args) => {
+        const reply = await setxattr(ctx, args)
+        return args.dict.has(ACL_ACCESS_KEY) ? new Promise(resolve) : reply
+      }
+    })
+    void drain.run()
+    await rig.finish(aclSet)
+    cluster.stopClient(daemon, false)
+    // The simulated disk does not derive the permission bits from an ACL, as Linux does.
+    rootOf(cluster.brick(1 - source)).child('f').mode |= 0o750
+    if (who === 'a client') await done(one.link('/f', '/g'))
+    else await rig.finish((await rig.newDrain(source)).run())
+    const brick = one.graph.xlator(cluster.childName(1 - source))
+    expect((await done(brick.stat(one.ctx, { loc }))).stat).toMatchObject(wanted)
+  },
+)

@@ -6,6 +6,7 @@
 
 import {
   type Ctx,
+  Errno,
   type Failure,
   type Inode,
   inodeLoc,
@@ -20,6 +21,7 @@ import { syncFile } from '../../barriers.ts'
 import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { lookupXdata } from './directory-view.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
+import { lacksMode, originalPermissions } from './migrating-mode.ts'
 import { type Distribution, internalCtx, NO_TIMES } from './volume.ts'
 
 /**
@@ -42,8 +44,15 @@ export async function finishAbandoned(
   })
   if (!copy.ok) return isGone(copy) ? undefined : copy
   if (destination === source || isLinkto(volume, copy.stat, copy.xdata)) return undefined
+  const final = copy.stat.clone()
+  if ((final.mode & LINKTO_MODE) !== 0) {
+    const xattrs = await source.getxattr(ctx, { loc, name: '' })
+    if (!xattrs.ok && xattrs.errno !== Errno.ENODATA) return xattrs
+    if (xattrs.ok && lacksMode(copy.stat, found.stat, xattrs.dict))
+      final.mode = final.type | originalPermissions(found.stat, xattrs.dict)
+  }
   // The crash may have left the final mode on some replicas only, or unsynced.
-  const set = await destination.setattr(ctx, { loc, stat: copy.stat, valid: SetAttr.MODE })
+  const set = await destination.setattr(ctx, { loc, stat: final, valid: SetAttr.MODE })
   if (!set.ok) return set
   const unsynced = await syncFile(volume.self, ctx, destination, inode)
   if (unsynced !== undefined) return unsynced

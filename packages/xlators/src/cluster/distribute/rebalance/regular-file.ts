@@ -38,6 +38,7 @@ import type { WholeInodeLock } from '../../shared/whole-inode-lock.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
 import { isLinkto, linktoTarget, makeLinkto } from '../linkto.ts'
+import { lacksMode, MODE_KEY, originalPermissions, PERMISSION_BITS } from '../migrating-mode.ts'
 import { awaitSize, copyData, type OpenCopies, syncSource, verifyData } from './data.ts'
 import {
   copyAcl,
@@ -72,11 +73,8 @@ import {
   unlessGone,
 } from './steps.ts'
 
-/** On the source: its permission bits in octal, since the marks overwrite two of them. */
-const MODE_KEY = 'trusted.ashlar.migration.mode'
 /** On the destination. The mode cannot be the commit point: a crash may set it on some replicas only. */
 const VERIFIED_KEY = 'trusted.ashlar.migration.verified'
-const PERMISSION_BITS = 0o7777
 
 /** None for a deleted open file. */
 type Names = readonly Loc[]
@@ -299,9 +297,10 @@ function requireUndisturbed(marked: Iatt, now: Iatt, names: number, linksOfCopy:
 /** Clients of GlusterFS and 0.4.0 can change the times, mode and ACL of a committed copy (`used`) without its source. */
 async function giveMode(move: Move, { stat, xattrs }: Original, used?: Iatt): Promise<void> {
   const { volume, destination } = move
-  // An ACL sets the permission bits, and leaves the sticky bit of the linkto file.
-  const unfinished = withPermissions(stat, (stat.mode & 0o777) | LINKTO_MODE).mode
-  if (used === undefined || (xattrs.has(ACL_ACCESS_KEY) && used.mode === unfinished)) {
+  // The ACL makes the copy usable, and no recovery changes the times of a usable copy.
+  if (used === undefined && xattrs.has(ACL_ACCESS_KEY))
+    await setAttributes(move, destination, stat, TIMES)
+  if (used === undefined || lacksMode(used, stat, xattrs)) {
     await copyAcl(move, xattrs)
     await setAttributes(move, destination, stat, SetAttr.MODE | (used === undefined ? TIMES : 0))
     if (hasLinktoMode(stat)) await removeXattrs(move, destination, [volume.linktoKey])
@@ -309,8 +308,8 @@ async function giveMode(move: Move, { stat, xattrs }: Original, used?: Iatt): Pr
   }
   // A crash may have left the mode on some replicas only.
   const before = await setAttributes(move, destination, used, SetAttr.MODE)
-  if (!before.isEmpty && !hasLinktoMode(before) && ![used.mode, unfinished].includes(before.mode))
-    await setAttributes(move, destination, before, SetAttr.MODE)
+  if (before.isEmpty || hasLinktoMode(before) || lacksMode(before, stat, xattrs)) return
+  if (before.mode !== used.mode) await setAttributes(move, destination, before, SetAttr.MODE)
 }
 
 /** Steps 4 and 5. Each of them can be repeated. */
@@ -396,13 +395,6 @@ async function unmark(move: Move): Promise<void> {
     await setAttributes(move, source, original, SetAttr.MODE)
   }
   await removeXattrs(move, source, [volume.linktoKey, MODE_KEY, VERIFIED_KEY])
-}
-
-function originalPermissions(stat: Iatt, xattrs: Dict): number {
-  const permissions = stat.mode & PERMISSION_BITS
-  if (markedPhase(stat) !== 'copying') return permissions
-  const recorded = Number.parseInt(xattrs.getString(MODE_KEY) ?? '0', 8)
-  return (permissions & ~COPYING_BITS) | (recorded & COPYING_BITS)
 }
 
 async function setXattrs(
