@@ -200,3 +200,27 @@ it('keeps a new directory whose only file is neither on its hashed subvolume nor
   await rig.pass(5000)
   expect(await rig.finish(reader.read(`/d/${name}`))).toBe('kept')
 })
+
+it('reports a directory as missing that a lookup has seen with two gfids, and that was removed before the repair', async () => {
+  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, clients: 1, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const { volume } = rig.client(0)
+  good(await rig.finish(volume.mkdir('/d')))
+  const reader = (await rig.cluster.addClient()).volume
+  await rig.pass(5000)
+  const late = rig.cluster.bricks.findIndex(
+    brick => !rootOf(brick).child('d').xattrs.has('trusted.glusterfs.dht.mds'),
+  )
+  const child = reader.graph.xlator('gv0-dht').distribution.children[late]
+  const { lookup } = child
+  child.lookup = async (ctx, args) => {
+    if (args.loc.name !== 'd') return lookup(ctx, args)
+    child.lookup = lookup
+    good(await volume.rmdir('/d'))
+    good(await volume.mkdir('/d'))
+    const reply = await lookup(ctx, args)
+    good(await volume.rmdir('/d'))
+    return reply
+  }
+  expect(await rig.finish(reader.lookup('/d'))).toMatchObject({ errno: Errno.ENOENT })
+})

@@ -43,11 +43,12 @@ async function unify(
   const copies = await Promise.all(children.map(each => each.lookup(ctx, { loc, xdata })))
   if (copies.some(copy => (copy.ok ? !copy.stat.isDirectory : !isGone(copy)))) return false
   const stats = copies.map(copy => (copy.ok ? copy.stat : undefined))
+  // The lookup has overlapped a change that has ended by now.
+  if (new Set(stats.flatMap(stat => stat?.gfid ?? [])).size <= 1) return true
   const own = stats[hashed.index]
   if (own === undefined) return false
   const others = stats.filter(stat => stat !== undefined && stat.gfid !== own.gfid) as Iatt[]
-  const [rival] = others
-  if (rival === undefined) return true
+  const rival = others[0] as Iatt
   if (others.some(({ gfid }) => gfid !== rival.gfid)) return false
   const replace = async (on: Subvolume, by: Iatt): Promise<boolean> => {
     const gfid = stats[on.index]?.gfid
