@@ -208,12 +208,7 @@ export class Files {
       : this.#selector.state(ctx, fd.inode))
     if ('ok' in inodeState) return inodeState
     const unusable = failed | (mustBeWhole ? inodeState.accused : NO_CHILDREN)
-    // An arbiter has all entries too.
-    const last = set.arbiter >= 0 && !has(inodeState.accused, set.arbiter) ? [set.arbiter] : []
-    const bricks =
-      issuer === undefined
-        ? [...this.#selector.order(inodeState, fd.inode, ctx, 'data'), ...last]
-        : [issuer]
+    const bricks = issuer === undefined ? this.#listingOrder(ctx, fd.inode, inodeState) : [issuer]
     for (const index of bricks) {
       if (!has(unusable, index) && (await this.#openOn(ctx, fd, index))) {
         const now = this.#open.get(fd)
@@ -224,6 +219,15 @@ export class Files {
     // After add-brick the whole set can lack the directory, and distribute then skips the set.
     const fresh = await this.#selector.refresh(ctx, fd.inode)
     return 'ok' in fresh && isGone(fresh) ? fresh : failure(Errno.EIO)
+  }
+
+  /** A current arbiter has all entries, but no sizes. It comes after the current data bricks, and before stale ones. */
+  #listingOrder(ctx: Ctx, directory: Inode, state: InodeState): number[] {
+    const { arbiter } = this.#set
+    const bricks = this.#selector.order(state, directory, ctx, 'data')
+    if (arbiter < 0 || has(state.accused, arbiter)) return bricks
+    const isStale = (index: number): boolean => has(state.accused, index)
+    return [...bricks.filter(index => !isStale(index)), arbiter, ...bricks.filter(isStale)]
   }
 
   /** Lets another brick take over a listing that restarts at offset 0. */

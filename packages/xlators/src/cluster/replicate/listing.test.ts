@@ -80,6 +80,21 @@ it('lists the entries of an arbiter while the data brick with all entries is dow
   expect(Object.keys(await sizes())).toEqual(['file'])
 })
 
+it('lists the entries of an arbiter if each data brick has missed a change', async () => {
+  await bricks.stop()
+  bricks = await BrickSet.start({ count: 3, layers: index => (index === 2 ? [arbiter] : []) })
+  await bricks.write('/first', '', [0, 2])
+  await bricks.write('/second', '', [1, 2])
+  for (const index of [0, 2]) await bricks.blame(index, '/', 1, [0, 0, 1])
+  for (const index of [1, 2]) await bricks.blame(index, '/', 0, [0, 0, 1])
+  client = await bricks.join(replicate, {
+    'quorum-type': 'auto',
+    'arbiter-count': '1',
+    'entry-self-heal': 'off',
+  })
+  expect(Object.keys(await sizes()).sort()).toEqual(['first', 'second'])
+})
+
 // Found by a copy of a large directory: it ended with an error, and on four bricks without one.
 it('continues on another brick when the listing brick disconnects', async () => {
   const names = Array.from({ length: 60 }, (_, i) => `file-${i}`)
