@@ -201,6 +201,31 @@ it('keeps a new directory whose only file is neither on its hashed subvolume nor
   expect(await rig.finish(reader.read(`/d/${name}`))).toBe('kept')
 })
 
+it.each([0, 1, 2])(
+  'keeps a new empty directory and its mode after brick %i has brought the old one back',
+  async index => {
+    const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 3, clients: 1, volumeOptions: {} }
+    const rig = await DirectedVolume.start(plan)
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    const loser = cluster.brick(index)
+    good(await rig.finish(volume.mkdir('/d', 0o777)))
+    await rig.pass(5000)
+    loser.disk.files.syncAll()
+    vi.spyOn(loser.disk.files, 'sync').mockImplementation(() => {})
+    good(await rig.finish(volume.rmdir('/d')))
+    const { gfid } = good(await rig.finish(volume.mkdir('/d', 0o700))).stat
+    await rig.pass(100)
+    chooseLosses(loser.disk.files, LOSE_ALL)
+    cluster.stopBrick(loser, true)
+    await cluster.startBrick(loser)
+    const reader = (await cluster.addClient()).volume
+    await rig.pass(5000)
+    const { stat } = good(await rig.finish(reader.lookup('/d')))
+    expect([stat.gfid, stat.mode & 0o777]).toEqual([gfid, 0o700])
+  },
+)
+
 it('reports a directory as missing that a lookup has seen with two gfids, and that was removed before the repair', async () => {
   const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, clients: 1, volumeOptions: {} }
   const rig = await DirectedVolume.start(plan)

@@ -14,6 +14,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
+import { lastChanged } from './directory-stats.ts'
 import { createDirectoryOn } from './heal.ts'
 import { acquire } from './held-locks.ts'
 import { isOccupied } from './subvolume-listing.ts'
@@ -64,11 +65,24 @@ async function unify(
     on.lookup(ctx, { loc: namelessLoc(newInodeLoc(loc), gfid), xdata })
   const mayBeOld = isGone(await find(hashed, rival))
   const isOld = mayBeOld && (await find(children[stats.indexOf(rival)] as Subvolume, own)).ok
-  // The hashed subvolume's copy can be empty although the directory is in use.
-  const occupied = mayBeOld && !isOld ? await isOccupied(volume, ctx, own.gfid) : undefined
-  if (occupied !== undefined && occupied.errno !== Errno.ENOTEMPTY) return false
-  const winner = !isOld && occupied === undefined && (await replace(hashed, rival)) ? rival : own
+  const kept = isOld ? own : mayBeOld ? await chooseDirectory(volume, ctx, own, rival) : rival
+  if (kept === undefined) return false
+  const winner = kept === rival && (await replace(hashed, rival)) ? rival : own
   if (winner === own && !mayBeOld) return false
   const rest = children.filter(child => child !== hashed)
   return (await Promise.all(rest.map(child => replace(child, winner)))).every(Boolean)
+}
+
+/** Either may be the old one. Keeps one that has entries on any subvolume, or else the later. Undefined if a listing fails. */
+async function chooseDirectory(
+  volume: Distribution,
+  ctx: Ctx,
+  own: Iatt,
+  rival: Iatt,
+): Promise<Iatt | undefined> {
+  for (const directory of [own, rival]) {
+    const occupied = await isOccupied(volume, ctx, directory.gfid)
+    if (occupied !== undefined) return occupied.errno === Errno.ENOTEMPTY ? directory : undefined
+  }
+  return lastChanged([rival, own])
 }
