@@ -105,6 +105,11 @@ export const SpecialPid = {
   SET_UTIME: -13,
 } as const
 
+/** On a brick, also true for the heals of an untrusted client, so it must grant nothing. */
+export function claimsToHeal({ pid, claimedPid = pid }: Ctx): boolean {
+  return claimedPid === SpecialPid.SELF_HEALD || claimedPid === SpecialPid.GLFS_HEAL
+}
+
 /** False for a daemon. A mount with no-root-squash sends a negative pid for ordinary users' fops. */
 export function isUserPid(pid: number): boolean {
   return pid >= 0 || pid === SpecialPid.NO_ROOT_SQUASH

@@ -6,7 +6,7 @@
  * client raised the mark, and whether that client has unlocked or disconnected since.
  */
 
-import { type Ctx, type Dict, type Gfid, SpecialPid } from '@ashlar/core'
+import { claimsToHeal, type Ctx, type Dict, type Gfid } from '@ashlar/core'
 
 const COUNTER_BYTES = 8
 
@@ -28,9 +28,8 @@ export class HeldMarks {
     const wasClean = stored.every((count, i) => count === added[i])
     const own = wasClean || this.#holders.get(gfid) === ctx.client
     const single = stored.includes(1n) && stored.every(count => count === 0n || count === 1n)
-    // A healer marks inodes without locking them, in order to list them.
-    const healer = ctx.pid === SpecialPid.SELF_HEALD || ctx.pid === SpecialPid.GLFS_HEAL
-    if (own && single && !healer) this.#holders.set(gfid, ctx.client)
+    // A heal marks inodes without locking them, so no unlock would end its hold.
+    if (own && single && !claimsToHeal(ctx)) this.#holders.set(gfid, ctx.client)
     else this.#holders.delete(gfid)
   }
 

@@ -1,6 +1,7 @@
 /** The layer of a heal index that feeds `NameRecords` from fops, and serves them to healers. */
 
 import {
+  claimsToHeal,
   type Ctx,
   type Dict,
   Errno,
@@ -19,7 +20,6 @@ import {
 } from '@ashlar/core'
 import { changedNamesCall } from '@ashlar/formats'
 import type { NameRecords } from './name-records.ts'
-import { isHealer } from './ranges-layer.ts'
 import type { RecordStore } from './record-store.ts'
 
 /** Of limits.h. The brick rejects a longer name. */
@@ -43,7 +43,8 @@ export function namesLayer(below: Fops, deps: NamesDeps): Xlator {
         const locs =
           'loc' in args ? [args.loc] : fop === 'link' ? [args.newloc] : [args.newloc, args.oldloc]
         for (const { parent, pargfid, name } of locs)
-          if (name.length <= NAME_MAX) names.changing(parent?.gfid ?? pargfid, name, isHealer(ctx))
+          if (name.length <= NAME_MAX)
+            names.changing(parent?.gfid ?? pargfid, name, claimsToHeal(ctx))
         const refused = store.refusal()
         return refused === undefined ? call(ctx, args) : Promise.resolve(refused)
       },
@@ -55,7 +56,7 @@ export function namesLayer(below: Fops, deps: NamesDeps): Xlator {
         const inode = targetOf(args)
         const reply = await call(ctx, args)
         if (!reply.ok || args.op === Xattrop.GET_AND_SET) names.discard(inode.gfid)
-        else if (isDirectory(inode)) names.counted(inode, args.dict, reply.dict, isHealer(ctx))
+        else if (isDirectory(inode)) names.counted(inode, args.dict, reply.dict, claimsToHeal(ctx))
         return reply
       },
     ),

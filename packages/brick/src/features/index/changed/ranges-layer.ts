@@ -3,6 +3,7 @@
 import {
   type Change,
   changesOf,
+  claimsToHeal,
   type Ctx,
   type Dict,
   Errno,
@@ -60,11 +61,6 @@ export interface RangesDeps {
   readonly hasLostPower: boolean
 }
 
-/** Also true for an untrusted client's heals. Their empty sinks must not pass for new files. */
-export function isHealer({ pid, claimedPid = pid }: Ctx): boolean {
-  return claimedPid === SpecialPid.SELF_HEALD || claimedPid === SpecialPid.GLFS_HEAL
-}
-
 export function rangesLayer(below: Fops, deps: RangesDeps): Xlator {
   const { files } = deps
   return {
@@ -79,7 +75,8 @@ export function rangesLayer(below: Fops, deps: RangesDeps): Xlator {
         // The gfid may have been here before, and a create may have truncated an existing file.
         const { gfid } = reply.stat
         files.discard(gfid)
-        if (!isHealer(ctx) && gfid === args.xdata?.getGfid('gfid-req'))
+        // The empty sink of a heal must not pass for a new file.
+        if (!claimsToHeal(ctx) && gfid === args.xdata?.getGfid('gfid-req'))
           files.admit(deps.inodes.find(gfid) ?? args.loc.inode)
         return reply
       },
@@ -121,7 +118,7 @@ function followData(below: Fops, { files, store, isDispersed }: RangesDeps): Xla
         const { inode, offset, length } = change
         // Disperse removes the mark of a change only if every brick is current. Replicate also does so on a stale one.
         if (isDispersed) files.admit(inode)
-        files.changing(inode, offset, length, isHealer(ctx))
+        files.changing(inode, offset, length, claimsToHeal(ctx))
         const refused = store.refusal()
         return refused === undefined
           ? watched(inode, call(ctx, args), isLoss)
@@ -157,7 +154,7 @@ function followMarks(below: Fops, deps: RangesDeps): Xlator {
         if (!reply.ok) files.discard(inode.gfid)
         // A heal may have ended while the xattrop was queued.
         else if (pins) files.pin(inode)
-        else if (isHealer(ctx) && args.xdata?.has(HEAL_COMPLETE) === true) {
+        else if (claimsToHeal(ctx) && args.xdata?.has(HEAL_COMPLETE) === true) {
           progress.report(inode, undefined)
           files.healed(inode)
         } else if (
@@ -192,7 +189,7 @@ function needsHeal(
   { dict, xdata }: XattropArgs,
 ): boolean {
   if (isDispersed) return false
-  if (!isHealer(ctx)) return hasDataBlame(dict, roleOf)
+  if (!claimsToHeal(ctx)) return hasDataBlame(dict, roleOf)
   return (
     xdata?.has(HEAL_COMPLETE) !== true && dataMarksIn(dict, roleOf).some(amount => amount !== 0)
   )
@@ -204,7 +201,7 @@ function reportsDamage(
   ctx: Ctx,
   { op, dict, xdata }: XattropArgs,
 ): boolean {
-  if (!isHealer(ctx) || xdata?.has(KEEPS_RECORD) === true) return false
+  if (!claimsToHeal(ctx) || xdata?.has(KEEPS_RECORD) === true) return false
   if (!isDispersed) return dataMarksIn(dict, roleOf).some(amount => amount > 0)
   const { healing, version } = decodeState(dict)
   return op === Xattrop.GET_AND_SET || (healing && version[0] >= 0)
