@@ -1,31 +1,36 @@
 /** A client outside the pool has no special pid on the bricks, although it compares and heals like any other. */
 
+import { inodeLoc, ROOT_CTX, SpecialPid, Xattrop } from '@ashlar/core'
+import { EC_SYNCED_KEY, encodeDelta } from '@ashlar/formats'
 import { clientVolfile } from '@ashlar/glusterd/volumes'
 import { expect, it } from 'vitest'
+import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
-import { differences } from './stored.ts'
+import { differences, rootOf } from './stored.ts'
 
-it('heals a dispersed file that an untrusted client has marked after a power failure', async () => {
+async function start(clients, volumeOptions) {
   const rig = await DirectedVolume.start({
     ...makePlan(1, { shape: 'replica-3' }),
     shape: 'dispersed',
     fileSystem: 'ext4',
     disperse: { redundancy: 1, undoLog: 'sync' },
     options: {},
-    // Each fragment then has its own mtime, so the comparison marks the file.
-    volumeOptions: { 'features.ctime': 'off' },
-    clients: 0,
+    volumeOptions,
+    clients,
   })
   const { cluster } = rig
-  const { volume } = await cluster.addDaemon(
-    'outsider',
-    clientVolfile(cluster.definition, 'plain'),
-    0,
-  )
-  await rig.pass(1000)
   cluster.stopClient(cluster.healer, true)
-  await rig.finish(volume.write('/file', 'content'))
+  const volfile = clientVolfile(cluster.definition, 'plain')
+  const outsider = await cluster.addDaemon('outsider', volfile, 0)
+  await rig.pass(1000)
+  return { rig, cluster, outsider }
+}
+
+it('heals a dispersed file that an untrusted client has marked after a power failure', async () => {
+  // Each fragment then has its own mtime, so the comparison marks the file.
+  const { rig, cluster, outsider } = await start(0, { 'features.ctime': 'off' })
+  await rig.finish(outsider.volume.write('/file', 'content'))
   await rig.pass(5000)
   for (const brick of cluster.bricks) brick.disk.files.syncAll()
   cluster.stopBrick(1, true)
@@ -36,3 +41,27 @@ it('heals a dispersed file that an untrusted client has marked after a power fai
   await rig.pass()
   expect(differences(cluster)).toEqual([])
 })
+
+it.each([
+  [SpecialPid.SELF_HEALD, true],
+  [0, false],
+])(
+  "keeps a dead appender's synced size only if an untrusted client's mark is that of a heal: pid %d",
+  async (pid, isKept) => {
+    const { rig, cluster, outsider } = await start(1, {})
+    const writer = rig.client(0)
+    const { gfid } = await rig.finish(writer.volume.write('/file', 'content'))
+    cluster.stopClient(writer, true)
+    await rig.pass(1000)
+    const { xattrs } = rootOf(cluster.brick(0)).child('file')
+    expect(xattrs.has(EC_SYNCED_KEY)).toBe(true)
+    const { graph } = outsider.process
+    const mark = {
+      loc: inodeLoc(graph.inodes.obtain(gfid)),
+      op: Xattrop.ADD_ARRAY64,
+      dict: encodeDelta({ dirty: [1, 0] }),
+    }
+    good(await rig.finish(graph.xlator(cluster.childName(0)).xattrop({ ...ROOT_CTX, pid }, mark)))
+    expect(xattrs.has(EC_SYNCED_KEY)).toBe(isKept)
+  },
+)

@@ -8,6 +8,7 @@ import { crc32 } from 'node:zlib'
 import {
   assert,
   type ChangeReply,
+  claimsToHeal,
   type Ctx,
   Dict,
   Errno,
@@ -24,7 +25,6 @@ import {
   type Reply,
   ROOT_CTX,
   S_IFREG,
-  SpecialPid,
   SYNC_WHOLE_BRICK,
   type Timer,
   type Xlator,
@@ -326,13 +326,13 @@ class UndoLog {
    * about to be changed by a client that does not know of such sessions.
    */
   #settlesAppends(
-    { pid }: Ctx,
+    ctx: Ctx,
     inode: Inode,
     request: SessionRequest | undefined,
     added: number,
   ): boolean {
     // The heal of a name marks the file without its lock.
-    if (request === undefined) return added > 0 && pid !== SpecialPid.SELF_HEALD
+    if (request === undefined) return added > 0 && !claimsToHeal(ctx)
     const { action, session } = request
     if (action !== SessionAction.END)
       return action === SessionAction.DISCARD || action === SessionAction.REPLACE
