@@ -1,7 +1,7 @@
 /** A client outside the pool has no special pid on the bricks, although it compares and heals like any other. */
 
-import { inodeLoc, ROOT_CTX, SpecialPid, Xattrop } from '@ashlar/core'
-import { EC_SYNCED_KEY, encodeDelta } from '@ashlar/formats'
+import { Dict, inodeLoc, ROOT_CTX, SpecialPid, Xattrop } from '@ashlar/core'
+import { EC_SYNCED_KEY, encodeDelta, JUST_REMOVED } from '@ashlar/formats'
 import { clientVolfile } from '@ashlar/glusterd/volumes'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
@@ -63,5 +63,26 @@ it.each([
     }
     good(await rig.finish(graph.xlator(cluster.childName(0)).xattrop({ ...ROOT_CTX, pid }, mark)))
     expect(xattrs.has(EC_SYNCED_KEY)).toBe(isKept)
+  },
+)
+
+it.each([
+  [SpecialPid.SELF_HEALD, false],
+  [0, true],
+])(
+  "reports an untrusted client's unlink as a deletion unless it is that of a heal: pid %d",
+  async (pid, isDeleted) => {
+    const { rig, cluster, outsider } = await start(0, {})
+    const { gfid } = await rig.finish(outsider.volume.write('/file', 'content'))
+    await rig.pass(5000)
+    const { graph } = outsider.process
+    const child = graph.xlator(cluster.childName(0))
+    const loc = await rig.finish(outsider.volume.present('/file'))
+    good(await rig.finish(child.unlink({ ...ROOT_CTX, pid }, { loc, xflags: 0 })))
+    const xdata = new Dict().setInt(JUST_REMOVED, 1)
+    const reply = await rig.finish(
+      child.lookup(ROOT_CTX, { loc: inodeLoc(graph.inodes.obtain(gfid)), xdata }),
+    )
+    expect([reply.ok, reply.xdata?.has(JUST_REMOVED) === true]).toEqual([false, isDeleted])
   },
 )

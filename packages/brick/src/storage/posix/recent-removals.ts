@@ -1,6 +1,6 @@
 /** RecentRemovals: the inodes whose last name a client has just removed (`JUST_REMOVED`). Only memory has them. */
 
-import { type Ctx, type Env, type Gfid, isAtLimit, SpecialPid } from '@ashlar/core'
+import { claimsToHeal, type Ctx, type Env, type Gfid, isAtLimit } from '@ashlar/core'
 
 /** A removal has reached the other bricks of the set by then, or has failed there. */
 const REMEMBERED_MS = 60_000
@@ -16,12 +16,12 @@ export class RecentRemovals {
   }
 
   /** A heal also removes inodes that live on under another name. */
-  add({ pid }: Ctx, gfid: Gfid): void {
+  add(ctx: Ctx, gfid: Gfid): void {
     if (isAtLimit(this.#env, 'recentRemovals', this.#newer.size))
       [this.#older, this.#newer] = [this.#newer, new Map<Gfid, number>()]
     this.#newer.set(
       gfid,
-      pid === SpecialPid.SELF_HEALD ? Number.NEGATIVE_INFINITY : this.#env.clock.monotonic(),
+      claimsToHeal(ctx) ? Number.NEGATIVE_INFINITY : this.#env.clock.monotonic(),
     )
   }
 
