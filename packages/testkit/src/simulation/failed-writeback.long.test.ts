@@ -1,6 +1,7 @@
 /** After a failed writeback, a brick's cache has data that its disk lacks. No heal may take that for a good copy. */
 
-import { Errno, OpenFlag } from '@ashlar/core'
+import { Errno, OpenFlag, ROOT_CTX, SpecialPid } from '@ashlar/core'
+import { clientVolfile } from '@ashlar/glusterd/volumes'
 import { describe, expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -63,6 +64,27 @@ it.each(Object.keys(PLANS))(
     expect(differences(cluster)).toEqual([])
   },
 )
+
+it("stores the cached data that an untrusted client's heal has read", async () => {
+  const { rig, cluster, recover } = await start('replica 3')
+  cluster.stopClient(cluster.healer, true)
+  recover()
+  const outsider = await cluster.addDaemon(
+    'outsider',
+    clientVolfile(cluster.definition, 'plain'),
+    0,
+  )
+  await rig.pass(15_000)
+  const fd = await rig.finish(outsider.volume.open('/f'))
+  const source = outsider.process.graph.xlator(cluster.childName(0))
+  const content = contentOf(cluster.brick(0))
+  expect(textOf(content.uncached())).toBe('old')
+  const ctx = { ...ROOT_CTX, pid: SpecialPid.SELF_HEALD }
+  good(await rig.finish(source.readv(ctx, { fd, offset: 0, size: 3, flags: 0 })))
+  cluster.brick(0).disk.files.syncAll()
+  expect(textOf(content.uncached())).toBe('new')
+  fd.unref()
+})
 
 it.each(['replica 3', 'arbiter'])(
   'restores a replica although the source’s syncs keep failing: %s',

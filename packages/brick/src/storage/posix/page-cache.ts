@@ -3,7 +3,7 @@
  * return them and later syncs succeed, but the disk never gets their data.
  */
 
-import { type Ctx, Errno, type Inode, SpecialPid } from '@ashlar/core'
+import { claimsToHeal, type Ctx, Errno, type Inode } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { fdPath } from '../disk.ts'
 import { ALIGN_BYTES } from '../file-reader.ts'
@@ -47,8 +47,8 @@ async function readDirectly(
 }
 
 /** True if a heal is about to vouch for data that may be only in the cache. */
-export function needsRewrite(brick: Brick, { pid }: Ctx): boolean {
-  return pid === SpecialPid.SELF_HEALD && brick.custody.hasFailedWriteback
+export function needsRewrite(brick: Brick, ctx: Ctx): boolean {
+  return claimsToHeal(ctx) && brick.custody.hasFailedWriteback
 }
 
 /**
