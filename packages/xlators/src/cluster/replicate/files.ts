@@ -210,11 +210,14 @@ export class Files {
     const unusable = failed | (mustBeWhole ? inodeState.accused : NO_CHILDREN)
     const bricks = issuer === undefined ? this.#listingOrder(ctx, fd.inode, inodeState) : [issuer]
     for (const index of bricks) {
-      if (!has(unusable, index) && (await this.#openOn(ctx, fd, index))) {
+      const refusal = has(unusable, index) ? failure(Errno.EIO) : await this.#openOn(ctx, fd, index)
+      if (refusal === undefined) {
         const now = this.#open.get(fd)
         if (now !== undefined) now.listing = index
         return index
       }
+      // Only stale bricks follow a current arbiter. They would omit names that it has.
+      if (index === set.arbiter && !has(inodeState.accused, index) && !isGone(refusal)) break
     }
     // After add-brick the whole set can lack the directory, and distribute then skips the set.
     const fresh = await this.#selector.refresh(ctx, fd.inode)
@@ -237,17 +240,17 @@ export class Files {
     this.#selector.forget(fd.inode)
   }
 
-  async #openOn(ctx: Ctx, fd: Fd, index: number): Promise<boolean> {
+  async #openOn(ctx: Ctx, fd: Fd, index: number): Promise<Failure | undefined> {
     const set = this.#set
     const state = this.#open.get(fd)
-    if (!set.isUp(index)) return false
-    if (state !== undefined && has(state.opened, index)) return true
+    if (!set.isUp(index)) return failure(Errno.ENOTCONN)
+    if (state !== undefined && has(state.opened, index)) return undefined
     const reply = await set.child(index).opendir(ctx, { loc: inodeLoc(fd.inode), fd })
-    if (!reply.ok) return false
+    if (!reply.ok) return reply
     if (state === undefined) {
       this.#open.set(fd, { opened: only(index), listing: index })
     } else state.opened |= only(index)
-    return true
+    return undefined
   }
 
   /** Returns the free space of the fullest brick, since every write goes to all. */

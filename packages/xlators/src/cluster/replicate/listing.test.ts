@@ -1,5 +1,5 @@
 import { arbiter } from '@ashlar/brick'
-import { type DirentPlus, Errno, OpenFlag, type Reply } from '@ashlar/core'
+import { type DirentPlus, Errno, failure, OpenFlag, type Reply } from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { replicate } from './index.ts'
@@ -80,7 +80,7 @@ it('lists the entries of an arbiter while the data brick with all entries is dow
   expect(Object.keys(await sizes())).toEqual(['file'])
 })
 
-it('lists the entries of an arbiter if each data brick has missed a change', async () => {
+async function joinStaleDataBricks() {
   await bricks.stop()
   bricks = await BrickSet.start({ count: 3, layers: index => (index === 2 ? [arbiter] : []) })
   await bricks.write('/first', '', [0, 2])
@@ -92,8 +92,21 @@ it('lists the entries of an arbiter if each data brick has missed a change', asy
     'arbiter-count': '1',
     'entry-self-heal': 'off',
   })
+}
+
+it('lists the entries of an arbiter if each data brick has missed a change', async () => {
+  await joinStaleDataBricks()
   expect(Object.keys(await sizes()).sort()).toEqual(['first', 'second'])
 })
+
+it.each(['opendir', 'readdirp'])(
+  'lists no stale data brick if the current arbiter fails its %s',
+  async failing => {
+    await joinStaleDataBricks()
+    client.faultInjector(2).interfere(fop => (fop === failing ? failure(Errno.EIO) : undefined))
+    expect(errnoOf(await list())).toBe(Errno.EIO)
+  },
+)
 
 // Found by a copy of a large directory: it ended with an error, and on four bricks without one.
 it('continues on another brick when the listing brick disconnects', async () => {
