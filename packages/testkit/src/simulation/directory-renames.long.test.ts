@@ -6,7 +6,7 @@ import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { makePlan } from './plan.ts'
-import { differences, rootOf } from './stored.ts'
+import { differences, rootOf, treeOf } from './stored.ts'
 
 it('succeeds only if every client finds the directory under its new name', async () => {
   const rig = await DirectedVolume.start({ ...patientPlan('distribute'), sets: 2 })
@@ -225,6 +225,29 @@ it.each([0, 1, 2])(
     expect([stat.gfid, stat.mode & 0o777]).toEqual([gfid, 0o700])
   },
 )
+
+it('keeps the entry of an old directory that has returned, rather than its empty successor', async () => {
+  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 3, clients: 1, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  good(await rig.finish(volume.mkdir('/d')))
+  await rig.finish(volume.write('/d/f', 'kept'))
+  await rig.pass(5000)
+  const loser = cluster.bricks.find(brick => treeOf(brick).has('/d/f'))
+  loser.disk.files.syncAll()
+  vi.spyOn(loser.disk.files, 'sync').mockImplementation(() => {})
+  good(await rig.finish(volume.unlink('/d/f')))
+  good(await rig.finish(volume.rmdir('/d')))
+  good(await rig.finish(volume.mkdir('/d')))
+  await rig.pass(100)
+  chooseLosses(loser.disk.files, LOSE_ALL)
+  cluster.stopBrick(loser, true)
+  await cluster.startBrick(loser)
+  const reader = (await cluster.addClient()).volume
+  await rig.pass(5000)
+  expect(await rig.finish(reader.read('/d/f'))).toBe('kept')
+})
 
 it('reports a directory as missing that a lookup has seen with two gfids, and that was removed before the repair', async () => {
   const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, clients: 1, volumeOptions: {} }
