@@ -2,7 +2,6 @@
 
 import { Dict, Iatt, inodeLoc, LIMITS, OpenFlag, SetAttr, SpecialPid, Xattrop } from '@ashlar/core'
 import { encodeCounters, SIGNATURE_KEY } from '@ashlar/formats'
-import { clientVolfile } from '@ashlar/glusterd/volumes'
 import * as sys from '@ashlar/sys'
 import { fopProgram } from '@ashlar/wire'
 import { describe, expect, it } from 'vitest'
@@ -378,11 +377,7 @@ it.each([
   [SpecialPid.SELF_HEALD, NO_RECORD],
 ])("tells an untrusted client's new file from the sink of its heal: pid %d", async (pid, kind) => {
   const { rig, cluster, volume, stop, heal } = await start('replica-3')
-  const outsider = await cluster.addDaemon(
-    'outsider',
-    clientVolfile(cluster.definition, 'plain'),
-    0,
-  )
+  const outsider = await cluster.addOutsider()
   await rig.pass(1000)
   const ctx = { ...volume.ctx, pid }
   const loc = await rig.finish(outsider.volume.free('/g'))

@@ -219,7 +219,7 @@ export class SimulatedCluster {
   async addClient(mount?: MountPlan): Promise<SimulatedClient> {
     const name = `client-${this.clients.length}`
     const top = this.#options.topOf?.(name, mount !== undefined)
-    const newestVolfile = async (): Promise<string> => clientVolfile(this.definition, 'trusted')
+    const newestVolfile = async (): Promise<string> => this.#clientVolfile()
     const info = { name: 'gfapi', watchesChanges: this.plan.notifications, newestVolfile }
     const client = this.#client(name, info, top, mount)
     this.clients.push(client)
@@ -237,6 +237,11 @@ export class SimulatedCluster {
     this.daemons.push(daemon)
     await daemon.process.apply(volfile)
     return daemon
+  }
+
+  /** Starts a client outside the pool, whatever the plan's clients are. */
+  addOutsider(): Promise<SimulatedClient> {
+    return this.addDaemon('outsider', clientVolfile(this.definition, 'plain'), 0)
   }
 
   /** Kills a client or daemon. Unless `told`, its machine vanishes without closing its connections. */
@@ -259,10 +264,14 @@ export class SimulatedCluster {
   /** Resolves when the client uses the published definition. */
   update(client: SimulatedClient): Promise<void> {
     const top = `volume top\n  type testing/top\n  subvolumes ${this.definition.name}\nend-volume\n`
-    const volfile = clientVolfile(this.definition, 'trusted')
+    const volfile = this.#clientVolfile()
     return (client.mount ?? client.process).apply(
       this.#options.topOf === undefined ? volfile : `${volfile}${top}`,
     )
+  }
+
+  #clientVolfile(): string {
+    return clientVolfile(this.definition, this.plan.hasOutsiders === true ? 'plain' : 'trusted')
   }
 
   #createBrick(name: string): void {

@@ -1,7 +1,6 @@
 /** After a failed writeback, a brick's cache has data that its disk lacks. No heal may take that for a good copy. */
 
 import { Errno, OpenFlag, ROOT_CTX, SpecialPid } from '@ashlar/core'
-import { clientVolfile } from '@ashlar/glusterd/volumes'
 import { describe, expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -69,11 +68,7 @@ it("stores the cached data that an untrusted client's heal has read", async () =
   const { rig, cluster, recover } = await start('replica 3')
   cluster.stopClient(cluster.healer, true)
   recover()
-  const outsider = await cluster.addDaemon(
-    'outsider',
-    clientVolfile(cluster.definition, 'plain'),
-    0,
-  )
+  const outsider = await cluster.addOutsider()
   await rig.pass(15_000)
   const fd = await rig.finish(outsider.volume.open('/f'))
   const source = outsider.process.graph.xlator(cluster.childName(0))

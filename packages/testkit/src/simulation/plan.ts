@@ -34,6 +34,8 @@ export interface Plan {
   readonly limits?: ShrunkLimits
   /** A power failure strikes only the disk, which is then mounted again. */
   readonly remounts?: boolean
+  /** The clients are outside the pool, so the bricks ignore their special pids. */
+  readonly hasOutsiders?: boolean
 }
 
 /** The translators of a default volume that serve or acknowledge a call without the bricks. */
@@ -115,7 +117,7 @@ export function planText(plan: Plan): string {
     plan.notifications && 'notifications',
     plan.quota && 'quota',
     plan.remounts && 'remounts',
-    `${plan.clients} clients`,
+    `${plan.clients} ${plan.hasOutsiders === true ? 'untrusted ' : ''}clients`,
     options.map(([key, value]) => `${key}=${value}`).join(' '),
   ]
     .filter(Boolean)

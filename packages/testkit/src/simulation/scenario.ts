@@ -75,6 +75,7 @@ const LARGE_CELL_BYTES = 16 * 1024
 const CELLS_PER_BLOCK = 8
 const HABIT_SHARE = 0.45
 const SPREAD_SHARE = 0.2
+const OUTSIDER_SHARE = 0.4
 /** None that a client notices, one within its timeouts, or beyond them. */
 const SHORT_MS = [30, 1000, 4000, 9000]
 /** Beyond the brick's timeouts for a silent client, and the grace periods. */
@@ -173,7 +174,8 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
   const remounts = tears && rng.chance(0.3)
   const isImpatient = bare.setSize > 1 && length !== 'short' && rng.chance(0.3)
   const options = { ...bare.options, ...(isImpatient && { 'absent-brick-timeout': '15' }) }
-  const plan = { ...drawn.plan, options, remounts }
+  const hasOutsiders = new SeededRandom(seed, 'outsiders').chance(OUTSIDER_SHARE)
+  const plan = { ...drawn.plan, options, remounts, hasOutsiders }
   const opensFirst = row.traits?.isYoung === true || rng.chance(0.25)
   return { ...drawn, plan, opensFirst, isSpread, threads, takesOneClient, ...row.traits }
 }
