@@ -2,7 +2,6 @@
 
 import { Dict, inodeLoc, ROOT_CTX, SpecialPid, Xattrop } from '@ashlar/core'
 import { EC_SYNCED_KEY, encodeDelta, JUST_REMOVED } from '@ashlar/formats'
-import { clientVolfile } from '@ashlar/glusterd/volumes'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -21,8 +20,7 @@ async function start(clients, volumeOptions) {
   })
   const { cluster } = rig
   cluster.stopClient(cluster.healer, true)
-  const volfile = clientVolfile(cluster.definition, 'plain')
-  const outsider = await cluster.addDaemon('outsider', volfile, 0)
+  const outsider = await cluster.addOutsider()
   await rig.pass(1000)
   return { rig, cluster, outsider }
 }
@@ -36,6 +34,23 @@ it('heals a dispersed file that an untrusted client has marked after a power fai
   cluster.stopBrick(1, true)
   await cluster.startBrick(1)
   await rig.pass()
+  expect(differences(cluster).join()).toContain('is in the heal index')
+  await rig.finish(cluster.startHealer())
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+})
+
+// A brick of 0.4.0 takes the mark of an untrusted client's heal for that of a change.
+it('heals a dispersed file whose mark a connected client holds without a lock', async () => {
+  const { rig, cluster, outsider } = await start(0, {})
+  const { gfid } = await rig.finish(outsider.volume.write('/file', 'content'))
+  await rig.pass(5000)
+  const { graph } = outsider.process
+  for (const index of cluster.bricks.keys()) {
+    const loc = inodeLoc(graph.inodes.obtain(gfid))
+    const mark = { loc, op: Xattrop.ADD_ARRAY64, dict: encodeDelta({ dirty: [1, 0] }) }
+    good(await rig.finish(graph.xlator(cluster.childName(index)).xattrop(ROOT_CTX, mark)))
+  }
   expect(differences(cluster).join()).toContain('is in the heal index')
   await rig.finish(cluster.startHealer())
   await rig.pass()

@@ -13,7 +13,10 @@ import type { InodeLock } from './inode-lock.ts'
 /** A busy lock polls for waiters this often, because contention notices can be switched off. */
 const POLL_MS = 2000
 export const COUNT_REQUEST = 'glusterfs.inodelk-dom-count'
-export const COUNT_REPLY = 'glusterfs.inodelk-count'
+const COUNT_REPLY = 'glusterfs.inodelk-count'
+
+/** The locks that a brick has on an inode, from its reply to COUNT_REQUEST. */
+export const lockCount = (xdata: Dict | undefined): number => xdata?.getNumber(COUNT_REPLY) ?? 0
 
 /** The part of an inode that an operation uses. Conflicting operations run in order of arrival. */
 export interface Extent {
@@ -146,6 +149,6 @@ export class EagerLock implements Idle {
     const replies = await set.onAll(good, child =>
       child.lookup(ctx, { loc: inodeLoc(inode), xdata }),
     )
-    if (replies.some(reply => (reply?.xdata?.getNumber(COUNT_REPLY) ?? 0) > 1)) this.retire()
+    if (replies.some(reply => lockCount(reply?.xdata) > 1)) this.retire()
   }
 }

@@ -18,7 +18,7 @@ import { HEAL_CTX } from '../../shared/heal/context.ts'
 import { succeeded, whose } from '../../shared/replies.ts'
 import type { Replies } from '../combine.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
+import { COUNT_REQUEST, lockCount } from '../eager-lock.ts'
 import type { InodeLock } from '../inode-lock.ts'
 import { resolveReplies } from '../inspect.ts'
 
@@ -31,7 +31,7 @@ function lookUp(set: DisperseSet, inode: Inode): Promise<Replies<LookupReply>> {
 function restingState(replies: Replies<LookupReply>): string | undefined {
   const states = replies.map(reply => {
     if (reply?.ok !== true) return reply !== undefined && isGone(reply) ? null : undefined
-    return (reply.xdata?.getNumber(COUNT_REPLY) ?? 0) > 0 ? undefined : decodeState(reply.xdata)
+    return lockCount(reply.xdata) > 0 ? undefined : decodeState(reply.xdata)
   })
   return states.includes(undefined) ? undefined : JSON.stringify(states)
 }

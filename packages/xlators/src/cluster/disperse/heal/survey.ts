@@ -20,7 +20,7 @@ import { evenIfNameless, preferringNamed } from '../../shared/heal/nameless.ts'
 import { linksDiffer } from '../../shared/link-changes.ts'
 import { succeeded, whose } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
-import { COUNT_REPLY, COUNT_REQUEST } from '../eager-lock.ts'
+import { COUNT_REQUEST, lockCount } from '../eager-lock.ts'
 import { xattrsKey } from '../metadata.ts'
 import { locked } from './outcome.ts'
 
@@ -99,7 +99,7 @@ async function kindInUse(
   inode: Inode,
   replies: readonly LookupReply[],
 ): Promise<'busy' | 'damaged' | undefined> {
-  if (!replies.some(({ xdata }) => (xdata?.getNumber(COUNT_REPLY) ?? 0) > 0)) return undefined
+  if (!replies.some(({ xdata }) => lockCount(xdata) > 0)) return undefined
   const states = replies.map(({ xdata }) => decodeState(xdata))
   const versions = new Set(states.map(({ version }) => version.join()))
   if (versions.size > 1 || states.some(({ healing }) => healing)) return undefined

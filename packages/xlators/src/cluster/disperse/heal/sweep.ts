@@ -21,6 +21,7 @@ import { IndexKind, IndexView } from '../../shared/heal/index-view.ts'
 import type { HealMemory } from '../../shared/heal/memory.ts'
 import { evenIfNameless } from '../../shared/heal/nameless.ts'
 import type { DisperseSet } from '../disperse-set.ts'
+import { COUNT_REQUEST, lockCount } from '../eager-lock.ts'
 import { healInode, type Outcome } from './inode.ts'
 
 /** Passes over the index in one sweep. A new directory tree needs one for each level. */
@@ -67,11 +68,15 @@ export async function sweepIndex(sweep: Sweep): Promise<void> {
  */
 function isTransient({ set, brick }: Sweep, gfid: Gfid): Promise<boolean> {
   return set.withInode(gfid, 0, async inode => {
-    const xdata = evenIfNameless(requestState()).setInt(MARK_HELD, 1)
+    const xdata = evenIfNameless(requestState())
+      .setInt(MARK_HELD, 1)
+      .setString(COUNT_REQUEST, set.name)
     const reply = await set.child(brick).lookup(HEAL_CTX, { loc: inodeLoc(inode), xdata })
     if (!reply.ok) return false
     const { dirty } = decodeState(reply.xdata)
-    if (!isZeroPair(dirty)) return reply.xdata?.getNumber(MARK_HELD) === 1
+    // A change holds a lock. A mark without one would stay until its client disconnects.
+    if (!isZeroPair(dirty))
+      return reply.xdata?.getNumber(MARK_HELD) === 1 && lockCount(reply.xdata) > 0
     // An xattrop that leaves the dirty counters at zero removes the index entry.
     await set.addTo(only(brick), HEAL_CTX, inode, () => ({ dirty: ZERO_PAIR }))
     return true
