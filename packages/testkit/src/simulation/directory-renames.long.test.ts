@@ -272,3 +272,35 @@ it('reports a directory as missing that a lookup has seen with two gfids, and th
   }
   expect(await rig.finish(reader.lookup('/d'))).toMatchObject({ errno: Errno.ENOENT })
 })
+
+// Found by simulation (seed 4233734).
+it('recovers a renamed directory by source-brick after a blackout that only one data brick has survived', async () => {
+  const plan = { ...makePlan(1, { shape: 'arbiter' }), clients: 1, fileSystem: 'btrfs' }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  for (const path of ['/p', '/q']) good(await rig.finish(volume.mkdir(path)))
+  await rig.finish(volume.write('/p/f', 'synced'))
+  await rig.pass(5000)
+  for (const { disk } of cluster.bricks) disk.files.syncAll()
+  const arbiter = cluster.brick(2).disk.files
+  const sync = vi.spyOn(arbiter, 'sync').mockImplementation(() => {})
+  good(await rig.finish(volume.rename('/p', '/q')))
+  cluster.brick(1).disk.files.syncAll()
+  chooseLosses(arbiter, LOSE_ALL)
+  cluster.stopClient(rig.client(0), false)
+  for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+  sync.mockRestore()
+  for (const index of [1, 2]) await cluster.startBrick(index)
+  await rig.pass()
+  await rig.finish(cluster.replaceBrick(0))
+  const reader = (await cluster.addClient()).volume
+  await rig.pass()
+  expect(errnoOf(await rig.finish(reader.lookup('/q')))).toBe(Errno.EIO)
+  const source = { policy: 'source-brick', brick: cluster.childName(1) } as const
+  const [resolved] = await rig.finish(cluster.healers[0].resolve(source, '/q'))
+  expect(resolved).toMatchObject({ outcome: 'healed' })
+  await rig.pass()
+  expect(await rig.finish(reader.read('/q/f'))).toBe('synced')
+  expect(differences(cluster)).toEqual([])
+})
