@@ -5,7 +5,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
-import { differences, treeOf } from './stored.ts'
+import { differences, holdsData, treeOf } from './stored.ts'
 
 const REPLICA = {
   ...makePlan(1, { shape: 'replica-3' }),
@@ -108,5 +108,34 @@ it.each([1, 2])(
     await blackout()
     expect(differences(cluster)).toEqual([])
     expect(treeOf(cluster.brick(0)).has('/a/new')).toBe(count === 1)
+  },
+)
+
+// Found by simulation (seed 4231345).
+it.each(['a rename', 'a migration'])(
+  'migrates a file to a linkto file whose predecessor %s has removed before a blackout',
+  async remover => {
+    const { rig, cluster, volume, sync, blackout } = await start({ ...LONE, sets: 2 })
+    const migrate = { 'trusted.distribute.migrate-data': Buffer.from('force') }
+    let path = '/a/file'
+    let renames = 0
+    const holders = () => cluster.bricks.filter(brick => treeOf(brick).has(path))
+    const renameUntilLinked = async directory => {
+      do good(await rig.finish(volume.rename(path, (path = `${directory}/name-${renames++}`))))
+      while (holders().length === 1)
+    }
+    await renameUntilLinked('/a')
+    await rig.pass(200_000)
+    if (remover === 'a migration') good(await rig.finish(volume.setxattr(path, migrate)))
+    else while (holders().length === 2) good(await rig.finish(volume.rename(path, (path += 'x'))))
+    await rig.pass(2000)
+    await renameUntilLinked('/b')
+    expect(await sync('/b', 'fsyncdir')).toBe(0)
+    await blackout()
+    good(await rig.finish(rig.client(1).volume.setxattr(path, migrate)))
+    expect(holders().map(brick => holdsData(treeOf(brick).get(path)))).toEqual([true])
+    const reader = (await cluster.addClient()).volume
+    await rig.pass()
+    expect(await rig.finish(reader.read(path))).toBe('/a/file')
   },
 )

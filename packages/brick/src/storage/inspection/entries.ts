@@ -4,10 +4,8 @@ import {
   decodeName,
   type Gfid,
   gfidText,
-  hasLinktoMode,
   isBrickEntry,
   isInternalEntry,
-  LINKTO_KEY,
   LOST_AND_FOUND,
   NULL_GFID,
   ROOT_GFID,
@@ -28,7 +26,6 @@ import {
   withAccess,
 } from '../disk.ts'
 import type { Brick } from '../posix/brick.ts'
-import type { Subject } from '../posix/xattr-space.ts'
 import { moveHandleAside } from './aside-directory.ts'
 
 const TARGET_BYTES_MAX = 4096
@@ -44,10 +41,6 @@ export function isLocalEntry(parent: Gfid, name: string): boolean {
 export function hasDirectory(brick: Brick, gfid: Gfid): boolean {
   brick.handles.dropDirectory(gfid)
   return directoryFd(brick, gfid) !== undefined
-}
-
-export function isLinkto(brick: Brick, subject: Subject, stat: sys.Stat): boolean {
-  return hasLinktoMode(stat) && typeof brick.xattrs.get(subject, LINKTO_KEY) !== 'number'
 }
 
 export function viewEntries(
@@ -70,7 +63,7 @@ export function viewEntry(brick: Brick, parent: Gfid, name: string): EntryView |
     const detail = isSymlink(stat.mode)
       ? decodeName(target, 0, must(sys.readlinkat(fd, name, target), `read the link ${name}`))
       : stat.rdev
-    return { stat, gfid: brick.storedGfid(place), detail, linkto: isLinkto(brick, place, stat) }
+    return { stat, gfid: brick.storedGfid(place), detail, linkto: brick.isLinkto(place, stat) }
   })
   if (found === undefined) return null
   const { stat, detail, linkto } = found

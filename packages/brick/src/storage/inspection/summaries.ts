@@ -29,7 +29,7 @@ import { handlesAfter } from '../handle-crawl.ts'
 import { type Brick, isRegular } from '../posix/brick.ts'
 import { xattrNamesOf } from '../xattr-names.ts'
 import { digestWindow } from './digest.ts'
-import { hasDirectory, isLinkto, isLocalEntry, viewEntry } from './entries.ts'
+import { hasDirectory, isLocalEntry, viewEntry } from './entries.ts'
 
 const PARALLEL_OBJECTS = 8
 /** Entries that are inspected before clients get the event loop again. */
@@ -105,7 +105,7 @@ async function summarize(brick: Brick, id: Gfid, fold: boolean): Promise<Summary
   }
   const { size } = stat
   const places = placesOf(brick, path).slice(0, PLACES_MAX)
-  const linkto = isLinkto(brick, path, stat) || undefined
+  const linkto = brick.isLinkto(path, stat) || undefined
   const small = isRegular(stat.mode) && size <= SMALL_FILE_BYTES
   const window = small ? await digestWindow(brick, id, { offset: 0, fold, evict: false }) : null
   return { ...common, size, places, linkto, content: window?.digest }

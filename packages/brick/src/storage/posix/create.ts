@@ -362,7 +362,7 @@ export function replacingLinkto(
   if (!hasLinktoMode(stat)) return result
   // The entry is removed first, so that a crash cannot leave it without its handle.
   const removed = sys.unlinkat(entry.directoryFd, entry.name)
-  if (removed === 0 && gfid !== NULL_GFID && stat.nlink <= 2) brick.handles.unlink(gfid)
+  if (removed === 0 && gfid !== NULL_GFID && stat.nlink === 2) brick.handles.unlink(gfid)
   return removed || make()
 }
 

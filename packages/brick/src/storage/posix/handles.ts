@@ -7,19 +7,10 @@
  * reaches any entry in one step, and works at any depth.
  */
 
-import {
-  decodeName,
-  Errno,
-  type Gfid,
-  gfidText,
-  parseGfid,
-  ROOT_GFID,
-  S_IFDIR,
-  S_IFMT,
-} from '@ashlar/core'
+import { decodeName, Errno, type Gfid, gfidText, parseGfid, ROOT_GFID } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { DirectoryCache } from './directory-cache.ts'
-import { isReadError, type XattrSpace } from './xattr-space.ts'
+import { isReadError, type Place, type XattrSpace } from './xattr-space.ts'
 
 const TARGET_BYTES_MAX = 512
 /** A chain of parents longer than this is a loop. */
@@ -30,6 +21,8 @@ const TARGET = /^\.\.\/\.\.\/[0-9a-f]{2}\/[0-9a-f]{2}\/([0-9a-f-]{36})\/(.+)$/s
 
 /** The handle that a directory is about to get. A failed rename leaves it for the next one to replace. */
 const STAGED_HANDLE = '.glusterfs/unlink/.handle'
+/** The link that is about to replace an entry. The brick deletes it at its start. */
+const STAGED_LINK = '.glusterfs/unlink/.link'
 
 /** The target of a directory's handle: its parent, and its name there. */
 export interface DirectoryHandle {
@@ -189,12 +182,6 @@ export class Handles {
     return result === -Errno.ENOENT ? this.#makeHome(gfid) || replace() : result
   }
 
-  /** One link means no handle: the file was copied here with its xattrs, or a power failure has lost it. Updates `stat`. */
-  repairFile(gfid: Gfid, entry: { directoryFd: number; name: string }, stat: sys.Stat): void {
-    if (stat.nlink !== 1 || (stat.mode & S_IFMT) === S_IFDIR) return
-    if (this.linkFile(gfid, entry.directoryFd, entry.name) === 0) stat.nlink = 2
-  }
-
   /** Creates the handle of a non-directory. An existing handle of the same inode is accepted. */
   linkFile(gfid: Gfid, directoryFd: number, name: string): number {
     if (this.#readOnly) return -Errno.EROFS
@@ -208,6 +195,17 @@ export class Handles {
     if (sys.statat(directoryFd, name, here) < 0 || sys.statat(sys.AT_FDCWD, path, there) < 0)
       return -Errno.EEXIST
     return here.ino === there.ino && here.dev === there.dev ? 0 : -Errno.EEXIST
+  }
+
+  /** Atomically replaces the entry of another inode by a link to this gfid's file. 0 or −errno. */
+  replaceByLink(gfid: Gfid, { directoryFd, name }: Place): number {
+    if (this.#readOnly) return -Errno.EROFS
+    const stage = (): number => sys.linkat(sys.AT_FDCWD, this.path(gfid), this.rootFd, STAGED_LINK)
+    let result = stage()
+    if (result === -Errno.EEXIST) result = sys.unlinkat(this.rootFd, STAGED_LINK) || stage()
+    if (result < 0) return result
+    result = sys.renameat2(this.rootFd, STAGED_LINK, directoryFd, name)
+    return result < 0 ? sys.unlinkat(this.rootFd, STAGED_LINK) || result : 0
   }
 
   /** Gives an unlinked file its handle again. One that a heal has created never had a handle, or its directory. */

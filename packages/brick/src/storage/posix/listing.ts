@@ -23,6 +23,7 @@ import {
 import * as sys from '@ashlar/sys'
 import { type Brick, buildIatt, type FdState } from './brick.ts'
 import { CONTENT_BYTES_MAX, isListed, TURN_MS, withContents } from './content.ts'
+import { repairFileHandle } from './file-handle.ts'
 import { answer } from './requested.ts'
 
 const DT_DIR = 4
@@ -243,7 +244,9 @@ export class Listing {
     const gfid = brick.storedGfid(place)
     // An entry without a gfid needs a lookup, which assigns one.
     if (gfid === NULL_GFID) return { stat: EMPTY_IATT, ...entry }
-    brick.handles.repairFile(gfid, place, brick.stat)
+    // Only a lookup reads the handle of each linkto file.
+    if (brick.stat.nlink === 1 && repairFileHandle(brick, gfid, place, brick.stat) < 0)
+      return { stat: EMPTY_IATT, ...entry }
     const stat: Iatt = brick.iattOf(gfid, place)
     const inode = brick.self.inodes.find(gfid)
     // GlusterFS's features/shard cannot read a file whose entry came without a dict.

@@ -29,6 +29,7 @@ import { isMissing } from '../disk.ts'
 import type { Brick, Entry } from './brick.ts'
 import { removeUnfinished } from './changing-name.ts'
 import { withContent } from './content.ts'
+import { repairFileHandle } from './file-handle.ts'
 import { answer } from './requested.ts'
 import { unreadable } from './xattr-space.ts'
 
@@ -69,7 +70,8 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     }
   }
   const directory = (brick.stat.mode & S_IFMT) === S_IFDIR
-  if (gfid !== NULL_GFID) brick.handles.repairFile(gfid, entry, brick.stat)
+  const repaired = gfid === NULL_GFID ? 0 : repairFileHandle(brick, gfid, entry, brick.stat)
+  if (repaired < 0) return unreadable(repaired)
   if (gfid !== NULL_GFID && directory) brick.handles.repairDirectory(gfid, entry.parent, entry.name)
   const stat =
     gfid === NULL_GFID ? brick.iattOf(gfid, entry) : attributes(brick, gfid, entry, directory)

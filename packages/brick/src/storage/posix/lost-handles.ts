@@ -19,6 +19,7 @@ import {
 import * as sys from '@ashlar/sys'
 import { CHANGING_NAME_FILE, removeUnfinished } from './changing-name.ts'
 import type { Custody } from './custody.ts'
+import { joinHandle } from './file-handle.ts'
 import { GFID_KEY } from './handles.ts'
 import type { Tree } from './tree.ts'
 
@@ -77,11 +78,15 @@ function restoreHandle(tree: Tree, custody: Custody, path: string): number {
       sys.RENAME_NOREPLACE,
     )
   if (isBrickEntry(ROOT_GFID, path.split('/')[0] as string)) return 0
+  const place = { directoryFd: handles.rootFd, name: path }
   // A sync of the directory has logged an object during its create, but not the record of that.
   if (gfid === -Errno.ENODATA && custody.mayBeCutShort(stat.ctime))
-    return removeUnfinished(tree, { directoryFd: handles.rootFd, name: path }, stat)
+    return removeUnfinished(tree, place, stat)
   if (typeof gfid === 'number') return gfid
-  if ((stat.mode & S_IFMT) !== S_IFDIR) return handles.linkFile(gfid, handles.rootFd, path)
+  if ((stat.mode & S_IFMT) !== S_IFDIR) {
+    const linked = handles.linkFile(gfid, handles.rootFd, path)
+    return linked === -Errno.EEXIST ? joinHandle(tree, gfid, place, stat) : linked
+  }
   const parent = gfidAt(tree, dirname(path))
   return typeof parent === 'number' ? parent : handles.repairDirectory(gfid, parent, basename(path))
 }

@@ -8,7 +8,7 @@ import xxhash from 'xxhash-wasm'
 import type { Brick } from './brick.ts'
 import type { Tree } from './tree.ts'
 import { hasRoomFor } from './xattr-room.ts'
-import { NAME_RECORD_PREFIX as PREFIX, type Subject } from './xattr-space.ts'
+import { NAME_RECORD_PREFIX as PREFIX, type Place, type Subject } from './xattr-space.ts'
 
 /** Links past this many are not recorded. */
 const RECORDED_LINKS_MAX = 500
@@ -67,12 +67,16 @@ function addToCount(brick: Brick, file: Subject, parent: Gfid, by: number): void
 
 /** Recorded names of an object: parent gfid text and name of each. */
 export function recordedNames(tree: Tree, path: string): string[] {
-  const names = tree.xattrs.list(path)
+  return readNameRecords(tree, path).map(text => decodeName(text))
+}
+
+export function readNameRecords(tree: Tree, object: string | Place): Buffer[] {
+  const names = tree.xattrs.list(object)
   if (typeof names === 'number') return []
   return names
     .filter(name => name.startsWith(PREFIX))
     .flatMap(name => {
-      const value = tree.xattrs.get(path, name)
-      return typeof value === 'number' ? [] : [decodeName(value)]
+      const value = tree.xattrs.get(object, name)
+      return typeof value === 'number' ? [] : [Buffer.from(value)]
     })
 }

@@ -11,10 +11,8 @@ import {
   type FopArgs,
   type Gfid,
   gfidText,
-  hasLinktoMode,
   type Inode,
   isBrickEntry,
-  LINKTO_KEY,
   MdataFlag,
   NULL_GFID,
   type Reply,
@@ -29,6 +27,7 @@ import {
 import { RETURN_REMOVED_IATT, SURVIVOR } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
+import { isStrayLinkto } from './file-handle.ts'
 import { eraseName } from './names-record.ts'
 import type { Place } from './xattr-space.ts'
 
@@ -48,7 +47,8 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
   if ((brick.stat.mode & S_IFMT) === S_IFDIR) return failure(Errno.EISDIR)
   const gfid = brick.readGfid(entry)
   if (typeof gfid === 'number') return failure(-gfid)
-  const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.obtain(gfid)
+  const inode =
+    gfid === NULL_GFID || isStrayLinkto(brick.stat) ? undefined : brick.self.inodes.obtain(gfid)
   if (
     args.xdata?.has('dont-unlink-for-open-fd') === true &&
     inode !== undefined &&
@@ -56,9 +56,12 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
   ) {
     return failure(Errno.EBUSY)
   }
-  if (args.xdata?.has('unlink-only-if-dht-linkto-file') === true && !isLinkto(brick, entry))
+  if (
+    args.xdata?.has('unlink-only-if-dht-linkto-file') === true &&
+    !brick.isLinkto(entry, brick.stat)
+  )
     return failure(Errno.EBUSY)
-  if (args.xdata?.has(UNLINK_NO_LINKTO) === true && isLinkto(brick, entry))
+  if (args.xdata?.has(UNLINK_NO_LINKTO) === true && brick.isLinkto(entry, brick.stat))
     return failure(Errno.ENOENT)
   if ((args.xdata?.getGfid(UNLINK_GFID) ?? gfid) !== gfid) return failure(Errno.ENOENT)
 
@@ -98,10 +101,6 @@ export function reportSurvivor(
   reply: Dict | undefined,
 ): Dict | undefined {
   return request?.has(SURVIVOR) === true ? (reply ?? new Dict()).setGfid(SURVIVOR, gfid) : reply
-}
-
-function isLinkto(brick: Brick, entry: Entry): boolean {
-  return hasLinktoMode(brick.stat) && typeof brick.xattrs.get(entry, LINKTO_KEY) !== 'number'
 }
 
 /** Removes one of an inode's `links` hard links; its attributes are in `stat`. 0 or −errno. */

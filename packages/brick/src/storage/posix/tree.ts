@@ -1,6 +1,14 @@
 /** Tree: a brick directory on disk, without the state of a running translator. */
 
-import { type Gfid, GFID_BYTES, gfidFromBytes, NULL_GFID, writeGfid } from '@ashlar/core'
+import {
+  type Gfid,
+  GFID_BYTES,
+  gfidFromBytes,
+  hasLinktoMode,
+  LINKTO_KEY,
+  NULL_GFID,
+  writeGfid,
+} from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { syncfsReportsErrors } from './batch-sync.ts'
 import { GFID_KEY, Handles, type OpenedBrick } from './handles.ts'
@@ -48,6 +56,10 @@ export class Tree {
     const value = this.xattrs.get(subject, GFID_KEY)
     if (isReadError(value)) return value
     return typeof value === 'number' || value.length < 16 ? NULL_GFID : gfidFromBytes(value)
+  }
+
+  isLinkto(subject: Subject, stat: sys.Stat): boolean {
+    return hasLinktoMode(stat) && typeof this.xattrs.get(subject, LINKTO_KEY) !== 'number'
   }
 
   storeGfid(subject: Subject, gfid: Gfid): number {

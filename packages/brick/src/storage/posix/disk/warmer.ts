@@ -1,6 +1,6 @@
 /** Warmer: reads on threads the metadata that a fop will read on the event loop. Many such reads overlap. */
 
-import { type Gfid, NULL_GFID, S_IFDIR, S_IFMT } from '@ashlar/core'
+import { type Gfid, hasLinktoMode, NULL_GFID, S_IFDIR, S_IFMT } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Target } from './control.ts'
 import type { Tree } from '../tree.ts'
@@ -30,8 +30,8 @@ export class Warmer {
     await this.#read(handles.directory(gfid), name)
     const directoryFd = handles.directory(gfid)
     if (directoryFd < 0 || sys.statat(directoryFd, name, this.#stat) < 0) return
-    // A lookup checks the handle of a directory.
-    if (!withHandle && (this.#stat.mode & S_IFMT) !== S_IFDIR) return
+    // A lookup checks the handle of a directory or a linkto file.
+    if (!withHandle && (this.#stat.mode & S_IFMT) !== S_IFDIR && !hasLinktoMode(this.#stat)) return
     const found = this.#tree.storedGfid({ directoryFd, name })
     if (found !== NULL_GFID) await this.#read(sys.AT_FDCWD, handles.path(found))
   }

@@ -1,0 +1,81 @@
+/** Two inodes of a real brick have one gfid, and only `/old` has the handle. */
+
+import { linkSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { Errno, LINKTO_KEY, LINKTO_MODE } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
+import { errnoOf, good, SocketBrick } from '@ashlar/testkit'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { posix } from './index.ts'
+import { recordedNames } from './names-record.ts'
+import { openTree } from './setup.ts'
+
+vi.mock('@ashlar/sys', { spy: true })
+
+async function setUp(old, stray) {
+  const directory = mkdtempSync(`${tmpdir()}/ashlar-file-handle-`)
+  const brick = await SocketBrick.start({ layers: [[posix, { directory }]] })
+  const tree = openTree(directory)
+  onTestFinished(async () => {
+    vi.resetAllMocks()
+    tree.close()
+    await brick.stop()
+    rmSync(directory, { recursive: true })
+  })
+  const create = async (name, kind) => {
+    const path = `${directory}/${name}`
+    const { gfid } = await brick.volume.write(`/${name}`, '')
+    if (kind === 'data') writeFileSync(path, name)
+    if (kind === 'linkto') {
+      expect(tree.xattrs.set(path, LINKTO_KEY, Buffer.from('elsewhere'), 0)).toBe(0)
+      expect(sys.fchmodat(sys.AT_FDCWD, path, LINKTO_MODE)).toBe(0)
+    }
+    return gfid
+  }
+  const gfid = await create('old', old)
+  rmSync(tree.handles.path(await create('stray', stray)))
+  expect(tree.xattrs.remove(`${directory}/stray`, 'trusted.gfid')).toBe(0)
+  expect(tree.storeGfid(`${directory}/stray`, gfid)).toBe(0)
+  const handle = tree.handles.path(gfid)
+  const hasHandle = name => statSync(`${directory}/${name}`).ino === statSync(handle).ino
+  return { directory, tree, handle, hasHandle, client: await brick.mount() }
+}
+
+it.each([
+  ['linkto', 'linkto'],
+  ['empty', 'linkto'],
+  ['empty', 'data'],
+])('a lookup joins a stray %s file to the %s file', async (stray, old) => {
+  const { client, tree, handle, hasHandle } = await setUp(old, stray)
+  expect(good(await client.lookup('/stray')).stat.nlink).toBe(2)
+  expect(['old', 'stray'].map(hasHandle)).toEqual([true, true])
+  expect(recordedNames(tree, handle)).toHaveLength(2)
+})
+
+it('a lookup joins each name of a stray linkto file', async () => {
+  const { client, directory, hasHandle } = await setUp('linkto', 'linkto')
+  linkSync(`${directory}/stray`, `${directory}/link`)
+  for (const path of ['/stray', '/link']) await client.stat(path)
+  expect(['stray', 'link'].map(hasHandle)).toEqual([true, true])
+})
+
+it.each(['linkto', 'data'])('a lookup keeps stray data apart from the %s file', async old => {
+  const { client, directory } = await setUp(old, 'data')
+  await client.stat('/stray')
+  expect(readFileSync(`${directory}/stray`, 'utf8')).toBe('stray')
+})
+
+it('a stray linkto file neither revives a data file nor removes its handle', async () => {
+  const { client, hasHandle } = await setUp('data', 'linkto')
+  expect(good(await client.lookup('/stray')).stat.size).toBe(0)
+  good(await client.unlink('/stray'))
+  expect(hasHandle('old')).toBe(true)
+})
+
+it('a lookup fails, and leaves no link, if the disk fails the repair', async () => {
+  const { client, handle } = await setUp('linkto', 'linkto')
+  vi.mocked(sys.renameat2).mockReturnValueOnce(-Errno.EIO)
+  expect(errnoOf(await client.lookup('/stray'))).toBe(Errno.EIO)
+  expect(statSync(handle).nlink).toBe(2)
+  expect(good(await client.lookup('/stray')).stat.nlink).toBe(2)
+})
