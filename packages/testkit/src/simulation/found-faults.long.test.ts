@@ -90,6 +90,26 @@ it('heals an open unlinked file that gets a name again', async () => {
   expect(differences(cluster)).toEqual([])
 })
 
+// Found by simulation (seed 4233788).
+it('heals an unlinked file that one brick has kept through a restart, when it gets a name again', async () => {
+  const { rig, cluster, one } = await twoClients('replica-3')
+  const { gfid } = await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  good(await rig.finish(one.unlink('/f')))
+  cluster.stopBrick(0, false)
+  good(await rig.finish(one.writeFd(fd, 'new')))
+  await rig.pass(5000)
+  cluster.stopBrick(1, false)
+  fd.unref()
+  await rig.pass(5000)
+  for (const index of [0, 1]) await cluster.startBrick(index)
+  await rig.pass()
+  const xdata = new Dict().setGfid('gfid-req', gfid).setInt('glusterfs-internal-fop', 1)
+  good(await rig.finish(one.mknod('/f', 0o100644, xdata)))
+  await rig.pass(700_000)
+  expect(differences(cluster)).toEqual([])
+})
+
 it('shows an acknowledged write in the first lookup of another link', async () => {
   const { rig, one, other } = await twoClients('replica-3', { volumeOptions: {} })
   await rig.finish(one.write('/f', 'old'))

@@ -357,10 +357,14 @@ class Index implements Xlator {
     )
   }
 
-  /** A heal or a migration can give an open unlinked file a name again, with its old counters. */
+  /** A heal or a migration can give an unlinked file a name again, with its old counters. */
   async mknod(ctx: Ctx, args: FopArgs['mknod']): Promise<Reply<'mknod'>> {
+    const known = this.#self.inodes.find(args.xdata?.getGfid('gfid-req') ?? NULL_GFID)
+    // The brick also keeps such files without a descriptor, for example after a restart.
+    const wasUnlinked = known !== undefined && this.#brick?.inodes.get(known)?.unlinked === true
     const reply = await this.#child.mknod(ctx, args)
-    if (reply.ok && this.#unlinkedOpen.delete(reply.stat.gfid)) await this.#relist(reply.stat.gfid)
+    if (reply.ok && (this.#unlinkedOpen.delete(reply.stat.gfid) || wasUnlinked))
+      await this.#relist(reply.stat.gfid)
     return reply
   }
 
