@@ -57,6 +57,8 @@ export interface LockDrain {
   watch(): void
   /** Call when a change of the inode, or of an entry in it, begins. */
   changed(gfid: Gfid): void
+  /** Recalls the locks that were requested before `watch`, and have had no change since. False if there are none. */
+  recallEarlier(): boolean
   park(): void
   /** Sends contention upcalls to the holders. */
   recall(): void

@@ -72,14 +72,27 @@ export class Drain implements LockDrain {
   }
 
   recall(): void {
+    this.#recall(() => true)
+  }
+
+  recallEarlier(): boolean {
+    return this.#recall(lock => !this.#changedAt.has(lock))
+  }
+
+  /** Returns false if no granted lock `matches`. */
+  #recall(matches: (lock: RangeLock) => boolean): boolean {
     const now = this.#deps.clock.monotonic()
+    let hasMatch = false
     for (const locks of this.#deps.locked) {
       for (const lock of grantedOn(locks)) {
+        if (!matches(lock)) continue
+        hasMatch = true
         if (now - (this.#recalledAt.get(lock) ?? -RECALL_INTERVAL_MS) < RECALL_INTERVAL_MS) continue
         this.#recalledAt.set(lock, now)
         this.#deps.recall(locks.inode, lock)
       }
     }
+    return hasMatch
   }
 
   isBusy(): boolean {

@@ -223,6 +223,7 @@ export class Taking {
       createHome(root)
       discard(root, partial)
       await this.#builder.prepare()
+      await this.#recallEarlierLocks()
       await this.#follow()
       this.#require('finishing')
       await this.#builder.finish()
@@ -242,6 +243,20 @@ export class Taking {
       const reason = (error as Error).message
       self.env.log.error('cannot discard an incomplete snapshot', { id: this.id, reason })
     }
+  }
+
+  /**
+   * The drain waits for such a lock, because it may have changes. That would be a deadlock if its client
+   * still needs the lock of another brick, which parks the request.
+   */
+  async #recallEarlierLocks(): Promise<void> {
+    const deadline = this.#clock.monotonic() + DRAIN_MS_MAX
+    while (
+      !this.isOver &&
+      this.#clock.monotonic() < deadline &&
+      this.#locks?.recallEarlier() === true
+    )
+      await delay(this.#clock, POLL_MS)
   }
 
   /** Catches up with the writers again and again, until the cut is released. */
