@@ -11,7 +11,7 @@ import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { libraryOf } from './library-access.ts'
 import { makePlan } from './plan.ts'
-import { differences, pendingHeals, rootOf } from './stored.ts'
+import { differences, pendingHeals, rootOf, treeOf } from './stored.ts'
 
 const SQUASHED = { 'server.root-squash': 'on' }
 /** The owner and user 65534 may read and write. */
@@ -236,4 +236,31 @@ test('no command gives up one of the two replicas of a deleted open file', async
   await cluster.startHealer()
   await rig.pass(20_000)
   expect(await count()).toBe(0)
+})
+
+// Found by simulation (seed 4234269).
+test('opens a file that one replica has missed, while another replica is new', async () => {
+  const volumeOptions = { 'cluster.self-heal-daemon': 'off', 'performance.open-behind': 'off' }
+  const plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 1, options: {}, volumeOptions }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  good(await rig.finish(volume.mkdir('/d')))
+  await rig.pass()
+  cluster.stopBrick(0, false)
+  await rig.finish(volume.write('/d/f', 'old'))
+  const loc = await rig.finish(volume.loc('/d/f'))
+  await cluster.startBrick(0)
+  await rig.pass()
+  await rig.finish(cluster.replaceBrick(1))
+  await rig.pass()
+  expect(cluster.bricks.map(brick => treeOf(brick).has('/d/f'))).toEqual([false, false, true])
+  // A graph switch reopens the file so, without a lookup of its path.
+  const flags = OpenFlag.RDWR
+  const fd = volume.graph.openFd(loc.inode, { flags, pid: 0 })
+  good(await rig.finish(volume.top.open(volume.ctx, { loc, fd, flags })))
+  good(await rig.finish(volume.writeFd(fd.bind(), 'new', 3)))
+  good(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false })))
+  await rig.blackout()
+  expect(await rig.finish(volume.read('/d/f'))).toBe('oldnew')
 })

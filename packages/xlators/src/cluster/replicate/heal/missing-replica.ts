@@ -21,7 +21,9 @@ import {
   first,
   indices,
   judgeReplicas,
+  NO_CHILDREN,
   only,
+  without,
 } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
 import type { NamelessRules } from '../../shared/heal/nameless.ts'
@@ -70,8 +72,8 @@ export function replicasOf(set: ReplicaSet, gfid: Gfid): Promise<Replicas> {
 }
 
 /**
- * True if all of `lacking` are stale for a directory above the inode, so that they cannot testify to its removal. A heal
- * blames them for a subdirectory before it clears its parent, so a walk from the root misses no blame.
+ * True if each of `lacking` is stale for some directory above the inode, so that it cannot testify to its removal. A heal
+ * blames a brick for a subdirectory before it clears its parent, so a walk from the root misses no blame.
  */
 export async function awaitsEntryHeal(
   set: ReplicaSet,
@@ -81,6 +83,7 @@ export async function awaitsEntryHeal(
 ): Promise<boolean> {
   const job = new HealJob(set, gfid)
   const path = await pathOf(job, only(first(holders))).finally(() => job.end())
+  let witnesses = lacking
   let directory: Gfid | undefined = ROOT_GFID
   for (const name of (path ?? '/').split('/').slice(1)) {
     const { stale, current } = judgeReplicas(
@@ -88,7 +91,8 @@ export async function awaitsEntryHeal(
       ChangeKind.ENTRY,
       logsOf(await replicasOf(set, directory)),
     )
-    if ((stale & lacking) === lacking && (current & holders) === holders) return true
+    if ((current & holders) === holders) witnesses = without(witnesses, stale)
+    if (witnesses === NO_CHILDREN) return true
     directory =
       name === '' ? undefined : (await lookupEntry(set, directory, name)).find(isReplica)?.stat.gfid
     if (directory === undefined) break
