@@ -273,21 +273,23 @@ it('reports a directory as missing that a lookup has seen with two gfids, and th
   expect(await rig.finish(reader.lookup('/d'))).toMatchObject({ errno: Errno.ENOENT })
 })
 
-// Found by simulation (seed 4233734).
-it('recovers a renamed directory by source-brick after a blackout that only one data brick has survived', async () => {
-  const plan = { ...makePlan(1, { shape: 'arbiter' }), clients: 1, fileSystem: 'btrfs' }
+/** Of the rename of `/p` over `/q`, a blackout leaves only one brick's part. The disk of brick 0 dies. */
+async function splitRename({ shape = 'arbiter', loser = 2, options = {}, wasFilled = false }) {
+  const plan = { ...makePlan(1, { shape }), clients: 1, fileSystem: 'btrfs', options }
   const rig = await DirectedVolume.start(plan)
   const { cluster } = rig
   const { volume } = rig.client(0)
   for (const path of ['/p', '/q']) good(await rig.finish(volume.mkdir(path)))
   await rig.finish(volume.write('/p/f', 'synced'))
+  if (wasFilled) await rig.finish(volume.write('/q/old', 'removed'))
   await rig.pass(5000)
   for (const { disk } of cluster.bricks) disk.files.syncAll()
-  const arbiter = cluster.brick(2).disk.files
-  const sync = vi.spyOn(arbiter, 'sync').mockImplementation(() => {})
+  const { files } = cluster.brick(loser).disk
+  const sync = vi.spyOn(files, 'sync').mockImplementation(() => {})
+  if (wasFilled) good(await rig.finish(volume.unlink('/q/old')))
   good(await rig.finish(volume.rename('/p', '/q')))
-  cluster.brick(1).disk.files.syncAll()
-  chooseLosses(arbiter, LOSE_ALL)
+  cluster.brick(3 - loser).disk.files.syncAll()
+  chooseLosses(files, LOSE_ALL)
   cluster.stopClient(rig.client(0), false)
   for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
   sync.mockRestore()
@@ -296,6 +298,30 @@ it('recovers a renamed directory by source-brick after a blackout that only one 
   await rig.finish(cluster.replaceBrick(0))
   const reader = (await cluster.addClient()).volume
   await rig.pass()
+  return { rig, cluster, reader }
+}
+
+// Found by simulation (seed 4233734).
+it.each([
+  ['arbiter', 2, 'yes', '/q/f'],
+  ['arbiter', 1, 'yes', '/p/f'],
+  ['replica-3', 2, 'yes', '/q/f'],
+  ['replica-3', 2, 'no', '/q/f'],
+  ['replica-3', 1, 'no', '/p/f'],
+])(
+  'heals a split rename of a directory on %s, which brick %i has lost (anonymous inodes: %s)',
+  async (shape, loser, parks, path) => {
+    const options = { 'use-anonymous-inode': parks }
+    const { rig, cluster, reader } = await splitRename({ shape, loser, options })
+    expect(await rig.finish(reader.read(path))).toBe('synced')
+    await rig.blackout()
+    expect(await rig.finish(reader.read(path))).toBe('synced')
+    expect(differences(cluster)).toEqual([])
+  },
+)
+
+it('leaves a split rename to source-brick if both directories have entries', async () => {
+  const { rig, cluster, reader } = await splitRename({ wasFilled: true })
   expect(errnoOf(await rig.finish(reader.lookup('/q')))).toBe(Errno.EIO)
   const source = { policy: 'source-brick', brick: cluster.childName(1) } as const
   const [resolved] = await rig.finish(cluster.healers[0].resolve(source, '/q'))

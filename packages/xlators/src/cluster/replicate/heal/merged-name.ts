@@ -8,10 +8,11 @@ import { Errno, type Gfid, inodeLoc, S_IFDIR } from '@ashlar/core'
 import { type ChildMask, first, indices, NO_CHILDREN, only, size, where } from '@ashlar/formats'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
-import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
+import { type Replicas, isAbsent, isReplica, parseReplica, present, statOf } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
-import type { NameAction } from './name-plan.ts'
+import { breakTie, type NameAction } from './name-plan.ts'
 import { waitsForAbsent } from './partial.ts'
+import { ctimeOf, greatest } from './split-brain.ts'
 
 /** Applies those exceptions to the actions that a merge has `planned` for a name. */
 export async function mergedName(
@@ -19,7 +20,9 @@ export async function mergedName(
   replicas: Replicas,
   planned: readonly NameAction[],
 ): Promise<readonly NameAction[] | Unhealed> {
-  const making = planned.find(action => action.kind === 'create')
+  const making = planned
+    .filter(action => action.kind !== 'remove')
+    .find(action => action.kind === 'create' || action.isTieBreak === true)
   if (making === undefined) return planned
   const stat = statOf(replicas, making.from)
   const arbiter = only(job.set.arbiter)
@@ -42,6 +45,32 @@ export async function mergedName(
   )
     return planned
   return unhealed(Errno.EAGAIN, 'more bricks have this directory under another name')
+}
+
+/**
+ * Plans a name under which a quorum of `unblamed` bricks has different directories. They all have every synced change,
+ * so a power failure has undone a replacement on some, and either outcome is valid. The only directory with entries
+ * wins, or else the latest. Undefined if the name stays in split-brain.
+ */
+export async function replaceEmptyDirectories(
+  job: HealJob,
+  replicas: Replicas,
+  unblamed: ChildMask,
+): Promise<NameAction[] | undefined> {
+  const { set } = job
+  const holders = present(replicas) & unblamed
+  if (set.quorum === 0 || !set.hasQuorum(holders)) return undefined
+  let filled = NO_CHILDREN
+  for (const index of indices(holders)) {
+    const { gfid, isDirectory } = statOf(replicas, index)
+    if (!isDirectory) return undefined
+    if (!(await isEmpty(job, gfid, index))) filled |= only(index)
+  }
+  if (new Set(indices(filled).map(index => statOf(replicas, index).gfid)).size > 1) return undefined
+  // The arbiter has the entries, but not their data.
+  const winners =
+    filled === NO_CHILDREN ? greatest(replicas, holders, ctimeOf) : filled & set.dataBricks
+  return winners === NO_CHILDREN ? undefined : breakTie(replicas, first(winners), job.members)
 }
 
 /** False only if each directory that loses a tie-break is empty, or has another name on the winner's brick. */

@@ -25,7 +25,7 @@ import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import type { HealJob, Unhealed } from './job.ts'
-import { mayDeleteEntries, mergedName } from './merged-name.ts'
+import { mayDeleteEntries, mergedName, replaceEmptyDirectories } from './merged-name.ts'
 import { type EntrySource, type NameAction, planName } from './name-plan.ts'
 import { blameStep } from './undo.ts'
 
@@ -88,7 +88,9 @@ export async function planFor(
   const { set, ctx, inode } = job
   const merges = at.source < 0 && at.disputed !== true && resolution === undefined
   const plan = async (replicas: Replicas): Promise<PlannedName> => {
-    const planned = planName(set, at, replicas, resolution)
+    let planned = planName(set, at, replicas, resolution)
+    if (merges && 'kind' in planned && planned.splitBrain)
+      planned = (await replaceEmptyDirectories(job, replicas, at.sources)) ?? planned
     if (!merges || 'kind' in planned) return { replicas, planned }
     if (await mayDeleteEntries(job, replicas, planned))
       return { replicas, planned: planName(set, { ...at, disputed: true }, replicas) }

@@ -150,6 +150,11 @@ function towards(replicas: Replicas, from: number, targets: ChildMask): NameActi
   })
 }
 
+/** The actions that give all `targets` the directory of `winner`. The caller must check them with `mayDeleteEntries`. */
+export function breakTie(replicas: Replicas, winner: number, targets: ChildMask): NameAction[] {
+  return towards(replicas, winner, targets).map(action => ({ ...action, isTieBreak: true }))
+}
+
 /**
  * Conservative merge of the entries of `judges`, or of all bricks if that is empty. None of those
  * entries is removed, except the loser of a gfid mismatch.
@@ -187,8 +192,7 @@ function merge(
   // A blamed brick breaks the tie between unblamed directories.
   const seconded =
     open || !wanted.isDirectory ? NO_CHILDREN : holders & quorumOf(set, replicas, anywhere)
-  if (seconded !== NO_CHILDREN)
-    return towards(replicas, first(seconded), all).map(action => ({ ...action, isTieBreak: true }))
+  if (seconded !== NO_CHILDREN) return breakTie(replicas, first(seconded), all)
   const winner = chooseWinner(set, {
     kind: ChangeKind.ENTRY,
     replicas,
