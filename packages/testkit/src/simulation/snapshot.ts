@@ -12,14 +12,10 @@ import { type Env, gfidText } from '@ashlar/core'
 import { blameOf, type Brick, isArbiter, isAvailable, setWidth } from '@ashlar/glusterd/volumes'
 import type { SimulatedBrick } from './cluster.ts'
 import { callBrick, type Epilogue, STEP_MS_MAX } from './command-steps.ts'
-import type { History } from './oracle/history.ts'
 import type { Stage } from './stage.ts'
 
 /** The mirror trusts a file's times only if they are some seconds older than its tree. */
 const AGE_MS = 5000
-
-/** The longest wait of writers that docs/snapshots.md allows. */
-const PROMISED_PAUSE_MS = 5000
 
 interface Snapshot {
   readonly id: string
@@ -62,7 +58,6 @@ async function create(stage: Stage, recycle = false): Promise<Snapshot | undefin
   const width = setWidth(definition)
   const holds: number[] = []
   let cutTo = 0
-  let pause: History['pauses'][number] | undefined
   const bricks = definition.bricks.map((brick, index) => ({
     id: brick.id,
     name: brick.hostname,
@@ -70,12 +65,7 @@ async function create(stage: Stage, recycle = false): Promise<Snapshot | undefin
     hasData: !isArbiter(definition, index),
     call(request: Parameters<SnapshotBrick['call']>[0]) {
       if (request.action === 'hold') holds.push(history.now())
-      if (request.action === 'drain' || request.action === 'hold') pause ??= beginPause(history)
-      if (request.action === 'release') {
-        cutTo = history.now()
-        if (pause !== undefined) pause.to = Math.min(pause.to, cutTo)
-        pause = undefined
-      }
+      if (request.action === 'release') cutTo = history.now()
       stage.pace.hurry(4)
       return callBrick(stage, cluster.brickOf(brick), control => control.snapshot(request))
     },
@@ -98,13 +88,6 @@ async function create(stage: Stage, recycle = false): Promise<Snapshot | undefin
   const lacking = [...outcome.dropped.keys()].map(brick => brick.id)
   stage.note(`the snapshot is complete${lacking.map(each => `, without ${each}`).join('')}`)
   return { id, lacking, cutFrom: holds[0] as number, cutTo }
-}
-
-/** A brick ends the pause by itself if no release arrives. */
-function beginPause(history: History): History['pauses'][number] {
-  const pause = { from: history.now(), to: history.now() + PROMISED_PAUSE_MS }
-  history.pauses.push(pause)
-  return pause
 }
 
 /** Stops the volume, restores each brick, and starts the volume with new clients. */

@@ -150,8 +150,6 @@ export class History {
   /** When a snapshot was restored, and the period in which it was cut. */
   readonly restores: { readonly at: number; readonly cutFrom: number; readonly cutTo: number }[] =
     []
-  /** When snapshots have held the writers back. */
-  readonly pauses: { readonly from: number; to: number }[] = []
   /** When each dead client was killed. */
   readonly deaths = new Map<string, number>()
   /** The gfids of the files that are only appended to. */

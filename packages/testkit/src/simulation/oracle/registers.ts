@@ -369,9 +369,7 @@ export class Registers {
     const ahead = onFile.filter(
       each => ['fsync', 'readv'].includes(each.fop) && each.started < started,
     )
-    let ended = Math.max(repliedAt, ...ahead.map(each => each.ended))
-    for (const { from, to } of history.pauses)
-      if (from <= ended + SENT_AFTER_MS.calm) ended = Math.max(ended, to)
+    const ended = Math.max(repliedAt, ...ahead.map(each => each.ended))
     const isCalm = !history.isDisturbed({ started, ended: ended + SENT_AFTER_MS.calm })
     const dueAt = ended + SENT_AFTER_MS[isCalm ? 'calm' : 'fault']
     const mayFail =

@@ -129,16 +129,6 @@ it('lets write-behind hold a write back for a second only', () => {
   expect(verdicts()).toEqual(['data'])
 })
 
-it("counts that second from the end of a snapshot's pause", () => {
-  history.pauses.push({ from: now, to: now + 2000 })
-  write('new', { buffered: true })
-  now += 2500
-  call('other', 'readv', { claims: [is('data', Register.cell(FILE, 0), '-')] })
-  expect(verdicts()).toEqual([])
-  read('-')
-  expect(verdicts()).toEqual(['data'])
-})
-
 it.each(['fsync', 'readv'])('counts that second from the end of an earlier %s', fop => {
   const ahead = history.begin({ client: 'one', observer: 'one', fop, open })
   ahead.gfid = FILE
