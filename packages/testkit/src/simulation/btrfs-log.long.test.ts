@@ -5,7 +5,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
-import { differences, holdsData, treeOf } from './stored.ts'
+import { differences, holdsData, strayNames, treeOf } from './stored.ts'
 
 const REPLICA = {
   ...makePlan(1, { shape: 'replica-3' }),
@@ -132,6 +132,7 @@ it.each(['a rename', 'a migration'])(
     await renameUntilLinked('/b')
     expect(await sync('/b', 'fsyncdir')).toBe(0)
     await blackout()
+    expect(strayNames(cluster)).toEqual([])
     good(await rig.finish(rig.client(1).volume.setxattr(path, migrate)))
     expect(holders().map(brick => holdsData(treeOf(brick).get(path)))).toEqual([true])
     const reader = (await cluster.addClient()).volume

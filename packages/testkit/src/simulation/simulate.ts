@@ -16,7 +16,7 @@ import { scenarioOf, scenarioText } from './scenario.ts'
 import type { Shape } from './shapes.ts'
 import { keepSpareTree } from './snapshot.ts'
 import { Stage } from './stage.ts'
-import { differences, differingData, heldLocks } from './stored.ts'
+import { differences, differingData, heldLocks, strayNames } from './stored.ts'
 import { readPath, readTree } from './workload.ts'
 
 /** Of simulated time. */
@@ -190,6 +190,7 @@ class Run {
       conflicts(cluster)
         .filter(({ subjects }) => !interrupted.some(call => concerns(call, subjects)))
         .map(({ text }) => text)
+        .concat(strayNames(cluster))
     await stage.until(
       () => differences(cluster).length + unexplained().length === 0,
       REST_MS_MAX,

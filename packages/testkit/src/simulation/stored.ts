@@ -90,6 +90,20 @@ export function differingData(cluster: SimulatedCluster, path: string): [Buffer,
   })
 }
 
+/** The names whose gfid handle leads to another inode. A write by gfid would miss them. */
+export function strayNames({ bricks }: SimulatedCluster): string[] {
+  return bricks.flatMap(brick =>
+    [...treeOf(brick)].flatMap(([path, inode]) => {
+      const gfid = gfidOf(inode.xattrs)
+      const home = rootOf(brick).child('.glusterfs')?.child(gfid.slice(0, 2))
+      const handle = home?.child(gfid.slice(2, 4))?.child(gfid) ?? inode
+      return inode.isDirectory || handle === inode
+        ? []
+        : [`${brick.name}: the handle of ${path} leads to another inode (${gfid})`]
+    }),
+  )
+}
+
 /** The locks that bricks still hold, from their statedumps. */
 export function heldLocks({ bricks, definition }: SimulatedCluster): string[] {
   return bricks.flatMap(({ name, process }) => {
