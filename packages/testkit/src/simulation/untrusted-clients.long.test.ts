@@ -25,6 +25,21 @@ async function start(clients, volumeOptions) {
   return { rig, cluster, outsider }
 }
 
+it.each([false, true])(
+  "ignores the special pid of a plan's clients only if they are outsiders: %s",
+  async hasOutsiders => {
+    const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'replica-3' }), hasOutsiders })
+    const { graph } = rig.client(0).process
+    const { gfid } = await rig.finish(rig.client(0).volume.write('/file', ''))
+    await rig.pass()
+    // Only daemons may read this xattr.
+    const args = { loc: inodeLoc(graph.inodes.obtain(gfid)), name: 'trusted.glusterfs.mdata' }
+    const ctx = { ...ROOT_CTX, pid: SpecialPid.SELF_HEALD }
+    const reply = await rig.finish(graph.xlator(rig.cluster.childName(0)).getxattr(ctx, args))
+    expect(reply.ok).toBe(!hasOutsiders)
+  },
+)
+
 it('heals a dispersed file that an untrusted client has marked after a power failure', async () => {
   // Each fragment then has its own mtime, so the comparison marks the file.
   const { rig, cluster, outsider } = await start(0, { 'features.ctime': 'off' })

@@ -108,6 +108,12 @@ it.each(['opendir', 'readdirp'])(
   },
 )
 
+it('lists a data brick if the arbiter lacks the directory', async () => {
+  await joinStaleDataBricks()
+  client.faultInjector(2).interfere(fop => (fop === 'opendir' ? failure(Errno.ESTALE) : undefined))
+  expect([['first'], ['second']]).toContainEqual(Object.keys(await sizes()))
+})
+
 // Found by a copy of a large directory: it ended with an error, and on four bricks without one.
 it('continues on another brick when the listing brick disconnects', async () => {
   const names = Array.from({ length: 60 }, (_, i) => `file-${i}`)
