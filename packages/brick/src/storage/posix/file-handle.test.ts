@@ -72,6 +72,13 @@ it('a stray linkto file neither revives a data file nor removes its handle', asy
   expect(hasHandle('old')).toBe(true)
 })
 
+it('a stray linkto file revives no data although its xattr cannot be read', async () => {
+  const { client, directory, tree, hasHandle } = await setUp('data', 'linkto')
+  expect(tree.xattrs.remove(`${directory}/stray`, LINKTO_KEY)).toBe(0)
+  good(await client.lookup('/stray'))
+  expect(hasHandle('stray')).toBe(false)
+})
+
 it('a lookup fails, and leaves no link, if the disk fails the repair', async () => {
   const { client, handle } = await setUp('linkto', 'linkto')
   vi.mocked(sys.renameat2).mockReturnValueOnce(-Errno.EIO)

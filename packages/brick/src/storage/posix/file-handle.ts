@@ -39,8 +39,8 @@ export function joinHandle(tree: Tree, gfid: Gfid, place: Place, stat: sys.Stat)
   const found = sys.statat(sys.AT_FDCWD, handle, other)
   if (found < 0 || other.ino === stat.ino) return found
   // A linkto file must not revive the data that a stale replica has kept.
-  const isReplaceable = tree.isLinkto(place, stat)
-    ? tree.isLinkto(handle, other)
+  const isReplaceable = hasLinktoMode(stat)
+    ? hasLinktoMode(other) && (stat.size === 0 || tree.isLinkto(place, stat))
     : stat.size === 0 && [stat, other].every(({ mode }) => (mode & S_IFMT) === S_IFREG)
   if (!isReplaceable) return -Errno.EEXIST
   const records = readNameRecords(tree, place)
