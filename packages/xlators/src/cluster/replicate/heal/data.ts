@@ -93,7 +93,7 @@ class DataHeal {
   #preserved: ChildMask = NO_CHILDREN
   /** The sinks that have failed a change with EIO: see `DataCopy.resize`. */
   #cut: ChildMask = NO_CHILDREN
-  /** The shifted sinks that this heal has blamed. */
+  /** The shifted or cut sinks that this heal has blamed. */
   #fenced: ChildMask = NO_CHILDREN
 
   constructor(job: HealJob) {
@@ -164,10 +164,24 @@ class DataHeal {
       const errno = this.#copy?.failures.get(sink)
       return errno !== undefined && causeOf('writev', errno) === 'disk'
     })
-    if (without(failing, this.#cut) === NO_CHILDREN)
-      return this.#finish(plan, replicas, times, absent)
-    this.#cut |= failing
+    const cut = await this.#fenceForCut(plan, replicas, without(failing, this.#cut))
+    if (cut === NO_CHILDREN) return this.#finish(plan, replicas, times, absent)
+    this.#cut |= cut
     return 'again'
+  }
+
+  /**
+   * Returns those of `sinks` that may lose their last block. No brick need blame the sink of a dirty file,
+   * so after a failed heal it could serve its zeros, or become the next source.
+   */
+  async #fenceForCut(plan: Plan, replicas: Replicas, sinks: ChildMask): Promise<ChildMask> {
+    let fenced = NO_CHILDREN
+    for (const sink of indices(sinks).map(only)) {
+      const accusers = accusersOf(ChangeKind.DATA, logsOf(replicas), sink)
+      const isOutvoted = accusers !== NO_CHILDREN && this.#job.set.hasQuorum(accusers)
+      if (isOutvoted || (await this.#fence(plan, sink)) === undefined) fenced |= sink
+    }
+    return fenced
   }
 
   /**

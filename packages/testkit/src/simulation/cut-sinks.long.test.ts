@@ -1,0 +1,64 @@
+/** A heal discards the last block of a sink whose disk fails a write. That sink must not pass for a good replica. */
+
+import { Dict, Errno, OpenFlag, Xattrop } from '@ashlar/core'
+import { encodeCounters } from '@ashlar/formats'
+import { expect, it, vi } from 'vitest'
+import { good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { patientPlan } from './lost-locks.ts'
+import { differences, treeOf } from './stored.ts'
+
+/** The model's own write errors would fail the truncates too. */
+function failWrites({ disk }) {
+  const admit = disk.admit.bind(disk)
+  const isWrite = access => access === 'write' && new Error().stack.includes('pwrite')
+  return vi
+    .spyOn(disk, 'admit')
+    .mockImplementation(access => admit(access) || (isWrite(access) ? -Errno.EIO : 0))
+}
+
+// Found by simulation (seed 4303816).
+it.each(['replica-2-quorum', 'replica-3'])(
+  'keeps synced data although the unblamed sinks of a dirty file fail their writes on %s',
+  async shape => {
+    const rig = await DirectedVolume.start({ ...patientPlan(shape), arbiter: false })
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    await rig.finish(volume.write('/f', 'old, synced'))
+    await rig.pass()
+    const loc = await rig.finish(volume.loc('/f'))
+    const child = index => volume.graph.xlator(cluster.childName(index))
+    const markDirty = async (index, count) => {
+      const dict = new Dict().setBytes('trusted.afr.dirty', encodeCounters([count, 0, 0]))
+      good(await rig.finish(child(index).xattrop(volume.ctx, { loc, op: Xattrop.ADD_ARRAY, dict })))
+    }
+    const faults = cluster.bricks.filter((_, index) => index !== 1).map(failWrites)
+    // A failed write has reached only brick 1, which becomes the source.
+    const fd = volume.graph.anonymousFd(loc.inode, OpenFlag.RDWR)
+    good(
+      await rig.finish(
+        child(1).writev(volume.ctx, { fd, data: Buffer.from('new'), offset: 0, flags: 0 }),
+      ),
+    )
+    await markDirty(1, 1)
+    const { content } = treeOf(cluster.brick(0)).get('/f')
+    const isCut = () => content.cached.bytes().equals(Buffer.alloc(11))
+    expect(await cluster.timeline.run(cluster.timeline.now + 90_000, isCut)).toBe(true)
+    await rig.pass(1000)
+
+    cluster.stopBrick(1, true)
+    for (const fault of faults) fault.mockRestore()
+    await markDirty(0, 2)
+    cluster.brick(0).disk.files.syncAll()
+    const reading = rig
+      .client(1)
+      .volume.read('/f')
+      .catch(() => 'failed')
+    await rig.pass(5000)
+    await rig.blackout()
+    expect(await rig.finish(reading)).toMatch(/synced|failed/)
+    await rig.pass(700_000)
+    expect(await rig.finish(volume.read('/f'))).toMatch(/^(old|new), synced$/)
+    expect(differences(cluster)).toEqual([])
+  },
+)
