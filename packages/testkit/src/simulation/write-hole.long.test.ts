@@ -6,7 +6,7 @@ import { expect, it, vi } from 'vitest'
 import { sized } from '../long-run.ts'
 import { SeededRandom } from '../seeded-random.ts'
 import { good, type TestVolume } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { makePlan, type Plan } from './plan.ts'
 import { differences } from './stored.ts'
 
@@ -167,6 +167,27 @@ it.each([
   blackout(rig)
   expect(good(await reread(rig, down)).data).toEqual(writer.content.subarray(0, size))
 })
+
+// Found by simulation (seed 4312638).
+it.each([0, 100])(
+  'mixes no fragments from before and after a truncate to %i bytes that the file outgrows',
+  async size => {
+    const { rig, writer } = await start({ ...PLAN, fileSystem: 'btrfs', options: {} })
+    const { cluster } = rig
+    for (let count = 0; count < 20; count++) await rig.finish(writer.append(250))
+    await rig.finish(writer.sync())
+    await rig.pass(70_000)
+    for (const offset of [size, 3000]) await rig.finish(writer.truncate(offset))
+    cluster.brick(1).disk.files.syncAll()
+    for (const { disk } of cluster.bricks) chooseLosses(disk.files, LOSE_ALL)
+    blackout(rig)
+    expect(writer.fault(good(await reread(rig, [0])).data)).toBeUndefined()
+    await cluster.startHealer()
+    expect(writer.fault(good(await reread(rig)).data)).toBeUndefined()
+    await rig.pass()
+    expect(differences(cluster)).toEqual([])
+  },
+)
 
 it('flushes the log only for synced stripes, and once between two syncs', async () => {
   const { rig, writer } = await start(PLAN)

@@ -431,8 +431,7 @@ export class DataFops {
     const read = await readStripes(set, lock, { ctx, fd, offset, data })
     // An unreadable last stripe must not prevent the truncation or overwrite that repairs it.
     if (!read.ok || data.subarray(lock.size - offset).every(byte => byte === 0)) return undefined
-    data.fill(0, lock.size - offset)
-    const reply = await this.#write(ctx, lock, { fd, data, offset, flags: 0, xdata: internalFop() })
+    const reply = await this.#pad(caller, lock, offset, data)
     return reply.ok ? undefined : reply
   }
 
@@ -467,21 +466,22 @@ export class DataFops {
       const reply =
         (await lock.record()) ??
         (await this.#apply(ctx, lock, xdata, cut(fragmentBytes(set, size))))
-      if (!reply.ok) lock.interrupted()
-      if (!reply.ok || offset === size) return reply
-      const root = { ...internalCtx(ctx, lock.ctx.lkOwner), time: ctx.time }
-      const fd = set.self.anonymousFd(inode, OpenFlag.RDWR)
-      data.fill(0, size - offset)
-      const padded = await this.#write(root, lock, {
-        fd,
-        data,
-        offset,
-        flags: 0,
-        xdata: internalFop(),
-      })
-      if (!padded.ok) lock.interrupted()
-      return padded.ok ? { ...grown, poststat: padded.poststat } : padded
+      const padded = reply.ok && offset < size ? await this.#pad(ctx, lock, offset, data) : reply
+      if (!padded.ok) {
+        lock.interrupted()
+        return padded
+      }
+      // If the file grew again first, a blackout could leave fragments from before and after the cut within its size.
+      return (await lock.checkpoint()) ?? { ...grown, poststat: padded.poststat }
     })
+  }
+
+  /** Writes the file's last stripe with zeros beyond its size. */
+  #pad(caller: Ctx, lock: InodeLock, offset: number, data: Buffer): Promise<Reply<'writev'>> {
+    const ctx = { ...internalCtx(caller, lock.ctx.lkOwner), time: caller.time }
+    const fd = this.#set.self.anonymousFd(lock.inode, OpenFlag.RDWR)
+    data.fill(0, lock.size - offset)
+    return this.#write(ctx, lock, { fd, data, offset, flags: 0, xdata: internalFop() })
   }
 
   #apply(
