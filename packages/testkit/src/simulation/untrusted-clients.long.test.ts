@@ -1,6 +1,6 @@
 /** A client outside the pool has no special pid on the bricks, although it compares and heals like any other. */
 
-import { Dict, inodeLoc, ROOT_CTX, SpecialPid, Xattrop } from '@ashlar/core'
+import { Dict, inodeLoc, LockCommand, LockType, ROOT_CTX, SpecialPid, Xattrop } from '@ashlar/core'
 import { EC_SYNCED_KEY, encodeDelta, JUST_REMOVED } from '@ashlar/formats'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
@@ -114,5 +114,36 @@ it.each([
       child.lookup(ROOT_CTX, { loc: inodeLoc(graph.inodes.obtain(gfid)), xdata }),
     )
     expect([reply.ok, reply.xdata?.has(JUST_REMOVED) === true]).toEqual([false, isDeleted])
+  },
+)
+
+// Found by simulation (seed 4314789): one heal's unlink waited for another heal, which waited for its lock.
+it.each([
+  { holder: SpecialPid.SELF_HEALD, remover: 0, waits: false },
+  { holder: 0, remover: SpecialPid.SELF_HEALD, waits: false },
+  { holder: 0, remover: 0, waits: true },
+])(
+  "an unlink waits for an untrusted client's lock only if no heal takes part: %j",
+  async ({ holder, remover, waits }) => {
+    const rig = await DirectedVolume.start({
+      ...makePlan(1, { shape: 'replica-3' }),
+      ...{ clients: 2, hasOutsiders: true },
+    })
+    const [one, other] = [0, 1].map(index => rig.client(index).volume)
+    const childOf = ({ graph }) => graph.xlator(rig.cluster.childName(0))
+    await rig.finish(one.write('/file', 'content'))
+    await rig.pass(5000)
+    const ctx = { ...ROOT_CTX, pid: holder, lkOwner: 'holder' }
+    const lock = {
+      loc: await rig.finish(one.present('/file')),
+      domain: 'gv0-replicate-0',
+      command: LockCommand.SETLK,
+      flock: { type: LockType.WRLCK, whence: 0, start: 0n, len: 0n, pid: 0, lkOwner: ctx.lkOwner },
+    }
+    const loc = await rig.finish(other.present('/file'))
+    good(await rig.finish(childOf(one).inodelk(ctx, lock)))
+    const removal = childOf(other).unlink({ ...ROOT_CTX, pid: remover }, { loc, xflags: 0 })
+    expect(await rig.endsWithin(5000, removal)).toBe(!waits)
+    expect(rootOf(rig.cluster.brick(0)).entries.has('file')).toBe(waits)
   },
 )

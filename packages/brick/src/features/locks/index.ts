@@ -54,7 +54,7 @@ import { Drain } from './drain.ts'
 import { dumpLocks } from './dump.ts'
 import { checkingLockOwners } from './guarded-fops.ts'
 import { lockHolders } from './holders.ts'
-import { InodeLocks } from './inode-locks.ts'
+import { InodeLocks, ordersRemovals } from './inode-locks.ts'
 import { parseLockInfo, printLockInfo } from './lock-info.ts'
 import { describe, normalise, PosixRequests } from './posix-requests.ts'
 import { METADATA_SUFFIX, RANGE_END, type RangeLock } from './range-locks.ts'
@@ -201,6 +201,7 @@ class Locks implements Xlator {
       start: flock.start,
       end: flock.len === 0n ? RANGE_END : flock.start + flock.len - 1n,
       write: flock.type === LockType.WRLCK,
+      blocksRemovals: ordersRemovals(ctx),
       domain: args.domain,
       owner,
       client,
@@ -516,7 +517,7 @@ class Locks implements Xlator {
 
   /** True if no inodelk on this brick can block a removal by the caller. */
   #isAlone(ctx: Ctx): boolean {
-    return ctx.pid < 0 || this.#rangeLocked.size === 0 || this.#onlyClient === ctx.client
+    return !ordersRemovals(ctx) || this.#rangeLocked.size === 0 || this.#onlyClient === ctx.client
   }
 
   /**

@@ -1,6 +1,6 @@
 /** InodeLocks: all locks on one inode, by kind and domain. */
 
-import { assert, type Ctx, Errno, type Inode } from '@ashlar/core'
+import { assert, claimsToHeal, type Ctx, Errno, type Inode } from '@ashlar/core'
 import { isAboveSets, isSetDomain } from '@ashlar/formats'
 import type { ClientLocks } from './client-locks.ts'
 import { ENTRY_RULES, type EntryLock } from './entry-locks.ts'
@@ -143,8 +143,16 @@ export class InodeLocks {
   }
 }
 
-function blocksRemoval(lock: Holder, client: string): boolean {
-  return lock.client !== client && lock.pid >= 0
+/**
+ * True if the caller's removals wait for inodelks, and its inodelks block removals. A heal removes entries while it
+ * holds locks, so two heals would deadlock. An untrusted client gains nothing by claiming one: these locks are advisory.
+ */
+export function ordersRemovals(ctx: Ctx): boolean {
+  return ctx.pid >= 0 && !claimsToHeal(ctx)
+}
+
+function blocksRemoval(lock: RangeLock, client: string): boolean {
+  return lock.client !== client && lock.blocksRemovals
 }
 
 function obtain<L extends DomainHolder>(

@@ -10,6 +10,8 @@ export interface RangeLock extends DomainHolder {
   /** Inclusive. */
   readonly end: bigint
   readonly write: boolean
+  /** See `ordersRemovals`. */
+  readonly blocksRemovals: boolean
 }
 
 /** Metadata locks go into a separate domain: the requested one with this suffix. */
