@@ -4,7 +4,7 @@ import { Dict, Errno, OpenFlag, Xattrop } from '@ashlar/core'
 import { encodeCounters } from '@ashlar/formats'
 import { expect, it, vi } from 'vitest'
 import { good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { differences, treeOf } from './stored.ts'
 
@@ -62,3 +62,53 @@ it.each(['replica-2-quorum', 'replica-3'])(
     expect(differences(cluster)).toEqual([])
   },
 )
+
+/** Bricks 0 and 1 blame brick 2, which fails its writes. No disk has the blame yet. */
+async function outvoted() {
+  const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), arbiter: false })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  await rig.finish(volume.write('/f', 'old, synced'))
+  await rig.pass()
+  cluster.stopClient(cluster.healer, true)
+  const loc = await rig.finish(volume.loc('/f'))
+  const fd = volume.graph.anonymousFd(loc.inode, OpenFlag.RDWR)
+  for (const index of [0, 1]) {
+    const child = volume.graph.xlator(cluster.childName(index))
+    const dict = new Dict().setBytes(
+      `trusted.afr.${cluster.childName(2)}`,
+      encodeCounters([1, 0, 0]),
+    )
+    good(await rig.finish(child.xattrop(volume.ctx, { loc, op: Xattrop.ADD_ARRAY, dict })))
+    const write = { fd, data: Buffer.from('new'), offset: 0, flags: 0 }
+    good(await rig.finish(child.writev(volume.ctx, write)))
+  }
+  const fault = failWrites(cluster.brick(2))
+  const { content } = treeOf(cluster.brick(2)).get('/f')
+  const isCut = () => content.cached.bytes().equals(Buffer.alloc(11))
+  return { rig, cluster, fault, isCut }
+}
+
+it('keeps synced data although a blackout follows the cut of a blamed sink', async () => {
+  const { rig, cluster, fault, isCut } = await outvoted()
+  await cluster.startHealer()
+  expect(await cluster.timeline.run(cluster.timeline.now + 90_000, isCut)).toBe(true)
+  cluster.stopClient(cluster.healer, true)
+  cluster.brick(2).disk.files.syncAll()
+  for (const { disk } of cluster.bricks) chooseLosses(disk.files, LOSE_ALL)
+  for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+  fault.mockRestore()
+  for (const brick of cluster.bricks) await cluster.startBrick(brick)
+  await cluster.startHealer()
+  await rig.pass(700_000)
+  for (const brick of cluster.bricks)
+    expect(treeOf(brick).get('/f').content.cached.bytes().toString()).toMatch(/^(old|new), synced$/)
+})
+
+it('cuts no sink while the other replicas cannot sync their blame', async () => {
+  const { cluster, isCut } = await outvoted()
+  for (const index of [0, 1])
+    cluster.brick(index).disk.troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+  await cluster.startHealer()
+  expect(await cluster.timeline.run(cluster.timeline.now + 90_000, isCut)).toBe(false)
+})

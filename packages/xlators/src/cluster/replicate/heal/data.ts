@@ -39,7 +39,8 @@ import {
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
 import { chooseScope, scopedExtents } from '../../shared/heal/scope.ts'
-import { failuresIn } from '../../shared/replies.ts'
+import { syncInode } from '../../shared/heal/sync.ts'
+import { failuresIn, succeeded } from '../../shared/replies.ts'
 import { requestChoice, SourceChoice } from './data-source.ts'
 import {
   isReplica,
@@ -175,10 +176,13 @@ class DataHeal {
    * so after a failed heal it could serve its zeros, or become the next source.
    */
   async #fenceForCut(plan: Plan, replicas: Replicas, sinks: ChildMask): Promise<ChildMask> {
+    const { set, inode } = this.#job
     let fenced = NO_CHILDREN
     for (const sink of indices(sinks).map(only)) {
       const accusers = accusersOf(ChangeKind.DATA, logsOf(replicas), sink)
-      const isOutvoted = accusers !== NO_CHILDREN && this.#job.set.hasQuorum(accusers)
+      // A blackout could keep the cut, and lose a blame that is not on the disks.
+      const durable = succeeded(await syncInode(set, accusers, inode))
+      const isOutvoted = durable !== NO_CHILDREN && set.hasQuorum(durable)
       if (isOutvoted || (await this.#fence(plan, sink)) === undefined) fenced |= sink
     }
     return fenced
