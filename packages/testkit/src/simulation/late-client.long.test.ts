@@ -49,6 +49,24 @@ it('removes and renames no directory, but creates files in a directory of the ol
   expect(errnoOf(await rig.finish(early.lookup('/empty')))).toBe(Errno.ENOENT)
 })
 
+// Found by simulation (seed 4311380).
+it('creates no second file under a name in a root that another client spreads meanwhile', async () => {
+  const { rig, late } = await grow('replica-3')
+  const early = rig.client(0).volume
+  const [set] = late.volume.graph.xlator('gv0-dht').distribution.children
+  const create = set.create.bind(set)
+  let resume
+  const resumed = new Promise(resolve => (resume = resolve))
+  set.create = (ctx, args) => resumed.then(() => create(ctx, args))
+  const flags = OpenFlag.RDWR | OpenFlag.CREAT | OpenFlag.EXCL
+  const creating = Promise.all(NAMES.map(name => late.volume.create(`/new-${name}`, { flags })))
+  await rig.pass(1000)
+  good(await rig.finish(early.lookup('/')))
+  for (const name of NAMES) good((await rig.finish(early.create(`/new-${name}`, { flags }))).reply)
+  resume()
+  for (const { reply } of await rig.finish(creating)) expect(isRefused(reply)).toBe(true)
+})
+
 it.each(['library', 'mount'])(
   "changes a directory's xattr on the new subvolume too, through the %s",
   async via => {

@@ -23,18 +23,9 @@ import { viewDirectory } from './directory-view.ts'
 import { rangeLookup } from './layout-check.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
+const ADDING_NAMES: readonly FopName[] = ['create', 'mknod', 'symlink', 'mkdir', 'link', 'rename']
 /** These are checked before they run. */
-const GUARDED: readonly FopName[] = [
-  'opendir',
-  'create',
-  'mknod',
-  'symlink',
-  'mkdir',
-  'link',
-  'unlink',
-  'rmdir',
-  'rename',
-]
+const GUARDED: readonly FopName[] = [...ADDING_NAMES, 'opendir', 'unlink', 'rmdir']
 
 /** These fail with ESTALE if their open file has migrated to an unknown subvolume. */
 const ON_OPEN_FILES: readonly FopName[] = [
@@ -105,6 +96,9 @@ async function refusal(
 ): Promise<Failure | undefined> {
   // The directory would come back from the new subvolumes.
   if (fop === 'rmdir' || (fop === 'rename' && oldloc?.inode.isDirectory === true))
+    return refusedUntilNextGraph()
+  // The first lookup of an informed client gives that root a layout, and the name may then be created elsewhere too.
+  if (volume.single && ADDING_NAMES.includes(fop) && (newloc ?? loc)?.parent?.isRoot === true)
     return refusedUntilNextGraph()
   const directories =
     fop === 'opendir' ? [loc?.inode] : [loc?.parent, oldloc?.parent, newloc?.parent]
