@@ -21,6 +21,8 @@ export type Counters = readonly [data: number, metadata: number, entry: number]
 
 export const ZERO_COUNTERS: Counters = [0, 0, 0]
 export const CHANGELOG_BYTES = 12
+/** Of the changelog's xattrs. */
+export const AFR_PREFIX = 'trusted.afr.'
 
 /** One brick's changelog for an inode. */
 export interface BrickChangelog {

@@ -1,6 +1,6 @@
-import { ChangeKind, encodeCounters, encodeDelta } from '@ashlar/formats'
+import { AFR_PREFIX, ChangeKind, encodeCounters, encodeDelta } from '@ashlar/formats'
 import { expect, test } from 'vitest'
-import { AFR_PREFIX, freshAmong, staleAmong } from './freshness.ts'
+import { freshAmong, staleAmong } from './freshness.ts'
 
 const bricks = ['a', 'b', 'c']
 const BLAME = encodeCounters([1, 0, 0]).toString('base64')

@@ -2,6 +2,7 @@
 
 import { Dict, type Gfid, parseGfid } from '@ashlar/core'
 import {
+  AFR_PREFIX,
   ChangeKind,
   type ChildMask,
   decodeCounters,
@@ -17,7 +18,6 @@ import { readAttributes } from '../mirror/attributes.ts'
 import type { Attributes } from '../mirror/commands.ts'
 import { openTree } from '../posix/setup.ts'
 
-export const AFR_PREFIX = 'trusted.afr.'
 /** The entries of one heal index that `unhealedObjects` returns. */
 const INDEX_ENTRIES_MAX = 10_000
 

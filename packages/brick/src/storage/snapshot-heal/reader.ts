@@ -14,7 +14,7 @@ import {
   type Range,
   type Reply,
 } from '@ashlar/core'
-import { SNAPSHOT_DATA_KEY, type SnapshotRead, snapshotReadCall } from '@ashlar/formats'
+import { AFR_PREFIX, SNAPSHOT_DATA_KEY, type SnapshotRead, snapshotReadCall } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { readSigning, type Signing } from '../bitrot/format.ts'
 import {
@@ -41,7 +41,7 @@ import type { Tree } from '../posix/tree.ts'
 import { requireSnapshot } from '../snapshot/layout.ts'
 import { reservationsOf } from '../snapshot/reservations.ts'
 import { UNDO_LOG_DIRECTORY, UNDO_LOG_NAME } from '../undo-log/medium.ts'
-import { AFR_PREFIX, fragmentStateOf } from './freshness.ts'
+import { fragmentStateOf } from './freshness.ts'
 import { type InFlight, type LoggedFiles, readInFlight, readLogPage } from './in-flight.ts'
 
 const PAGE_ENTRIES = 128

@@ -11,6 +11,7 @@ import {
   xattrRules,
 } from '@ashlar/core'
 import {
+  AFR_PREFIX,
   ChangeKind,
   decodeCounters,
   EC_DIRTY_KEY,
@@ -55,7 +56,7 @@ import type { SnapshotMethod } from '../snapshot/protocol.ts'
 import { writeReservations } from '../snapshot/reservations.ts'
 import { methodOf, NoSpaceError, requireSpace } from '../snapshot/space.ts'
 import { fillFile, seedFile } from './file-fill.ts'
-import { AFR_PREFIX, fragmentStateOf, freshAmong, xattrOf } from './freshness.ts'
+import { fragmentStateOf, freshAmong, xattrOf } from './freshness.ts'
 import { LogFill } from './log-fill.ts'
 import {
   describe,
