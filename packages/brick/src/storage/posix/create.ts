@@ -32,6 +32,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { type Brick, type Entry, isRegular, notOpened } from './brick.ts'
+import { ownedGfid } from './file-handle.ts'
 import { GFID_KEY } from './handles.ts'
 import { recordName } from './names-record.ts'
 import { answerAfterChange } from './requested.ts'
@@ -360,9 +361,11 @@ export function replacingLinkto(
   const gfid = sys.statat(entry.directoryFd, entry.name, stat) || brick.readGfid(entry)
   if (typeof gfid === 'number') return gfid
   if (!hasLinktoMode(stat)) return result
+  const owned = ownedGfid(brick, gfid, stat)
+  if (typeof owned === 'number') return owned
   // The entry is removed first, so that a crash cannot leave it without its handle.
   const removed = sys.unlinkat(entry.directoryFd, entry.name)
-  if (removed === 0 && gfid !== NULL_GFID && stat.nlink === 2) brick.handles.unlink(gfid)
+  if (removed === 0 && owned !== NULL_GFID && stat.nlink === 2) brick.handles.unlink(gfid)
   return removed || make()
 }
 

@@ -2,7 +2,7 @@
 
 import { linkSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { Errno, LINKTO_KEY, LINKTO_MODE } from '@ashlar/core'
+import { Errno, LINKTO_KEY, LINKTO_MODE, S_IFREG } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { errnoOf, good, SocketBrick } from '@ashlar/testkit'
 import { expect, it, onTestFinished, vi } from 'vitest'
@@ -78,6 +78,25 @@ it('a stray linkto file revives no data although its xattr cannot be read', asyn
   good(await client.lookup('/stray'))
   expect(hasHandle('stray')).toBe(false)
 })
+
+it.each([
+  ['unlink', client => client.unlink('/stray')],
+  ['rename', client => client.rename('/other', '/stray')],
+  [
+    'replacement',
+    client =>
+      client.mknod('/stray', S_IFREG | LINKTO_MODE, client.fresh().setInt('force-replace', 1)),
+  ],
+])(
+  "the %s of a stray linkto file with two names spares a data file's handle",
+  async (_, remove) => {
+    const { client, directory, hasHandle } = await setUp('data', 'linkto')
+    linkSync(`${directory}/stray`, `${directory}/link`)
+    await client.write('/other', '')
+    good(await remove(client))
+    expect(hasHandle('old')).toBe(true)
+  },
+)
 
 it('a lookup fails, and leaves no link, if the disk fails the repair', async () => {
   const { client, handle } = await setUp('linkto', 'linkto')

@@ -5,7 +5,7 @@
  * btrfs can have both. A migration or a heal writes through the handle, so the other name would never get the data.
  */
 
-import { Errno, type Gfid, hasLinktoMode, S_IFDIR, S_IFMT, S_IFREG } from '@ashlar/core'
+import { Errno, type Gfid, hasLinktoMode, NULL_GFID, S_IFDIR, S_IFMT, S_IFREG } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { readNameRecords, recordKey } from './names-record.ts'
 import type { Tree } from './tree.ts'
@@ -51,7 +51,14 @@ export function joinHandle(tree: Tree, gfid: Gfid, place: Place, stat: sys.Stat)
   return sys.statat(place.directoryFd, place.name, stat)
 }
 
-/** True for a linkto file without a handle. Its removal must spare the handle of a data file with its gfid. */
-export function isStrayLinkto(stat: sys.Stat): boolean {
-  return stat.nlink === 1 && hasLinktoMode(stat)
+/**
+ * The gfid whose handle the removal of an entry concerns, or −errno. That of a linkto file can lead to a data file,
+ * and must be spared: the result is then NULL_GFID.
+ */
+export function ownedGfid(tree: Tree, gfid: Gfid, stat: sys.Stat): Gfid | number {
+  if (gfid === NULL_GFID || !hasLinktoMode(stat)) return gfid
+  const other = new sys.Stat()
+  const found = sys.statat(sys.AT_FDCWD, tree.handles.path(gfid), other)
+  if (found < 0 && found !== -Errno.ENOENT) return found
+  return found === 0 && other.ino === stat.ino ? gfid : NULL_GFID
 }

@@ -27,7 +27,7 @@ import {
 import { RETURN_REMOVED_IATT, SURVIVOR } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
-import { isStrayLinkto } from './file-handle.ts'
+import { ownedGfid } from './file-handle.ts'
 import { eraseName } from './names-record.ts'
 import type { Place } from './xattr-space.ts'
 
@@ -47,8 +47,9 @@ export function unlink(brick: Brick, ctx: Ctx, args: FopArgs['unlink']): Reply<'
   if ((brick.stat.mode & S_IFMT) === S_IFDIR) return failure(Errno.EISDIR)
   const gfid = brick.readGfid(entry)
   if (typeof gfid === 'number') return failure(-gfid)
-  const inode =
-    gfid === NULL_GFID || isStrayLinkto(brick.stat) ? undefined : brick.self.inodes.obtain(gfid)
+  const owned = ownedGfid(brick, gfid, brick.stat)
+  if (typeof owned === 'number') return failure(-owned)
+  const inode = owned === NULL_GFID ? undefined : brick.self.inodes.obtain(gfid)
   if (
     args.xdata?.has('dont-unlink-for-open-fd') === true &&
     inode !== undefined &&

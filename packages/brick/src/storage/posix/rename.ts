@@ -27,6 +27,7 @@ import {
 import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
 import { isReserveReached, replacingLinkto } from './create.ts'
+import { ownedGfid } from './file-handle.ts'
 import { eraseName, recordName } from './names-record.ts'
 import { forgetDirectory, reportSurvivor, retireHandle } from './remove.ts'
 
@@ -169,7 +170,8 @@ function existingTarget(brick: Brick, entry: Entry): Target | number | undefined
   const result = sys.statat(entry.directoryFd, entry.name, stat)
   if (result < 0) return isDiskError('rename', result) ? result : undefined
   const directory = (stat.mode & S_IFMT) === S_IFDIR
-  const gfid = brick.readGfid(entry)
+  const stored = brick.readGfid(entry)
+  const gfid = typeof stored === 'number' ? stored : ownedGfid(brick, stored, stat)
   if (typeof gfid === 'number') return gfid
   const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.obtain(gfid)
   return { gfid, inode, directory, links: directory ? stat.nlink : stat.nlink - 1 }
