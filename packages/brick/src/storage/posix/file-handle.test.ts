@@ -3,6 +3,7 @@
 import { linkSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { Errno, LINKTO_KEY, LINKTO_MODE, S_IFREG } from '@ashlar/core'
+import { encodeCounters } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { errnoOf, good, SocketBrick } from '@ashlar/testkit'
 import { expect, it, onTestFinished, vi } from 'vitest'
@@ -97,6 +98,15 @@ it.each([
     expect(hasHandle('old')).toBe(true)
   },
 )
+
+it("a stray empty file's blame of itself passes to the file that it joins", async () => {
+  const { client, directory, tree, handle } = await setUp('data', 'empty')
+  const [key, blame] = ['trusted.afr.gv0-client-0', encodeCounters([1, 1, 0])]
+  expect(tree.xattrs.set(`${directory}/stray`, key, blame, 0)).toBe(0)
+  expect(tree.xattrs.set(handle, key, encodeCounters([0, 2, 0]), 0)).toBe(0)
+  expect(good(await client.lookup('/stray')).stat.nlink).toBe(2)
+  expect(tree.xattrs.get(handle, key)).toEqual(encodeCounters([1, 2, 0]))
+})
 
 it('a lookup fails, and leaves no link, if the disk fails the repair', async () => {
   const { client, handle } = await setUp('linkto', 'linkto')

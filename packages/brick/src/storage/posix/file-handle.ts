@@ -6,6 +6,7 @@
  */
 
 import { Errno, type Gfid, hasLinktoMode, NULL_GFID, S_IFDIR, S_IFMT, S_IFREG } from '@ashlar/core'
+import { AFR_PREFIX, decodeCounters, encodeCounters } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { readNameRecords, recordKey } from './names-record.ts'
 import type { Tree } from './tree.ts'
@@ -44,11 +45,32 @@ export function joinHandle(tree: Tree, gfid: Gfid, place: Place, stat: sys.Stat)
     : stat.size === 0 && [stat, other].every(({ mode }) => (mode & S_IFMT) === S_IFREG)
   if (!isReplaceable) return -Errno.EEXIST
   const records = readNameRecords(tree, place)
-  const replaced = tree.handles.replaceByLink(gfid, place)
+  const replaced = inheritChangelog(tree, place, handle) || tree.handles.replaceByLink(gfid, place)
   if (replaced < 0) return replaced
   // As in `recordName`, a link can stay unrecorded.
   for (const text of records) tree.xattrs.set(handle, recordKey(text), text, 0)
   return sys.statat(place.directoryFd, place.name, stat)
+}
+
+/** A sink that blames itself must not become a replica that does not. Keeps the higher of each counter. 0 or −errno. */
+function inheritChangelog({ xattrs }: Tree, place: Place, handle: string): number {
+  const keys = xattrs.list(place)
+  if (typeof keys === 'number') return keys
+  for (const key of keys.filter(each => each.startsWith(AFR_PREFIX))) {
+    const [own, other] = [xattrs.get(place, key), xattrs.get(handle, key)]
+    if (typeof own === 'number') return own
+    if (typeof other === 'number' && other !== -Errno.ENODATA) return other
+    const kept = decodeCounters(typeof other === 'number' ? undefined : other)
+    const [data, metadata, entry] = decodeCounters(own)
+    const counters = [
+      Math.max(data, kept[0]),
+      Math.max(metadata, kept[1]),
+      Math.max(entry, kept[2]),
+    ] as const
+    const stored = xattrs.set(handle, key, encodeCounters(counters), 0)
+    if (stored < 0) return stored
+  }
+  return 0
 }
 
 /**
