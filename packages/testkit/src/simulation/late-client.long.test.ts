@@ -49,23 +49,32 @@ it('removes and renames no directory, but creates files in a directory of the ol
   expect(errnoOf(await rig.finish(early.lookup('/empty')))).toBe(Errno.ENOENT)
 })
 
-// Found by simulation (seed 4311380).
-it('creates no second file under a name in a root that another client spreads meanwhile', async () => {
-  const { rig, late } = await grow('replica-3')
-  const early = rig.client(0).volume
-  const [set] = late.volume.graph.xlator('gv0-dht').distribution.children
-  const create = set.create.bind(set)
-  let resume
-  const resumed = new Promise(resolve => (resume = resolve))
-  set.create = (ctx, args) => resumed.then(() => create(ctx, args))
-  const flags = OpenFlag.RDWR | OpenFlag.CREAT | OpenFlag.EXCL
-  const creating = Promise.all(NAMES.map(name => late.volume.create(`/new-${name}`, { flags })))
-  await rig.pass(1000)
-  good(await rig.finish(early.lookup('/')))
-  for (const name of NAMES) good((await rig.finish(early.create(`/new-${name}`, { flags }))).reply)
-  resume()
-  for (const { reply } of await rig.finish(creating)) expect(isRefused(reply)).toBe(true)
-})
+// Found by simulation (seed 4311380). The root gets its layout from a lookup, and `/d` from the rebalance.
+it.each(['', '/d'])(
+  "creates no second file under a name in '%s/' while that gets a layout",
+  async directory => {
+    const { rig, late } = await grow('replica-3')
+    const early = rig.client(0).volume
+    const [set] = late.volume.graph.xlator('gv0-dht').distribution.children
+    const create = set.create.bind(set)
+    let resume
+    const resumed = new Promise(resolve => (resume = resolve))
+    set.create = (ctx, args) => resumed.then(() => create(ctx, args))
+    const flags = OpenFlag.RDWR | OpenFlag.CREAT | OpenFlag.EXCL
+    const paths = NAMES.map(name => `${directory}/new-${name}`)
+    const createOne = async (volume, path) =>
+      (await volume.lookup(path)).ok ? false : (await volume.create(path, { flags })).reply.ok
+    const createAll = volume => Promise.all(paths.map(path => createOne(volume, path)))
+    const first = createAll(late.volume)
+    await rig.pass(1000)
+    const spreading = directory === '' ? early.lookup('/') : (await rig.newRebalancer()).run()
+    const second = spreading.then(() => createAll(early))
+    await rig.pass(5000)
+    resume()
+    const [byLate, byEarly] = await rig.finish(Promise.all([first, second]))
+    expect(byEarly).toEqual(byLate.map(isCreated => !isCreated))
+  },
+)
 
 it.each(['library', 'mount'])(
   "changes a directory's xattr on the new subvolume too, through the %s",

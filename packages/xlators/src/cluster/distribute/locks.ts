@@ -39,10 +39,11 @@ export type LockRequest =
 
 /** The namespace locks: a read lock on the parent's layout, and the entry lock of the name. */
 export function namespaceLocks(on: Subvolume, parent: Loc, name: string): LockRequest[] {
-  return [
-    { kind: 'inode', on, loc: parent, domain: LAYOUT_DOMAIN, write: false },
-    entryLock(on, parent, name),
-  ]
+  return [layoutReadLock(on, parent), entryLock(on, parent, name)]
+}
+
+export function layoutReadLock(on: Subvolume, loc: Loc): LockRequest {
+  return { kind: 'inode', on, loc, domain: LAYOUT_DOMAIN, write: false }
 }
 
 export function entryLock(on: Subvolume, parent: Loc, name: string): LockRequest {

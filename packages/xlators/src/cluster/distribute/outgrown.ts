@@ -10,22 +10,27 @@ import {
   type FopArgs,
   type FopName,
   type Inode,
+  inodeLoc,
   isAppend,
   isGone,
   type Layer,
   type Loc,
   refusedUntilNextGraph,
   type Reply,
+  type Subvolume,
   UNLINKED_LOOKUP,
   wrapFops,
 } from '@ashlar/core'
 import { viewDirectory } from './directory-view.ts'
+import { acquire } from './held-locks.ts'
 import { rangeLookup } from './layout-check.ts'
+import { layoutReadLock } from './locks.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
-const ADDING_NAMES: readonly FopName[] = ['create', 'mknod', 'symlink', 'mkdir', 'link', 'rename']
+/** These add a name. A link is left out: it takes the migration lock, which must precede that of a layout. */
+const ADDING_NAMES: readonly FopName[] = ['create', 'mknod', 'symlink', 'mkdir', 'rename']
 /** These are checked before they run. */
-const GUARDED: readonly FopName[] = [...ADDING_NAMES, 'opendir', 'unlink', 'rmdir']
+const GUARDED: readonly FopName[] = [...ADDING_NAMES, 'link', 'opendir', 'unlink', 'rmdir']
 
 /** These fail with ESTALE if their open file has migrated to an unknown subvolume. */
 const ON_OPEN_FILES: readonly FopName[] = [
@@ -50,7 +55,11 @@ export function whileOutgrown(volume: Distribution): Layer {
   return inner => ({
     ...wrapFops<EntryArgs>(inner, GUARDED, (call, fop) => (ctx, args) => {
       if (!volume.isOutgrown) return call(ctx, args)
-      return refusal(volume, ctx, fop, args).then(refused => refused ?? call(ctx, args))
+      const run = async (): Promise<Reply<FopName>> =>
+        (await refusal(volume, ctx, fop, args)) ?? call(ctx, args)
+      const parent = (args.newloc ?? args.loc)?.parent
+      const needsLock = volume.single && parent !== undefined && ADDING_NAMES.includes(fop)
+      return needsLock ? withLayout(volume, ctx, parent, run) : run()
     }),
     ...wrapFops<InodeArgs>(inner, XATTR_CHANGES, call => (ctx, args) => {
       // A new subvolume would keep the old value, such as an ACL, and no heal would notice.
@@ -88,6 +97,21 @@ export function whileOutgrown(volume: Distribution): Layer {
   })
 }
 
+/**
+ * Keeps the directory's layout from changing during `run`. With one subvolume, no fop verifies it. An entry that
+ * followed the change would be hidden, and another client could create its name on a new subvolume.
+ */
+async function withLayout(
+  volume: Distribution,
+  ctx: Ctx,
+  directory: Inode,
+  run: () => Promise<Reply<FopName>>,
+): Promise<Reply<FopName>> {
+  const request = layoutReadLock(volume.children[0] as Subvolume, inodeLoc(directory))
+  const locks = await acquire(volume, ctx, [request])
+  return locks.ok ? run().finally(() => locks.release()) : locks
+}
+
 async function refusal(
   volume: Distribution,
   ctx: Ctx,
@@ -96,9 +120,6 @@ async function refusal(
 ): Promise<Failure | undefined> {
   // The directory would come back from the new subvolumes.
   if (fop === 'rmdir' || (fop === 'rename' && oldloc?.inode.isDirectory === true))
-    return refusedUntilNextGraph()
-  // The first lookup of an informed client gives that root a layout, and the name may then be created elsewhere too.
-  if (volume.single && ADDING_NAMES.includes(fop) && (newloc ?? loc)?.parent?.isRoot === true)
     return refusedUntilNextGraph()
   const directories =
     fop === 'opendir' ? [loc?.inode] : [loc?.parent, oldloc?.parent, newloc?.parent]
