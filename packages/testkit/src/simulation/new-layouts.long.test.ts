@@ -261,3 +261,27 @@ it('finds all files after a blackout in which btrfs has kept only a new layout',
   await rig.pass(5000)
   for (const name of NAMES) expect(await rig.finish(reader.read(`/d/${name}`))).toBe(name)
 })
+
+// An open fault: see docs/known-issues.md.
+it.fails('refuses a symbolic link whose name another client has taken during a rebalance', async () => {
+  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, clients: 2, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const names = Array.from({ length: 30 }, (_, n) => `name-${n}`)
+  for (const name of names) good(await rig.finish(rig.client(0).volume.mkdir(`/${name}`)))
+  await rig.addSubvolume(rig.cluster.clients)
+  const [{ volume: slow }, { volume: rival }] = rig.cluster.clients
+  let release
+  const rebalanced = new Promise(resolve => (release = resolve))
+  for (const child of slow.graph.xlator('gv0-dht').distribution.children) {
+    const symlink = child.symlink.bind(child)
+    child.symlink = (ctx, args) => rebalanced.then(() => symlink(ctx, args))
+  }
+  const createAll = volume =>
+    Promise.all(names.map(name => volume.symlink(`/${name}/${name}`, 'target')))
+  const creating = createAll(slow)
+  await rig.pass(1000)
+  await rig.finish((await rig.newRebalancer()).run())
+  for (const reply of await rig.finish(createAll(rival))) good(reply)
+  release()
+  expect((await rig.finish(creating)).filter(({ ok }) => ok)).toHaveLength(0)
+})
