@@ -85,10 +85,10 @@ export class DirectedVolume {
     for (const client of informed) await this.finish(cluster.update(client))
   }
 
-  newRebalancer(): Promise<Rebalancer> {
+  newRebalancer(kind: 'rebalance' | 'fix-layout' = 'rebalance'): Promise<Rebalancer> {
     const { definition, sets } = this.cluster
     const shares = sets.map((_, subvolume) => ({ subvolume, part: 0, parts: 1 }))
-    return this.#newJob(rebalanceVolfile(definition), { kind: 'rebalance', shares })
+    return this.#newJob(rebalanceVolfile(definition), { kind, shares })
   }
 
   /** One server's part of a remove-brick, of which the clients do not learn. */

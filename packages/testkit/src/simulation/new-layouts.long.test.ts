@@ -8,7 +8,7 @@ import { SeededRandom } from '../seeded-random.ts'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
-import { rootOf } from './stored.ts'
+import { holdsData, rootOf, treeOf } from './stored.ts'
 
 const NAMES = 'a b c d e f g h'.split(' ')
 const LAYOUT = 'trusted.glusterfs.dht'
@@ -262,26 +262,37 @@ it('finds all files after a blackout in which btrfs has kept only a new layout',
   for (const name of NAMES) expect(await rig.finish(reader.read(`/d/${name}`))).toBe(name)
 })
 
+// Found by simulation (seed 4344500).
+it('replaces a target that has appeared since its lookup, and has no linkto file under a new layout', async () => {
+  const { rig, writer, reader, paths } = await beforeRebalance()
+  const renames = []
+  for (const path of paths) {
+    await rig.finish(writer.write(`${path}.new`, 'new'))
+    renames.push(await rig.finish(Promise.all([writer.present(`${path}.new`), writer.free(path)])))
+    await rig.finish(reader.write(path, 'old'))
+  }
+  await rig.finish((await rig.newRebalancer('fix-layout')).run())
+  for (const [from, to] of renames) good(await rig.finish(writer.rename(from, to)))
+  const files = rig.cluster.bricks.flatMap(brick => [...treeOf(brick).values()].filter(holdsData))
+  const contents = files.map(({ content }) => content.cached.bytes().toString())
+  expect(contents.sort((a, b) => a.localeCompare(b))).toEqual(['data', ...paths.map(() => 'new')])
+})
+
 // An open fault: see docs/known-issues.md.
 it.fails('refuses a symbolic link whose name another client has taken during a rebalance', async () => {
-  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, clients: 2, volumeOptions: {} }
-  const rig = await DirectedVolume.start(plan)
-  const names = Array.from({ length: 30 }, (_, n) => `name-${n}`)
-  for (const name of names) good(await rig.finish(rig.client(0).volume.mkdir(`/${name}`)))
-  await rig.addSubvolume(rig.cluster.clients)
-  const [{ volume: slow }, { volume: rival }] = rig.cluster.clients
+  const { rig, writer, reader, children, paths } = await beforeRebalance()
   let release
   const rebalanced = new Promise(resolve => (release = resolve))
-  for (const child of slow.graph.xlator('gv0-dht').distribution.children) {
+  for (const child of children) {
     const symlink = child.symlink.bind(child)
     child.symlink = (ctx, args) => rebalanced.then(() => symlink(ctx, args))
   }
-  const createAll = volume =>
-    Promise.all(names.map(name => volume.symlink(`/${name}/${name}`, 'target')))
-  const creating = createAll(slow)
+  const createAll = volume => Promise.all(paths.map(path => volume.symlink(path, 'target')))
+  const creating = createAll(writer)
   await rig.pass(1000)
   await rig.finish((await rig.newRebalancer()).run())
-  for (const reply of await rig.finish(createAll(rival))) good(reply)
+  good(await rig.finish(reader.lookup('/')))
+  for (const reply of await rig.finish(createAll(reader))) good(reply)
   release()
   expect((await rig.finish(creating)).filter(({ ok }) => ok)).toHaveLength(0)
 })

@@ -32,7 +32,7 @@ import { lookupXdata } from './directory-view.ts'
 import type { HeldLocks, Work } from './held-locks.ts'
 import { placementIn, rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
-import { lookup } from './lookup.ts'
+import { lookup, mayBeMisplaced } from './lookup.ts'
 import { syncName } from './name-sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
@@ -181,9 +181,13 @@ export async function settle(
   if (!there.ok) {
     if (there.errno !== Errno.ENOENT) return there
     // Another file may have taken the name on its hashed subvolume.
-    return places.targetCached === undefined || places.targetCached === places.targetHashed
-      ? { ...settled, targetCached: undefined, free: true }
-      : followTarget(volume, root, args, target, settled)
+    if (places.targetCached !== undefined && places.targetCached !== places.targetHashed)
+      return followTarget(volume, root, args, target, settled)
+    const free = { ...settled, targetCached: undefined, free: true }
+    if (!mayBeMisplaced(volume, args.newloc)) return free
+    // Under a new layout the target may have no linkto file yet. The rename would hide it instead of replacing it.
+    const found = await followTarget(volume, root, args, target, { ...free, free: false })
+    return 'ok' in found || found.target !== undefined ? found : free
   }
   if (there.stat.isDirectory) return overDirectory(args)
   if (there.stat.gfid === args.oldloc.gfid && (await isSameFile(volume, root, target, args))) {

@@ -99,6 +99,7 @@ async function placeAndRename(
   if ('ok' in sourceHashed) return sourceHashed
   const targetHashed = await placeOf(volume, ctx, args.newloc)
   if ('ok' in targetHashed) return targetHashed
+  await confirmCommitHash(volume, ctx, targetHashed)
   const syncing = syncUnsettledLayout(volume, ctx, args.newloc)
   const unsynced = syncing && (await syncing)
   if (unsynced !== undefined) return unsynced
