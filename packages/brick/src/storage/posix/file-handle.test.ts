@@ -115,3 +115,15 @@ it('a lookup fails, and leaves no link, if the disk fails the repair', async () 
   expect(statSync(handle).nlink).toBe(2)
   expect(good(await client.lookup('/stray')).stat.nlink).toBe(2)
 })
+
+// Found by simulation (seed 4344899).
+it("a lookup keeps a directory's handle that the disk fails to read", async () => {
+  const { client, tree } = await setUp('data', 'data')
+  const { gfid } = good(await client.mkdir('/d')).stat
+  const { symlinkat } = await vi.importActual('@ashlar/sys')
+  vi.mocked(sys.readlinkat).mockReturnValue(-Errno.EIO)
+  vi.mocked(sys.symlinkat).mockImplementationOnce(symlinkat).mockReturnValue(-Errno.EIO)
+  good(await client.lookup('/d'))
+  vi.resetAllMocks()
+  expect(tree.handles.readDirectoryHandle(gfid)).toMatchObject({ name: 'd' })
+})

@@ -126,10 +126,12 @@ export class Handles {
    * an old name. 0 or −errno.
    */
   repairDirectory(gfid: Gfid, parent: Gfid, name: string): number {
-    const right =
-      this.leadsTo(gfid, parent, name) ||
-      (typeof this.readDirectoryHandle(gfid) !== 'number' && this.directory(gfid) >= 0)
-    return right ? 0 : this.linkDirectory(gfid, parent, name)
+    if (this.leadsTo(gfid, parent, name)) return 0
+    const handle = this.readDirectoryHandle(gfid)
+    const opened = typeof handle === 'number' ? handle : this.directory(gfid)
+    if (opened >= 0) return 0
+    // An unreadable handle may be right. The failing disk could remove it, and refuse its successor.
+    return isReadError(opened) ? opened : this.linkDirectory(gfid, parent, name)
   }
 
   /** The handle of the directory leads to this name. */
