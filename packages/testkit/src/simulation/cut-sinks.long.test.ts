@@ -80,13 +80,19 @@ async function outvoted() {
       encodeCounters([1, 0, 0]),
     )
     good(await rig.finish(child.xattrop(volume.ctx, { loc, op: Xattrop.ADD_ARRAY, dict })))
-    const write = { fd, data: Buffer.from('new'), offset: 0, flags: 0 }
-    good(await rig.finish(child.writev(volume.ctx, write)))
   }
+  const overwrite = async text => {
+    const write = { fd, data: Buffer.from(text), offset: 0, flags: 0 }
+    for (const index of [0, 1])
+      good(
+        await rig.finish(volume.graph.xlator(cluster.childName(index)).writev(volume.ctx, write)),
+      )
+  }
+  await overwrite('new')
   const fault = failWrites(cluster.brick(2))
   const { content } = treeOf(cluster.brick(2)).get('/f')
   const isCut = () => content.cached.bytes().equals(Buffer.alloc(11))
-  return { rig, cluster, fault, isCut }
+  return { rig, cluster, fault, isCut, overwrite }
 }
 
 it('keeps synced data although a blackout follows the cut of a blamed sink', async () => {
@@ -111,4 +117,25 @@ it('cuts no sink while the other replicas cannot sync their blame', async () => 
     cluster.brick(index).disk.troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
   await cluster.startHealer()
   expect(await cluster.timeline.run(cluster.timeline.now + 90_000, isCut)).toBe(false)
+})
+
+it('heals a replica whose sync has failed before the cut of a sink', async () => {
+  const { rig, cluster, fault, isCut, overwrite } = await outvoted()
+  const { disk } = cluster.brick(1)
+  const admit = disk.admit.bind(disk)
+  const { content } = treeOf(cluster.brick(1)).get('/f')
+  disk.admit = access =>
+    admit(access) || (access === 'sync' && content.failures === 0 ? -Errno.EIO : 0)
+  const isStored = () => content.uncached().bytes().equals(content.cached.bytes())
+  await cluster.startHealer()
+  // The file must have an unwritten page whenever the heal begins.
+  for (let round = 100; round < 110 && !isCut(); round++) {
+    await overwrite(String(round))
+    await cluster.timeline.run(cluster.timeline.now + 10_000, isCut)
+  }
+  expect([isCut(), isStored()]).toEqual([true, false])
+  fault.mockRestore()
+  await rig.pass(700_000)
+  expect(isStored()).toBe(true)
+  expect(differences(cluster)).toEqual([])
 })

@@ -60,8 +60,6 @@ import { absentToBlame, waitsForAbsent } from './partial.ts'
 import { shiftedSinks } from './shifted.ts'
 import { blameAbsent, blameStep, undoStep } from './undo.ts'
 
-const NOT_LOST: ReadonlyMap<number, Errno> = new Map()
-
 export const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
 
 export async function healData(job: HealJob, resolution?: Resolution): Promise<Outcome> {
@@ -96,6 +94,8 @@ class DataHeal {
   #cut: ChildMask = NO_CHILDREN
   /** The shifted or cut sinks that this heal has blamed. */
   #fenced: ChildMask = NO_CHILDREN
+  /** The errno of each good replica that has failed a sync before a cut. A disk reports a failed writeback only once. */
+  readonly #unsynced = new Map<number, Errno>()
 
   constructor(job: HealJob) {
     this.#job = job
@@ -181,7 +181,13 @@ class DataHeal {
     for (const sink of indices(sinks).map(only)) {
       const accusers = accusersOf(ChangeKind.DATA, logsOf(replicas), sink)
       // A blackout could keep the cut, and lose a blame that is not on the disks.
-      const durable = succeeded(await syncInode(set, accusers, inode))
+      const synced = await syncInode(set, accusers, inode)
+      for (const index of indices(without(accusers & set.dataBricks, plan.sinks))) {
+        const reply = synced[index]
+        if (reply?.ok === false && mayLoseData('fsync', reply))
+          this.#unsynced.set(index, reply.errno)
+      }
+      const durable = succeeded(synced)
       const isOutvoted = durable !== NO_CHILDREN && set.hasQuorum(durable)
       if (isOutvoted || (await this.#fence(plan, sink)) === undefined) fenced |= sink
     }
@@ -354,13 +360,15 @@ class DataHeal {
   async #finish(plan: Plan, replicas: Replicas, times: Iatt, absent: ChildMask): Promise<Outcome> {
     const { set, inode, loc } = this.#job
     const setTimes: Step = { fop: 'setattr', args: { loc, stat: times, valid: TIMES } }
-    const [lost = NOT_LOST] = await Promise.all([
+    const [unsynced = []] = await Promise.all([
       this.#copy?.syncOthers(plan.sinks),
       this.#copy?.onSinks(plan.sinks, fd => [
         setTimes,
         { fop: 'fsync', args: { fd, datasync: false } },
       ]),
     ])
+    const earlier = [...this.#unsynced].filter(([index]) => !has(plan.sinks, index))
+    const lost = new Map([...earlier, ...unsynced])
     const sinks = [...lost.keys()].reduce((all, index) => all | only(index), plan.sinks)
     let lostSources = NO_CHILDREN
     for (const [index, errno] of lost) {
