@@ -108,6 +108,18 @@ it("a stray empty file's blame of itself passes to the file that it joins", asyn
   expect(tree.xattrs.get(handle, key)).toEqual(encodeCounters([1, 2, 0]))
 })
 
+it('a stray empty file stays apart until its blame is on the disk', async () => {
+  const { client, directory, tree, hasHandle } = await setUp('data', 'empty')
+  const blame = encodeCounters([1, 0, 0])
+  expect(tree.xattrs.set(`${directory}/stray`, 'trusted.afr.gv0-client-0', blame, 0)).toBe(0)
+  vi.mocked(sys.syncfs).mockReturnValue(-Errno.EIO)
+  for (const _ of ['first', 'again']) expect(errnoOf(await client.lookup('/stray'))).toBe(Errno.EIO)
+  expect(hasHandle('stray')).toBe(false)
+  vi.resetAllMocks()
+  good(await client.lookup('/stray'))
+  expect(hasHandle('stray')).toBe(true)
+})
+
 it('a lookup fails, and leaves no link, if the disk fails the repair', async () => {
   const { client, handle } = await setUp('linkto', 'linkto')
   vi.mocked(sys.renameat2).mockReturnValueOnce(-Errno.EIO)

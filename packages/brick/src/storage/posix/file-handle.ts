@@ -53,9 +53,11 @@ export function joinHandle(tree: Tree, gfid: Gfid, place: Place, stat: sys.Stat)
 }
 
 /** A sink that blames itself must not become a replica that does not. Keeps the higher of each counter. 0 or −errno. */
-function inheritChangelog({ xattrs }: Tree, place: Place, handle: string): number {
+function inheritChangelog(tree: Tree, place: Place, handle: string): number {
+  const { xattrs } = tree
   const keys = xattrs.list(place)
   if (typeof keys === 'number') return keys
+  let hasBlame = false
   for (const key of keys.filter(each => each.startsWith(AFR_PREFIX))) {
     const [own, other] = [xattrs.get(place, key), xattrs.get(handle, key)]
     if (typeof own === 'number') return own
@@ -69,8 +71,10 @@ function inheritChangelog({ xattrs }: Tree, place: Place, handle: string): numbe
     ] as const
     const stored = xattrs.set(handle, key, encodeCounters(counters), 0)
     if (stored < 0) return stored
+    hasBlame ||= data + metadata + entry > 0
   }
-  return 0
+  // A power failure could keep the link alone. The file's own fsync would consume its writers' errors.
+  return hasBlame ? tree.syncAllNow() : 0
 }
 
 /**

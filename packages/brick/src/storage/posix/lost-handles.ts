@@ -51,17 +51,8 @@ export function restoreLostHandles(tree: Tree, custody: Custody): number {
   // Parents first: a directory's handle leads through that of its parent.
   for (const path of paths.sort()) results.add(restoreHandle(tree, custody, path))
   // At the next power failure, the markers will be newer than these changes.
-  results.add(syncAll(rootFd))
+  results.add(tree.syncAllNow())
   return [...results].find(result => !HARMLESS.has(result)) ?? 0
-}
-
-/** Uses its own descriptor, so that `BatchSync` also gets a writeback error. */
-function syncAll(rootFd: number): number {
-  const fd = sys.openat(rootFd, '.', sys.O.RDONLY | sys.O.CLOEXEC)
-  if (fd < 0) return fd
-  const result = sys.syncfs(fd)
-  sys.close(fd)
-  return result
 }
 
 function restoreHandle(tree: Tree, custody: Custody, path: string): number {

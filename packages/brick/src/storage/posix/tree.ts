@@ -45,6 +45,15 @@ export class Tree {
     return result < 0 || syncfsReportsErrors() ? result : sys.fsyncAsync(this.handles.rootFd)
   }
 
+  /** Blocks, so it is only for rare repairs. Uses its own descriptor, so that `BatchSync` also gets a writeback error. */
+  syncAllNow(): number {
+    const fd = sys.openat(this.handles.rootFd, '.', sys.O.RDONLY | sys.O.CLOEXEC)
+    if (fd < 0) return fd
+    const result = sys.syncfs(fd)
+    sys.close(fd)
+    return result
+  }
+
   /** The gfid stored with an object; NULL_GFID when it has none, or the disk fails to read it. */
   storedGfid(subject: Subject): Gfid {
     const gfid = this.readGfid(subject)
