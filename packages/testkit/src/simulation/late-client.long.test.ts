@@ -76,6 +76,31 @@ it.each(['', '/d'])(
   },
 )
 
+it.each([
+  ['link', (volume, name) => volume.link(`/d/${name}`, `/d/new-${name}`)],
+  ['symlink', (volume, name) => volume.symlink(`/d/new-${name}`, 'target')],
+  ['mkdir', (volume, name) => volume.mkdir(`/d/new-${name}`)],
+  ['rename', (volume, name) => volume.rename(`/d/${name}`, `/d/new-${name}`)],
+])('keeps the layout of a directory from changing during a %s in it', async (fop, add) => {
+  const { rig, cluster, late } = await grow('distribute')
+  const [set] = late.volume.graph.xlator('gv0-dht').distribution.children
+  const call = set[fop].bind(set)
+  let resume
+  const resumed = new Promise(resolve => (resume = resolve))
+  set[fop] = (ctx, args) => resumed.then(() => call(ctx, args))
+  const range = () => rootOf(cluster.brick(0)).child('d').xattrs.get('trusted.glusterfs.dht')
+  const before = range().toString('hex')
+  const adding = add(late.volume, 'a')
+  await rig.pass(1000)
+  const fixing = (await rig.newRebalancer('fix-layout')).run()
+  await rig.pass(10_000)
+  expect(range().toString('hex')).toBe(before)
+  resume()
+  good(await rig.finish(adding))
+  await rig.finish(fixing)
+  expect(range().toString('hex')).not.toBe(before)
+})
+
 it.each(['library', 'mount'])(
   "changes a directory's xattr on the new subvolume too, through the %s",
   async via => {

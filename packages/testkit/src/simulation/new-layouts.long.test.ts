@@ -167,6 +167,17 @@ async function beforeRebalance() {
   return { rig, writer, reader, children, paths: names.map(name => `/${name}/${name}`) }
 }
 
+/** Delays each `fop` until the returned function is called. */
+function holdBack(children, fop) {
+  let release
+  const released = new Promise(resolve => (release = resolve))
+  for (const child of children) {
+    const call = child[fop].bind(child)
+    child[fop] = (ctx, args) => released.then(() => call(ctx, args))
+  }
+  return release
+}
+
 /** Fails the lookups for which `isChosen` holds, until the returned function is called. */
 function failLookups(children, isChosen) {
   let fails = true
@@ -182,14 +193,13 @@ it.each([false, true])(
   'finds the symbolic links whose creation a rebalance has overtaken (lookups fail: %s)',
   async lookupsFail => {
     const { rig, writer, reader, children, paths } = await beforeRebalance()
-    let release
-    const rebalanced = new Promise(resolve => (release = resolve))
-    for (const child of children) {
-      const symlink = child.symlink.bind(child)
-      child.symlink = (ctx, args) => rebalanced.then(() => symlink(ctx, args))
-    }
+    const release = holdBack(children, 'symlink')
     const creating = Promise.all(paths.map(path => writer.symlink(path, 'target')))
     await rig.pass(1000)
+    // The calls lose their locks on the layouts.
+    for (const brick of rig.cluster.bricks) rig.cluster.stopBrick(brick, false)
+    for (const brick of rig.cluster.bricks) await rig.cluster.startBrick(brick)
+    await rig.pass(10_000)
     await rig.finish((await rig.newRebalancer()).run())
     const recover = failLookups(children, () => lookupsFail)
     release()
@@ -278,21 +288,25 @@ it('replaces a target that has appeared since its lookup, and has no linkto file
   expect(contents.sort((a, b) => a.localeCompare(b))).toEqual(['data', ...paths.map(() => 'new')])
 })
 
-// An open fault: see docs/known-issues.md.
-it.fails('refuses a symbolic link whose name another client has taken during a rebalance', async () => {
+it.each([
+  ['symlink', (volume, path) => volume.symlink(path, 'target')],
+  ['link', (volume, path) => volume.link(`${path}.old`, path)],
+])('a %s and a create never both get one name during a rebalance', async (fop, makeLink) => {
   const { rig, writer, reader, children, paths } = await beforeRebalance()
-  let release
-  const rebalanced = new Promise(resolve => (release = resolve))
-  for (const child of children) {
-    const symlink = child.symlink.bind(child)
-    child.symlink = (ctx, args) => rebalanced.then(() => symlink(ctx, args))
+  // Each file is on the subvolume of the free name, so its link needs no linkto file.
+  for (const path of paths) {
+    await rig.finish(writer.write(path, 'old'))
+    good(await rig.finish(writer.rename(path, `${path}.old`)))
   }
-  const createAll = volume => Promise.all(paths.map(path => volume.symlink(path, 'target')))
-  const creating = createAll(writer)
+  const release = holdBack(children, fop)
+  const linking = Promise.all(paths.map(path => makeLink(writer, path)))
   await rig.pass(1000)
-  await rig.finish((await rig.newRebalancer()).run())
+  const rebalancing = (await rig.newRebalancer('fix-layout')).run()
+  await rig.pass(10_000)
   good(await rig.finish(reader.lookup('/')))
-  for (const reply of await rig.finish(createAll(reader))) good(reply)
+  const creating = Promise.all(paths.map(path => reader.mknod(path, S_IFREG | 0o644)))
+  await rig.pass(1000)
   release()
-  expect((await rig.finish(creating)).filter(({ ok }) => ok)).toHaveLength(0)
+  const [links, creates] = await rig.finish(Promise.all([linking, creating, rebalancing]))
+  expect(paths.filter((_, i) => links[i].ok === creates[i].ok)).toEqual([])
 })

@@ -30,9 +30,9 @@ import { newLayout, writeLayout } from './heal.ts'
 import { COMMIT_HASH_INVALID, type Layout, NO_LAYOUT, printRange, type Range } from './layout.ts'
 import { isFailure, locate } from './locate.ts'
 import { acquire, type Work } from './held-locks.ts'
-import { placementOn } from './layout-check.ts'
+import { placementIn, rangeLookup } from './layout-check.ts'
 import { syncUnsettledLayout } from './layout-sync.ts'
-import { namespaceLocks } from './locks.ts'
+import { type LockRequest, namespaceLocks } from './locks.ts'
 import { confirmCommitHash, mayBeMisplaced, refreshLayout, refuseMisplaced } from './lookup.ts'
 import { removeLeftover, yieldName } from './taken-names.ts'
 import {
@@ -114,32 +114,30 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
   }
 }
 
-/** As `onHashed`, for a fop whose brick does not check the parent's layout itself. */
-export function onVerifiedHashed<R extends { ok: true; xdata?: Dict | undefined }>(
+/**
+ * For an operation of `onHashed` whose brick does not check the parent's layout. Takes `requests`, the first of which
+ * is the read lock of that layout, and runs `work` if the name still hashes to its subvolume. Without the lock, a
+ * fix-layout could let another client create the same name elsewhere.
+ */
+export async function whileHashed<R extends { ok: true }>(
   volume: Distribution,
   ctx: Ctx,
-  loc: Loc,
-  operation: (hashed: Subvolume) => Promise<R | Failure>,
+  { name }: Loc,
+  requests: readonly LockRequest[],
+  work: () => Promise<R | Failure>,
 ): Promise<R | Failure> {
-  if (volume.single) return onHashed(volume, ctx, loc, operation)
-  return onHashed<R>(
-    volume,
-    ctx,
-    loc,
-    async hashed => (await verifyHashed(volume, ctx, loc, hashed)) ?? operation(hashed),
-  )
-}
-
-/** For an operation of `onHashed`, which must return this failure. */
-export async function verifyHashed(
-  volume: Distribution,
-  ctx: Ctx,
-  loc: Loc,
-  hashed: Subvolume,
-): Promise<Failure | undefined> {
-  const placement = await placementOn(volume, ctx, loc, hashed)
-  if (placement === 'current') return undefined
-  return placement === 'outdated' ? outdatedLayout() : placement
+  const { on, loc: parent } = requests[0] as LockRequest
+  const range: Work = { on, step: { ...rangeLookup(volume, parent.inode), ctx: internalCtx(ctx) } }
+  const locks = await acquire(volume, ctx, requests, { work: [range] })
+  if (!locks.ok) return locks
+  try {
+    const reply = locks.reply(range, 'lookup') ?? failure(Errno.ENOTCONN)
+    const placement = placementIn(volume, name, on, reply)
+    if (placement === 'current') return await work()
+    return placement === 'outdated' ? outdatedLayout() : placement
+  } finally {
+    locks.release()
+  }
 }
 
 /** Makes `onHashed` read the layout and try again. */

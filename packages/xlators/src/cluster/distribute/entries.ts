@@ -22,21 +22,16 @@ import {
 } from '@ashlar/core'
 import { lookupName } from './contested-entries.ts'
 import { asDirectory } from './directory-stats.ts'
-import {
-  onHashed,
-  onVerifiedHashed,
-  parentLoc,
-  verifyHashed,
-  withParentCheck,
-} from './directories.ts'
+import { onHashed, parentLoc, whileHashed, withParentCheck } from './directories.ts'
 import { acquire } from './held-locks.ts'
 import { placementOn } from './layout-check.ts'
 import { type LinktoRequest, makeLinkto, removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
-import { namespaceLocks } from './locks.ts'
+import { layoutReadLock, namespaceLocks } from './locks.ts'
 import { lookup } from './lookup.ts'
 import { onFile } from './migration.ts'
 import { syncName } from './name-sync.ts'
+import { unlessOutgrown } from './outgrown.ts'
 import { repairNameSoon } from './rename-recovery.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
@@ -69,8 +64,6 @@ async function place(
     const gfid = args.xdata?.getGfid('gfid-req')
     if (gfid === undefined) return failure(Errno.EINVAL)
     return withName(volume, ctx, loc, hashed, async () => {
-      const unverified = await verifyHashed(volume, ctx, loc, hashed)
-      if (unverified !== undefined) return unverified
       const link = { loc, gfid, on: hashed, to: chosen, owner: ctx }
       const failed = await makeLinkto(volume, ctx, link)
       if (failed !== undefined) return failed
@@ -97,26 +90,22 @@ async function withdrawLinkto(
  * Runs `work`, which creates a linkto file before its data file, under the entry lock. A concurrent
  * lookup would otherwise remove the linkto file as stale.
  */
-async function withName<R extends { ok: true }>(
+function withName<R extends { ok: true }>(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
   hashed: Subvolume,
   work: () => Promise<R | Failure>,
 ): Promise<R | Failure> {
-  const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc(loc), loc.name))
-  if (!locks.ok) return locks
-  try {
-    return await work()
-  } finally {
-    locks.release()
-  }
+  return whileHashed(volume, ctx, loc, namespaceLocks(hashed, parentLoc(loc), loc.name), work)
 }
 
 /** Waits for the rename or unlink that has the name's lock. */
 export async function awaitName(volume: Distribution, ctx: Ctx, loc: Loc): Promise<void> {
   const hashed = volume.hashedChild(loc.parent, loc.name)
-  if (hashed !== undefined) await withName(volume, ctx, loc, hashed, async () => ({ ok: true }))
+  if (hashed === undefined) return
+  const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc(loc), loc.name))
+  if (locks.ok) locks.release()
 }
 
 function remembered(
@@ -201,9 +190,19 @@ export async function symlink(
   ctx: Ctx,
   args: FopArgs['symlink'],
 ): Promise<Reply<'symlink'>> {
-  return onVerifiedHashed<EntryReply>(volume, ctx, args.loc, async hashed => {
-    const reply = remembered(volume, args.loc, hashed, await hashed.symlink(ctx, args))
-    if (reply.ok) await followLayout(volume, ctx, args.loc, hashed)
+  const { loc } = args
+  return onHashed<EntryReply>(volume, ctx, loc, async hashed => {
+    const make = async (): Promise<Reply<'symlink'>> =>
+      remembered(volume, loc, hashed, await hashed.symlink(ctx, args))
+    if (volume.single) return make()
+    const reply = await whileHashed(
+      volume,
+      ctx,
+      loc,
+      [layoutReadLock(hashed, parentLoc(loc))],
+      make,
+    )
+    if (reply.ok) await followLayout(volume, ctx, loc, hashed)
     return reply
   })
 }
@@ -274,14 +273,20 @@ function linkOn(
   linktos: Set<Subvolume>,
 ): Promise<Reply<'link'>> {
   const { newloc, oldloc } = args
-  return onVerifiedHashed<EntryReply>(volume, ctx, newloc, async hashed => {
+  return onHashed<EntryReply>(volume, ctx, newloc, async hashed => {
     const reply = await linkBehind(hashed)
     if (reply.ok) await followLayout(volume, ctx, newloc, hashed)
     return reply
   })
 
-  async function linkBehind(hashed: Subvolume): Promise<Reply<'link'>> {
-    if (hashed === cached) return remembered(volume, newloc, cached, await cached.link(ctx, args))
+  async function make(): Promise<Reply<'link'>> {
+    return remembered(volume, newloc, cached, await cached.link(ctx, args))
+  }
+
+  function linkBehind(hashed: Subvolume): Promise<Reply<'link'>> {
+    if (volume.single) return unlessOutgrown(volume, ctx, newloc, make)
+    if (hashed === cached)
+      return whileHashed(volume, ctx, newloc, [layoutReadLock(hashed, parentLoc(newloc))], make)
     return withName(volume, ctx, newloc, hashed, async () => {
       const loc = { ...newloc, inode: oldloc.inode }
       const link = { loc, gfid: oldloc.gfid, on: hashed, to: cached, owner: ctx }
@@ -299,7 +304,7 @@ function linkOn(
 }
 
 /**
- * A link or symlink can wait long for its locks. If a fix-layout has run meanwhile, rebalance may have
+ * A link or symlink can lose the layout's lock while it waits. If a fix-layout has run meanwhile, rebalance may have
  * passed the directory already, so the new hashed subvolume gets its linkto file here.
  */
 async function followLayout(

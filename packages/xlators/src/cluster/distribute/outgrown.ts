@@ -27,7 +27,7 @@ import { rangeLookup } from './layout-check.ts'
 import { layoutReadLock } from './locks.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
-/** These add a name. A link is left out: it takes the migration lock, which must precede that of a layout. */
+/** These add a name. A link uses `unlessOutgrown`, because its migration lock must precede that of a layout. */
 const ADDING_NAMES: readonly FopName[] = ['create', 'mknod', 'symlink', 'mkdir', 'rename']
 /** These are checked before they run. */
 const GUARDED: readonly FopName[] = [...ADDING_NAMES, 'link', 'opendir', 'unlink', 'rmdir']
@@ -101,15 +101,28 @@ export function whileOutgrown(volume: Distribution): Layer {
  * Keeps the directory's layout from changing during `run`. With one subvolume, no fop verifies it. An entry that
  * followed the change would be hidden, and another client could create its name on a new subvolume.
  */
-async function withLayout(
+async function withLayout<R>(
   volume: Distribution,
   ctx: Ctx,
   directory: Inode,
-  run: () => Promise<Reply<FopName>>,
-): Promise<Reply<FopName>> {
+  run: () => Promise<R>,
+): Promise<R | Failure> {
   const request = layoutReadLock(volume.children[0] as Subvolume, inodeLoc(directory))
   const locks = await acquire(volume, ctx, [request])
   return locks.ok ? run().finally(() => locks.release()) : locks
+}
+
+/** Runs `add`, which gives the only subvolume a name, unless an unknown subvolume may have that name. */
+export function unlessOutgrown<R>(
+  volume: Distribution,
+  ctx: Ctx,
+  { parent }: Loc,
+  add: () => Promise<R>,
+): Promise<R | Failure> {
+  if (!volume.isOutgrown || parent === undefined) return add()
+  return withLayout(volume, ctx, parent, async () =>
+    (await reachesBeyond(volume, ctx, parent)) ? refusedUntilNextGraph() : add(),
+  )
 }
 
 async function refusal(
