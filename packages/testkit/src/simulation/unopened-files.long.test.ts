@@ -145,3 +145,27 @@ test.each([...MOVES.map(move => [move, 'slow']), ['a handover', 'failing']])(
     await program.expectUsable()
   },
 )
+
+// Found by simulation (seed 4352825).
+test('a client survives a slow create that one replica has missed', async () => {
+  const rig = await DirectedVolume.start(REPLICATED)
+  const { cluster } = rig
+  const { volume, process } = rig.client(0)
+  const critical = vi.spyOn(process.env.log, 'critical')
+  const [set] = volume.graph.xlator('gv0-dht').distribution.children
+  const create = set.create.bind(set)
+  // As stripe does, which waits for its other sets. The inode has no gfid meanwhile.
+  set.create = async (ctx, args) => {
+    const reply = await create(ctx, args)
+    await delay(process.env.clock, 10_000)
+    return reply
+  }
+  cluster.stopBrick(2, false)
+  await rig.pass(1000)
+  const creating = volume.create('/f')
+  await rig.pass(100)
+  cluster.stopClient(cluster.healer, true)
+  await cluster.startBrick(2)
+  good((await rig.finish(creating)).reply)
+  expect(critical).not.toHaveBeenCalled()
+})

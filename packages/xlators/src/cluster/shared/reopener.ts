@@ -9,6 +9,7 @@ import {
   type Fd,
   forEachConcurrently,
   type Layer,
+  NULL_GFID,
   onBug,
   S_IFREG,
   type Timer,
@@ -112,6 +113,8 @@ export class Reopener {
     await set.onAll(this.#lacking(fd), async child => child.fdLink?.open(opener, fd))
     // No heal can restore a file that every brick lacks.
     if (!this.#fds.has(fd) || [NO_CHILDREN, set.all].includes(this.#lacking(fd))) return undefined
+    // The inode gets its gfid when the create returns, which a translator above may delay.
+    if (fd.inode.gfid === NULL_GFID) return 'missing'
     await set.withInode(fd.inode.gfid, S_IFREG, async inode => {
       const found = await findNameless(set, inode)
       // The next pass repeats a step that has failed.
