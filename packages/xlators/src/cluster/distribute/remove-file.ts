@@ -9,9 +9,11 @@ import {
   Dict,
   Errno,
   failure,
+  type Failure,
   type FopArgs,
   hasLinktoMode,
   isGone,
+  isOutcomeUnknown,
   type Loc,
   NULL_GFID,
   type Reply,
@@ -50,8 +52,11 @@ export async function unlink(
     const reply = isFailure(state)
       ? failure(Errno.ENOENT)
       : await unlinkFrom(volume, ctx, { ...args, loc }, state.cached)
-    if (reply.ok && !isFailure(state) && (wasCopying(reply.xdata) || mayHaveCopy(volume, loc)))
-      await unlinkCopies(volume, ctx, loc, state.cached)
+    if (reply.ok && !isFailure(state) && (wasCopying(reply.xdata) || mayHaveCopy(volume, loc))) {
+      const kept = await unlinkCopies(volume, ctx, loc, state.cached)
+      // The marks of a regular file show that its copy is incomplete.
+      if (kept !== undefined && isSpecial(loc)) return kept
+    }
     const missed = reply.ok ? hasTakenLinkto(reply.xdata) : reply.errno === Errno.ENOENT
     if (!missed || look === ATTEMPTS_MAX) return tidyParents(reply)
     // The removed linkto file may be that of a running rename, whose data file no lookup returns yet.
@@ -83,6 +88,7 @@ async function unlinkFrom(
     .setUint(UNLINK_NO_LINKTO, 1)
     .setUint(RETURN_REMOVED_IATT, 1)
   if (isSpecial(loc)) await confirmCommitHash(volume, ctx, cached)
+  if (mayHaveUnreachableCopy(volume, loc)) return failure(Errno.ENOTCONN)
   // A running migration would create its copy after this unlink.
   const mayMigrate = mayHaveCopy(volume, loc)
   if (hashed === undefined || (hashed === cached && !mayMigrate)) {
@@ -175,22 +181,31 @@ export function mayHaveCopy(volume: Distribution, loc: Loc): boolean {
   return parent === undefined || states.get(parent)?.layout?.commitHash !== volumeCommitHash
 }
 
-/** Removes the name from a migrating file's copy outside `cached`, which would bring it back. */
+/** The name must stay then, because that copy would bring it back. */
+export function mayHaveUnreachableCopy(volume: Distribution, loc: Loc): boolean {
+  return mayHaveCopy(volume, loc) && volume.upChildren().length < volume.children.length
+}
+
+/** Removes the name from a migrating file's copy outside `cached`, which would bring it back. Fails if one may remain. */
 export async function unlinkCopies(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
   cached: Subvolume | undefined,
-): Promise<void> {
+): Promise<Failure | undefined> {
   const xdata = new Dict().setGfid(UNLINK_GFID, loc.gfid)
-  const unlinkOn = async (child: Subvolume): Promise<void> => {
+  const unlinkOn = async (child: Subvolume): Promise<Failure | undefined> => {
     const there = await child.lookup(internalCtx(ctx), { loc: newInodeLoc(loc) })
-    if (there.ok ? there.stat.gfid !== loc.gfid : isGone(there)) return
+    if (there.ok ? there.stat.gfid !== loc.gfid : isGone(there)) return undefined
     // The linkto file of a special file is no copy.
-    if (there.ok && loc.inode.linked && there.stat.type !== loc.inode.type) return
-    await child.unlink(internalCtx(ctx), { loc, xflags: 0, xdata })
+    if (there.ok && loc.inode.linked && there.stat.type !== loc.inode.type) return undefined
+    const reply = await child.unlink(internalCtx(ctx), { loc, xflags: 0, xdata })
+    return reply.ok || !isOutcomeUnknown('unlink', reply) ? undefined : failure(reply.errno)
   }
-  await Promise.all(volume.children.filter(child => child !== cached).map(unlinkOn))
+  const failures = await Promise.all(
+    volume.children.filter(child => child !== cached).map(unlinkOn),
+  )
+  return failures.find(each => each !== undefined)
 }
 
 /** A GlusterFS brick or a disperse set also removes a linkto file, and can only report that afterwards. */

@@ -38,7 +38,7 @@ import {
 } from './rename-check.ts'
 import { renameDirectory } from './rename-directory.ts'
 import { tidy } from './directory-rename.ts'
-import { isSpecial, mayHaveCopy, unlinkCopies } from './remove-file.ts'
+import { isSpecial, mayHaveCopy, mayHaveUnreachableCopy, unlinkCopies } from './remove-file.ts'
 import { renameLocked } from './rename-steps.ts'
 import type { Distribution } from './volume.ts'
 
@@ -199,10 +199,14 @@ async function renameWithCopies(
 ): Promise<Reply<'rename'>> {
   const [volume, ctx, { oldloc, newloc }, { sourceCached, targetCached }] = parameters
   if ([oldloc, newloc].some(isSpecial)) await confirmCommitHash(volume, ctx, sourceCached)
+  if ([oldloc, newloc].some(loc => mayHaveUnreachableCopy(volume, loc)))
+    return failure(Errno.ENOTCONN)
   // The target's copy could be in the way of the source's new link.
-  if (targetCached !== undefined && mayHaveCopy(volume, newloc))
-    await unlinkCopies(volume, ctx, newloc, targetCached)
+  if (targetCached !== undefined && mayHaveCopy(volume, newloc)) {
+    const kept = await unlinkCopies(volume, ctx, newloc, targetCached)
+    if (kept !== undefined) return kept
+  }
   const reply = await renameLocked(...parameters)
-  if (reply.ok && mayHaveCopy(volume, oldloc)) await unlinkCopies(volume, ctx, oldloc, sourceCached)
-  return reply
+  if (!reply.ok || !mayHaveCopy(volume, oldloc)) return reply
+  return (await unlinkCopies(volume, ctx, oldloc, sourceCached)) ?? reply
 }
