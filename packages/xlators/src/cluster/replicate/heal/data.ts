@@ -12,7 +12,6 @@ import {
   errnoText,
   type Extent,
   failure,
-  gfidText,
   type Iatt,
   isSparse,
   limitOf,
@@ -37,7 +36,6 @@ import {
   without,
 } from '@ashlar/formats'
 import type { Resolution } from '../../shared/heal/healer.ts'
-import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
 import { chooseScope, scopedExtents } from '../../shared/heal/scope.ts'
 import { syncInode } from '../../shared/heal/sync.ts'
 import { failuresIn, succeeded } from '../../shared/replies.ts'
@@ -57,6 +55,7 @@ import { type Plan, unblamedSinks } from './data-plan.ts'
 import { HealLocks, type Lock, rangeLock, type Wanted } from './heal-locks.ts'
 import { CLEAN, HEALED, type HealJob, type Outcome, type Unhealed, unhealed } from './job.ts'
 import { absentToBlame, waitsForAbsent } from './partial.ts'
+import { setAside } from './set-aside.ts'
 import { shiftedSinks } from './shifted.ts'
 import { blameAbsent, blameStep, undoStep } from './undo.ts'
 
@@ -202,16 +201,9 @@ class DataHeal {
     const { set, inode, members } = this.#job
     // The bricks that are down have a vote too.
     if (this.#job.isPartial) return waitsForAbsent(set, members)
-    const gfid = gfidText(inode.gfid)
     for (const sink of indices(sinks)) {
-      const brick = this.#job.brick(sink)
-      if (!set.supports(sink, 'inspection')) continue
-      const result = await inspectBrick(set.child(sink), 'copyAside', { gfid })
-      if ('error' in result) return unhealed(Errno.EIO, `${brick}: ${result.error}`)
-      if ('ok' in result && result.errno !== Errno.EOPNOTSUPP)
-        return unhealed(result.errno, `${brick} cannot set it aside: ${errnoText(result.errno)}`)
-      if ('value' in result && typeof result.value === 'string')
-        set.env.log.warning('an unblamed replica is set aside', { gfid, brick, kept: result.value })
+      const result = await setAside(this.#job, inode.gfid, sink)
+      if (typeof result !== 'string') return result
     }
     this.#preserved |= sinks
     return this.#blame(sinks, without(members, plan.sinks))

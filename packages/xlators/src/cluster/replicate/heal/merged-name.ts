@@ -5,13 +5,23 @@
  */
 
 import { Errno, type Gfid, inodeLoc, S_IFDIR } from '@ashlar/core'
-import { type ChildMask, first, indices, NO_CHILDREN, only, size, where } from '@ashlar/formats'
+import {
+  type ChildMask,
+  first,
+  indices,
+  NO_CHILDREN,
+  only,
+  size,
+  where,
+  without,
+} from '@ashlar/formats'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, present, statOf } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
-import { breakTie, type NameAction } from './name-plan.ts'
+import { breakTie, type NameAction, quorumOf, towards } from './name-plan.ts'
 import { waitsForAbsent } from './partial.ts'
+import { setAside } from './set-aside.ts'
 import { ctimeOf, greatest } from './split-brain.ts'
 
 /** Applies those exceptions to the actions that a merge has `planned` for a name. */
@@ -71,6 +81,31 @@ export async function replaceEmptyDirectories(
   const winners =
     filled === NO_CHILDREN ? greatest(replicas, holders, ctimeOf) : filled & set.dataBricks
   return winners === NO_CHILDREN ? undefined : breakTie(replicas, first(winners), job.members)
+}
+
+/**
+ * Plans a name with different files in a directory whose replicas are all blamed. A synced change is on the disks of a
+ * quorum, so a majority has none that is older. The other file is set aside, because the volume may once have had no
+ * quorum. Undefined if the name stays in split-brain.
+ */
+export async function outvoteFiles(
+  job: HealJob,
+  replicas: Replicas,
+): Promise<NameAction[] | undefined> {
+  const { set } = job
+  const holders = present(replicas)
+  if (indices(holders).some(index => statOf(replicas, index).isDirectory)) return undefined
+  const majority = quorumOf(set, replicas, holders)
+  if (2 * size(majority) <= set.count) return undefined
+  for (const index of indices(without(holders, majority))) {
+    const { gfid, nlink, isRegular } = statOf(replicas, index)
+    if (nlink > 1) continue
+    // The others may have lost its rename, and lack its latest data. The merge first links its old name here.
+    const elsewhere = await holdersOf(job, gfid, majority)
+    if ('kind' in elsewhere || elsewhere.members !== NO_CHILDREN) return undefined
+    if (isRegular && (await setAside(job, gfid, index)) !== 'kept') return undefined
+  }
+  return towards(replicas, first(majority), job.members)
 }
 
 /** False only if each directory that loses a tie-break is empty, or has another name on the winner's brick. */

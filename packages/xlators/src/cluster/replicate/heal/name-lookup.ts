@@ -25,7 +25,12 @@ import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
 import type { HealJob, Unhealed } from './job.ts'
-import { mayDeleteEntries, mergedName, replaceEmptyDirectories } from './merged-name.ts'
+import {
+  mayDeleteEntries,
+  mergedName,
+  outvoteFiles,
+  replaceEmptyDirectories,
+} from './merged-name.ts'
 import { type EntrySource, type NameAction, planName } from './name-plan.ts'
 import { blameStep } from './undo.ts'
 
@@ -91,6 +96,8 @@ export async function planFor(
     let planned = planName(set, at, replicas, resolution)
     if (merges && 'kind' in planned && planned.splitBrain)
       planned = (await replaceEmptyDirectories(job, replicas, at.sources)) ?? planned
+    if (at.disputed === true && resolution === undefined && 'kind' in planned && planned.splitBrain)
+      planned = (await outvoteFiles(job, replicas)) ?? planned
     if (!merges || 'kind' in planned) return { replicas, planned }
     if (await mayDeleteEntries(job, replicas, planned))
       return { replicas, planned: planName(set, { ...at, disputed: true }, replicas) }

@@ -98,7 +98,7 @@ export function planName(
  * they have every acknowledged change; the minority's inode is left from a failed operation that
  * could not be rolled back.
  */
-function quorumOf(set: ReplicaSet, replicas: Replicas, holders: ChildMask): ChildMask {
+export function quorumOf(set: ReplicaSet, replicas: Replicas, holders: ChildMask): ChildMask {
   if (set.quorum === 0) return NO_CHILDREN
   const identity = (index: number): string => identityOf(statOf(replicas, index))
   const alike = indices(holders).map(index =>
@@ -140,7 +140,7 @@ function fromSource({ source, sources, sinks }: EntrySource, replicas: Replicas)
 }
 
 /** The actions that give all `targets` the entry of brick `from`. */
-function towards(replicas: Replicas, from: number, targets: ChildMask): NameAction[] {
+export function towards(replicas: Replicas, from: number, targets: ChildMask): NameAction[] {
   const wanted = statOf(replicas, from)
   return indices(without(targets, only(from))).flatMap((on): NameAction[] => {
     const replica = replicas[on]
