@@ -155,17 +155,17 @@ test('a client survives a slow create that one replica has missed', async () => 
   const [set] = volume.graph.xlator('gv0-dht').distribution.children
   const create = set.create.bind(set)
   // As stripe does, which waits for its other sets. The inode has no gfid meanwhile.
-  set.create = async (ctx, args) => {
-    const reply = await create(ctx, args)
-    await delay(process.env.clock, 10_000)
-    return reply
-  }
+  let resume
+  const resumed = new Promise(resolve => (resume = resolve))
+  set.create = (ctx, args) => create(ctx, args).finally(() => resumed)
   cluster.stopBrick(2, false)
   await rig.pass(1000)
   const creating = volume.create('/f')
   await rig.pass(100)
   cluster.stopClient(cluster.healer, true)
   await cluster.startBrick(2)
+  await rig.pass(10_000)
+  resume()
   good((await rig.finish(creating)).reply)
   expect(critical).not.toHaveBeenCalled()
 })
