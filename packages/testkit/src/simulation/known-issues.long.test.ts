@@ -307,30 +307,26 @@ knownFault("the root shows a new brick's mode", false, async () => {
   return reply.ok && (reply.stat.mode & 0o777) !== 0o700
 })
 
-knownFault(
-  "a name is in split-brain after its directory's only current replica has lost power",
-  0,
-  async () => {
-    const rig = await DirectedVolume.start({ ...REPLICATED, clients: 1 })
-    const { cluster } = rig
-    const { volume } = rig.client(0)
-    for (const name of ['/f', '/next']) await rig.finish(volume.write(name, name))
+test("a replaced name is healed after its directory's only current replica has lost power", async () => {
+  const rig = await DirectedVolume.start({ ...REPLICATED, clients: 1 })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  for (const name of ['/f', '/next']) await rig.finish(volume.write(name, name))
+  await rig.pass(SETTLE_MS)
+  cluster.stopClient(cluster.healer, true)
+  const missed = [() => volume.rename('/next', '/f'), () => volume.mkdir('/d')]
+  for (const [index, change] of missed.entries()) {
+    cluster.stopBrick(index, false)
+    good(await rig.finish(change()))
+    await cluster.startBrick(index)
     await rig.pass(SETTLE_MS)
-    cluster.stopClient(cluster.healer, true)
-    const missed = [() => volume.rename('/next', '/f'), () => volume.mkdir('/d')]
-    for (const [index, change] of missed.entries()) {
-      cluster.stopBrick(index, false)
-      good(await rig.finish(change()))
-      await cluster.startBrick(index)
-      await rig.pass(SETTLE_MS)
-    }
-    cluster.stopBrick(2, true)
-    await cluster.startBrick(2)
-    await rig.finish(cluster.startHealer())
-    await rig.pass(SETTLE_MS)
-    return errnoOf(await rig.finish(volume.lookup('/f')))
-  },
-)
+  }
+  cluster.stopBrick(2, true)
+  await cluster.startBrick(2)
+  await rig.finish(cluster.startHealer())
+  await rig.pass(SETTLE_MS)
+  expect(await rig.finish(volume.read('/f'))).toBe('/next')
+})
 
 knownFault('a paused client blocks the growth of a sharded file', true, async () => {
   const volumeOptions = { 'features.shard': 'on', 'performance.write-behind': 'off' }
