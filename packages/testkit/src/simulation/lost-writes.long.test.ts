@@ -17,7 +17,7 @@ import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { setLinks } from './lost-locks.ts'
 import { makePlan, type Plan } from './plan.ts'
-import { differences, rootOf } from './stored.ts'
+import { differences, pendingHeals, rootOf } from './stored.ts'
 
 const REPLICA: Plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 1, options: {} }
 const DISPERSE: Plan = {
@@ -432,6 +432,55 @@ describe.each(Object.keys(SETS))('a flush of %s without a brick that has lost po
         isKept: true,
         errno: 0,
       })
+  })
+})
+
+// Found by simulation (seed 4371903).
+describe.each(['replica', 'arbiter'])('a brick of %s that was healed unnoticed', name => {
+  /** The client still takes brick 0 for stale when it writes. */
+  async function written() {
+    const started = await start(SETS[name])
+    const { rig, cluster, volume, fd, fsync, write } = started
+    cluster.stopClient(cluster.healer, true)
+    cluster.stopBrick(0, false)
+    good(await rig.finish(volume.writeFd(fd, 'o'.repeat(DATA.length))))
+    expect(await fsync()).toBe(0)
+    await cluster.startBrick(0)
+    await rig.pass(8000)
+    good(await rig.finish(volume.writeFd(fd, 'p')))
+    expect(await fsync()).toBe(0)
+    await cluster.startHealer()
+    // The client trusts what it has seen for a second.
+    const isHealed = () => cluster.bricks.flatMap(pendingHeals).length === 0
+    expect(await cluster.timeline.run(cluster.timeline.now + 900, isHealed)).toBe(true)
+    await write()
+    return started
+  }
+
+  it('must sync a write too, because a blackout can make it the source', async () => {
+    const { rig, cluster, volume, fd } = await written()
+    const { disk } = cluster.brick(0)
+    setLinks(rig, rig.client(0), 'silent', [cluster.brick(0)])
+    const syncing = volume.top.fsync(volume.ctx, { fd, datasync: true })
+    await rig.pass(20)
+    chooseLosses(disk.files, LOSE_ALL)
+    for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+    setLinks(rig, rig.client(0), 'good')
+    for (const brick of cluster.bricks) await cluster.startBrick(brick)
+    expect(await rig.finish(syncing)).toMatchObject({ ok: false, errno: EIO })
+  })
+
+  it('causes no error for a blackout after its sync', async () => {
+    const { rig, fsync, restart, read } = await written()
+    await rig.pass(3000)
+    await restart(true)
+    expect([await fsync(), await read()]).toEqual([0, DATA])
+  })
+
+  it('causes no error if it alone loses power', async () => {
+    const { cluster, fsync, restart, read } = await written()
+    await restart(true, [cluster.brick(0)])
+    expect([await fsync(), await read()]).toEqual([0, DATA])
   })
 })
 

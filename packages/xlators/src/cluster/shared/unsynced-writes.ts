@@ -75,6 +75,8 @@ interface Writes {
   holders: ChildMask
   /** The holders that have synced all of them. */
   synced: ChildMask
+  /** The stale bricks that have yet to sync them. See `wrote`. */
+  staleUnsynced: ChildMask
   /** They change an xattr, which fdatasync need not store. */
   readonly isXattr: boolean
   /** A sync that is sent before this serial number counts only if it commits appends. See `appended`. */
@@ -87,6 +89,10 @@ interface Writes {
   /** The serial number and the monotonic time of the last one. */
   serial: number
   at: number
+}
+
+function unsyncedOn({ holders, synced, staleUnsynced }: Writes): ChildMask {
+  return without(holders, synced) | staleUnsynced
 }
 
 export class UnsyncedWrites implements WriteKeeper {
@@ -130,11 +136,17 @@ export class UnsyncedWrites implements WriteKeeper {
     return where(this.#lostAt.length, index => (this.#lostAt[index] ?? 0) > serial)
   }
 
-  /** Call before a change of data is acknowledged, unless it is synchronous. `sent` is the `serial` from before it. */
-  wrote(gfid: Gfid, holders: ChildMask, sent: number, isXattr = false): void {
+  /**
+   * Call before a change of data is acknowledged, unless it is synchronous. `sent` is the `serial` from before it.
+   *
+   * The `stale` bricks have made the change too, but were blamed when this client last looked. They cannot restore it.
+   * They must still sync it: a heal may have cleared their blame, and after a blackout one could become the source.
+   */
+  wrote(gfid: Gfid, holders: ChildMask, sent: number, stale = NO_CHILDREN, isXattr = false): void {
     if (!this.#set.children.some(child => child.cacheLink?.reportsLoss === true)) return
     const writes = this.#add(gfid, holders, isXattr)
-    const rebooted = holders & this.lostSince(sent)
+    writes.staleUnsynced |= stale
+    const rebooted = (holders | stale) & this.lostSince(sent)
     if (rebooted !== NO_CHILDREN) this.#reduce(gfid, writes, rebooted)
   }
 
@@ -158,6 +170,7 @@ export class UnsyncedWrites implements WriteKeeper {
       file,
       holders,
       synced: NO_CHILDREN,
+      staleUnsynced: NO_CHILDREN,
       isXattr,
       flushableFrom: 0,
       postOp,
@@ -230,7 +243,7 @@ export class UnsyncedWrites implements WriteKeeper {
 
   /** Call before a change of xattrs is acknowledged. */
   wroteXattrs(gfid: Gfid, holders: ChildMask, sent: number, xdata: Dict | undefined): void {
-    if (xdata?.has(PART_OF_DATA) === true) this.wrote(gfid, holders, sent, true)
+    if (xdata?.has(PART_OF_DATA) === true) this.wrote(gfid, holders, sent, NO_CHILDREN, true)
   }
 
   /** Runs the set's fsync, and fails it if it has succeeded without an earlier write. */
@@ -275,8 +288,8 @@ export class UnsyncedWrites implements WriteKeeper {
 
   /** The files with writes that `bricks` have received, and can lose or may have lost. */
   filesAtRiskOn(bricks: ChildMask): Gfid[] {
-    const isAtRisk = ({ holders, synced, isReduced }: Writes): boolean =>
-      isReduced || (without(holders, synced) & bricks) !== NO_CHILDREN
+    const isAtRisk = (writes: Writes): boolean =>
+      writes.isReduced || (unsyncedOn(writes) & bricks) !== NO_CHILDREN
     return [...this.#files].filter(([, all]) => all.some(isAtRisk)).map(([gfid]) => gfid)
   }
 
@@ -395,35 +408,37 @@ export class UnsyncedWrites implements WriteKeeper {
     return () => {
       for (const file of gfid === undefined ? this.#files.keys() : [gfid])
         for (const writes of this.#files.get(file) ?? []) {
-          if (writes.serial > serial || !has(writes.holders, index)) continue
+          if (writes.serial > serial || !has(writes.holders | writes.staleUnsynced, index)) continue
           if ((writes.isXattr && !isFull) || (writes.flushableFrom > serial && !commits)) continue
-          writes.synced |= only(index)
-          if (writes.postOp <= serial) writes.syncedPostOp |= only(index)
+          const holder = writes.holders & only(index)
+          writes.synced |= holder
+          writes.staleUnsynced = without(writes.staleUnsynced, only(index))
+          if (writes.postOp <= serial) writes.syncedPostOp |= holder
           if (this.#isFlushed(writes)) this.#remove(file, writes)
         }
     }
   }
 
   #isFlushed(writes: Writes): boolean {
-    const unsynced = this.#unstored(writes.holders, writes.synced)
+    const unsynced = this.#unstored(writes, writes.synced)
     if (unsynced === NO_CHILDREN && !writes.isReduced) return true
     return !this.#isDoubted(writes) && this.#isDurable(writes, writes.syncedPostOp)
   }
 
   /** One stored replica is not enough: after a blackout, a heal can take another for its source. */
-  #isDurable({ holders }: Writes, stored: ChildMask): boolean {
+  #isDurable(writes: Writes, stored: ChildMask): boolean {
     const set = this.#set
-    const unstored = this.#unstored(holders, stored)
+    const unstored = this.#unstored(writes, stored)
     if (unstored === NO_CHILDREN) return true
     const isLeftOut = (unstored & this.#connected) === NO_CHILDREN
-    return isLeftOut && set.canRestore(stored) && set.hasQuorum(without(holders, unstored))
+    return isLeftOut && set.canRestore(stored) && set.hasQuorum(without(writes.holders, unstored))
   }
 
-  /** The holders that have yet to store the writes. If a data brick lacks them, an arbiter must store its blame. */
-  #unstored(holders: ChildMask, stored: ChildMask): ChildMask {
+  /** The bricks that have yet to store the writes. If a data brick lacks them, an arbiter must store its blame. */
+  #unstored({ holders, staleUnsynced }: Writes, stored: ChildMask): ChildMask {
     return without(this.#set.dataBricks, stored) === NO_CHILDREN
       ? NO_CHILDREN
-      : without(holders, stored)
+      : without(holders | staleUnsynced, stored)
   }
 
   #cacheLost(index: number): void {
@@ -431,7 +446,7 @@ export class UnsyncedWrites implements WriteKeeper {
     this.#dropWrittenBack()
     for (const [gfid, ofFile] of this.#files)
       for (const writes of ofFile)
-        if (has(without(writes.holders, this.#writtenBack(writes)), index))
+        if (has(without(writes.holders | writes.staleUnsynced, this.#writtenBack(writes)), index))
           this.#reduce(gfid, writes, only(index))
   }
 
@@ -439,8 +454,7 @@ export class UnsyncedWrites implements WriteKeeper {
   #syncFailed(index: number, gfid: Gfid): void {
     this.#lostAt[index] = ++this.#serial
     for (const writes of this.#files.get(gfid) ?? [])
-      if (has(without(writes.holders, writes.synced), index))
-        this.#reduce(gfid, writes, only(index))
+      if (has(unsyncedOn(writes), index)) this.#reduce(gfid, writes, only(index))
   }
 
   #reduce(gfid: Gfid, writes: Writes, rebooted: ChildMask): void {
@@ -448,6 +462,7 @@ export class UnsyncedWrites implements WriteKeeper {
     writes.holders = holders
     writes.synced &= holders
     writes.syncedPostOp &= holders
+    writes.staleUnsynced = without(writes.staleUnsynced, rebooted)
     writes.isReduced = true
     const counted = this.#isDoubted(writes) ? holders & this.#connected : holders
     if (this.#set.canRestore(counted)) this.#noteDoubt(gfid, writes)
@@ -526,16 +541,18 @@ export class UnsyncedWrites implements WriteKeeper {
   #dropWrittenBack(): void {
     for (const [gfid, all] of this.#files)
       for (const writes of all) {
-        const stored = this.#writtenBack(writes)
+        const writtenBack = this.#writtenBack(writes)
+        writes.staleUnsynced = without(writes.staleUnsynced, writtenBack)
+        const stored = writes.holders & writtenBack
         if (stored !== NO_CHILDREN && this.#isDurable(writes, stored)) this.#remove(gfid, writes)
       }
   }
 
-  #writtenBack({ holders, at }: Writes): ChildMask {
+  #writtenBack({ holders, staleUnsynced, at }: Writes): ChildMask {
     const { children } = this.#set
     const repliedAt = (index: number): number => children[index]?.cacheLink?.repliedAt ?? at
     return (
-      holders &
+      (holders | staleUnsynced) &
       where(children.length, index =>
         exceeds(this.#set.self.env, 'writebackMs', repliedAt(index) - at),
       )

@@ -468,7 +468,10 @@ export class EagerLock {
         return unrecorded
       }
     }
-    if (operation.unstable) set.unsynced.wrote(this.#inode.gfid, this.#holders(done), sent)
+    if (operation.unstable) {
+      const holders = this.#holders(done)
+      set.unsynced.wrote(this.#inode.gfid, holders, sent, without(done, holders | held.lost))
+    }
     return this.#selector.reply<R>(ctx, this.#inode, { replies, done })
   }
 
