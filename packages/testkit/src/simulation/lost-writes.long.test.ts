@@ -14,6 +14,7 @@ import { changed, rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { rebalancerOf } from '@ashlar/xlators'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
+import { withOptions } from './definition.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { setLinks } from './lost-locks.ts'
 import { makePlan, type Plan } from './plan.ts'
@@ -368,6 +369,34 @@ describe('a file that has left its brick or graph', () => {
       const fd = await rig.finish(volume.open('/f', OpenFlag.RDWR))
       const reply = await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false }))
       expect(reply.ok ? 0 : reply.errno).toBe(errno)
+    },
+  )
+
+  it.each(['replica', 'arbiter'])(
+    'fails if a blackout has interrupted the flush of %s, and lasts beyond a graph switch',
+    async name => {
+      const { rig, cluster, fd, other, write } = await start(SETS[name])
+      const client = rig.client(0)
+      await write()
+      for (const each of [fd, other]) each.unref()
+      setLinks(rig, client, 'silent', [cluster.brick(0)])
+      await rig.pass(2500)
+      chooseLosses(cluster.brick(0).disk.files, LOSE_ALL)
+      for (const brick of cluster.bricks) cluster.stopBrick(brick, true)
+      setLinks(rig, client, 'good')
+      cluster.publish(withOptions(cluster.definition, { 'performance.io-cache': 'on' }))
+      const { graph } = client.process
+      await rig.finish(cluster.update(client))
+      await rig.pass(60_000)
+      expect(client.process.graph).not.toBe(graph)
+      for (const brick of cluster.bricks) await cluster.startBrick(brick)
+      await rig.pass(8000)
+      const { volume } = client
+      const reopened = await rig.finish(volume.open('/f', OpenFlag.RDWR))
+      const reply = await rig.finish(
+        volume.top.fsync(volume.ctx, { fd: reopened, datasync: false }),
+      )
+      expect(reply.ok ? 0 : reply.errno).toBe(EIO)
     },
   )
 })

@@ -353,7 +353,9 @@ export class UnsyncedWrites implements WriteKeeper {
     for (const file of files)
       for (const writes of this.#files.get(file) ?? []) {
         if (writes.serial > serial) continue
-        const isStored = this.#set.canRestore(writes.synced) && this.#set.hasQuorum(writes.synced)
+        // An earlier sync has not stored the blame of the holder that has missed it.
+        const stored = writes.syncedPostOp
+        const isStored = this.#set.canRestore(stored) && this.#set.hasQuorum(stored)
         if (isStored && !writes.isReduced) this.#remove(file, writes)
         else undecided.push([file, writes])
       }
