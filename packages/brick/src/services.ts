@@ -35,6 +35,8 @@ export interface Hooks {
   lockHolders?: () => ReadonlyMap<string, LockWaiter>
   /** Set by features/locks. */
   hasPosixLocks?: () => boolean
+  /** Set by features/locks. Returns false if no client holds an inodelk or entrylk that a move would lose. */
+  recallInternalLocks?: () => boolean
   /** Set by protocol/server: each connected client that has the file open would follow its migration. */
   isFollowed?: (gfid: Gfid) => boolean
   /** Set by protocol/server: a connected client has a lower brick generation than another. */

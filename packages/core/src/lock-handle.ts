@@ -7,6 +7,7 @@
  * holds a lock there. ARCHITECTURE.md says what protects a change on another set.
  */
 
+import type { Dict } from './dict.ts'
 import { Errno } from './errno.ts'
 import { crossing, extensionKey } from './extension-keys.ts'
 import { type Ctx, type Failure, failure } from './fops.ts'
@@ -224,6 +225,15 @@ export function setGuardOf(guard: Guard | undefined): Guard | undefined {
 /** `ctx`, for a fop that needs no lock. */
 export function unguarded(ctx: Ctx): Ctx {
   return ctx.guard === undefined ? ctx : { ...ctx, guard: undefined }
+}
+
+/** A create would store the key as an xattr. */
+export function withoutLockOwners<A extends { readonly xdata?: Dict | undefined }>(args: A): A {
+  const { xdata } = args
+  if (xdata?.has(LOCK_OWNERS) !== true) return args
+  const rest = xdata.size === 1 ? undefined : xdata.clone()
+  rest?.delete(LOCK_OWNERS)
+  return { ...args, xdata: rest }
 }
 
 /** The value of `LOCK_OWNERS`: each owner after its length in one byte. */

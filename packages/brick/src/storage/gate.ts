@@ -15,6 +15,7 @@ import {
   MODIFYING_FOPS,
   type PlainFop,
   type Reply,
+  withoutLockOwners,
   type Xlator,
 } from '@ashlar/core'
 import { itemsAfter, itemsOf } from './journal/items.ts'
@@ -45,6 +46,7 @@ export class Gate {
   readonly #brick: Brick
   readonly #journal: Journal
   #held: (() => void)[] | undefined
+  #heldLocks: (() => void)[] | undefined
   #destination: Xlator | undefined
   #closed = false
   #hasLostWrites = false
@@ -64,6 +66,11 @@ export class Gate {
     return this.#destination !== undefined
   }
 
+  /** True if each new inodelk and entrylk needs `forwardLock`. */
+  get divertsLocks(): boolean {
+    return this.#heldLocks !== undefined || this.#destination !== undefined
+  }
+
   /** Returns the fops of `posix` behind this gate. */
   wrap(posix: Xlator): Xlator {
     const fops: Record<string, AnyFop> = {}
@@ -76,13 +83,30 @@ export class Gate {
 
   /** Reads are held too: after the commit this brick's data is stale. */
   hold(): void {
+    this.holdLocks()
     this.#held ??= []
+  }
+
+  holdLocks(): void {
+    this.#heldLocks ??= []
+  }
+
+  /** Runs a lock fop on the destination. Returns undefined if the commit has not happened. */
+  async forwardLock<F extends PlainFop>(
+    fop: F,
+    ctx: Ctx,
+    args: FopArgs[F],
+  ): Promise<Reply<FopName> | undefined> {
+    const held = this.#heldLocks
+    if (held !== undefined) await new Promise<void>(resolve => held.push(resolve))
+    if (this.#closed) return CLOSED
+    return this.isForwarding ? this.#forward(fop, ctx, args as never) : undefined
   }
 
   /** Runs the held fops in their order: on `destination` from now on, if one is given. */
   open(destination?: Xlator): void {
-    const held = this.#held ?? []
-    this.#held = undefined
+    const held = [...(this.#held ?? []), ...(this.#heldLocks ?? [])]
+    this.#held = this.#heldLocks = undefined
     this.#destination ??= destination
     this.throttleMs = 0
     for (const run of held) run()
@@ -107,15 +131,16 @@ export class Gate {
 
   #wrapFop(fop: PlainFop, inner: AnyFop): AnyFop {
     const modifies = MODIFYING_FOPS.has(fop) || fop === 'open'
-    const run: AnyFop = (ctx, args) => {
+    const run: AnyFop = (ctx, request) => {
       if (this.#closed) return CLOSED
       const held = this.#held
       if (held !== undefined) {
-        return new Promise(resolve => held.push(() => resolve(run(ctx, args))))
+        return new Promise(resolve => held.push(() => resolve(run(ctx, request))))
       }
-      if (this.#destination !== undefined && !this.#continuesListing(fop, args)) {
-        return this.#forward(fop, ctx, args)
+      if (this.#destination !== undefined && !this.#continuesListing(fop, request)) {
+        return this.#forward(fop, ctx, request)
       }
+      const args = withoutLockOwners(request)
       if (!modifies) return inner(ctx, args)
       if (this.guard === undefined) return this.#change(fop, inner, ctx, args)
       return this.guard.around(fop, args, () => this.#change(fop, inner, ctx, args))

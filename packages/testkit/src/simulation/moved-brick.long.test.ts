@@ -2,13 +2,16 @@
 
 import {
   Dict,
+  EntrylkCommand,
   Errno,
   IPC_WATCH,
   LOCK_CARRIED,
   LOCK_INFO,
   LockCommand,
+  LockHandle,
   LockType,
   NAMES_LEASE,
+  OpenFlag,
 } from '@ashlar/core'
 import { changed } from '@ashlar/glusterd/volumes'
 import { controlOf } from '@ashlar/host'
@@ -129,6 +132,96 @@ test("the old brick grants no lease and no watch, because it does not see the ne
   expect(await rig.finish(grants())).toEqual([true, true])
   await commit()
   expect(await rig.finish(grants())).toEqual([false, false])
+})
+
+// Found by simulation (seed 4390459).
+describe.each(['inodelk', 'entrylk'])('an %s', fop => {
+  /** The calls bypass the client's translators. The lock is on the root, and does not block. */
+  async function contender(rig, { volume }) {
+    const brick = volume.graph.xlator('gv0-client-0')
+    const loc = await rig.finish(volume.loc('/'))
+    const handle = new LockHandle('brick', { ...volume.ctx, lkOwner: 'same' })
+    const send = async (unlocks: boolean) => {
+      const type = unlocks ? LockType.UNLCK : LockType.WRLCK
+      const flock = { type, whence: 0, start: 0n, len: 0n, pid: 1, lkOwner: 'same' }
+      const args =
+        fop === 'inodelk'
+          ? { command: LockCommand.SETLK, flock }
+          : {
+              command: unlocks ? EntrylkCommand.UNLOCK : EntrylkCommand.LOCK_NB,
+              name: 'n',
+              type: 1,
+            }
+      return errnoOf(
+        await rig.finish(brick[fop](handle.owner, { loc, domain: 'gv0-shard', ...args })),
+      )
+    }
+    const dict = new Dict().setString('user.mark', 'set')
+    const change = () => brick.setxattr(handle.guard(volume.ctx), { loc, dict, flags: 0 })
+    return { handle, lock: () => send(false), unlock: () => send(true), change }
+  }
+
+  test('excludes the clients of the other brick', async () => {
+    const { rig, early, late, commit } = await start()
+    await commit()
+    const [onNew, onOld] = [await contender(rig, early), await contender(rig, late)]
+    expect([await onOld.lock(), await onNew.lock()]).toEqual([0, Errno.EAGAIN])
+    good(await rig.finish(onOld.change()))
+    expect(await onOld.unlock()).toBe(0)
+    await rig.pass(100)
+    expect([await onNew.lock(), await onOld.lock()]).toEqual([0, Errno.EAGAIN])
+    expect([await onNew.unlock(), await onOld.lock()]).toEqual([0, 0])
+    rig.cluster.stopClient(late, true)
+    await rig.pass(500)
+    expect(await onNew.lock()).toBe(0)
+  })
+
+  test.each(['during', 'after'])('that outlasts the seal guards no change %s it', async when => {
+    const { rig, late, commit } = await start()
+    const onOld = await contender(rig, late)
+    expect(await onOld.lock()).toBe(0)
+    let changing: Promise<unknown> | undefined
+    await commit(() => void (when === 'during' && (changing ??= onOld.change())))
+    expect(await rig.finish(changing ?? onOld.change())).toMatchObject({ errno: Errno.ENOTCONN })
+    expect(onOld.handle.isIntact).toBe(false)
+  })
+
+  test("guards no forwarded change after the new brick's restart", async () => {
+    const { rig, late, commit } = await start()
+    await commit()
+    const onOld = await contender(rig, late)
+    expect(await onOld.lock()).toBe(0)
+    rig.cluster.stopBrick(0, false)
+    await rig.cluster.startBrick(0)
+    await rig.pass(1500)
+    expect(errnoOf(await rig.finish(onOld.change()))).toBe(Errno.ENOTCONN)
+    expect(onOld.handle.isIntact).toBe(false)
+  })
+})
+
+test('a sharded file keeps the appends of both clients, and none fails', async () => {
+  const { rig, early, late, commit } = await start({ 'features.shard': 'on' })
+  const counts = { a: 0, b: 0 }
+  let isRunning = true
+  const append = async (client, letter) => {
+    const fd = await client.volume.open('/f', OpenFlag.WRONLY | OpenFlag.APPEND)
+    const { top, ctx } = client.volume
+    const args = { fd, data: Buffer.alloc(50, letter), offset: 0, flags: OpenFlag.APPEND }
+    for (; isRunning; counts[letter] += 50) {
+      good(await top.writev(ctx, args))
+      good(await top.fsync(ctx, { fd, datasync: true }))
+    }
+  }
+  const appending = [append(late, 'a')]
+  await commit()
+  appending.push(append(early, 'b'))
+  await rig.pass(3000)
+  isRunning = false
+  await rig.finish(Promise.all(appending))
+  await rig.pass(2000)
+  const stored = await rig.finish(early.volume.read('/f'))
+  expect(counts.b).toBeGreaterThan(0)
+  expect({ a: stored.split('a').length - 1, b: stored.split('b').length - 1 }).toEqual(counts)
 })
 
 describe('the fsync of a closed file after the switch', () => {

@@ -13,9 +13,11 @@ import {
   MODIFYING_FOPS,
   readLatin1,
   splitOwners,
+  withoutLockOwners,
   wrapFops,
   type Xlator,
 } from '@ashlar/core'
+import type { Gate } from '../../storage/gate.ts'
 import type { ClientLocks } from './client-locks.ts'
 import { ownerOf } from './waiting.ts'
 
@@ -34,7 +36,11 @@ interface Naming {
 const CHECKED: readonly FopName[] = [...MODIFYING_FOPS, 'fsync', 'fsyncdir', 'stat']
 
 /** A fop that has passed can finish: a disconnect and a fence release locks only after it. */
-export function checkingLockOwners(clients: ClientLocks, inner: Partial<Fops>): Xlator {
+export function checkingLockOwners(
+  clients: ClientLocks,
+  gate: Gate | undefined,
+  inner: Partial<Fops>,
+): Xlator {
   // A stream of writes names the same owners, whose keys are long. The locks are checked each time.
   let last: Naming = { client: '', text: '', keys: [] }
   const isMissing = (key: string): boolean => !clients.holdsInternal(key)
@@ -48,14 +54,11 @@ export function checkingLockOwners(clients: ClientLocks, inner: Partial<Fops>): 
     return failure(Errno.ENOLCK, new Dict().setBytes(LOCK_OWNERS, joinOwners([owner])))
   }
   return wrapFops<Args, object>(inner, CHECKED, call => (ctx, args) => {
-    const { xdata } = args
-    const named = xdata?.getBytes(LOCK_OWNERS)
-    if (xdata === undefined || named === undefined) return call(ctx, args)
+    const named = args.xdata?.getBytes(LOCK_OWNERS)
+    if (named === undefined) return call(ctx, args)
     const refused = refusal(ctx, named)
     if (refused !== undefined) return Promise.resolve(refused)
-    // A create would store the key as an xattr.
-    const rest = xdata.size === 1 ? undefined : xdata.clone()
-    rest?.delete(LOCK_OWNERS)
-    return call(ctx, { ...args, xdata: rest })
+    // The fop may end up on the destination of a move, which must check the owners too.
+    return call(ctx, gate?.isCommitting === true ? args : withoutLockOwners(args))
   })
 }

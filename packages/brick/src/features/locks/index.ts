@@ -18,7 +18,6 @@ import {
   type Failure,
   failure,
   type Fd,
-  type Flock,
   type Fop,
   type FopArgs,
   type FopName,
@@ -47,6 +46,7 @@ import {
 import { canonicalDomain, LOCK_TRANSFER_DOMAIN, METADATA_START, UNLOCKED_MS } from '@ashlar/formats'
 import type { ClientRecords } from '../../clients/client-records.ts'
 import { BrickServices, type LockedNames } from '../../services.ts'
+import type { Gate } from '../../storage/gate.ts'
 import { clearLocks, parseClearLocks } from './clear-locks.ts'
 import { ClientLocks } from './client-locks.ts'
 import { addCounts, requestsCounts, withoutCounts } from './counts.ts'
@@ -56,6 +56,7 @@ import { checkingLockOwners } from './guarded-fops.ts'
 import { lockHolders } from './holders.ts'
 import { InodeLocks, ordersRemovals } from './inode-locks.ts'
 import { parseLockInfo, printLockInfo } from './lock-info.ts'
+import { type Grant, MovingLocks } from './moving-locks.ts'
 import { describe, normalise, PosixRequests } from './posix-requests.ts'
 import { METADATA_SUFFIX, RANGE_END, type RangeLock } from './range-locks.ts'
 import { UnlockTimes } from './unlock-times.ts'
@@ -136,6 +137,8 @@ class Locks implements Xlator {
   readonly #notified = new WeakMap<Holder, number>()
   readonly #unlocks: UnlockTimes
   readonly #drain: Drain
+  readonly #moving: MovingLocks
+  readonly #gate: Gate | undefined
   readonly #records: ClientRecords
   readonly #posix: PosixRequests
   /** Undefined for a snapshot. */
@@ -159,6 +162,13 @@ class Locks implements Xlator {
       },
       recall: (inode, lock) => self.notify(contentionEvent(inode, lock, undefined)),
     })
+    this.#gate = services.storage?.gate
+    this.#moving = new MovingLocks({
+      env: self.env,
+      gate: this.#gate,
+      locked: this.#locked,
+      recall: (inode, lock, name) => self.notify(contentionEvent(inode, lock, name)),
+    })
     const lockedFiles = (): Inode[] =>
       [...this.#locked].filter(({ posix }) => posix.granted.length > 0).map(({ inode }) => inode)
     this.#names = services.lockedNames(self, lockedFiles)
@@ -168,27 +178,29 @@ class Locks implements Xlator {
       clients: this.#clients,
       obtain: inode => this.#obtain(inode),
       settle: locks => this.#settle(locks),
-      isForwarding: () => services.storage?.gate.isForwarding === true,
+      isForwarding: () => this.#gate?.isForwarding === true,
       requestTransfer: (inode, client) =>
         self.notify(contentionEvent(inode, { client, domain: LOCK_TRANSFER_DOMAIN }, undefined)),
     })
     hooks.locks = this.#drain
+    hooks.recallInternalLocks = () => this.#moving.recall()
     hooks.hasPosixLocks = () => [...this.#locked].some(({ posix }) => posix.granted.length > 0)
     hooks.lockHolders = () => lockHolders(this.#locked)
   }
 
   inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
-    return this.#rangeLock(ctx, args.loc.inode, args)
+    return this.#rangeLock('inodelk', ctx, args.loc.inode, args)
   }
 
   finodelk(ctx: Ctx, args: FopArgs['finodelk']): Promise<Reply<'finodelk'>> {
-    return this.#rangeLock(ctx, args.fd.inode, args)
+    return this.#rangeLock('finodelk', ctx, args.fd.inode, args)
   }
 
   async #rangeLock(
+    fop: 'inodelk' | 'finodelk',
     ctx: Ctx,
     inode: Inode,
-    args: { domain: string; command: number; flock: Flock; xdata?: Dict | undefined },
+    args: FopArgs[typeof fop],
   ): Promise<Reply<'inodelk'>> {
     const { flock } = args
     if (ctx.lkOwner === '' || flock.start < 0n || flock.len < 0n) return failure(Errno.EINVAL)
@@ -224,21 +236,22 @@ class Locks implements Xlator {
           .acquire(lock, args.command === LockCommand.SETLKW, holder =>
             this.#contend(inode, holder, undefined),
           )
-    return this.#finish(locks, outcome)
+    return this.#finish(locks, outcome, unlocks ? undefined : { fop, ctx, args, lock })
   }
 
   entrylk(ctx: Ctx, args: FopArgs['entrylk']): Promise<Reply<'entrylk'>> {
-    return this.#entryLock(ctx, args.loc.inode, args)
+    return this.#entryLock('entrylk', ctx, args.loc.inode, args)
   }
 
   fentrylk(ctx: Ctx, args: FopArgs['fentrylk']): Promise<Reply<'fentrylk'>> {
-    return this.#entryLock(ctx, args.fd.inode, args)
+    return this.#entryLock('fentrylk', ctx, args.fd.inode, args)
   }
 
   async #entryLock(
+    fop: 'entrylk' | 'fentrylk',
     ctx: Ctx,
     inode: Inode,
-    args: { domain: string; name: string | undefined; command: number; type: number },
+    args: FopArgs[typeof fop],
   ): Promise<Reply<'entrylk'>> {
     if (ctx.lkOwner === '') return failure(Errno.EINVAL)
     const locks = this.#obtain(inode)
@@ -269,13 +282,25 @@ class Locks implements Xlator {
           .acquire(lock, args.command === EntrylkCommand.LOCK, holder =>
             this.#contend(inode, holder, args.name ?? ''),
           )
-    return this.#finish(locks, outcome)
+    return this.#finish(locks, outcome, unlocks ? undefined : { fop, ctx, args, lock })
   }
 
-  #finish(locks: InodeLocks, outcome: Promise<Outcome> | Outcome): Finished | Promise<Finished> {
+  #finish(
+    locks: InodeLocks,
+    outcome: Promise<Outcome> | Outcome,
+    grant: Grant | undefined,
+  ): Finished | Promise<Finished> {
     this.#settle(locks)
-    if (typeof outcome !== 'number') return outcome.then(result => this.#finish(locks, result))
-    return outcome === 0 ? { ok: true } : failure(outcome)
+    if (typeof outcome !== 'number')
+      return outcome.then(result => this.#finish(locks, result, grant))
+    if (outcome !== 0) return failure(outcome)
+    const followed = grant && this.#moving.follow(grant)
+    if (grant === undefined || followed === undefined) return { ok: true }
+    return followed.then(reply => {
+      if (!reply.ok) locks.withdraw(grant.lock)
+      this.#settle(locks)
+      return reply
+    })
   }
 
   lk(ctx: Ctx, args: FopArgs['lk']): Promise<Reply<'lk'>> {
@@ -444,7 +469,7 @@ class Locks implements Xlator {
 
   /** The outermost layer. */
   guarding(inner: Xlator): Xlator {
-    return checkingLockOwners(this.#clients, { ...this.#child, ...inner })
+    return checkingLockOwners(this.#clients, this.#gate, { ...this.#child, ...inner })
   }
 
   #count(child: Fop<FopName>): Fop<FopName> {

@@ -125,6 +125,11 @@ export class InodeLocks {
     }
   }
 
+  withdraw(lock: DomainHolder): void {
+    for (const locks of [...this.ranges.values(), ...this.entries.values()])
+      locks.clear(each => each === lock, { blocked: false, granted: true })
+  }
+
   dropSetLocks(client: string): void {
     for (const [domain, locks] of [...this.ranges, ...this.entries])
       if (isSetDomain(domain)) locks.dropClient(client)

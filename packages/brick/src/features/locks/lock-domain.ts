@@ -131,6 +131,7 @@ export class LockDomain<L extends DomainHolder> {
   #forget(lock: L): void {
     this.#clients.change(lock, -1)
     this.#clients.changeInternal(lock, -1)
+    lock.onRelease?.()
   }
 
   #blocker(lock: L): L | undefined {

@@ -19,6 +19,8 @@ export interface Holder {
 export interface DomainHolder extends Holder {
   /** The domain as the holder has named it. It ignores a contention upcall with another name. */
   readonly domain: string
+  /** Called when the granted lock ends, for any reason. */
+  onRelease?: () => void
 }
 
 /** Connection and lk-owner in one. */

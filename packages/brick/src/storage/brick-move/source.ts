@@ -25,6 +25,8 @@ const CATCH_UP_MS_MAX = 30_000
 /** Meanwhile changes are delayed, four times longer after each round. */
 const THROTTLE_MS_MIN = 10
 const THROTTLE_MS_MAX = 640
+/** Then the holders of internal locks get this long to finish. A lock that outlasts the seal is lost. */
+const RECALL_MS_MAX = 3_000
 /** The commit fails if the last round takes longer. */
 const DRAIN_MS_MAX = 20_000
 /** Forwarding ends when no fop has arrived for this long, or after FORWARD_MS_MAX. */
@@ -113,6 +115,7 @@ export class Source {
     try {
       await this.#within(session, CATCH_UP_MS_MAX * 2, () => this.#catchUp(session))
       await this.#within(session, DRAIN_MS_MAX, async () => {
+        await this.#recallLocks(session)
         this.#gate.hold()
         while (this.#gate.changing > 0) await delay(this.#clock, 1)
         const { changes } = this.#gate
@@ -167,6 +170,15 @@ export class Source {
       now = this.#clock.monotonic()
       took = now - start
       this.#gate.throttleMs = Math.min(THROTTLE_MS_MAX, this.#gate.throttleMs * 4)
+    }
+  }
+
+  async #recallLocks(session: Session): Promise<void> {
+    const deadline = this.#clock.monotonic() + RECALL_MS_MAX
+    this.#gate.holdLocks()
+    while (this.#storage.hooks.recallInternalLocks?.() && this.#clock.monotonic() < deadline) {
+      await delay(this.#clock, POLL_MS)
+      this.#requireCurrent(session)
     }
   }
 

@@ -163,7 +163,8 @@ export class Guards {
       const hold = guard.lock.owner.lkOwner === owner ? this.#holdOf(guard.lock) : undefined
       if (hold !== undefined) hold.isRevoked = true
     }
-    return true
+    // A brick that forwards a fop after its move has no guard, and passes the refusal on.
+    return ctx.guard !== undefined
   }
 
   #holdOf(lock: LockHandle): ConnectionHold | undefined {
