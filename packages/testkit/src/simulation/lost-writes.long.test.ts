@@ -513,6 +513,84 @@ describe.each(['replica', 'arbiter'])('a brick of %s that was healed unnoticed',
   })
 })
 
+describe("an arbiter's data brick that loses a write while no brick can blame it", () => {
+  /** Brick 0 is still down. The others have been killed, and are back with the write. */
+  async function outage() {
+    const started = await start(SETS.arbiter)
+    const { rig, cluster, volume, fd, fsync, write, restart } = started
+    good(await rig.finish(volume.writeFd(fd, 'o'.repeat(DATA.length))))
+    expect(await fsync()).toBe(0)
+    await rig.pass(3000)
+    await write()
+    const [lossy, holder, arbiter] = cluster.bricks
+    chooseLosses(lossy.disk.files, LOSE_ALL)
+    for (const brick of [holder, arbiter]) cluster.stopBrick(brick, false)
+    cluster.stopBrick(lossy, true)
+    await rig.pass(60_000)
+    for (const brick of [holder, arbiter]) await cluster.startBrick(brick)
+    await rig.pass(8000)
+    const loc = await rig.finish(volume.loc('/'))
+    /** The bricks reply long after the write. */
+    const awaitWriteback = async () => {
+      await rig.pass(400_000)
+      good(await rig.finish(volume.top.statfs(volume.ctx, { loc })))
+    }
+    /** The holder has stored the write, but the brick that lacks it takes its place. */
+    const swap = async () => {
+      expect(await started.syncAll(new Dict())).toBe(0)
+      cluster.stopBrick(holder, false)
+      await restart(true, [lossy, arbiter])
+    }
+    return { ...started, lossy, holder, awaitWriteback, swap }
+  }
+
+  it('fails the sync if it becomes the source after a blackout, however late', async () => {
+    const { fsync, restart, read, awaitWriteback } = await outage()
+    await awaitWriteback()
+    await restart(true)
+    expect([await fsync(), (await read())[0]]).toEqual([EIO, 'o'])
+  })
+
+  it('fails the sync after a graph switch and a blackout', async () => {
+    const { rig, cluster } = await outage()
+    const client = rig.client(0)
+    cluster.publish(withOptions(cluster.definition, { 'performance.io-cache': 'on' }))
+    await rig.finish(cluster.update(client))
+    await rig.pass(5000)
+    await rig.blackout()
+    const { volume } = client
+    await rig.finish(volume.lookup('/absent'))
+    await rig.pass(8000)
+    const fd = await rig.finish(volume.open('/f', OpenFlag.RDWR))
+    const reply = await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false }))
+    expect(errnoOf(reply)).toBe(EIO)
+  })
+
+  it('fails the sync while it serves the file without the holder', async () => {
+    const { fsync, read, swap } = await outage()
+    await swap()
+    expect([await fsync(), (await read())[0]]).toEqual([EIO, 'o'])
+  })
+
+  it('fails the sync if a later write has made it the source of a heal', async () => {
+    const { rig, volume, fd, fsync, restart, read, holder, swap } = await outage()
+    await swap()
+    good(await rig.finish(volume.writeFd(fd, 'p')))
+    await rig.pass(3000)
+    await restart(false, [holder])
+    expect([await fsync(), (await read()).slice(0, 2)]).toEqual([EIO, 'po'])
+  })
+
+  it('causes no error if it catches up, even before a later blackout', async () => {
+    const { fsync, restart, read, lossy, awaitWriteback } = await outage()
+    await awaitWriteback()
+    await restart(true, [lossy])
+    await awaitWriteback()
+    await restart(true)
+    expect([await fsync(), await read()]).toEqual([0, DATA])
+  })
+})
+
 it.each(['together', 'in turn', 'around a write'])(
   "heals a new file whose arbiter's data bricks fail %s",
   async how => {

@@ -38,6 +38,7 @@ export class ReplicaSet extends ChildSet<Self> {
   /** Files whose post-op and unlock are queued. */
   readonly postOps = new PostOpBatch(this)
   readonly unsynced: UnsyncedWrites = new UnsyncedWrites(this)
+  readonly needsBlame = true
 
   constructor(self: Self) {
     super(self)

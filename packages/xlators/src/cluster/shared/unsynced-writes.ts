@@ -60,6 +60,8 @@ export interface HolderRules {
   readonly children: readonly CachingBrick[]
   /** All but an arbiter. */
   readonly dataBricks: ChildMask
+  /** A brick that has lost a write passes for current unless it is blamed. The set calls `blamed` then. */
+  readonly needsBlame?: boolean
   hasQuorum(members: ChildMask): boolean
   /** Whether a write survives if only these bricks have it. */
   canRestore(holders: ChildMask): boolean
@@ -77,6 +79,10 @@ interface Writes {
   synced: ChildMask
   /** The stale bricks that have yet to sync them. See `wrote`. */
   staleUnsynced: ChildMask
+  /** The replicas that have not stored them, and that no quorum blames. Any of these can overrule the others. */
+  unblamed: ChildMask
+  /** When the last of those replicas was written, or returned without its cache and began to catch up. */
+  unblamedAt: number
   /** They change an xattr, which fdatasync need not store. */
   readonly isXattr: boolean
   /** A sync that is sent before this serial number counts only if it commits appends. See `appended`. */
@@ -93,6 +99,11 @@ interface Writes {
 
 function unsyncedOn({ holders, synced, staleUnsynced }: Writes): ChildMask {
   return without(holders, synced) | staleUnsynced
+}
+
+/** A replica that has lost the writes passes for current, at least while their holders are absent. */
+function isLostUnblamed({ holders, staleUnsynced, unblamed }: Writes): boolean {
+  return without(unblamed, holders | staleUnsynced) !== NO_CHILDREN
 }
 
 export class UnsyncedWrites implements WriteKeeper {
@@ -146,6 +157,10 @@ export class UnsyncedWrites implements WriteKeeper {
     if (!this.#set.children.some(child => child.cacheLink?.reportsLoss === true)) return
     const writes = this.#add(gfid, holders, isXattr)
     writes.staleUnsynced |= stale
+    if (this.#set.needsBlame === true && !isXattr) {
+      writes.unblamed |= (holders | stale) & this.#set.dataBricks
+      writes.unblamedAt = writes.at
+    }
     const rebooted = (holders | stale) & this.lostSince(sent)
     if (rebooted !== NO_CHILDREN) this.#reduce(gfid, writes, rebooted)
   }
@@ -171,6 +186,8 @@ export class UnsyncedWrites implements WriteKeeper {
       holders,
       synced: NO_CHILDREN,
       staleUnsynced: NO_CHILDREN,
+      unblamed: NO_CHILDREN,
+      unblamedAt: at,
       isXattr,
       flushableFrom: 0,
       postOp,
@@ -206,9 +223,22 @@ export class UnsyncedWrites implements WriteKeeper {
     }
   }
 
+  /** Call when only `bricks` have made a change of the file. A heal will overwrite the others. */
+  changedOn(gfid: Gfid, bricks: ChildMask): void {
+    for (const writes of this.#files.get(gfid) ?? [])
+      if (isLostUnblamed(writes) && !this.#set.canRestore(writes.holders & bricks))
+        this.#lose(gfid, writes)
+  }
+
+  /** Call when a quorum has recorded that `bricks` lack changes of the file. */
+  blamed(gfid: Gfid, bricks: ChildMask): void {
+    for (const writes of this.#files.get(gfid) ?? [])
+      writes.unblamed = without(writes.unblamed, bricks)
+  }
+
   /**
-   * Call when a lock ends, and the holders that have left under it are blamed. A flush without those holders counts only
-   * from now on: if a power failure undid their blame, they would pass for current and could overrule the writes.
+   * Call when a lock ends. A flush without the holders that have left under it counts only from now on: if a power
+   * failure undid their blame, they would pass for current and could overrule the writes.
    */
   postOpDone(gfid: Gfid): void {
     for (const writes of this.#files.get(gfid) ?? []) {
@@ -356,7 +386,8 @@ export class UnsyncedWrites implements WriteKeeper {
         // An earlier sync has not stored the blame of the holder that has missed it.
         const stored = writes.syncedPostOp
         const isStored = this.#set.canRestore(stored) && this.#set.hasQuorum(stored)
-        if (isStored && !writes.isReduced) this.#remove(file, writes)
+        if (isStored && !writes.isReduced && writes.unblamed === NO_CHILDREN)
+          this.#remove(file, writes)
         else undecided.push([file, writes])
       }
     return undecided
@@ -391,7 +422,8 @@ export class UnsyncedWrites implements WriteKeeper {
       const { isReduced, synced } = writes
       if (isReduced) {
         // A later change without the remaining holders has made them sinks of the next heal.
-        const counted = this.#isDoubted(writes) ? synced & this.#connected : synced
+        const isDoubted = this.#isDoubted(writes) || isLostUnblamed(writes)
+        const counted = isDoubted ? synced & this.#connected : synced
         const isKept = set.canRestore(counted) && (await isCurrent?.(gfid, synced)) !== false
         if (!isKept) this.#lose(gfid, writes)
       } else if (!set.canRestore(synced) && isCurrent !== undefined) {
@@ -415,6 +447,7 @@ export class UnsyncedWrites implements WriteKeeper {
           const holder = writes.holders & only(index)
           writes.synced |= holder
           writes.staleUnsynced = without(writes.staleUnsynced, only(index))
+          writes.unblamed = without(writes.unblamed, only(index))
           if (writes.postOp <= serial) writes.syncedPostOp |= holder
           if (this.#isFlushed(writes)) this.#remove(file, writes)
         }
@@ -430,6 +463,7 @@ export class UnsyncedWrites implements WriteKeeper {
   /** One stored replica is not enough: after a blackout, a heal can take another for its source. */
   #isDurable(writes: Writes, stored: ChildMask): boolean {
     const set = this.#set
+    if (writes.unblamed !== NO_CHILDREN) return false
     const unstored = this.#unstored(writes, stored)
     if (unstored === NO_CHILDREN) return true
     const isLeftOut = (unstored & this.#connected) === NO_CHILDREN
@@ -447,9 +481,13 @@ export class UnsyncedWrites implements WriteKeeper {
     this.#lostAt[index] = ++this.#serial
     this.#dropWrittenBack()
     for (const [gfid, ofFile] of this.#files)
-      for (const writes of ofFile)
-        if (has(without(writes.holders | writes.staleUnsynced, this.#writtenBack(writes)), index))
+      for (const writes of ofFile) {
+        // A heal can prefer an unblamed replica to one that was dirty when it lost power.
+        const safe =
+          writes.unblamed === NO_CHILDREN ? this.#repliedLongAfter(writes.at) : NO_CHILDREN
+        if (has(without(writes.holders | writes.staleUnsynced, safe), index))
           this.#reduce(gfid, writes, only(index))
+      }
   }
 
   /** Whichever translator has sent that sync, the program's next one would succeed. */
@@ -465,6 +503,8 @@ export class UnsyncedWrites implements WriteKeeper {
     writes.synced &= holders
     writes.syncedPostOp &= holders
     writes.staleUnsynced = without(writes.staleUnsynced, rebooted)
+    if ((writes.unblamed & rebooted) !== NO_CHILDREN)
+      writes.unblamedAt = this.#set.self.env.clock.monotonic()
     writes.isReduced = true
     const counted = this.#isDoubted(writes) ? holders & this.#connected : holders
     if (this.#set.canRestore(counted)) this.#noteDoubt(gfid, writes)
@@ -543,21 +583,20 @@ export class UnsyncedWrites implements WriteKeeper {
   #dropWrittenBack(): void {
     for (const [gfid, all] of this.#files)
       for (const writes of all) {
-        const writtenBack = this.#writtenBack(writes)
+        const writtenBack = this.#repliedLongAfter(writes.at)
+        writes.unblamed = without(writes.unblamed, this.#repliedLongAfter(writes.unblamedAt))
         writes.staleUnsynced = without(writes.staleUnsynced, writtenBack)
         const stored = writes.holders & writtenBack
         if (stored !== NO_CHILDREN && this.#isDurable(writes, stored)) this.#remove(gfid, writes)
       }
   }
 
-  #writtenBack({ holders, staleUnsynced, at }: Writes): ChildMask {
+  /** The bricks that have had the time to write back what they had at `at`. */
+  #repliedLongAfter(at: number): ChildMask {
     const { children } = this.#set
     const repliedAt = (index: number): number => children[index]?.cacheLink?.repliedAt ?? at
-    return (
-      (holders | staleUnsynced) &
-      where(children.length, index =>
-        exceeds(this.#set.self.env, 'writebackMs', repliedAt(index) - at),
-      )
+    return where(children.length, index =>
+      exceeds(this.#set.self.env, 'writebackMs', repliedAt(index) - at),
     )
   }
 

@@ -468,6 +468,7 @@ export class EagerLock {
         return unrecorded
       }
     }
+    set.unsynced.changedOn(this.#inode.gfid, done)
     if (operation.unstable) {
       const holders = this.#holders(done)
       set.unsynced.wrote(this.#inode.gfid, holders, sent, without(done, holders | held.lost))
@@ -532,10 +533,13 @@ export class EagerLock {
   async #blame(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
     assert((failed & done) === NO_CHILDREN, 'a brick does not blame itself for a failure')
     const sources = done & this.#set.dataBricks
-    if (sources === done || sources === NO_CHILDREN) return this.#record(failed, done, missed)
     // If the other data brick has died too, an arbiter's blame would leave the file without a source.
-    const recorded = await this.#record(failed, sources, missed)
-    return recorded && recorded | (await this.#record(failed, without(done, sources), missed))
+    const later = sources === NO_CHILDREN ? NO_CHILDREN : without(done, sources)
+    let recorded = await this.#record(failed, without(done, later), missed)
+    if (recorded !== NO_CHILDREN && later !== NO_CHILDREN)
+      recorded |= await this.#record(failed, later, missed)
+    if (this.#set.hasQuorum(recorded)) this.#set.unsynced.blamed(this.#inode.gfid, failed)
+    return recorded
   }
 
   async #record(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
