@@ -539,7 +539,7 @@ describe("an arbiter's data brick that loses a write while no brick can blame it
     const swap = async () => {
       expect(await started.syncAll(new Dict())).toBe(0)
       cluster.stopBrick(holder, false)
-      await restart(true, [lossy, arbiter])
+      await restart(true, [lossy])
     }
     return { ...started, lossy, holder, awaitWriteback, swap }
   }
@@ -573,11 +573,13 @@ describe("an arbiter's data brick that loses a write while no brick can blame it
   })
 
   it('fails the sync if a later write has made it the source of a heal', async () => {
-    const { rig, volume, fd, fsync, restart, read, holder, swap } = await outage()
+    const { rig, cluster, volume, fd, fsync, restart, read, holder, swap } = await outage()
     await swap()
     good(await rig.finish(volume.writeFd(fd, 'p')))
     await rig.pass(3000)
     await restart(false, [holder])
+    const isHealed = () => cluster.bricks.flatMap(pendingHeals).length === 0
+    expect(await cluster.timeline.run(cluster.timeline.now + 900, isHealed)).toBe(true)
     expect([await fsync(), (await read()).slice(0, 2)]).toEqual([EIO, 'po'])
   })
 
