@@ -210,13 +210,26 @@ export class Registers {
 
   /** A power failure or a restore can undo what a read has returned, the first only until the disks have it. */
   #lastObservation(register: string, { call, horizon }: Sight): Observation | undefined {
-    const seen = this.#observations.get(register)?.findLast(({ to }) => to < horizon)
+    const seen = this.#observations
+      .get(register)
+      ?.findLast(each => each.to < horizon && !this.#isStillWritten(register, each, call))
     if (seen === undefined) return undefined
     const { powerFailures, restores, disturbances } = this.history
     const mayStayCached = disturbances.some(({ errnos }) => errnos?.includes(Errno.EIO))
     const early = powerFailures.filter(at => mayStayCached || at < seen.to + DURABLE_AFTER_MS)
     const losses = [...early, ...restores.map(({ at }) => at)]
     return losses.some(at => at > seen.from && at < call.ended) ? undefined : seen
+  }
+
+  /** True if the observed write had not returned when the call began. Some replicas can then still lack it. */
+  #isStillWritten(register: string, seen: Observation, { started }: Call): boolean {
+    return (this.#writes.get(register) ?? []).some(
+      ({ value, fate: { call, abandoned } }) =>
+        call.fop === 'writev' &&
+        value === seen.value &&
+        call.started < seen.to &&
+        Math.min(call.ended, abandoned) > started,
+    )
   }
 
   /** True if another client has taken this entry from the object so recently that a cached link count can include it. */

@@ -107,6 +107,27 @@ it('lets the first read after a heal settle a failed write, until the next power
   expect(verdicts()).toEqual(['data'])
 })
 
+// Found by simulation (seed 4402089).
+it('lets a read miss a write that an earlier read has seen, but only until that write returns', () => {
+  write('old')
+  const slow = history.begin({ client: 'one', observer: 'one', fop: 'writev', open })
+  Object.assign(slow, {
+    gfid: FILE,
+    text: FILE,
+    writes: new Map([[Register.cell(FILE, 0), 'new']]),
+  })
+  const readAtOnce = label => {
+    now += 1
+    const claims = [{ ...is('data', Register.cell(FILE, 0), label), fresh: true }]
+    call('one', 'readv', { claims })
+  }
+  for (const label of ['new', 'old']) readAtOnce(label)
+  history.end(slow, 0)
+  expect(verdicts()).toEqual([])
+  readAtOnce('old')
+  expect(verdicts()).toEqual(['data'])
+})
+
 it.each([
   ['fsyncdir', { gfid: DIRECTORY }, 'rename', entry('a'), ['entries']],
   ['fsyncdir', { gfid: OTHER }, 'rename', entry('a'), []],
