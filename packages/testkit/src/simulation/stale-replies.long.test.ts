@@ -12,7 +12,7 @@ import {
 import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { fopProgram } from '@ashlar/wire'
 import { rebalancerOf } from '@ashlar/xlators'
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -342,4 +342,78 @@ it.each([
   for (let page = first; page.length > 0; page = await pageAt(page.at(-1).offset))
     listed.push(...page.map(({ name }) => name))
   expect(listed.toSorted((a, b) => a.localeCompare(b))).toEqual(['.', '..', ...names])
+})
+
+// Found by simulation (seed 4403642).
+describe('a lookup finds no entry that only a stale replica has, in a directory that', () => {
+  /** Brick 2 misses the entry's rename. */
+  async function start() {
+    const { rig, cluster, one, other } = await twoClients('replica-3')
+    cluster.stopClient(cluster.healer, true)
+    await rig.finish(one.mkdir('/d'))
+    await rig.finish(one.write('/d/f', 'old'))
+    await rig.pass(5000)
+    const loc = await rig.finish(other.free('/d/f'))
+    cluster.stopBrick(2, false)
+    good(await rig.finish(one.rename('/d/f', '/f')))
+    const lookup = () => other.graph.xlator('gv0-replicate-0').lookup(other.ctx, { loc })
+    return { rig, cluster, one, lookup }
+  }
+
+  it.each([
+    ['has just been removed', 0],
+    ['was removed long ago', 70_000],
+  ])('%s', async (_, ms) => {
+    const { rig, cluster, one, lookup } = await start()
+    good(await rig.finish(one.rmdir('/d')))
+    await rig.pass(ms)
+    cluster.stopBrick(1, false)
+    await cluster.startBrick(2)
+    await rig.pass(10_000)
+    const pending = lookup()
+    // Brick 0 remembers a removal for a minute. Afterwards only brick 1 can tell.
+    expect(await rig.endsWithin(5000, pending)).toBe(ms === 0)
+    await cluster.startBrick(1)
+    expect(errnoOf(await rig.finish(pending))).toBe(Errno.ESTALE)
+  })
+
+  it.each(['before', 'during'])('is removed during it, if a brick dies %s it', async when => {
+    for (let requests = 1; requests <= 15; requests++) {
+      const { rig, cluster, one, lookup } = await start()
+      const { timeline, network } = cluster
+      const loc = await rig.finish(one.entry('/d'))
+      if (when === 'before') cluster.stopBrick(1, false)
+      await cluster.startBrick(2)
+      await rig.pass(10_000)
+      const looking = rig.client(1)
+      let sent = 0
+      network.filter = from => {
+        if (from === looking.name) sent++
+        return true
+      }
+      const pending = lookup()
+      await timeline.run(timeline.now + 100, () => sent >= requests)
+      looking.pausedUntil = timeline.now + 300
+      await rig.pass(50)
+      for (const index of when === 'before' ? [0] : [0, 1]) {
+        const brick = one.graph.xlator(cluster.childName(index))
+        good(await rig.finish(brick.rmdir(one.ctx, { loc, xflags: 0 })))
+      }
+      if (when === 'during') cluster.stopBrick(1, false)
+      expect([Errno.ENOENT, Errno.ESTALE]).toContain(errnoOf(await rig.finish(pending)))
+    }
+  })
+})
+
+it('finds an entry in a directory that one replica has missed, while another is down', async () => {
+  const { rig, cluster, one, other } = await twoClients('replica-3')
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(2, false)
+  await rig.finish(one.mkdir('/d'))
+  await rig.finish(one.write('/d/f', 'new'))
+  await rig.pass(5000)
+  cluster.stopBrick(1, false)
+  await cluster.startBrick(2)
+  await rig.pass(10_000)
+  expect(await rig.finish(other.read('/d/f'))).toBe('new')
 })

@@ -132,7 +132,8 @@ async function lookupReplicas(
       asking = { ...args, loc: { ...loc, gfid: NULL_GFID, inode: set.self.inodes.create() } }
       round = await lookupAll(deps, ctx, asking)
     }
-    if (await isParentRemoved(deps, ctx, asking, round)) return failure(Errno.ESTALE)
+    const orphaned = await checkParent(deps, ctx, asking, round)
+    if (orphaned !== undefined) return orphaned
     if (isAgreed(round) || loc.name === '') {
       if (await isAbsenceUnproven(deps, ctx, asking, round)) return failure(Errno.EIO)
       return staleIfReplaced(args, conclude(deps, ctx, asking, round))
@@ -300,22 +301,24 @@ async function isDeleted(
   return current !== NO_CHILDREN && nameless === current
 }
 
-/** True if the entry is left only in a directory that a quorum has removed. To a fresh lookup, ESTALE is about the parent. */
-async function isParentRemoved(
+/** Fails if the entry may be left only in a directory that was removed. To a fresh lookup, ESTALE is about the parent. */
+async function checkParent(
   { set, selector }: LookupDeps,
   ctx: Ctx,
   { loc }: FopArgs['lookup'],
   { asked, replies }: Round,
-): Promise<boolean> {
+): Promise<Failure | undefined> {
   const there = succeeded(replies)
-  if (loc.name === '' || there === NO_CHILDREN || set.hasQuorum(there)) return false
+  if (loc.name === '' || there === NO_CHILDREN || set.hasQuorum(there)) return undefined
   // No client removes `/.shard`, so the bricks that lack it are new.
-  if (needsCertainAbsence(loc)) return false
-  if (!failuresIn(replies).some(({ errno }) => errno === Errno.ESTALE)) return false
+  if (needsCertainAbsence(loc)) return undefined
+  if (!failuresIn(replies).some(({ errno }) => errno === Errno.ESTALE)) return undefined
+  // The refresh succeeds if those bricks have only missed the directory's creation.
+  const state = await selector.refresh(ctx, parentLoc(set, loc).inode)
+  if (!('ok' in state)) return undefined
   // A brick that has replied just before its rmdir lacks only the entry.
   const lacking = whose(replies, asked, reply => !reply.ok && isGone(reply))
-  // The refresh succeeds if those bricks have only missed the directory's creation.
-  return set.hasQuorum(lacking) && 'ok' in (await selector.refresh(ctx, parentLoc(set, loc).inode))
+  return isGone(state) || set.hasQuorum(lacking) ? failure(Errno.ESTALE) : state
 }
 
 /** True if no two bricks disagree on the entry's existence or gfid. */
@@ -389,7 +392,7 @@ async function decide(
     latest = await lookupAll(deps, ctx, args)
     // The name was replaced during the heal, and a stale brick could be alone to confirm it. The caller retries.
     if (needsFreshLookup(args, latest)) return failure(Errno.EIO)
-    if (isAgreed(latest)) return latest
+    if (isAgreed(latest)) return (await checkParent(deps, ctx, args, latest)) ?? latest
   }
   return byGoodDirectory(deps, ctx, args, latest)
 }
