@@ -66,6 +66,15 @@ test('aborts on all bricks when a set loses its quorum, and names the causes', a
   expect(actions[5]).toBe('prepare hold cut release abort')
 })
 
+test('waits for a brick that is behind, and then leaves it out if the others have a quorum', async () => {
+  const behind: Script = () => ({ behind: true })
+  const catchesUp: Script = ({ action }, count) => ({ behind: action !== 'report' || count < 2 })
+  const once = await run({ 0: catchesUp })
+  expect(once.actions[0]).toBe('prepare report report report hold cut release')
+  expect(once.result).toBe('b0,b1,b2,b3,b4,b5')
+  expect((await run({ 0: behind, 3: behind, 4: behind })).result).toBe('b1,b2,b3,b4,b5')
+})
+
 test('drains again if a lock has become active before the hold', async () => {
   const active: Script = ({ action }, count) => ({ locked: action === 'hold' && count === 0 })
   expect((await run({ 2: active }, true)).actions[0]).toBe(

@@ -25,6 +25,8 @@ const UNDRAINED_MAX = 3
 /** Drains of one attempt. A lock can get its first change between the drain and the hold. */
 const DRAINS_MAX = 4
 const RETRY_MS = 20
+/** A client or a self-heal daemon reconnects to a restarted brick, and compares it with its set, within this time. */
+const CATCH_UP_MS_MAX = 10_000
 
 export interface SnapshotBrick {
   /** For error messages. */
@@ -98,6 +100,7 @@ class Coordinator<B extends SnapshotBrick> {
     try {
       await this.#send({ action: 'prepare', volumeId, recycle }, ['preparing', 'ready'])
       await this.#poll('preparing', 'ready')
+      await this.#settleBehind()
       const cutAt = await this.#cut()
       await this.#poll('finishing', 'done')
       const taken = new Map<B, SnapshotMethod>()
@@ -117,6 +120,27 @@ class Coordinator<B extends SnapshotBrick> {
       if ([...this.#reports.values()].every(({ phase }) => phase === wanted)) return
       await delay(clock, backoff.next(), signal)
       await this.#send({ action: 'report' }, [working, wanted])
+    }
+  }
+
+  /** A snapshot would keep the losses of a brick that is behind, without the blame that makes readers avoid it. */
+  async #settleBehind(): Promise<void> {
+    const { clock, signal } = this.#plan
+    const deadline = clock.monotonic() + CATCH_UP_MS_MAX
+    const isBehind = (brick: B): boolean => this.#reports.get(brick)?.behind === true
+    const others = (brick: B): B[] =>
+      this.#members.filter(each => each.set === brick.set && each !== brick)
+    const behind = (): B[] =>
+      this.#members.filter(each => isBehind(each) && others(each).length > 0)
+    while (behind().length > 0 && clock.monotonic() < deadline) {
+      await delay(clock, POLL_MS_MAX, signal)
+      await this.#send({ action: 'report' }, ['ready'])
+      await this.#poll('preparing', 'ready')
+    }
+    for (const brick of behind()) {
+      const witnesses = others(brick).filter(each => !isBehind(each))
+      if (witnesses.length > 0 && this.#plan.hasQuorum(brick.set, witnesses))
+        this.#drop(brick, 'it has not caught up since its power failure')
     }
   }
 
@@ -199,9 +223,7 @@ class Coordinator<B extends SnapshotBrick> {
           if (phases.includes(phase)) return void this.#reports.set(brick, report)
           throw new Error(error ?? (phase === 'unknown' ? 'it has restarted' : `it is ${phase}`))
         } catch (error) {
-          this.#reports.delete(brick)
-          this.#dropped.set(brick, (error as Error).message)
-          void this.#abort(brick)
+          this.#drop(brick, (error as Error).message)
         }
       }),
     )
@@ -212,6 +234,12 @@ class Coordinator<B extends SnapshotBrick> {
     throw new Error(
       text === '' ? 'a set of bricks has no quorum' : `too few bricks took part. ${text}`,
     )
+  }
+
+  #drop(brick: B, cause: string): void {
+    this.#reports.delete(brick)
+    this.#dropped.set(brick, cause)
+    void this.#abort(brick)
   }
 
   /** A brick that cannot be reached discards its incomplete tree by itself. */

@@ -57,6 +57,8 @@ export interface SnapshotReport {
   readonly bytes: number
   readonly error: string | null
   readonly omitted?: Omitted | undefined
+  /** The brick may have lost changes in a power failure, and no changelog shows that yet. */
+  readonly behind?: boolean
   /** While draining or held: a lock has changes under it, so that a cut could tear a stripe. */
   readonly locked?: boolean
   /** While held: the entry (`PARENT-GFID/NAME`) of each directory that was renamed lately, by gfid. */

@@ -89,6 +89,7 @@ export class Taking {
     if (phase === 'preparing' || phase === 'ready') this.#expireUnpolled()
     const { files, bytes, omitted } = this.#builder
     const report = { phase, method: this.#method, files, bytes, omitted, error: this.#error }
+    if (phase === 'ready' && this.#deps.brick.custody.behind) return { ...report, behind: true }
     if (phase !== 'draining' && phase !== 'held') return report
     const locked = this.#drains && this.#locks?.isBusy() === true
     const renamed = this.#guard.entriesOf(directories?.map(gfidFrom) ?? this.#guard.renamed)
