@@ -27,11 +27,12 @@ import { markedPhase, RETURN_REMOVED_IATT } from '@ashlar/formats'
 import { parentLoc } from './directories.ts'
 import { awaitName } from './entries.ts'
 import { acquire } from './held-locks.ts'
-import { removeLinkto } from './linkto.ts'
+import { linktoTarget, removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
 import { confirmCommitHash, repairName } from './lookup.ts'
 import { releaseWithTimeout } from './lock-timeout.ts'
+import { lookupOn } from './migration-target.ts'
 import { isDurablyGone } from './name-sync.ts'
 import { tidyParents } from './remove-directory.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
@@ -49,13 +50,18 @@ export async function unlink(
   for (let look = 1; ; look++) {
     const state = await locate(volume, ctx, loc.inode)
     if (isFailure(state) && !isGone(state)) return state
+    const up = volume.upChildren()
+    // A special file has no marks that could name its destination.
+    const absent = isSpecial(loc) ? [] : volume.children.filter(child => !up.includes(child))
+    const source = isFailure(state) ? undefined : state.cached
+    if (absent.length > 0 && source && (await migratesTo(volume, ctx, loc, source, absent)))
+      return failure(Errno.ENOTCONN)
     const reply = isFailure(state)
       ? failure(Errno.ENOENT)
       : await unlinkFrom(volume, ctx, { ...args, loc }, state.cached)
     if (reply.ok && !isFailure(state) && (wasCopying(reply.xdata) || mayHaveCopy(volume, loc))) {
-      const kept = await unlinkCopies(volume, ctx, loc, state.cached)
-      // The marks of a regular file show that its copy is incomplete.
-      if (kept !== undefined && isSpecial(loc)) return kept
+      const kept = await unlinkCopies(volume, ctx, loc, state.cached, absent)
+      if (kept !== undefined) return kept
     }
     const missed = reply.ok ? hasTakenLinkto(reply.xdata) : reply.errno === Errno.ENOENT
     if (!missed || look === ATTEMPTS_MAX) return tidyParents(reply)
@@ -186,12 +192,27 @@ export function mayHaveUnreachableCopy(volume: Distribution, loc: Loc): boolean 
   return mayHaveCopy(volume, loc) && volume.upChildren().length < volume.children.length
 }
 
+/** Only the destination shows whether a migration has committed. Its copy would then bring the name back. */
+async function migratesTo(
+  volume: Distribution,
+  ctx: Ctx,
+  { inode }: Loc,
+  source: Subvolume,
+  candidates: readonly Subvolume[],
+): Promise<boolean> {
+  const found = await lookupOn(volume, ctx, inode, source)
+  if (!found.ok || markedPhase(found.stat) !== 'copying') return false
+  const destination = linktoTarget(volume, found.xdata)
+  return destination !== undefined && candidates.includes(destination)
+}
+
 /** Removes the name from a migrating file's copy outside `cached`, which would bring it back. Fails if one may remain. */
 export async function unlinkCopies(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
   cached: Subvolume | undefined,
+  withoutCopy: readonly Subvolume[] = [],
 ): Promise<Failure | undefined> {
   const xdata = new Dict().setGfid(UNLINK_GFID, loc.gfid)
   const unlinkOn = async (child: Subvolume): Promise<Failure | undefined> => {
@@ -203,7 +224,7 @@ export async function unlinkCopies(
     return reply.ok || !isOutcomeUnknown('unlink', reply) ? undefined : failure(reply.errno)
   }
   const failures = await Promise.all(
-    volume.children.filter(child => child !== cached).map(unlinkOn),
+    volume.children.filter(child => child !== cached && !withoutCopy.includes(child)).map(unlinkOn),
   )
   return failures.find(each => each !== undefined)
 }
