@@ -40,6 +40,8 @@ export class ServerDisk {
 
   /** Stops the file systems together. Unsynced changes are lost, and calls fail with EIO. */
   static async fail(...disks: readonly ServerDisk[]): Promise<void> {
+    if (!disks.every(({ fileSystem }) => canLosePower(fileSystem)))
+      throw new Error(`a power failure on btrfs needs Linux 6.19, and this is ${release()}`)
     // A file system that has already been stopped cannot be opened.
     const script = `for my $path (@ARGV) {
       my ($root, $flags) = (undef, pack 'L', ${NO_LOG_FLUSH});
