@@ -76,3 +76,26 @@ it('the unlink of such a file succeeds while a third brick is down', async () =>
   good(await rig.finish(volume.unlink(`/${name}`)))
   expect(copies()).toEqual([false, false])
 })
+
+it('the replacement of such a file removes a copy that is not on the hashed brick', async () => {
+  const { rig, loc, spare } = await start()
+  const { cluster } = rig
+  const { name } = loc
+  const hashedIndex = async () => {
+    const { volume } = rig.client(0)
+    good(await rig.finish(volume.lookup('/')))
+    const { parent } = await rig.finish(volume.free(`/${name}`))
+    return volume.graph.xlator('gv0-dht').distribution.hashedChild(parent, name).index
+  }
+  while ((await hashedIndex()) === 1) {
+    await rig.addSubvolume(cluster.clients)
+    await rig.finish((await rig.newRebalancer('fix-layout')).run())
+    await rig.pass(5000)
+  }
+  expect(rootOf(cluster.brick(1)).child(name)).toBeDefined()
+  good(await rig.finish(rig.client(0).volume.rename(`/${spare.name}`, `/${name}`)))
+  const dataFiles = cluster.bricks.filter(
+    brick => ((rootOf(brick).child(name)?.mode ?? STICKY) & 0o777) !== 0,
+  )
+  expect(dataFiles).toHaveLength(1)
+})

@@ -195,6 +195,12 @@ export async function settle(
   }
   if (!isLinkto(volume, there.stat, there.xdata)) {
     const targetCached = places.targetCached ?? places.targetHashed
+    // Otherwise the caller retries with the target's migration lock.
+    if (places.targetCached !== undefined && there.stat.gfid === args.newloc.inode.gfid) {
+      const replaced = { inode: args.newloc.inode, source: targetCached }
+      const left = await finishAbandoned(volume, ctx, replaced, there)
+      if (left !== undefined) return 'ok' in left ? left : stalePlaces(Errno.EBUSY)
+    }
     return { ...settled, targetCached, target: there.stat }
   }
   const targetCached = linktoTarget(volume, there.xdata)
