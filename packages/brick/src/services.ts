@@ -13,7 +13,7 @@ import { ClientFiles } from './storage/posix/client-files.ts'
 import type { DiskControl } from './storage/posix/disk/control.ts'
 import { Throttle } from './throttle.ts'
 
-export type { LockedNames }
+export type { Gate, LockedNames }
 
 export interface LocalStorage {
   /** The tree. Its `syncs` makes every syncfs call, so that none hides an error from another. */

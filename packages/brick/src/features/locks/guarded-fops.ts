@@ -17,7 +17,7 @@ import {
   wrapFops,
   type Xlator,
 } from '@ashlar/core'
-import type { Gate } from '../../storage/gate.ts'
+import type { Gate } from '../../services.ts'
 import type { ClientLocks } from './client-locks.ts'
 import { ownerOf } from './waiting.ts'
 

@@ -18,7 +18,7 @@ import {
   onBug,
 } from '@ashlar/core'
 import { isSetDomain } from '@ashlar/formats'
-import type { Gate } from '../../storage/gate.ts'
+import type { Gate } from '../../services.ts'
 import type { InodeLocks } from './inode-locks.ts'
 import type { DomainHolder } from './waiting.ts'
 
