@@ -50,6 +50,8 @@ let writtenAt = 1_700_000_000
 const clock = { ...systemClock, monotonic: () => 1, wall: () => ({ sec: ++writtenAt, nsec: 0 }) }
 const env = { clock, random: systemRandom(), log: silentLog, network: offlineNetwork }
 const [A, B, C, CHILD] = [0, 1, 2, 3]
+/** The bridge numbers the nodes in the order of their creation. */
+const NODEIDS = { '/d': 2, '/d/f': 3 }
 
 async function script({ call, start, hold, other, failing, invalidate, expire, raise, signal }) {
   const overwrite = async (path, text, offset) =>
@@ -291,10 +293,12 @@ function watch(device) {
 
 /** Kernels differ in the GETATTRs of their permission checks, and a release can follow its call. */
 function significant(call, requests) {
-  const showsAttributes = at => call === 'read' || (call === 'stat' && at === requests.length - 1)
-  return requests.filter((name, at) =>
-    name === 'GETATTR' ? showsAttributes(at) : !name.startsWith('RELEASE'),
-  )
+  const isOfFile = ({ nodeid }) => nodeid !== ROOT_NODEID && nodeid !== NODEIDS['/d']
+  const showsAttributes = at =>
+    call === 'read' || (call === 'stat' && at === requests.length - 1 && isOfFile(requests[at]))
+  return requests
+    .map(({ name }) => name)
+    .filter((name, at) => (name === 'GETATTR' ? showsAttributes(at) : !name.startsWith('RELEASE')))
 }
 
 /** Returns a line for each call of the script, with its result and its requests. */
@@ -323,10 +327,7 @@ async function transcriptOf({ device, pids, begin, signal }, timeout) {
       hasEnded: false,
       async end() {
         const value = JSON.stringify((await result) ?? null)
-        const sent = requests
-          .slice(first)
-          .filter(({ pid }) => pid === pids[n])
-          .map(({ name }) => name)
+        const sent = requests.slice(first).filter(({ pid }) => pid === pids[n])
         const line =
           `${words.join(' ')} = ${value}: ${significant(words[0], sent).join(' ')}`.replaceAll(
             '\\u0000',
@@ -359,8 +360,6 @@ async function transcriptOf({ device, pids, begin, signal }, timeout) {
     }
     return { end: () => running.end(), resume }
   }
-  /** The bridge numbers the nodes in the order of their creation. */
-  const nodeids = { '/d': 2, '/d/f': 3 }
   await script({
     ...{ start, hold, failing, signal },
     call: async (n, ...words) => (await start(n, ...words)).end(),
@@ -368,9 +367,9 @@ async function transcriptOf({ device, pids, begin, signal }, timeout) {
     invalidate: (path, what) =>
       notify(
         Notify.INVAL_INODE,
-        encode(INVAL_INODE_OUT, { nodeid: nodeids[path], offset: what === 'pages' ? 0 : -1 }),
+        encode(INVAL_INODE_OUT, { nodeid: NODEIDS[path], offset: what === 'pages' ? 0 : -1 }),
       ),
-    raise: (path, size) => raiseSize(nodeids[path], size),
+    raise: (path, size) => raiseSize(NODEIDS[path], size),
     expire: name =>
       notify(
         Notify.INVAL_ENTRY,
