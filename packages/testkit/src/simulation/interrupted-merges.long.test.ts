@@ -46,3 +46,41 @@ it.each(['before', 'after'])(
     expect(await rig.finish(rig.client(1).volume.read('/f'))).toBe('synced')
   },
 )
+
+// Found by simulation (seed 4420228).
+it.each([true, false])(
+  'keeps a renamed file whose old name only one replica has. That one is then blamed: %s',
+  async isBlamed => {
+    const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 1 })
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    const brick = index => volume.graph.xlator(cluster.childName(index))
+    const add = async (indices, name) => {
+      const dict = new Dict().setBytes(`trusted.afr.${name}`, encodeCounters([1, 0, 1]))
+      const args = { loc: inodeLoc(volume.graph.inodes.root), op: Xattrop.ADD_ARRAY, dict }
+      for (const index of indices) good(await rig.finish(brick(index).xattrop(volume.ctx, args)))
+    }
+    await rig.finish(volume.write('/next', 'renamed'))
+    await rig.pass(1000)
+    // The replaced file has the later ctime, and so wins a tie.
+    await rig.finish(volume.write('/f', 'replaced'))
+    await rig.pass()
+    cluster.stopClient(cluster.healer, false)
+    const [oldloc, newloc] = await rig.finish(
+      Promise.all([volume.entry('/next'), volume.entry('/f')]),
+    )
+    const { stat } = good(await rig.finish(volume.lookup('/next')))
+    const ctx = { ...volume.ctx, time: { sec: stat.ctime, nsec: 0, flags: 0 } }
+    for (const index of [1, 2]) good(await rig.finish(brick(index).rename(ctx, { oldloc, newloc })))
+    await add([0, 1, 2], 'dirty')
+    await add([0], cluster.childName(2))
+    await rig.pass(5000)
+    await rig.finish(rig.client(1).volume.lookup('/f'))
+    if (isBlamed) await add([1, 2], cluster.childName(0))
+    await cluster.startHealer()
+    await rig.pass(700_000)
+    expect(differences(cluster)).toEqual([])
+    const name = isBlamed ? '/f' : '/next'
+    expect(await rig.finish(rig.client(1).volume.read(name))).toBe('renamed')
+  },
+)

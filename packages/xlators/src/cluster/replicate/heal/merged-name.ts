@@ -4,7 +4,7 @@
  * no longer exists, and the second name of a directory.
  */
 
-import { Errno, type Gfid, inodeLoc, S_IFDIR } from '@ashlar/core'
+import { Errno, type Gfid, hasLinktoMode, inodeLoc, S_IFDIR } from '@ashlar/core'
 import {
   type ChildMask,
   first,
@@ -36,10 +36,7 @@ export async function mergedName(
   if (making === undefined) return planned
   const stat = statOf(replicas, making.from)
   const arbiter = only(job.set.arbiter)
-  const here = where(replicas.length, index => {
-    const replica = replicas[index]
-    return isReplica(replica) && replica.stat.gfid === stat.gfid
-  })
+  const here = holdersOfSame(replicas, making.from)
   if (!stat.isDirectory && !(stat.isRegular && job.set.arbiter >= 0 && here === arbiter))
     return planned
   // The absent data brick may have the file.
@@ -106,6 +103,39 @@ export async function outvoteFiles(
     if (isRegular && (await setAside(job, gfid, index)) !== 'kept') return undefined
   }
   return towards(replicas, first(majority), job.members)
+}
+
+/**
+ * True if a file that loses a tie would keep only a name that the winner's brick alone has. That brick has lost the
+ * file's rename. If it is blamed before that name is merged, the next heal deletes the file.
+ */
+export async function mayOrphanFile(
+  job: HealJob,
+  replicas: Replicas,
+  planned: readonly NameAction[],
+): Promise<boolean> {
+  const { set } = job
+  for (const action of planned) {
+    if (action.kind !== 'replace') continue
+    const loser = statOf(replicas, action.on)
+    if (loser.isDirectory || loser.nlink > 1 || hasLinktoMode(loser)) continue
+    const winners = holdersOfSame(replicas, action.from)
+    if (set.hasQuorum(winners)) continue
+    const elsewhere = await holdersOf(job, loser.gfid, winners)
+    if ('kind' in elsewhere) return true
+    if (elsewhere.members === NO_CHILDREN) continue
+    if ((await unparked(job, loser.gfid, elsewhere.members)) !== NO_CHILDREN) return true
+  }
+  return false
+}
+
+/** The bricks that have the same object under the name as brick `as`. */
+function holdersOfSame(replicas: Replicas, as: number): ChildMask {
+  const { gfid } = statOf(replicas, as)
+  return where(replicas.length, index => {
+    const replica = replicas[index]
+    return isReplica(replica) && replica.stat.gfid === gfid
+  })
 }
 
 /** False only if each directory that loses a tie-break is empty, or has another name on the winner's brick. */

@@ -24,9 +24,10 @@ import { syncInode } from '../../shared/heal/sync.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
-import type { HealJob, Unhealed } from './job.ts'
+import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import {
   mayDeleteEntries,
+  mayOrphanFile,
   mergedName,
   outvoteFiles,
   replaceEmptyDirectories,
@@ -101,6 +102,8 @@ export async function planFor(
     if (!merges || 'kind' in planned) return { replicas, planned }
     if (await mayDeleteEntries(job, replicas, planned))
       return { replicas, planned: planName(set, { ...at, disputed: true }, replicas) }
+    if (await mayOrphanFile(job, replicas, planned))
+      return { replicas, planned: unhealed(Errno.EAGAIN, "the other file's old name comes first") }
     return { replicas, planned: await mergedName(job, replicas, planned) }
   }
   const first = await plan(await repairGfidless(job, name, await lookupName(job, name)))
