@@ -6,6 +6,8 @@ import { crossing, extensionKey, OF_CHANGELOG } from './extension-keys.ts'
 export const SYNC_BATCHED = 'batch-fsync'
 /** In an fsync of the root, or any fsyncdir: flush the whole brick. Ashlar bricks echo the key. */
 export const SYNC_WHOLE_BRICK = extensionKey('sync-brick', crossing('each brick flushes itself'))
+/** In that echo: a writeback has failed earlier, and a writer does not know yet. Only a sync of its file tells it. */
+export const OWES_ERRORS = 2
 /** With `SYNC_WHOLE_BRICK`: a program syncs the mount, and is to learn of lost writes. Bricks ignore it. */
 export const SYNC_MOUNT = extensionKey('sync-mount', crossing('each set reports its own losses'))
 /**

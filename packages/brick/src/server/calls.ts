@@ -10,6 +10,7 @@ import {
   type Failure,
   type Inode,
   onBug,
+  OWES_ERRORS,
   SYNC_ANNOUNCED,
   SYNC_WHOLE_BRICK,
   WATCH_RULES_KEY,
@@ -178,7 +179,7 @@ export class Calls {
   }
 
   /** The sync covers the writes that were acknowledged before the first callback. */
-  async #announcing(brick: Brick, sync: () => Promise<object>): Promise<object> {
+  async #announcing(brick: Brick, sync: () => Promise<{ xdata?: Dict }>): Promise<object> {
     const number = ++this.#announcedSyncs
     const tell = (key: string): void => {
       for (const client of this.#clients())
@@ -186,7 +187,8 @@ export class Calls {
     }
     tell(SYNC_BEGUN)
     const reply = await sync()
-    if (!isFailure(reply)) tell(SYNC_DONE)
+    const echo = reply.xdata?.getNumber(SYNC_WHOLE_BRICK)
+    if (!isFailure(reply) && echo !== OWES_ERRORS) tell(SYNC_DONE)
     return reply
   }
 

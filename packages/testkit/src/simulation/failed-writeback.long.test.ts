@@ -1,6 +1,14 @@
 /** After a failed writeback, a brick's cache has data that its disk lacks. No heal may take that for a good copy. */
 
-import { Errno, OpenFlag, ROOT_CTX, SpecialPid } from '@ashlar/core'
+import {
+  Dict,
+  Errno,
+  OpenFlag,
+  ROOT_CTX,
+  SpecialPid,
+  SYNC_ANNOUNCED,
+  SYNC_WHOLE_BRICK,
+} from '@ashlar/core'
 import { describe, expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -271,3 +279,36 @@ it("reports a failed sync within a compound, such as a heal's, at the program's 
   troubles.errors = undefined
   expect(errnoOf(await rig.finish(volume.top.fsync(volume.ctx, args)))).toBe(Errno.EIO)
 })
+
+// Found by simulation (seed 4430073).
+it.each(['its own', "another client's"])(
+  'does not count %s sync of the whole brick for a write whose writeback has failed',
+  async whose => {
+    const rig = await DirectedVolume.start({ ...ONE_BRICK, clients: 2 })
+    const [one, other] = [rig.client(0).volume, rig.client(1).volume]
+    const sync = async volume => {
+      const fd = await rig.finish(volume.open('/f'))
+      return errnoOf(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: true })))
+    }
+    await rig.finish(one.write('/f', 'old'))
+    expect(await sync(one)).toBe(0)
+    const writer = await rig.finish(one.open('/f'))
+    good(await rig.finish(one.writeFd(writer, 'new')))
+    good(await rig.finish(one.top.flush(one.ctx, { fd: writer })))
+    const { troubles } = rig.cluster.brick(0).disk
+    troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+    expect(await sync(other)).toBe(Errno.EIO)
+    troubles.errors = undefined
+    const { graph, ctx } = whose === 'its own' ? one : other
+    const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, 1)
+    if (whose !== 'its own') xdata.setInt(SYNC_ANNOUNCED, 1)
+    const args = { fd: graph.anonymousFd(graph.inodes.root, 0), datasync: false, xdata }
+    const syncBrick = () => rig.finish(graph.xlator('gv0-client-0').fsyncdir(ctx, args))
+    // The first one can report the error.
+    await syncBrick()
+    good(await syncBrick())
+    await rig.blackout()
+    expect(textOf(contentOf(rig.cluster.brick(0)).uncached())).toBe('old')
+    expect(await sync(one)).toBe(Errno.EIO)
+  },
+)

@@ -23,6 +23,7 @@ import {
   OpenFlag,
   type Reply,
   SYNC_BATCHED,
+  OWES_ERRORS,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
@@ -309,7 +310,10 @@ export class DataPath {
     const result = await this.#batch.whole()
     if (result < 0) return failure(-result)
     // The value 0 makes a caller that has written data sync each file too, to learn of errors.
-    const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, Number(this.#batch.reportsErrors))
+    const echo = this.#brick.writebacks.owesErrors()
+      ? OWES_ERRORS
+      : Number(this.#batch.reportsErrors)
+    const xdata = new Dict().setInt(SYNC_WHOLE_BRICK, echo)
     return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT, xdata }
   }
 

@@ -37,6 +37,8 @@ export class WritebackErrors {
   readonly #evictedWriters: Writers = new Map()
   /** By gfid and client. An error under the gfid alone fails the next fsync of any client. */
   readonly #unreported: UnreportedErrors<string>
+  /** The times of the recent ones among these. */
+  readonly #owed: Writers = new Map()
 
   constructor(self: Pick<XlatorSelf, 'env' | 'contextKey'>, custody: Custody) {
     this.#env = self.env
@@ -66,10 +68,18 @@ export class WritebackErrors {
   failed(inode: Inode): void {
     const { writers } = this.#state(inode)
     this.#dropWrittenBack(this.#evictedWriters)
-    for (const client of [...writers.keys(), ...this.#evictedWriters.keys()])
+    for (const client of [...writers.keys(), ...this.#evictedWriters.keys()]) {
       this.#unreported.add(inode.gfid + client, WRITEBACK_FAILED)
+      this.#add(this.#owed, inode.gfid + client, this.#env.clock.monotonic())
+    }
     writers.clear()
     this.#custody.writebackFailed()
+  }
+
+  /** True if a client still waits for the sync of a write that no sync can store any more. */
+  owesErrors(): boolean {
+    this.#dropWrittenBack(this.#owed)
+    return this.#owed.size > 0
   }
 
   /** The brick itself has met the failure. */
@@ -96,6 +106,7 @@ export class WritebackErrors {
       for (const [writer, at] of file.writers) if (at < started) file.writers.delete(writer)
     const owed = [inode.gfid, inode.gfid + client].filter(key => this.#unreported.get(key))
     for (const key of owed) this.#unreported.delete(key)
+    this.#owed.delete(inode.gfid + client)
     return result || (owed.length > 0 ? -Errno.EIO : 0)
   }
 

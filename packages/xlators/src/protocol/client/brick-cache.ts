@@ -6,6 +6,7 @@ import {
   type Dict,
   type Fops,
   mayLoseData,
+  OWES_ERRORS,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
 import { isCommitting, LAST_CACHE_LOSS } from '@ashlar/formats'
@@ -69,7 +70,8 @@ export class BrickCache implements CacheLink {
           isCommitting(args.xdata),
         )
         const reply = await plain[fop](ctx, args)
-        if (reply.ok && (!isWhole || reply.xdata?.has(SYNC_WHOLE_BRICK) === true)) synced?.()
+        const echo = reply.xdata?.getNumber(SYNC_WHOLE_BRICK)
+        if (reply.ok && (!isWhole || (echo !== undefined && echo !== OWES_ERRORS))) synced?.()
         if (!reply.ok && fop === 'fsync' && gfid !== undefined && mayLoseData(fop, reply))
           this.#watcher?.syncFailed(gfid)
         return reply
