@@ -34,7 +34,7 @@ async function start() {
   await rig.finish(volume.write(free, 'spare'))
   const spare = await rig.finish(volume.present(free))
   const copies = () => [0, 1].map(brick => modeOn(brick, name) !== undefined)
-  return { rig, volume, loc, spare, destination, copies }
+  return { rig, volume, loc, spare, source, destination, copies }
 }
 
 // Found by simulation (seed 4410067).
@@ -59,6 +59,15 @@ it('the unlink of such a file fails if the copy stays', async () => {
   expect(errnoOf(await rig.finish(volume.top.unlink(volume.ctx, { loc, xflags: 0 })))).toBe(
     Errno.EIO,
   )
+})
+
+it("the unlink of such a file changes nothing if its marks are unreadable while the copy's brick is down", async () => {
+  const { rig, volume, loc, source, copies } = await start()
+  rig.cluster.stopBrick(1, false)
+  await rig.pass(100)
+  source.lookup = async () => failure(Errno.EIO)
+  const reply = await rig.finish(volume.top.unlink(volume.ctx, { loc, xflags: 0 }))
+  expect([errnoOf(reply), copies()]).toEqual([Errno.ENOTCONN, [true, true]])
 })
 
 it('the unlink of such a file succeeds while a third brick is down', async () => {
@@ -98,4 +107,5 @@ it('the replacement of such a file removes a copy that is not on the hashed bric
     brick => ((rootOf(brick).child(name)?.mode ?? STICKY) & 0o777) !== 0,
   )
   expect(dataFiles).toHaveLength(1)
+  expect(await rig.finish(rig.client(0).volume.read(`/${name}`))).toBe('spare')
 })

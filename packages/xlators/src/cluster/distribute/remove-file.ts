@@ -54,7 +54,7 @@ export async function unlink(
     // A special file has no marks that could name its destination.
     const absent = isSpecial(loc) ? [] : volume.children.filter(child => !up.includes(child))
     const source = isFailure(state) ? undefined : state.cached
-    if (absent.length > 0 && source && (await migratesTo(volume, ctx, loc, source, absent)))
+    if (absent.length > 0 && source && (await mayMigrateTo(volume, ctx, loc, source, absent)))
       return failure(Errno.ENOTCONN)
     const reply = isFailure(state)
       ? failure(Errno.ENOENT)
@@ -193,7 +193,7 @@ export function mayHaveUnreachableCopy(volume: Distribution, loc: Loc): boolean 
 }
 
 /** Only the destination shows whether a migration has committed. Its copy would then bring the name back. */
-async function migratesTo(
+async function mayMigrateTo(
   volume: Distribution,
   ctx: Ctx,
   { inode }: Loc,
@@ -201,7 +201,8 @@ async function migratesTo(
   candidates: readonly Subvolume[],
 ): Promise<boolean> {
   const found = await lookupOn(volume, ctx, inode, source)
-  if (!found.ok || markedPhase(found.stat) !== 'copying') return false
+  if (!found.ok) return !isGone(found)
+  if (markedPhase(found.stat) !== 'copying') return false
   const destination = linktoTarget(volume, found.xdata)
   return destination !== undefined && candidates.includes(destination)
 }
