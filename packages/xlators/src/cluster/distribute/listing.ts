@@ -1,6 +1,7 @@
 /**
  * readdir and readdirp: lists a directory's subvolumes sequentially. A subdirectory is listed from
- * its hashed subvolume only, so that it appears once. Linkto files are hidden.
+ * its hashed subvolume only, so that it appears once. Linkto files are hidden, and so is the copy of a migration
+ * while its source is authoritative.
  *
  * A reader with an entry lease (core/names-lease.ts) also receives the hidden entries, without
  * attributes: a name that exists on one subvolume only, or is moving between two, must not be
@@ -33,6 +34,7 @@ import { MDS_BYTES } from './directory-view.ts'
 import { overdueNames, revealDirectories } from './hidden-directories.ts'
 import { isLinktoEntry, LINKTO_BYTES_MAX } from './linkto.ts'
 import type { RequestPage } from './listing-prefetch.ts'
+import { keepsFile, sourceOfListed } from './unfinished-copy.ts'
 import type { Distribution } from './volume.ts'
 
 const DT_DIR = 4
@@ -110,6 +112,7 @@ export async function readdirp(
     }
     const entries: DirentPlus[] = []
     for (const entry of reply.entries) {
+      const source = volume.single ? undefined : sourceOfListed(volume, entry)
       if (leased && isSubdirectory(volume, entry)) {
         const askedAt = reply.askedAt ?? asked
         const whole = volume.directories.add(args.fd, { index: child.index, entry, askedAt })
@@ -118,6 +121,12 @@ export async function readdirp(
       } else if (entry.dict?.has(CONTESTED_KEY) === true && isShown(volume, args, child, entry)) {
         const name = { pargfid: args.fd.inode.gfid, name: entry.name }
         if (await mayKeepName(volume, ctx, child, name)) entries.push({ ...entry, ...NAME_ONLY })
+      } else if (source !== undefined && isShown(volume, args, child, entry)) {
+        // The source lists the file. A client that took the copy for it would write only there.
+        const name = { pargfid: args.fd.inode.gfid, name: entry.name }
+        const isKept = await keepsFile(volume, ctx, source, name)
+        if (isKept === false) entries.push(shown(volume, child, entry))
+        else if (isKept === undefined || leased) entries.push({ ...entry, ...NAME_ONLY })
       } else if ((complete && entry.type === DT_DIR) || isShown(volume, args, child, entry))
         entries.push(shown(volume, child, entry))
       else if (leased) entries.push({ ...entry, stat: EMPTY_IATT, dict: undefined })

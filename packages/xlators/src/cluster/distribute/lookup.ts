@@ -38,7 +38,7 @@ import {
   ROOT_GFID,
   type Subvolume,
 } from '@ashlar/core'
-import { hideMarks, markedPhase } from '@ashlar/formats'
+import { hideMarks } from '@ashlar/formats'
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { lookupValid } from './contested-entries.ts'
 import { CONTESTED_KEY } from './contested-mark.ts'
@@ -52,6 +52,7 @@ import { rangeLookup } from './layout-check.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { dropStaleLinks, type Found, mayLeadToNewSubvolume, repairLinkto } from './linkto-repair.ts'
 import { healNewSubdirectories } from './subdirectories.ts'
+import { isCopying, isUnfinishedCopy, sourceOfCopy } from './unfinished-copy.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc, worstFailure } from './volume.ts'
 
 type LookupArgs = FopArgs['lookup']
@@ -183,15 +184,6 @@ async function stillHashesTo(
   return false
 }
 
-/** True for a destination that has its final mode while the source may still be authoritative. */
-function isUnfinishedCopy(volume: Distribution, { stat, xdata }: LookupReply): boolean {
-  return markedPhase(stat) === undefined && xdata?.has(volume.linktoKey) === true
-}
-
-function sourceOfCopy(volume: Distribution, reply: LookupReply): Subvolume | undefined {
-  return isUnfinishedCopy(volume, reply) ? linktoTarget(volume, reply.xdata) : undefined
-}
-
 async function followLinkto(
   volume: Distribution,
   ctx: Ctx,
@@ -244,11 +236,6 @@ function found(volume: Distribution, loc: Loc, child: Subvolume, reply: LookupRe
   }
   // Another subvolume may have later times of the parent, so none are returned.
   return visible(volume, { ...reply, postparent: EMPTY_IATT })
-}
-
-/** True for the source of a migration in phase 1. */
-function isCopying(volume: Distribution, { stat, xdata }: LookupReply): boolean {
-  return markedPhase(stat) === 'copying' && xdata?.has(volume.linktoKey) === true
 }
 
 /** The reply without distribute's own xattrs and migration marks. */

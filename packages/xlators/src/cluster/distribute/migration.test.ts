@@ -314,6 +314,23 @@ it('a hard link waits for the migration and reaches the data', async () => {
   expect((await client.stat('/g')).nlink).toBe(2)
 })
 
+it('lists a file once if its migrator has died before the switch', async () => {
+  const { client, migrator, direct, second } = await setUp()
+  await migrator.begin()
+  good(await direct[second]!.setattr('/f', SetAttr.MODE, { mode: 0o644 }))
+  await migrator.die()
+  expect((await client.list('/')).filter(({ name }) => name === 'f')).toHaveLength(1)
+})
+
+it('lists the copy of a migration whose source has become a stub', async () => {
+  const { client, migrator, direct, first, second } = await setUp()
+  await migrator.begin()
+  good(await direct[second]!.setattr('/f', SetAttr.MODE, { mode: 0o644 }))
+  good(await direct[first]!.setattr('/f', SetAttr.MODE, { mode: 0o1000 }))
+  const listed = (await client.list('/')).filter(({ name }) => name === 'f')
+  expect(listed.map(({ stat }) => stat.size)).toEqual([10])
+})
+
 it('an idle open file outlives the brick that it was migrated from', async () => {
   const { fd, migrator, read, bricks, first } = await setUp()
   await migrator.run()
