@@ -215,6 +215,9 @@ async function revalidateFile(
   cached: Subvolume,
 ): Promise<Reply<'lookup'>> {
   const reply = await lookupValid(volume, ctx, cached, args)
+  // The file may have left since the last lookup, and be on its way back.
+  if (reply.ok && isUnfinishedCopy(volume, reply))
+    return lookupEverywhere(volume, ctx, args, [{ child: cached, reply }])
   if (reply.ok && !reply.stat.isDirectory && !isLinkto(volume, reply.stat, reply.xdata)) {
     return found(volume, args.loc, cached, reply)
   }

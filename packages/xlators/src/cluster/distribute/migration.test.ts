@@ -322,6 +322,19 @@ it('lists a file once if its migrator has died before the switch', async () => {
   expect((await client.list('/')).filter(({ name }) => name === 'f')).toHaveLength(1)
 })
 
+it('a revalidation leads to the source of a file that is migrating back to its cached subvolume', async () => {
+  const { client, migrator, direct, first, second, onDisk } = await setUp()
+  const { inode } = await client.loc('/f')
+  const loc = entryLoc(inode.table.root, 'f', inode)
+  await migrator.run()
+  await migrator.begin()
+  good(await direct[first]!.setattr('/f', SetAttr.MODE, { mode: 0o644 }))
+  await migrator.die()
+  good(await client.top.lookup(client.ctx, { loc }))
+  good(await client.top.truncate(client.ctx, { loc, offset: 4 }))
+  expect([onDisk(first), onDisk(second)]).toEqual(['0123', '0123'])
+})
+
 it('lists the copy of a migration whose source has become a stub', async () => {
   const { client, migrator, direct, first, second } = await setUp()
   await migrator.begin()
