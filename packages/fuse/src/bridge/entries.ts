@@ -77,7 +77,8 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   const { graph } = state
   const { inodes } = graph
   let loc = state.entry(parent, name)
-  const known = loc.inode.linked
+  const cached = loc.inode
+  const known = cached.linked
   const created = known && state.isJustCreated(loc.inode.gfid)
   const xdata = created ? bypassingCaches() : known ? undefined : identity(state)
   let reply = await lookUpOrReply(state, graph, request, ctx, { loc, xdata })
@@ -91,9 +92,11 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
     reply = await lookUpOrReply(state, graph, request, ctx, { loc, xdata: identity(state) })
     if (reply?.ok === false && reply.errno === Errno.ENOENT) inodes.unlink(parent, name)
   }
-  if (reply === undefined) return
-  if (reply.ok) {
-    state.entryReply(request, loc, reply.stat, false)
+  if (reply === undefined || reply.ok) {
+    if (reply !== undefined) state.entryReply(request, loc, reply.stat, false)
+    const found = known ? parent.children.get(name)?.inode : undefined
+    if (found !== undefined && found !== cached)
+      state.invalidations.uncertainRenames.replaced(found, request.pid)
   } else if (parent.isRoot && state.virtualLookup(request, name)) {
     return
   } else if (reply.errno === Errno.ENOENT) {
@@ -408,9 +411,10 @@ async function renameCached(
   args: FopArgs['rename'],
   isSourceKnown: boolean,
 ): Promise<Reply<'rename'>> {
+  const isOvertaken = uncertainRenames.mayHoldPredecessor(args.oldloc.inode, ctx.pid)
   if (uncertainRenames.isRepeated(ctx.pid) && isSourceKnown) return top.rename(ctx, args)
   const reply =
-    !isSourceKnown || isOntoItself(args)
+    !isSourceKnown || isOvertaken || isOntoItself(args)
       ? failure(Errno.ESTALE)
       : await top.rename(ctx, renameOnly(args, args.oldloc.inode.gfid))
   if (!reply.ok && reply.errno === Errno.ESTALE) uncertainRenames.refused(ctx.pid)

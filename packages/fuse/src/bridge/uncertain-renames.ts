@@ -7,7 +7,7 @@
  * fails once with ESTALE: the kernel then looks the whole path up again, and repeats the call.
  */
 
-import type { Clock } from '@ashlar/core'
+import type { Clock, Inode } from '@ashlar/core'
 import type { Node } from './nodes.ts'
 
 /** A call that has resolved its path before the invalidation can arrive after it. */
@@ -25,6 +25,8 @@ export class UncertainRenames {
   readonly #doubts = new WeakMap<Node, Doubt>()
   /** The threads whose rename has just failed with ESTALE. */
   readonly #refused = new Set<number>()
+  /** The files that a lookup has found in place of the kernel's, with that lookup's thread and time. */
+  readonly #successors = new WeakMap<Inode, { readonly pid: number; readonly at: number }>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -35,6 +37,22 @@ export class UncertainRenames {
     this.#doubts.set(node, doubt)
     await invalidated
     doubt.until = this.#clock.monotonic() + LATE_CALL_MS_MAX
+  }
+
+  /** A revalidation by this thread has found `inode` under a name that the kernel had for another file. */
+  replaced(inode: Inode, pid: number): void {
+    this.#successors.set(inode, { pid, at: this.#clock.monotonic() })
+  }
+
+  /**
+   * True, once, if this thread may have resolved its source before another thread's lookup found `inode` there. A
+   * RENAME has only the names, and the kernel would move the dentry of the earlier file.
+   */
+  mayHoldPredecessor(inode: Inode, pid: number): boolean {
+    const found = this.#successors.get(inode)
+    this.#successors.delete(inode)
+    if (found === undefined || found.pid === pid) return false
+    return this.#clock.monotonic() - found.at <= LATE_CALL_MS_MAX
   }
 
   /** The kernel looks both names up again after this, and repeats the rename once. */
