@@ -33,6 +33,7 @@ import { acquire, type Work } from './held-locks.ts'
 import { placementIn, rangeLookup } from './layout-check.ts'
 import { syncUnsettledLayout } from './layout-sync.ts'
 import { type LockRequest, namespaceLocks } from './locks.ts'
+import { unsyncedRemoval } from './linkto-repair.ts'
 import { confirmCommitHash, mayBeMisplaced, refreshLayout, refuseMisplaced } from './lookup.ts'
 import { removeLeftover, yieldName } from './taken-names.ts'
 import {
@@ -104,6 +105,8 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
     // The brick would accept a layout that has been refreshed meanwhile, although the name now hashes elsewhere.
     const isOutdated = volume.hashedChild(loc.parent, loc.name) !== hashed
     const reply = isOutdated ? outdatedLayout() : await operation(hashed)
+    if (!reply.ok && reply.errno === Errno.EEXIST)
+      return (await unsyncedRemoval(volume, ctx, loc, hashed)) ?? reply
     if (reply.ok || reply.errno !== Errno.EIO || reply.xdata?.has(PREOP_FAILED) !== true)
       return reply
     if (attempt === LAYOUT_RETRIES_MAX || loc.parent === undefined) return reply

@@ -7,6 +7,7 @@ import {
   type Ctx,
   delay,
   Errno,
+  type Failure,
   inodeLoc,
   isGone,
   type Loc,
@@ -15,12 +16,13 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { markedPhase, OPEN_FD_COUNT } from '@ashlar/formats'
+import { lookupName } from './contested-entries.ts'
 import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { placementOn } from './layout-check.ts'
 import { isLinkto, linktoTarget, makeLinkto, removeStaleLinkto, replaceLinkto } from './linkto.ts'
 import { migrateLock, namespaceLocks } from './locks.ts'
-import { isDurablyGone } from './name-sync.ts'
+import { isDurablyGone, syncName } from './name-sync.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /** A subvolume's entry for the name. */
@@ -109,6 +111,25 @@ async function isStale(
   const there = await target.lookup(internalCtx(ctx), args)
   if (!there.ok) return isGone(there) && isDurablyGone(volume, ctx, target, loc)
   return isLinkto(volume, there.stat, there.xdata) || there.stat.gfid !== link.stat.gfid
+}
+
+/**
+ * Call after EEXIST. A linkto file keeps its name until the removal of its data file is synced. If that sync fails,
+ * this returns its error: EEXIST would contradict the lookup that has just found the name free.
+ */
+export async function unsyncedRemoval(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  hashed: Subvolume,
+): Promise<Failure | undefined> {
+  const layout = loc.parent && volume.states.get(loc.parent)?.layout
+  if (layout === undefined || !volume.absent.has(loc, layout)) return undefined
+  const link = await lookupName(volume, ctx, hashed, loc)
+  if (!link.ok || !isLinkto(volume, link.stat, link.xdata)) return undefined
+  const target = linktoTarget(volume, link.xdata)
+  if (target === undefined || !isGone(await lookupName(volume, ctx, target, loc))) return undefined
+  return syncName(volume, ctx, target, loc)
 }
 
 /**

@@ -38,6 +38,19 @@ it("keeps a name taken until its data file's removal is synced", async () => {
   })
 })
 
+it.each(['mknod', 'mkdir'] as const)(
+  "%s reports the disk's error that keeps a deleted file's name taken",
+  async fop => {
+    const { client, paths, far } = await setUp()
+    const { volume } = client
+    good(await volume.rename(far, paths[0]))
+    client.faultInjector(1).interfere(failingSyncs)
+    good(await volume.unlink(paths[0]))
+    expect(errnoOf(await volume.lookup(paths[0]))).toBe(Errno.ENOENT)
+    expect(errnoOf(await volume[fop](paths[0]))).toBe(Errno.EIO)
+  },
+)
+
 it('creates no file off its hashed subvolume before the linkto file is synced', async () => {
   const { bricks, client, join, pathsOn, paths } = await setUp()
   good(await client.volume.unlink(paths[0]))
