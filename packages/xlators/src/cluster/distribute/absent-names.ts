@@ -25,11 +25,14 @@ export class AbsentNames {
   }
 
   /** Under an unchanged layout, any client that has created the name since has used the same subvolume. */
-  has({ pargfid, name }: Loc, layout: Layout): boolean {
+  has(loc: Loc, layout: Layout): boolean {
+    const entry = this.#names.get(loc.pargfid + loc.name)
+    return entry?.layout?.equals(layout) === true && this.wasMissed(loc)
+  }
+
+  /** True if a lookup has just missed the name, under whichever layout. */
+  wasMissed({ pargfid, name }: Loc): boolean {
     const entry = this.#names.get(pargfid + name)
-    return (
-      entry?.layout?.equals(layout) === true &&
-      this.#clock.monotonic() - entry.at < ABSENT_NAME_MS_MAX
-    )
+    return entry !== undefined && this.#clock.monotonic() - entry.at < ABSENT_NAME_MS_MAX
   }
 }

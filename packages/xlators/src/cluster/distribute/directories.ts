@@ -33,7 +33,7 @@ import { acquire, type Work } from './held-locks.ts'
 import { placementIn, rangeLookup } from './layout-check.ts'
 import { syncUnsettledLayout } from './layout-sync.ts'
 import { type LockRequest, namespaceLocks } from './locks.ts'
-import { unsyncedRemoval } from './linkto-repair.ts'
+import { freeStaleName } from './linkto-repair.ts'
 import { confirmCommitHash, mayBeMisplaced, refreshLayout, refuseMisplaced } from './lookup.ts'
 import { removeLeftover, yieldName } from './taken-names.ts'
 import {
@@ -84,7 +84,8 @@ export async function placeOf(
 }
 
 /**
- * Runs an entry fop on the name's hashed subvolume, and retries if the parent's layout has changed.
+ * Runs an entry fop on the name's hashed subvolume, and retries if the parent's layout has changed, or
+ * once if a stale linkto file was in its way.
  */
 export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>(
   volume: Distribution,
@@ -92,6 +93,7 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
   loc: Loc,
   operation: (hashed: Subvolume) => Promise<R | Failure>,
 ): Promise<R | Failure> {
+  let isRepeated = false
   for (let attempt = 0; ; attempt++) {
     const hashed = volume.hashedChild(loc.parent, loc.name) ?? (await placeOf(volume, ctx, loc))
     if ('ok' in hashed) return hashed
@@ -105,11 +107,15 @@ export async function onHashed<R extends { ok: true; xdata?: Dict | undefined }>
     // The brick would accept a layout that has been refreshed meanwhile, although the name now hashes elsewhere.
     const isOutdated = volume.hashedChild(loc.parent, loc.name) !== hashed
     const reply = isOutdated ? outdatedLayout() : await operation(hashed)
-    if (!reply.ok && reply.errno === Errno.EEXIST)
-      return (await unsyncedRemoval(volume, ctx, loc, hashed)) ?? reply
+    if (!reply.ok && reply.errno === Errno.EEXIST && !isRepeated) {
+      const freed = await freeStaleName(volume, ctx, loc, hashed)
+      if (freed !== true) return freed === false ? reply : freed
+      isRepeated = true
+      continue
+    }
     if (reply.ok || reply.errno !== Errno.EIO || reply.xdata?.has(PREOP_FAILED) !== true)
       return reply
-    if (attempt === LAYOUT_RETRIES_MAX || loc.parent === undefined) return reply
+    if (attempt >= LAYOUT_RETRIES_MAX || loc.parent === undefined) return reply
     await Promise.all([
       refreshLayout(volume, ctx, loc.parent),
       confirmCommitHash(volume, ctx, hashed),

@@ -54,20 +54,21 @@ export async function mayLeadToNewSubvolume(
 /**
  * Removes stale linkto files that no client has open; they would make a create fail. A linkto file
  * that another client has just created ahead of its data file looks the same, so this needs the
- * entry lock, and does nothing on contention.
+ * entry lock. Without `wait` it does nothing on contention.
  */
 export async function dropStaleLinks(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
   links: readonly Found[],
+  { wait } = { wait: false },
 ): Promise<void> {
   const hashed = volume.hashedChild(loc.parent, loc.name)
   const unused = links.filter(({ reply }) => isUnused(reply))
   if (loc.name === '' || loc.parent === undefined || hashed === undefined) return
   if (unused.length === 0 || volume.childUp[hashed.index] !== true) return
   const name = namespaceLocks(hashed, inodeLoc(loc.parent), loc.name)
-  const locks = await acquire(volume, ctx, name, { wait: false })
+  const locks = await acquire(volume, ctx, name, { wait })
   if (!locks.ok) return
   try {
     if (await mayLayoutBeStale(volume, ctx, loc, hashed)) return
@@ -114,22 +115,25 @@ async function isStale(
 }
 
 /**
- * Call after EEXIST. A linkto file keeps its name until the removal of its data file is synced. If that sync fails,
- * this returns its error: EEXIST would contradict the lookup that has just found the name free.
+ * Call after EEXIST, which would contradict a lookup that has just found the name free. That lookup may have left a
+ * stale linkto file. Returns true if the call is worth repeating, or the error of the sync that must precede the removal.
  */
-export async function unsyncedRemoval(
+export async function freeStaleName(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
   hashed: Subvolume,
-): Promise<Failure | undefined> {
-  const layout = loc.parent && volume.states.get(loc.parent)?.layout
-  if (layout === undefined || !volume.absent.has(loc, layout)) return undefined
-  const link = await lookupName(volume, ctx, hashed, loc)
-  if (!link.ok || !isLinkto(volume, link.stat, link.xdata)) return undefined
-  const target = linktoTarget(volume, link.xdata)
-  if (target === undefined || !isGone(await lookupName(volume, ctx, target, loc))) return undefined
-  return syncName(volume, ctx, target, loc)
+): Promise<boolean | Failure> {
+  if (!volume.absent.wasMissed(loc)) return false
+  const reply = await lookupName(volume, ctx, hashed, loc)
+  if (!reply.ok) return isGone(reply)
+  if (!isLinkto(volume, reply.stat, reply.xdata)) return false
+  const target = linktoTarget(volume, reply.xdata)
+  if (target === undefined || !isGone(await lookupName(volume, ctx, target, loc))) return false
+  const unsynced = await syncName(volume, ctx, target, loc)
+  if (unsynced !== undefined) return unsynced
+  await dropStaleLinks(volume, ctx, loc, [{ child: hashed, reply }], { wait: true })
+  return true
 }
 
 /**

@@ -51,6 +51,22 @@ it.each(['mknod', 'mkdir'] as const)(
   },
 )
 
+it.each(['mknod', 'mkdir'] as const)(
+  '%s removes a stale linkto file that the lookup before it has had to leave',
+  async fop => {
+    const { client, paths, far } = await setUp()
+    const { volume } = client
+    good(await volume.rename(far, paths[0]))
+    client.faultInjector(1).interfere(failingSyncs)
+    good(await volume.unlink(paths[0]))
+    const loc = await volume.free(paths[0])
+    expect(errnoOf(await volume.lookup(paths[0]))).toBe(Errno.ENOENT)
+    client.faultInjector(1).interfere(() => undefined)
+    const mode = fop === 'mknod' ? 0o100644 : 0o755
+    good(await volume.top[fop](volume.ctx, { loc, mode, rdev: 0, umask: 0, xdata: volume.fresh() }))
+  },
+)
+
 it('creates no file off its hashed subvolume before the linkto file is synced', async () => {
   const { bricks, client, join, pathsOn, paths } = await setUp()
   good(await client.volume.unlink(paths[0]))
