@@ -1,6 +1,6 @@
 /** A heal settles a half-done rename between the unblamed replicas, and dies between its unlink and its create. */
 
-import { Dict, inodeLoc, Xattrop } from '@ashlar/core'
+import { Dict, entryLoc, inodeLoc, Xattrop } from '@ashlar/core'
 import { encodeCounters } from '@ashlar/formats'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
@@ -47,6 +47,18 @@ it.each(['before', 'after'])(
   },
 )
 
+/** Direct access to the bricks. `add` raises a counter of the root's entries on some of them. */
+function bricksOf(rig) {
+  const { volume } = rig.client(0)
+  const brick = index => volume.graph.xlator(rig.cluster.childName(index))
+  const add = async (indices, name) => {
+    const dict = new Dict().setBytes(`trusted.afr.${name}`, encodeCounters([1, 0, 1]))
+    const args = { loc: inodeLoc(volume.graph.inodes.root), op: Xattrop.ADD_ARRAY, dict }
+    for (const index of indices) good(await rig.finish(brick(index).xattrop(volume.ctx, args)))
+  }
+  return { brick, add }
+}
+
 // Found by simulation (seed 4420228).
 it.each([true, false])(
   'keeps a renamed file whose old name only one replica has. That one is then blamed: %s',
@@ -54,12 +66,7 @@ it.each([true, false])(
     const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 1 })
     const { cluster } = rig
     const { volume } = rig.client(0)
-    const brick = index => volume.graph.xlator(cluster.childName(index))
-    const add = async (indices, name) => {
-      const dict = new Dict().setBytes(`trusted.afr.${name}`, encodeCounters([1, 0, 1]))
-      const args = { loc: inodeLoc(volume.graph.inodes.root), op: Xattrop.ADD_ARRAY, dict }
-      for (const index of indices) good(await rig.finish(brick(index).xattrop(volume.ctx, args)))
-    }
+    const { brick, add } = bricksOf(rig)
     await rig.finish(volume.write('/next', 'renamed'))
     await rig.pass(1000)
     // The replaced file has the later ctime, and so wins a tie.
@@ -82,5 +89,41 @@ it.each([true, false])(
     expect(differences(cluster)).toEqual([])
     const name = isBlamed ? '/f' : '/next'
     expect(await rig.finish(rig.client(1).volume.read(name))).toBe('renamed')
+  },
+)
+
+it.each([
+  ['/a', '/b'],
+  ['/b', '/a'],
+])(
+  'keeps both files if one replica has lost the swap of %s and the later %s',
+  async (one, other) => {
+    const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 1 })
+    const { cluster } = rig
+    const { volume } = rig.client(0)
+    const { brick, add } = bricksOf(rig)
+    await rig.finish(volume.write(one, 'one'))
+    await rig.pass(1000)
+    await rig.finish(volume.write(other, 'other'))
+    await rig.pass()
+    cluster.stopClient(cluster.healer, false)
+    const { inodes } = volume.graph
+    const entry = path => entryLoc(inodes.root, path.slice(1), inodes.create())
+    const { ctx } = volume
+    for (const [from, to] of [
+      [one, '/tmp'],
+      [other, one],
+      ['/tmp', other],
+    ])
+      for (const index of [1, 2])
+        good(await rig.finish(brick(index).rename(ctx, { oldloc: entry(from), newloc: entry(to) })))
+    await add([0, 1, 2], 'dirty')
+    await add([0], cluster.childName(2))
+    await rig.pass(5000)
+    await cluster.startHealer()
+    await rig.pass(700_000)
+    expect(differences(cluster)).toEqual([])
+    const read = path => rig.finish(rig.client(1).volume.read(path))
+    expect([await read(one), await read(other)].sort()).toEqual(['one', 'other'])
   },
 )
