@@ -17,7 +17,15 @@ import {
 } from '@ashlar/formats'
 import { readDirectory } from '../../shared/heal/directory-reader.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
-import { type Replicas, isAbsent, isReplica, parseReplica, present, statOf } from './replicas.ts'
+import {
+  type Replicas,
+  isAbsent,
+  isReplica,
+  parseReplica,
+  present,
+  statOf,
+  withGfid,
+} from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import { breakTie, type NameAction, quorumOf, towards } from './name-plan.ts'
 import { waitsForAbsent } from './partial.ts'
@@ -36,7 +44,7 @@ export async function mergedName(
   if (making === undefined) return planned
   const stat = statOf(replicas, making.from)
   const arbiter = only(job.set.arbiter)
-  const here = holdersOfSame(replicas, making.from)
+  const here = withGfid(replicas, stat.gfid)
   if (!stat.isDirectory && !(stat.isRegular && job.set.arbiter >= 0 && here === arbiter))
     return planned
   // The absent data brick may have the file.
@@ -119,7 +127,7 @@ export async function mayOrphanFile(
     if (action.kind !== 'replace') continue
     const loser = statOf(replicas, action.on)
     if (loser.isDirectory || loser.nlink > 1 || hasLinktoMode(loser)) continue
-    const winners = holdersOfSame(replicas, action.from)
+    const winners = withGfid(replicas, statOf(replicas, action.from).gfid)
     if (set.hasQuorum(winners)) continue
     const elsewhere = await holdersOf(job, loser.gfid, winners)
     if ('kind' in elsewhere) return true
@@ -127,15 +135,6 @@ export async function mayOrphanFile(
     if ((await unparked(job, loser.gfid, elsewhere.members)) !== NO_CHILDREN) return true
   }
   return false
-}
-
-/** The bricks that have the same object under the name as brick `as`. */
-function holdersOfSame(replicas: Replicas, as: number): ChildMask {
-  const { gfid } = statOf(replicas, as)
-  return where(replicas.length, index => {
-    const replica = replicas[index]
-    return isReplica(replica) && replica.stat.gfid === gfid
-  })
 }
 
 /** False only if each directory that loses a tie-break is empty, or has another name on the winner's brick. */

@@ -17,13 +17,13 @@ import {
   type Reply,
   type Subvolume,
 } from '@ashlar/core'
-import { type ChildMask, only, where } from '@ashlar/formats'
+import { type ChildMask, only } from '@ashlar/formats'
 import { GFIDLESS_LOOKUP, removeEmpty } from '../../shared/heal/gfidless.ts'
 import type { Resolution } from '../../shared/heal/healer.ts'
 import { syncInode } from '../../shared/heal/sync.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { type Replicas, isAbsent, isReplica, parseReplica, statOf } from './replicas.ts'
+import { type Replicas, isAbsent, isReplica, parseReplica, statOf, withGfid } from './replicas.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import {
   mayDeleteEntries,
@@ -140,10 +140,7 @@ async function repairGfidless(job: HealJob, name: string, replicas: Replicas): P
   if (known === undefined && job.isPartial) return replicas
   const gfid = isReplica(known) ? known.stat.gfid : set.env.random.uuid()
   const xdata = new Dict().setGfid('gfid-req', gfid)
-  const holders = where(set.count, index => {
-    const replica = replicas[index]
-    return isReplica(replica) && replica.stat.gfid === gfid
-  })
+  const holders = withGfid(replicas, gfid)
   await set.onAll(job.members, async (child, index) => {
     if (gfidless[index] !== true) return
     const object = set.self.inodes.obtain(gfid)

@@ -19,7 +19,15 @@ import type { Resolution } from '../../shared/heal/healer.ts'
 import { identityOf } from '../../shared/heal/identity.ts'
 import type { Direction } from '../direction.ts'
 import type { ReplicaSet } from '../replica-set.ts'
-import { brickNames, type Replicas, type Replica, isAbsent, isReplica, statOf } from './replicas.ts'
+import {
+  brickNames,
+  type Replicas,
+  type Replica,
+  isAbsent,
+  isReplica,
+  present,
+  statOf,
+} from './replicas.ts'
 import { type Unhealed, unhealed } from './job.ts'
 import { waitsForAbsent } from './partial.ts'
 import { chooseWinner, ctimeOf } from './split-brain.ts'
@@ -85,7 +93,7 @@ export function planName(
     replica => isReplica(replica) && replica.stat.gfid === NULL_GFID,
   )
   if (nameless >= 0) return unhealed(Errno.EIO, `has no gfid on ${set.child(nameless).name}`)
-  const holders = holdersOf(replicas)
+  const holders = present(replicas)
   if (where.source >= 0 && (holders & where.sources) === NO_CHILDREN) {
     return indices(where.sinks & holders).map(on => ({ kind: 'remove', on }))
   }
@@ -128,14 +136,10 @@ function latestFile(set: ReplicaSet, replicas: Replicas, holders: ChildMask): nu
   )[0]
 }
 
-function holdersOf(replicas: Replicas): ChildMask {
-  return where(replicas.length, index => isReplica(replicas[index]))
-}
-
 function fromSource({ source, sources, sinks }: EntrySource, replicas: Replicas): NameAction[] {
-  const from = isReplica(replicas[source]) ? source : first(holdersOf(replicas) & sources)
+  const from = isReplica(replicas[source]) ? source : first(present(replicas) & sources)
   // A source that lacks an entry which another source has is treated as a sink.
-  const lacking = sources & ~holdersOf(replicas)
+  const lacking = sources & ~present(replicas)
   return towards(replicas, from, sinks | lacking)
 }
 
@@ -166,7 +170,7 @@ function merge(
   resolution: Resolution | undefined,
 ): readonly NameAction[] | Unhealed {
   const all = where(replicas.length, index => replicas[index] !== undefined)
-  const anywhere = holdersOf(replicas)
+  const anywhere = present(replicas)
   const holders = judges === NO_CHILDREN ? anywhere : anywhere & judges
   if (holders === NO_CHILDREN) return indices(anywhere).map(on => ({ kind: 'remove', on }))
   const from = first(holders)

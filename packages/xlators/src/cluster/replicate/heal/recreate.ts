@@ -12,7 +12,6 @@ import {
   Errno,
   failure,
   type Failure,
-  type Gfid,
   hasLinktoMode,
   type Iatt,
   type Inode,
@@ -43,7 +42,15 @@ import { isWithin } from '../../shared/paths-on-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
 import { isDuplicate, removeDuplicate } from './duplicate-directory.ts'
-import { type Replicas, isAbsent, isReplica, logsOf, parseReplica, statOf } from './replicas.ts'
+import {
+  type Replicas,
+  isAbsent,
+  isReplica,
+  logsOf,
+  parseReplica,
+  statOf,
+  withGfid,
+} from './replicas.ts'
 import type { HealJob } from './job.ts'
 import { confirmAbsent } from './name-lookup.ts'
 import { moveHere } from './moved-directory.ts'
@@ -54,14 +61,6 @@ import { copiesElsewhere, removeTree } from './tree-removal.ts'
 import { blameStep, touchCounters } from './undo.ts'
 
 const TARGET_BYTES = 4096
-
-/** The bricks on which the looked-up name has this gfid. */
-function holdersOf(replicas: Replicas, gfid: Gfid): ChildMask {
-  return where(replicas.length, index => {
-    const replica = replicas[index]
-    return isReplica(replica) && replica.stat.gfid === gfid
-  })
-}
 
 /** Carries out what was planned for a name of the job's directory. */
 export class NameWorker {
@@ -135,7 +134,7 @@ export class NameWorker {
     const removal = { set, ctx, anonymous, members: this.#job.members, on }
     // A directory has one name. Bricks that also have it under this name will lose it too, so they
     // do not count as another place.
-    const alike = stat.isDirectory ? holdersOf(replicas, stat.gfid) : NO_CHILDREN
+    const alike = stat.isDirectory ? withGfid(replicas, stat.gfid) : NO_CHILDREN
     // If another brick has the inode, it was renamed, and this brick will need it.
     const elsewhere = await copiesElsewhere(removal, stat.gfid, alike)
     // A migration replaces a linkto file with a special file of the same gfid, or the reverse.
@@ -158,7 +157,7 @@ export class NameWorker {
       const lacking = blamedBy(ChangeKind.DATA, [logsOf(replicas)[on]]) & removal.members
       if (last && without(lacking, only(on)) !== NO_CHILDREN) {
         // Sinks that have only this name for the file would wait for each other.
-        const holders = holdersOf(replicas, stat.gfid)
+        const holders = withGfid(replicas, stat.gfid)
         const losing = where(set.count, at => has(holders, at) && statOf(replicas, at).nlink <= 1)
         if ((await copiesElsewhere(removal, stat.gfid, losing)).length > 0)
           return failure(Errno.EAGAIN)
@@ -216,7 +215,7 @@ export class NameWorker {
       const blamed = await this.#markNew(inode, replicas, from, on)
       const blamesItself =
         this.#job.isPartial ||
-        (has(this.#unfilled, on) && set.hasQuorum(without(set.all, holdersOf(replicas, stat.gfid))))
+        (has(this.#unfilled, on) && set.hasQuorum(without(set.all, withGfid(replicas, stat.gfid))))
       const failed =
         blamed ??
         (await this.#createInode(name, child, set.child(from), { inode, stat, blamesItself }))
@@ -276,7 +275,7 @@ export class NameWorker {
     const { set, ctx } = this.#job
     const stat = statOf(replicas, from)
     const wanted = newEntryBlame(stat, set.options['granular-entry-heal'])
-    const holders = holdersOf(replicas, stat.gfid)
+    const holders = withGfid(replicas, stat.gfid)
     const marked = (index: number): boolean => {
       const replica = replicas[index]
       const counters = isReplica(replica) ? replica.log.pending[on] : undefined

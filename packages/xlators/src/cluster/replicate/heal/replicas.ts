@@ -8,6 +8,7 @@ import {
   Errno,
   errnoText,
   type Failure,
+  type Gfid,
   type Iatt,
   type LookupReply,
   type PlainFop,
@@ -148,4 +149,12 @@ export function brickNames(set: ReplicaSet, members: ChildMask): string {
   return indices(members)
     .map(index => set.child(index).name)
     .join(', ')
+}
+
+/** The bricks on which the looked-up name has this gfid. */
+export function withGfid(replicas: Replicas, gfid: Gfid): ChildMask {
+  return where(replicas.length, index => {
+    const replica = replicas[index]
+    return isReplica(replica) && replica.stat.gfid === gfid
+  })
 }
