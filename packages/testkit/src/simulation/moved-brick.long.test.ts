@@ -20,6 +20,7 @@ import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { moveRequest } from './move-brick.ts'
 import { makePlan } from './plan.ts'
+import { differences } from './stored.ts'
 
 /** The client `early` switches at the commit, and `late` stays on the old brick. */
 async function start(volumeOptions = {}) {
@@ -272,4 +273,39 @@ describe('the fsync of a closed file after the switch', () => {
     await rig.pass(1000)
     expect(await switchAndSync(rig, late)).toEqual(expected)
   })
+})
+
+// Found by simulation (seed 4451270).
+test('the destination catches up if its source has lost power just before the commit', async () => {
+  const plan = { ...makePlan(1, { shape: 'replica-3' }), sets: 1, clients: 1, volumeOptions: {} }
+  const rig = await DirectedVolume.start(plan)
+  const { cluster } = rig
+  const client = rig.client(0)
+  await rig.finish(client.volume.write('/f', 'old'))
+  await rig.pass()
+  good(await rig.finish(client.volume.setxattr('/f', { 'user.mark': Buffer.from('new') })))
+  await rig.pass(1500)
+  for (const each of [client, cluster.healer]) cluster.stopClient(each, true)
+  const source = cluster.brick(2)
+  chooseLosses(source.disk.files, LOSE_ALL)
+  cluster.stopBrick(source, true)
+  await cluster.startBrick(source)
+
+  const successor = cluster.newBrick(cluster.childName(2))
+  const bricks = cluster.definition.bricks.with(2, successor)
+  const next = changed(cluster.definition, { bricks })
+  const destination = cluster.brickOf(successor)
+  const request = ({ process }, action) =>
+    controlOf(process.graph, 'storage/posix').move(moveRequest(cluster, destination, action))
+  await cluster.startBrick(destination, next)
+  await rig.finish(request(destination, 'receive'))
+  await rig.finish(request(source, 'copy'))
+  await rig.pass(2000)
+  expect((await rig.finish(request(source, 'seal'))).state).toBe('sealed')
+  for (const brick of [source, destination]) cluster.stopBrick(brick, false)
+  await cluster.startBrick(destination, next)
+  cluster.publish(next)
+  await cluster.startHealer()
+  await rig.pass(700_000)
+  expect(differences(cluster)).toEqual([])
 })

@@ -16,7 +16,7 @@ import { Destination } from '../mirror/destination.ts'
 import type { Brick } from '../posix/brick.ts'
 import { unlinkedGfids } from '../posix/nameless-files.ts'
 import { replaceClientFiles } from '../posix/client-files.ts'
-import { inheritLostTimes, writeDurably } from '../posix/custody.ts'
+import { inheritBehind, inheritLostTimes, writeDurably } from '../posix/custody.ts'
 import { StateFile } from '../state-file.ts'
 import { DATA_KEY, INCOMING_MARKER, moveCall } from './protocol.ts'
 
@@ -81,13 +81,14 @@ export class Receiver {
       this.#saveMarker({ ...this.#marker, checkpoint })
       return true
     },
-    seal: ({ clients = [], timesLostAt = 0 }) => {
+    seal: ({ clients = [], timesLostAt = 0, behind = false }) => {
       this.#session = undefined
       this.#destination.namespace.close()
       sys.rmSync(`${this.#brick.root}/${INCOMING_MARKER}`, { force: true })
       const { root, custody } = this.#brick
       inheritLostTimes(root, timesLostAt)
       custody.timesLostAt = Math.max(custody.timesLostAt, timesLostAt)
+      if (behind) inheritBehind(root)
       replaceClientFiles(root, clients)
       return this.#sync()
     },

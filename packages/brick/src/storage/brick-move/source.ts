@@ -122,7 +122,7 @@ export class Source {
         await session.drain()
         if (!force) requireAllFiles(session)
         this.#storage.clients.seal()
-        await session.seal(this.#storage.clients)
+        await session.seal(this.#storage.clients, this.#brick.custody.behind)
         if (this.#session !== session) return
         // The journal may have new records of bitrot detection. The destination's next scrub repeats that work.
         assert(this.#gate.changes === changes, 'a fop has changed the source of a sealed move')

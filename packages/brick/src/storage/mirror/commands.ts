@@ -108,6 +108,8 @@ export interface Commands {
     {
       readonly clients?: readonly (readonly [string, 'idle' | 'holder'])[]
       readonly timesLostAt?: number
+      /** The source has lost power, and has not caught up with its set. */
+      readonly behind?: boolean
     },
     true,
   ]

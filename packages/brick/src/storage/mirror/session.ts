@@ -191,12 +191,12 @@ export class Session {
     while (!this.drained)
   }
 
-  /** The caller holds all fops. */
-  async seal(clients: ClientRecords): Promise<void> {
+  /** The caller holds all fops. `behind` is the source's `Custody.behind`. */
+  async seal(clients: ClientRecords, behind: boolean): Promise<void> {
     await this.drain()
     if (await this.copyIndices()) await sendUndoLog(this.#tree.root, this.#send)
     const { timesLostAt } = this.#deps
-    await this.#send('seal', { clients: [...clients.present], timesLostAt })
+    await this.#send('seal', { clients: [...clients.present], timesLostAt, behind })
   }
 
   /** Replaces the destination's heal indices. Returns true if it can take an undo log. */

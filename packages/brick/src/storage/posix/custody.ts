@@ -215,6 +215,11 @@ export function inheritLostTimes(root: string, lostAt: number): void {
   if (lostAt !== 0) writeAtomically(`${root}/${TIMES_LOST_FILE}`, String(lostAt))
 }
 
+/** Makes the complete copy of a brick that is behind its set catch up at its next start. The caller syncs it. Throws. */
+export function inheritBehind(root: string): void {
+  sys.writeFileSync(`${root}/${BEHIND_FILE}`, '')
+}
+
 /** Undefined if the file cannot be read. */
 export function readText(path: string): string | undefined {
   return attempt(() => sys.readFileSync(path, 'utf8'))
