@@ -23,6 +23,7 @@ import {
   LockType,
   type LookupReply,
   ROOT_GFID,
+  SpecialPid,
   WITHOUT_LOCKED,
   Xattrop,
 } from '@ashlar/core'
@@ -352,6 +353,22 @@ it('raises the counter of attributes when the brick is killed while they are cha
   const xdata = new Dict().setUint(DIRTY, 0)
   const reply = good(await volume.top.lookup(volume.ctx, { loc: await volume.loc('/f'), xdata }))
   expect(decodeCounters(reply.xdata?.getBytes(DIRTY))).toEqual([0, 1, 0])
+})
+
+it.each([
+  ['DEFRAG', 1],
+  ['GSYNCD', 1],
+  ['SELF_HEALD', 0],
+])('sets the counter of attributes that a dead %s has locked to %i', async (daemon, count) => {
+  const loc = await volume.loc('/f')
+  const flock = { type: LockType.WRLCK, whence: 0, start: METADATA_START, len: 0n, pid: 1 }
+  const args = { loc, domain: 'gv0-replicate-0', command: LockCommand.SETLK }
+  const ctx = { ...writer, pid: SpecialPid[daemon] }
+  good(await volume.top.inodelk(ctx, { ...args, flock: { ...flock, lkOwner: 'one' } }))
+  volume.graph.clientGone('writer')
+  const xdata = new Dict().setUint(DIRTY, 0)
+  const reply = good(await volume.top.lookup(volume.ctx, { loc: await volume.loc('/f'), xdata }))
+  expect(decodeCounters(reply.xdata?.getBytes(DIRTY))[1]).toBe(count)
 })
 
 /** The brick ends, and finds that its machine has been started since. */

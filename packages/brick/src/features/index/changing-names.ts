@@ -9,6 +9,7 @@
  */
 
 import {
+  claimsToHeal,
   type Ctx,
   EntrylkCommand,
   EntrylkType,
@@ -99,10 +100,15 @@ export class ChangingNames {
  */
 function isForChange(ctx: Ctx, { domain, type, xdata }: FopArgs['entrylk']): boolean {
   if (xdata?.has(LOCK_CHANGES) === true) return true
-  return ctx.pid >= 0 && type === EntrylkType.WRLCK && !isDistributeDomain(domain)
+  return !isHealer(ctx) && type === EntrylkType.WRLCK && !isDistributeDomain(domain)
 }
 
 /** True for the inodelk of a client's metadata transaction. */
 export function changesAttributes(ctx: Ctx, { flock }: FopArgs['inodelk']): boolean {
-  return ctx.pid >= 0 && flock.type === LockType.WRLCK && flock.start === METADATA_START
+  return !isHealer(ctx) && flock.type === LockType.WRLCK && flock.start === METADATA_START
+}
+
+/** An interrupted heal leaves its blame. Other daemons, such as rebalance, change replicas as any client does. */
+function isHealer(ctx: Ctx): boolean {
+  return ctx.pid < 0 && claimsToHeal(ctx)
 }
