@@ -279,6 +279,25 @@ it('does not return an entry that a heal has removed, with its blame, since the 
   expect(errnoOf(await other.volume.lookup('/removed'))).toBe(Errno.ENOENT)
 })
 
+it('does not return an entry that a heal has removed since the replies, while a brick fails', async () => {
+  await bricks.write('/removed', '', [0])
+  const other = await bricks.join(replicate, { 'lookup-all-bricks': 'on' })
+  other.faultInjector(2).interfere(() => failure(Errno.ENOTCONN))
+  let stage = 'unasked'
+  other.faultInjector(0).interfere(async (fop, { loc }) => {
+    if (fop !== 'lookup') return undefined
+    if (stage === 'unasked' && loc.name === 'removed') stage = 'asked'
+    // The heal finishes before the client reads the directory's blame.
+    else if (stage === 'asked' && loc.name === '') {
+      stage = 'healed'
+      good(await bricks.brick(0).unlink('/removed'))
+    }
+    return undefined
+  })
+  expect(errnoOf(await other.volume.lookup('/removed'))).toBe(Errno.ENOENT)
+  expect(stage).toBe('healed')
+})
+
 it('finds no stale entry in a directory that is removed between two replies', async () => {
   await bricks.mkdir('/d')
   await bricks.write('/d/file', 'content')

@@ -419,10 +419,10 @@ async function byGoodDirectory(
   const judges = judgesOfEntry(set, sighting)
   const there = sighting.holders & judges
   if (gfids(round, there).size > 1) return failure(Errno.EIO)
-  if (there !== judges && answered === set.all && !isRepeated) {
+  if (there !== judges && !isRepeated) {
     // A heal may have removed the entry from a stale replica, and then its blame, since that has replied.
     const again = await lookupAll(deps, ctx, args)
-    if (whose(again.replies, again.asked, isAnswer) === set.all)
+    if (set.hasQuorum(whose(again.replies, again.asked, isAnswer)))
       return byGoodDirectory(deps, ctx, args, again, true)
   }
   return { ...restricted(round, there), isDisputed: there !== judges }
