@@ -7,6 +7,7 @@ import {
   EntrylkType,
   Errno,
   inodeLoc,
+  parseGfid,
   ROOT_CTX,
   ROOT_GFID,
   SetAttr,
@@ -266,6 +267,34 @@ it.each(['replica-3', 'dispersed'])(
     expect(treeOf(brick).has('/d/f3')).toBe(false)
     brick.disk.troubles.errors = undefined
     await rig.pass(90_000)
+    await expectHealed(rig)
+  },
+)
+
+// Found by simulation (seed 4470803).
+it.each(['replica-3', 'dispersed'])(
+  'keeps no unsynced file on %s for the clients that a restarted brick awaits',
+  async shape => {
+    const { rig, cluster, volume } = await started(shape, { clients: 2 })
+    const absent = rig.client(1)
+    await rig.finish(absent.volume.write('/held', 'text'))
+    await rig.finish(absent.volume.open('/held'))
+    await rig.pass(10_000)
+    const brick = cluster.brick(0)
+    cluster.stopBrick(brick, false)
+    cluster.stopClient(absent, false)
+    await fill(rig, volume)
+    await cluster.startBrick(brick)
+    await cluster.timeline.run(cluster.timeline.now + 90_000, () => treeOf(brick).has('/d/f3'))
+    brick.disk.troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+    await cluster.timeline.run(cluster.timeline.now + 500, () => !treeOf(brick).has('/d/f3'))
+    expect(treeOf(brick).has('/d/f3')).toBe(false)
+    const nameless = [...rootOf(brick).child('.glusterfs').child('unlink').entries.keys()]
+    expect(nameless.filter(name => parseGfid(name) !== undefined)).toEqual([])
+    brick.disk.troubles.errors = undefined
+    await rig.pass(700_000)
+    cluster.stopBrick(brick, true)
+    await cluster.startBrick(brick)
     await expectHealed(rig)
   },
 )

@@ -102,6 +102,8 @@ export class NamelessFiles {
 
   /** True if the file must outlive its last name. */
   isNeeded(inode: Inode): boolean {
+    // The sync of its batch has failed. A heal would revive it, and take its cached pages for stored.
+    if (this.#brick.unsynced.holds(inode.gfid)) return false
     const until = this.#maybeOpen.get(inode.gfid)
     if (until !== undefined && this.#awaitsOpener(until)) return true
     return this.#brick.state(inode).openFds > 0 || this.#keepsAll || this.#awaited.has(inode.gfid)

@@ -28,7 +28,11 @@ export class UnsyncedFiles {
 
   /** Undefined if requests may use the gfid now. Otherwise they wait, and fail on false. */
   wait(gfid: Gfid): Promise<boolean> | undefined {
-    return this.#held.size > 0 && this.#held.has(gfid) ? this.#settled : undefined
+    return this.holds(gfid) ? this.#settled : undefined
+  }
+
+  holds(gfid: Gfid): boolean {
+    return this.#held.size > 0 && this.#held.has(gfid)
   }
 
   /** Like `wait`, for the files of a directory. The record would not find one that has been renamed. */
