@@ -150,7 +150,8 @@ export class Files {
   async #isReadable(ctx: Ctx, args: FopArgs['open'], opened: ChildMask): Promise<boolean> {
     const changes = OpenFlag.WRONLY | OpenFlag.RDWR | OpenFlag.TRUNC
     if (opened === NO_CHILDREN || (args.flags & changes) !== 0) return false
-    const state = await this.#selector.state(ctx, args.loc.inode)
+    // The failed opens contradict any cached state, and empty heal indices do not cover a deleted file.
+    const state = await this.#selector.refresh(ctx, args.loc.inode)
     return !('ok' in state) && (state.data & opened) !== NO_CHILDREN
   }
 

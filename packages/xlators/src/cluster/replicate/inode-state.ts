@@ -39,6 +39,8 @@ export interface InodeState {
   readonly favorite?: number | undefined
   /** No replica is good, but one that its brick has failed to inspect may be. */
   readonly hasUnread?: boolean | undefined
+  /** A replica had lost its last name. */
+  readonly isNameless?: boolean | undefined
   /** `ReplicaSet.generation` at the time of the lookup. */
   readonly generation: number
   /** `InSyncCheck.epoch` at the time of the lookup. */
@@ -67,6 +69,7 @@ export interface Interpretation {
   /** As in `InodeState`. */
   readonly favorite?: number | undefined
   readonly hasUnread?: boolean | undefined
+  readonly isNameless?: boolean | undefined
   /** A heal is needed: some pending or dirty counter is not zero. */
   readonly needsHeal: boolean
 }
@@ -96,8 +99,13 @@ export function interpret(
     accused: content.stale,
     accusedMetadata: attributes.stale,
     disputed: sound !== NO_CHILDREN && (attributes.current & sound) === NO_CHILDREN,
+    isNameless: answers.some(answer => hasNoName(answer?.stat)),
     needsHeal: logs.some(log => log !== undefined && !isClean(log)),
   }
+}
+
+export function hasNoName(stat: Iatt | undefined): boolean {
+  return stat?.isRegular === true && stat.nlink === 0
 }
 
 /**

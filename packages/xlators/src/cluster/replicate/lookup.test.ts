@@ -12,7 +12,7 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import { BrickSet, errnoOf, good, type SetGraph, until } from '@ashlar/testkit'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest'
 import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { replicate } from './index.ts'
 
@@ -41,6 +41,38 @@ it('does not take the last replica of a removed file for a good one', async () =
   const read = good(await volume.top.readv(volume.ctx, { fd, size: 99, offset: 0, flags: 0 }))
   expect(read.data.toString()).toBe('changed')
   fd.unref()
+})
+
+/** Only the first brick still has the file, which it keeps for another client. The heal indices are empty. */
+async function keptByStaleReplica() {
+  await bricks.write('/file', 'stale')
+  const { volume } = await bricks.join(replicate, {
+    'quorum-type': 'auto',
+    'read-subvolume-index': '0',
+  })
+  good(await volume.lookup('/'))
+  const loc = await volume.loc('/file')
+  const kept = await bricks.brick(0).open('/file')
+  onTestFinished(() => void kept.unref())
+  for (const index of [0, 1, 2]) good(await bricks.brick(index).unlink('/file'))
+  return { volume, loc: inodeLoc(loc.inode) }
+}
+
+// Found by simulation (seed 4471887).
+it('does not open a deleted file on the one replica that keeps it', async () => {
+  const { volume, loc } = await keptByStaleReplica()
+  const fd = volume.graph.openFd(loc.inode, { flags: OpenFlag.RDONLY, pid: 1 })
+  const reply = await volume.top.open(volume.ctx, { loc, fd, flags: OpenFlag.RDONLY })
+  fd.unref()
+  expect(errnoOf(reply)).toBe(Errno.ESTALE)
+})
+
+it('does not read a deleted file without an open from the one replica that keeps it', async () => {
+  const { volume, loc } = await keptByStaleReplica()
+  const fd = volume.graph.anonymousFd(loc.inode, OpenFlag.RDONLY)
+  const reply = await volume.top.readv(volume.ctx, { fd, size: 99, offset: 0, flags: 0 })
+  fd.unref()
+  expect(errnoOf(reply)).toBe(Errno.ESTALE)
 })
 
 // Found by simulation: as something was to be healed already, more blame was no news.

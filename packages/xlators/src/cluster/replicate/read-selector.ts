@@ -22,6 +22,7 @@ import {
   type Gfid,
   GFID_BYTES,
   hasDataXattr,
+  type Iatt,
   type Inode,
   inodeLoc,
   isBrickFault,
@@ -57,6 +58,7 @@ import { favoriteOf } from './heal/split-brain.ts'
 import {
   type ReplicaReply,
   type InodeState,
+  hasNoName,
   interpret,
   type Interpretation,
 } from './inode-state.ts'
@@ -207,6 +209,7 @@ export class ReadSelector {
       disputed,
       favorite,
       hasUnread,
+      isNameless: found.isNameless,
       generation,
       epoch,
       cachedAt,
@@ -526,6 +529,23 @@ export class ReadSelector {
       state = refreshed
       order = this.order(state, inode, ctx, kind)
     }
+    const result = await this.#readFrom(fop, ctx, inode, { state, order }, call)
+    if (state.isNameless === true || !hasNoName((result as { stat?: Iatt }).stat)) return result
+    // A brick can keep a deleted file that has missed changes, after the others have freed it and their blame.
+    state = await this.refresh(ctx, inode, 'read')
+    if ('ok' in state) return state
+    order = this.order(state, inode, ctx, kind)
+    return this.#readFrom(fop, ctx, inode, { state, order }, call)
+  }
+
+  async #readFrom<R extends { readonly ok: true }>(
+    fop: PlainFop,
+    ctx: Ctx,
+    inode: Inode,
+    { state, order }: { readonly state: InodeState; readonly order: number[] },
+    call: (index: number) => Promise<R | Failure>,
+  ): Promise<R | Failure> {
+    const set = this.#set
     if (order.length === 0) return NO_GOOD_REPLICA
     let result: R | Failure = NO_GOOD_REPLICA
     const counted = async (index: number): Promise<R | Failure> => {
