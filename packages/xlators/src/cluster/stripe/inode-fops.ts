@@ -3,6 +3,7 @@
 import {
   type ChangeReply,
   type Ctx,
+  delay,
   Dict,
   Errno,
   failure,
@@ -39,6 +40,8 @@ type Call<R> = (child: Subvolume) => Promise<R | Failure>
 type ChangeCall<R> = (child: Subvolume, ctx: Ctx) => Promise<R | Failure>
 type Done = { readonly ok: true }
 
+/** How long a truncate into a hole waits for the reads that have seen only some pieces. */
+const RUNNING_READS_MS = 100
 const PERMISSIONS = SetAttr.MODE | SetAttr.UID | SetAttr.GID
 /** ACLs in their stored form, and in the text form that bricks convert. */
 const ACL_KEY = /^(system\.posix_acl_|glusterfs\.posix\.(default_)?acl$)/
@@ -112,7 +115,7 @@ export async function truncate(
     const first = last < 0 ? undefined : await change(last)
     if (first?.ok === false)
       return explain(file, first, last === pieces.primary ? first : undefined)
-    const unsynced = first && (await syncNewEnd(file, last, size))
+    const unsynced = first && (await secureNewEnd(file, last, size, first))
     if (unsynced !== undefined) return unsynced
     const replies = await onPieces(file, (_, index) => (index === last && first) || change(index))
     return 'ok' in replies ? replies : mergeChanges(pieces, replies)
@@ -122,12 +125,14 @@ export async function truncate(
 
 /**
  * Syncs the piece `last`, unless no other reaches beyond `size`. Otherwise a power failure could undo
- * its length after the others were cut, and leave the file shorter than both sizes.
+ * its length after the others were cut, and leave the file shorter than both sizes. If the piece has grown, a reader
+ * could likewise combine its old length with the new ones of the others, so running reads get time to end.
  */
-async function syncNewEnd(
+async function secureNewEnd(
   file: StripedFile,
   last: number,
   size: number,
+  { prestat, poststat }: ChangeReply,
 ): Promise<Failure | undefined> {
   const { set, ctx, loc, pieces } = file
   const fd = set.self.anonymousFd(loc.inode, OpenFlag.RDONLY)
@@ -138,7 +143,9 @@ async function syncNewEnd(
       (pieces.children[last] as Subvolume).fsync(ctx, { fd, datasync: true }),
     )
     // A deleted file may be reachable only through its open fds.
-    return failed !== undefined && isAbsent(failed) ? undefined : failed
+    if (failed !== undefined && !isAbsent(failed)) return failed
+    if (prestat.size < poststat.size) await delay(set.self.env.clock, RUNNING_READS_MS)
+    return undefined
   } finally {
     fd.unref()
   }
