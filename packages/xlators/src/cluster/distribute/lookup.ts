@@ -359,10 +359,14 @@ export async function refuseMisplaced(
   return cached === volume.hashedChild(loc.parent, loc.name) ? undefined : failure(Errno.EEXIST)
 }
 
-/** True if rebalance has run and not settled the parent, and no lookup has just ruled the name out. */
+/**
+ * True if the parent's layout has changed and is not settled, and no lookup has just ruled the name out. Without a
+ * rebalance, only the root's changes: it gets its first layout with the volume's second subvolume.
+ */
 export function mayBeMisplaced(volume: Distribution, loc: Loc): boolean {
   const { volumeCommitHash } = volume
-  if (volumeCommitHash === 0 || loc.parent === undefined || volume.single) return false
+  if (loc.parent === undefined || volume.single) return false
+  if (volumeCommitHash === 0 && !loc.parent.isRoot) return false
   const layout = volume.states.get(loc.parent)?.layout
   return (
     layout !== undefined &&

@@ -4,6 +4,7 @@ import { existsSync, statSync } from 'node:fs'
 import {
   defineXlator,
   Dict,
+  entryLoc,
   Errno,
   failure,
   LINKTO_KEY,
@@ -93,6 +94,22 @@ it('an outdated commit hash does not let a create hide a misplaced file', async 
 })
 
 // A directory heal holds this lock; without it the heal would recreate the directory.
+it('a create hides no file that the root has from the time when the volume had one subvolume', async () => {
+  const bricks = await BrickSet.start({ count: 2 })
+  onTestFinished(() => bricks.stop())
+  const names = [...'abcdefgh']
+  for (const name of names) await bricks.write(`/${name}`, name, [0])
+  const { volume } = await bricks.join(distribute, { 'min-free-disk': '0%' })
+  good(await volume.lookup('/'))
+  const { inodes } = volume.graph
+  for (const name of names) {
+    // The caller's lookup has preceded the file's creation.
+    const args = { loc: entryLoc(inodes.root, name, inodes.create()), target: 't', umask: 0 }
+    const reply = await volume.top.symlink(volume.ctx, { ...args, xdata: volume.fresh() })
+    expect(errnoOf(reply)).toBe(Errno.EEXIST)
+  }
+})
+
 it.each(['rmdir', 'rename'])('%s locks the name where it hashes now', async fop => {
   const { client, hashedOf, swapRanges } = await setUp()
   const { volume } = client
