@@ -55,7 +55,8 @@ import { healNewSubdirectories } from './subdirectories.ts'
 import { isCopying, isUnfinishedCopy, sourceOfCopy } from './unfinished-copy.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc, worstFailure } from './volume.ts'
 
-type LookupArgs = FopArgs['lookup']
+/** `hashAskedAt`: for the root, when its commit hash was requested. */
+type LookupArgs = FopArgs['lookup'] & { hashAskedAt?: number }
 
 /** Attempts of a lookup that finds only linkto files, before they are treated as stale. */
 const ATTEMPTS_MAX = 4
@@ -68,7 +69,7 @@ export async function lookup(
   const request = { loc: args.loc, xdata: lookupXdata(volume, args.xdata) }
   if (volume.single) return lookupSingle(volume, ctx, request)
   if (volume.isUncertain(args.loc.parent, args.loc.name)) return failure(Errno.ENOTCONN)
-  if (args.loc.inode.isRoot) request.xdata.setUint(volume.commitHashKey, MDS_BYTES)
+  if (args.loc.inode.isRoot) requestCommitHash(volume, request)
   const state = volume.placed(args.loc.inode)
   if (state?.cached !== undefined) return revalidateFile(volume, ctx, request, state.cached)
   if (state?.layout !== undefined) return lookupDirectory(volume, ctx, request, [])
@@ -153,9 +154,10 @@ export async function confirmCommitHash(
   on: Subvolume,
 ): Promise<void> {
   if (volume.self.env.clock.monotonic() - volume.commitHashReadAt < COMMIT_HASH_MS_MAX) return
-  const xdata = new Dict().setUint(volume.commitHashKey, MDS_BYTES)
-  const reply = await on.lookup(internalCtx(ctx), { loc: inodeLoc(volume.self.inodes.root), xdata })
-  if (reply.ok) learnCommitHash(volume, [reply])
+  const args = { loc: inodeLoc(volume.self.inodes.root), xdata: new Dict() }
+  requestCommitHash(volume, args)
+  const reply = await on.lookup(internalCtx(ctx), args)
+  if (reply.ok) learnCommitHash(volume, args, [reply])
 }
 
 /**
@@ -415,7 +417,7 @@ async function mergeDirectory(
     return failure(Errno.EIO)
   }
   let view = viewDirectory(volume, answers, first.stat.gfid)
-  if (args.loc.inode.isRoot) learnCommitHash(volume, present)
+  if (args.loc.inode.isRoot) learnCommitHash(volume, args, present)
   volume.remember(args.loc.inode, first.stat.gfid, { layout: view.layout, mds: view.mds })
   const { layout } = view
   view = await healDirectory(volume, ctx, args.loc, view)
@@ -438,8 +440,19 @@ function replyOf(answers: readonly ChildReply[], child: Subvolume): LookupReply 
   return reply?.ok === true ? reply : undefined
 }
 
-function learnCommitHash(volume: Distribution, replies: readonly LookupReply[]): void {
-  volume.commitHashReadAt = volume.self.env.clock.monotonic()
+function requestCommitHash(volume: Distribution, args: LookupArgs): void {
+  args.xdata?.setUint(volume.commitHashKey, MDS_BYTES)
+  args.hashAskedAt = volume.self.env.clock.monotonic()
+}
+
+/** A hash is as old as its request: the lookup may have waited long for another brick. */
+function learnCommitHash(
+  volume: Distribution,
+  { hashAskedAt }: LookupArgs,
+  replies: readonly LookupReply[],
+): void {
+  if (hashAskedAt === undefined || hashAskedAt < volume.commitHashReadAt) return
+  volume.commitHashReadAt = hashAskedAt
   for (const reply of replies) {
     const hash = reply.xdata?.getNumber(volume.commitHashKey)
     if (hash !== undefined) volume.volumeCommitHash = hash
@@ -458,7 +471,7 @@ export async function refreshLayout(
 ): Promise<Failure | undefined> {
   const loc = namelessLoc(inodeLoc(directory), directory.gfid)
   const args = { loc, xdata: lookupXdata(volume, undefined) }
-  if (directory.isRoot) args.xdata.setUint(volume.commitHashKey, MDS_BYTES)
+  if (directory.isRoot) requestCommitHash(volume, args)
   const reply = await lookupDirectory(volume, internalCtx(ctx), args, [])
   if (!reply.ok) return reply
   if (isMissingSomewhere(volume, directory)) await healByName(volume, ctx, directory)

@@ -7,6 +7,7 @@ import {
   entryLoc,
   Errno,
   failure,
+  inodeLoc,
   LINKTO_KEY,
   MdataFlag,
   type OpTime,
@@ -14,7 +15,7 @@ import {
   systemClock,
   WRITES_LOST,
 } from '@ashlar/core'
-import { BrickSet, errnoOf, good } from '@ashlar/testkit'
+import { BrickSet, errnoOf, good, until } from '@ashlar/testkit'
 import { expect, it, onTestFinished } from 'vitest'
 import { rebalancerOf } from '../rebalancer.ts'
 import { NameHash } from './hash.ts'
@@ -293,4 +294,40 @@ it('a lookup finds its file although another call refreshes the layout meanwhile
   await bricks.write('/f', 'text', [hashedOf('f')])
   meanwhile = () => volume.lookup('/')
   expect(errnoOf(await volume.top.lookup(volume.ctx, { loc }))).toBe(0)
+})
+
+// Found by simulation (seed 4491372).
+it('a late reply does not make an outdated commit hash pass for current', async () => {
+  let meanwhile: (() => Promise<unknown>) | undefined
+  let held: Promise<unknown> | undefined
+  let replies = 0
+  const slow = defineXlator({
+    type: 'testing/slow',
+    options: {},
+    create: self => ({
+      async lookup(ctx, args) {
+        const reply = await self.child.lookup(ctx, args)
+        if (meanwhile === undefined) return reply
+        // Both bricks have read the old hash.
+        held ??= until('the other brick', 5000, () => replies === 2).then(() => {
+          const run = meanwhile
+          meanwhile = undefined
+          return run()
+        })
+        replies += 1
+        await held
+        return reply
+      },
+    }),
+  })
+  const { bricks, client, job, hashedOf, advance } = await setUp([slow])
+  meanwhile = async () => {
+    await job('fix-layout', 1002)
+    await bricks.write('/f', 'text', [1 - hashedOf('f')])
+    advance(2000)
+  }
+  const { top, ctx, graph } = client.volume
+  good(await top.lookup(ctx, { loc: inodeLoc(graph.inodes.root) }))
+  const loc = entryLoc(graph.inodes.root, 'f', graph.inodes.create())
+  expect(errnoOf(await top.lookup(ctx, { loc }))).toBe(0)
 })
