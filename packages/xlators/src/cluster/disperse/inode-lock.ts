@@ -106,6 +106,8 @@ export class InodeLock {
   readonly appending: Appending
   /** The offsets of stripes that recovery has found torn and could not repair. */
   torn = NO_STRIPES
+  /** A failed read has kept recovery from finding the torn stripes, so any may be. */
+  isUninspected = false
   /** The ranges of the fragments that only some bricks may have zeroed, and that recovery has left so. */
   halfZeroed: readonly UndoRecord[] = []
   /** Recovery is still due. No log would protect a change, and it would outdate the absent brick that can decide the stripes. */
@@ -250,7 +252,7 @@ export class InodeLock {
     const { dataCount } = this.#set
     const overlaps = (range: UndoRecord): boolean =>
       range.offset * dataCount < end && (range.offset + range.length) * dataCount > offset
-    if (this.halfZeroed.some(overlaps)) return true
+    if (this.isUninspected || this.halfZeroed.some(overlaps)) return true
     return this.torn.size > 0 && [...this.torn].some(at => at >= offset && at < end)
   }
 

@@ -188,6 +188,8 @@ class InodeHeal {
       // The heal's own changes would spoil the logs, from which an absent brick lets the file be recovered.
       if (lock.undo.inherited === 'preserve' && lock.present !== set.all)
         return this.#incomplete(lock.present)
+      if (lock.awaitsRecovery && lock.isTorn(0, lock.size))
+        return unhealed(Errno.EIO, 'an interrupted write cannot be recovered yet')
       if (inode.isDirectory && !this.#thorough) recorded = await recordedNames(set, lock)
       await lock.level()
       if (inode.isDirectory) await this.#entries.begin(lock.present)

@@ -83,9 +83,21 @@ function sendNoTags(): void {
     client.faultInjector(index).interfere((_, { xdata }) => void xdata?.delete(UNDO_KEY))
 }
 
-async function heal(): Promise<void> {
+/** The next read of a fragment on this brick fails, or of its log. */
+function failOneRead(graph: SetGraph, index: number, of = 'fragment'): void {
+  let isDue = true
+  graph.faultInjector(index).interfere((fop, { xdata }) => {
+    if (!isDue || fop !== 'readv' || (xdata?.has(UNDO_KEY) === true) !== (of === 'log'))
+      return undefined
+    isDue = false
+    return failure(Errno.EIO)
+  })
+}
+
+async function heal(prepare = (_daemon: SetGraph) => {}): Promise<void> {
   await bricks.leave()
   const daemon = await bricks.join(disperse, { ...options, 'iam-self-heal-daemon': 'yes' })
+  prepare(daemon)
   await until('all is healed', 15_000, () => {
     healerOf(daemon.top)!.healIndex()
     return all().every(index => bricks.indices(index).xattrop.length === 0)
@@ -192,6 +204,31 @@ describe('a torn write', () => {
     options['quorum-count'] = '3'
     await join(2)
     expect(await read()).toBe(Errno.EIO)
+    await join()
+    await expectContent()
+  })
+
+  // Found by simulation (seed 4492103).
+  test.each(['fragment', 'log'])(
+    'fails with EIO on k bricks if its recovery could not read a %s',
+    async of => {
+      await start(2, 1)
+      await tear([0])
+      await join(2)
+      failOneRead(client, 0, of)
+      expect(await read()).toBe(Errno.EIO)
+      await join(2)
+      await expectContent()
+    },
+  )
+
+  test('is undone by a heal whose first recovery could not read a fragment', async () => {
+    await start(2, 1)
+    await join(2)
+    await overwrite(100, 0)
+    await join(2)
+    await crash([1], () => write(rng.bytes(6000), 17_000))
+    await heal(daemon => failOneRead(daemon, 0))
     await join()
     await expectContent()
   })

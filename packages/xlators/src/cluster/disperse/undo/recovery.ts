@@ -64,6 +64,8 @@ export async function takeLock(
       lock.torn = failed?.doubtful ?? lock.torn
       lock.halfZeroed = failed?.intents ?? []
       lock.awaitsRecovery = (lock.undo.interrupted & lock.good) !== NO_CHILDREN
+      const hasRecords = (lock.undo.withRecords & lock.good) !== NO_CHILDREN
+      lock.isUninspected = lock.awaitsRecovery && hasRecords && failed?.isInspected !== true
       const lost = lock.undo.lost & lock.good
       if (lost !== NO_CHILDREN) lock.lostFrom = set.stripeCeiling(lock.undo.syncedSize(lost))
       return lock
@@ -86,6 +88,8 @@ class Recovery {
   readonly doubtful = new Set<number>()
   /** See `History.intents`. */
   intents: readonly UndoRecord[] = []
+  /** No read of a log has failed, and a quorum has served each logged stripe. */
+  isInspected = false
   /** The good bricks at the start. */
   readonly bricks: ChildMask
   readonly #set: DisperseSet
@@ -121,13 +125,16 @@ class Recovery {
     }
     if (!mustInspect(logs)) return this.#leave(planRecovery(logs, undefined))
     const fileSize = await validSize(set, lock, this.#fd)
-    if (fileSize === undefined) return 'failed'
     // Where a good brick has lost its records, the stripes have just been compared.
-    const logged = fragmentBytes(set, Math.min(fileSize, undo.syncedSize(undo.lost & lock.good)))
+    const synced = undo.syncedSize(undo.lost & lock.good)
+    const logged = fragmentBytes(set, Math.min(fileSize ?? lock.size, synced))
     const history = await this.#readHistory(logged)
+    const hasAllLogs = lock.good === this.bricks
     this.intents = history.intents
     const runs = history.runs(limitOf(set.env, 'recoveryRunBytes', logged))
     await inBatches(runs, run => this.#inspect(history, run))
+    this.isInspected = hasAllLogs && set.hasQuorum(lock.good)
+    if (fileSize === undefined) return 'failed'
     const action = planRecovery(logs, {
       isAnyUndecided: this.#unverified > 0,
       isAnyTorn: this.torn.size > 0,
