@@ -27,6 +27,8 @@ export class Damage {
   /** The faults that have not been repaired. */
   #active = 0
   #hasNewBrick = false
+  /** The first fault since the volume was healed. */
+  #struckAt: number | undefined
   /** End the disturbances that last until the clients have reconnected, and until the volume is healed. */
   readonly #ends = { outage: [] as ((afterMs?: number) => void)[], fault: [] as (() => void)[] }
   #errnos: Errno[] = []
@@ -55,13 +57,14 @@ export class Damage {
     this.#hasOnlyStops &&= effect === 'process'
     if (effect === 'other') return
     this.#struck.add(brick)
+    this.#struckAt ??= history.now()
     if (cutsOff) this.#cutOff.add(brick)
     this.#errnos.push(...errnos)
     if (effect === 'power') this.#powerFailures.push({ brick, at: history.now() })
     const set = cluster.sets.find(each => each.includes(brick)) ?? [brick]
     const struck = set.filter(each => this.#struck.has(each))
     const splits = this.#lacksQuorumRule && (struck.length > 1 || effect === 'partial')
-    if (splits) this.#stage.splitAt ??= history.now()
+    if (splits) this.#split()
     if (!splits && struck.length <= this.#toleranceOf(set)) return
     const placement = watchPlacement(cluster)
     const end = history.disturb('outage', undefined, {
@@ -84,8 +87,7 @@ export class Damage {
     this.#active += 1
     this.disturb()
     // The replica that has not been healed may start first.
-    if (this.#lacksQuorumRule && (this.#struck.size > 0 || this.#hasNewBrick))
-      this.#stage.splitAt ??= history.now()
+    if (this.#lacksQuorumRule && (this.#struck.size > 0 || this.#hasNewBrick)) this.#split()
     for (const brick of cluster.bricks) this.#struck.add(brick)
     this.#ends.outage.push(history.disturb('outage', undefined, { keepsLocks: true }))
     if (power) history.losePower(history.now())
@@ -107,10 +109,17 @@ export class Damage {
 
   healed(): void {
     this.#struck.clear()
+    this.#struckAt = undefined
     this.#hasNewBrick = false
     this.#cutOff.clear()
     this.#powerFailures = []
     for (const end of this.#ends.fault.splice(0)) end()
+  }
+
+  #split(): void {
+    const stage = this.#stage
+    stage.splitAt ??= stage.history.now()
+    stage.staleSince ??= this.#struckAt ?? stage.splitAt
   }
 
   get #lacksQuorumRule(): boolean {

@@ -67,7 +67,7 @@ class Run {
   }
 
   async run(): Promise<Simulation> {
-    const { cluster, history, scenario, migrated, splitAt } = await this.#play()
+    const { cluster, history, scenario, migrated, splitAt, staleSince } = await this.#play()
     const { disperse, stripe, setSize, volumeOptions } = scenario.plan
     const redundancy = disperse ? 'fragments' : setSize > 1 ? 'replicas' : 'none'
     const sets = Math.max(scenario.plan.sets, cluster.sets.length)
@@ -77,6 +77,7 @@ class Run {
         redundancy,
         hasQuorum: splitAt === undefined,
         splitAt,
+        staleSince,
         splitBrains: this.#splitBrains,
         kernelCacheMs: 1000 * (scenario.mount?.options.attributeTimeout ?? 0),
         splitsFiles: stripe !== undefined || 'features.shard' in volumeOptions,

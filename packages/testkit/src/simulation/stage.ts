@@ -31,6 +31,8 @@ export class Stage {
   migrated = 0
   /** Since when replica 2 without quorum has let two clients use different bricks. */
   splitAt: number | undefined
+  /** Since when a brick of that split has missed changes. */
+  staleSince: number | undefined
   /** Of the checks that look at the bricks. The oracle adds those about replies. */
   readonly findings: Finding[] = []
   readonly focus: Focus = { phase: 0 }

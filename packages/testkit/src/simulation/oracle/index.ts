@@ -46,6 +46,8 @@ export interface Terms {
   readonly hasQuorum: boolean
   /** When that began. */
   readonly splitAt?: number | undefined
+  /** A brick that has served alone since then may lack the changes from this time on. */
+  readonly staleSince?: number | undefined
   /** The objects that `heal info` has then listed for good. Calls on them may fail with EIO. */
   readonly splitBrains?: ReadonlySet<string>
   /** The kernel's timeouts on a mount that gets no notifications. They add to those of the graph's caches. */
@@ -301,6 +303,7 @@ class Oracle {
   ): View {
     const { redundancy } = this.#terms
     const splitAt = splitAtOf(this.#terms)
+    const { staleSince = splitAt } = this.#terms
     const isSplit = call.ended > splitAt
     // A client drops its caches of a file before it grants a lock on it.
     const grant = this.#grants.findLast(
@@ -316,7 +319,7 @@ class Oracle {
     const horizon = (fresh ? call.since : cachedAt) - (mayMissBlame ? BLAME_MS : 0)
     return new View(this.#registers, {
       call,
-      horizon: isSplit ? Math.min(horizon, splitAt - DURABLE_AFTER_MS) : horizon,
+      horizon: isSplit ? Math.min(horizon, staleSince - DURABLE_AFTER_MS) : horizon,
       isSplit,
       mayMiss,
       seesOwn: READS.has(call.fop),
