@@ -130,8 +130,10 @@ export async function create(
   const reply = await place(volume, ctx, args, (child, xdata) =>
     child.create(ctx, { ...args, xdata }),
   )
-  if (volume.single) return reply
-  if (reply.ok) volume.files.opened(args.fd, volume.states.get(args.loc.inode)?.cached)
+  // A client that knows of a second subvolume can have put a linkto file on the only one.
+  if (volume.single && !(reply.ok && hasLinktoMode(reply.stat))) return reply
+  if (reply.ok && !volume.single)
+    volume.files.opened(args.fd, volume.states.get(args.loc.inode)?.cached)
   if ((args.flags & OpenFlag.EXCL) !== 0) return reply
   const behind = reply.ok
     ? hasLinktoMode(reply.stat)

@@ -233,6 +233,19 @@ it('the last subvolume drops a linkto file that leads to a removed one', async (
   expect(await volume.names('/')).toContain('f')
 })
 
+// Found by simulation (seed 4500802).
+it('a client of one subvolume does not open the linkto file that another has just created', async () => {
+  const bricks = await BrickSet.start({ count: 1 })
+  onTestFinished(() => bricks.stop())
+  const { volume } = await bricks.join(distribute)
+  const loc = await volume.free('/f')
+  const xdata = bricks.brick(0).fresh().setString(LINKTO_KEY, bricks.childName(1))
+  good(await bricks.brick(0).mknod('/f', 0o101000, xdata))
+  const { reply, fd } = await volume.create(loc)
+  fd.unref()
+  expect(errnoOf(reply)).toBe(Errno.ESTALE)
+})
+
 it('a rename fails before it changes anything if a full brick cannot store the linkto file', async () => {
   const { bricks, client, join, hashedOf } = await setUp()
   const names = Array.from({ length: 20 }, (_, n) => `f${n}`)
