@@ -98,7 +98,7 @@ it('an outdated commit hash does not let a create hide a misplaced file', async 
 it('a create hides no file that the root has from the time when the volume had one subvolume', async () => {
   const bricks = await BrickSet.start({ count: 2 })
   onTestFinished(() => bricks.stop())
-  const names = [...'abcdefgh']
+  const names = 'abcdefgh'.split('')
   for (const name of names) await bricks.write(`/${name}`, name, [0])
   const { volume } = await bricks.join(distribute, { 'min-free-disk': '0%' })
   good(await volume.lookup('/'))

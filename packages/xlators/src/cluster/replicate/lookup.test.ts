@@ -53,7 +53,7 @@ async function keptByStaleReplica() {
   good(await volume.lookup('/'))
   const loc = await volume.loc('/file')
   const kept = await bricks.brick(0).open('/file')
-  onTestFinished(() => void kept.unref())
+  onTestFinished(() => kept.unref())
   for (const index of [0, 1, 2]) good(await bricks.brick(index).unlink('/file'))
   return { volume, loc: inodeLoc(loc.inode) }
 }
