@@ -3,7 +3,7 @@
  * the situation, so that only the assertion can be the expected failure. With the fix, drop `.fails`.
  */
 
-import { SetAttr } from '@ashlar/core'
+import { Errno, SetAttr } from '@ashlar/core'
 import { SECTOR_BYTES } from '@ashlar/sys/model'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
@@ -275,7 +275,7 @@ knownFault(KnownFault.LONE_ARBITER, [], async () => {
   return pending
 })
 
-knownFault("an open during the file's deletion returns an unusable descriptor", 0, async () => {
+test('an open fails if most replicas have just deleted the file', async () => {
   const rig = await DirectedVolume.start({ ...REPLICATED, clients: 1 })
   const { volume } = rig.client(0)
   const { ctx, graph } = volume
@@ -290,8 +290,30 @@ knownFault("an open during the file's deletion returns an unusable descriptor", 
     rig.finish(graph.xlator(rig.cluster.childName(index)).unlink(ctx, { loc, xflags: 0 }))
   for (const index of [0, 1]) good(await unlinkOn(index))
   const fd = graph.openFd(loc.inode, { flags: 0, pid: 1 })
+  expect(errnoOf(await rig.finish(set.open(ctx, { loc, fd, flags: 0 })))).toBe(Errno.ESTALE)
+})
+
+knownFault("an open during the file's deletion returns an unusable descriptor", 0, async () => {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'arbiter' }), clients: 1 })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  const { ctx, graph } = volume
+  const set = graph.xlator('gv0-replicate-0')
+  await rig.finish(volume.write('/f', OLD))
+  await rig.pass()
+  cluster.stopClient(cluster.healer, true)
+  cluster.stopBrick(0, false)
+  await rig.finish(volume.write('/f', NEW))
+  await cluster.startBrick(0)
+  await rig.pass()
+  const loc = await rig.finish(volume.present('/f'))
+  const unlinkOn = index =>
+    rig.finish(graph.xlator(cluster.childName(index)).unlink(ctx, { loc, xflags: 0 }))
+  // The only current replica is deleted first.
+  good(await unlinkOn(1))
+  const fd = graph.openFd(loc.inode, { flags: 0, pid: 1 })
   if (!(await rig.finish(set.open(ctx, { loc, fd, flags: 0 }))).ok) return 0
-  good(await unlinkOn(2))
+  for (const index of [0, 2]) good(await unlinkOn(index))
   await rig.pass(5000)
   return errnoOf(await rig.finish(set.readv(ctx, { fd: fd.bind(), offset: 0, size: 1, flags: 0 })))
 })
