@@ -23,11 +23,4 @@ export const GATE: readonly Job[] = [
  * in another way. A change can move a history away from its fault, so each fault needs a strict test in
  * known-issues.long.test.ts too.
  */
-export const EXPECTED_FAILURES: readonly ExpectedFailure[] = [
-  {
-    seed: 68,
-    shape: undefined,
-    problem: /client-1 (readv|setxattr) 66131780 \S+: ENOTCONN/,
-    cause: "an open has overtaken the file's deletion on only one replica",
-  },
-]
+export const EXPECTED_FAILURES: readonly ExpectedFailure[] = []
