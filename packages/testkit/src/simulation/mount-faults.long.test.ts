@@ -1,15 +1,6 @@
 /** Directed tests of the faults that seeds have found in the FUSE bridge. */
 
-import {
-  delay,
-  Errno,
-  failure,
-  LockCommand,
-  LockType,
-  MdataFlag,
-  OpenFlag,
-  SetAttr,
-} from '@ashlar/core'
+import { Errno, failure, LockCommand, LockType, MdataFlag, OpenFlag, SetAttr } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
@@ -175,15 +166,20 @@ test('a write reaches the renamed file although another thread has just found a 
   // The rename has resolved its source, and is looking its target up.
   top.lookup = async (ctx, args) => {
     if (args.loc.name !== 'new') return lookup(ctx, args)
-    top.lookup = lookup
     await remote.rename('/f', '/old')
     await remote.rename('/g', '/f')
+    const found = Promise.withResolvers()
+    top.lookup = async (...call) => {
+      const reply = await lookup(...call)
+      if (reply.ok) found.resolve(undefined)
+      return reply
+    }
     top.open = async () => {
       top.open = open
       return failure(Errno.ESTALE)
     }
     void outcomeOf(local.fork().open('/f', RDWR))
-    await delay(client.volume.env.clock, 5)
+    await found.promise
     return lookup(ctx, args)
   }
   const fd = await rig.finish(local.rename('/f', '/new').then(() => local.open('/new', RDWR)))
