@@ -22,12 +22,19 @@ async function setUp() {
 
 const failingSyncs = fop => (fop === 'fsyncdir' ? failure(Errno.EIO) : undefined)
 
-it("keeps a name taken until its data file's removal is synced", async () => {
-  const { client, pathsOn, paths, far } = await setUp()
-  const { volume } = client
-  good(await volume.rename(far, paths[0]))
+/** Leaves only a linkto file at `paths[0]`, because the second brick cannot sync the data file's removal. */
+async function setUpUnsyncedUnlink() {
+  const fixture = await setUp()
+  const { client, paths, far } = fixture
+  good(await client.volume.rename(far, paths[0]))
   client.faultInjector(1).interfere(failingSyncs)
-  good(await volume.unlink(paths[0]))
+  good(await client.volume.unlink(paths[0]))
+  return fixture
+}
+
+it("keeps a name taken until its data file's removal is synced", async () => {
+  const { client, pathsOn, paths } = await setUpUnsyncedUnlink()
+  const { volume } = client
   expect(errnoOf(await volume.lookup(paths[0]))).toBe(Errno.ENOENT)
   expect(await pathsOn(0)).toContain(paths[0])
   expect(errnoOf(await volume.rename(paths[1], paths[0]))).toBe(Errno.EIO)
@@ -41,11 +48,8 @@ it("keeps a name taken until its data file's removal is synced", async () => {
 it.each(['mknod', 'mkdir'] as const)(
   "%s reports the disk's error that keeps a deleted file's name taken",
   async fop => {
-    const { client, paths, far } = await setUp()
+    const { client, paths } = await setUpUnsyncedUnlink()
     const { volume } = client
-    good(await volume.rename(far, paths[0]))
-    client.faultInjector(1).interfere(failingSyncs)
-    good(await volume.unlink(paths[0]))
     expect(errnoOf(await volume.lookup(paths[0]))).toBe(Errno.ENOENT)
     expect(errnoOf(await volume[fop](paths[0]))).toBe(Errno.EIO)
   },
@@ -54,11 +58,8 @@ it.each(['mknod', 'mkdir'] as const)(
 it.each(['mknod', 'mkdir'] as const)(
   '%s removes a stale linkto file that the lookup before it has had to leave',
   async fop => {
-    const { client, paths, far } = await setUp()
+    const { client, paths } = await setUpUnsyncedUnlink()
     const { volume } = client
-    good(await volume.rename(far, paths[0]))
-    client.faultInjector(1).interfere(failingSyncs)
-    good(await volume.unlink(paths[0]))
     const loc = await volume.free(paths[0])
     expect(errnoOf(await volume.lookup(paths[0]))).toBe(Errno.ENOENT)
     client.faultInjector(1).interfere(() => undefined)
@@ -84,11 +85,8 @@ it('creates no file off its hashed subvolume before the linkto file is synced', 
 })
 
 it('lets the caller repeat a create that has met the linkto file of an unlink', async () => {
-  const { client, paths, far } = await setUp()
+  const { client, paths } = await setUpUnsyncedUnlink()
   const { volume } = client
-  good(await volume.rename(far, paths[0]))
-  client.faultInjector(1).interfere(failingSyncs)
-  good(await volume.unlink(paths[0]))
   const { reply, fd } = await volume.create(paths[0])
   fd.unref()
   expect(errnoOf(reply)).toBe(Errno.ESTALE)
