@@ -94,7 +94,6 @@ it('an outdated commit hash does not let a create hide a misplaced file', async 
   expect(errnoOf(await client.volume.mknod('/f'))).toBe(Errno.EEXIST)
 })
 
-// A directory heal holds this lock; without it the heal would recreate the directory.
 it('a create hides no file that the root has from the time when the volume had one subvolume', async () => {
   const bricks = await BrickSet.start({ count: 2 })
   onTestFinished(() => bricks.stop())
@@ -111,6 +110,7 @@ it('a create hides no file that the root has from the time when the volume had o
   }
 })
 
+// A directory heal holds this lock; without it the heal would recreate the directory.
 it.each(['rmdir', 'rename'])('%s locks the name where it hashes now', async fop => {
   const { client, hashedOf, swapRanges } = await setUp()
   const { volume } = client
