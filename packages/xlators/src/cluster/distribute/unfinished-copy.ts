@@ -34,6 +34,7 @@ export function sourceOfListed(
   volume: Distribution,
   { stat, mode = stat.mode, dict }: DirentPlus,
 ): Subvolume | undefined {
+  if (dict?.has(volume.linktoKey) !== true) return undefined
   return sourceOfCopy(volume, { stat: { mode }, xdata: dict })
 }
 
