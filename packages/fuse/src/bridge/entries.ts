@@ -95,8 +95,8 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   if (reply === undefined || reply.ok) {
     if (reply !== undefined) state.entryReply(request, loc, reply.stat, false)
     const found = known ? parent.children.get(name)?.inode : undefined
-    if (found !== undefined && found !== cached)
-      state.invalidations.uncertainRenames.replaced(found, request.pid)
+    if (found !== undefined)
+      state.invalidations.uncertainRenames.revalidated(cached, found, request.pid)
   } else if (parent.isRoot && state.virtualLookup(request, name)) {
     return
   } else if (reply.errno === Errno.ENOENT) {

@@ -25,8 +25,8 @@ export class UncertainRenames {
   readonly #doubts = new WeakMap<Node, Doubt>()
   /** The threads whose rename has just failed with ESTALE. */
   readonly #refused = new Set<number>()
-  /** The files that a lookup has found in place of the kernel's, with that lookup's thread and time. */
-  readonly #successors = new WeakMap<Inode, { readonly pid: number; readonly at: number }>()
+  /** The files that a lookup has found in place of the kernel's, with the last thread that has looked each up. */
+  readonly #successors = new WeakMap<Inode, number>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -39,20 +39,20 @@ export class UncertainRenames {
     doubt.until = this.#clock.monotonic() + LATE_CALL_MS_MAX
   }
 
-  /** A revalidation by this thread has found `inode` under a name that the kernel had for another file. */
-  replaced(inode: Inode, pid: number): void {
-    this.#successors.set(inode, { pid, at: this.#clock.monotonic() })
+  /** A revalidation by this thread has found `found` under the name that the kernel had for `cached`. */
+  revalidated(cached: Inode, found: Inode, pid: number): void {
+    if (found !== cached || this.#successors.has(found)) this.#successors.set(found, pid)
   }
 
   /**
    * True, once, if this thread may have resolved its source before another thread's lookup found `inode` there. A
-   * RENAME has only the names, and the kernel would move the dentry of the earlier file.
+   * RENAME has only the names, and the kernel would move the dentry of the earlier file. No time limits that,
+   * because the lookup of the target can wait for a brick.
    */
   mayHoldPredecessor(inode: Inode, pid: number): boolean {
-    const found = this.#successors.get(inode)
+    const informed = this.#successors.get(inode) ?? pid
     this.#successors.delete(inode)
-    if (found === undefined || found.pid === pid) return false
-    return this.#clock.monotonic() - found.at <= LATE_CALL_MS_MAX
+    return informed !== pid
   }
 
   /** The kernel looks both names up again after this, and repeats the rename once. */

@@ -154,42 +154,47 @@ test.each([1, 3])(
   },
 )
 
-test('a write reaches the renamed file although another thread has just found a new source', async () => {
-  const { rig, cluster, client, local, remote } = await start({
-    volumeOptions: { 'performance.stat-prefetch': 'off' },
-  })
-  // The kernel would forget an unused successor at once, and the bridge would then know no source.
-  await rig.finish(local.open('/g', RDWR | CREAT))
-  await rig.finish(local.stat('/f'))
-  const { top } = client.process.graph
-  const { lookup, open } = top
-  // The rename has resolved its source, and is looking its target up.
-  top.lookup = async (ctx, args) => {
-    if (args.loc.name !== 'new') return lookup(ctx, args)
-    await remote.rename('/f', '/old')
-    await remote.rename('/g', '/f')
-    const found = Promise.withResolvers()
-    top.lookup = async (...call) => {
-      const reply = await lookup(...call)
-      if (reply.ok) found.resolve(undefined)
-      return reply
+test.each([0, 5000])(
+  'a write reaches the renamed file although another thread has found a new source %i ms earlier',
+  async ms => {
+    const { rig, cluster, client, local, remote } = await start(
+      { volumeOptions: { 'performance.stat-prefetch': 'off' } },
+      { entryTimeout: 60 },
+    )
+    // The kernel would forget an unused successor at once, and the bridge would then know no source.
+    await rig.finish(local.open('/g', RDWR | CREAT))
+    await rig.finish(local.stat('/f'))
+    const { top } = client.process.graph
+    const { lookup, open } = top
+    // The rename has resolved its source, and is looking its target up.
+    top.lookup = async (ctx, args) => {
+      if (args.loc.name !== 'new') return lookup(ctx, args)
+      await remote.rename('/f', '/old')
+      await remote.rename('/g', '/f')
+      const found = Promise.withResolvers()
+      top.lookup = async (...call) => {
+        const reply = await lookup(...call)
+        if (reply.ok) found.resolve(undefined)
+        return reply
+      }
+      top.open = async () => {
+        top.open = open
+        return failure(Errno.ESTALE)
+      }
+      void outcomeOf(local.fork().open('/f', RDWR))
+      await found.promise
+      if (ms > 0) await new Promise(resolve => client.volume.env.clock.after(ms, resolve))
+      return lookup(ctx, args)
     }
-    top.open = async () => {
-      top.open = open
-      return failure(Errno.ESTALE)
-    }
-    void outcomeOf(local.fork().open('/f', RDWR))
-    await found.promise
-    return lookup(ctx, args)
-  }
-  const fd = await rig.finish(local.rename('/f', '/new').then(() => local.open('/new', RDWR)))
-  await rig.finish(local.write(fd, DATA, 0))
-  await rig.finish(local.fsync(fd))
-  await rig.pass(2000)
-  const stats = await rig.finish(Promise.all([remote.stat('/old'), remote.fork().stat('/new')]))
-  expect(stats.map(({ size }) => size)).toEqual([0, DATA.length])
-  expect(cluster.hosts.bugs).toEqual([])
-})
+    const fd = await rig.finish(local.rename('/f', '/new').then(() => local.open('/new', RDWR)))
+    await rig.finish(local.write(fd, DATA, 0))
+    await rig.finish(local.fsync(fd))
+    await rig.pass(2000)
+    const stats = await rig.finish(Promise.all([remote.stat('/old'), remote.fork().stat('/new')]))
+    expect(stats.map(({ size }) => size)).toEqual([0, DATA.length])
+    expect(cluster.hosts.bugs).toEqual([])
+  },
+)
 
 test('a write reaches the renamed file although the dentry of its source predates a graph switch', async () => {
   const { rig, cluster, client, local, remote } = await start()
