@@ -33,7 +33,7 @@ import {
   type Range,
 } from './layout.ts'
 import { healXattrs } from './heal-xattrs.ts'
-import { acquire } from './held-locks.ts'
+import { acquireForHeal } from './held-locks.ts'
 import { allInPlace, wantsAudit } from './layout-audit.ts'
 import { placementOn } from './layout-check.ts'
 import { layoutWriteLocks, namespaceLocks } from './locks.ts'
@@ -221,7 +221,7 @@ async function makeMissing(
   const hashed = volume.hashedChild(parent, loc.name)
   if (hashed === undefined) return view
   const parentLoc = { ...loc, gfid: parent.gfid, inode: parent, name: '', parent: undefined }
-  const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc, loc.name))
+  const locks = await acquireForHeal(volume, ctx, namespaceLocks(hashed, parentLoc, loc.name))
   if (!locks.ok) return view
   try {
     if ((await placementOn(volume, ctx, loc, hashed)) !== 'current') {
@@ -293,7 +293,7 @@ async function healLayout(
 ): Promise<DirectoryView> {
   await volume.space.refresh()
   const target = namelessLoc(loc, view.gfid)
-  const locks = await acquire(volume, ctx, layoutWriteLocks(volume.children, target))
+  const locks = await acquireForHeal(volume, ctx, layoutWriteLocks(volume.children, target))
   if (!locks.ok) return view
   try {
     const fresh = await lookupAgain(volume, ctx, loc, view)

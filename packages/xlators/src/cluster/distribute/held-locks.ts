@@ -172,8 +172,24 @@ export async function acquire(
   return wait ? acquireInOrder(volume, ctx, { requests, work }) : failure(Errno.EAGAIN)
 }
 
+/**
+ * `acquire` for a heal, which a lookup can start. It does not wait if `ctx` is guarded by distribute's locks: the
+ * heal's are out of order then, and can conflict with the caller's own.
+ */
+export function acquireForHeal(
+  volume: Distribution,
+  ctx: Ctx,
+  requests: readonly LockRequest[],
+): Promise<HeldLocks | Failure> {
+  let { guard } = ctx
+  while (guard !== undefined && !(guard.lock instanceof DistributeLock)) guard = guard.outer
+  return acquire(volume, ctx, requests, { wait: guard === undefined })
+}
+
+class DistributeLock extends LockHandle {}
+
 function newLock(volume: Distribution, ctx: Ctx): LockHandle {
-  return new LockHandle('volume', {
+  return new DistributeLock('volume', {
     ...internalCtx(ctx, volume.transactionOwner()),
     pid: LOCKS_PID,
   })

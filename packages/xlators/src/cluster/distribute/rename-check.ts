@@ -177,7 +177,8 @@ export async function settle(
       ? contestedEntry(volume, places.targetCached ?? places.targetHashed, there.stat, there.xdata)
       : undefined)
   if (contested !== undefined) return { contested }
-  const root = internalCtx(ctx)
+  // The guard keeps a heal in these lookups from waiting for the rename's own locks.
+  const root = asked.locks.guard(internalCtx(ctx))
   if (!there.ok) {
     if (there.errno !== Errno.ENOENT) return there
     // Another file may have taken the name on its hashed subvolume.

@@ -16,7 +16,7 @@ import {
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { lastChanged } from './directory-stats.ts'
 import { createDirectoryOn } from './heal.ts'
-import { acquire } from './held-locks.ts'
+import { acquireForHeal } from './held-locks.ts'
 import { isOccupied } from './subvolume-listing.ts'
 import { namespaceLocks } from './locks.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc } from './volume.ts'
@@ -28,7 +28,7 @@ export async function finishReplacing(volume: Distribution, ctx: Ctx, loc: Loc):
   if (parent === undefined || hashed === undefined) return false
   const root = internalCtx(ctx)
   // Waits for a rename that is still in progress.
-  const locks = await acquire(volume, root, namespaceLocks(hashed, inodeLoc(parent), name))
+  const locks = await acquireForHeal(volume, root, namespaceLocks(hashed, inodeLoc(parent), name))
   if (!locks.ok) return false
   return unify(volume, root, newInodeLoc(loc), hashed).finally(() => locks.release())
 }
