@@ -103,6 +103,8 @@ export interface RpcClientOptions {
   readonly timingOut?: () => void
   /** True for a call that may wait for ever although the server works. */
   readonly mayBlock?: (row: unknown, args: unknown) => boolean
+  /** True for a call that the frame timeout must not end. */
+  readonly isUntimed?: (row: unknown, args: unknown) => boolean
   /** Keepalive settings, which detect a dead server while no call is outstanding. */
   readonly keepalive?: () => KeepaliveOptions
   /** True: connect from a port below 1024. A process without that privilege uses any port. */
@@ -118,6 +120,7 @@ class Pending {
   /** The calls of `sample` that it has outlasted. */
   samples = 0
   mayBlock = false
+  isUntimed = false
 
   constructor(row: Procedure<never, unknown>, resolve: (reply: never) => void, started: number) {
     this.row = row
@@ -265,6 +268,7 @@ export class RpcClient {
     if (this.#tick === undefined) this.#armTick()
     const pending = new Pending(row as never, answer, this.#elapsed)
     pending.mayBlock = this.#options.mayBlock?.(row, args) === true
+    pending.isUntimed = this.#options.isUntimed?.(row, args) === true
     this.#pending.set(xid, pending)
     const { onNextCall } = this
     if (onNextCall === undefined) return
@@ -492,6 +496,7 @@ export class RpcClient {
     const limit = this.#options.frameTimeoutMs ?? FRAME_TIMEOUT_MS
     for (const [xid, pending] of this.#pending) {
       if (this.#elapsed - pending.started < limit) break
+      if (pending.isUntimed) continue
       this.#pending.delete(xid)
       this.#options.env.log.error('a call timed out (frame-timeout)', {
         name: this.#options.name,

@@ -51,7 +51,7 @@ export const clientOptions = defineOptions({
     default: '1800',
     min: 0,
     max: 86_400,
-    doc: 'Seconds after which a request without a reply fails.',
+    doc: 'Seconds after which a request without a reply fails, unless it waits for a lock.',
   },
   'client-bind-insecure': {
     kind: 'bool',

@@ -56,6 +56,7 @@ import { ClientState } from './client-state.ts'
 import { capabilitiesOf, type Serves } from './earlier-releases.ts'
 import { LastPort } from './last-port.ts'
 import { isBlockingLock, Liveness } from './liveness.ts'
+import { waitsForLock } from './lock-fops.ts'
 import type { ClientOptions } from './options.ts'
 import { setvolumeRequest } from './setvolume.ts'
 
@@ -148,6 +149,7 @@ export class Peer {
       disconnected: reason => this.#disconnected(reason),
       timingOut: () => this.state.closing({ forGood: false }),
       mayBlock: isBlockingLock,
+      isUntimed: waitsForLock,
       tls: () => this.#nextTls(),
       callback: (program, procedure, reader) => {
         // glusterd's FETCHSPEC must not be taken for a brick's, which means that the volfile is outdated.
