@@ -3,31 +3,27 @@
 import { closeSync, mkdtempSync, openSync, rmdirSync } from 'node:fs'
 import { execFileSync } from 'node:child_process'
 import { tmpdir } from 'node:os'
-import { canLosePower, diskPoolSkipReason, Machine, TestPool } from '@ashlar/testkit'
+import { diskPoolSkipReason, Machine, TestPool } from '@ashlar/testkit'
 import { describe, expect, onTestFinished, test } from 'vitest'
 
 describe.skipIf(diskPoolSkipReason() !== undefined)('a machine', () => {
-  test.for(['xfs', 'ext4', 'btrfs'] as const)(
-    'loses unsynced data on %s',
-    async (fileSystem, { skip }) => {
-      skip(!canLosePower(fileSystem), 'this kernel cannot shut btrfs down')
-      await using pool = await TestPool.create({ fileSystem })
-      const server = pool.server(1)
-      const bootId = () => server.sh('cat /proc/sys/kernel/random/boot_id')
-      await server.powerOn()
-      const before = await bootId()
-      await server.sh('cd /data; echo flushed > a')
-      await server.flush()
-      await server.sh('cd /data; echo synced > b; sync b .; echo change 1<> b')
-      await pool.pullPlug(server)
-      await server.powerOn()
-      expect(await server.sh('cat /data/a /data/b; echo kept > /data/c')).toBe('flushed\nsynced\n')
-      expect(await bootId()).not.toBe(before)
-      await server.shutDown()
-      await server.powerOn()
-      expect(await server.sh('cat /data/c')).toBe('kept\n')
-    },
-  )
+  test.for(['xfs', 'ext4', 'btrfs'] as const)('loses unsynced data on %s', async fileSystem => {
+    await using pool = await TestPool.create({ fileSystem })
+    const server = pool.server(1)
+    const bootId = () => server.sh('cat /proc/sys/kernel/random/boot_id')
+    await server.powerOn()
+    const before = await bootId()
+    await server.sh('cd /data; echo flushed > a')
+    await server.flush()
+    await server.sh('cd /data; echo synced > b; sync b .; echo change 1<> b')
+    await pool.pullPlug(server)
+    await server.powerOn()
+    expect(await server.sh('cat /data/a /data/b; echo kept > /data/c')).toBe('flushed\nsynced\n')
+    expect(await bootId()).not.toBe(before)
+    await server.shutDown()
+    await server.powerOn()
+    expect(await server.sh('cat /data/c')).toBe('kept\n')
+  })
 
   test('drops an inherited FUSE mount that is dead and has a space in its path', async () => {
     const path = mkdtempSync(`${tmpdir()}/ashlar 1-`)

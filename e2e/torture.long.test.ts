@@ -1,6 +1,6 @@
 /** CI's first fault tests: fixed steps, and two short seeds of the torture test. */
 
-import { canLosePower, torture, tortureSkipReason } from '@ashlar/testkit'
+import { torture, tortureSkipReason } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 
 async function expectPromisesKept(options: Parameters<typeof torture>[0]) {
@@ -21,10 +21,8 @@ describe.skipIf(tortureSkipReason() !== undefined)(
         steps: ['power-one', 'replace', 'snapshot'],
       }))
 
-    // Before Linux 6.19, btrfs cannot be stopped as in a power failure.
-    const fileSystem = canLosePower('btrfs') ? 'btrfs' : 'ext4'
-    test(`${fileSystem}: a snapshot is taken and restored, and the clients survive a blackout`, () =>
-      expectPromisesKept({ ...plain, fileSystem, steps: ['restore', 'power-servers'] }))
+    test('btrfs: a snapshot is taken and restored, and the clients survive a blackout', () =>
+      expectPromisesKept({ ...plain, fileSystem: 'btrfs', steps: ['restore', 'power-servers'] }))
 
     test.each([
       [12, 'replica-3'],

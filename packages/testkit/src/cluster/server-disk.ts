@@ -1,7 +1,6 @@
 /** ServerDisk: an image file that a Machine mounts through a loop device, and that can lose power. */
 
 import { existsSync, readFileSync } from 'node:fs'
-import { release } from 'node:os'
 import { createImage, type FileSystem } from '../loop-disk.ts'
 import type { Machine } from './machine.ts'
 import { succeed } from './processes.ts'
@@ -12,10 +11,12 @@ const DISK_BYTES = 2 * 1024 ** 3
 const SHUTDOWN_IOCTL = 0x8004587d
 /** XFS_FSOP_GOING_FLAGS_NOLOGFLUSH: write neither the log nor the data. */
 const NO_LOG_FLUSH = 2
-
-export function canLosePower(fileSystem: FileSystem): boolean {
-  return fileSystem !== 'btrfs' || release().localeCompare('6.19', 'en', { numeric: true }) >= 0
-}
+/** From linux/loop.h, as are the size of `struct loop_info64` and the offset of its `lo_sizelimit`. */
+const LOOP_SET_STATUS64 = 0x4c04
+const LOOP_GET_STATUS64 = 0x4c05
+const LOOP_INFO_BYTES = 232
+const SIZE_LIMIT_OFFSET = 32
+const SECTOR_BYTES = 512
 
 export class ServerDisk {
   /** While the server is off, renaming images swaps disks, and deleting one installs a new disk. */
@@ -38,17 +39,23 @@ export class ServerDisk {
     this.fileSystem = fileSystem
   }
 
-  /** Stops the file systems together. Unsynced changes are lost, and calls fail with EIO. */
+  /**
+   * Stops the file systems together. Unsynced changes are lost, and calls fail with EIO. A file system without a
+   * shutdown loses its device instead, which shrinks to one sector. Its calls fail once they need the disk.
+   */
   static async fail(...disks: readonly ServerDisk[]): Promise<void> {
-    if (!disks.every(({ fileSystem }) => canLosePower(fileSystem)))
-      throw new Error(`a power failure on btrfs needs Linux 6.19, and this is ${release()}`)
     // A file system that has already been stopped cannot be opened.
-    const script = `for my $path (@ARGV) {
-      my ($root, $flags) = (undef, pack 'L', ${NO_LOG_FLUSH});
-      sysopen($root, $path, 0) && ioctl($root, ${SHUTDOWN_IOCTL}, $flags) || $!{EIO} || die "$path: $!";
+    const script = `while (my ($path, $device) = splice @ARGV, 0, 2) {
+      my ($root, $flags, $info) = (undef, pack('L', ${NO_LOG_FLUSH}), pack('x${LOOP_INFO_BYTES}'));
+      next if sysopen($root, $path, 0) && ioctl($root, ${SHUTDOWN_IOCTL}, $flags) || $!{EIO};
+      $!{ENOTTY} or die "$path: $!";
+      sysopen(my $loop, $device, 2) or die "$device: $!";
+      ioctl($loop, ${LOOP_GET_STATUS64}, $info) or die "$device: $!";
+      substr($info, ${SIZE_LIMIT_OFFSET}, 8) = pack 'Q', ${SECTOR_BYTES};
+      ioctl($loop, ${LOOP_SET_STATUS64}, $info) or die "$device: $!";
     }`
     await Promise.all(disks.map(disk => disk.thaw()))
-    await succeed('perl', ['-e', script, ...disks.map(disk => disk.#mountedPath)])
+    await succeed('perl', ['-e', script, ...disks.flatMap(disk => [disk.path, disk.#device()])])
   }
 
   /** The mount point as the test's process reaches it. */
@@ -57,13 +64,13 @@ export class ServerDisk {
     return this.#machine.path(this.mountPoint)
   }
 
-  /** Below the mount is a directory of the host, whose file system must never be stopped or frozen. */
-  get #mountedPath(): string {
-    const { path, mountPoint, image } = this
+  /** Throws unless the disk is mounted. Below it is a directory of the host, which must never be stopped or frozen. */
+  #device(): string {
+    const { mountPoint, image } = this
     const mounts = readFileSync(`/proc/${this.#machine?.pid}/mounts`, 'utf8').split('\n')
     const top = mounts.findLast(line => line.split(' ')[1] === mountPoint)
     if (top?.startsWith('/dev/loop') !== true) throw new Error(`${image} is not mounted`)
-    return path
+    return top.slice(0, top.indexOf(' '))
   }
 
   async mountIn(machine: Machine): Promise<void> {
@@ -84,7 +91,8 @@ export class ServerDisk {
 
   /** Blocks every change until `thaw`. */
   async freeze(): Promise<void> {
-    await succeed('fsfreeze', ['--freeze', this.#mountedPath])
+    this.#device()
+    await succeed('fsfreeze', ['--freeze', this.path])
     this.#isFrozen = true
   }
 

@@ -4,7 +4,6 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { programObstacle, skipReason } from '../cluster/requirements.ts'
-import { canLosePower } from '../cluster/server-disk.ts'
 import { diskPoolSkipReason, TestPool } from '../cluster/test-pool.ts'
 import { within } from '../cluster/until.ts'
 import { SeededRandom } from '../seeded-random.ts'
@@ -122,11 +121,7 @@ export async function torture(options: TortureOptions): Promise<TortureOutcome> 
   const allows = (name: string): boolean => !without.includes(name)
   const fits = (name: string, wanted = name): boolean => name === wanted && allows(name)
   const random = new SeededRandom(seed, 'volume')
-  const fileSystem = random
-    .shuffled(FILE_SYSTEMS)
-    .find(
-      name => fits(name, options.fileSystem) && (canLosePower(name) || name === options.fileSystem),
-    )
+  const fileSystem = random.shuffled(FILE_SYSTEMS).find(name => fits(name, options.fileSystem))
   const [typeName, type] =
     random.shuffled(Object.entries(VOLUME_TYPES)).find(([name]) => fits(name, options.type)) ?? []
   if (fileSystem === undefined || type === undefined)
