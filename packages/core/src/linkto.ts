@@ -32,11 +32,21 @@ export const KEEP_MARKS = extensionKey(
   crossing('after a refusal the change is repeated on all pieces'),
 )
 export const KeepMarks = { STUB: 1, STUB_OR_COPYING: 2 } as const
+/**
+ * Xdata of an open or of a change of data: the reply echoes the key if the file has a linkto xattr. The copy of
+ * a migration has its final mode before the source is a stub, so its attributes do not reveal it.
+ */
+export const REPORT_LINKTO = extensionKey('report-linkto', crossing('each piece has the xattr'))
 const PERMISSION_BITS = 0o7777
 
 /** True for a linkto file's mode. A user file matches only if just its sticky bit is set. */
 export function hasLinktoMode({ mode }: { readonly mode: number }): boolean {
   return (mode & S_IFMT) === S_IFREG && (mode & PERMISSION_BITS) === LINKTO_MODE
+}
+
+/** True if a request or a reply carries `REPORT_LINKTO`. */
+export function reportsLinkto({ xdata }: { readonly xdata?: Dict | undefined }): boolean {
+  return xdata?.has(REPORT_LINKTO) === true
 }
 
 /** True if `KEEP_MARKS` in `xdata` applies to a file like `stat`. The caller checks the xattr. */

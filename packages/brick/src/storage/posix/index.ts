@@ -32,6 +32,7 @@ import { Brick, type Self } from './brick.ts'
 import { Housekeeping } from './housekeeping.ts'
 import * as create from './create.ts'
 import { DataPath } from './io.ts'
+import { reportingLinkto } from './linkto-report.ts'
 import { Listing } from './listing.ts'
 import * as lookup from './lookup.ts'
 import { posixOptions } from './options.ts'
@@ -129,8 +130,8 @@ function storageOf(self: Self, brick: Brick): Xlator {
     unlink: bind(brick, remove.unlink),
     rmdir: bind(brick, remove.rmdir),
     rename: bind(brick, rename.rename),
-    truncate: bind(brick, attributes.truncate),
-    ftruncate: bind(brick, attributes.ftruncate),
+    truncate: reportingLinkto<'truncate'>(brick, bind(brick, attributes.truncate)),
+    ftruncate: reportingLinkto<'ftruncate'>(brick, bind(brick, attributes.ftruncate)),
     setattr: bind(brick, attributes.setattr),
     fsetattr: bind(brick, attributes.fsetattr),
     statfs: bind(brick, statfs),
@@ -142,15 +143,21 @@ function storageOf(self: Self, brick: Brick): Xlator {
     fremovexattr: bind(brick, xattrFops.fremovexattr),
     xattrop: bind(brick, xattrop.xattrop),
     fxattrop: bind(brick, xattrop.fxattrop),
-    fallocate: atomic.wrap(bind(brick, allocate.fallocate)),
-    discard: atomic.wrap(bind(brick, allocate.discard)),
-    zerofill: atomic.wrap(bind(brick, allocate.zerofill)),
+    fallocate: reportingLinkto<'fallocate'>(brick, atomic.wrap(bind(brick, allocate.fallocate))),
+    discard: reportingLinkto<'discard'>(brick, atomic.wrap(bind(brick, allocate.discard))),
+    zerofill: reportingLinkto<'zerofill'>(brick, atomic.wrap(bind(brick, allocate.zerofill))),
     seek: bind(brick, allocate.seek),
     copy_file_range: bind(brick, allocate.copyFileRange),
     rchecksum: bind(brick, allocate.rchecksum),
-    open: bind<'open'>(brick, (_, ctx, args) => data.open(ctx, args)),
+    open: reportingLinkto<'open'>(
+      brick,
+      bind<'open'>(brick, (_, ctx, args) => data.open(ctx, args)),
+    ),
     readv: (ctx, args) => data.readv(ctx, args),
-    writev: atomic.wrap((ctx, args: FopArgs['writev']) => data.writev(ctx, args)),
+    writev: reportingLinkto<'writev'>(
+      brick,
+      atomic.wrap((ctx, args: FopArgs['writev']) => data.writev(ctx, args)),
+    ),
     flush: async (ctx, args) => data.flush(ctx, args),
     fsync: (ctx, args) => data.fsync(ctx, args),
     fsyncdir: (ctx, args) => data.fsyncdir(ctx, args),

@@ -226,7 +226,13 @@ export class DataFops {
       for (const [from, to] of edges) {
         if (from >= to || reply?.ok === false) continue
         const data = Buffer.alloc(to - from)
-        reply = await this.#write(ctx, lock, { fd, data, offset: from, flags: 0 })
+        reply = await this.#write(ctx, lock, {
+          fd,
+          data,
+          offset: from,
+          flags: 0,
+          xdata: args.xdata,
+        })
       }
       reply ??= await this.#write(ctx, lock, { fd, data: Buffer.alloc(0), offset: 0, flags: 0 })
       if (reply.ok && fop === 'zerofill') lock.size = Math.max(lock.size, end)

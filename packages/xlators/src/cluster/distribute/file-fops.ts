@@ -19,6 +19,7 @@ import {
   LockType,
   OpenFlag,
   type Reply,
+  REPORT_LINKTO,
   SetAttr,
   stepsOf,
   type Subvolume,
@@ -38,6 +39,25 @@ export const PROTECT_WRITES = 'trusted.glusterfs.protect.writes'
 
 function protecting(xdata: Dict | undefined): Dict {
   return (xdata?.clone() ?? new Dict()).setInt(PROTECT_WRITES, 1)
+}
+
+/**
+ * For a request that names its file by gfid. The file may have left the cached subvolume unnoticed, and be on its
+ * way back. An open fd would lead to the stub instead.
+ */
+function reportingCopy<A extends { readonly xdata?: Dict | undefined }>(
+  volume: Distribution,
+  args: A,
+): A {
+  if (volume.single) return args
+  return { ...args, xdata: (args.xdata?.clone() ?? new Dict()).setUint(REPORT_LINKTO, 1) }
+}
+
+function reportingCopyIfAnonymous<A extends FopArgs['writev' | DataFop]>(
+  volume: Distribution,
+  args: A,
+): A {
+  return args.fd.anonymous ? reportingCopy(volume, args) : args
 }
 
 /**
@@ -61,7 +81,8 @@ export function writev(
   volume: Distribution,
   ctx: Ctx,
   args: FopArgs['writev'],
-  call = (child: Subvolume): Promise<Reply<'writev'>> => child.writev(ctx, args),
+  call = (child: Subvolume): Promise<Reply<'writev'>> =>
+    child.writev(ctx, reportingCopyIfAnonymous(volume, args)),
 ): Promise<Reply<'writev'>> {
   const { inode } = args.fd
   const appends = isAppend(args)
@@ -99,7 +120,8 @@ export function changeData<F extends DataFop>(
     class: 'change',
     inode,
     fd: args.fd,
-    call: child => callFop(child, name, ctx, args),
+    call: child =>
+      callFop(child, name, ctx, name === 'fsync' ? args : reportingCopyIfAnonymous(volume, args)),
     repeat: (destination, caller) =>
       withAnonymousFd(volume, inode, fd => {
         const xdata = name === 'fsync' ? args.xdata : protecting(args.xdata)
@@ -116,7 +138,7 @@ export function truncate(
   return onFile<'truncate'>(volume, ctx, {
     class: 'change',
     inode: args.loc.inode,
-    call: child => child.truncate(ctx, args),
+    call: child => child.truncate(ctx, reportingCopy(volume, args)),
     repeat: (destination, caller) =>
       destination.truncate(caller, { ...args, xdata: protecting(args.xdata) }),
   })
@@ -130,7 +152,9 @@ export async function open(
 ): Promise<Reply<'open'>> {
   const { fd, loc, flags } = args
   const truncates = (flags & OpenFlag.TRUNC) !== 0
-  const request = truncates ? { ...args, flags: flags & ~OpenFlag.TRUNC } : args
+  const plain = truncates ? { ...args, flags: flags & ~OpenFlag.TRUNC } : args
+  const isReadOnly = (flags & OpenFlag.ACCMODE) === OpenFlag.RDONLY
+  const request = isReadOnly ? plain : reportingCopy(volume, plain)
   const reply = await onFile<'open'>(volume, ctx, {
     class: 'read',
     inode: loc.inode,
@@ -141,10 +165,9 @@ export async function open(
     },
   })
   if (!reply.ok || !truncates) return reply
-  const truncated =
-    (flags & OpenFlag.ACCMODE) === OpenFlag.RDONLY
-      ? await truncate(volume, ctx, { loc, offset: 0 })
-      : await changeData(volume, ctx, 'ftruncate', { fd, offset: 0 })
+  const truncated = isReadOnly
+    ? await truncate(volume, ctx, { loc, offset: 0 })
+    : await changeData(volume, ctx, 'ftruncate', { fd, offset: 0 })
   return truncated.ok ? reply : truncated
 }
 
@@ -163,7 +186,10 @@ export async function writeThenSetattr(
   const { write, setattr: change } = pair
   const guarded = (change.args.valid & EXCLUSIVE_CHANGES) !== 0
   const args = guarded ? keepingMarks(change.args, false) : change.args
-  const steps = stepsOf({ write, setattr: { ...change, args } })
+  const steps = stepsOf({
+    write: { ...write, args: reportingCopyIfAnonymous(volume, write.args) },
+    setattr: { ...change, args },
+  })
   let sent: SentSetattr | undefined
   const written = await writev(volume, write.ctx, write.args, async child => {
     sent = undefined

@@ -21,6 +21,7 @@ import { lookupXdata } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { migrateLock } from './locks.ts'
+import { isCopying, sourceOfCopy } from './unfinished-copy.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /**
@@ -103,6 +104,26 @@ export async function destinationOf(
   // After any other failure it may be a stub, which would read as empty.
   if (!stub.ok) return stub.errno === Errno.ENODATA ? undefined : stub
   return found.ok ? source : failure(Errno.ESTALE)
+}
+
+/**
+ * The subvolume that is still authoritative if `child` has only the copy of a migration. A source that cannot
+ * answer is a failure, because it would miss the changes of the copy. `left` is known to have no file.
+ */
+export async function sourceInsteadOf(
+  volume: Distribution,
+  ctx: Ctx,
+  inode: Inode,
+  child: Subvolume,
+  left?: Subvolume,
+): Promise<Subvolume | Failure | undefined> {
+  const copy = await lookupOn(volume, ctx, inode, child)
+  if (!copy.ok) return isGone(copy) ? undefined : copy
+  const source = sourceOfCopy(volume, copy)
+  if (source === undefined || source === left) return undefined
+  const found = await lookupOn(volume, ctx, inode, source)
+  if (!found.ok) return isGone(found) ? undefined : found
+  return isCopying(volume, found) ? source : undefined
 }
 
 /**

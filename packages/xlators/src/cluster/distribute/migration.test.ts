@@ -335,6 +335,21 @@ it('a revalidation leads to the source of a file that is migrating back to its c
   expect([onDisk(first), onDisk(second)]).toEqual(['0123', '0123'])
 })
 
+it('an open leads to the source of a file that is migrating back to its cached subvolume', async () => {
+  const { client, migrator, direct, first, second, onDisk } = await setUp()
+  const loc = await client.loc('/f')
+  await migrator.run()
+  await migrator.begin()
+  good(await direct[first]!.setattr('/f', SetAttr.MODE, { mode: 0o644 }))
+  await migrator.die()
+  const flags = OpenFlag.WRONLY | OpenFlag.APPEND
+  const fd = client.graph.openFd(loc.inode, { flags, pid: 1 })
+  good(await client.top.open(client.ctx, { loc, fd, flags }))
+  fd.bind()
+  good(await client.writeFd(fd, '+'))
+  expect([onDisk(first), onDisk(second)]).toEqual(['0123456789+', '0123456789+'])
+})
+
 it('lists the copy of a migration whose source has become a stub', async () => {
   const { client, migrator, direct, first, second } = await setUp()
   await migrator.begin()

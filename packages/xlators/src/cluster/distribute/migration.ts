@@ -29,6 +29,7 @@ import {
   isGone,
   onBug,
   type Reply,
+  reportsLinkto,
   ROOT_CTX,
   type Subvolume,
 } from '@ashlar/core'
@@ -44,6 +45,7 @@ import {
   findElsewhere,
   lookupOn,
   misnamedDestination,
+  sourceInsteadOf,
 } from './migration-target.ts'
 import { type Distribution, type InodeState, internalCtx } from './volume.ts'
 
@@ -146,8 +148,11 @@ async function follow<F extends FopName>(
     }
     if ('ok' in outcome) return outcome
     waits = outcome.waits
-    child = outcome.retryOn
     if (waits) continue
+    // The file may have moved on since, and be on its way back.
+    const next = await sourceInsteadOf(volume, ctx, inode, outcome.retryOn, child)
+    if (next !== undefined && 'ok' in next) return next
+    child = next ?? outcome.retryOn
     volume.states.set(inode, { cached: child })
     await volume.files.reopenAll(ctx, inode, child)
   }
@@ -201,6 +206,14 @@ class Attempt<F extends FopName> {
     const early = reply.ok ? undefined : this.#failed(reply, wasUp)
     if (early !== undefined) return early
     let stat = reply.ok ? telltale(reply, fop.class === 'exclusive') : undefined
+    if (
+      reply.ok &&
+      reportsLinkto(reply) &&
+      (stat === undefined || markedPhase(stat) === undefined)
+    ) {
+      const source = await sourceInsteadOf(volume, ctx, fop.inode, child)
+      if (source !== undefined) return 'ok' in source ? source : this.#retryOn(source, reply)
+    }
     if (stat === undefined) {
       if (reply.ok && fop.probe === undefined) return reply
       const probed = await (probing ?? probe(ctx, fop, child))

@@ -23,6 +23,7 @@ import {
   needsCertainAbsence,
   OpenFlag,
   type Reply,
+  reportsLinkto,
   type StatfsReply,
   type Subvolume,
 } from '@ashlar/core'
@@ -101,7 +102,9 @@ export class Files {
       const cut = await this.#data.ftruncate(ctx, { fd: args.fd, offset: 0 })
       if (!cut.ok) return cut
     }
-    return replies[first(opened)] as Reply<'open'>
+    // A stale replica can have the file as it was before it left this set.
+    const reporting = whose(replies, opened, reply => reply.ok && reportsLinkto(reply))
+    return replies[first(reporting || opened)] as Reply<'open'>
   }
 
   /**

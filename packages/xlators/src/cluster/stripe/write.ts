@@ -4,6 +4,7 @@ import {
   assert,
   type ChangeReply,
   type Ctx,
+  type Dict,
   EMPTY_IATT,
   Errno,
   failure,
@@ -15,6 +16,7 @@ import {
   isAppend,
   type Loan,
   type Reply,
+  reportsLinkto,
   type Subvolume,
 } from '@ashlar/core'
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
@@ -51,6 +53,7 @@ async function changeRange(
 ): Promise<ChangeReply | Failure> {
   if (offset + length > Number.MAX_SAFE_INTEGER) return failure(Errno.EFBIG)
   const { pieces } = file
+  let xdata: Dict | undefined
   const changes = await onPieces<PieceChange>(file, async (child, index) => {
     let prestat: Iatt | undefined
     let poststat: Iatt | undefined
@@ -59,17 +62,23 @@ async function changeRange(
       if (!reply.ok) return reply
       prestat ??= reply.prestat
       poststat = reply.poststat
+      if (reportsLinkto(reply)) xdata = reply.xdata
     }
     return { ok: true, prestat, poststat }
   })
   if ('ok' in changes) return changes
   const known = changes.map(each => each.poststat)
   if (known.includes(undefined) && !known.some(hasMigrationMark))
-    return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT }
+    return { ok: true, prestat: EMPTY_IATT, poststat: EMPTY_IATT, xdata }
   const after = await statPieces(file, fd, known)
   if ('ok' in after) return after
   const before = after.map((stat, index) => changes[index]?.prestat ?? stat)
-  return { ok: true, prestat: mergeStats(pieces, before), poststat: mergeStats(pieces, after) }
+  return {
+    ok: true,
+    prestat: mergeStats(pieces, before),
+    poststat: mergeStats(pieces, after),
+    xdata,
+  }
 }
 
 /** Runs a change of a range at a given offset, under the lock that it needs. */
@@ -128,8 +137,8 @@ async function writeAt(file: StripedFile, args: FopArgs['writev']): Promise<Repl
     return reply
   })
   if (!changed.ok) return changed
-  const { prestat, poststat } = changed
-  return { ok: true, prestat, poststat, written: end - offset }
+  const { prestat, poststat, xdata } = changed
+  return { ok: true, prestat, poststat, written: end - offset, xdata }
 }
 
 /** The data of one extent, copied only if it spans blocks. The caller releases the loan once. */
@@ -173,6 +182,7 @@ async function append(file: StripedFile, args: FopArgs['writev']): Promise<Reply
   if ('ok' in prestat) return prestat
   let written = 0
   let poststat = EMPTY_IATT
+  let xdata: Dict | undefined
   for (const { offset, length } of spans(file.pieces, prestat.size, args.data.length)) {
     const data = args.data.subarray(written, written + length)
     const reply = await writeAt(file, { ...args, data, offset })
@@ -180,9 +190,10 @@ async function append(file: StripedFile, args: FopArgs['writev']): Promise<Reply
     if (!reply.ok) break
     written += reply.written
     poststat = reply.poststat
+    xdata ??= reply.xdata
     if (reply.written < length) break
   }
-  return { ok: true, prestat, poststat, written }
+  return { ok: true, prestat, poststat, written, xdata }
 }
 
 export async function allocate<F extends 'fallocate' | 'discard' | 'zerofill'>(

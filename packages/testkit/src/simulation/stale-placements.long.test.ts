@@ -1,0 +1,108 @@
+/** A client has last seen a file on the set to which it is now migrating back, and the migrator has died after its commit. */
+
+import { Errno, inodeLoc, OpenFlag } from '@ashlar/core'
+import { describe, expect, it } from 'vitest'
+import { errnoOf, good } from '../test-volume.ts'
+import { DirectedVolume } from './directed.ts'
+import { patientPlan } from './lost-locks.ts'
+import { rootOf } from './stored.ts'
+
+const NAMES = Array.from({ length: 16 }, (_, n) => `file${n}`)
+const STICKY = 0o1000
+
+async function start(shape) {
+  const plan = patientPlan(shape)
+  const rig = await DirectedVolume.start({ ...plan, sets: plan.stripe?.count ?? 1 })
+  const { cluster } = rig
+  for (const name of NAMES) await rig.finish(rig.client(0).volume.write(`/${name}`, 'abcd'))
+  const sources = cluster.bricks.length
+  await rig.addSubvolume(cluster.clients)
+  const isCommitted = name =>
+    cluster.bricks
+      .slice(sources)
+      .every(brick => ((rootOf(brick).child(name)?.mode ?? STICKY) & STICKY) === 0)
+  void (await rig.newRebalancer()).run()
+  const deadline = cluster.timeline.now + 20_000
+  expect(await cluster.timeline.run(deadline, () => NAMES.some(isCommitted))).toBe(true)
+  const name = NAMES.find(isCommitted)
+  cluster.stopClient(cluster.daemons.at(-1), true)
+  await rig.pass(60_000)
+  const { volume } = rig.client(0)
+  good(await rig.finish(volume.lookup('/')))
+  const { distribution } = volume.graph.xlator('gv0-dht')
+  const [source, destination] = distribution.children
+  const { inode } = await rig.finish(volume.present(`/${name}`))
+  expect(distribution.states.get(inode).cached).toBe(source)
+  const fd = distribution.self.anonymousFd(inode, OpenFlag.RDWR)
+  const { top, ctx } = volume
+  const contents = () =>
+    Promise.all(
+      [source, destination].map(async on =>
+        String(good(await on.readv(ctx, { fd, size: 99, offset: 0, flags: 0 })).data),
+      ),
+    )
+  distribution.states.set(inode, { cached: destination })
+  return { rig, volume, top, ctx, inode, fd, distribution, source, destination, sources, contents }
+}
+
+const write = ({ top, ctx, fd }, flags = 0) =>
+  top.writev(ctx, { fd, data: Buffer.from('X'), offset: 1, flags })
+
+async function openAndWrite(state) {
+  const { volume, top, ctx, inode } = state
+  const fd = volume.graph.openFd(inode, { flags: OpenFlag.RDWR, pid: 1 })
+  const opened = await top.open(ctx, { loc: inodeLoc(inode), fd, flags: OpenFlag.RDWR })
+  if (!opened.ok) return opened
+  fd.bind()
+  return write({ ...state, fd })
+}
+
+describe.each(['distribute', 'stripe', 'replica-3', 'dispersed'])('on %s', shape => {
+  it.each([
+    ['a write after an open', 'aXcd', openAndWrite],
+    ['an anonymous write', 'aXcd', write],
+    ['an anonymous append', 'abcdX', state => write(state, OpenFlag.APPEND)],
+    [
+      'a truncate',
+      'a',
+      ({ top, ctx, inode }) => top.truncate(ctx, { loc: inodeLoc(inode), offset: 1 }),
+    ],
+    ['an anonymous truncate', 'a', ({ top, ctx, fd }) => top.ftruncate(ctx, { fd, offset: 1 })],
+    ['a discard', 'a\0\0d', ({ top, ctx, fd }) => top.discard(ctx, { fd, offset: 1, length: 2 })],
+    ['a zerofill', 'a\0\0d', ({ top, ctx, fd }) => top.zerofill(ctx, { fd, offset: 1, length: 2 })],
+    [
+      'an allocation',
+      'abcd\0',
+      ({ top, ctx, fd }) => top.fallocate(ctx, { fd, offset: 0, length: 5, flags: 0 }),
+    ],
+  ])('%s reaches the source and the copy', async (_, expected, change) => {
+    const state = await start(shape)
+    good(await state.rig.finish(change(state)))
+    expect(await state.rig.finish(state.contents())).toEqual([expected, expected])
+  })
+})
+
+it('an open for writing fails while the source is down', async () => {
+  const state = await start('distribute')
+  state.rig.cluster.stopBrick(0, false)
+  await state.rig.pass(100)
+  expect(errnoOf(await state.rig.finish(openAndWrite(state)))).toBe(Errno.ENOTCONN)
+})
+
+it('a search from a third subvolume does not end at the copy', async () => {
+  const { rig, inode } = await start('distribute')
+  await rig.addSubvolume(rig.cluster.clients)
+  const { top, ctx, graph } = rig.client(0).volume
+  const { distribution } = graph.xlator('gv0-dht')
+  const [source, destination, third] = distribution.children
+  const known = graph.inodes.link(
+    graph.inodes.create(),
+    good(await rig.finish(source.lookup(ctx, { loc: inodeLoc(graph.inodes.obtain(inode.gfid)) })))
+      .stat,
+  )
+  distribution.states.set(known, { cached: third })
+  // The search takes the first subvolume that has a data file.
+  distribution.upChildren = () => [destination, source, third]
+  good(await rig.finish(top.stat(ctx, { loc: inodeLoc(known) })))
+  expect(distribution.states.get(known).cached).toBe(source)
+})
