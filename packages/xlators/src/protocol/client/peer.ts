@@ -56,7 +56,7 @@ import { ClientState } from './client-state.ts'
 import { capabilitiesOf, type Serves } from './earlier-releases.ts'
 import { LastPort } from './last-port.ts'
 import { isBlockingLock, Liveness } from './liveness.ts'
-import { waitsForLock } from './lock-fops.ts'
+import { waitsForLock } from './lock-waits.ts'
 import type { ClientOptions } from './options.ts'
 import { setvolumeRequest } from './setvolume.ts'
 
