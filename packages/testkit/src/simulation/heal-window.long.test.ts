@@ -1,5 +1,6 @@
-/** A data heal of several windows, whose source a client cannot reach. */
+/** A data heal of several windows, whose source or sink a client cannot reach. */
 
+import { Errno } from '@ashlar/core'
 import { fopProgram } from '@ashlar/wire'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
@@ -66,5 +67,43 @@ it('does not copy over a write that the source has missed since the heal began',
   network.set(name, 'brick-2', 'good')
   await rig.pass()
   expect(stored(2)).toBe('NEW')
+  expect(differences(cluster)).toEqual([])
+})
+
+// Found by simulation (seed 4520101).
+it('does not replace a source that fails its sync with a sink that has missed a truncate', async () => {
+  const plan = makePlan(1, { shape: 'replica-2-quorum' })
+  const rig = await DirectedVolume.start({ ...plan, clients: 1, options: { 'heal-timeout': '60' } })
+  const { cluster } = rig
+  const { timeline, network } = cluster
+  const { volume, name } = rig.client(0)
+  const { fd } = await rig.finish(volume.create('/f'))
+  const fill = async (letter: string) => {
+    for (let at = 0; at < 4 * MIB; at += MIB / 2)
+      good(await rig.finish(volume.writeFd(fd, letter.repeat(MIB / 2), at)))
+    good(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false })))
+    await rig.pass(5000)
+  }
+  await fill('o')
+  cluster.stopBrick(1, false)
+  await rig.pass(4000)
+  await fill('n')
+  network.set(name, 'brick-1', 'cut')
+  await cluster.startBrick(1)
+  const stored = (index: number) => rootOf(cluster.brick(index)).child('f').content.cached
+  const first = Buffer.alloc(1)
+  const hasBegun = () => {
+    stored(1).readInto(first, 0)
+    return String(first) === 'n'
+  }
+  expect(await timeline.run(timeline.now + 60_000, hasBegun)).toBe(true)
+  const { troubles } = cluster.brick(0).disk
+  troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+  good(await rig.finish(volume.top.ftruncate(volume.ctx, { fd, offset: 0 })))
+  await rig.pass(10_000)
+  troubles.errors = undefined
+  network.set(name, 'brick-1', 'good')
+  await rig.pass()
+  expect([stored(0).size, stored(1).size]).toEqual([0, 0])
   expect(differences(cluster)).toEqual([])
 })

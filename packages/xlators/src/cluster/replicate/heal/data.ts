@@ -93,8 +93,10 @@ class DataHeal {
   #cut: ChildMask = NO_CHILDREN
   /** The shifted or cut sinks that this heal has blamed. */
   #fenced: ChildMask = NO_CHILDREN
-  /** The errno of each good replica that has failed a sync before a cut. A disk reports a failed writeback only once. */
+  /** The errno of each good replica that has failed a sync in an earlier attempt. A disk reports a failed writeback only once. */
   readonly #unsynced = new Map<number, Errno>()
+  /** The bricks that a client has blamed during this attempt's copy. */
+  #missing: ChildMask = NO_CHILDREN
 
   constructor(job: HealJob) {
     this.#job = job
@@ -109,7 +111,7 @@ class DataHeal {
     await this.#locks.release()
   }
 
-  /** Each repetition adds a brick to one of four masks, so their number is bounded. */
+  /** Each repetition adds a brick to one of five collections, so their number is bounded. */
   async run(resolution: Resolution | undefined): Promise<Outcome> {
     const whole = this.#whole.map(lock => ({ lock }))
     let outcome = await this.#attempt(
@@ -119,6 +121,7 @@ class DataHeal {
     while (outcome === 'again') {
       this.#copy?.close()
       this.#copy = undefined
+      this.#missing = NO_CHILDREN
       await this.#locks.release(this.#whole)
       outcome = await this.#attempt(whole, resolution)
     }
@@ -279,8 +282,8 @@ class DataHeal {
     if (problem !== undefined || keepsLock) return problem ?? source
     const now = await this.#lockAndLookUp(this.#whole)
     if ('kind' in now) return now
-    for (const used of copy.usedSources)
-      if (this.#hasMissed(used, replicas, now)) return this.#outdated(used)
+    this.#missing = where(now.length, index => this.#hasMissed(index, replicas, now))
+    for (const used of copy.usedSources) if (has(this.#missing, used)) return this.#outdated(used)
     return statOf(now, plan.source)
   }
 
@@ -349,7 +352,12 @@ class DataHeal {
    * Gives the sinks the source's times, fsyncs them, and clears the blame. A good replica whose
    * fsync fails is blamed instead. `absent`: see `absentToBlame`.
    */
-  async #finish(plan: Plan, replicas: Replicas, times: Iatt, absent: ChildMask): Promise<Outcome> {
+  async #finish(
+    plan: Plan,
+    replicas: Replicas,
+    times: Iatt,
+    absent: ChildMask,
+  ): Promise<Outcome | 'again'> {
     const { set, inode, loc } = this.#job
     const setTimes: Step = { fop: 'setattr', args: { loc, stat: times, valid: TIMES } }
     const [unsynced = []] = await Promise.all([
@@ -371,7 +379,15 @@ class DataHeal {
     }
     // Such a source may have served old data, so its copy counts only if no better replica exists.
     const hasBetter = lostSources !== NO_CHILDREN && without(set.dataBricks, sinks) !== NO_CHILDREN
-    const healed = hasBetter ? NO_CHILDREN : (this.#copy?.activeSinks ?? plan.sinks)
+    const filled = this.#copy?.activeSinks ?? plan.sinks
+    // A sink that has missed a change cannot replace it. After a missed truncate, it lacks even older data.
+    if (lostSources !== NO_CHILDREN && !hasBetter && (filled & this.#missing) !== NO_CHILDREN) {
+      const source = indices(lostSources)[0] as number
+      if (this.#unsynced.has(source)) return this.#unreadable(source, lost.get(source) as Errno)
+      for (const [index, errno] of lost) this.#unsynced.set(index, errno)
+      return 'again'
+    }
+    const healed = hasBetter ? NO_CHILDREN : filled
     const needed = lostSources === NO_CHILDREN ? set.all : set.dataBricks
     if (!hasBetter && (healed & needed) === NO_CHILDREN) return this.#sinkFailed()
     const on = without(this.#job.members, sinks) | healed
