@@ -47,6 +47,8 @@ export class StripeSet extends ChildSet<Self> {
   readonly appending: ContextKey<Promise<unknown>>
   /** The lock of this client's other writes to a file. */
   readonly sharedEnds: ContextKey<EagerInodeLock<EndLock>>
+  /** This client has synced each piece of the file, so no power failure can remove one. */
+  readonly durable: ContextKey<true>
   readonly buffers = new BufferPool()
   #blockSizes: readonly BlockSizeRule[]
 
@@ -57,6 +59,7 @@ export class StripeSet extends ChildSet<Self> {
     this.pieces = self.contextKey()
     this.appending = self.contextKey()
     this.sharedEnds = self.contextKey()
+    this.durable = self.contextKey()
     this.#blockSizes = parseStripeBlockSizes(self.options['block-size'])
   }
 

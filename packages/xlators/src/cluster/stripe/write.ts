@@ -15,16 +15,18 @@ import {
   inPlace,
   isAppend,
   type Loan,
+  OpenFlag,
   type Reply,
   reportsLinkto,
   type Subvolume,
 } from '@ashlar/core'
+import { syncFile } from '../../barriers.ts'
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { hasMigrationMark, mergeStats } from './attributes.ts'
 import { explain, onPieces, openFile, statFile, statPieces, type StripedFile } from './fan-out.ts'
 import { blocksOf, type Extent, extents, spans, toFile } from './geometry.ts'
 import { withEnd, withSharedEnd } from './locks.ts'
-import type { StripeSet } from './stripe-set.ts'
+import { isAbsent, type StripeSet } from './stripe-set.ts'
 
 /** FALLOC_FL_KEEP_SIZE, PUNCH_HOLE and ZERO_RANGE. The other modes move data between pieces. */
 const FALLOCATE_MODES = 0x1 | 0x2 | 0x10
@@ -109,6 +111,10 @@ export async function writev(
 ): Promise<Reply<'writev'>> {
   const file = await openFile(set, ctx, args.fd)
   if (!file.ok) return file
+  if (((args.flags | args.fd.flags) & OpenFlag.DSYNC) !== 0) {
+    const unsynced = await securePieces(file)
+    if (unsynced !== undefined) return unsynced
+  }
   if (!isAppend(args))
     return withRange(file, { offset: args.offset, length: args.data.length }, locked =>
       writeAt(locked, args),
@@ -120,6 +126,18 @@ export async function writev(
   const appended = set.appending.get(inode)?.then(run) ?? run()
   set.appending.set(inode, appended)
   return appended
+}
+
+/** A synchronous write stores only the pieces that it touches, but a new file is lost with any other. */
+async function securePieces({ set, ctx, loc, pieces }: StripedFile): Promise<Failure | undefined> {
+  if (set.durable.get(loc.inode) === true) return undefined
+  const replies = await Promise.all(
+    pieces.children.map(child => syncFile(set.self, ctx, child, loc.inode)),
+  )
+  // A deleted file may be reachable only through its open fds.
+  const failed = replies.find(reply => reply !== undefined && !isAbsent(reply))
+  if (failed === undefined) set.durable.set(loc.inode, true)
+  return failed
 }
 
 async function writeAt(file: StripedFile, args: FopArgs['writev']): Promise<Reply<'writev'>> {
