@@ -119,3 +119,30 @@ it('a file that is both sharded and striped keeps the append of the next lock ho
   const plan = { ...patientPlan('stripe', SHARDED), sets: 3, stripe: { count: 3, coalesce: true } }
   return sweep({ ...plan, blockBytes: 8192 }, OpenFlag.APPEND, checkAppends)
 })
+
+// Found by simulation (seed 4542553).
+it('shows the size of the next lock holder while an earlier write still waits for another set', async () => {
+  const plan = patientPlan('distribute', SHARDED)
+  for (let nth = 1; ; nth++) {
+    const rig = await DirectedVolume.start(plan)
+    const [cutOff, { volume }] = [rig.client(0), rig.client(1)]
+    const { path, base } = await splitFile(rig)
+    await rig.pass(3000)
+    const own = await rig.finish(cutOff.volume.open(path))
+    const fd = await rig.finish(volume.open(path))
+    if ((await silenceAt(rig, cutOff, nth, () => write(cutOff.volume, own))) === undefined)
+      return expect(nth).toBeGreaterThan(2)
+    good(await rig.finish(volume.writeFd(fd, OTHER, 5004)))
+    good(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false })))
+    await rig.pass(RELEASED_MS)
+    setLinks(rig, cutOff, 'good', base)
+    void cutOff.volume.lookup('/')
+    await rig.pass(5000)
+    // Write-behind would hold these calls until the write has ended.
+    const shard = cutOff.volume.graph.xlator('gv0-shard')
+    const { ctx } = cutOff.volume
+    const { stat } = good(await rig.finish(shard.fstat(ctx, { fd: own })))
+    const read = good(await rig.finish(shard.readv(ctx, { fd: own, offset: 0, size: 9, flags: 0 })))
+    expect([stat.size, read.stat.size]).toEqual([8004, 8004])
+  }
+})

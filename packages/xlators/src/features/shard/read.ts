@@ -54,12 +54,12 @@ export async function readv(
     return failure(Errno.EBADF)
   // Another client may have enlarged the file.
   let current = file.lock.isCurrent
-  if (!current && offset + args.size > file.size) {
+  if (!current && offset + args.size > file.visibleSize) {
     const failed = await file.refresh(io)
     if (failed !== undefined) return failed
     current = true
   }
-  const length = Math.max(0, Math.min(args.size, file.size - offset))
+  const length = Math.max(0, Math.min(args.size, file.visibleSize - offset))
   const pieces = [...piecesOf(offset, length, file.blockSize)]
   const replies = await Promise.all(
     pieces.map(piece =>
@@ -73,7 +73,7 @@ export async function readv(
   const parts = replies as (ReadReply | undefined)[]
   const [first] = parts
   if (first?.data.length === length) {
-    const eof = offset + length >= file.size
+    const eof = offset + length >= file.visibleSize
     return { ok: true, data: first.data, stat: file.attributes(), eof, done: first.done }
   }
   const data = Buffer.alloc(length)
@@ -85,8 +85,13 @@ export async function readv(
   // A gap is a hole, unless another client has truncated the file.
   const stale = copied < length && !current ? await file.refresh(io) : undefined
   if (stale !== undefined) return stale
-  const valid = data.subarray(0, Math.max(0, file.size - offset))
-  return { ok: true, data: valid, stat: file.attributes(), eof: offset + length >= file.size }
+  const valid = data.subarray(0, Math.max(0, file.visibleSize - offset))
+  return {
+    ok: true,
+    data: valid,
+    stat: file.attributes(),
+    eof: offset + length >= file.visibleSize,
+  }
 }
 
 export async function seek(
@@ -97,7 +102,7 @@ export async function seek(
   if (what !== Seek.DATA && what !== Seek.HOLE) return failure(Errno.EINVAL)
   const failed = await file.refresh(io)
   if (failed !== undefined) return failed
-  const { size, blockSize } = file
+  const { visibleSize: size, blockSize } = file
   if (offset < 0 || offset >= size) return failure(Errno.ENXIO)
   let inspected = 0
   for (const piece of piecesOf(offset, size - offset, blockSize)) {

@@ -138,6 +138,8 @@ export class ShardedFile {
   readonly #stores = new Mutex()
   readonly #settles = new Mutex()
   #sectors = 0
+  /** Read from the base file while `size` is kept for the fops of a tenure that may have lost its lock. */
+  #laterSize: number | undefined
   /** Allocated by this client, and not yet stored. */
   #addedSectors = 0
   /** The largest end of the finished writes that wait for `grow`. */
@@ -162,6 +164,11 @@ export class ShardedFile {
 
   get sectors(): number {
     return Math.max(0, this.#sectors + this.#addedSectors)
+  }
+
+  /** The size for reads and attributes. */
+  get visibleSize(): number {
+    return this.#laterSize ?? this.size
   }
 
   /** No block lies beyond this. */
@@ -195,8 +202,10 @@ export class ShardedFile {
       this.base = base.clone()
       this.#expiresAt = ticket + SHARD_ATTRIBUTES_MS_MAX
     }
-    if (ticket < this.#sizeTicket || this.lock.isLoaded) return
+    if (ticket < this.#sizeTicket || this.lock.isCurrent) return
     this.#sizeTicket = ticket
+    this.#laterSize = this.lock.isLoaded ? xattrs.size : undefined
+    if (this.lock.isLoaded) return
     // Another client may not have synced the size that covers this client's writes.
     if (xattrs.size !== this.size) this.resizes += 1
     this.size = xattrs.size
@@ -240,7 +249,8 @@ export class ShardedFile {
   /** The attributes of the whole file, with the changes that the base file does not have yet. */
   attributes(base = this.base): Iatt {
     if (base.isEmpty) return base
-    const stat = wholeFile(base, this)
+    const { blockSize, visibleSize: size, sectors } = this
+    const stat = wholeFile(base, { blockSize, size, sectors })
     if (this.#change !== undefined) advanceTimes(stat, this.#change.time)
     return stat
   }
@@ -375,6 +385,7 @@ export class ShardedFile {
       return reply
     }
     this.size = size
+    this.#laterSize = undefined
     this.#sectors = sectors
     this.#addedSectors -= added
     return undefined
