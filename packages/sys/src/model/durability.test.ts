@@ -69,6 +69,21 @@ it('reports a failed writeback once to each descriptor that was open', () => {
   expect([one, open(), other, other].map(sys.fsync)).toEqual([0, 0, -Errno.EIO, 0])
 })
 
+it.each([
+  [30_000, 'oo'],
+  [40_000, 'nn'],
+])('after a sync fails %i ms after an overwrite, keeps the sectors %s', async (ms, kept) => {
+  const change = async ({ files, troubles }, timeline) => {
+    overwrite()
+    await timeline.run(timeline.now + ms)
+    files.writeBackOld()
+    troubles.errors = { accesses: ['sync'], errno: Errno.EIO, chance: 1 }
+    expect(sys.fsync(sys.openat(sys.AT_FDCWD, '/m/old', sys.O.RDONLY))).toBe(-Errno.EIO)
+    troubles.errors = undefined
+  }
+  expect(await outcomes('xfs', change, sectors)).toEqual([kept])
+})
+
 describe.each(sys.FILE_SYSTEMS)('%s', type => {
   it('keeps a prefix of the unsynced entries', async () => {
     const change = () => ['/m/p/a', '/m/q/b'].map(path => sys.mkdirSync(path))

@@ -143,6 +143,11 @@ export class FileSystem {
     this.#journal.commit(this.serial)
   }
 
+  /** Stores the data that the kernel has written back by now. The model does that only when it matters. */
+  writeBackOld(): void {
+    this.#writeBack(this.#serialAt(WRITEBACK_MS))
+  }
+
   /** As memory pressure does. */
   evictCleanPages(): void {
     for (const { content } of this.#dirty) content.cached = content.uncached()
@@ -150,7 +155,7 @@ export class FileSystem {
 
   /** Returns a description of the loss. */
   losePower(dice: Dice): string {
-    this.#writeBack(this.#serialAt(WRITEBACK_MS))
+    this.writeBackOld()
     this.#commitOld()
     const undone = this.#journal.losePower(dice)
     this.#stamps.losePower(this.#journal.committed)

@@ -278,6 +278,8 @@ function failDisk({ stage, brick }: Strike, accesses: readonly Access[]): Repair
   // ENODATA is the likeliest to be misread, because it describes other requests.
   const errnos = [...DISK_ERRNOS, Errno.ENODATA, Errno.ENODATA]
   const errno = rng.pick(errnos.filter(each => !isAmbiguous(each)))
+  // A failed sync cannot drop what the kernel has stored while the disk worked.
+  brick.disk.files.writeBackOld()
   brick.disk.troubles.errors = { accesses, errno, chance: rng.pick([0.02, 0.1, 0.5, 1]) }
   stage.note(`the errno is ${errno}`)
   return () => {
