@@ -161,6 +161,7 @@ export class FuseBridge {
 
   serve(arrival: Arrival, ledger: Ledger | undefined): void {
     arrival.complete(ledger)
+    this.#state.invalidations.uncertainRenames.inherit(this.#state.options.entryTimeout)
     const messages = arrival.saved.requests.map(text => Buffer.from(text, 'base64'))
     const repeated = new Set(
       messages.map(message => new Request(message, message.length, 0).unique),

@@ -94,9 +94,9 @@ export async function lookup(state: BridgeState, request: Request): Promise<void
   }
   if (reply === undefined || reply.ok) {
     if (reply !== undefined) state.entryReply(request, loc, reply.stat, false)
-    const found = known ? parent.children.get(name)?.inode : undefined
+    const found = parent.children.get(name)?.inode
     if (found !== undefined)
-      state.invalidations.uncertainRenames.revalidated(cached, found, request.pid)
+      state.invalidations.uncertainRenames.lookedUp(known ? cached : undefined, found, request.pid)
   } else if (parent.isRoot && state.virtualLookup(request, name)) {
     return
   } else if (reply.errno === Errno.ENOENT) {

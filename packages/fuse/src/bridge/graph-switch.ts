@@ -60,6 +60,7 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
   for (const file of state.files) file.directoryKey = directoryKeyOf(file)
   state.graph = next
   state.switched = true
+  state.invalidations.uncertainRenames.inherit(state.options.entryTimeout)
   state.nodes.rebind(state.nodes.root, next.inodes.root)
   for (const waiting of state.waiting.values()) {
     waiting.reason ??= 'switched'

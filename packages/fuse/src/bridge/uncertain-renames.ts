@@ -13,6 +13,9 @@ import type { Node } from './nodes.ts'
 /** A call that has resolved its path before the invalidation can arrive after it. */
 export const LATE_CALL_MS_MAX = 1000
 
+/** A rename can wait this long with a dentry of an earlier graph or process, beyond that dentry's timeout. */
+const INHERITED_DENTRY_MS_MAX = 60_000
+
 interface Doubt {
   /** By the monotonic clock. */
   until: number
@@ -27,6 +30,8 @@ export class UncertainRenames {
   readonly #refused = new Set<number>()
   /** The files that a lookup has found in place of the kernel's, with the last thread that has looked each up. */
   readonly #successors = new WeakMap<Inode, number>()
+  /** Until then the kernel may use dentries that the graph lacks. By the monotonic clock. */
+  #inheritedUntil = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -39,9 +44,17 @@ export class UncertainRenames {
     doubt.until = this.#clock.monotonic() + LATE_CALL_MS_MAX
   }
 
-  /** A revalidation by this thread has found `found` under the name that the kernel had for `cached`. */
-  revalidated(cached: Inode, found: Inode, pid: number): void {
-    if (found !== cached || this.#successors.has(found)) this.#successors.set(found, pid)
+  /** After a graph switch or a handover. */
+  inherit(entryTimeoutSeconds: number): void {
+    this.#inheritedUntil =
+      this.#clock.monotonic() + entryTimeoutSeconds * 1000 + INHERITED_DENTRY_MS_MAX
+  }
+
+  /** A lookup by this thread has found `found` under a name for which the graph had `cached`. */
+  lookedUp(cached: Inode | undefined, found: Inode, pid: number): void {
+    const mayBeSuccessor =
+      cached === undefined ? this.#clock.monotonic() < this.#inheritedUntil : found !== cached
+    if (mayBeSuccessor || this.#successors.has(found)) this.#successors.set(found, pid)
   }
 
   /**

@@ -154,9 +154,14 @@ test.each([1, 3])(
   },
 )
 
-test.each([0, 5000])(
-  'a write reaches the renamed file although another thread has found a new source %i ms earlier',
-  async ms => {
+test.each([
+  [0, 'nothing'],
+  [5000, 'nothing'],
+  [0, 'a graph switch'],
+  [0, 'a handover'],
+])(
+  'a write reaches the renamed file although another thread has found a new source %i ms earlier, after %s',
+  async (ms, event) => {
     const { rig, cluster, client, local, remote } = await start(
       { volumeOptions: { 'performance.stat-prefetch': 'off' } },
       { entryTimeout: 60 },
@@ -164,6 +169,11 @@ test.each([0, 5000])(
     // The kernel would forget an unused successor at once, and the bridge would then know no source.
     await rig.finish(local.open('/g', RDWR | CREAT))
     await rig.finish(local.stat('/f'))
+    if (event === 'a handover') expect(await rig.finish(client.mount.handOver())).toBeUndefined()
+    if (event === 'a graph switch') {
+      cluster.publish(withOptions(cluster.definition, { 'performance.open-behind': 'off' }))
+      await rig.finish(cluster.update(client))
+    }
     const { top } = client.process.graph
     const { lookup, open } = top
     // The rename has resolved its source, and is looking its target up.
