@@ -8,6 +8,7 @@ import {
   Errno,
   inodeLoc,
   LINKTO_KEY,
+  OpenFlag,
   S_IFREG,
   SetAttr,
 } from '@ashlar/core'
@@ -174,3 +175,21 @@ test.each(['a client', 'the next drain'])(
     expect((await done(brick.stat(one.ctx, { loc }))).stat).toMatchObject(wanted)
   },
 )
+
+// Found by simulation (seed 4570370).
+test('spends no retries on deleted files that only one replica keeps', async () => {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'replica-3' }), sets: 2 })
+  const { graph, ctx } = rig.client(0).volume
+  const replica = graph.xlator(rig.cluster.childName(2))
+  const flags = OpenFlag.RDWR
+  for (let n = 0; n < 10; n++) {
+    const xdata = rig.client(0).volume.fresh()
+    const loc = entryLoc(graph.inodes.root, `f${n}`, graph.inodes.obtain(xdata.getGfid('gfid-req')))
+    const fd = graph.openFd(loc.inode, { flags, pid: 1 })
+    good(await rig.finish(replica.create(ctx, { loc, fd, flags, mode: 0o644, umask: 0, xdata })))
+    good(await rig.finish(replica.unlink(ctx, { loc, xflags: 0 })))
+  }
+  const drain = await rig.newDrain(0)
+  expect(await rig.endsWithin(10_000, drain.run())).toBe(true)
+  expect(drain.progress).toMatchObject({ state: 'completed', failures: 0 })
+})

@@ -6,6 +6,7 @@ import {
   gfidText,
   inodeLoc,
   type LookupReply,
+  OpenFlag,
   parseGfid,
   S_IFREG,
   type Subvolume,
@@ -71,6 +72,24 @@ async function listNameless(
   return new Set(lists.flat().flatMap(text => parseGfid(text) ?? []))
 }
 
+/** False if a quorum has freed the file. A power failure can revive many on one brick, and each retry would take seconds. */
+async function isOpenable({
+  volume,
+  ctx,
+  source,
+  inode,
+}: Pick<Move, 'volume' | 'ctx' | 'source' | 'inode'>): Promise<boolean> {
+  const flags = OpenFlag.RDWR
+  const fd = volume.self.openFd(inode, { flags, pid: ctx.pid })
+  try {
+    const opened = await unlessGone('open', source.open(ctx, { loc: inodeLoc(inode), fd, flags }))
+    if (opened !== undefined) fd.bind()
+    return opened !== undefined
+  } finally {
+    fd.unref()
+  }
+}
+
 async function migrateNameless(
   { volume, ctx: caller, signal }: JobDeps,
   file: Pick<Move, 'source' | 'inode' | 'requireStable'>,
@@ -89,7 +108,7 @@ async function migrateNameless(
   // A replica that has missed the file's migration keeps the old copy for a while after its heal.
   const others = volume.children.filter(child => child !== source)
   const named = await together(others.map(child => hasNamedCopy({ volume, ctx, inode }, child)))
-  if (named.includes(true)) return
+  if (named.includes(true) || !(await isOpenable({ volume, ctx, source, inode }))) return
   await awaitGrace({ volume, ctx, source, inode })
   const locks = await must('locking', acquire(volume, ctx, [migrateLock(source, loc)]))
   const to = (destination: Subvolume): Move => ({
