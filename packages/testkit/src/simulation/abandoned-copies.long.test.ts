@@ -3,37 +3,31 @@
 import { Errno, failure } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
+import { killAfterCommit, STICKY } from './abandoned-migration.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { rootOf } from './stored.ts'
 
-const NAMES = Array.from({ length: 16 }, (_, n) => `/file${n}`)
-const STICKY = 0o1000
+const NAMES = Array.from({ length: 16 }, (_, n) => `file${n}`)
 
 async function start() {
   const rig = await DirectedVolume.start({ ...patientPlan('distribute'), sets: 1 })
   const { cluster } = rig
-  for (const name of NAMES) await rig.finish(rig.client(0).volume.write(name, name))
+  for (const name of NAMES) await rig.finish(rig.client(0).volume.write(`/${name}`, name))
   await rig.addSubvolume(cluster.clients)
-  const modeOn = (brick, name) => rootOf(cluster.brick(brick)).child(name.slice(1))?.mode
-  const committed = () => NAMES.find(name => ((modeOn(1, name) ?? STICKY) & STICKY) === 0)
-  void (await rig.newRebalancer()).run()
-  expect(await cluster.timeline.run(cluster.timeline.now + 20_000, () => !!committed())).toBe(true)
-  const name = committed()
-  cluster.stopClient(cluster.daemons.at(-1), true)
-  await rig.pass(60_000)
+  const name = await killAfterCommit(rig, await rig.newRebalancer(), NAMES, cluster.sets[1])
   const { volume } = rig.client(0)
   good(await rig.finish(volume.lookup('/')))
   const { distribution } = volume.graph.xlator('gv0-dht')
   const [source, destination] = distribution.children
-  const loc = await rig.finish(volume.present(name))
+  const loc = await rig.finish(volume.present(`/${name}`))
   expect(distribution.states.get(loc.inode).cached).toBe(source)
   const free = NAMES.map(each => `${each}-new`).find(
-    each => distribution.hashedChild(loc.parent, each.slice(1)) === source,
+    each => distribution.hashedChild(loc.parent, each) === source,
   )
-  await rig.finish(volume.write(free, 'spare'))
-  const spare = await rig.finish(volume.present(free))
-  const copies = () => [0, 1].map(brick => modeOn(brick, name) !== undefined)
+  await rig.finish(volume.write(`/${free}`, 'spare'))
+  const spare = await rig.finish(volume.present(`/${free}`))
+  const copies = () => [0, 1].map(brick => rootOf(cluster.brick(brick)).child(name) !== undefined)
   return { rig, volume, loc, spare, source, destination, copies }
 }
 

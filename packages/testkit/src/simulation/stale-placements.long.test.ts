@@ -1,36 +1,31 @@
 /** A client has last seen a file on the set to which it is now migrating back, and the migrator has died after its commit. */
 
-import { Errno, inodeLoc, OpenFlag } from '@ashlar/core'
+import { Errno, inodeLoc, LINKTO_KEY, OpenFlag } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
+import { killAfterCommit } from './abandoned-migration.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { rootOf } from './stored.ts'
 
 const NAMES = Array.from({ length: 16 }, (_, n) => `file${n}`)
-const STICKY = 0o1000
 
-async function start(shape) {
+async function grownVolume(shape) {
   const plan = patientPlan(shape)
   const rig = await DirectedVolume.start({ ...plan, sets: plan.stripe?.count ?? 1 })
   const { cluster } = rig
   for (const name of NAMES) await rig.finish(rig.client(0).volume.write(`/${name}`, 'abcd'))
-  const sources = cluster.bricks.length
+  const earlier = cluster.bricks
   await rig.addSubvolume(cluster.clients)
-  const isCommitted = name =>
-    cluster.bricks
-      .slice(sources)
-      .every(brick => ((rootOf(brick).child(name)?.mode ?? STICKY) & STICKY) === 0)
-  void (await rig.newRebalancer()).run()
-  const deadline = cluster.timeline.now + 20_000
-  expect(await cluster.timeline.run(deadline, () => NAMES.some(isCommitted))).toBe(true)
-  const name = NAMES.find(isCommitted)
-  cluster.stopClient(cluster.daemons.at(-1), true)
-  await rig.pass(60_000)
+  return { rig, cluster, earlier, added: cluster.bricks.slice(earlier.length) }
+}
+
+/** Makes the client believe that the file is on the destination of its migration from subvolume `from`. */
+async function misplace(rig, name, from) {
   const { volume } = rig.client(0)
   good(await rig.finish(volume.lookup('/')))
   const { distribution } = volume.graph.xlator('gv0-dht')
-  const [source, destination] = distribution.children
+  const [source, destination] = [from, 1 - from].map(index => distribution.children[index])
   const { inode } = await rig.finish(volume.present(`/${name}`))
   expect(distribution.states.get(inode).cached).toBe(source)
   const fd = distribution.self.anonymousFd(inode, OpenFlag.RDWR)
@@ -42,7 +37,12 @@ async function start(shape) {
       ),
     )
   distribution.states.set(inode, { cached: destination })
-  return { rig, volume, top, ctx, inode, fd, distribution, source, destination, sources, contents }
+  return { rig, volume, top, ctx, inode, fd, distribution, destination, contents }
+}
+
+async function start(shape) {
+  const { rig, added } = await grownVolume(shape)
+  return misplace(rig, await killAfterCommit(rig, await rig.newRebalancer(), NAMES, added), 0)
 }
 
 const write = ({ top, ctx, fd }, flags = 0) =>
@@ -81,6 +81,25 @@ describe.each(['distribute', 'stripe', 'replica-3', 'dispersed'])('on %s', shape
     expect(await state.rig.finish(state.contents())).toEqual([expected, expected])
   })
 })
+
+it.each(['replica-3', 'dispersed'])(
+  'a brick that has missed both migrations does not hide the copy from an open, on %s',
+  async shape => {
+    const { rig, cluster, earlier, added } = await grownVolume(shape)
+    const [stale, ...current] = earlier
+    cluster.stopClient(cluster.healer, true)
+    cluster.stopBrick(stale, false)
+    await rig.rebalance()
+    const moved = NAMES.filter(name => rootOf(added[0]).child(name) !== undefined)
+    const name = await killAfterCommit(rig, await rig.newDrain(1), moved, current)
+    const state = await misplace(rig, name, 1)
+    await cluster.startBrick(stale)
+    await rig.pass(10_000)
+    expect(rootOf(stale).child(name).xattrs.has(LINKTO_KEY)).toBe(false)
+    good(await rig.finish(openAndWrite(state)))
+    expect(await rig.finish(state.contents())).toEqual(['aXcd', 'aXcd'])
+  },
+)
 
 it('an open for writing fails while the source is down', async () => {
   const state = await start('distribute')

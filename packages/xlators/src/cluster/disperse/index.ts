@@ -46,7 +46,7 @@ import { waitingForAbsentBricks } from '../shared/failover/waiting-fops.ts'
 import type { HealingXlator } from '../shared/heal/healer.ts'
 import * as forward from '../shared/lock-forwarding.ts'
 import { Reopener } from '../shared/reopener.ts'
-import { failuresIn, worstOf } from '../shared/replies.ts'
+import { failuresIn, openReply, worstOf } from '../shared/replies.ts'
 import { SetLocks } from '../shared/set-locks.ts'
 import { vote } from './combine.ts'
 import { DataFops } from './data.ts'
@@ -249,10 +249,13 @@ class Disperse implements HealingXlator {
     const set = this.#set
     const request = { ...args, flags: args.flags & ~CLIENT_FLAGS }
     const replies = await set.onAll(set.up, child => child.open(ctx, request))
-    const { reply } = vote(set, replies, set.all)
-    if (!reply.ok || (args.flags & OpenFlag.TRUNC) === 0) return reply
-    const cut = await this.#data.truncate(ctx, { loc: args.loc, offset: 0 })
-    return cut.ok ? reply : cut
+    const { reply, agreeing } = vote(set, replies, set.all)
+    if (!reply.ok) return reply
+    if ((args.flags & OpenFlag.TRUNC) !== 0) {
+      const cut = await this.#data.truncate(ctx, { loc: args.loc, offset: 0 })
+      if (!cut.ok) return cut
+    }
+    return openReply(replies, agreeing)
   }
 
   /** Bricks only create: opening an existing file there would bypass its size and lock. */

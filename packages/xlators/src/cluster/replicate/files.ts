@@ -23,13 +23,12 @@ import {
   needsCertainAbsence,
   OpenFlag,
   type Reply,
-  reportsLinkto,
   type StatfsReply,
   type Subvolume,
 } from '@ashlar/core'
-import { type ChildMask, first, has, NO_CHILDREN, only } from '@ashlar/formats'
+import { type ChildMask, has, NO_CHILDREN, only } from '@ashlar/formats'
 import { brickOfOffset } from '../shared/listing-progress.ts'
-import { failuresIn, NO_QUORUM, succeeded, whose, worstOf } from '../shared/replies.ts'
+import { failuresIn, NO_QUORUM, openReply, succeeded, whose, worstOf } from '../shared/replies.ts'
 import { awaitsEntryHeal, healMissingReplica } from './heal/missing-replica.ts'
 import type { InodeState } from './inode-state.ts'
 import type { ReadSelector } from './read-selector.ts'
@@ -102,9 +101,7 @@ export class Files {
       const cut = await this.#data.ftruncate(ctx, { fd: args.fd, offset: 0 })
       if (!cut.ok) return cut
     }
-    // A stale replica can have the file as it was before it left this set.
-    const reporting = whose(replies, opened, reply => reply.ok && reportsLinkto(reply))
-    return replies[first(reporting || opened)] as Reply<'open'>
+    return openReply(replies, opened)
   }
 
   /**

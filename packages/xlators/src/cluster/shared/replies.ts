@@ -8,8 +8,9 @@ import {
   failure,
   type PlainFop,
   type Reply,
+  reportsLinkto,
 } from '@ashlar/core'
-import { type ChildMask, has, NO_CHILDREN, only, where } from '@ashlar/formats'
+import { type ChildMask, first, has, NO_CHILDREN, only, where } from '@ashlar/formats'
 
 /** One inode's lookups, by child. */
 export type Lookups = readonly (Reply<'lookup'> | undefined)[]
@@ -60,4 +61,16 @@ export function whose<R>(
     if (reply !== undefined && has(members, index) && test(reply)) found |= only(index)
   }
   return found
+}
+
+/**
+ * The set's reply to an open that has succeeded on `opened`. Any brick's report of a linkto xattr counts, because
+ * a stale brick can have the file as it was before it left this set.
+ */
+export function openReply(
+  replies: readonly (Reply<'open'> | undefined)[],
+  opened: ChildMask,
+): Reply<'open'> {
+  const reporting = whose(replies, opened, reply => reply.ok && reportsLinkto(reply))
+  return replies[first(reporting || opened)] as Reply<'open'>
 }
