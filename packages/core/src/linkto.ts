@@ -33,7 +33,7 @@ export const KEEP_MARKS = extensionKey(
 )
 export const KeepMarks = { STUB: 1, STUB_OR_COPYING: 2 } as const
 /**
- * Xdata of an open or of a change of data: the reply echoes the key if the file has a linkto xattr. The copy of
+ * Xdata of an open or of a change of a file: the reply echoes the key if the file has a linkto xattr. The copy of
  * a migration has its final mode before the source is a stub, so its attributes do not reveal it.
  */
 export const REPORT_LINKTO = extensionKey('report-linkto', crossing('each piece has the xattr'))

@@ -1,6 +1,6 @@
 /** A client has last seen a file on the set to which it is now migrating back, and the migrator has died after its commit. */
 
-import { Errno, inodeLoc, LINKTO_KEY, OpenFlag } from '@ashlar/core'
+import { Dict, EMPTY_IATT, Errno, inodeLoc, LINKTO_KEY, OpenFlag, SetAttr } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { killAfterCommit } from './abandoned-migration.ts'
@@ -9,6 +9,7 @@ import { patientPlan } from './lost-locks.ts'
 import { rootOf } from './stored.ts'
 
 const NAMES = Array.from({ length: 16 }, (_, n) => `file${n}`)
+const XATTR = 'user.colour'
 
 async function grownVolume(shape) {
   const plan = patientPlan(shape)
@@ -37,7 +38,7 @@ async function misplace(rig, name, from) {
       ),
     )
   distribution.states.set(inode, { cached: destination })
-  return { rig, volume, top, ctx, inode, fd, distribution, destination, contents }
+  return { rig, name, volume, top, ctx, inode, fd, distribution, destination, contents }
 }
 
 async function start(shape) {
@@ -79,6 +80,44 @@ describe.each(['distribute', 'stripe', 'replica-3', 'dispersed'])('on %s', shape
     const state = await start(shape)
     good(await state.rig.finish(change(state)))
     expect(await state.rig.finish(state.contents())).toEqual([expected, expected])
+  })
+
+  describe.each(['', 'f'])('%ssetattr, and changes of xattrs,', prefix => {
+    async function startChanging() {
+      const state = await start(shape)
+      const { rig, top, ctx, inode, fd } = state
+      const target = prefix === '' ? { loc: inodeLoc(inode) } : { fd }
+      const change = async (fop, args) =>
+        good(await rig.finish(top[prefix + fop](ctx, { ...target, ...args })))
+      /** What a client sees that looks the file up now. */
+      const seen = async () => {
+        const { volume } = await rig.cluster.addClient()
+        await rig.pass(200)
+        const loc = await rig.finish(volume.present(`/${state.name}`))
+        const { stat } = good(await rig.finish(volume.top.stat(ctx, { loc })))
+        const { dict } = good(await rig.finish(volume.top.getxattr(ctx, { loc, name: '' })))
+        return { mode: stat.mode & 0o7777, mtime: stat.mtime, hasXattr: dict.has(XATTR) }
+      }
+      return { ...state, change, seen }
+    }
+
+    it.each([
+      [{ mtime: 1234 }, SetAttr.MTIME],
+      [{ mode: 0o604 }, SetAttr.MODE],
+    ])('show %o to other clients', async (attributes, valid) => {
+      const { change, seen } = await startChanging()
+      await change('setattr', { stat: Object.assign(EMPTY_IATT.clone(), attributes), valid })
+      expect(await seen()).toMatchObject(attributes)
+    })
+
+    it('show a new xattr, and then its removal, to other clients', async () => {
+      const { change, seen, distribution, inode, destination } = await startChanging()
+      await change('setxattr', { dict: new Dict().setString(XATTR, 'new'), flags: 0 })
+      expect(await seen()).toMatchObject({ hasXattr: true })
+      distribution.states.set(inode, { cached: destination })
+      await change('removexattr', { name: XATTR })
+      expect(await seen()).toMatchObject({ hasXattr: false })
+    })
   })
 })
 

@@ -19,7 +19,6 @@ import {
   LockType,
   OpenFlag,
   type Reply,
-  REPORT_LINKTO,
   SetAttr,
   stepsOf,
   type Subvolume,
@@ -29,6 +28,7 @@ import {
   type WriteThenSetattr,
 } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
+import { reportingCopy, reportingCopyUnlessOpen } from './copy-report.ts'
 import { isFailure, locate } from './locate.ts'
 import { onFile } from './migration.ts'
 import { lockAsOwner, MOVABLE } from './open-files.ts'
@@ -39,25 +39,6 @@ export const PROTECT_WRITES = 'trusted.glusterfs.protect.writes'
 
 function protecting(xdata: Dict | undefined): Dict {
   return (xdata?.clone() ?? new Dict()).setInt(PROTECT_WRITES, 1)
-}
-
-/**
- * For a request that names its file by gfid. The file may have left the cached subvolume unnoticed, and be on its
- * way back. An open fd would lead to the stub instead.
- */
-function reportingCopy<A extends { readonly xdata?: Dict | undefined }>(
-  volume: Distribution,
-  args: A,
-): A {
-  if (volume.single) return args
-  return { ...args, xdata: (args.xdata?.clone() ?? new Dict()).setUint(REPORT_LINKTO, 1) }
-}
-
-function reportingCopyIfAnonymous<A extends FopArgs['writev' | DataFop]>(
-  volume: Distribution,
-  args: A,
-): A {
-  return args.fd.anonymous ? reportingCopy(volume, args) : args
 }
 
 /**
@@ -82,7 +63,7 @@ export function writev(
   ctx: Ctx,
   args: FopArgs['writev'],
   call = (child: Subvolume): Promise<Reply<'writev'>> =>
-    child.writev(ctx, reportingCopyIfAnonymous(volume, args)),
+    child.writev(ctx, reportingCopyUnlessOpen(volume, args)),
 ): Promise<Reply<'writev'>> {
   const { inode } = args.fd
   const appends = isAppend(args)
@@ -121,7 +102,7 @@ export function changeData<F extends DataFop>(
     inode,
     fd: args.fd,
     call: child =>
-      callFop(child, name, ctx, name === 'fsync' ? args : reportingCopyIfAnonymous(volume, args)),
+      callFop(child, name, ctx, name === 'fsync' ? args : reportingCopyUnlessOpen(volume, args)),
     repeat: (destination, caller) =>
       withAnonymousFd(volume, inode, fd => {
         const xdata = name === 'fsync' ? args.xdata : protecting(args.xdata)
@@ -187,7 +168,7 @@ export async function writeThenSetattr(
   const guarded = (change.args.valid & EXCLUSIVE_CHANGES) !== 0
   const args = guarded ? keepingMarks(change.args, false) : change.args
   const steps = stepsOf({
-    write: { ...write, args: reportingCopyIfAnonymous(volume, write.args) },
+    write: { ...write, args: reportingCopyUnlessOpen(volume, write.args) },
     setattr: { ...change, args },
   })
   let sent: SentSetattr | undefined
@@ -233,7 +214,7 @@ export function setattr(
       const first = unchecked
       unchecked = undefined
       if (first?.child === child && !locked) return Promise.resolve(first.reply)
-      const request = exclusive ? keepingMarks(args, locked) : args
+      const request = reportingCopyUnlessOpen(volume, exclusive ? keepingMarks(args, locked) : args)
       return 'fd' in request ? child.fsetattr(ctx, request) : child.setattr(ctx, request)
     },
     repeat: (destination, caller) =>

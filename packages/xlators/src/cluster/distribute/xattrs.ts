@@ -22,6 +22,7 @@ import {
   xattrRules,
 } from '@ashlar/core'
 import { REAL_FILENAME } from '@ashlar/formats'
+import { reportingCopyUnlessOpen } from './copy-report.ts'
 import { reachableLeader, xattrSources } from './directory-leader.ts'
 import { count } from './heal-xattrs.ts'
 import { isFailure, locate } from './locate.ts'
@@ -119,7 +120,8 @@ export function setxattr(
   ctx: Ctx,
   args: FopArgs['setxattr'],
 ): Promise<Reply<'setxattr'>> {
-  return change(volume, ctx, args.loc, [...args.dict.keys()], child => child.setxattr(ctx, args), {
+  const request = reportingCopyUnlessOpen(volume, args)
+  return change(volume, ctx, args.loc, [...args.dict.keys()], child => child.setxattr(ctx, request), {
     values: args.dict,
   })
 }
@@ -130,10 +132,16 @@ export function fsetxattr(
   args: FopArgs['fsetxattr'],
   loc: Loc,
 ): Promise<Reply<'fsetxattr'>> {
-  return change(volume, ctx, loc, [...args.dict.keys()], child => child.fsetxattr(ctx, args), {
+  const request = reportingCopyUnlessOpen(volume, args)
+  return change(volume, ctx, loc, [...args.dict.keys()], child => child.fsetxattr(ctx, request), {
     fd: args.fd,
     values: args.dict,
   })
+}
+
+/** With an empty name, bricks take each key of xdata for an xattr to remove. */
+function removal<A extends FopArgs['removexattr' | 'fremovexattr']>(volume: Distribution, args: A): A {
+  return args.name === '' ? args : reportingCopyUnlessOpen(volume, args)
 }
 
 export function removexattr(
@@ -141,7 +149,8 @@ export function removexattr(
   ctx: Ctx,
   args: FopArgs['removexattr'],
 ): Promise<Reply<'removexattr'>> {
-  return change(volume, ctx, args.loc, [args.name], child => child.removexattr(ctx, args), {})
+  const request = removal(volume, args)
+  return change(volume, ctx, args.loc, [args.name], child => child.removexattr(ctx, request), {})
 }
 
 export function fremovexattr(
@@ -150,7 +159,8 @@ export function fremovexattr(
   args: FopArgs['fremovexattr'],
   loc: Loc,
 ): Promise<Reply<'fremovexattr'>> {
-  return change(volume, ctx, loc, [args.name], child => child.fremovexattr(ctx, args), {
+  const request = removal(volume, args)
+  return change(volume, ctx, loc, [args.name], child => child.fremovexattr(ctx, request), {
     fd: args.fd,
   })
 }
