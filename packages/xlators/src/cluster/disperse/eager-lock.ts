@@ -143,10 +143,11 @@ export class EagerLock implements Idle {
     this.#resolveClosed()
   }
 
-  async #poll({ ctx, inode, good }: InodeLock): Promise<void> {
+  /** A waiter blocks on the first brick that it asks, which can be a stale one. */
+  async #poll({ ctx, inode, held }: InodeLock): Promise<void> {
     const { set } = this.#deps
     const xdata = new Dict().setString(COUNT_REQUEST, set.name)
-    const replies = await set.onAll(good, child =>
+    const replies = await set.onAll(held, child =>
       child.lookup(ctx, { loc: inodeLoc(inode), xdata }),
     )
     if (replies.some(reply => lockCount(reply?.xdata) > 1)) this.retire()
