@@ -12,6 +12,7 @@ import {
   S_IFREG,
   SetAttr,
 } from '@ashlar/core'
+import { encodeCounters } from '@ashlar/formats'
 import { describe, expect, test } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
@@ -176,14 +177,23 @@ test.each(['a client', 'the next drain'])(
   },
 )
 
-// Found by simulation (seed 4570370).
-test('spends no retries on deleted files that only one replica keeps', async () => {
-  const rig = await DirectedVolume.start({ ...makePlan(1, { shape: 'replica-3' }), sets: 2 })
+// Found by simulation (seed 4570370), and by the torture test (seed 682117).
+test.each([
+  ['replica-3', 'complete'],
+  ['replica-2', 'complete'],
+  ['replica-3', 'unfilled'],
+  ['replica-2', 'unfilled'],
+  ['replica-2-quorum', 'unfilled'],
+])('spends no retries on deleted files that one brick of %s keeps %s', async (shape, state) => {
+  const rig = await DirectedVolume.start({ ...makePlan(1, { shape }), sets: 2 })
   const { graph, ctx } = rig.client(0).volume
-  const replica = graph.xlator(rig.cluster.childName(2))
+  const name = rig.cluster.childName(shape === 'replica-2-quorum' ? 0 : 1)
+  const replica = graph.xlator(name)
   const flags = OpenFlag.RDWR
   for (let n = 0; n < 10; n++) {
     const xdata = rig.client(0).volume.fresh()
+    // A heal creates its sink with this blame of itself.
+    if (state === 'unfilled') xdata.setBytes(`trusted.afr.${name}`, encodeCounters([1, 1, 0]))
     const loc = entryLoc(graph.inodes.root, `f${n}`, graph.inodes.obtain(xdata.getGfid('gfid-req')))
     const fd = graph.openFd(loc.inode, { flags, pid: 1 })
     good(await rig.finish(replica.create(ctx, { loc, fd, flags, mode: 0o644, umask: 0, xdata })))

@@ -29,12 +29,14 @@ import {
   UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import {
+  ChangeKind,
   type ChildMask,
   delegatorOf,
   first,
   has,
   indices,
   judgeExistence,
+  judgeReplicas,
   judgesOfEntry,
   LOOKUP_CONTENT,
   NO_CHILDREN,
@@ -506,11 +508,8 @@ function conclude(
   }
   if (found.needsHeal) deps.found(any.stat.gfid)
   const data = there & set.dataBricks
-  if (data === NO_CHILDREN) {
-    // An arbiter that has restarted keeps a deleted file for minutes after the data bricks have freed it.
-    const freed = whose(round.replies, set.dataBricks, reply => !reply.ok && isGone(reply))
-    return failure(any.stat.nlink === 0 && freed === set.dataBricks ? Errno.ESTALE : Errno.ENOTCONN)
-  }
+  if (any.stat.nlink === 0 && isFreed(set, round)) return failure(Errno.ESTALE)
+  if (data === NO_CHILDREN) return failure(Errno.ENOTCONN)
   // The failing bricks may be the only ones that blame the others.
   const read = without(round.asked, whose(round.replies, round.asked, isUnread))
   if (!set.hasQuorum(read) && any.stat.isRegular && ctx.pid >= 0 && !selector.inSync.holds())
@@ -551,6 +550,22 @@ function conclude(
   if (both !== NO_CHILDREN || wanted !== undefined) return reply
   const statOf = (index: number): Iatt => (round.replies[index] as LookupReply).stat
   return { ...reply, stat: joinAttributes(set, found, there, statOf) }
+}
+
+/**
+ * True if every brick that had a deleted file's data has freed it. After a restart, an arbiter or a heal's empty sink
+ * keeps the file for minutes.
+ */
+function isFreed(set: ReplicaSet, { replies }: Round): boolean {
+  const freed = whose(replies, set.dataBricks, reply => !reply.ok && isGone(reply))
+  const logs = replies.map(reply => (reply?.ok === true ? set.changelog(reply.xdata) : undefined))
+  const { unfilled } = judgeReplicas(set, ChangeKind.DATA, logs)
+  const empty = whose(
+    replies,
+    unfilled,
+    reply => reply.ok && reply.stat.nlink === 0 && reply.stat.size === 0,
+  )
+  return freed !== NO_CHILDREN && without(set.dataBricks, freed | empty) === NO_CHILDREN
 }
 
 /** The parent's attributes, from a replica that is known to be good for the parent if there is one. */
