@@ -52,11 +52,14 @@ export const GEO_STATE_KEY = 'trusted.ashlar.geo-replication'
 export const UNSEALED_KEY = 'trusted.ashlar.unsealed'
 /** On a dispersed file: what a recovery without all bricks has undone. */
 export const UNDONE_KEY = 'trusted.ashlar.undone'
+/** A brick sets it for a moment, to find out whether an inode has room left for internal xattrs. */
+export const SPARE_KEY = 'trusted.ashlar.spare'
 
 const BY_NAME: ReadonlyMap<string, XattrRules> = new Map([
   [GEO_STATE_KEY, { ...PER_SUBVOLUME, healedFromMds: true }],
   [UNSEALED_KEY, { ...ORDINARY, interpreted: true }],
   [UNDONE_KEY, { ...PER_SUBVOLUME, writer: 'any-client' }],
+  [SPARE_KEY, IDENTITY],
   ['trusted.gfid', IDENTITY],
   ['trusted.glusterfs.volume-id', IDENTITY],
   [

@@ -92,6 +92,8 @@ export const STATE_XATTRS: Readonly<Record<string, Fates>> = {
   'trusted.ashlar.unsealed': MIRRORED,
   'trusted.ashlar.undone': MIRRORED,
   'trusted.ashlar.storage-id': MIRRORED,
+  // Only a crash leaves it behind.
+  'trusted.ashlar.spare': MIRRORED,
   'trusted.glusterfs.mdata': MIRRORED,
   'trusted.glusterfs.dht': MIRRORED,
   'trusted.glusterfs.dht.*': MIRRORED,

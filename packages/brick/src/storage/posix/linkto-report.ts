@@ -12,7 +12,15 @@ import {
 import type { Brick } from './brick.ts'
 import { isReadError } from './xattr-space.ts'
 
-type Reporting = 'open' | 'truncate' | 'ftruncate' | 'writev' | 'fallocate' | 'discard' | 'zerofill' | `${'' | 'f'}${'setattr' | 'setxattr' | 'removexattr'}`
+type Reporting =
+  | 'open'
+  | 'truncate'
+  | 'ftruncate'
+  | 'writev'
+  | 'fallocate'
+  | 'discard'
+  | 'zerofill'
+  | `${'' | 'f'}${'setattr' | 'setxattr' | 'removexattr'}`
 type Fop<F extends Reporting> = (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>>
 
 /** Reads the xattr first, because the migrator can remove it while the fop runs. An unreadable one counts as present. */

@@ -25,7 +25,7 @@ import { xattrBytes } from './create.ts'
 import { MDATA_KEY } from './mdata.ts'
 import { recordedNames } from './names-record.ts'
 import { gfidsByPrefix } from './prefix-search.ts'
-import { hasRoomFor, isOfUser } from './xattr-room.ts'
+import { isOfUser, setLeavingRoom } from './xattr-room.ts'
 import { isReadError, unreadable } from './xattr-space.ts'
 
 const MDATA_REQUEST = 'set-ctime-mdata'
@@ -170,15 +170,12 @@ function write(brick: Brick, ctx: Ctx, inode: Inode, dict: Dict, flags: number):
     if (xattrRules(key).writer === 'brick') return failure(Errno.EPERM)
     const bytes = xattrBytes(value)
     if (bytes === undefined) return failure(Errno.EINVAL)
-    if (isUserPid(ctx.pid) && isOfUser(key) && !hasRoomFor(brick.xattrs, object.path, key))
-      return failure(Errno.ENOSPC)
     if (key === MDATA_KEY) brick.state(inode).mdata = undefined
-    const result = brick.xattrs.set(
-      object.path,
-      key,
-      bytes,
-      flags & (XattrFlag.CREATE | XattrFlag.REPLACE),
-    )
+    const how = flags & (XattrFlag.CREATE | XattrFlag.REPLACE)
+    const result =
+      isUserPid(ctx.pid) && isOfUser(key)
+        ? setLeavingRoom(brick.xattrs, object.path, { name: key, value: bytes, flags: how })
+        : brick.xattrs.set(object.path, key, bytes, how)
     if (result < 0) return failure(-result)
   }
   return touched(brick, ctx, inode, object)
