@@ -1,6 +1,14 @@
 /** The faults. Each stays within what the volume promises to survive. */
 
-import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  statSync,
+  writeSync,
+} from 'node:fs'
 import { lgetxattr } from '@ashlar/sys'
 import { killMountWorker } from '../cluster/mount-worker.ts'
 import { ServerDisk } from '../cluster/server-disk.ts'
@@ -9,7 +17,7 @@ import { brickDifferences, pathOn } from './bricks.ts'
 import { eventually } from './broken-promise.ts'
 import { MOUNT } from './client.ts'
 import { type Rig, type Scene, SECONDARY_SERVER } from './rig.ts'
-import type { Brick } from './site.ts'
+import type { Brick, Site } from './site.ts'
 import { ARCHIVED } from './workloads/files.ts'
 
 export interface Fault {
@@ -29,6 +37,7 @@ export interface Fault {
 
 const NOTICE_MS_MAX = 40_000
 const REBOOT_WORK_MS = 3000
+const ROT = 'rotten'
 
 const isRedundant = ({ site }: Rig): boolean => site.type.isRedundant
 const hasQuorum = ({ site }: Rig): boolean => site.type.lacksQuorum !== true
@@ -53,24 +62,37 @@ function partition(hook: 'input' | 'output', match: (scene: Scene) => string): F
   }
 }
 
+function archivedOn(brick: Brick): string[] {
+  return ARCHIVED.map(path => pathOn(brick, path)).filter(
+    path => existsSync(path) && statSync(path).size > 0,
+  )
+}
+
+/** A snapshot and its clone keep rot that no scrub has found, and reads do not verify. Their own scrub must repair it. */
+export async function scrubInheritedRot(site: Site): Promise<void> {
+  const bricks = await site.bricks()
+  const rotten = async (): Promise<string[]> =>
+    bricks.flatMap(archivedOn).filter(path => readFileSync(path).includes(ROT))
+  if ((await rotten()).length === 0) return
+  await site.gluster('volume bitrot VOL scrub ondemand')
+  await eventually("a scrub repairs a clone's rot", rotten)
+  await site.healed()
+}
+
 /** Overwrites some bytes of the archived files on one data brick, once all bricks have signed them. */
 async function rot({ site, victim }: Scene): Promise<void> {
   const bricks = (await site.bricks()).filter(brick => !brick.isArbiter)
-  const filesOf = (brick: Brick): string[] =>
-    ARCHIVED.map(path => pathOn(brick, path)).filter(
-      path => existsSync(path) && statSync(path).size > 0,
-    )
   await eventually('files at rest are signed', async () =>
     bricks
-      .flatMap(filesOf)
+      .flatMap(archivedOn)
       .filter(path => typeof lgetxattr(path, 'trusted.bit-rot.signature') === 'number'),
   )
-  const holders = bricks.filter(brick => filesOf(brick).length > 0)
-  for (const path of filesOf(
+  const holders = bricks.filter(brick => archivedOn(brick).length > 0)
+  for (const path of archivedOn(
     holders.find(brick => brick.server === victim) ?? (holders[0] as Brick),
   )) {
     const fd = openSync(path, 'r+')
-    writeSync(fd, 'rotten', 1000)
+    writeSync(fd, ROT, 1000)
     fsyncSync(fd)
     closeSync(fd)
   }

@@ -5,12 +5,13 @@ import { until } from '../cluster/until.ts'
 import { explain, requireNone } from './broken-promise.ts'
 import { compareSnapshot } from './checks.ts'
 import { MOUNT } from './client.ts'
+import { scrubInheritedRot } from './faults.ts'
 import { enable, type Feature, optionFeatures } from './features.ts'
 import type { GeoSession } from './geo-session.ts'
 import { Load } from './load.ts'
 import type { Rig, Scene, Snapshot } from './rig.ts'
 import { workThroughShares } from './shares.ts'
-import type { Brick } from './site.ts'
+import { type Brick, Site } from './site.ts'
 import { numbers } from './workloads/workload.ts'
 
 export interface Operation {
@@ -172,6 +173,7 @@ export const OPERATIONS = {
       const [snapshot, clone] = [await someSnapshot(scene), rig.uniqueName('clone')]
       await site.gluster(`snapshot clone ${clone} ${snapshot.name}`)
       await site.gluster(`volume start ${clone}`)
+      await scrubInheritedRot(new Site(site.servers, clone, site.type))
       requireNone('a clone equals its snapshot', await compareSnapshot(rig, snapshot, clone))
       await site.gluster(`volume stop ${clone}`)
       await site.gluster(`volume delete ${clone}`)
