@@ -50,6 +50,7 @@ import { checkEnoughFragments } from './lost-file.ts'
 import { volumeXattrs } from './metadata.ts'
 import { DISCONNECTED, failedLookup, firstFailure, type Unhealed, unhealed } from './outcome.ts'
 import { removedBy } from './removal.ts'
+import { hasOnlyStaleNames } from './stale-names.ts'
 
 const TARGET_BYTES_MAX = 4096
 /** The object was renamed, and the heal of its new parent must claim it first. */
@@ -228,9 +229,9 @@ export class NameHealer {
     stat: Iatt,
   ): Promise<Failure | undefined> {
     const set = this.#set
-    if ((stat.isDirectory || stat.nlink <= 1) && (await this.#mayExist(stat, 'named')))
-      return DEFERRED
+    const isNeeded = (stat.isDirectory || stat.nlink <= 1) && (await this.#mayExist(stat, 'named'))
     return set.withInode(stat.gfid, stat.type, async inode => {
+      if (isNeeded && (stat.isDirectory || !(await hasOnlyStaleNames(set, inode)))) return DEFERRED
       const args = { loc: this.#entry(parent, name, inode), xflags: 0 }
       if (!stat.isDirectory) return this.#changed(await child.unlink(HEAL_CTX, args))
       const names: string[] = []
