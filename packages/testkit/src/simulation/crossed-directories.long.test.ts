@@ -2,7 +2,7 @@
 
 import { Errno, failure } from '@ashlar/core'
 import { expect, it } from 'vitest'
-import { good } from '../test-volume.ts'
+import { errnoOf, good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
 import { differences, rootOf } from './stored.ts'
@@ -61,4 +61,21 @@ it('a heal keeps the fragment under a stale name if only one brick has the curre
   cluster.healers[0].healIndex()
   await rig.pass()
   expect(holders()).toEqual([[0], [2]])
+})
+
+it('a rename between them waits for the heal', async () => {
+  const { rig, cluster, volume } = await start()
+  const renaming = volume.rename('/a/other', '/b/other')
+  await rig.pass(2000)
+  await cluster.startHealer()
+  good(await rig.finish(renaming))
+  await rig.pass()
+  expect(differences(cluster)).toEqual([])
+  expect(await rig.finish(volume.read('/b/other'))).toBe('data')
+})
+
+it('a rename between them fails and changes nothing if no heal comes', async () => {
+  const { rig, volume } = await start()
+  expect(errnoOf(await rig.finish(volume.rename('/a/other', '/b/other')))).toBe(Errno.EIO)
+  expect(await rig.finish(volume.read('/a/other'))).toBe('data')
 })

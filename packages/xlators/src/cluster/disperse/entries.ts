@@ -5,6 +5,7 @@
 
 import {
   type Ctx,
+  delay,
   Dict,
   EMPTY_IATT,
   type EntryReply,
@@ -48,6 +49,10 @@ import { type ChangeCall, EVERYTHING, type Transactions } from './transactions.t
 
 /** Attempts to remove a directory that other clients keep replacing; then EBUSY. */
 const VICTIM_ATTEMPTS_MAX = 16
+/** A rename waits so long for a heal of its directories; then EIO. */
+const HEAL_WAIT_MS_MAX = 20_000
+const HEAL_POLL_MS = 200
+const AWAITS_HEAL: Failure = Object.freeze(failure(Errno.EIO))
 
 export class EntryFops {
   readonly #set: DisperseSet
@@ -348,7 +353,25 @@ export class EntryFops {
   }
 
   /** Runs `body` with the locks of the parents, while the `victim` directory is locked too. */
-  #locked<R extends Success>(
+  async #locked<R extends Success>(
+    ctx: Ctx,
+    entries: readonly Loc[],
+    victim: Gfid | undefined,
+    body: (locks: readonly InodeLock[]) => Promise<R | Failure>,
+  ): Promise<R | Failure> {
+    const set = this.#set
+    const { clock } = set.env
+    let deadline: number | undefined
+    for (;;) {
+      const reply = await this.#lockedOnce(ctx, entries, victim, body)
+      if (reply !== AWAITS_HEAL) return reply
+      deadline ??= clock.monotonic() + HEAL_WAIT_MS_MAX
+      if (set.up !== set.all || clock.monotonic() >= deadline) return unsent(set.noQuorum)
+      await delay(clock, HEAL_POLL_MS)
+    }
+  }
+
+  #lockedOnce<R extends Success>(
     ctx: Ctx,
     entries: readonly Loc[],
     victim: Gfid | undefined,
@@ -367,10 +390,12 @@ export class EntryFops {
     let victimLock: InodeLock | undefined
     const next = (position: number, locks: readonly InodeLock[]): Promise<R | Failure> => {
       const gfid = order[position]
-      if (gfid === undefined)
+      if (gfid === undefined) {
+        if (this.#areCrossed(locks)) return Promise.resolve(AWAITS_HEAL)
         return this.#keepLockedBricks(victimLock, locks)
           ? body(locks)
           : Promise.resolve(unsent(this.#set.noQuorum))
+      }
       const changed = names.get(gfid)
       return this.#set.withInode(gfid, S_IFDIR, async inode => {
         // A brick delays the removal of a locked file, so its holder must not wait for a parent.
@@ -398,6 +423,12 @@ export class EntryFops {
       })
     }
     return next(0, [])
+  }
+
+  /** After outages in turn, the two parents of a rename can be stale on different bricks. */
+  #areCrossed(parents: readonly InodeLock[]): boolean {
+    const good = parents.reduce((mask, lock) => mask & lock.good, this.#set.all)
+    return parents.length > 1 && !this.#set.hasWriteQuorum(good)
   }
 
   /**

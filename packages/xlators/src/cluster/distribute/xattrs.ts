@@ -121,9 +121,16 @@ export function setxattr(
   args: FopArgs['setxattr'],
 ): Promise<Reply<'setxattr'>> {
   const request = reportingCopyUnlessOpen(volume, args)
-  return change(volume, ctx, args.loc, [...args.dict.keys()], child => child.setxattr(ctx, request), {
-    values: args.dict,
-  })
+  return change(
+    volume,
+    ctx,
+    args.loc,
+    [...args.dict.keys()],
+    child => child.setxattr(ctx, request),
+    {
+      values: args.dict,
+    },
+  )
 }
 
 export function fsetxattr(
@@ -140,7 +147,10 @@ export function fsetxattr(
 }
 
 /** With an empty name, bricks take each key of xdata for an xattr to remove. */
-function removal<A extends FopArgs['removexattr' | 'fremovexattr']>(volume: Distribution, args: A): A {
+function removal<A extends FopArgs['removexattr' | 'fremovexattr']>(
+  volume: Distribution,
+  args: A,
+): A {
   return args.name === '' ? args : reportingCopyUnlessOpen(volume, args)
 }
 
