@@ -28,7 +28,7 @@ async function missRename(fop) {
   const holders = () =>
     ['a', 'b'].map(directory =>
       cluster.bricks.flatMap((brick, n) =>
-        rootOf(brick).child(directory).entries.has('f') ? n : [],
+        rootOf(brick).child(directory)?.entries.has('f') ? n : [],
       ),
     )
   return { rig, cluster, volume, without, holders }
@@ -49,6 +49,21 @@ it('their heals free a deleted file that each keeps under a stale name', async (
   await rig.pass()
   expect(differences(cluster)).toEqual([])
   expect(await rig.finish(volume.names('/b'))).toEqual([])
+})
+
+it('their heals free it if one stale name is in a directory that was removed', async () => {
+  const { rig, cluster, volume, without, holders } = await missRename('unlink')
+  await without(0, async () => {
+    good(await volume.unlink('/a/other'))
+    good(await volume.rmdir('/a'))
+  })
+  cluster.stopClient(cluster.healer, true)
+  await without(2, async () => good(await volume.unlink('/b/f')))
+  expect(holders()).toEqual([[0], [2]])
+  await cluster.startHealer()
+  await rig.pass()
+  expect(holders()).toEqual([[], []])
+  expect(differences(cluster)).toEqual([])
 })
 
 it('a heal keeps the fragment under a stale name if only one brick has the current name', async () => {
