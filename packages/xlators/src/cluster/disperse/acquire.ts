@@ -40,7 +40,7 @@ import {
   ZERO_PAIR,
 } from '@ashlar/formats'
 import { type LockHow, lockAll } from '../shared/lock-forwarding.ts'
-import { failuresIn, succeeded } from '../shared/replies.ts'
+import { failuresIn, succeeded, whose } from '../shared/replies.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { UndoSession } from './undo/session.ts'
@@ -55,6 +55,8 @@ export interface Acquired {
   readonly locked: ChildMask
   /** As before the dirty mark. Undefined where the brick has no usable fragment. */
   readonly states: FragmentStates
+  /** The bricks that have replied that they do not have the inode. */
+  readonly lacking: ChildMask
   /** The error for the case that the states have no majority. */
   readonly failure: Failure
   readonly undo: UndoSession
@@ -152,7 +154,8 @@ export class StateRequest {
       return { ...state, dirty: pairDifference(state.dirty, this.#mark) }
     })
     this.#undo.observe(this.#action, replies)
-    return { ok: true, locked, states, failure: errorOf(set, replies), undo: this.#undo }
+    const lacking = whose(replies, set.all, reply => !reply.ok && isGone(reply))
+    return { ok: true, locked, states, lacking, failure: errorOf(set, replies), undo: this.#undo }
   }
 }
 

@@ -88,6 +88,8 @@ export class InodeLock {
   /** As read when the lock was taken. */
   readonly states: FragmentStates
   readonly initial: Resolved
+  /** See `Acquired.lacking`. */
+  readonly lacking: ChildMask
   /** See `Acquired.partial`. */
   readonly partial: boolean
   good: ChildMask
@@ -179,7 +181,7 @@ export class InodeLock {
     handle: LockHandle,
     inode: Inode,
     mark: Pair,
-    { locked, states, undo, partial = false }: Acquired,
+    { locked, states, lacking, undo, partial = false }: Acquired,
     resolved: Resolved,
   ) {
     this.#set = set
@@ -187,6 +189,7 @@ export class InodeLock {
     this.ctx = handle.owner
     this.inode = inode
     this.states = states
+    this.lacking = lacking
     this.undo = undo
     this.partial = partial
     this.initial = resolved

@@ -9,6 +9,7 @@ export interface Logs {
   readonly hasUnlogged: boolean
   /** There are more than `dataCount`. */
   readonly canCompare: boolean
+  /** Every brick has replied. One that lacks the file has nothing that could decide a stripe. */
   readonly areAllPresent: boolean
   /** The bricks are snapshots. */
   readonly isFrozen: boolean

@@ -1,7 +1,14 @@
 // Real bricks. A write is torn by failing it on some connections, after which its client is cut off.
 import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { Dict, Errno, failure, type Fd, ROOT_CTX, Xattrop } from '@ashlar/core'
-import { decodeState, EC_VERSION_KEY, encodeDelta, UNDO_KEY } from '@ashlar/formats'
+import {
+  actionOf,
+  decodeState,
+  EC_VERSION_KEY,
+  encodeDelta,
+  SessionAction,
+  UNDO_KEY,
+} from '@ashlar/formats'
 import { BrickSet, errnoOf, good, SeededRandom, type SetGraph, until } from '@ashlar/testkit'
 import { afterEach, describe, expect, test } from 'vitest'
 import { healerOf } from '../../shared/heal/healer.ts'
@@ -403,4 +410,30 @@ test.each([
   const data = rng.bytes(MiB)
   for (let i = 0; i < (mebibytes > 2 ? 42 : 8); i++) good(await write(data, 0))
   expect(statSync(logPath(0)).size).toBeLessThan(mebibytes * MiB)
+})
+
+// Found by the torture test (seed 104).
+test('a synced file whose log has ended on one brick is read while the third brick lacks it', async () => {
+  await start(2, 1)
+  options['eager-lock-timeout'] = '1'
+  await join(2)
+  client
+    .faultInjector(1)
+    .interfere((fop, { xdata }) =>
+      fop === 'fxattrop' && actionOf(xdata)?.action === SessionAction.END
+        ? failure(Errno.ENOTCONN)
+        : undefined,
+    )
+  ;({ fd } = await client.volume.create('/new'))
+  good(await write(content, 0))
+  good(await client.volume.top.fsync(client.volume.ctx, { fd, datasync: true }))
+  await until('brick 0 has ended the log', 15_000, () => usage(0).undoLogFiles === 0)
+  expect(usage(1).undoLogRecords).toBeGreaterThan(0)
+  await join()
+  fd = await client.volume.open('/new')
+  await expectContent()
+  await heal()
+  await join(1)
+  fd = await client.volume.open('/new')
+  await expectContent()
 })

@@ -120,7 +120,7 @@ class Recovery {
       hasRecords: (undo.withRecords & good) !== NO_CHILDREN,
       hasUnlogged: (lock.healing | (undo.unsynced & good)) !== NO_CHILDREN,
       canCompare: size(good) > set.dataCount,
-      areAllPresent: lock.present === set.all,
+      areAllPresent: (lock.present | lock.lacking) === set.all,
       isFrozen: undo.frozen,
     }
     if (!mustInspect(logs)) return this.#leave(planRecovery(logs, undefined))
