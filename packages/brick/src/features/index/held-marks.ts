@@ -6,7 +6,8 @@
  * client raised the mark, and whether that client has unlocked or disconnected since.
  */
 
-import { claimsToHeal, type Ctx, type Dict, type Gfid } from '@ashlar/core'
+import { claimsToHeal, type Ctx, type Dict, type FopArgs, type Gfid, LockType } from '@ashlar/core'
+import { isAboveSets } from '@ashlar/formats'
 
 const COUNTER_BYTES = 8
 
@@ -33,7 +34,9 @@ export class HeldMarks {
     else this.#holders.delete(gfid)
   }
 
-  unlocked(client: string, gfid: Gfid): void {
+  /** Before each inodelk. The layers above disperse release their locks while it keeps its own. */
+  locking(client: string, gfid: Gfid, { domain, flock }: Omit<FopArgs['inodelk'], 'loc'>): void {
+    if (flock.type !== LockType.UNLCK || isAboveSets(domain)) return
     if (this.#holders.get(gfid) === client) this.#holders.delete(gfid)
   }
 

@@ -25,7 +25,6 @@ import {
   isInternal,
   layered,
   type Loc,
-  LockType,
   MARK_HELD,
   NULL_GFID,
   parseGfid,
@@ -254,7 +253,7 @@ class Index implements Xlator {
   }
 
   async inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {
-    if (args.flock.type === LockType.UNLCK) this.#held.unlocked(ctx.client, args.loc.inode.gfid)
+    this.#held.locking(ctx.client, args.loc.inode.gfid, args)
     const reply = await this.#changing.lock(ctx, args, asked => this.#child.inodelk(ctx, asked))
     if (!reply.ok) return reply
     this.#names.lockedInode(ctx, args)
@@ -263,7 +262,7 @@ class Index implements Xlator {
   }
 
   finodelk(ctx: Ctx, args: FopArgs['finodelk']): Promise<Reply<'finodelk'>> {
-    if (args.flock.type === LockType.UNLCK) this.#held.unlocked(ctx.client, args.fd.inode.gfid)
+    this.#held.locking(ctx.client, args.fd.inode.gfid, args)
     return this.#child.finodelk(ctx, args)
   }
 
