@@ -94,3 +94,17 @@ it('a rename between them fails and changes nothing if no heal comes', async () 
   expect(errnoOf(await rig.finish(volume.rename('/a/other', '/b/other')))).toBe(Errno.EIO)
   expect(await rig.finish(volume.read('/a/other'))).toBe('data')
 })
+
+it('a rename between them ends when its caller gives up', async () => {
+  const { rig, volume } = await start()
+  const [oldloc, newloc] = [
+    await rig.finish(volume.present('/a/other')),
+    await rig.finish(volume.entry('/b/other')),
+  ]
+  const caller = new AbortController()
+  const renaming = volume.top.rename({ ...volume.ctx, signal: caller.signal }, { oldloc, newloc })
+  expect(await rig.endsWithin(2000, renaming)).toBe(false)
+  caller.abort()
+  expect(await rig.endsWithin(1000, renaming)).toBe(true)
+  expect(await rig.finish(volume.read('/a/other'))).toBe('data')
+})

@@ -366,7 +366,8 @@ export class EntryFops {
       const reply = await this.#lockedOnce(ctx, entries, victim, body)
       if (reply !== AWAITS_HEAL) return reply
       deadline ??= clock.monotonic() + HEAL_WAIT_MS_MAX
-      if (set.up !== set.all || clock.monotonic() >= deadline) return unsent(set.noQuorum)
+      const isOver = clock.monotonic() >= deadline || set.self.graph.brickWaits.hasGivenUp(ctx)
+      if (isOver || set.up !== set.all) return unsent(set.noQuorum)
       await delay(clock, HEAL_POLL_MS)
     }
   }
