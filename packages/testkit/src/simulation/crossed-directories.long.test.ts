@@ -40,7 +40,7 @@ async function start() {
   cluster.stopClient(cluster.healer, true)
   await without(2, async () => good(await volume.unlink('/b/f')))
   expect(holders()).toEqual([[0], [2]])
-  return { rig, cluster, volume }
+  return { rig, cluster, volume, holders }
 }
 
 it('their heals free a deleted file that each keeps under a stale name', async () => {
@@ -107,4 +107,12 @@ it('a rename between them ends when its caller gives up', async () => {
   caller.abort()
   expect(await rig.endsWithin(1000, renaming)).toBe(true)
   expect(await rig.finish(volume.read('/a/other'))).toBe('data')
+})
+
+it('their heals keep the fragments until the deletion is on the disk of the third brick', async () => {
+  const { rig, cluster, holders } = await start()
+  await cluster.startHealer()
+  cluster.healers[0].redundancy.set.child(1).fsyncdir = async () => failure(Errno.EIO)
+  await rig.pass()
+  expect(holders()).toEqual([[0], [2]])
 })

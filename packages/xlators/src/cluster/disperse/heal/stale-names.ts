@@ -6,8 +6,9 @@
 import { entryLoc, type Inode, inodeLoc, isGone, S_IFDIR } from '@ashlar/core'
 import { indices, NO_CHILDREN, requestState, size } from '@ashlar/formats'
 import { HEAL_CTX } from '../../shared/heal/context.ts'
+import { syncBricks } from '../../shared/heal/sync.ts'
 import { namesOn, type Place, placeByNames } from '../../shared/paths-on-brick.ts'
-import { whose } from '../../shared/replies.ts'
+import { succeeded, whose } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { resolveReplies } from '../inspect.ts'
 
@@ -23,7 +24,8 @@ export async function hasOnlyStaleNames(set: DisperseSet, file: Inode): Promise<
     const place = await placeByNames(child, HEAL_CTX, file, await namesOn(child, HEAL_CTX, file))
     if ('ok' in place || !(await isOutvoted(set, place, file))) return false
   }
-  return true
+  // A power failure could otherwise restore the file's name, without the fragments that the caller deletes.
+  return succeeded(await syncBricks(set, set.all, set.self.inodes.root)) === set.all
 }
 
 /** Only the directory's good bricks count. A stale one may never have got the name of an interrupted rename. */
