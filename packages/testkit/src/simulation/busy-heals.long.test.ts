@@ -11,10 +11,12 @@ const HEAL_MS_MAX = 25_000
 
 // Found by the torture test (seed 682125). A blocked healer waits on the first brick.
 it.each([
-  ['dispersed', 0],
-  ['dispersed', 1],
-  ['replica-3', 0],
-])('heals a busy file on %s whose brick %i is stale', async (shape, stale) => {
+  ['named', 'dispersed', 0],
+  ['named', 'dispersed', 1],
+  ['named', 'replica-3', 0],
+  ['deleted', 'dispersed', 1],
+  ['deleted', 'replica-3', 1],
+])('heals a busy %s file on %s whose brick %i is stale', async (state, shape, stale) => {
   const plan = patientPlan(shape, { 'features.locks-notify-contention': 'off' })
   const rig = await DirectedVolume.start({ ...plan, sets: 1, limits: {} })
   const { cluster } = rig
@@ -23,6 +25,7 @@ it.each([
   await rig.pass(100)
   await rig.finish(volume.write('/log', 'x'.repeat(4_000_000)))
   const fd = await rig.finish(volume.open('/log', OpenFlag.RDWR | OpenFlag.APPEND))
+  if (state === 'deleted') good(await rig.finish(volume.unlink('/log')))
   const [healer] = cluster.healers
   const reasons = async () =>
     (await rig.finish(healer.info())).flatMap(({ entries }) => entries.map(each => each.reason))

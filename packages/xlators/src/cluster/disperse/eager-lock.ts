@@ -4,8 +4,9 @@
  * disconnects, after an interrupted change, and when a brick needs room in its undo log.
  */
 
-import { Dict, exceeds, type Failure, type Inode, inodeLoc } from '@ashlar/core'
+import { type Dict, exceeds, type Failure, type Inode, inodeLoc } from '@ashlar/core'
 import { Claims, rangesConflict } from '../shared/claims.ts'
+import { evenIfNameless } from '../shared/heal/nameless.ts'
 import type { Idle, IdleSweep } from '../shared/idle-sweep.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { InodeLock } from './inode-lock.ts'
@@ -146,7 +147,7 @@ export class EagerLock implements Idle {
   /** A waiter blocks on the first brick that it asks, which can be a stale one. */
   async #poll({ ctx, inode, held }: InodeLock): Promise<void> {
     const { set } = this.#deps
-    const xdata = new Dict().setString(COUNT_REQUEST, set.name)
+    const xdata = evenIfNameless().setString(COUNT_REQUEST, set.name)
     const replies = await set.onAll(held, child =>
       child.lookup(ctx, { loc: inodeLoc(inode), xdata }),
     )
