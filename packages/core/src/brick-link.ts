@@ -51,6 +51,8 @@ export interface BrickLink {
   /** Disconnects until `reconnect`. */
   drop(): void
   reconnect(): void
+  /** Ends the pause before the next attempt to connect. A dropped brick stays disconnected. */
+  retryNow(): void
   /** Reports another brick of the set to this one, for health. */
   report(dropout: Dropout): void
 }

@@ -224,6 +224,13 @@ export class RpcClient {
     this.#disconnectedAt = undefined
   }
 
+  /** Ends the pause before the next attempt to connect, if there is one. */
+  retryNow(): void {
+    if (this.#retry === undefined) return
+    this.#retry.cancel()
+    this.#connect()
+  }
+
   /** Drops the connection and reconnects, immediately (to another address) or after the backoff. */
   reconnect(when: 'now' | 'later'): void {
     this.#drop('reconnecting')

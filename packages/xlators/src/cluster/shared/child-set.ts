@@ -46,8 +46,11 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
   awaited: ChildMask = NO_CHILDREN
   /** The children that are connected, but not up until they have caught up (catch-up/admission.ts). */
   arriving: ChildMask = NO_CHILDREN
-  /** The locks of translators above that only some children have granted. */
-  readonly partialLocks = new Set<{ needs(bricks: ChildMask): boolean }>()
+  /** The locks that translators above hold on this set. */
+  readonly forwardedLocks = new Set<{
+    needs(bricks: ChildMask): boolean
+    extend(): Promise<void> | undefined
+  }>()
   readonly late: LateReads = new LateReads(this)
   /** By child, as of its last connection. */
   readonly capabilities: Capabilities[] = []

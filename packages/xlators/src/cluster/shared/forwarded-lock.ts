@@ -35,17 +35,22 @@ export class ForwardedLock implements LockQuorum {
     this.#ask = ask
     this.bricks = this.#leavesOf(set.all)
     this.#hold(held)
-    if (held !== set.all) set.partialLocks.add(this)
+    set.forwardedLocks.add(this)
   }
 
   released(): void {
-    this.#set.partialLocks.delete(this)
+    this.#set.forwardedLocks.delete(this)
   }
 
   /** True if the lock still holds, and would be lost with these bricks. */
   needs(bricks: ChildMask): boolean {
     const set = this.#set
     return this.#lock.isHeld && !set.hasQuorum(without(this.#held, bricks | set.lostBy(this.#lock)))
+  }
+
+  /** See `LockHandle.extend`. */
+  extend(): Promise<void> | undefined {
+    return this.#lock.extend()
   }
 
   isMet(holds: (brick: string) => boolean): boolean {

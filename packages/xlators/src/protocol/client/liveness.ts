@@ -108,6 +108,10 @@ export class Liveness implements BrickLink {
     this.#rpc.start()
   }
 
+  retryNow(): void {
+    this.#rpc.retryNow()
+  }
+
   onFailedAttempt(failed: () => void): void {
     if (this.#peer.isConnecting()) this.#onFailedAttempt = failed
     else failed()

@@ -6,7 +6,6 @@ import {
   type Ctx,
   delay,
   type Dict,
-  extendGuard,
   type Gfid,
   hasLostLock,
   inodeLoc,
@@ -162,8 +161,6 @@ export class Failover {
     for (const backoff = new Backoff(PAUSE_FIRST_MS, CHECKED_MS); !this.hasGivenUp(ctx); ) {
       // A change in progress can make the replies differ, and a heal can make the brick unnecessary.
       await this.absences.change(backoff.next())
-      // A brick that is back must hold the caller's locks before another stops. A lock request names no inode.
-      if (this.#stopping !== NO_CHILDREN && gfids.length > 0) await extendGuard(ctx)
       if (await this.isReady(gfids, use)) break
     }
     return true
@@ -249,13 +246,18 @@ export class Failover {
     const isUp = (): boolean => set.isUp(index) && !has(set.lostSince(losses), index)
     if (!isUp()) return
     this.#stopping |= only(index)
+    // Another brick may be back already. The stop does not wait as long as the pause between two attempts.
+    for (const { brickLink } of set.children) brickLink?.retryNow()
     set.env.clock.after(STOPPING_MS_MAX, () => {
       if (isUp()) this.#stopping = without(this.#stopping, only(index))
     })
     while (isUp() && has(this.#stopping, index) && !this.#stopped) {
       const isSpare =
         this.changes.size === 0 || (await this.#sufficesForChanges(without(set.up, this.#leaving)))
-      if (isSpare && ![...set.partialLocks].some(lock => lock.needs(this.#leaving))) return
+      const locks = [...set.forwardedLocks].filter(lock => lock.needs(this.#leaving))
+      if (isSpare && locks.length === 0) return
+      // A brick that is back can take this one's place. Their holders may be waiting on another set.
+      await Promise.all(locks.map(async lock => lock.extend()))
       await delay(set.env.clock, PAUSE_FIRST_MS)
     }
   }
