@@ -2,7 +2,16 @@
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs/promises'
 import { lgetxattr } from '@ashlar/sys'
-import { Cluster, isAlive, sampled, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
+import {
+  Cluster,
+  isAlive,
+  readToEnd,
+  sampled,
+  signal,
+  succeed,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { connect } from 'ashlar'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
@@ -75,6 +84,27 @@ describe.skipIf(obstacle !== undefined)('striped volumes', () => {
     await kill(name, even)
     await expectWhole(name)
     await volume('stop', name)
+  })
+
+  test('a file whose second block is lost during a read ends with an error, not early', async () => {
+    await cluster.volume('cut', 2, {}, ['stripe', '2'])
+    const mount = await cluster.mount('cut', { words: ['--attribute-timeout=600'] })
+    await fs.writeFile(`${mount.path}/file`, CONTENT.subarray(0, 200_000), { flush: true })
+    const file = await fs.open(`${mount.path}/file`)
+    await file.stat()
+    signal(cluster.brickPid('cut', 2) as number, 'SIGSTOP')
+    const outcome = readToEnd(file).then(
+      data => data.length,
+      (error: NodeJS.ErrnoException) => error.code,
+    )
+    // The first block is on the other brick.
+    const { buffer } = await file.read(Buffer.alloc(100), 0, 100, 0)
+    expect(buffer).toEqual(CONTENT.subarray(0, 100))
+    await kill('cut', [2])
+    expect(await outcome).toBe('ENOTCONN')
+    await file.close()
+    await mount.unmount()
+    await volume('stop', 'cut')
   })
 
   test('a plain stripe with a dead brick or a missing piece returns errors, not zeros', async () => {

@@ -5,6 +5,7 @@ import * as fs from 'node:fs/promises'
 import { encodeName } from '@ashlar/core'
 import { flockAsync, LOCK_EX, LOCK_UN, lsetxattr } from '@ashlar/sys'
 import { succeed } from '../../cluster/processes.ts'
+import { readToEnd } from '../../cluster/read-to-end.ts'
 import { digest, scanTree, type Tree } from '../scan.ts'
 import { HELD_FILE_CALLS, syncAfterLoss } from './held-files.ts'
 import { type Content, stamped, stampOf } from './stamps.ts'
@@ -54,6 +55,7 @@ async function sql(path: string, statements: string): Promise<string> {
 }
 
 const read = (path: string): Buffer => readFileSync(encodeName(path))
+const readWhole = (path: string): Promise<Buffer> => withFile(path, 'r', readToEnd)
 
 export const CALLS = {
   mkdir: (path: string) => fs.mkdir(encodeName(path), 0o755),
@@ -67,8 +69,8 @@ export const CALLS = {
   fsync: (path: string) => withFile(path, 'r', file => file.sync()),
   syncAfterLoss: (path: string) => withFile(path, 'r', syncAfterLoss),
   list: (path: string) => fs.readdir(path),
-  readText: (path: string) => fs.readFile(path, 'latin1'),
-  readStamp: async (path: string) => stampOf(await fs.readFile(path)),
+  readText: async (path: string) => (await readWhole(path)).toString('latin1'),
+  readStamp: async (path: string) => stampOf(await readWhole(path)),
   sql,
   ...HELD_FILE_CALLS,
 
@@ -98,7 +100,7 @@ export const CALLS = {
     }),
 
   async readRecords(path: string, bytes: number): Promise<string[]> {
-    const data = await fs.readFile(path)
+    const data = await readWhole(path)
     const length = Math.ceil(data.length / bytes)
     return Array.from({ length }, (_, n) => stampOf(data.subarray(n * bytes, (n + 1) * bytes)))
   },
@@ -107,7 +109,7 @@ export const CALLS = {
   increment: (path: string) =>
     withFile(path, 'r+', async file => {
       checked('flock', await flockAsync(file.fd, LOCK_EX))
-      const value = String(Number(await file.readFile('latin1')) + 1)
+      const value = String(Number((await readToEnd(file)).toString('latin1')) + 1)
       await file.write(value.padStart(COUNTER_DIGITS), 0)
       await file.sync()
       checked('unlock', await flockAsync(file.fd, LOCK_UN))
@@ -118,7 +120,7 @@ export const CALLS = {
   async sqlOnCopy(directory: string, name: string, statements: string): Promise<string> {
     const copy = await fs.mkdtemp('/run/database-')
     for (const each of await fs.readdir(directory))
-      await fs.writeFile(`${copy}/${each}`, await fs.readFile(`${directory}/${each}`))
+      await fs.writeFile(`${copy}/${each}`, await readWhole(`${directory}/${each}`))
     const output = await sql(`${copy}/${name}`, statements)
     await fs.rm(copy, { recursive: true })
     return output
