@@ -16,6 +16,7 @@ import {
 import { LOCK_COPIED } from '@ashlar/formats'
 import { awaitOutcome, destinationOf } from './migration-target.ts'
 import { lockAsOwner } from './open-files.ts'
+import { reopenAll } from './reopening.ts'
 import type { Distribution } from './volume.ts'
 
 /** Attempts to learn how a migration has ended. Then the locks stay with the source. */
@@ -84,7 +85,7 @@ class Transfer {
     const moved = await this.#hasMoved(destination)
     if (moved) {
       volume.states.set(inode, { cached: destination })
-      await volume.files.reopenAll(ROOT_CTX, inode, destination)
+      await reopenAll(volume, ROOT_CTX, inode, destination)
     }
     for (const [fd, owners] of this.#owners) {
       // Another fop may have found the stub.

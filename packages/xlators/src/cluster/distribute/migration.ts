@@ -47,6 +47,7 @@ import {
   misnamedDestination,
   sourceInsteadOf,
 } from './migration-target.ts'
+import { reopen, reopenAll } from './reopening.ts'
 import { type Distribution, type InodeState, internalCtx } from './volume.ts'
 
 /** Attempts of one fop on a file that keeps moving; then EBUSY. */
@@ -154,7 +155,7 @@ async function follow<F extends FopName>(
     if (next !== undefined && 'ok' in next) return next
     child = next ?? outcome.retryOn
     volume.states.set(inode, { cached: child })
-    await volume.files.reopenAll(ctx, inode, child)
+    await reopenAll(volume, ctx, inode, child)
   }
   return failure(Errno.EBUSY)
 }
@@ -197,7 +198,7 @@ class Attempt<F extends FopName> {
     const { fd } = fop
     const wasUp = volume.childUp[child.index] === true
     const usable = fd === undefined || volume.files.isUsableOn(fd, child)
-    const unopened = usable ? undefined : await volume.files.reopen(ctx, fd, child)
+    const unopened = usable ? undefined : await reopen(volume, ctx, fd, child)
     const isGuarded = fop.class === 'change' && ctx.guard !== undefined
     const unlocked = isGuarded ? await volume.upperLocks.extend(ctx, fop.inode, child) : undefined
     const calling = unopened ?? unlocked ?? fop.call(child, this.#locked)

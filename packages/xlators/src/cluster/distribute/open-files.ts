@@ -90,22 +90,25 @@ export class OpenFiles {
     if (file?.on === child) file.on = undefined
   }
 
-  /** Opens `fd` on `child` and takes its locks there. */
-  async reopen(ctx: Ctx, fd: Fd, child: Subvolume): Promise<Failure | undefined> {
+  /** Opens `fd` on `child` and takes its locks there. `confirm` fails unless `child` has the file. */
+  async reopen(
+    ctx: Ctx,
+    fd: Fd,
+    child: Subvolume,
+    confirm: () => Promise<Failure | undefined>,
+  ): Promise<Failure | undefined> {
     const file = this.#key.get(fd)
     while (file?.reopening !== undefined) await file.reopening
     if (file === undefined || file.on === child || fd.references === 0) return undefined
     fd.ref()
-    file.reopening = this.#open(ctx, fd, file, child).finally(() => {
+    const open = async (): Promise<Failure | undefined> =>
+      (this.#lacksLocks(fd, file, child) ? await confirm() : undefined) ??
+      this.#open(ctx, fd, file, child)
+    file.reopening = open().finally(() => {
       file.reopening = undefined
       fd.unref()
     })
     return file.reopening
-  }
-
-  /** Moves every fd of a file now, while it still has a name. An fd that fails is retried at its next fop. */
-  async reopenAll(ctx: Ctx, inode: Inode, child: Subvolume): Promise<void> {
-    await Promise.all([...inode.fds].map(fd => this.reopen(ctx, fd, child)))
   }
 
   /** Records a granted lock or unlock. A POSIX lock belongs to its owner and the file, not to one fd. */
@@ -162,11 +165,16 @@ export class OpenFiles {
     if (file !== undefined) file.ahead = undefined
   }
 
+  /** True if a migration to `child` would have had to copy the fd's locks, and none has. */
+  #lacksLocks(fd: Fd, file: OpenFile, child: Subvolume): boolean {
+    return file.isAwaited === true && file.copiedTo !== child && this.locksOf(fd).length > 0
+  }
+
   async #open(ctx: Ctx, fd: Fd, file: OpenFile, child: Subvolume): Promise<Failure | undefined> {
     const failed = file.ahead === child ? undefined : await openOn(ctx, fd, child)
     if (failed !== undefined) return failed
     // The file has moved without its locks, so the source had released them, and a rival may have come and gone.
-    if (file.isAwaited === true && file.copiedTo !== child && this.locksOf(fd).length > 0) {
+    if (this.#lacksLocks(fd, file, child)) {
       fd.lockLost = true
       file.locks = undefined
       this.#log.warning(
