@@ -28,6 +28,7 @@ import {
   type Subvolume,
   UNLINK_GFID,
 } from '@ashlar/core'
+import { geometryOn, STRIPE_GEOMETRY } from '../shared/stripe-geometry.ts'
 import {
   type Distribution,
   internalCtx,
@@ -81,6 +82,11 @@ export async function makeLinkto(
   const time = ctx.time === undefined || ctx.time === NO_TIMES ? ownTimesOnly(volume) : ctx.time
   const root = { ...internalCtx(ctx), time }
   const loc = { ...request.loc, gfid: request.gfid }
+  const { inodes } = volume.self
+  const inode = inodes.find(request.gfid) ?? inodes.create()
+  const data = await geometryOn(request.to, root, namelessLoc({ ...loc, inode }, request.gfid))
+  // A create has no file yet, and gives both the same geometry. A migration refuses one that differs.
+  if (data.ok && data.geometry !== undefined) xdata.setString(STRIPE_GEOMETRY, data.geometry)
   const args = { loc, mode: S_IFREG | LINKTO_MODE, rdev: 0, umask: 0, xdata }
   const uid = request.owner?.uid ?? 0
   const gid = request.owner?.gid ?? 0

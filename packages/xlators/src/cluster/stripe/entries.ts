@@ -16,6 +16,7 @@ import {
   type FopArgs,
   type Gfid,
   Iatt,
+  INTERNAL_FOP,
   isOutcomeUnknown,
   type Loc,
   type LookupReply,
@@ -29,8 +30,10 @@ import {
   UNLINK_GFID,
 } from '@ashlar/core'
 import { syncEntries } from '../../barriers.ts'
+import { STRIPE_GEOMETRY } from '../shared/stripe-geometry.ts'
 import { mergeStats } from './attributes.ts'
 import { onPieces, stripedFile } from './fan-out.ts'
+import { decodeGeometry } from './geometry.ts'
 import { empty } from './inode-fops.ts'
 import { withNames } from './locks.ts'
 import { lookup } from './lookup.ts'
@@ -170,6 +173,7 @@ async function hasNoEffect(
 /** A copy of a creating fop's xdata, for `child`. */
 function xdataFor(child: Subvolume, given: Dict | undefined): Dict {
   const xdata = given?.clone() ?? new Dict()
+  xdata.delete(STRIPE_GEOMETRY)
   const checked = xdata.getString(PARENT_CHECK)
   if (child.index > 0 && checked !== undefined) {
     xdata.delete(PARENT_CHECK)
@@ -199,7 +203,9 @@ async function createPieces(
 ): Promise<EntryReply | Failure> {
   const gfid = xdata?.getGfid('gfid-req')
   if (gfid === undefined) return failure(Errno.EINVAL)
-  const pieces = set.newPieces(name.loc.path)
+  const given = xdata?.getString(STRIPE_GEOMETRY)
+  const pieces =
+    given === undefined ? set.newPieces(name.loc.path) : set.piecesWith(decodeGeometry(given))
   const add = async (child: Subvolume): Promise<EntryReply | Failure> => {
     const label = { index: child.index, ...pieces }
     const attempt = () => call(child, writeLabel(xdataFor(child, xdata), set.self.name, label))
@@ -207,10 +213,14 @@ async function createPieces(
     const isOccupied = !reply.ok && reply.errno === Errno.EEXIST && child !== set.first
     return isOccupied && (await removeOrphan(set, ctx, child, gfid)) ? attempt() : reply
   }
-  const addition = { name, gfid, directory: false, others: set.rest, add }
+  const addition = { name, gfid, directory: false, others: pieces.children.slice(1), add }
   const replies = await addEntry(set, ctx, addition)
   if ('ok' in replies) return replies
-  set.remember(name.loc.inode, gfid, pieces)
+  // An internal mknod links the pieces that its gfid already has, and they keep their labels.
+  set.remember(name.loc.inode, gfid, {
+    ...pieces,
+    isProvisional: xdata?.has(INTERNAL_FOP) === true,
+  })
   const stats = replies.map(reply => reply.stat)
   return { ...(replies[0] as EntryReply), stat: mergeStats(pieces, stats) }
 }

@@ -11,6 +11,15 @@ export interface Geometry {
   readonly coalesce: boolean
 }
 
+/** The value of `STRIPE_GEOMETRY`. */
+export function encodeGeometry({ blockSize, count, coalesce }: Geometry): string {
+  return JSON.stringify({ blockSize, count, coalesce })
+}
+
+export function decodeGeometry(text: string): Geometry {
+  return JSON.parse(text) as Geometry
+}
+
 /** A contiguous range of a piece. */
 export interface Extent {
   readonly offset: number

@@ -21,6 +21,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { READ_FENCE_KEY } from '../shared/read-fence.ts'
+import { STRIPE_GEOMETRY } from '../shared/stripe-geometry.ts'
 import { mergeChanges, mergeStats } from './attributes.ts'
 import {
   explain,
@@ -30,7 +31,7 @@ import {
   type StripedFile,
   stripedFile,
 } from './fan-out.ts'
-import { toPiece } from './geometry.ts'
+import { encodeGeometry, toPiece } from './geometry.ts'
 import { withEnd, withPermissions } from './locks.ts'
 import { isPieceXattr } from './piece-xattrs.ts'
 import { firstFailure, isAbsent, type Pieces, type StripeSet } from './stripe-set.ts'
@@ -239,6 +240,12 @@ export async function getxattr(
   { loc, name }: { readonly loc: Loc; readonly name: string },
   call: (child: Subvolume) => Promise<Reply<'getxattr'>>,
 ): Promise<Reply<'getxattr'>> {
+  if (name === STRIPE_GEOMETRY) {
+    const file = await stripedFile(set, ctx, loc)
+    if (file?.ok === false) return file
+    const dict = new Dict()
+    return { ok: true, dict: file ? dict.setString(name, encodeGeometry(file.pieces)) : dict }
+  }
   if (PATHINFO.has(name)) {
     const file = await stripedFile(set, ctx, loc)
     const replies = await Promise.all(set.children.map(call))

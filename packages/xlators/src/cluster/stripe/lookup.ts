@@ -11,6 +11,7 @@ import {
   type Failure,
   type FopArgs,
   gfidText,
+  hasLinktoMode,
   type Loc,
   type LookupReply,
   type Reply,
@@ -99,7 +100,7 @@ async function describeFile(
   const found = replies[0] as LookupReply
   const { gfid } = found.stat
   if (pieces !== undefined) {
-    set.remember(loc.inode, gfid, pieces)
+    set.remember(loc.inode, gfid, { ...pieces, isProvisional: hasLinktoMode(found.stat) })
     const stats = pieces.children.map(child => (replies[child.index] as LookupReply).stat)
     return { ...found, stat: mergeStats(pieces, stats) }
   }
@@ -170,7 +171,7 @@ export async function piecesOf(
   const { inode } = loc
   if (inode.linked && inode.type !== 0 && inode.type !== S_IFREG) return undefined
   const known = set.pieces.get(inode)
-  if (known?.ok === true) return known
+  if (known?.ok === true && known.isProvisional !== true) return known
   const target = set.gfidLoc(gfidOf(loc), inode)
   const found = await lookup(set, asRoot(ctx), { loc: target, xdata: evenIfNameless() })
   if (!found.ok) return found

@@ -30,6 +30,8 @@ export type Self = XlatorSelf<typeof stripeOptions>
 
 /** Where the pieces of a regular file are. */
 export interface Pieces extends Geometry {
+  /** Those of a linkto file, whose successor can have another geometry. Each fop reads the labels again. */
+  readonly isProvisional?: boolean
   readonly ok: true
   /** By piece index, which the xattrs decide, not the order in the volfile. */
   readonly children: readonly Subvolume[]
@@ -78,10 +80,13 @@ export class StripeSet extends ChildSet<Self> {
 
   /** The pieces that a new file at `path` gets. */
   newPieces(path: string): Pieces {
-    const { children } = this
     const blockSize = blockSizeFor(this.#blockSizes, path)
     const { coalesce } = this.self.options
-    return { ok: true, blockSize, count: children.length, coalesce, children, primary: 0 }
+    return this.piecesWith({ blockSize, count: this.children.length, coalesce })
+  }
+
+  piecesWith(geometry: Geometry): Pieces {
+    return { ...geometry, ok: true, children: this.children.slice(0, geometry.count), primary: 0 }
   }
 
   /**

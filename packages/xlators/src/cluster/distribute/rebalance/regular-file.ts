@@ -34,6 +34,7 @@ import {
 import { FILE_MOVED, markedPhase } from '@ashlar/formats'
 import { evenIfNameless } from '../../shared/heal/nameless.ts'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
+import { geometryOn } from '../../shared/stripe-geometry.ts'
 import type { WholeInodeLock } from '../../shared/whole-inode-lock.ts'
 import { lookupXdata } from '../directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
@@ -211,8 +212,21 @@ async function createDestination(move: Move, names: SomeNames, stat: Iatt): Prom
     const failed = await makeLinkto(volume, ctx, link)
     if (failed !== undefined) throw stepError('creating the copy', failed)
   }
+  await requireSameGeometry(move)
   await linkNames(move, names)
   return found !== undefined
+}
+
+/** GlusterFS and 0.4.0 have given linkto files the geometry of a new file (shared/stripe-geometry.ts). */
+async function requireSameGeometry({ ctx, source, destination, inode }: Move): Promise<void> {
+  const read = (on: Subvolume): Promise<{ readonly geometry: string | undefined }> =>
+    must('reading the stripe geometry', geometryOn(on, ctx, inodeLoc(inode)))
+  const [here, there] = await together([read(source), read(destination)])
+  if (here.geometry !== there.geometry)
+    throw new MigrationError(
+      'skipped',
+      'its linkto file is striped differently; replace it with a copy',
+    )
 }
 
 /** The open fd also keeps clients from removing the destination as a stale linkto file. */
