@@ -329,3 +329,60 @@ it('deletes no shards of an open file that is on the new subvolume', async () =>
     expect(String(good(await rig.finish(read)).data)).toBe('data')
   }
 })
+
+// Found by the torture test (seed 682155).
+it.each(['library', 'mount'])(
+  'holds the calls on a file that is being copied, through the %s',
+  async via => {
+    const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 1, clients: 1 }
+    const rig = await DirectedVolume.start({ ...plan, options: {}, volumeOptions: {} })
+    const { cluster } = rig
+    const late = via === 'mount' ? await rig.mount() : rig.client(0)
+    const library = new Volume({ session: late.process.session, disconnect: async () => {} })
+    const open = async path => {
+      if (via === 'library') {
+        const file = await library.open(path, 'w+')
+        return {
+          open: async () => (await library.open(path, 'r+')).close(),
+          stat: () => file.stat(),
+          read: () => file.read(Buffer.alloc(4), 0, 4, 0),
+          write: () => file.write(Buffer.from('data'), 0, 4, 0).then(() => file.sync()),
+          truncate: () => file.truncate(4),
+          chmod: () => file.chmod(0o600),
+        }
+      }
+      const task = new Task(late.mount.kernel)
+      const fd = await task.open(path, OpenFlag.RDWR | OpenFlag.CREAT)
+      const opener = task.fork()
+      return {
+        open: async () => opener.close(await opener.open(path, OpenFlag.RDWR)),
+        stat: () => task.fork().stat(fd),
+        read: () => task.fork().read(fd, 4, 0),
+        write: () => task.write(fd, Buffer.from('data'), 0).then(() => task.fsync(fd)),
+        truncate: () => task.fork().truncate(fd, 4),
+        chmod: () => task.fork().chmod(fd, 0o600),
+      }
+    }
+    const files = await rig.finish(Promise.all(NAMES.map(name => open(`/${name}`))))
+    for (const file of files) await rig.finish(file.write())
+    await rig.addSubvolume([])
+
+    const rebalancer = await rig.newRebalancer()
+    const { children } = cluster.daemons.at(-1).process.graph.xlator('gv0-dht').distribution
+    const { fsync } = children[1]
+    const paused = Promise.withResolvers()
+    children[1].fsync = (ctx, args) => paused.promise.then(() => fsync(ctx, args))
+    const running = rebalancer.run()
+    await rig.pass(5000)
+    const modes = NAMES.map(name => rootOf(cluster.brick(0)).child(name).mode & 0o7000)
+    expect(modes).toContain(0o3000)
+
+    const calls = Promise.allSettled(files.flatMap(file => Object.values(file).map(call => call())))
+    await rig.pass(5000)
+    paused.resolve()
+    await rig.finish(cluster.update(late))
+    await rig.finish(running)
+    expect((await rig.finish(calls)).flatMap(({ reason }) => reason?.message ?? [])).toEqual([])
+    for (const file of NAMES) expect(await rig.finish(late.volume.read(`/${file}`))).toBe('data')
+  },
+)

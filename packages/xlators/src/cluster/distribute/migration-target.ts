@@ -24,6 +24,9 @@ import { migrateLock } from './locks.ts'
 import { isCopying, sourceOfCopy } from './unfinished-copy.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
+/** The destination is in a volfile that this client has not loaded yet. Compare it by identity. */
+export const UNKNOWN_DESTINATION: Failure = Object.freeze(failure(Errno.ENOTCONN))
+
 /**
  * Waits until the migrator has ended, and returns the subvolume that has the file then. `ended` runs
  * before another migration can begin.
@@ -90,8 +93,7 @@ export async function destinationOf(
   }
   if (xattrs?.has(volume.linktoKey) === true) {
     const target = linktoTarget(volume, xattrs)
-    // The destination is in a volfile that this client has not loaded yet.
-    if (target === undefined) return failure(Errno.ENOTCONN)
+    if (target === undefined) return UNKNOWN_DESTINATION
     return target === source ? misnamedDestination(volume, ctx, inode, source) : target
   }
   const search = found.ok ? undefined : await searchElsewhere(volume, ctx, inode, source)

@@ -1,6 +1,6 @@
 /**
  * What a client must not do while the volume has subvolumes that its graph lacks. Such a call is
- * refused before it changes anything, and mounts and the library repeat it on the next graph.
+ * refused before it changes anything, or can run twice. Mounts and the library repeat it on the next graph.
  */
 
 import {
@@ -25,6 +25,7 @@ import { viewDirectory } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { rangeLookup } from './layout-check.ts'
 import { layoutReadLock } from './locks.ts'
+import { UNKNOWN_DESTINATION } from './migration-target.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** These add a name. A link uses `unlessOutgrown`, because its migration lock must precede that of a layout. */
@@ -42,9 +43,12 @@ const ON_OPEN_FILES: readonly FopName[] = [
   'fallocate',
   'discard',
   'zerofill',
+  'fsetattr',
   'fsync',
   'finodelk',
 ]
+/** These can run again if their file is being copied to an unknown subvolume. */
+const ON_FILES: readonly FopName[] = [...ON_OPEN_FILES, 'stat', 'open', 'truncate', 'setattr']
 
 const XATTR_CHANGES: readonly FopName[] = ['setxattr', 'fsetxattr', 'removexattr', 'fremovexattr']
 
@@ -82,13 +86,15 @@ export function whileOutgrown(volume: Distribution): Layer {
         !reply.ok && (reply.errno === Errno.ENOENT || reply.errno === Errno.ENOTCONN)
       return isMissing && volume.isOutgrown ? checked(volume, ctx, args.loc.parent, reply) : reply
     }),
-    ...wrapFops(inner, ON_OPEN_FILES, (call, fop) => (ctx, args) => {
+    ...wrapFops(inner, ON_FILES, (call, fop) => (ctx, args) => {
       // The migration may have copied an append already.
       if (!volume.isOutgrown || (fop === 'writev' && isAppend(args as FopArgs['writev'])))
         return call(ctx, args)
-      return call(ctx, args).then(reply =>
-        !reply.ok && reply.errno === Errno.ESTALE ? refusedUntilNextGraph(reply.errno) : reply,
-      )
+      return call(ctx, args).then(reply => {
+        if (reply.ok) return reply
+        const hasLeft = reply.errno === Errno.ESTALE && ON_OPEN_FILES.includes(fop)
+        return hasLeft || reply === UNKNOWN_DESTINATION ? refusedUntilNextGraph(reply.errno) : reply
+      })
     }),
     ...wrapFops<FopArgs['readdir']>(inner, ['readdir', 'readdirp'], call => async (ctx, args) => {
       const reply = await call(ctx, args)
