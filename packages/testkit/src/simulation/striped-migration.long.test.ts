@@ -28,7 +28,7 @@ async function start() {
   const { cluster } = rig
   const [writer, mover, reader] = cluster.clients.map(({ volume }) => volume)
   const block = base.blockBytes / 2
-  const content = Buffer.from([...'abcd'].map(letter => letter.repeat(block)).join(''))
+  const content = Buffer.from(['a', 'b', 'c', 'd'].map(letter => letter.repeat(block)).join(''))
   const file = { path: '/f', content }
   await rig.finish(writer.write(file.path, String(content)))
   const options = { 'cluster.stripe-block-size': String(2 * block) }
