@@ -8,7 +8,10 @@ test('a linkto file fails with EEXIST, although the entry in its way is removed 
     mknod: async () => failure(Errno.EEXIST),
     lookup: async () => failure(Errno.ENOENT),
   }
-  const volume = { linktoKey: 'linkto', self: { inodes: { create: () => ({}) } } }
+  const volume = {
+    linktoKey: 'linkto',
+    self: { inodes: { create: () => ({}), find: () => undefined } },
+  }
   const ctx = { ...ROOT_CTX, time: { sec: 1, nsec: 0 } }
   const failed = await makeLinkto(volume, ctx, {
     loc: { name: 'f' },
