@@ -72,7 +72,12 @@ export async function healDirectory(
   if (audited || after.holes > 0 || after.overlaps > 0) {
     healed = await healLayout(volume, root, loc, healed)
   }
-  return unmarked && healed.mds === undefined ? assignMds(volume, root, loc, healed) : healed
+  if (!unmarked || healed.mds !== undefined) return healed
+  // A lookup by name misses an MDS that has already renamed the directory, and must not assign a second one.
+  const byGfid = await lookupAgain(volume, root, namelessLoc(loc, view.gfid), view)
+  if (byGfid === undefined) return healed
+  const { mds } = byGfid
+  return mds === undefined ? assignMds(volume, root, loc, healed) : { ...healed, mds }
 }
 
 /**
