@@ -1,22 +1,50 @@
 /** A directory has one leader. With a second, a change during the first one's outage would be undone. */
 
+import { SetAttr } from '@ashlar/core'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
 
-// Found by simulation (seed 4700014 of the shape distributed-stripe).
-it('gets no second leader from a lookup that overlaps its rename', async () => {
+const MARK = 'trusted.glusterfs.dht.mds'
+
+async function start() {
   const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 3, clients: 2 }
   const rig = await DirectedVolume.start({ ...plan, options: {}, volumeOptions: {} })
   const { cluster } = rig
-  const [renamer, looker] = cluster.clients.map(({ volume }) => volume)
-  const { distribution } = looker.graph.xlator('gv0-dht')
-  const leadersOf = name =>
-    [...cluster.bricks.keys()].filter(index =>
-      rootOf(cluster.brick(index)).child(name).xattrs.has(distribution.mdsKey),
-    )
+  const [one, other] = cluster.clients.map(({ volume }) => volume)
+  const { distribution } = other.graph.xlator('gv0-dht')
+  const copyOf = (name, index) => rootOf(cluster.brick(index)).child(name)
+  const leadersOf = name => [0, 1, 2].filter(index => copyOf(name, index).xattrs.has(MARK))
+  /** Runs `change` while a subvolume is down. */
+  const without = async (index, change) => {
+    cluster.stopBrick(index, false)
+    await rig.pass(100)
+    await change()
+    await cluster.startBrick(index)
+    await rig.pass(5000)
+  }
+  return { rig, one, other, distribution, copyOf, leadersOf, without }
+}
+
+/** Creates `/d` with the MDS xattr on exactly the subvolumes `leaders`. */
+async function startWith(leaders) {
+  const setting = await start()
+  const { rig, one, copyOf } = setting
+  good(await rig.finish(one.mkdir('/d', 0o755)))
+  await rig.pass(2000)
+  for (const index of [0, 1, 2]) {
+    const { xattrs } = copyOf('d', index)
+    if (leaders.includes(index)) xattrs.set(MARK, Buffer.alloc(4))
+    else xattrs.delete(MARK)
+  }
+  return setting
+}
+
+// Found by simulation (seed 4700014 of the shape distributed-stripe).
+it('gets no second leader from a lookup that overlaps its rename', async () => {
+  const { rig, one: renamer, other: looker, distribution, leadersOf } = await start()
   good(await rig.finish(renamer.mkdir('/first')))
   const [leader] = leadersOf('first')
   good(await rig.finish(looker.lookup('/')))
@@ -35,4 +63,47 @@ it('gets no second leader from a lookup that overlaps its rename', async () => {
   renamed.resolve()
   await rig.finish(looking)
   expect(leadersOf('last')).toEqual([leader])
+})
+
+it('gets one leader from two clients that prefer different subvolumes', async () => {
+  const { rig, one, other, leadersOf } = await startWith([])
+  const marks = []
+  for (const [index, client] of [one, other].entries()) {
+    good(await rig.finish(client.lookup('/')))
+    const { distribution } = client.graph.xlator('gv0-dht')
+    const preferred = distribution.children[index]
+    // As if the client had cached another layout of the parent.
+    distribution.hashedChild = () => preferred
+    const setxattr = preferred.setxattr.bind(preferred)
+    preferred.setxattr = (ctx, args) => {
+      const { promise, resolve } = Promise.withResolvers()
+      marks.push(resolve)
+      return promise.then(() => setxattr(ctx, args))
+    }
+  }
+  const lookups = Promise.all([one.lookup('/d'), other.lookup('/d')])
+  await rig.pass(1000)
+  for (const send of marks) send()
+  for (const reply of await rig.finish(lookups)) good(reply)
+  expect(leadersOf('d')).toHaveLength(1)
+})
+
+it('loses its second leader at a lookup', async () => {
+  const { rig, other, leadersOf } = await startWith([0, 2])
+  good(await rig.finish(other.lookup('/d')))
+  expect(leadersOf('d')).toHaveLength(1)
+})
+
+it.each([
+  [0, 2],
+  [2, 0],
+])('keeps a chmod and an xattr that leader %i missed and leader %i took', async (down, up) => {
+  const { rig, one, other, copyOf, leadersOf, without } = await startWith([down, up])
+  await without(down, async () => {
+    good(await rig.finish(other.setattr('/d', SetAttr.MODE, { mode: 0o700 })))
+    good(await rig.finish(other.setxattr('/d', { 'user.a': Buffer.from('new') })))
+  })
+  expect((await rig.finish(one.stat('/d'))).mode).toBe(0o40700)
+  expect(String(copyOf('d', down).xattrs.get('user.a'))).toBe('new')
+  expect(leadersOf('d')).toEqual([up])
 })

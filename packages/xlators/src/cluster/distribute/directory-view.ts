@@ -3,11 +3,22 @@
  * Facts: xlators/cluster/dht/src/dht-layout.c.
  */
 
-import { Dict, Errno, type Gfid, type Iatt, type Reply, type Subvolume } from '@ashlar/core'
+import {
+  type Ctx,
+  Dict,
+  Errno,
+  type Gfid,
+  type Iatt,
+  type Loc,
+  type Reply,
+  type Subvolume,
+} from '@ashlar/core'
+import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { CONTESTED_KEY } from './contested-mark.ts'
+import { lastChanged } from './directory-stats.ts'
 import { absentRange, Layout, LAYOUT_BYTES, NO_LAYOUT, parseRange, type Range } from './layout.ts'
 import { LINKTO_BYTES_MAX } from './linkto.ts'
-import type { Distribution } from './volume.ts'
+import { type Distribution, namelessLoc } from './volume.ts'
 
 export const MDS_BYTES = 4
 
@@ -36,8 +47,25 @@ export interface DirectoryView {
   /** Attributes by child; undefined where the directory is missing. */
   readonly stats: readonly (Iatt | undefined)[]
   readonly mds: Subvolume | undefined
-  /** The MDS counter. Nonzero: some subvolumes may have missed an xattr change. */
+  /** The MDS counter. Nonzero: some subvolumes may have missed a change. */
   readonly counted: number
+  /** The subvolumes that have the MDS xattr besides `mds`. */
+  readonly rivals: readonly Subvolume[]
+}
+
+/** A subvolume that has the MDS xattr. */
+interface Marked {
+  readonly child: Subvolume
+  readonly stat: Iatt
+  readonly counted: number
+}
+
+/** Prefers a subvolume that has counted a change which others missed, and then the latest change. */
+function currentOf(marked: readonly Marked[]): Marked | undefined {
+  if (marked.length < 2) return marked[0]
+  const ahead = marked.filter(({ counted }) => counted !== 0)
+  const last = lastChanged((ahead.length > 0 ? ahead : marked).map(({ stat }) => stat))
+  return marked.find(({ stat }) => stat === last)
 }
 
 /** Merges the lookup replies of a directory's subvolumes. */
@@ -48,8 +76,7 @@ export function viewDirectory(
 ): DirectoryView {
   const ranges: Range[] = volume.children.map(child => absentRange(child.index, Errno.ENOTCONN))
   const stats: (Iatt | undefined)[] = volume.children.map(() => undefined)
-  let mds: Subvolume | undefined
-  let counted = 0
+  const marked: Marked[] = []
   for (const { child, reply } of answers) {
     if (!reply.ok) {
       ranges[child.index] = absentRange(child.index, reply.errno)
@@ -59,10 +86,41 @@ export function viewDirectory(
     const range = value === undefined ? undefined : parseRange(child.index, value)
     ranges[child.index] = range ?? absentRange(child.index, NO_LAYOUT)
     stats[child.index] = reply.stat
-    if (mds !== undefined || reply.xdata?.has(volume.mdsKey) !== true) continue
-    mds = child
+    if (reply.xdata?.has(volume.mdsKey) !== true) continue
     const counter = reply.xdata.getBytes(volume.mdsKey)
-    if (counter?.length === MDS_BYTES) counted = counter.readInt32BE(0)
+    const counted = counter?.length === MDS_BYTES ? counter.readInt32BE(0) : 0
+    marked.push({ child, stat: reply.stat, counted })
   }
-  return { gfid, layout: new Layout(ranges), stats, mds, counted }
+  const { child: mds, counted = 0 } = currentOf(marked) ?? {}
+  const rivals = marked.map(({ child }) => child).filter(child => child !== mds)
+  return { gfid, layout: new Layout(ranges), stats, mds, counted, rivals }
+}
+
+/**
+ * Looks the directory up again on all subvolumes. Returns undefined if it was deleted or replaced,
+ * or a subvolume fails.
+ */
+export async function lookupAgain(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  { gfid }: { readonly gfid: Gfid },
+): Promise<DirectoryView | undefined> {
+  const args = {
+    loc: loc.name === '' ? namelessLoc(loc, gfid) : loc,
+    xdata: lookupXdata(volume, fenceXdata(ReadFence.OWN_READS)),
+  }
+  const answers = await Promise.all(
+    volume.children.map(async child => ({ child, reply: await child.lookup(ctx, args) })),
+  )
+  for (const { reply } of answers) {
+    if (
+      reply.ok
+        ? reply.stat.gfid !== gfid
+        : reply.errno !== Errno.ENOENT && reply.errno !== Errno.ESTALE
+    )
+      return undefined
+  }
+  if (!answers.some(({ reply }) => reply.ok)) return undefined
+  return viewDirectory(volume, answers, gfid)
 }

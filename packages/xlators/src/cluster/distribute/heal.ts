@@ -20,10 +20,9 @@ import {
   type Step,
   type Subvolume,
 } from '@ashlar/core'
-import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { leaderOf, leadingStat } from './directory-leader.ts'
 import { hasSameAccess } from './directory-stats.ts'
-import { type DirectoryView, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
+import { type DirectoryView, lookupAgain } from './directory-view.ts'
 import {
   COMMIT_HASH_INVALID,
   Layout,
@@ -37,6 +36,7 @@ import { acquireForHeal } from './held-locks.ts'
 import { allInPlace, wantsAudit } from './layout-audit.ts'
 import { placementOn } from './layout-check.ts'
 import { layoutWriteLocks, namespaceLocks } from './locks.ts'
+import { electMds } from './mds-election.ts'
 import { moveDirectoryOn } from './moved-directory.ts'
 import { type Distribution, internalCtx, namelessLoc, ownTimesOnly } from './volume.ts'
 
@@ -62,9 +62,12 @@ export async function healDirectory(
   // A new brick's root has neither a layout nor the xattrs of the others.
   const added = loc.inode.isRoot && anomalies.noLayout > 0
   const whole = !broken && !uneven && anomalies.missing === 0 && !added
-  if (whole && !audited && !unmarked && view.counted === 0) return view
+  const disputed = view.rivals.length > 0 && !loc.inode.isRoot
+  if (whole && !audited && !unmarked && !disputed && view.counted === 0) return view
   const root = internalCtx(ctx)
-  let healed = await healDirectoryAttributes(volume, root, loc, view)
+  // The election comes first, because the heal erases the evidence of which MDS is current.
+  let healed = disputed ? await electMds(volume, root, loc, view) : view
+  healed = await healDirectoryAttributes(volume, root, loc, healed)
   const after = healed.layout.anomalies()
   // A nameless lookup cannot create the directory. Its mkdir may be in flight, and will write the
   // missing ranges.
@@ -72,12 +75,7 @@ export async function healDirectory(
   if (audited || after.holes > 0 || after.overlaps > 0) {
     healed = await healLayout(volume, root, loc, healed)
   }
-  if (!unmarked || healed.mds !== undefined) return healed
-  // A lookup by name misses an MDS that has already renamed the directory, and must not assign a second one.
-  const byGfid = await lookupAgain(volume, root, namelessLoc(loc, view.gfid), view)
-  if (byGfid === undefined) return healed
-  const { mds } = byGfid
-  return mds === undefined ? assignMds(volume, root, loc, healed) : { ...healed, mds }
+  return unmarked && healed.mds === undefined ? electMds(volume, root, loc, healed) : healed
 }
 
 /**
@@ -112,26 +110,6 @@ async function fillRoot(
     child => child !== from && view.layout.ranges[child.index]?.state === NO_LAYOUT,
   )
   await healXattrs(volume, ctx, namelessLoc(loc, view.gfid), from, 0, to)
-}
-
-/**
- * Assigns an MDS to a directory that has none: it was created while the volume had one subvolume,
- * or its MDS was lost. The hashed subvolume is preferred.
- */
-async function assignMds(
-  volume: Distribution,
-  ctx: Ctx,
-  loc: Loc,
-  view: DirectoryView,
-): Promise<DirectoryView> {
-  const hashed = volume.hashedChild(loc.parent, loc.name)
-  if (hashed === undefined) return view
-  const mds = [hashed, ...volume.children].find(child => view.stats[child.index] !== undefined)
-  if (mds === undefined) return view
-  const dict = new Dict().setBytes(volume.mdsKey, Buffer.alloc(MDS_BYTES))
-  const target = namelessLoc(loc, view.gfid)
-  const reply = await mds.setxattr(ctx, { loc: target, dict, flags: 0 })
-  return reply.ok ? { ...view, mds } : view
 }
 
 function attributesDiffer(view: DirectoryView): boolean {
@@ -239,7 +217,7 @@ async function makeMissing(
     const leading = healSourceStat(volume, fresh)
     const creator = { ...ctx, time: ownTimesOnly(volume) }
     // Assigned first, so that a new directory without xattrs cannot become the MDS.
-    if (fresh.mds === undefined) await assignMds(volume, ctx, loc, fresh)
+    if (fresh.mds === undefined) await electMds(volume, ctx, loc, fresh)
     await Promise.all(
       volume.children.map(async (child, index) => {
         if ((fresh.layout.ranges[index] as Range).state !== Errno.ENOENT) return
@@ -259,35 +237,6 @@ async function makeMissing(
   } finally {
     locks.release()
   }
-}
-
-/**
- * Looks the directory up again on all subvolumes. Returns undefined if it was deleted or replaced,
- * or a subvolume fails.
- */
-export async function lookupAgain(
-  volume: Distribution,
-  ctx: Ctx,
-  loc: Loc,
-  { gfid }: { readonly gfid: Gfid },
-): Promise<DirectoryView | undefined> {
-  const args = {
-    loc: loc.name === '' ? namelessLoc(loc, gfid) : loc,
-    xdata: lookupXdata(volume, fenceXdata(ReadFence.OWN_READS)),
-  }
-  const answers = await Promise.all(
-    volume.children.map(async child => ({ child, reply: await child.lookup(ctx, args) })),
-  )
-  for (const { reply } of answers) {
-    if (
-      reply.ok
-        ? reply.stat.gfid !== gfid
-        : reply.errno !== Errno.ENOENT && reply.errno !== Errno.ESTALE
-    )
-      return undefined
-  }
-  if (!answers.some(({ reply }) => reply.ok)) return undefined
-  return viewDirectory(volume, answers, gfid)
 }
 
 async function healLayout(

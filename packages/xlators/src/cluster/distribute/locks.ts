@@ -7,6 +7,8 @@
  *   dht.entry.sync    entrylk on a name
  *   dht.file.migrate  inodelk on a file: excludes its migration
  *
+ * GlusterFS lacks `dht.mds.elect`, an inodelk on a directory for assigning or removing an MDS.
+ *
  * This file builds the requests; held-locks.ts acquires them.
  */
 
@@ -25,6 +27,7 @@ import {
 
 const LAYOUT_DOMAIN = 'dht.layout.heal'
 const ENTRY_DOMAIN = 'dht.entry.sync'
+const ELECTION_DOMAIN = 'dht.mds.elect'
 
 export type LockRequest =
   | {
@@ -55,9 +58,18 @@ export function migrateLock(on: Subvolume, loc: Loc, optional = false): LockRequ
 }
 
 export function layoutWriteLocks(subvolumes: readonly Subvolume[], loc: Loc): LockRequest[] {
+  return writeLocks(subvolumes, loc, LAYOUT_DOMAIN)
+}
+
+/** Their holder takes no other lock of distribute, so any caller may wait for them. */
+export function electionLocks(subvolumes: readonly Subvolume[], loc: Loc): LockRequest[] {
+  return writeLocks(subvolumes, loc, ELECTION_DOMAIN)
+}
+
+function writeLocks(subvolumes: readonly Subvolume[], loc: Loc, domain: string): LockRequest[] {
   return [...subvolumes]
     .sort((one, other) => Buffer.compare(Buffer.from(one.name), Buffer.from(other.name)))
-    .map(on => ({ kind: 'inode', on, loc, domain: LAYOUT_DOMAIN, write: true }) as const)
+    .map(on => ({ kind: 'inode', on, loc, domain, write: true }) as const)
 }
 
 /** The request as a compound step with `owner` as its lock owner. */

@@ -7,7 +7,8 @@
 import { type Ctx, forEachConcurrently, entryLoc, inodeLoc } from '@ashlar/core'
 import { listSubvolume } from './subvolume-listing.ts'
 import type { DirectoryView } from './directory-view.ts'
-import { healDirectoryAttributes, lookupAgain } from './heal.ts'
+import { lookupAgain } from './directory-view.ts'
+import { healDirectoryAttributes } from './heal.ts'
 import type { Layout } from './layout.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 

@@ -18,7 +18,8 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { syncEntries } from '../../../barriers.ts'
-import { lookupAgain, writeLayout } from '../heal.ts'
+import { lookupAgain } from '../directory-view.ts'
+import { writeLayout } from '../heal.ts'
 import { acquire } from '../held-locks.ts'
 import {
   COMMIT_HASH_INVALID,
