@@ -107,3 +107,24 @@ it.each([
   expect(String(copyOf('d', down).xattrs.get('user.a'))).toBe('new')
   expect(leadersOf('d')).toEqual([up])
 })
+
+it('keeps a chmod by a client that has cached the removed leader', async () => {
+  const { rig, one, other, copyOf, leadersOf, without } = await startWith([2])
+  const loc = await rig.finish(other.present('/d'))
+  copyOf('d', 2).xattrs.delete(MARK)
+  copyOf('d', 0).xattrs.set(MARK, Buffer.alloc(4))
+  const stat = await rig.finish(one.stat('/d'))
+  stat.mode = 0o700
+  await without(0, async () => {
+    good(
+      await rig.finish(
+        other.graph.xlator('gv0-dht').setattr(other.ctx, { loc, stat, valid: SetAttr.MODE }),
+      ),
+    )
+  })
+  // A later ctime on the subvolume that missed the chmod does not outweigh the count.
+  const times = { loc, stat, valid: SetAttr.ATIME | SetAttr.MTIME }
+  good(await rig.finish(other.graph.xlator(rig.cluster.childName(0)).setattr(other.ctx, times)))
+  expect((await rig.finish(one.stat('/d'))).mode).toBe(0o40700)
+  expect(leadersOf('d')).toEqual([2])
+})

@@ -25,7 +25,8 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { leadingStat, reachableLeader } from './directory-leader.ts'
-import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
+import { asDirectory, hasSameAccess, mergeDirectoryStats } from './directory-stats.ts'
+import { count } from './heal-xattrs.ts'
 import { newLayout, writeLayout } from './heal.ts'
 import { COMMIT_HASH_INVALID, type Layout, NO_LAYOUT, printRange, type Range } from './layout.ts'
 import { isFailure, locate } from './locate.ts'
@@ -361,6 +362,13 @@ export async function changeDirectory(
   const followers = volume.upChildren().filter(child => child !== leader)
   const others = await Promise.all(followers.map(child => call(child)))
   const changed = [first, ...others.filter((reply): reply is ChangeReply => reply.ok)]
+  const isMissed =
+    changed.length < volume.children.length && !hasSameAccess(first.prestat, first.poststat)
+  if (isMissed && leader === state.mds && !loc.inode.isRoot) {
+    // The subvolume that missed the change may be a second MDS. Without the count, it could undo the change.
+    const counted = await count(volume, internalCtx(ctx), loc, leader, -1)
+    if (!counted.ok) return counted
+  }
   return {
     ok: true,
     prestat: mergeDirectoryStats(

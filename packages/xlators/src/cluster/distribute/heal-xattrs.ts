@@ -23,7 +23,7 @@ import type { Distribution } from './volume.ts'
 const ROUNDS_MAX = 5
 const MDATA = 'trusted.glusterfs.mdata'
 
-/** Adjusts the MDS counter of xattr changes that have not reached all subvolumes. */
+/** Adjusts the MDS counter of changes that have not reached all subvolumes. */
 export function count(
   volume: Distribution,
   ctx: Ctx,

@@ -33,7 +33,7 @@ export type WaitingEntries = Map<string, (ListedEntry | undefined)[]>
 
 export class ListedDirectories {
   readonly #count: number
-  /** The MDS xattr. It is nonzero while other subvolumes may lack an xattr change. */
+  /** The MDS xattr. It is nonzero while other subvolumes may lack a change. */
   readonly #mdsKey: () => string
   readonly #fds: ContextKey<WaitingEntries>
 
