@@ -6,8 +6,7 @@
 
 import { type Ctx, forEachConcurrently, entryLoc, inodeLoc } from '@ashlar/core'
 import { listSubvolume } from './subvolume-listing.ts'
-import type { DirectoryView } from './directory-view.ts'
-import { lookupAgain } from './directory-view.ts'
+import { type DirectoryView, lookupAgain } from './directory-view.ts'
 import { healDirectoryAttributes } from './heal.ts'
 import type { Layout } from './layout.ts'
 import { type Distribution, internalCtx } from './volume.ts'
