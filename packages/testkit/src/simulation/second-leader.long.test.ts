@@ -128,3 +128,15 @@ it('keeps a chmod by a client that has cached the removed leader', async () => {
   expect((await rig.finish(one.stat('/d'))).mode).toBe(0o40700)
   expect(leadersOf('d')).toEqual([2])
 })
+
+it.each([0, 2])('keeps the latest chmod, on leader %i, if no client has counted it', async last => {
+  const { rig, one, other, copyOf, leadersOf } = await startWith([0])
+  const loc = await rig.finish(other.present('/d'))
+  const stat = await rig.finish(other.stat('/d'))
+  copyOf('d', 2).xattrs.set(MARK, Buffer.alloc(4))
+  stat.mode = 0o700
+  const leader = other.graph.xlator(rig.cluster.childName(last))
+  good(await rig.finish(leader.setattr(other.ctx, { loc, stat, valid: SetAttr.MODE })))
+  expect((await rig.finish(one.stat('/d'))).mode).toBe(0o40700)
+  expect(leadersOf('d')).toEqual([last])
+})
