@@ -1,9 +1,11 @@
 /** A directory has one leader. With a second, a change during the first one's outage would be undone. */
 
-import { SetAttr } from '@ashlar/core'
-import { expect, it } from 'vitest'
+import { Dict, entryLoc, Errno, failure, OpenFlag, SetAttr, SpecialPid } from '@ashlar/core'
+import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
+import { newSubvolumesOf } from '@ashlar/xlators'
+import { expect, it, vi } from 'vitest'
 import { good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
 
@@ -38,6 +40,7 @@ async function startWith(leaders) {
     const { xattrs } = copyOf('d', index)
     if (leaders.includes(index)) xattrs.set(MARK, Buffer.alloc(4))
     else xattrs.delete(MARK)
+    rig.cluster.brick(index).disk.files.syncAll()
   }
   return setting
 }
@@ -139,4 +142,118 @@ it.each([0, 2])('keeps the latest chmod, on leader %i, if no client has counted 
   good(await rig.finish(leader.setattr(other.ctx, { loc, stat, valid: SetAttr.MODE })))
   expect((await rig.finish(one.stat('/d'))).mode).toBe(0o40700)
   expect(leadersOf('d')).toEqual([last])
+})
+
+// As GlusterFS's clients and those of 0.4.0 leave it.
+it.each([0, 2])('keeps an uncounted chmod, although leader %i has a later entry', async down => {
+  const { rig, one, other, copyOf, leadersOf } = await startWith([0])
+  const loc = await rig.finish(other.present('/d'))
+  const stat = await rig.finish(other.stat('/d'))
+  const { distribution } = other.graph.xlator('gv0-dht')
+  const name = 'abcdefghijkl'
+    .split('')
+    .find(each => distribution.hashedChild(loc.inode, each).index === down)
+  stat.mode = 0o700
+  for (const child of distribution.children.filter(({ index }) => index !== down))
+    good(await rig.finish(child.setattr(other.ctx, { loc, stat, valid: SetAttr.MODE })))
+  await rig.pass(100)
+  const entry = entryLoc(loc.inode, name, other.graph.inodes.create())
+  const xdata = new Dict().setGfid('gfid-req', '00000000-0000-4000-8000-0000000000aa')
+  const link = { loc: entry, target: 'x', umask: 0, xdata }
+  good(await rig.finish(distribution.children[down].symlink(other.ctx, link)))
+  copyOf('d', 2).xattrs.set(MARK, Buffer.alloc(4))
+
+  const warning = vi.spyOn(one.graph.xlator('gv0-dht').distribution.self.env.log, 'warning')
+  expect((await rig.finish(one.stat('/d'))).mode).toBe(0o40700)
+  expect(leadersOf('d')).toEqual([2 - down])
+  expect(warning).toHaveBeenCalledWith(
+    'discarding the owner and mode of a second MDS',
+    expect.objectContaining({ gfid: stat.gfid, mode: '40755' }),
+  )
+})
+
+it('keeps a synced chmod that a second leader missed, through a blackout', async () => {
+  const { rig, one, other, copyOf, leadersOf } = await startWith([2])
+  const loc = await rig.finish(other.present('/d'))
+  const stat = await rig.finish(other.stat('/d'))
+  const dht = other.graph.xlator('gv0-dht')
+  copyOf('d', 0).xattrs.set(MARK, Buffer.alloc(4))
+  for (const index of [0, 1]) rig.cluster.stopBrick(index, false)
+  await rig.pass(100)
+  stat.mode = 0o700
+  good(await rig.finish(dht.setattr(other.ctx, { loc, stat, valid: SetAttr.MODE })))
+  const fd = dht.distribution.self.anonymousFd(loc.inode, OpenFlag.DIRECTORY)
+  good(await rig.finish(dht.fsyncdir(other.ctx, { fd, datasync: false })))
+  fd.unref()
+  await rig.blackout()
+
+  const times = { loc, stat, valid: SetAttr.ATIME | SetAttr.MTIME }
+  good(await rig.finish(dht.distribution.children[0].setattr(other.ctx, times)))
+  expect((await rig.finish(one.stat('/d'))).mode).toBe(0o40700)
+  expect(leadersOf('d')).toEqual([2])
+})
+
+it('does not get its second leader back from a power failure', async () => {
+  const { rig, other, leadersOf } = await startWith([0, 2])
+  good(await rig.finish(other.lookup('/d')))
+  const elected = leadersOf('d')
+  const removed = rig.cluster.brick(2 - elected[0])
+  chooseLosses(removed.disk.files, LOSE_ALL)
+  rig.cluster.stopBrick(removed, true)
+  await rig.cluster.startBrick(removed)
+  expect(leadersOf('d')).toEqual(elected)
+})
+
+it('logs a failed removal of its second leader, and repeats it', async () => {
+  const { rig, one, other, distribution, leadersOf } = await startWith([0, 2])
+  const warning = vi.spyOn(distribution.self.env.log, 'warning')
+  for (const child of distribution.children)
+    child.removexattr = () => Promise.resolve(failure(Errno.EIO))
+  good(await rig.finish(other.lookup('/d')))
+  expect(warning).toHaveBeenCalledWith(
+    'cannot remove the second MDS of a directory',
+    expect.objectContaining({ errno: Errno.EIO }),
+  )
+  good(await rig.finish(one.lookup('/d')))
+  expect(leadersOf('d')).toHaveLength(1)
+})
+
+it('gets one leader from a lookup that overlaps an add-brick', async () => {
+  const { rig, other, distribution, leadersOf } = await startWith([])
+  good(await rig.finish(other.lookup('/')))
+  const preferred = distribution.children[2]
+  distribution.hashedChild = () => preferred
+  const setxattr = preferred.setxattr.bind(preferred)
+  const sent = Promise.withResolvers()
+  preferred.setxattr = (ctx, args) => sent.promise.then(() => setxattr(ctx, args))
+  const looking = other.lookup('/d')
+  await rig.pass(100)
+
+  await rig.addSubvolume([])
+  const volfile = rebalanceVolfile(rig.cluster.definition)
+  const { process } = await rig.cluster.addDaemon('rebalance', volfile, SpecialPid.DEFRAG)
+  await rig.pass(1000)
+  const creating = newSubvolumesOf(process.graph, 3).createPaths(['/d'], 60_000)
+  await rig.pass(1000)
+  sent.resolve()
+  good(await rig.finish(looking))
+  expect(await rig.finish(creating)).toBeUndefined()
+  expect(leadersOf('d')).toEqual([2])
+})
+
+it('has its xattrs on a new subvolume, although the first election has failed', async () => {
+  const { rig, one, copyOf } = await start()
+  good(await rig.finish(one.mkdir('/d', 0o755)))
+  good(await rig.finish(one.setxattr('/d', { 'user.a': Buffer.from('kept') })))
+  for (const index of [0, 1, 2]) copyOf('d', index).xattrs.delete(MARK)
+  await rig.addSubvolume([rig.client(1)])
+  await rig.pass(1000)
+  const other = rig.client(1).volume
+  for (const child of other.graph.xlator('gv0-dht').distribution.children.slice(0, 3)) {
+    const setxattr = child.setxattr.bind(child)
+    child.setxattr = (ctx, args) =>
+      args.dict.has(MARK) ? Promise.resolve(failure(Errno.ENOSPC)) : setxattr(ctx, args)
+  }
+  good(await rig.finish(other.lookup('/d')))
+  expect(String(copyOf('d', 3).xattrs.get('user.a'))).toBe('kept')
 })

@@ -15,7 +15,7 @@ import {
 } from '@ashlar/core'
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { CONTESTED_KEY } from './contested-mark.ts'
-import { lastChanged } from './directory-stats.ts'
+import { hasSameAccess, lastChanged } from './directory-stats.ts'
 import { absentRange, Layout, LAYOUT_BYTES, NO_LAYOUT, parseRange, type Range } from './layout.ts'
 import { LINKTO_BYTES_MAX } from './linkto.ts'
 import { type Distribution, namelessLoc } from './volume.ts'
@@ -60,12 +60,31 @@ interface Marked {
   readonly counted: number
 }
 
-/** Prefers a subvolume that has counted a change which others missed, and then the latest change. */
-function currentOf(marked: readonly Marked[]): Marked | undefined {
+/** Prefers a subvolume that has counted a change which others missed. */
+function currentOf(marked: readonly Marked[], stats: DirectoryView['stats']): Marked | undefined {
   if (marked.length < 2) return marked[0]
   const ahead = marked.filter(({ counted }) => counted !== 0)
-  const last = lastChanged((ahead.length > 0 ? ahead : marked).map(({ stat }) => stat))
-  return marked.find(({ stat }) => stat === last)
+  const candidates = (ahead.length > 0 ? ahead : marked).map(({ stat }) => stat)
+  const current = likelyCurrent(candidates, stats)
+  return marked.find(({ stat }) => stat === current)
+}
+
+/**
+ * Returns the candidate with the latest change. A change of entries, which sets ctime and mtime alike, says
+ * nothing about owner and mode. The candidate that agrees with most subvolumes is then preferred.
+ */
+function likelyCurrent(
+  candidates: readonly Iatt[],
+  stats: DirectoryView['stats'],
+): Iatt | undefined {
+  const last = lastChanged(candidates)
+  if (last === undefined || last.ctime !== last.mtime || last.ctimeNsec !== last.mtimeNsec)
+    return last
+  const votes = candidates.map(
+    candidate => stats.filter(stat => stat !== undefined && hasSameAccess(stat, candidate)).length,
+  )
+  const most = Math.max(...votes)
+  return lastChanged(candidates.filter((_, index) => votes[index] === most))
 }
 
 /** Merges the lookup replies of a directory's subvolumes. */
@@ -91,7 +110,7 @@ export function viewDirectory(
     const counted = counter?.length === MDS_BYTES ? counter.readInt32BE(0) : 0
     marked.push({ child, stat: reply.stat, counted })
   }
-  const { child: mds, counted = 0 } = currentOf(marked) ?? {}
+  const { child: mds, counted = 0 } = currentOf(marked, stats) ?? {}
   const rivals = marked.map(({ child }) => child).filter(child => child !== mds)
   return { gfid, layout: new Layout(ranges), stats, mds, counted, rivals }
 }

@@ -95,7 +95,20 @@ export async function healDirectoryAttributes(
   if (mds !== undefined && (counted !== 0 || layout.anomalies().missing < missing))
     await healXattrs(volume, ctx, namelessLoc(loc, view.gfid), mds, counted)
   else if (loc.inode.isRoot && noLayout > 0) await fillRoot(volume, ctx, loc, healed)
+  else if (layout.anomalies().missing < missing) await fillCreated(volume, ctx, loc, view)
   return healed
+}
+
+/** Copies the xattrs to the directories that were created without an MDS, since one of them may become the MDS. */
+async function fillCreated(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  before: DirectoryView,
+): Promise<void> {
+  const from = volume.children[before.stats.indexOf(healSourceStat(volume, before))] as Subvolume
+  const created = volume.children.filter(({ index }) => before.stats[index] === undefined)
+  await healXattrs(volume, ctx, namelessLoc(loc, before.gfid), from, 0, created)
 }
 
 /** Copies the root's xattrs to new bricks. */

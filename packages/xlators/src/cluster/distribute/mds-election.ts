@@ -3,18 +3,24 @@
  * its MDS was lost. It can have several after the heals of GlusterFS's clients or of older ones.
  */
 
-import { type Ctx, Dict, type Loc, type Subvolume } from '@ashlar/core'
+import { type Ctx, Dict, type Iatt, type Loc, type Subvolume } from '@ashlar/core'
+import { syncEntries } from '../../barriers.ts'
+import { hasSameAccess } from './directory-stats.ts'
 import { type DirectoryView, lookupAgain, MDS_BYTES } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { electionLocks } from './locks.ts'
 import { type Distribution, namelessLoc } from './volume.ts'
 
-/** Returns the view after the election, or `view` itself if a subvolume fails. The next lookup then tries again. */
+/**
+ * Returns the view after the election, or `view` itself if a subvolume fails. The next lookup then tries again.
+ * A directory without an MDS gets `preferred`, if that subvolume has it.
+ */
 export async function electMds(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
   view: DirectoryView,
+  preferred = volume.hashedChild(loc.parent, loc.name),
 ): Promise<DirectoryView> {
   const target = namelessLoc(loc, view.gfid)
   const locks = await acquire(volume, ctx, electionLocks(holdersOf(volume, view), target))
@@ -26,7 +32,7 @@ export async function electMds(
     const guarded = locks.guard(ctx)
     const { mds, counted, rivals } =
       fresh.mds === undefined
-        ? await assignMds(volume, guarded, loc, fresh)
+        ? await assignMds(volume, guarded, target, fresh, preferred)
         : await removeRivals(volume, guarded, target, fresh)
     return { ...view, mds, counted, rivals }
   } finally {
@@ -38,19 +44,18 @@ function holdersOf({ children }: Distribution, { stats }: DirectoryView): Subvol
   return children.filter(({ index }) => stats[index] !== undefined)
 }
 
-/** The hashed subvolume is preferred. */
 async function assignMds(
   volume: Distribution,
   ctx: Ctx,
   loc: Loc,
   view: DirectoryView,
+  preferred: Subvolume | undefined,
 ): Promise<DirectoryView> {
-  const hashed = volume.hashedChild(loc.parent, loc.name)
-  if (hashed === undefined) return view
+  if (preferred === undefined) return view
   const holders = holdersOf(volume, view)
-  const mds = holders.includes(hashed) ? hashed : (holders[0] as Subvolume)
+  const mds = holders.includes(preferred) ? preferred : (holders[0] as Subvolume)
   const dict = new Dict().setBytes(volume.mdsKey, Buffer.alloc(MDS_BYTES))
-  const reply = await mds.setxattr(ctx, { loc: namelessLoc(loc, view.gfid), dict, flags: 0 })
+  const reply = await mds.setxattr(ctx, { loc, dict, flags: 0 })
   return reply.ok ? { ...view, mds } : view
 }
 
@@ -60,8 +65,31 @@ async function removeRivals(
   loc: Loc,
   view: DirectoryView,
 ): Promise<DirectoryView> {
-  const replies = await Promise.all(
-    view.rivals.map(rival => rival.removexattr(ctx, { loc, name: volume.mdsKey })),
+  const removed = await Promise.all(
+    view.rivals.map(rival => removeRival(volume, ctx, loc, view, rival)),
   )
-  return { ...view, rivals: view.rivals.filter((_, index) => replies[index]?.ok !== true) }
+  return { ...view, rivals: view.rivals.filter((_, index) => removed[index] !== true) }
+}
+
+/** The removal is synced. A power failure could otherwise restore the rival after the heal has reset the counter. */
+async function removeRival(
+  { self, mdsKey }: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  { gfid, mds, stats }: DirectoryView,
+  rival: Subvolume,
+): Promise<boolean> {
+  const { log } = self.env
+  const where = { gfid, subvolume: rival.name }
+  const lost = stats[rival.index] as Iatt
+  // Clients that do not count their changes leave no proof of which owner and mode are current.
+  if (!hasSameAccess(lost, stats[(mds as Subvolume).index] as Iatt)) {
+    const access = { uid: lost.uid, gid: lost.gid, mode: lost.mode.toString(8) }
+    log.warning('discarding the owner and mode of a second MDS', { ...where, ...access })
+  }
+  const reply = await rival.removexattr(ctx, { loc, name: mdsKey })
+  const failed = reply.ok ? await syncEntries(self, ctx, rival, self.inodes.obtain(gfid)) : reply
+  if (failed === undefined) return true
+  log.warning('cannot remove the second MDS of a directory', { ...where, errno: failed.errno })
+  return false
 }

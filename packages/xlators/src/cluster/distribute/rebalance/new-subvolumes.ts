@@ -21,6 +21,7 @@ import { lookupXdata, viewDirectory } from '../directory-view.ts'
 import { count, healXattrs } from '../heal-xattrs.ts'
 import { createDirectoryOn } from '../heal.ts'
 import { lookup } from '../lookup.ts'
+import { electMds } from '../mds-election.ts'
 import { type Distribution, NO_TIMES, ownTimesOnly } from '../volume.ts'
 import { healSubdirectories, listSubdirectories, openDirectory } from './directories.ts'
 import { isLater, TIMES } from './hand-over.ts'
@@ -133,12 +134,17 @@ export class NewSubvolumes {
       if (!reply.ok && !isGone(reply)) throw stepError('lookup', reply)
     const first = answers.find(({ reply }) => reply.ok)
     if (first?.reply.ok !== true || !first.reply.stat.isDirectory) return
-    const { gfid, mds, stats } = viewDirectory(volume, answers, first.reply.stat.gfid)
-    const source = mds ?? first.child
-    const stat = stats[source.index] ?? first.reply.stat
-    const directory = inodes.ref(inodes.link(args.loc.inode, stat, parent, name))
+    const { gfid } = first.reply.stat
+    const view = viewDirectory(volume, answers, gfid)
+    const directory = inodes.ref(inodes.link(args.loc.inode, first.reply.stat, parent, name))
     try {
-      // This also makes the source the MDS, from which a later lookup heals the xattrs again.
+      const { mds: source } =
+        view.mds === undefined
+          ? await electMds(volume, CTX, inodeLoc(directory), view, first.child)
+          : view
+      if (source === undefined) throw new MigrationError('retry', 'no MDS could be elected')
+      const stat = view.stats[source.index] ?? first.reply.stat
+      // The count makes a later lookup heal the xattrs again.
       await must('xattrop', count(volume, CTX, inodeLoc(directory), source, -1))
       const creator = { ...CTX, time: ownTimesOnly(volume) }
       for (const child of this.#added) {
