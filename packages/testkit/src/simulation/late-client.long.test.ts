@@ -6,6 +6,8 @@ import {
   Errno,
   failure,
   Iatt,
+  LockCommand,
+  LockType,
   needsNextGraph,
   OpenFlag,
   refusedUntilNextGraph,
@@ -386,3 +388,44 @@ it.each(['library', 'mount'])(
     for (const file of NAMES) expect(await rig.finish(late.volume.read(`/${file}`))).toBe('data')
   },
 )
+
+it('fails the appends, locks and xattr changes of a file that is being copied, at once', async () => {
+  const { rig, cluster, late } = await grow('distribute')
+  const { top, ctx } = late.volume
+  const fds = await rig.finish(Promise.all(NAMES.map(name => late.volume.open(`/d/${name}`))))
+  const rebalancer = await rig.newRebalancer()
+  const { children } = cluster.daemons.at(-1).process.graph.xlator('gv0-dht').distribution
+  const { fsync } = children[1]
+  const paused = Promise.withResolvers()
+  children[1].fsync = (caller, args) => paused.promise.then(() => fsync(caller, args))
+  const running = rebalancer.run()
+  await rig.pass(5000)
+  const directory = rootOf(cluster.brick(0)).child('d')
+  const at = NAMES.findIndex(name => (directory.child(name).mode & 0o7000) === 0o3000)
+  const fd = fds[at]
+  const flock = {
+    type: LockType.WRLCK,
+    whence: 0,
+    start: 0n,
+    len: 1n,
+    pid: 1,
+    lkOwner: ctx.lkOwner,
+  }
+  const dict = new Dict().setString('user.mark', 'text')
+  const calls = Promise.all([
+    top.writev(ctx, {
+      fd,
+      offset: 3,
+      data: Buffer.from('new'),
+      flags: OpenFlag.APPEND | OpenFlag.SYNC,
+    }),
+    top.lk(ctx, { fd, command: LockCommand.SETLK, flock }),
+    top.fsetxattr(ctx, { fd, dict, flags: 0 }),
+  ])
+  expect(await rig.endsWithin(1000, calls)).toBe(true)
+  // The library and the mount would hold and repeat a refused call.
+  for (const reply of await calls)
+    expect([errnoOf(reply), isRefused(reply)]).toEqual([Errno.ENOTCONN, false])
+  paused.resolve()
+  await rig.finish(running)
+})
