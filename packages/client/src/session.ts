@@ -99,6 +99,7 @@ export class Session {
       haltOnAssertion(this.env, error)
       throw error
     } finally {
+      if (use !== this.#current) this.graph.expireCaches()
       use.running -= 1
       if (use.running === 0) use.whenIdle?.()
     }
@@ -140,6 +141,8 @@ export class Session {
 
   async #move(next: Graph): Promise<void> {
     for (const file of this.files) await file.moveTo(next)
+    // A call may have ended on the old graph after its file was reopened.
+    next.expireCaches()
     this.#current = { graph: next, running: 0, whenIdle: undefined }
     this.nextGraph.switched()
   }

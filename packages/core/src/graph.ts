@@ -202,6 +202,11 @@ export class Graph {
     return new Fd({ inode, flags, pid: 0, anonymous: true, onRelease: this.#release })
   }
 
+  /** Call when a call of an earlier graph has ended. This graph's caches would hide its change from its own program. */
+  expireCaches(): void {
+    for (const node of this.#nodes) node.xlator.expireCaches?.()
+  }
+
   /** Notifies every translator of a brick that a client has disconnected. */
   clientGone(client: string): void {
     for (const node of this.#nodes) node.xlator.clientGone?.(client)

@@ -151,6 +151,8 @@ export interface Xlator extends Partial<Fops> {
   hasQuorum?(): boolean
   /** Of a replica set: the bricks that are down could have accepted writes alone. */
   mayServeStaleData?(): boolean
+  /** Any object may have changed: serve nothing that was cached or requested before this call. */
+  expireCaches?(): void
   /** A brick's client (`Ctx.client`) has disconnected: drop its locks and registrations. */
   clientGone?(client: string): void
   /** A brick's client loses the locks of replicate and disperse. It keeps its fds and other locks. */

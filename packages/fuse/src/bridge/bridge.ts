@@ -388,11 +388,12 @@ export class FuseBridge {
     if (CHANGING.has(opcode)) this.#state.changed(nodeid)
     const use = this.#carried.size === 0 ? begun : (this.#carried.get(unique) ?? begun)
     this.#carried.delete(unique)
+    if (use.graph !== this.#state.graph) this.#state.graph.expireCaches()
     use.running -= 1
     if (use.running === 0) use.whenIdle?.()
-    // Busy-poll only if nothing is running except blocked lock requests.
+    // Busy-poll only if nothing is running on any graph except blocked lock requests.
     const { options, waiting } = this.#state
-    if (options.linger && use === this.#current && use.running <= waiting.size) this.#linger.wait()
+    if (options.linger && this.#retiring === 0 && use.running <= waiting.size) this.#linger.wait()
   }
 
   /** Replies EIO after an exception in a handler, so that the caller cannot hang. */

@@ -61,3 +61,13 @@ test('a lookup that a cache has served does not renew an entry', async () => {
   world.clock.advance(1)
   expect(cache.get(gfidOf('f'))).toBeUndefined()
 })
+
+test("expired caches drop a listing's entries, and admit no reply in flight", async () => {
+  const { world, cache, list } = start()
+  await list(10)
+  const sent = cache.gate.send()
+  world.graph.expireCaches()
+  expect(cache.takeContent(gfidOf('f'))).toBeUndefined()
+  expect(cache.gate.content.admits(gfidOf('f'), sent)).toBe(false)
+  expect(cache.gate.content.admits(gfidOf('f'), cache.gate.send())).toBe(true)
+})

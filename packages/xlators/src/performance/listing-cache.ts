@@ -172,6 +172,11 @@ export class ListingCache {
     } else if (mayMissChanges(event)) this.#changes.addAll(this.#env.clock.monotonic())
   }
 
+  expire(): void {
+    this.gate.allChanged()
+    this.#changes.addAll(this.#env.clock.monotonic())
+  }
+
   stop(): void {
     this.#expiry?.cancel()
   }
@@ -278,6 +283,10 @@ export class ListingCaches {
         cache.notified(event)
         if (inner.notify === undefined) self.notify(event)
         else inner.notify(event, from)
+      },
+      expireCaches() {
+        cache.expire()
+        inner.expireCaches?.()
       },
       stop() {
         cache.stop()

@@ -60,6 +60,10 @@ export class Part {
   changed(gfid: Gfid): void {
     this.#ended.add(gfid, this.#nextSerial())
   }
+
+  allChanged(): void {
+    this.#ended.addAll(this.#nextSerial())
+  }
 }
 
 export interface ObjectPart {
@@ -105,6 +109,11 @@ export class ReplyGate {
   /** Any part of the object may have changed. */
   changed(gfid: Gfid): void {
     for (const part of [this.attributes, this.content, this.xattrs, this.names]) part.changed(gfid)
+  }
+
+  /** Any part of any object may have changed. */
+  allChanged(): void {
+    for (const part of [this.attributes, this.content, this.xattrs, this.names]) part.allChanged()
   }
 
   /** The parts that a fop changes, if it acts on the object `gfid`. */

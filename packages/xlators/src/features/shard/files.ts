@@ -29,6 +29,7 @@ export class Files implements FileDeps {
   readonly self: Self
   readonly tickets: Tickets
   readonly unsettled = new Set<ShardedFile>()
+  expiryTicket = 0
   /** Null for a file that was created before sharding was switched on. */
   readonly #key: ContextKey<ShardedFile | null>
 

@@ -286,6 +286,10 @@ class Shard implements Xlator {
     if (file?.base.nlink === 0 && file.extent > file.blockSize) this.#removals.wake()
   }
 
+  expireCaches(): void {
+    this.#files.expiryTicket = this.#files.tickets.next()
+  }
+
   notify(event: GraphEvent): void {
     if (event.kind === 'inodelk-contention' && event.domain === this.#self.name) {
       this.#files.byGfid(this.#blocks.baseOf(event.gfid) ?? event.gfid)?.yieldLock()

@@ -109,6 +109,8 @@ export interface FileDeps {
   readonly tickets: Tickets
   /** The files with a pending `settle`. */
   readonly unsettled: Set<ShardedFile>
+  /** The replies to earlier tickets have expired for all files. */
+  readonly expiryTicket: number
 }
 
 export class ShardedFile {
@@ -182,7 +184,11 @@ export class ShardedFile {
   }
 
   get isExpired(): boolean {
-    return this.#deps.self.env.clock.monotonic() >= this.#expiresAt
+    const { self, expiryTicket } = this.#deps
+    return (
+      self.env.clock.monotonic() >= this.#expiresAt ||
+      this.#expiresAt < expiryTicket + SHARD_ATTRIBUTES_MS_MAX
+    )
   }
 
   expire(): void {

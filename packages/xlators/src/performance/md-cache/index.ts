@@ -111,11 +111,14 @@ class MdCache implements Xlator {
     }
   }
 
+  expireCaches(): void {
+    this.#cache.down()
+    this.#ahead.clear()
+  }
+
   notify(event: GraphEvent): void {
-    if (mayMissChanges(event)) {
-      this.#cache.down()
-      this.#ahead.clear()
-    } else if (event.kind === 'names-recall') this.#ahead.recalled(event.gfid)
+    if (mayMissChanges(event)) this.expireCaches()
+    else if (event.kind === 'names-recall') this.#ahead.recalled(event.gfid)
     else if (event.kind === 'child-up') this.#register()
     else if (event.kind === 'cache-invalidation' && this.#obeys(event.change))
       this.#cache.upcall(event.change)

@@ -114,6 +114,10 @@ class QuickRead implements Xlator {
     if (file !== undefined) this.#files.drop(file)
   }
 
+  expireCaches(): void {
+    this.#files.clear()
+  }
+
   notify(event: GraphEvent): void {
     if (event.kind === 'child-down' || event.kind === 'some-descendent-down')
       this.#downAt = this.#now()

@@ -78,6 +78,10 @@ export class SmallFiles {
     file.content = undefined
   }
 
+  clear(): void {
+    for (const file of this.#kept) this.drop(file)
+  }
+
   #shrink(): void {
     for (const file of this.#kept) {
       if (this.#bytes <= this.#limit) return
