@@ -459,6 +459,11 @@ export class EagerLock {
         held.end()
         return NO_QUORUM
       }
+      // Where the lock was lost since the reply, a heal from a blamed brick may have undone the change.
+      if (!set.hasQuorum(without(recorded, held.lost))) {
+        held.abandon()
+        return NO_QUORUM
+      }
     }
     const offsets = operation.once ? byOffset(whole, done & set.dataBricks) : undefined
     if (offsets !== undefined && offsets.length > 1) {
