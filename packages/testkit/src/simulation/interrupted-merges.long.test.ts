@@ -27,7 +27,14 @@ it.each(['before', 'after'])(
     const [oldloc, newloc] = await rig.finish(
       Promise.all([volume.entry('/next'), volume.entry('/f')]),
     )
+    // The brick dies before it has removed the replaced file's gfid handle.
+    const { files } = cluster.brick(2).disk
+    const setEntries = files.setEntries.bind(files)
+    files.setEntries = (...settings) => {
+      if (settings.some(([, inode]) => inode !== undefined)) setEntries(...settings)
+    }
     good(await rig.finish(brick(2).rename(volume.ctx, { oldloc, newloc })))
+    files.setEntries = setEntries
     await add([0, 2], 'dirty')
     if (when === 'before') await add([0, 2], cluster.childName(1))
 
@@ -127,3 +134,40 @@ it.each([
     expect([await read(one), await read(other)].sort()).toEqual(['one', 'other'])
   },
 )
+
+// Found by simulation (seed 4803681).
+it('settles a rename over a file that the renaming replica still keeps without a name', async () => {
+  const rig = await DirectedVolume.start({ ...patientPlan('replica-3'), sets: 1 })
+  const { cluster } = rig
+  const { volume } = rig.client(0)
+  const brick = index => volume.graph.xlator(cluster.childName(index))
+  const add = async (indices, name) => {
+    const dict = new Dict().setBytes(`trusted.afr.${name}`, encodeCounters([1, 0, 1]))
+    const args = { loc: inodeLoc(volume.graph.inodes.root), op: Xattrop.ADD_ARRAY, dict }
+    for (const index of indices) good(await rig.finish(brick(index).xattrop(volume.ctx, args)))
+  }
+  await rig.finish(volume.write('/f', 'replaced'))
+  await rig.pass(1000)
+  await rig.finish(volume.write('/next', 'renamed'))
+  await rig.pass()
+  cluster.stopClient(cluster.healer, false)
+  const [oldloc, newloc] = await rig.finish(
+    Promise.all([volume.entry('/next'), volume.entry('/f')]),
+  )
+  // The brick dies before it has removed the replaced file's gfid handle.
+  const { files } = cluster.brick(2).disk
+  const setEntries = files.setEntries.bind(files)
+  files.setEntries = (...settings) => {
+    if (settings.some(([, inode]) => inode !== undefined)) setEntries(...settings)
+  }
+  good(await rig.finish(brick(2).rename(volume.ctx, { oldloc, newloc })))
+  files.setEntries = setEntries
+  await add([1, 2], 'dirty')
+  await add([1, 2], cluster.childName(0))
+  cluster.stopBrick(2, false)
+  await cluster.startBrick(2)
+  await cluster.startHealer()
+  await rig.pass(130_000)
+  expect(differences(cluster)).toEqual([])
+  expect(await rig.finish(rig.client(1).volume.read('/f'))).toBe('renamed')
+})

@@ -107,7 +107,7 @@ export async function outvoteFiles(
     if (nlink > 1) continue
     // The others may have lost its rename, and lack its latest data. The merge first links its old name here.
     const elsewhere = await holdersOf(job, gfid, majority)
-    if ('kind' in elsewhere || elsewhere.members !== NO_CHILDREN) return undefined
+    if ('kind' in elsewhere || elsewhere.named !== NO_CHILDREN) return undefined
     if (isRegular && (await setAside(job, gfid, index)) !== 'kept') return undefined
   }
   return towards(replicas, first(majority), job.members)
@@ -131,8 +131,8 @@ export async function mayOrphanFile(
     if (set.hasQuorum(winners)) continue
     const elsewhere = await holdersOf(job, loser.gfid, winners)
     if ('kind' in elsewhere) return true
-    if (elsewhere.members === NO_CHILDREN) continue
-    if ((await unparked(job, loser.gfid, elsewhere.members)) !== NO_CHILDREN) return true
+    if (elsewhere.named === NO_CHILDREN) continue
+    if ((await unparked(job, loser.gfid, elsewhere.named)) !== NO_CHILDREN) return true
   }
   return false
 }
@@ -201,12 +201,12 @@ async function unparked(
   }
 }
 
-/** The bricks of `asked` that have the gfid, under any name. */
+/** The bricks of `asked` that have the gfid. `named` excludes those that only keep a deleted file for its descriptors. */
 async function holdersOf(
   { set, ctx }: HealJob,
   gfid: Gfid,
   asked: ChildMask,
-): Promise<{ readonly members: ChildMask } | Unhealed> {
+): Promise<{ readonly members: ChildMask; readonly named: ChildMask } | Unhealed> {
   const { inodes } = set.self
   const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
   try {
@@ -219,7 +219,11 @@ async function holdersOf(
     )
     if (silent !== undefined && !isReplica(silent))
       return unhealed(silent.errno, 'a brick failed the lookup')
-    return { members: where(replicas.length, index => isReplica(replicas[index])) }
+    const links = replicas.map(replica => (isReplica(replica) ? replica.stat.nlink : undefined))
+    return {
+      members: where(links.length, index => links[index] !== undefined),
+      named: where(links.length, index => (links[index] ?? 0) > 0),
+    }
   } finally {
     inodes.unref(inode)
   }
