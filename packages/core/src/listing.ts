@@ -32,7 +32,7 @@ export interface Listing {
 
 export type Page = readonly (Dirent & Partial<DirentPlus>)[]
 
-/** Yields the entries without `.` and `..`, so a page can be empty. A failure is the last value. */
+/** Yields the entries without `.` and `..`, and never an empty page. A failure is the last value. */
 export async function* listDirectory(listing: Listing): AsyncGenerator<Page | Failure, void> {
   const { self, child, ctx, loc, plus = false, xdata } = listing
   const fd = self.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: ctx.pid })
@@ -45,7 +45,8 @@ export async function* listDirectory(listing: Listing): AsyncGenerator<Page | Fa
       const reply = plus ? await child.readdirp(ctx, args) : await child.readdir(ctx, args)
       // A directory that is deleted while it is open has no further entries.
       if (!reply.ok) return reply.errno === Errno.ENOENT ? undefined : yield reply
-      yield reply.entries.filter(({ name }) => name !== '.' && name !== '..')
+      const page = reply.entries.filter(({ name }) => name !== '.' && name !== '..')
+      if (page.length > 0) yield page
       const last = reply.entries.at(-1)
       if (last === undefined || reply.eof) return
       offset = last.offset

@@ -330,3 +330,30 @@ it('leaves a split rename to source-brick if both directories have entries', asy
   expect(await rig.finish(reader.read('/q/f'))).toBe('synced')
   expect(differences(cluster)).toEqual([])
 })
+
+/** `/source` and `/target` on two subvolumes. Only the target's hashed subvolume has its file. */
+async function startOccupied(limits) {
+  const plan = { ...makePlan(1, { shape: 'distribute' }), sets: 2, clients: 2, volumeOptions: {} }
+  const rig = await DirectedVolume.start({ ...plan, limits })
+  const { volume } = rig.client(0)
+  const { distribution } = volume.graph.xlator('gv0-dht')
+  good(await rig.finish(volume.mkdir('/target')))
+  const hashed = distribution.hashedChild(volume.graph.inodes.root, 'target')
+  const other = distribution.children[1 - hashed.index]
+  const nameOn = (child, parent) =>
+    'abcdefghijkl'.split('').find(name => distribution.hashedChild(parent, name) === child)
+  const source = `/${nameOn(other, volume.graph.inodes.root)}`
+  good(await rig.finish(volume.mkdir(source)))
+  await rig.finish(volume.write(`${source}/file`, 'of the source'))
+  const file = `/target/${nameOn(hashed, (await rig.finish(volume.present('/target'))).inode)}`
+  return { rig, volume, other, source, file }
+}
+
+// Found by simulation (seed 4803682).
+it('changes no subvolume for a target whose first page has only `.` and `..`', async () => {
+  const { rig, volume, other, source, file } = await startOccupied({ listingBytes: 512 })
+  await rig.finish(volume.write(file, 'of the target'))
+  const rename = vi.spyOn(other, 'rename')
+  expect(errnoOf(await rig.finish(volume.rename(source, '/target')))).toBe(Errno.ENOTEMPTY)
+  expect(rename).not.toHaveBeenCalled()
+})

@@ -23,7 +23,7 @@ export async function readDirectory(
   const listing = { self: set.self, loc: inodeLoc(directory), ...rest }
   for await (const entries of listDirectory(listing)) {
     if ('ok' in entries) return entries
-    if (entries.length > 0 && !(await page(entries))) break
+    if (!(await page(entries))) break
   }
   return undefined
 }
