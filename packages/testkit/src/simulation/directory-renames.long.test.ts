@@ -1,6 +1,6 @@
 /** The rename of a directory that a full subvolume lacks, or that a full brick misses. */
 
-import { entryLoc, Errno, inodeLoc, LockHandle } from '@ashlar/core'
+import { entryLoc, Errno, failure, inodeLoc, LockHandle } from '@ashlar/core'
 import { expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
@@ -357,3 +357,27 @@ it('changes no subvolume for a target whose first page has only `.` and `..`', a
   expect(errnoOf(await rig.finish(volume.rename(source, '/target')))).toBe(Errno.ENOTEMPTY)
   expect(rename).not.toHaveBeenCalled()
 })
+
+it.each(['its client', 'another client'])(
+  'lets %s undo a refused rename, after a full brick has failed the rollback',
+  async who => {
+    const { rig, volume, other, source, file } = await startOccupied({})
+    const second = rig.client(1).volume
+    good(await rig.finish(second.lookup('/target')))
+    const { rename } = other
+    other.rename = async (ctx, args) => {
+      // The file enters the target after the check.
+      await second.write(file, 'of the target')
+      other.rename = () => Promise.resolve(failure(Errno.ENOSPC))
+      return rename(ctx, args)
+    }
+    expect(errnoOf(await rig.finish(volume.rename(source, '/target')))).toBe(Errno.ENOTEMPTY)
+    const reader = (await rig.cluster.addClient()).volume
+    if (who === 'its client') other.rename = rename
+    else rig.cluster.stopClient(rig.client(0), false)
+    await rig.pass(10_000)
+    if (who !== 'its client') good(await rig.finish(reader.lookup('/target')))
+    expect(await rig.finish(reader.read(`${source}/file`))).toBe('of the source')
+    expect(await rig.finish(reader.read(file))).toBe('of the target')
+  },
+)

@@ -177,7 +177,10 @@ async function renameChecked(
   } finally {
     locks.release()
   }
+  if (reply.ok || !replaces) return reply
   // The replaced directory keeps its name but is missing on some subvolumes; a lookup heals it.
-  if (!reply.ok && replaces) await lookup(volume, internalCtx(ctx), { loc: newInodeLoc(newloc) })
+  const healed = await lookup(volume, internalCtx(ctx), { loc: newInodeLoc(newloc) })
+  // The rollback has failed somewhere, for example on a full brick.
+  if (!healed.ok && healed.errno === Errno.EIO) healDirectoryLater(volume, ctx, args)
   return reply
 }

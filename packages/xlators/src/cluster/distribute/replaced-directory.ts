@@ -5,14 +5,19 @@
 
 import {
   type Ctx,
+  entryLoc,
   Errno,
+  exclusiveXdata,
   type Iatt,
   inodeLoc,
   isGone,
   type Loc,
+  renameOnly,
   type Reply,
+  S_IFDIR,
   type Subvolume,
 } from '@ashlar/core'
+import { directoryNames, placeByNames } from '../shared/paths-on-brick.ts'
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { lastChanged } from './directory-stats.ts'
 import { createDirectoryOn } from './heal.ts'
@@ -21,7 +26,10 @@ import { isOccupied } from './subvolume-listing.ts'
 import { namespaceLocks } from './locks.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc } from './volume.ts'
 
-/** Replaces the old directory everywhere, if that is still empty. Returns false if the gfid mismatch has another cause. */
+/**
+ * Replaces the old directory everywhere if that is still empty, and else undoes the rename. Returns false if the gfid
+ * mismatch has another cause.
+ */
 export async function finishReplacing(volume: Distribution, ctx: Ctx, loc: Loc): Promise<boolean> {
   const { parent, name } = loc
   const hashed = volume.hashedChild(parent, name)
@@ -68,9 +76,35 @@ async function unify(
   const kept = isOld ? own : mayBeOld ? await chooseDirectory(volume, ctx, own, rival) : rival
   if (kept === undefined) return false
   const winner = kept === rival && (await replace(hashed, rival)) ? rival : own
-  if (winner === own && !mayBeOld) return false
   const rest = children.filter(child => child !== hashed)
+  if (winner === own && !mayBeOld) {
+    if ((await isOccupied(volume, ctx, own.gfid))?.errno !== Errno.ENOTEMPTY) return false
+    const renamed = rest.filter(({ index }) => stats[index]?.gfid === rival.gfid)
+    return undoRename(ctx, { ...loc, gfid: rival.gfid }, hashed, renamed)
+  }
   return (await Promise.all(rest.map(child => replace(child, winner)))).every(Boolean)
+}
+
+/** Moves the directory `loc` back to the name that it still has on `hashed`. An entry in the target prevents its rename. */
+async function undoRename(
+  ctx: Ctx,
+  loc: Loc,
+  hashed: Subvolume,
+  renamed: readonly Subvolume[],
+): Promise<boolean> {
+  const { table } = loc.inode
+  const { gfid } = loc
+  const inode = table.ref(table.link(table.create(), { gfid, type: S_IFDIR }))
+  try {
+    const former = await placeByNames(hashed, ctx, inode, await directoryNames(hashed, ctx, inode))
+    if ('errno' in former) return false
+    const newloc = entryLoc(table.obtain(former.parent), former.name, table.create())
+    const args = renameOnly({ oldloc: { ...loc, inode }, newloc, xdata: exclusiveXdata() }, gfid)
+    const replies = await Promise.all(renamed.map(child => child.rename(ctx, args)))
+    return replies.every(reply => reply.ok)
+  } finally {
+    table.unref(inode)
+  }
 }
 
 /** Either may be the old one. Keeps one that has entries on any subvolume, or else the later. Undefined if a listing fails. */
