@@ -201,7 +201,7 @@ async function unparked(
   }
 }
 
-/** The bricks of `asked` that have the gfid. `named` excludes those that only keep a deleted file for its descriptors. */
+/** The bricks of `asked` that have the gfid. `named` excludes those on which a crash has left only its handle. */
 async function holdersOf(
   { set, ctx }: HealJob,
   gfid: Gfid,
