@@ -6,7 +6,7 @@ import { AT_FDCWD, unlinkat } from '@ashlar/sys/model'
 import { compoundProgram } from '@ashlar/wire'
 import { expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
-import { DirectedVolume } from './directed.ts'
+import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { MIGRATE_DATA } from './oracle/claims.ts'
 import { makePlan } from './plan.ts'
 import { differences, pendingHeals, rootOf, treeOf } from './stored.ts'
@@ -413,7 +413,7 @@ it('keeps a renamed file reachable after a link to its new name has failed on a 
   expect(entries.has(name)).toBe(true)
 })
 
-it('reports a write that two replicas have lost while it waited for the third', async () => {
+it('repeats a write that two replicas have lost while it waited for the third', async () => {
   const volumeOptions = { 'performance.write-behind': 'off' }
   const timeouts = { 'ping-timeout': '42', 'failover-timeout': '0' }
   const { rig, cluster, one } = await twoClients('replica-3', { volumeOptions, timeouts })
@@ -424,12 +424,16 @@ it('reports a write that two replicas have lost while it waited for the third', 
   cluster.network.hold('client-0', 'brick-2')
   const written = one.writeFd(fd, 'new')
   await rig.pass(20)
+  for (const index of [0, 1]) chooseLosses(cluster.brick(index).disk.files, LOSE_ALL)
   for (const index of [0, 1]) cluster.stopBrick(index, true)
   for (const index of [0, 1]) await cluster.startBrick(index)
   // A request reveals that the old connections are dead.
   for (const index of [0, 1]) void one.graph.xlator(cluster.childName(index)).fstat(one.ctx, { fd })
   good(await rig.finish(written))
-  expect(errnoOf(await rig.finish(one.top.fsync(one.ctx, { fd, datasync: false })))).toBe(Errno.EIO)
+  good(await rig.finish(one.top.fsync(one.ctx, { fd, datasync: false })))
+  await rig.blackout()
+  for (const index of [0, 1])
+    expect(String(rootOf(cluster.brick(index)).child('f').content.cached.bytes())).toBe('new')
 })
 
 it('keeps a dispersed file intact while a full brick prevents the recovery of a zerofill', async () => {
