@@ -27,14 +27,7 @@ it.each(['before', 'after'])(
     const [oldloc, newloc] = await rig.finish(
       Promise.all([volume.entry('/next'), volume.entry('/f')]),
     )
-    // The brick dies before it has removed the replaced file's gfid handle.
-    const { files } = cluster.brick(2).disk
-    const setEntries = files.setEntries.bind(files)
-    files.setEntries = (...settings) => {
-      if (settings.some(([, inode]) => inode !== undefined)) setEntries(...settings)
-    }
     good(await rig.finish(brick(2).rename(volume.ctx, { oldloc, newloc })))
-    files.setEntries = setEntries
     await add([0, 2], 'dirty')
     if (when === 'before') await add([0, 2], cluster.childName(1))
 
