@@ -218,6 +218,17 @@ it('logs a failed removal of its second leader, and repeats it', async () => {
   expect(leadersOf('d')).toHaveLength(1)
 })
 
+it('keeps its count until the second leader is removed', async () => {
+  const { rig, one, other, distribution, copyOf } = await startWith([0, 2])
+  const count = () => copyOf('d', 2).xattrs.get(MARK).readInt32BE(0)
+  copyOf('d', 2).xattrs.set(MARK, Buffer.alloc(4, 0xff))
+  distribution.children[0].removexattr = () => Promise.resolve(failure(Errno.EIO))
+  good(await rig.finish(other.lookup('/d')))
+  expect(count()).toBe(-1)
+  good(await rig.finish(one.lookup('/d')))
+  expect(count()).toBe(0)
+})
+
 it('gets one leader from a lookup that overlaps an add-brick', async () => {
   const { rig, other, distribution, leadersOf } = await startWith([])
   good(await rig.finish(other.lookup('/')))

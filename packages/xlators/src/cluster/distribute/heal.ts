@@ -91,9 +91,11 @@ export async function healDirectoryAttributes(
   const { missing, noLayout } = view.layout.anomalies()
   const healed = missing > 0 ? await makeMissing(volume, ctx, loc, view) : view
   if (attributesDiffer(healed)) await healOwnerAndMode(volume, ctx, loc, healed)
-  const { mds, counted, layout } = healed
+  const { mds, counted, layout, rivals } = healed
+  // While a second MDS remains, the count is the proof of which one is current. The root has no election.
+  const settled = rivals.length > 0 && !loc.inode.isRoot ? 0 : counted
   if (mds !== undefined && (counted !== 0 || layout.anomalies().missing < missing))
-    await healXattrs(volume, ctx, namelessLoc(loc, view.gfid), mds, counted)
+    await healXattrs(volume, ctx, namelessLoc(loc, view.gfid), mds, settled)
   else if (loc.inode.isRoot && noLayout > 0) await fillRoot(volume, ctx, loc, healed)
   else if (layout.anomalies().missing < missing) await fillCreated(volume, ctx, loc, view)
   return healed
