@@ -436,6 +436,28 @@ it('repeats a write that two replicas have lost while it waited for the third', 
     expect(String(rootOf(cluster.brick(index)).child('f').content.cached.bytes())).toBe('new')
 })
 
+it('reports a write that both data bricks have lost while it waited for the arbiter', async () => {
+  const volumeOptions = { 'performance.write-behind': 'off' }
+  const timeouts = { 'ping-timeout': '42', 'failover-timeout': '0' }
+  const { rig, cluster, one } = await twoClients('arbiter', { volumeOptions, timeouts })
+  await rig.finish(one.write('/f', 'old'))
+  const fd = await rig.finish(one.open('/f'))
+  good(await rig.finish(one.writeFd(fd, 'old')))
+  good(await rig.finish(one.top.fsync(one.ctx, { fd, datasync: false })))
+  cluster.network.set('client-0', 'brick-2', 'silent')
+  const written = one.writeFd(fd, 'new')
+  await rig.pass(20)
+  for (const index of [0, 1]) chooseLosses(cluster.brick(index).disk.files, LOSE_ALL)
+  for (const index of [0, 1]) cluster.stopBrick(index, true)
+  for (const index of [0, 1]) await cluster.startBrick(index)
+  // A request reveals that the old connections are dead.
+  for (const index of [0, 1]) void one.graph.xlator(cluster.childName(index)).fstat(one.ctx, { fd })
+  await rig.pass(3000)
+  cluster.network.set('client-0', 'brick-2', 'good')
+  good(await rig.finish(written))
+  expect(errnoOf(await rig.finish(one.top.fsync(one.ctx, { fd, datasync: false })))).toBe(Errno.EIO)
+})
+
 it('keeps a dispersed file intact while a full brick prevents the recovery of a zerofill', async () => {
   const { rig, cluster, one } = await twoClients('dispersed-crash', {
     setSize: 3,
