@@ -98,7 +98,12 @@ it('hides the marks of a migration that is aborted just after a write', async ()
   expect(good(await volume.writeFd(fd, 'more')).poststat.mode & 0o7777).toBe(0o644)
 })
 
-it('keeps both names if a link takes the target name during a rename', async () => {
+// The second case was found by simulation (seed 4901472).
+it.each([
+  ["just before the brick's rename", 'rename', undefined],
+  ['between the checks of the target and the source', 'check', undefined],
+  ['and the lookup of the old name then fails', 'rename', failure(Errno.EIO)],
+])('keeps both names if a link takes the target name of a rename %s', async (_, moment, error) => {
   const client = await bricks.join(distribute)
   const { volume } = client
   good(await volume.lookup('/'))
@@ -107,10 +112,14 @@ it('keeps both names if a link takes the target name during a rename', async () 
   const [target, source] = bricks.roots.map(root => names.find(name => existsSync(root + name)))
   good(await volume.rename(target, source))
   const [cached, hashed] = bricks.roots
-  client.faultInjector(0).interfere(fop => {
-    if (fop === 'rename') linkSync(cached + source, cached + target)
+  const args = { oldloc: await volume.present(source), newloc: await volume.free(target) }
+  client.faultInjector(0).interfere((fop, { loc }) => {
+    const step = fop === 'lookup' && `/${loc.name}` === source ? 'check' : fop
+    if (existsSync(cached + target)) return step === 'check' ? error : undefined
+    if (step === moment) linkSync(cached + source, cached + target)
+    return undefined
   })
-  good(await volume.rename(source, target))
+  good(await volume.top.rename(volume.ctx, args))
   expect([cached + source, cached + target, hashed + source].map(existsSync)).toEqual([
     true,
     true,

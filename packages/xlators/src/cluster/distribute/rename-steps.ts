@@ -137,14 +137,17 @@ class Rename {
     const cleanUp = async (): Promise<unknown> =>
       prepares && removeLinkto(ctx, args.oldloc, targetHashed)
     const finish = async (): Promise<Failure | undefined> => {
-      if (await this.#keepsOldName()) {
+      const oldName = await this.#oldName()
+      if (oldName === 'kept') {
         await cleanUp()
         return this.#sync(separateTarget(places), args.newloc)
       }
       const [unsynced] = await Promise.all([
         this.#sync(separateTarget(places), args.newloc),
         targetHashed === sourceCached ? undefined : redirectTarget(volume, root, args, places),
-        sourceHashed === targetHashed ? undefined : dropSourceLinkto(ctx, args, places),
+        oldName === 'gone' && sourceHashed !== targetHashed
+          ? dropSourceLinkto(ctx, args, places)
+          : undefined,
       ])
       return unsynced
     }
@@ -170,12 +173,16 @@ class Rename {
     ]
   }
 
-  /** A link takes no lock on its name. If one has just given the source the target name, the brick's rename has done nothing. */
-  async #keepsOldName(): Promise<boolean> {
-    const [volume, , root, { oldloc }, { sourceCached, source }] = this.#parts
-    if ((this.#reply?.stat.nlink ?? 0) <= (source?.nlink ?? 1)) return false
+  /**
+   * A link takes no lock on its name. If one has just given the source the target name, the brick's rename has
+   * done nothing. The link count need not have risen, because the link can precede the check of the source.
+   */
+  async #oldName(): Promise<'kept' | 'gone' | 'unknown'> {
+    const [volume, , root, { oldloc }, { sourceCached }] = this.#parts
+    if ((this.#reply?.stat.nlink ?? 0) < 2) return 'gone'
     const found = await lookupName(volume, root, sourceCached, oldloc)
-    return found.ok && found.stat.gfid === oldloc.gfid
+    if (!found.ok) return isGone(found) ? 'gone' : 'unknown'
+    return found.stat.gfid === oldloc.gfid ? 'kept' : 'gone'
   }
 
   /** Creates the linkto file of a free target, which needs no atomic replacement. */
@@ -202,7 +209,7 @@ class Rename {
     }
     const release = (): Promise<unknown> => removeLinkto(ctx, args.newloc, targetHashed)
     const dropOldLinkto = async (): Promise<undefined> => {
-      if (!(await this.#keepsOldName())) await removeLinkto(ctx, args.oldloc, sourceHashed)
+      if ((await this.#oldName()) === 'gone') await removeLinkto(ctx, args.oldloc, sourceHashed)
     }
     const steps: Step[] = [
       { run: () => this.#sync(targetHashed, args.newloc), cleanUp: release },
