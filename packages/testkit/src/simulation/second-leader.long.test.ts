@@ -229,6 +229,37 @@ it('keeps its count until the second leader is removed', async () => {
   expect(count()).toBe(0)
 })
 
+it('keeps its count until the removal of the second leader is synced', async () => {
+  const { rig, one, other, distribution, copyOf } = await startWith([0, 2])
+  const count = () => copyOf('d', 2).xattrs.get(MARK).readInt32BE(0)
+  copyOf('d', 2).xattrs.set(MARK, Buffer.alloc(4, 0xff))
+  distribution.children[0].fsyncdir = () => Promise.resolve(failure(Errno.EIO))
+  good(await rig.finish(other.lookup('/d')))
+  // The next lookup finds no second leader, once the cached reply has expired.
+  await rig.pass(5000)
+  good(await rig.finish(other.lookup('/d')))
+  expect(count()).toBe(-1)
+  good(await rig.finish(one.lookup('/d')))
+  expect(count()).toBe(0)
+})
+
+it('keeps a healed xattr on a follower that then loses power', async () => {
+  const { rig, one, other, copyOf, without } = await startWith([2])
+  const loc = await rig.finish(one.loc('/d'))
+  const dict = new Dict().setString('user.colour', 'green')
+  await without(0, async () =>
+    good(await rig.finish(one.top.setxattr(one.ctx, { loc, dict, flags: 0 }))),
+  )
+  good(await rig.finish(other.lookup('/d')))
+  expect(copyOf('d', 0).xattrs.has('user.colour')).toBe(true)
+  chooseLosses(rig.cluster.brick(0).disk.files, LOSE_ALL)
+  rig.cluster.stopBrick(0, true)
+  await rig.cluster.startBrick(0)
+  await rig.pass(5000)
+  good(await rig.finish(other.lookup('/d')))
+  expect(copyOf('d', 0).xattrs.has('user.colour')).toBe(true)
+})
+
 it('gets one leader from a lookup that overlaps an add-brick', async () => {
   const { rig, other, distribution, leadersOf } = await startWith([])
   good(await rig.finish(other.lookup('/')))

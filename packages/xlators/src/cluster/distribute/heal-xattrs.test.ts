@@ -20,6 +20,7 @@ test('a concurrent xattr change that misses a subvolume stays counted', async ()
   let reads = 0
   const copy = {
     getxattr: () => Promise.resolve({ ok: true, dict: new Dict() }),
+    fsyncdir: () => Promise.resolve({ ok: true }),
   } as unknown as Subvolume
   const mds = {
     getxattr(_: unknown, { name }: FopArgs['getxattr']): Promise<Reply<'getxattr'>> {
@@ -40,13 +41,9 @@ test('a concurrent xattr change that misses a subvolume stays counted', async ()
       return Promise.resolve({ ok: true })
     },
   } as unknown as Subvolume
-  const volume = { children: [copy, mds], mdsKey: KEY } as unknown as Distribution
-  await healXattrs(
-    volume,
-    ROOT_CTX,
-    inodeLoc(new InodeTable({ name: 'test', lruLimit: 0 }).root),
-    mds,
-    counter,
-  )
+  const inodes = new InodeTable({ name: 'test', lruLimit: 0 })
+  const self = { inodes, anonymousFd: () => ({ unref() {} }) }
+  const volume = { children: [copy, mds], mdsKey: KEY, self } as unknown as Distribution
+  await healXattrs(volume, ROOT_CTX, inodeLoc(inodes.root), mds, counter)
   expect(counter).not.toBe(0)
 })

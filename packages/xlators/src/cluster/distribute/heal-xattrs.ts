@@ -15,6 +15,7 @@ import {
   Xattrop,
   xattrRules,
 } from '@ashlar/core'
+import { syncEntries } from '../../barriers.ts'
 import type { Distribution } from './volume.ts'
 
 /**
@@ -60,6 +61,7 @@ export async function healXattrs(
     const from = wanted
     const done = await Promise.all(others.map(child => write(ctx, loc, child, from)))
     if (done.includes(false)) return false
+    if (counted !== 0 && !(await syncCopies(volume, ctx, loc, others))) return false
     wanted = await read(ctx, loc, mds)
     if (wanted === undefined || differing(from, wanted).length > 0) continue
     if (counted === 0) return true
@@ -69,6 +71,18 @@ export async function healXattrs(
     return true
   }
   return false
+}
+
+/** After the counter's reset, no lookup would repeat a heal that a power failure has undone. */
+async function syncCopies(
+  { self }: Distribution,
+  ctx: Ctx,
+  { gfid }: Loc,
+  others: readonly Subvolume[],
+): Promise<boolean> {
+  const directory = self.inodes.obtain(gfid)
+  const failures = await Promise.all(others.map(child => syncEntries(self, ctx, child, directory)))
+  return failures.every(failed => failed === undefined)
 }
 
 type Values = ReadonlyMap<string, Buffer>
