@@ -9,7 +9,7 @@ import { patientPlan } from './lost-locks.ts'
 import { differences, rootOf } from './stored.ts'
 
 /** `/a` and `/tmp` are synced on the bricks that are not `absent`. No daemon heals yet. */
-async function start(arbiter, absent) {
+async function start(arbiter, absent, beforeRename = () => {}) {
   const rig = await DirectedVolume.start({ ...patientPlan('arbiter'), arbiter, fileSystem: 'ext4' })
   const { cluster } = rig
   const { volume } = rig.client(0)
@@ -20,6 +20,7 @@ async function start(arbiter, absent) {
   await rig.pass(10_000)
   await rig.finish(volume.write('/tmp', 'new'))
   await rig.pass(60_000)
+  beforeRename(cluster)
   good(await rig.finish(volume.rename('/tmp', '/a')))
   return { rig, cluster }
 }
@@ -61,6 +62,23 @@ describe.each([true, false])('arbiter: %s', arbiter => {
     expect(await rig.finish(volume.read('/a'))).toBe('new')
     expect(setAside(cluster.brick(1))).toEqual(['old'])
     expect(differences(cluster)).toEqual([])
+  })
+
+  it('the quorum wins although one of its bricks has kept the handle of the other file', async () => {
+    let restore
+    const { rig, cluster } = await start(arbiter, 1, each => {
+      const { files } = each.brick(0).disk
+      const setEntries = files.setEntries.bind(files)
+      files.setEntries = (...settings) => {
+        if (settings.some(([, inode]) => inode !== undefined)) setEntries(...settings)
+      }
+      restore = () => Object.assign(files, { setEntries })
+    })
+    restore()
+    cluster.stopBrick(0, false)
+    const volume = await disputeAndHeal(rig, [0, 1])
+    expect(await rig.finish(volume.read('/a'))).toBe('new')
+    expect(setAside(cluster.brick(1))).toEqual(['old'])
   })
 
   it('the name stays in split-brain if the other file cannot be set aside', async () => {
