@@ -131,6 +131,7 @@ export class InodeCache {
     if (dentry.inode.dentries.has(dentry)) dentry.directory.children.delete(dentry.name)
     directory.children.set(name, Object.assign(dentry, { directory, name }))
     dentry.inode.dentries.add(dentry)
+    if (dentry.inode.isDirectory) dentry.inode.parent = directory
   }
 
   /** Removes a dentry with all below it. */

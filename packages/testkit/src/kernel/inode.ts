@@ -63,6 +63,8 @@ export class KernelInode {
   /** `i_rwsem`. */
   readonly lock = new FairLock()
   readonly dentries = new Set<Dentry>()
+  /** `d_parent` of a directory. It outlives the dentry's removal, and orders the locks of a rename. */
+  parent: KernelInode | undefined
   readonly children = new Map<string, Dentry>()
   /** The names whose first lookup is running. */
   readonly lookups = new Map<string, Promise<unknown>>()

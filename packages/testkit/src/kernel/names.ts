@@ -280,7 +280,8 @@ export function identityOf(inode: KernelInode): {
 }
 
 function isAbove(ancestor: KernelInode, inode: KernelInode): boolean {
-  return [...inode.dentries].some(
-    ({ directory }) => directory === ancestor || isAbove(ancestor, directory),
-  )
+  // The parents of removed dentries can form a cycle.
+  const above = new Set([inode.parent])
+  for (const directory of above) above.add(directory?.parent)
+  return above.has(ancestor)
 }
