@@ -5,6 +5,7 @@ import { expect, test } from 'vitest'
 import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
 import { good } from '../test-volume.ts'
+import { deferred } from './deferred.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -181,7 +182,7 @@ test.each([
       if (args.loc.name !== 'new') return lookup(ctx, args)
       await remote.rename('/f', '/old')
       await remote.rename('/g', '/f')
-      const found = Promise.withResolvers()
+      const found = deferred()
       top.lookup = async (...call) => {
         const reply = await lookup(...call)
         if (reply.ok) found.resolve(undefined)

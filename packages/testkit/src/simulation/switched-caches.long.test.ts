@@ -4,6 +4,7 @@ import { Volume } from '@ashlar/client'
 import { OpenFlag } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
 import { Task } from '../kernel/task.ts'
+import { deferred } from './deferred.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -45,7 +46,7 @@ async function start(via, volumeOptions) {
   const file = await rig.finish((via === 'mount' ? openInMount : openInLibrary)(client))
   await rig.pass(5000)
   const hold = (graph, fop) => {
-    const { promise, resolve } = Promise.withResolvers()
+    const { promise, resolve } = deferred()
     const call = graph.top[fop]
     graph.top[fop] = (ctx, args) => promise.then(() => call(ctx, args))
     return resolve
