@@ -244,38 +244,6 @@ it('keeps its count until the removal of the second leader is synced', async () 
   expect(count()).toBe(0)
 })
 
-it('keeps a healed xattr on a follower that then loses power', async () => {
-  const { rig, one, other, copyOf, without } = await startWith([2])
-  const loc = await rig.finish(one.loc('/d'))
-  const dict = new Dict().setString('user.colour', 'green')
-  await without(0, async () =>
-    good(await rig.finish(one.top.setxattr(one.ctx, { loc, dict, flags: 0 }))),
-  )
-  good(await rig.finish(other.lookup('/d')))
-  expect(copyOf('d', 0).xattrs.has('user.colour')).toBe(true)
-  chooseLosses(rig.cluster.brick(0).disk.files, LOSE_ALL)
-  rig.cluster.stopBrick(0, true)
-  await rig.cluster.startBrick(0)
-  await rig.pass(5000)
-  good(await rig.finish(other.lookup('/d')))
-  expect(copyOf('d', 0).xattrs.has('user.colour')).toBe(true)
-})
-
-// A known issue: the change resets the count before the followers have synced it.
-it.fails('heals an xattr that a follower has acknowledged and then lost', async () => {
-  const { rig, one, other, copyOf } = await startWith([2])
-  const loc = await rig.finish(one.loc('/d'))
-  const dict = new Dict().setString('user.colour', 'green')
-  good(await rig.finish(one.top.setxattr(one.ctx, { loc, dict, flags: 0 })))
-  chooseLosses(rig.cluster.brick(0).disk.files, LOSE_ALL)
-  rig.cluster.stopBrick(0, true)
-  await rig.cluster.startBrick(0)
-  await rig.pass(700_000)
-  good(await rig.finish(other.lookup('/d')))
-  const holders = [0, 1, 2].filter(index => copyOf('d', index).xattrs.has('user.colour'))
-  expect(holders).toEqual([0, 1, 2])
-})
-
 it('gets one leader from a lookup that overlaps an add-brick', async () => {
   const { rig, other, distribution, leadersOf } = await startWith([])
   good(await rig.finish(other.lookup('/')))

@@ -23,6 +23,7 @@ test('a concurrent xattr change that misses a subvolume stays counted', async ()
     fsyncdir: () => Promise.resolve({ ok: true }),
   } as unknown as Subvolume
   const mds = {
+    fsyncdir: () => Promise.resolve({ ok: true }),
     getxattr(_: unknown, { name }: FopArgs['getxattr']): Promise<Reply<'getxattr'>> {
       const value = Buffer.alloc(4)
       value.writeInt32BE(counter)

@@ -8,6 +8,7 @@ import {
   type Ctx,
   Dict,
   Errno,
+  type Failure,
   type Loc,
   type Reply,
   type Subvolume,
@@ -59,9 +60,12 @@ export async function healXattrs(
   let wanted = await read(ctx, loc, mds)
   for (let round = 0; wanted !== undefined && round < ROUNDS_MAX; round++) {
     const from = wanted
+    // A change that is still in progress may not be synced on the MDS yet.
+    if (counted !== 0 && (await syncCopies(volume, ctx, loc, [mds])) !== undefined) return false
     const done = await Promise.all(others.map(child => write(ctx, loc, child, from)))
     if (done.includes(false)) return false
-    if (counted !== 0 && !(await syncCopies(volume, ctx, loc, others))) return false
+    const canLose = counted !== 0 || from.size > 0
+    if (canLose && (await syncCopies(volume, ctx, loc, others)) !== undefined) return false
     wanted = await read(ctx, loc, mds)
     if (wanted === undefined || differing(from, wanted).length > 0) continue
     if (counted === 0) return true
@@ -73,16 +77,19 @@ export async function healXattrs(
   return false
 }
 
-/** After the counter's reset, no lookup would repeat a heal that a power failure has undone. */
-async function syncCopies(
+/**
+ * Makes the xattrs durable on `children`. A lookup compares xattrs only while the counter is nonzero,
+ * so a power failure must not be able to make the copies differ at any other time.
+ */
+export async function syncCopies(
   { self }: Distribution,
   ctx: Ctx,
   { gfid }: Loc,
-  others: readonly Subvolume[],
-): Promise<boolean> {
+  children: readonly Subvolume[],
+): Promise<Failure | undefined> {
   const directory = self.inodes.obtain(gfid)
-  const failures = await Promise.all(others.map(child => syncEntries(self, ctx, child, directory)))
-  return failures.every(failed => failed === undefined)
+  const replies = await Promise.all(children.map(child => syncEntries(self, ctx, child, directory)))
+  return replies.find(failed => failed !== undefined)
 }
 
 type Values = ReadonlyMap<string, Buffer>

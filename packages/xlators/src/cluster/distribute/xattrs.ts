@@ -24,7 +24,7 @@ import {
 import { REAL_FILENAME } from '@ashlar/formats'
 import { reportingCopyUnlessOpen } from './copy-report.ts'
 import { reachableLeader, xattrSources } from './directory-leader.ts'
-import { count } from './heal-xattrs.ts'
+import { count, syncCopies } from './heal-xattrs.ts'
 import { isFailure, locate } from './locate.ts'
 import { onFile } from './migration.ts'
 import { type Distribution, internalCtx, worstFailure } from './volume.ts'
@@ -74,8 +74,10 @@ async function change(
   if (loc.inode.isRoot && volume.childUp.includes(false)) return failure(Errno.ENOTCONN)
   const leader = reachableLeader(volume, loc.inode, state)
   if ('errno' in leader) return leader
-  if (state.mds === undefined) return onAllSubvolumes(volume, call)
-  return changeThroughMds(volume, ctx, loc, state.mds, call)
+  if (state.mds !== undefined) return changeThroughMds(volume, ctx, loc, state.mds, call)
+  const reply = await onAllSubvolumes(volume, call)
+  if (!reply.ok) return reply
+  return (await syncCopies(volume, internalCtx(ctx), loc, volume.children)) ?? reply
 }
 
 async function onAllSubvolumes(volume: Distribution, call: Change): Promise<Reply<'setxattr'>> {
@@ -87,7 +89,7 @@ async function onAllSubvolumes(volume: Distribution, call: Change): Promise<Repl
 
 /**
  * The MDS counter is decremented before the change and incremented after it, like a pre-op and
- * post-op. It stays nonzero if a subvolume may have missed the change.
+ * post-op. It stays nonzero if a subvolume may have missed the change, or may still lose it.
  */
 async function changeThroughMds(
   volume: Distribution,
@@ -104,14 +106,20 @@ async function changeThroughMds(
     await count(volume, root, loc, mds, 1)
     return first
   }
+  // Otherwise the MDS could lose both the count and the change, while the others keep the change.
+  const unsynced = await syncCopies(volume, root, loc, [mds])
+  if (unsynced !== undefined) return unsynced
   const others = volume.children.filter(child => child !== mds)
   const replies = await Promise.all(
     others.map(child =>
       volume.childUp[child.index] === true ? call(child) : Promise.resolve(failure(Errno.ENOTCONN)),
     ),
   )
-  if (replies.every(reply => reply.ok || reply.errno === Errno.ENODATA))
-    await count(volume, root, loc, mds, 1)
+  const isComplete =
+    replies.every(reply => reply.ok || reply.errno === Errno.ENODATA) &&
+    (await syncCopies(volume, root, loc, others)) === undefined
+  // An incomplete change is counted again, because a concurrent heal may have reset the first count.
+  await count(volume, root, loc, mds, isComplete ? 1 : -1)
   return first
 }
 
