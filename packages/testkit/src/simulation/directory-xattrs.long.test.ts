@@ -1,4 +1,4 @@
-/** A directory's xattrs end up equal on all subvolumes, whichever of them loses power during a change or a heal. */
+/** A directory's xattrs end up equal on all subvolumes, despite power failures and concurrent changes. */
 
 import { Dict, Errno, failure, inodeLoc } from '@ashlar/core'
 import { expect, it } from 'vitest'
@@ -36,6 +36,7 @@ async function start(path = '/d') {
     follower: ALL.find(index => index !== mds),
     children: changer.graph.xlator('gv0-dht').distribution.children,
     change: () => changer.top.setxattr(changer.ctx, { loc, dict, flags: 0 }),
+    values: () => ALL.map(index => String(copyOn(index).xattrs.get(KEY))),
     holders: () => ALL.filter(index => copyOn(index).xattrs.has(KEY)),
     lookUp: async () => {
       await rig.pass(5000)
@@ -103,6 +104,18 @@ it('heals a missed change whose count a concurrent heal has reset', async () => 
   good(await rig.finish(changing))
   await lookUp()
   expect(holders()).toEqual(ALL)
+})
+
+it.each(['/d', '/'])('applies two concurrent changes of %s in one order', async path => {
+  const { rig, follower, children, change, looker, values } = await start(path)
+  const resume = delay(children[follower], 'setxattr')
+  const first = change()
+  await rig.pass(100)
+  const second = looker.setxattr(path, { [KEY]: Buffer.from('blue') })
+  await rig.pass(100)
+  resume()
+  for (const reply of await rig.finish(Promise.all([first, second]))) good(reply)
+  expect(values()).toEqual(['blue', 'blue', 'blue'])
 })
 
 it('heals a follower that has failed to sync the change and lost it', async () => {

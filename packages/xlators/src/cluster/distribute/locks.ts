@@ -7,7 +7,8 @@
  *   dht.entry.sync    entrylk on a name
  *   dht.file.migrate  inodelk on a file: excludes its migration
  *
- * GlusterFS lacks `dht.mds.elect`, an inodelk on a directory for assigning or removing an MDS.
+ * GlusterFS lacks two more inodelks on a directory: `dht.mds.elect` for assigning or removing an MDS,
+ * and `dht.xattr.change` for changing its xattrs.
  *
  * This file builds the requests; held-locks.ts acquires them.
  */
@@ -28,6 +29,7 @@ import {
 const LAYOUT_DOMAIN = 'dht.layout.heal'
 const ENTRY_DOMAIN = 'dht.entry.sync'
 const ELECTION_DOMAIN = 'dht.mds.elect'
+const XATTR_DOMAIN = 'dht.xattr.change'
 
 export type LockRequest =
   | {
@@ -64,6 +66,11 @@ export function layoutWriteLocks(subvolumes: readonly Subvolume[], loc: Loc): Lo
 /** Their holder takes no other lock of distribute, so any caller may wait for them. */
 export function electionLocks(subvolumes: readonly Subvolume[], loc: Loc): LockRequest[] {
   return writeLocks(subvolumes, loc, ELECTION_DOMAIN)
+}
+
+/** Its holder takes no other lock of distribute. */
+export function xattrLock(leader: Subvolume, loc: Loc): LockRequest {
+  return { kind: 'inode', on: leader, loc, domain: XATTR_DOMAIN, write: true }
 }
 
 function writeLocks(subvolumes: readonly Subvolume[], loc: Loc, domain: string): LockRequest[] {

@@ -25,7 +25,9 @@ import { REAL_FILENAME } from '@ashlar/formats'
 import { reportingCopyUnlessOpen } from './copy-report.ts'
 import { reachableLeader, xattrSources } from './directory-leader.ts'
 import { count, syncCopies } from './heal-xattrs.ts'
+import { acquire } from './held-locks.ts'
 import { isFailure, locate } from './locate.ts'
+import { xattrLock } from './locks.ts'
 import { onFile } from './migration.ts'
 import { type Distribution, internalCtx, worstFailure } from './volume.ts'
 
@@ -74,10 +76,16 @@ async function change(
   if (loc.inode.isRoot && volume.childUp.includes(false)) return failure(Errno.ENOTCONN)
   const leader = reachableLeader(volume, loc.inode, state)
   if ('errno' in leader) return leader
-  if (state.mds !== undefined) return changeThroughMds(volume, ctx, loc, state.mds, call)
-  const reply = await onAllSubvolumes(volume, call)
-  if (!reply.ok) return reply
-  return (await syncCopies(volume, internalCtx(ctx), loc, volume.children)) ?? reply
+  // Without the lock, two changes could reach the subvolumes in different orders.
+  const locks = await acquire(volume, internalCtx(ctx), [xattrLock(leader, loc)])
+  if (!locks.ok) return locks
+  try {
+    return await (state.mds === undefined
+      ? changeWithoutMds(volume, ctx, loc, call)
+      : changeThroughMds(volume, ctx, loc, state.mds, call))
+  } finally {
+    locks.release()
+  }
 }
 
 async function onAllSubvolumes(volume: Distribution, call: Change): Promise<Reply<'setxattr'>> {
@@ -85,6 +93,17 @@ async function onAllSubvolumes(volume: Distribution, call: Change): Promise<Repl
   const failures = replies.filter((reply): reply is Failure => !reply.ok)
   if (failures.length > 0) return worstFailure(failures)
   return replies[0] ?? failure(Errno.ENOTCONN)
+}
+
+async function changeWithoutMds(
+  volume: Distribution,
+  ctx: Ctx,
+  loc: Loc,
+  call: Change,
+): Promise<Reply<'setxattr'>> {
+  const reply = await onAllSubvolumes(volume, call)
+  if (!reply.ok) return reply
+  return (await syncCopies(volume, internalCtx(ctx), loc, volume.children)) ?? reply
 }
 
 /**
