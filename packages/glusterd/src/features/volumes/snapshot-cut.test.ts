@@ -43,6 +43,14 @@ const FILES = 4
 const RECORD_BYTES = 9000
 const record = (n: number): string => `${n}`.padEnd(RECORD_BYTES, '.')
 
+const STRIPE_BLOCK_BYTES = 128 * 1024
+
+/** What a write of `data` at `offset` leaves, if only its part in the next block has arrived. */
+function secondBlockOnly(data: string, offset: number): string {
+  const boundary = STRIPE_BLOCK_BYTES - (offset % STRIPE_BLOCK_BYTES)
+  return boundary < data.length ? data.slice(boundary).padStart(data.length, '\0') : data
+}
+
 async function readWhole(volume: TestVolume, path: string): Promise<string> {
   const fd = await volume.open(path)
   const chunks: string[] = []
@@ -143,9 +151,11 @@ it.each(TYPES)(
       expect(records).toBeGreaterThanOrEqual(before)
       for (let n = 0; n < records; n++) {
         const at = Math.floor(n / FILES) * RECORD_BYTES
-        expect(files[n % FILES]!.slice(at, at + RECORD_BYTES) === record(n), `record ${n}`).toBe(
-          true,
-        )
+        const stored = files[n % FILES]!.slice(at, at + RECORD_BYTES)
+        // A write that spans a stripe's blocks is not atomic, and the last one may have been running.
+        const isRunning = type.endsWith('striped') && n === records - 1 && n >= before
+        const possible = isRunning ? [record(n), secondBlockOnly(record(n), at)] : [record(n)]
+        expect(possible.includes(stored), `record ${n}`).toBe(true)
       }
       if (!type.endsWith('dispersed')) continue
       // Each pair of a set's fragments must decode to the same write.
