@@ -12,7 +12,7 @@ import type { Node } from './nodes.ts'
 /** The caller has normally run by then, and the kernel has applied the reply. */
 export const APPLIED_MS = 5
 /** A request that waits for a brick must not keep the file's other users on a stale cache. */
-const HELD_MS_MAX = 400
+export const HELD_MS_MAX = 400
 
 interface Held {
   /** The bits of the invalidations. */

@@ -31,8 +31,11 @@ export async function getattr(state: BridgeState, request: Request): Promise<voi
   const node = state.nodes.get(request.nodeid)
   if (node === undefined) return state.fail(request, failure(Errno.ESTALE))
   const { attributeRequests } = state.invalidations
+  const { size } = node.cache
+  const { atMost } = size.excess
   attributeRequests.begin(node)
   await replyAttributes(state, request, node)
+  size.excess.compare(size.latest, atMost)
   attributeRequests.end(node)
 }
 

@@ -106,6 +106,8 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
   const { attributeRequests } = state.invalidations
   const showsEnd = offset + size > (file.node.cache.stat?.size ?? 0)
   if (showsEnd) attributeRequests.begin(file.node)
+  const { excess } = file.node.cache.size
+  const releaseWrites = showsEnd ? excess.beginRead(state.env.clock) : undefined
   // The kernel has dropped a page that it is writing, and would keep whatever this read returns.
   const { writing } = file.node.cache
   if (writing !== undefined && writing.start < offset + size && offset < writing.end)
@@ -117,7 +119,10 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
   if (!reply.ok) state.failInode(request, reply)
   else if (reply.data.length <= size) state.device.replyBytes(request.unique, reply.data)
   else state.device.replyBytes(request.unique, reply.data.subarray(0, size))
+  releaseWrites?.()
   if (!reply.ok) return
+  if (releaseWrites !== undefined && reply.data.length < size)
+    excess.settle(offset + reply.data.length)
   if ((fd.flags & OpenFlag.DIRECT) === 0) file.node.cache.read(offset, reply.data.length)
   // The pages are now newer than the cached version, which a power failure can restore.
   if (reply.stat.ctime > (file.node.cache.stat?.ctime ?? Infinity))
@@ -162,6 +167,7 @@ export async function write(state: BridgeState, request: Request): Promise<void>
     cache.writing = { start: offset, end: offset + size, reply: pending }
   const reply = await pending
   if (cache.writing?.reply === pending) cache.writing = undefined
+  if (cache.size.excess.lowering !== undefined) await cache.size.excess.lowering
   if (reply.ok && graph !== state.graph) await syncLateWrite(graph, ctx, fd)
   fd.unref()
   if (!reply.ok) {

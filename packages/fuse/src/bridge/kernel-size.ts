@@ -8,6 +8,7 @@
 
 import { type Clock, delay } from '@ashlar/core'
 import { APPLIED_MS } from './attribute-requests.ts'
+import { ExcessSize } from './excess-size.ts'
 import type { Request } from './request.ts'
 
 /** The kernel sets the size before it waits for the page, which it may release only after the truncate. */
@@ -21,6 +22,8 @@ export interface SizeNotifier {
 }
 
 export class KernelSize {
+  /** The upper bound. */
+  readonly excess = new ExcessSize()
   /** A new inode takes its first attributes. */
   #atLeast = Number.POSITIVE_INFINITY
   /** The size that the latest request has found. */
@@ -33,6 +36,10 @@ export class KernelSize {
   #refreshing: Promise<void> | undefined
   #raising: Promise<void> | undefined
 
+  get latest(): number {
+    return this.#latest
+  }
+
   /** The kernel may have taken this size. */
   lower(size: number): void {
     this.#atLeast = Math.min(this.#atLeast, size)
@@ -41,6 +48,7 @@ export class KernelSize {
 
   found(size: number, requestedAt: number): void {
     this.lower(size)
+    this.excess.raise(size)
     if (requestedAt < this.#latestAt) return
     this.#latest = size
     this.#latestAt = requestedAt
@@ -54,6 +62,7 @@ export class KernelSize {
   wrote(end: number, now: number): void {
     this.#written = Math.max(this.#written, end)
     this.#writtenAt = now
+    this.excess.raise(end)
   }
 
   /** Await it before the reply to a truncate, so that no earlier size follows that reply. */
@@ -61,6 +70,7 @@ export class KernelSize {
     this.found(size, clock.monotonic())
     if (this.#raising !== undefined) await Promise.race([this.#raising, delay(clock, RAISE_MS_MAX)])
     this.#atLeast = size
+    this.excess.settle(size)
   }
 
   /** True if a write may end after the kernel has sent the request, so that it discards the reply's attributes. */

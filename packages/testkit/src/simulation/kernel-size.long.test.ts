@@ -1,6 +1,6 @@
 /** Reads on a mount whose own writes make the kernel discard the size that another mount has given the file. */
 
-import { OpenFlag } from '@ashlar/core'
+import { delay, OpenFlag } from '@ashlar/core'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { DirectedVolume } from './directed.ts'
@@ -93,6 +93,27 @@ test("a read beside a truncate shows no zeros up to the size before another moun
   await rig.pass(20)
   expect(await rig.finish(read())).toBe('data')
   await rig.finish(truncating)
+})
+
+test('a read that a write would overtake ends at the size after a truncate', async () => {
+  const { rig, client, remote, fd, other } = await enlarged(0)
+  await rig.finish(other.write(fd, DATA, 5000).then(() => other.fsync(fd)))
+  await rig.finish(remote.truncate('/f', 4))
+  await rig.pass(10_000)
+  const { top } = client.process.graph
+  const { fstat, readv } = top
+  let writing
+  // A write makes the kernel discard the GETATTR, and another runs during a slow READ.
+  top.fstat = (ctx, args) => {
+    top.fstat = fstat
+    return other.write(fd, DATA, 0).then(() => fstat(ctx, args))
+  }
+  top.readv = (ctx, args) => {
+    writing ??= other.fork().write(fd, DATA, 0)
+    return delay(client.process.env.clock, 50).then(() => readv(ctx, args))
+  }
+  expect(String(await rig.finish(other.fork().read(fd, 4, 5000)))).toBe('')
+  expect(await rig.finish(writing)).toBe(DATA.length)
 })
 
 describe('known issue: a read between two writes shows zeros up to the size before a truncate', () => {

@@ -1,0 +1,50 @@
+/**
+ * ExcessSize: lets a short READ lower the kernel's size of one file after another client's truncate.
+ *
+ * If the kernel has discarded the GETATTR before a read, only the short reply to that READ can correct its size. The
+ * kernel ignores that too if a write ends first, and the read returns zeros up to the old size (`fuse_read_update_size`,
+ * Linux fs/fuse/file.c). So the replies to writes wait for such a READ. That does not help during an append or a
+ * fallocate, when the kernel takes no size at all.
+ */
+
+import { type Clock, delay } from '@ashlar/core'
+import { APPLIED_MS, HELD_MS_MAX } from './attribute-requests.ts'
+
+export class ExcessSize {
+  /** The largest size that the kernel may have. */
+  atMost = 0
+  /** Resolves when the kernel has applied the replies to the READs that may lower its size. */
+  lowering: Promise<unknown> | undefined
+  #isSuspected = false
+
+  /** The kernel may have taken this size. */
+  raise(size: number): void {
+    this.atMost = Math.max(this.atMost, size)
+  }
+
+  /** The kernel has taken this size, or had its only chance to. */
+  settle(size: number): void {
+    this.atMost = size
+    this.#isSuspected = false
+  }
+
+  /** A GETATTR has replied with `size`. `before` is `atMost` at its arrival, since later writes prove no truncate. */
+  compare(size: number, before: number): void {
+    this.#isSuspected = size < Math.min(before, this.atMost)
+  }
+
+  /** Call it with a READ that reaches beyond the end. Call the result, if any, after the reply. */
+  beginRead(clock: Clock): (() => void) | undefined {
+    if (!this.#isSuspected) return undefined
+    let replied: (() => void) | undefined
+    const applied = new Promise<void>(resolve => {
+      replied = () => void clock.after(APPLIED_MS, resolve)
+    })
+    const limited = Promise.race([applied, delay(clock, HELD_MS_MAX)])
+    const lowering = Promise.all([this.lowering, limited]).finally(() => {
+      if (this.lowering === lowering) this.lowering = undefined
+    })
+    this.lowering = lowering
+    return replied
+  }
+}
