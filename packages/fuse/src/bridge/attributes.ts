@@ -34,12 +34,18 @@ export async function getattr(state: BridgeState, request: Request): Promise<voi
   const { size } = node.cache
   const { atMost } = size.excess
   attributeRequests.begin(node)
-  await replyAttributes(state, request, node)
+  await replyAttributes(state, request, node, atMost)
   size.excess.compare(size.latest, atMost)
   attributeRequests.end(node)
 }
 
-async function replyAttributes(state: BridgeState, request: Request, node: Node): Promise<void> {
+/** `atMost` is the largest size that the kernel may have had when the request arrived. */
+async function replyAttributes(
+  state: BridgeState,
+  request: Request,
+  node: Node,
+  atMost: number,
+): Promise<void> {
   const { flags, fh } = request.take(GETATTR_IN)
   const file = (flags & GETATTR_FH) === 0 ? undefined : state.files.get(fh)
   const removed = state.removedDirectories.get(node)
@@ -68,6 +74,10 @@ async function replyAttributes(state: BridgeState, request: Request, node: Node)
     // During a truncate the kernel takes no size, and the read would end at one that another client has cut off.
     if (usesSize && node.cache.truncating !== undefined)
       await state.graph.info.brickWaits.unlessStalled(node.cache.truncating)
+    const { excess } = node.cache.size
+    if (reply.ok) excess.compare(reply.stat.size, atMost)
+    if (usesSize && excess.needsGap)
+      await excess.changesEnded(state.env.clock, state.graph.info.brickWaits)
     const stat = reply.ok ? reply.stat : unlinkedAttributes(node, reply)
     if (stat !== undefined) state.attributesReply(request, stat)
     else if (!reply.ok) state.failInode(request, reply)

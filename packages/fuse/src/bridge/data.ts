@@ -131,7 +131,16 @@ export async function read(state: BridgeState, request: Request): Promise<void> 
   reply.done?.()
 }
 
-export async function write(state: BridgeState, request: Request): Promise<void> {
+export function write(state: BridgeState, request: Request): Promise<void> {
+  return changing(state, request, writeData(state, request))
+}
+
+/** The kernel may take no size of the request's file until `change` ends. */
+function changing({ nodes }: BridgeState, request: Request, change: Promise<void>): Promise<void> {
+  return nodes.get(request.nodeid)?.cache.size.excess.changing(change) ?? change
+}
+
+async function writeData(state: BridgeState, request: Request): Promise<void> {
   const { fh, offset, size, writeFlags, lockOwner, flags } = request.take(WRITE_IN)
   const named = state.fileToChange(request, fh)
   if (named === undefined) return
@@ -333,7 +342,11 @@ export async function fsync(state: BridgeState, request: Request): Promise<void>
   replyWithWriteError(state, request, file, reply)
 }
 
-export async function fallocate(state: BridgeState, request: Request): Promise<void> {
+export function fallocate(state: BridgeState, request: Request): Promise<void> {
+  return changing(state, request, allocateRange(state, request))
+}
+
+async function allocateRange(state: BridgeState, request: Request): Promise<void> {
   const { fh, offset, length, mode } = request.take(FALLOCATE_IN)
   const file = state.fileToChange(request, fh)
   if (file === undefined) return
@@ -458,12 +471,13 @@ async function copyFileRange(
   if (source === undefined) return
   const target = state.fileToChange(request, wanted.fhOut)
   if (target === undefined) return
-  const copied = await copy(state, request, source, target, {
+  const copying = copy(state, request, source, target, {
     sourceOffset: wanted.offsetIn,
     targetOffset: wanted.offsetOut,
     length: Math.min(wanted.length, COPY_BYTES_MAX),
     flags: wanted.flags,
   })
+  const copied = await target.node.cache.size.excess.changing(copying)
   if (typeof copied === 'number') answer(copied)
   else state.failInode(request, copied)
 }

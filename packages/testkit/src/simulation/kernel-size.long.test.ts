@@ -2,6 +2,7 @@
 
 import { delay, OpenFlag } from '@ashlar/core'
 import { beforeAll, describe, expect, test } from 'vitest'
+import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -115,6 +116,36 @@ test('a read that a write would overtake ends at the size after a truncate', asy
   expect(String(await rig.finish(other.fork().read(fd, 4, 5000)))).toBe('')
   expect(await rig.finish(writing)).toBe(DATA.length)
 })
+
+test.each([
+  [
+    'fallocate',
+    (task, fd) => task.fallocate(fd, { fop: 'fallocate', offset: 0, length: 8, flags: 0 }),
+  ],
+  // The volume refuses this copy, but the kernel takes no size until then.
+  [
+    'copy_file_range',
+    (task, fd) =>
+      task.copyFileRange(fd, fd, { sourceOffset: 0, targetOffset: 8192, length: 4 }).catch(errnoOf),
+  ],
+  // The append of a whole page locks none, so the read's drop of the pages does not wait for it.
+  ['writev', (task, fd) => task.write(fd, Buffer.alloc(4096, 'a'), 0)],
+])(
+  'a read during a %s that resizes the file ends at the size after a truncate',
+  async (fop, resize) => {
+    const { rig, client, remote, fd, other } = await enlarged(APPEND)
+    await rig.finish(other.truncate(fd, 8192))
+    await rig.finish(remote.truncate('/f', 4))
+    await rig.pass(10_000)
+    const { top } = client.process.graph
+    const send = top[fop]
+    top[fop] = (ctx, args) => delay(client.process.env.clock, 1000).then(() => send(ctx, args))
+    const resizing = resize(other, fd)
+    await rig.pass(20)
+    expect(String(await rig.finish(other.fork().read(fd, 4, 5000)))).toBe('')
+    await rig.finish(resizing)
+  },
+)
 
 describe('known issue: a read between two writes shows zeros up to the size before a truncate', () => {
   let text
