@@ -369,10 +369,12 @@ async function moveTo(
   const { graph } = state
   const { oldloc, newloc } = args
   const ctx = state.callers.ctx(request)
-  const replaced = newloc.inode.isDirectory ? state.nodes.find(newloc.inode.gfid) : undefined
+  const replacesDirectory =
+    oldloc.inode.isDirectory && newloc.inode.isDirectory && newloc.inode !== oldloc.inode
+  const replaced = replacesDirectory ? state.nodes.find(newloc.inode.gfid) : undefined
   const last = (replaced?.opened ?? 0) > 0 ? await lastAttributes(state, ctx, newloc) : undefined
   const reply = await renameCached(state, ctx, args, isSourceKnown)
-  if (reply.ok && replaced !== undefined && last !== undefined) state.markRemoved(replaced, last)
+  if (reply.ok && replaced !== undefined) state.markRemoved(replaced, last)
   const [from, to] = [oldloc, newloc].map(loc => state.nodes.find((loc.parent as Inode).gfid))
   for (const { inode } of [oldloc, newloc]) state.cache.changedHere(state.nodes.find(inode.gfid))
   state.cache.changedHere(to)

@@ -184,8 +184,16 @@ export class NodeTable {
     if (node.lookups > 0 || node.lostWrites) return this.record(node)
     this.ledger?.dropNode(id)
     this.#byId.delete(id)
-    if (this.#byGfid.get(node.gfid) === node) this.#byGfid.delete(node.gfid)
-    else this.#aliases.delete(node.gfid)
+    this.retire(node)
+  }
+
+  /**
+   * The next lookup of the gfid gets a new node. The kernel shows a directory that it has removed as empty while
+   * anyone holds it, although another client may just have renamed it, or a heal may recreate it.
+   */
+  retire(node: Node): void {
+    for (const index of [this.#byGfid, this.#aliases])
+      if (index.get(node.gfid) === node) index.delete(node.gfid)
   }
 
   *[Symbol.iterator](): IterableIterator<Node> {

@@ -253,6 +253,7 @@ export class BridgeState {
     }
     removed.nlink = 0
     this.removedDirectories.set(node, removed)
+    this.nodes.retire(node)
   }
 
   /**
@@ -315,8 +316,6 @@ export class BridgeState {
     const node = this.nodes.addLookup(inode, stat)
     this.setCreated(node, created)
     if (created) this.cache.changedHere(node)
-    // Another client's directory self-heal may have recreated a removed directory.
-    this.removedDirectories.delete(node)
     inodes.unref(inode)
     return node
   }

@@ -221,6 +221,29 @@ test('a write reaches the renamed file although the dentry of its source predate
   expect(sizes).toEqual([0, DATA.length])
 })
 
+test.each([
+  ['rename', task => task.rename('/source', '/target')],
+  ['rmdir', task => task.rmdir('/target')],
+])(
+  'an open directory that leaves its name during a %s is not empty under its new name',
+  async (fop, call) => {
+    const { rig, client, local, remote } = await start()
+    for (const path of ['/source', '/target', '/target/entry']) await rig.finish(remote.mkdir(path))
+    await rig.finish(local.open('/target', OpenFlag.DIRECTORY))
+    const { top } = client.process.graph
+    const send = top[fop]
+    top[fop] = async (ctx, args) => {
+      top[fop] = send
+      await remote.rename('/target', '/moved')
+      await remote.mkdir('/target')
+      return send(ctx, args)
+    }
+    await rig.finish(call(local))
+    await rig.pass(5000)
+    expect(await rig.finish(outcomeOf(local.stat('/moved/entry')))).toBe(0)
+  },
+)
+
 test('the kernel does not cache an entry whose lookup has taken seconds', async () => {
   const { rig, cluster, client, local, remote } = await start()
   await rig.finish(remote.mkdir('/d'))
