@@ -405,7 +405,8 @@ async function moveTo(
 
 /**
  * The kernel moves the dentry that it has cached, so a first attempt moves no other file on the bricks. Just after a
- * graph switch or a handover, the bridge does not know which file that is.
+ * graph switch or a handover, the bridge does not know which file that is. No attempt moves another directory: it could
+ * be the kernel's target, which the kernel would then show as empty.
  */
 async function renameCached(
   { graph: { top }, invalidations: { uncertainRenames } }: BridgeState,
@@ -414,11 +415,13 @@ async function renameCached(
   isSourceKnown: boolean,
 ): Promise<Reply<'rename'>> {
   const isOvertaken = uncertainRenames.mayHoldPredecessor(args.oldloc.inode, ctx.pid)
-  if (uncertainRenames.isRepeated(ctx.pid) && isSourceKnown) return top.rename(ctx, args)
+  const { gfid, isDirectory } = args.oldloc.inode
+  if (uncertainRenames.isRepeated(ctx.pid) && isSourceKnown)
+    return top.rename(ctx, isDirectory ? renameOnly(args, gfid) : args)
   const reply =
     !isSourceKnown || isOvertaken || isOntoItself(args)
       ? failure(Errno.ESTALE)
-      : await top.rename(ctx, renameOnly(args, args.oldloc.inode.gfid))
+      : await top.rename(ctx, renameOnly(args, gfid))
   if (!reply.ok && reply.errno === Errno.ESTALE) uncertainRenames.refused(ctx.pid)
   return reply
 }

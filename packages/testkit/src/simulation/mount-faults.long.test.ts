@@ -221,6 +221,22 @@ test('a write reaches the renamed file although the dentry of its source predate
   expect(sizes).toEqual([0, DATA.length])
 })
 
+test('a repeated rename moves no directory that the kernel takes for the replaced one', async () => {
+  const { rig, client, local, remote } = await start()
+  for (const path of ['/source', '/spare', '/target', '/target/entry'])
+    await rig.finish(remote.mkdir(path))
+  const { top } = client.process.graph
+  const { rename } = top
+  const successors = ['/spare', '/target']
+  top.rename = async (ctx, args) => {
+    await remote.rename(successors.shift(), '/source')
+    return rename(ctx, args)
+  }
+  expect(await rig.finish(outcomeOf(local.rename('/source', '/target')))).toBe(Errno.ESTALE)
+  await rig.pass(5000)
+  expect(await rig.finish(local.readdir('/source'))).toContain('entry')
+})
+
 test.each([
   ['rename', task => task.rename('/source', '/target')],
   ['rmdir', task => task.rmdir('/target')],
