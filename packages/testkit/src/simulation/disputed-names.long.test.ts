@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { patientPlan } from './lost-locks.ts'
-import { differences, rootOf } from './stored.ts'
+import { differences, rootOf, setAside } from './stored.ts'
 
 /** `/a` and `/tmp` are synced on the bricks that are not `absent`. No daemon heals yet. */
 async function start(arbiter, absent, beforeRename = () => {}) {
@@ -44,14 +44,6 @@ async function disputeAndHeal(rig, stopped, prepare = () => {}) {
   await cluster.startHealer()
   await rig.pass(700_000)
   return volume
-}
-
-function setAside(brick) {
-  const homes = rootOf(brick).child('.glusterfs').child('set-aside')
-  return [...(homes?.entries.keys() ?? [])]
-    .map(name => homes.child(name))
-    .flatMap(home => [...home.entries.keys()].map(name => home.child(name)))
-    .map(({ content }) => content.cached.bytes().toString())
 }
 
 describe.each([true, false])('arbiter: %s', arbiter => {

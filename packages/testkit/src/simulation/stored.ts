@@ -207,3 +207,12 @@ function digestOf(data: Buffer): string {
 function isZero(bytes: Buffer): boolean {
   return bytes.every(byte => byte === 0)
 }
+
+/** The contents of the files that heals have set aside on a brick. */
+export function setAside(brick: SimulatedBrick): string[] {
+  const children = (inode: ModelInode | undefined): ModelInode[] =>
+    [...(inode?.entries.keys() ?? [])].flatMap(name => inode?.child(name) ?? [])
+  return children(rootOf(brick).child('.glusterfs')?.child('set-aside'))
+    .flatMap(children)
+    .map(({ content }) => content.cached.bytes().toString())
+}

@@ -202,7 +202,7 @@ async function unparked(
 }
 
 /** The bricks of `asked` that have the gfid. `named` excludes those on which a crash has left only its handle. */
-async function holdersOf(
+export async function holdersOf(
   { set, ctx }: HealJob,
   gfid: Gfid,
   asked: ChildMask,

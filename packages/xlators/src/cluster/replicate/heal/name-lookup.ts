@@ -24,6 +24,7 @@ import { syncInode } from '../../shared/heal/sync.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { type Replicas, isAbsent, isReplica, parseReplica, statOf, withGfid } from './replicas.ts'
+import { planRestOfRemoval } from './half-removed.ts'
 import { type HealJob, type Unhealed, unhealed } from './job.ts'
 import {
   mayDeleteEntries,
@@ -104,7 +105,9 @@ export async function planFor(
       return { replicas, planned: planName(set, { ...at, disputed: true }, replicas) }
     if (await mayOrphanFile(job, replicas, planned))
       return { replicas, planned: unhealed(Errno.EAGAIN, "the other file's old name comes first") }
-    return { replicas, planned: await mergedName(job, replicas, planned) }
+    const creates = planned.some(({ kind }) => kind === 'create')
+    const removal = creates ? await planRestOfRemoval(job, replicas) : undefined
+    return { replicas, planned: removal ?? (await mergedName(job, replicas, planned)) }
   }
   const first = await plan(await repairGfidless(job, name, await lookupName(job, name)))
   const { replicas, planned } = first

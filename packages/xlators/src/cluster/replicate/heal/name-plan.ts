@@ -42,7 +42,8 @@ export type NameAction =
       readonly from: number
       readonly isTieBreak?: boolean
     }
-  | { readonly kind: 'remove'; readonly on: number }
+  /** `stale`: another brick with the file, which only `on` blames. Its replica is set aside. */
+  | { readonly kind: 'remove'; readonly on: number; readonly stale?: number }
 
 /** The heal source of a directory's entries; −1 means a conservative merge. */
 export interface EntrySource {

@@ -37,7 +37,7 @@ import {
   without,
 } from '@ashlar/formats'
 import { untouched } from '../../shared/heal/context.ts'
-import { syncInode } from '../../shared/heal/sync.ts'
+import { syncBricks, syncInode } from '../../shared/heal/sync.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
@@ -56,6 +56,7 @@ import { confirmAbsent } from './name-lookup.ts'
 import { moveHere } from './moved-directory.ts'
 import type { NameAction } from './name-plan.ts'
 import { replaceOnCurrent } from './replacement.ts'
+import { setAside } from './set-aside.ts'
 import { ctimeOf } from './split-brain.ts'
 import { copiesElsewhere, removeTree } from './tree-removal.ts'
 import { blameStep, touchCounters } from './undo.ts'
@@ -93,7 +94,8 @@ export class NameWorker {
   ): Promise<Failure | undefined> {
     if (action.kind === 'create') return this.#create(name, replicas, action)
     const remove = (): Promise<Failure | undefined> => this.#remove(name, replicas, action.on)
-    if (action.kind === 'remove') return remove()
+    if (action.kind === 'remove')
+      return (await this.#removeStale(name, replicas, action.stale)) ?? remove()
     const create = (): Promise<Failure | undefined> => this.#create(name, replicas, action)
     if (!has(this.#blamed, action.on))
       return replaceOnCurrent(this.#job, action.on, { remove, create })
@@ -116,6 +118,20 @@ export class NameWorker {
   }
 
   // Removing entries.
+
+  /** The brick must store this before its accuser's removal, or its replica could return unblamed. */
+  async #removeStale(
+    name: string,
+    replicas: Replicas,
+    on: number | undefined,
+  ): Promise<Failure | undefined> {
+    if (on === undefined) return undefined
+    const { set, inode: directory } = this.#job
+    const kept = await setAside(this.#job, statOf(replicas, on).gfid, on)
+    if (kept !== 'kept') return failure(kept === 'unsupported' ? Errno.EOPNOTSUPP : kept.errno)
+    const failed = await this.#remove(name, replicas, on)
+    return failed ?? failuresIn(await syncBricks(set, only(on), directory))[0]
+  }
 
   async #remove(name: string, replicas: Replicas, on: number): Promise<Failure | undefined> {
     const { set, ctx, inode: directory } = this.#job

@@ -1,4 +1,4 @@
-/** Has a brick keep a copy of a replica that a heal is about to destroy, although no blame proves it stale. */
+/** Has a brick keep a copy of a replica that a heal is about to destroy, although no blame proves it stale or no better one is left. */
 
 import { Errno, errnoText, type Gfid, gfidText } from '@ashlar/core'
 import { inspectBrick } from '../../shared/heal/inspect-brick.ts'
@@ -19,6 +19,6 @@ export async function setAside(
       ? 'unsupported'
       : unhealed(result.errno, `${brick} cannot set it aside: ${errnoText(result.errno)}`)
   if (typeof result.value === 'string')
-    set.env.log.warning('an unblamed replica is set aside', { gfid, brick, kept: result.value })
+    set.env.log.warning('a replica is set aside', { gfid, brick, kept: result.value })
   return 'kept'
 }
