@@ -7,7 +7,9 @@ import {
   AWAIT_CLIENTS,
   delay,
   Dict,
+  errnoText,
   type Gfid,
+  gfidText,
   hasLinktoMode,
   type Inode,
   needsCertainAbsence,
@@ -53,7 +55,29 @@ export class NamelessFiles {
 
   /** Call at the start. A brick without records of clients may have had some: a full disk or a power failure loses those. */
   adopt(): void {
-    for (const gfid of unlinkedGfids(this.#brick.root)) this.keep(gfid)
+    for (const gfid of unlinkedGfids(this.#brick.root)) {
+      const result = this.#dropSecondHandle(gfid)
+      if (result < 0 && !isMissing(result)) {
+        const fields = { gfid: gfidText(gfid), error: errnoText(-result) }
+        this.#brick.self.env.log.warning("a deleted file's handles cannot be checked", fields)
+      }
+      this.keep(gfid)
+    }
+  }
+
+  /**
+   * After a power failure, btrfs can keep both ends of a handle's move to `unlink/`. The second link would count as a
+   * name. Returns 0 or −errno.
+   */
+  #dropSecondHandle(gfid: Gfid): number {
+    const { handles } = this.#brick
+    const [handle, unlinked] = [new sys.Stat(), new sys.Stat()]
+    const failed =
+      sys.statat(sys.AT_FDCWD, handles.path(gfid), handle) ||
+      sys.statat(sys.AT_FDCWD, handles.unlinkedPath(gfid), unlinked)
+    if (failed < 0 || handle.ino !== unlinked.ino) return failed
+    const hasName = handle.nlink > 2
+    return hasName ? sys.unlinkat(sys.AT_FDCWD, handles.unlinkedPath(gfid)) : handles.unlink(gfid)
   }
 
   keep(gfid: Gfid): void {

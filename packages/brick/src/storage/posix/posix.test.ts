@@ -245,6 +245,20 @@ describe('files that are unlinked while they are open', () => {
     fd.unref()
   })
 
+  // Found by the torture test on btrfs (seed 301365).
+  it.each([0, 1])('have %i links after a restart that finds both handles', async names => {
+    const { gfid } = await volume.write('/f', 'data')
+    await volume.stop()
+    linkSync(handle(gfid), resting(gfid))
+    if (names === 0) unlinkSync(disk('/f'))
+    volume = make()
+    await volume.graph.start()
+    const xdata = new Dict().setUint('unlinked-lookup', 1)
+    const found = good(await volume.top.lookup(volume.ctx, { loc: at(gfid), xdata }))
+    expect(found.stat).toMatchObject({ nlink: names, size: 4 })
+    expect([handle(gfid), resting(gfid)].map(existsSync)).toEqual([names === 1, names === 0])
+  })
+
   it('also stay when a rename replaces them', async () => {
     const { gfid } = await volume.write('/to', 'old')
     const fd = await volume.open('/to')
@@ -1134,7 +1148,7 @@ describe('listings', () => {
     good(await volume.top.opendir(volume.ctx, { loc, fd }))
     fd.bind()
     const found: string[] = []
-    for (let offset = 0n; ; ) {
+    for (let offset = 0n; ;) {
       const xdata = new Dict().setInt('readdir-filter-directories', 1)
       const reply = good(await volume.top.readdirp(volume.ctx, { fd, size: 1, offset, xdata }))
       if (!reply.eof) expect(reply.entries.length).toBeGreaterThan(0)
