@@ -1,4 +1,4 @@
-// Differential test of the library: every method of Node 20's fs/promises and FileHandle runs on a real volume
+// Differential test of the library: every method of Node's fs/promises and FileHandle runs on a real volume
 // and on a local directory, and the results and error codes must be equal. DIFFERENCES has the exceptions,
 // which packages/client/README.md lists too.
 import { once } from 'node:events'
@@ -93,6 +93,26 @@ const METHODS: Record<string, Case[]> = {
       return path.length - at.length
     },
   ],
+  mkdtempDisposable: [
+    async (fs, at) => {
+      await using made = await fs.mkdtempDisposable(`${at}/t`)
+      await fs.writeFile(`${made.path}/f`, 'content')
+      return [made.path.length - at.length, (await fs.stat(made.path)).mode]
+    },
+    async (fs, at) => {
+      const made = await fs.mkdtempDisposable(`${at}/t`)
+      return [await made.remove(), await made.remove()]
+    },
+  ],
+  mkstemp: [String, (text: string) => Buffer.from(text)].map(typed => async (fs, at) => {
+    const { path, handle } = await fs.mkstemp(typed(`${at}/t`))
+    await handle.write('content')
+    const { buffer } = await handle.read(Buffer.alloc(4), 0, 4, 0)
+    const { mode } = await fs.stat(path)
+    await handle.close()
+    await fs.unlink(path)
+    return [typeof path, path.length - at.length, buffer, mode]
+  }),
   open: [(fs, at) => fs.open(`${at}/f`, 'wx'), (fs, at) => fs.open(`${at}/d`, 'w')],
   opendir: [
     async (fs, at) => {
@@ -224,8 +244,7 @@ const HANDLE_METHODS: Record<string, HandleCase[]> = {
 const DIFFERENCES = {
   lchmod: 'Node implements it on macOS only; tested on the volume alone',
   getAsyncId: "an undocumented part of Node's async hooks",
-  glob: 'Node 22',
-  mkdtempDisposable: 'Node 24',
+  glob: 'the library lacks it',
 }
 
 async function firstEvent(fs: Fs, path: string, change: () => Promise<unknown>): Promise<unknown> {
@@ -332,7 +351,7 @@ describe.skipIf(obstacle !== undefined || process.getuid?.() !== 0)('the library
     const watcher = other.watch('/tree', { recursive: true })
     await watcher.ready()
     const expectEvent = async (expected: string): Promise<void> => {
-      for (let event = ''; event !== expected; ) {
+      for (let event = ''; event !== expected;) {
         const { value } = await within(expected, EVENT_MS_MAX, watcher.next())
         event = `${value?.eventType} ${value?.filename}`
       }

@@ -24,6 +24,7 @@ export type {
   WriteStream,
   WriteStreamOptions,
 } from './streams.ts'
+export type { TemporaryDirectory, TemporaryFile } from './temporary.ts'
 export type { TimeLike } from './attributes.ts'
 export { type FileOptions, type OpenOptions, Volume, type VolumeParts } from './volume.ts'
 export { Session, type SessionOptions } from './session.ts'

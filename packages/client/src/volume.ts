@@ -19,7 +19,7 @@ import {
 import { encoded, type EncodingOption, type WholeData, writable } from './bytes.ts'
 import { copy, type CopyOptions } from './copy.ts'
 import { Dir, Listing } from './dir.ts'
-import { checkSignal, FsError, hasCode, type Operation } from './errors.ts'
+import { checkSignal, FsError, type Operation } from './errors.ts'
 import { FileHandle } from './file-handle.ts'
 import { openFlags } from './flags.ts'
 import { OpenFile } from './open-file.ts'
@@ -54,6 +54,7 @@ import {
   writeStreamOptions,
 } from './streams.ts'
 import { owner, type TimeLike, timesOf } from './attributes.ts'
+import { type TemporaryDirectory, type TemporaryFile, withFreeName } from './temporary.ts'
 import * as tree from './tree.ts'
 import { type ConnectObserver, Watcher, type WatcherDeps, type WatchOptions } from './watch.ts'
 import { Xattrs } from './xattrs.ts'
@@ -72,8 +73,6 @@ import {
 const COPYFILE_EXCL = 1
 /** access(2)'s bit for writing. */
 const W_OK = 2
-const NAME_LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789'
-const MKDTEMP_TRIES_MAX = 100
 /** Maximum number of times a path is resolved while other clients keep replacing its target. */
 const ATTEMPTS_MAX = 10
 
@@ -321,17 +320,38 @@ export class Volume implements AsyncDisposable {
   mkdtemp(prefix: PathLike, options: BufferOptions): Promise<Buffer>
   async mkdtemp(prefix: PathLike, options?: NameOptions | BufferOptions): Promise<string | Buffer> {
     const { encoding } = optionsOf(options)
-    for (let tries = 1; ; tries++) {
-      let name = pathText(prefix)
-      for (let i = 0; i < 6; i++)
-        name += NAME_LETTERS[this.#session.env.random.integer(NAME_LETTERS.length)]
-      try {
-        await this.#mkdir(name, 0o700)
-        return encoded(name, encoding)
-      } catch (error) {
-        if (!hasCode(error, 'EEXIST') || tries === MKDTEMP_TRIES_MAX) throw error
-      }
-    }
+    return withFreeName(this.#session.env, prefix, async path => {
+      await this.#mkdir(path, 0o700)
+      return encoded(path, encoding)
+    })
+  }
+
+  mkdtempDisposable(prefix: PathLike, options?: NameOptions): Promise<TemporaryDirectory>
+  mkdtempDisposable(prefix: PathLike, options: BufferOptions): Promise<TemporaryDirectory<Buffer>>
+  async mkdtempDisposable(
+    prefix: PathLike,
+    options?: NameOptions | BufferOptions,
+  ): Promise<TemporaryDirectory<string | Buffer>> {
+    const { encoding } = optionsOf(options)
+    return withFreeName(this.#session.env, prefix, async path => {
+      await this.#mkdir(path, 0o700)
+      const remove = (): Promise<void> => this.rm(path, { recursive: true, force: true })
+      return { path: encoded(path, encoding), remove, [Symbol.asyncDispose]: remove }
+    })
+  }
+
+  mkstemp(prefix: string | URL, options?: NameOptions): Promise<TemporaryFile>
+  mkstemp(prefix: PathLike, options: BufferOptions): Promise<TemporaryFile<Buffer>>
+  mkstemp(prefix: Buffer, options?: NameOptions): Promise<TemporaryFile<Buffer>>
+  async mkstemp(
+    prefix: PathLike,
+    options?: NameOptions | BufferOptions,
+  ): Promise<TemporaryFile<string | Buffer>> {
+    const { encoding } = optionsOf(options)
+    return withFreeName(this.#session.env, prefix, async path => ({
+      handle: await this.open(path, 'wx+', 0o600),
+      path: encoded(path, Buffer.isBuffer(prefix) ? 'buffer' : encoding),
+    }))
   }
 
   readdir(
