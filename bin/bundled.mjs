@@ -1,4 +1,4 @@
-// Runs a bundle of scripts/bundle.mjs. It is a script, because Node 20 has no code cache for ES modules.
+// Runs a bundle of scripts/bundle.mjs. It is a script, so that the build can save and ship its code cache.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'

@@ -10,16 +10,10 @@ export function tuneEngine() {
   // interpreted for that long, which costs a fifth more processor time.
   setFlagsFromString('--always-sparkplug')
   setFlagsFromString('--no-lazy-feedback-allocation')
-  // Each version of V8 prints an error for the other's flag.
-  if (process.versions.node.startsWith('20.')) {
-    // Optimize earlier: a quarter less processor time for the first thousands of files.
-    setFlagsFromString('--interrupt-budget=8000')
-  } else if (Number.parseInt(process.versions.node, 10) >= 24) {
-    // Maglev compiles quickly, so TurboFan can wait for the functions that repay its cost.
-    setFlagsFromString('--invocation-count-for-turbofan=30000')
-    // Optimize earlier: about 8% less processor time for the first hundreds of files.
-    setFlagsFromString('--invocation-count-for-maglev=150')
-  }
+  // Maglev compiles quickly, so TurboFan can wait for the functions that repay its cost.
+  setFlagsFromString('--invocation-count-for-turbofan=30000')
+  // Optimize earlier: about 8% less processor time for the first hundreds of files.
+  setFlagsFromString('--invocation-count-for-maglev=150')
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=400')
   // File buffers count as heap growth, and by default V8 lets a small heap grow by only 8 MB. Reading files then
   // causes three full garbage collections a second.

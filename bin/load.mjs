@@ -1,6 +1,7 @@
 // Loads a program of packages/cli: its bundle, or in a checkout the compiled modules if they are newer.
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { runBundle } from './bundled.mjs'
+import './node-version.mjs'
 
 const PACKAGES = new URL('../packages/', import.meta.url)
 

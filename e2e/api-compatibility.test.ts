@@ -18,6 +18,14 @@ const WIDENED =
 /** Release 0.4.0 has this schema under another name than the releases before it. */
 const RENAMED: Record<string, string> = { WebhookTest: 'DeliveryTest' }
 
+/** The releases' documents omitted the capital letters of these patterns. */
+const CORRECTED_PATTERNS = [
+  ['ffffffff-ffff-ffff-ffff-ffffffffffff', '[fF]{8}-[fF]{4}-[fF]{4}-[fF]{4}-[fF]{12}'],
+  ['@[a-z\\d][a-z\\d.-]*', '@[a-zA-Z\\d][a-zA-Z\\d.-]*'],
+] as const
+/** JSON Schema has no such format. The pattern beside it states the rule. */
+const UNDEFINED_FORMAT = ' format = starts_with'
+
 /** The facts of a document, one line each, with references resolved. */
 function factsOf(document: Json): Set<string> {
   const facts = new Set<string>()
@@ -59,7 +67,10 @@ describe('the HTTP API', () => {
     const before = factsOf(JSON.parse(released.toString()))
     expect(before.size).toBeGreaterThan(5_000)
     const isWidened = (fact: string) => name === 'openapi-5.json.gz' && WIDENED.test(fact)
-    expect([...before].filter(fact => !now.has(fact) && !isWidened(fact))).toEqual([])
+    const promised = [...before]
+      .filter(fact => !isWidened(fact) && !fact.endsWith(UNDEFINED_FORMAT))
+      .map(fact => CORRECTED_PATTERNS.reduce((text, [old, next]) => text.replace(old, next), fact))
+    expect(promised.filter(fact => !now.has(fact))).toEqual([])
 
     // A member can become required only within an object that the release did not have.
     const places = new Set([...before].map(fact => fact.replace(/ type = object$/, '')))

@@ -1,5 +1,5 @@
-// V8 gives objects of one shape one hidden class, and code that meets few of them is fast. `{ ...old, added }` makes a new
-// one each time (Node 20), `{ added, ...old }` does not: the operations of a volume took a tenth to a fifth longer by that.
+// V8 gives objects of one shape one hidden class, and code that meets few of them is fast. Operations that made new
+// ones took a tenth to a fifth longer.
 import { createReadStream, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -34,7 +34,7 @@ async function additionsIn(rounds: number): Promise<Map<string, number>> {
 }
 
 test('operations make no new hidden classes', { timeout: 120_000 }, async () => {
-  // Node 24 makes one for each module that it loads.
+  // Node makes one for each module that it loads.
   const atStart = await additionsIn(0)
   const inEveryRound = [...(await additionsIn(ROUNDS))].filter(
     ([place, count]) => count - (atStart.get(place) ?? 0) >= ROUNDS,

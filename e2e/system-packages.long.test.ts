@@ -5,7 +5,7 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from '
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { createDebianRoot, succeed } from '@ashlar/testkit'
+import { buildPackages, createDebianRoot, succeed } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from './mounted.ts'
 
@@ -82,12 +82,7 @@ describe.skipIf(skipped)('system packages', { timeout: STEP_MS_MAX }, () => {
   let deb: string
   let rpm: string
 
-  async function build(...args: string[]): Promise<string[]> {
-    const script = join(CHECKOUT, 'packaging/main.mjs')
-    const options = { timeoutMs: STEP_MS_MAX }
-    const output = await succeed(process.execPath, [script, '--output', scratch, ...args], options)
-    return output.trim().split('\n')
-  }
+  const build = (...words: string[]) => buildPackages(CHECKOUT, ['--output', scratch, ...words])
 
   beforeAll(async () => {
     scratch = mkdtempSync(join(tmpdir(), 'ashlar-system-'))

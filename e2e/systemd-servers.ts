@@ -4,6 +4,7 @@ import { copyFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import {
+  buildPackages,
   Container,
   createDebianRoot,
   machineObstacle,
@@ -20,10 +21,9 @@ export const systemdObstacle = () =>
 
 /** Returns the package's path. That of this checkout is newer than an earlier one of the same version. */
 export async function buildDeb(output: string, checkout = CHECKOUT) {
-  const given = process.env['ASHLAR_PACKAGE_FLAGS']?.split(' ') ?? []
-  const flags = checkout === CHECKOUT ? ['--release', '2', ...given] : []
-  const words = [join(checkout, 'packaging/main.mjs'), '--output', output, ...flags, 'deb']
-  return (await succeed(process.execPath, words, SLOW)).trim()
+  const release = checkout === CHECKOUT ? '2' : '1'
+  const [deb] = await buildPackages(checkout, ['--output', output, '--release', release, 'deb'])
+  return deb as string
 }
 
 /** Returns a root beside the package, in which that is installed. */

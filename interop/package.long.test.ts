@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { DROP_INHERITED_MOUNTS, succeed } from '@ashlar/testkit'
+import { buildPackages, DROP_INHERITED_MOUNTS, succeed } from '@ashlar/testkit'
 import { expect, onTestFinished, test } from 'vitest'
 import { obstacle } from './servers.ts'
 
@@ -41,15 +41,15 @@ test.skipIf(obstacle !== undefined)(
     const scratch = mkdtempSync(join(tmpdir(), 'ashlar-package-'))
     onTestFinished(() => rmSync(scratch, { recursive: true }))
     const options = { timeoutMs: TEST_MS_MAX }
-    const packager = fileURLToPath(new URL('../packaging/main.mjs', import.meta.url))
-    const deb = await succeed(process.execPath, [packager, '--output', scratch, 'deb'], options)
+    const checkout = fileURLToPath(new URL('..', import.meta.url))
+    const [deb] = await buildPackages(checkout, ['--output', scratch, 'deb'])
     writeFileSync(join(scratch, 'steps.sh'), STEPS)
     const enter = `${DROP_INHERITED_MOUNTS}
 mkdir ${scratch}/layers; mount -t tmpfs tmpfs ${scratch}/layers; cd ${scratch}/layers
 mkdir upper work root
 mount -t overlay overlay -o lowerdir=/,upperdir=upper,workdir=work root
 mount --rbind /dev root/dev; mount -t proc proc root/proc; mount -t tmpfs tmpfs root/run
-cp ${deb.trim()} root/ashlar.deb; cp ../steps.sh root/
+cp ${deb} root/ashlar.deb; cp ../steps.sh root/
 hostname server1; ip link set lo up; ip addr add 10.99.0.1/24 dev lo
 env -i "$(command -v chroot)" root /bin/bash /steps.sh
 exit`

@@ -3,11 +3,11 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { NODE_MAJOR_MIN } from '../bin/node-version.mjs'
 
 export const NODE_OPTIONS = { node: { type: 'string' }, 'node-license': { type: 'string' } }
 export const NODE_USAGE = '[--node PATH] [--node-license FILE]'
 
-const RECOMMENDED_MAJOR = 24
 /** The libraries that the packages depend on. */
 const SYSTEM_LIBRARY = /^lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+|atomic)\.so|ld-linux/
 
@@ -63,14 +63,8 @@ function versionOf(node) {
 }
 
 function checkVersion(node) {
-  const version = versionOf(node)
-  const [major, minor] = /^v(\d+)\.(\d+)\./.exec(version)?.slice(1).map(Number) ?? [0, 0]
-  if (major < 20 || (major === 20 && minor < 19))
-    throw new Error(`${node} is not Node 20.19 or later`)
-  if (major < RECOMMENDED_MAJOR)
-    process.stderr.write(
-      `Warning: bundling Node ${version}. For a release, name Node ${RECOMMENDED_MAJOR} or later with --node PATH.\n`,
-    )
+  const major = Number(/^v(\d+)\./.exec(versionOf(node))?.[1] ?? 0)
+  if (major < NODE_MAJOR_MIN) throw new Error(`${node} is not Node ${NODE_MAJOR_MIN} or later`)
 }
 
 function librariesOf(binary) {

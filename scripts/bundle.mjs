@@ -69,7 +69,7 @@ const common = {
   metafile: true,
   format: 'esm',
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   logLevel: 'warning',
 }
 // The global `Buffer` is a getter, called at each use.

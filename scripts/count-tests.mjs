@@ -1,11 +1,10 @@
-// Usage: count-tests.mjs [--elapsed SECONDS] [--simulated SECONDS] [--fault-node PATH] [SCRIPT …]
+// Usage: count-tests.mjs [--elapsed SECONDS] [--simulated SECONDS] [SCRIPT …]
 // Runs the given npm test scripts, and then CI's share of the long tests. --simulated is the part of
-// --elapsed that the simulator has had. Its directed tests and the torture test run on the Node of --fault-node.
+// --elapsed that the simulator has had.
 // Ends with "N passed, N failed, N skipped", where skipped includes every long test that was left out.
-import { execFileSync } from 'node:child_process'
-import { basename, dirname, join, relative } from 'node:path'
+import { join, relative } from 'node:path'
 import { parseArgs } from 'node:util'
-import { ciShare, TORTURE } from './ci-share.mjs'
+import { ciShare } from './ci-share.mjs'
 import {
   allParts,
   FILES_WITH_CASES,
@@ -24,16 +23,12 @@ const { values, positionals: scripts } = parseArgs({
   options: {
     elapsed: { type: 'string', default: '0' },
     simulated: { type: 'string', default: '0' },
-    'fault-node': { type: 'string' },
   },
 })
 for (const name of ['elapsed', 'simulated'])
   if (!/^\d+$/.test(values[name])) throw new Error(`--${name}: "${values[name]}" is not a number`)
 const named = process.env.ASHLAR_LONG_SHARE
 const override = named ? namedParts(named === 'none' ? [] : named.split(',')) : undefined
-
-if (values['fault-node'] !== undefined && basename(values['fault-node']) !== 'node')
-  throw new Error('--fault-node: the programs look for a file with the name "node"')
 
 const tally = new Tally()
 const steps = []
@@ -71,29 +66,17 @@ async function listLongTests() {
   }
 }
 
-function faultEnvironment() {
-  const node = values['fault-node']
-  if (node === undefined) return {}
-  print(`\nThe next step runs on Node ${execFileSync(node, ['--version'], { encoding: 'utf8' })}`)
-  execFileSync(node, [join(ROOT, 'scripts/bundle.mjs')], { stdio: 'inherit' })
-  return { PATH: `${dirname(node)}:${process.env.PATH}` }
-}
-
 // The listing needs one core, and so does CI's first script.
 const listing = listLongTests()
 let simulated = Number(values.simulated)
 for (const script of scripts) {
-  const simulates = script === 'test:simulation'
-  const env = simulates ? faultEnvironment() : {}
-  const { seconds } = await run(`npm run ${script}`, ['npm', 'run', '--silent', script, '--'], {
-    env,
-  })
-  if (simulates) simulated += seconds
+  const { seconds } = await run(`npm run ${script}`, ['npm', 'run', '--silent', script, '--'])
+  if (script === 'test:simulation') simulated += seconds
 }
 await listing
 for (const part of override ??
   ciShare(simulated, () => Number(values.elapsed) + process.uptime())) {
-  const env = { ASHLAR_LONG: 'cases', ...(part.file === TORTURE.file && faultEnvironment()) }
+  const env = { ASHLAR_LONG: 'cases' }
   const outcome = await run(part.name, [VITEST, ...vitestArguments(part)], { env })
   steps.push(`${steps.pop()}: ${verdictOf(part, outcome)}`)
 }

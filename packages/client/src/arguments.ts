@@ -84,7 +84,7 @@ export function positionOf(position: unknown): number | undefined {
     : undefined
 }
 
-/** The position of a read may also be a bigint, as in Node 21 and later. */
+/** The position of a read may also be a bigint. */
 export function readPositionOf(position: unknown): number | undefined {
   if (typeof position !== 'bigint') return positionOf(position)
   return positionOf(integer('position', Number(position), -1))

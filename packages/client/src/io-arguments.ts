@@ -74,7 +74,7 @@ export function writeArguments(
   }
   const whole = toBytes(data)
   if (whole.length === 0) return { bytes: whole, at: undefined }
-  // Node 20 ignores the length and position after a null offset, against its documentation.
+  // Node ignores the length and position after a null offset, against its documentation.
   const range =
     typeof second === 'object' && second !== null
       ? second

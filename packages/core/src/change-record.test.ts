@@ -1,10 +1,10 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ChangeRecord } from './change-record.ts'
 
-test('no change is ever missed, and none is invented within ten seconds', () => {
+test('no change is ever missed, and none is invented within ten seconds', async () => {
   const step = fc.tuple(fc.constantFrom('a', 'b', 'c'), fc.integer({ min: 0, max: 12_000 }))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), fc.integer({ min: 0, max: 40_000 }), (steps, age) => {
       const record = new ChangeRecord()
       let now = 0

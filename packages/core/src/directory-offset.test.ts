@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { decodeDirectoryOffset, encodeDirectoryOffset } from './directory-offset.ts'
 
@@ -9,8 +9,8 @@ const leaves = fc
   )
 
 describe('directory offsets', () => {
-  it('of a volume with one brick are the brick’s', () => {
-    fc.assert(
+  it('of a volume with one brick are the brick’s', async () => {
+    await fc.assert(
       fc.property(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), cookie => {
         expect(encodeDirectoryOffset(cookie, 0, 1)).toBe(cookie)
         expect(decodeDirectoryOffset(cookie, 1)).toEqual({ leaf: 0, cookie })
@@ -18,8 +18,8 @@ describe('directory offsets', () => {
     )
   })
 
-  it('that are small round-trip exactly, with their leaf', () => {
-    fc.assert(
+  it('that are small round-trip exactly, with their leaf', async () => {
+    await fc.assert(
       fc.property(leaves, fc.bigInt({ min: 1n, max: 2n ** 53n }), ({ count, leaf }, cookie) => {
         const offset = encodeDirectoryOffset(cookie, leaf, count)
         expect(decodeDirectoryOffset(offset, count)).toEqual({ leaf, cookie })
@@ -27,8 +27,8 @@ describe('directory offsets', () => {
     )
   })
 
-  it('that are large keep their leaf and all but their low bits', () => {
-    fc.assert(
+  it('that are large keep their leaf and all but their low bits', async () => {
+    await fc.assert(
       fc.property(
         leaves,
         fc.bigInt({ min: 2n ** 61n, max: 2n ** 63n - 1n }),

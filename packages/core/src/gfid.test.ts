@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
   gfidFromBytes,
@@ -15,8 +15,8 @@ import {
 const bytes16 = fc.uint8Array({ minLength: 16, maxLength: 16 }).map(bytes => Buffer.from(bytes))
 
 describe('gfids', () => {
-  it('round-trip through bytes and text', () => {
-    fc.assert(
+  it('round-trip through bytes and text', async () => {
+    await fc.assert(
       fc.property(bytes16, bytes => {
         const gfid = gfidFromBytes(bytes)
         expect(gfidToBytes(gfid)).toEqual(bytes)
@@ -44,8 +44,8 @@ describe('gfids', () => {
     },
   )
 
-  it('generated at random are version 4 UUIDs', () => {
-    fc.assert(
+  it('generated at random are version 4 UUIDs', async () => {
+    await fc.assert(
       fc.property(bytes16, bytes => {
         expect(gfidText(gfidFromRandom(bytes))).toMatch(
           /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/,

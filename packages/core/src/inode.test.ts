@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { ContextKey } from './context.ts'
 import { Fd } from './fd.ts'
@@ -289,7 +289,7 @@ describe('the limit', () => {
 })
 
 describe('under random operations', () => {
-  it('lists, names and references agree', () => {
+  it('lists, names and references agree', async () => {
     const step = fc.record({
       action: fc.constantFrom(
         'link',
@@ -306,7 +306,7 @@ describe('under random operations', () => {
       name: fc.constantFrom('a', 'b', 'c'),
       to: fc.constantFrom('a', 'b', 'c'),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(step, { maxLength: 60 }),
         fc.integer({ min: 0, max: 4 }),

@@ -1,12 +1,12 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { highWord, longOf } from './long.ts'
 
 const EDGES = [0, 2 ** 31, 2 ** 32, -(2 ** 31), -(2 ** 32)].flatMap(at => [at - 1, at, at + 1])
 
 describe('integers of 64 bits', () => {
-  it('split into the words of their bigint, and are rebuilt from them', () => {
-    fc.assert(
+  it('split into the words of their bigint, and are rebuilt from them', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeInteger(), value => {
         const high = Number(BigInt(value) >> 32n)
         expect(highWord(value)).toBe(high)

@@ -1,10 +1,10 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { decodeName, encodeName, nameByteLength, writeName } from './names.ts'
 
 describe('names', () => {
-  it('of any bytes round-trip', () => {
-    fc.assert(
+  it('of any bytes round-trip', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), bytes => {
         const name = decodeName(Buffer.from(bytes))
         expect(encodeName(name)).toEqual(Buffer.from(bytes))
@@ -13,12 +13,12 @@ describe('names', () => {
     )
   })
 
-  it('of mixed text and stray bytes round-trip', () => {
+  it('of mixed text and stray bytes round-trip', async () => {
     const part = fc.oneof(
       fc.string({ unit: 'grapheme' }).map(text => Buffer.from(text)),
       fc.uint8Array({ maxLength: 3 }).map(bytes => Buffer.from(bytes)),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(part), parts => {
         const bytes = Buffer.concat(parts)
         expect(encodeName(decodeName(bytes))).toEqual(bytes)
@@ -26,8 +26,8 @@ describe('names', () => {
     )
   })
 
-  it('are written in place, as far as there is room', () => {
-    fc.assert(
+  it('are written in place, as far as there is room', async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.uint8Array(), fc.nat(30), (ascii, rest, room) => {
         const bytes = Buffer.concat([Buffer.from(ascii), rest])
         const [target, wanted] = [Buffer.alloc(2 + room, 1), Buffer.alloc(2 + room, 1)]
@@ -37,8 +37,8 @@ describe('names', () => {
     )
   })
 
-  it('that differ in bytes differ as strings', () => {
-    fc.assert(
+  it('that differ in bytes differ as strings', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (one, other) => {
         const same = Buffer.from(one).equals(Buffer.from(other))
         expect(decodeName(Buffer.from(one)) === decodeName(Buffer.from(other))).toBe(same)

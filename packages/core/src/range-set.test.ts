@@ -1,13 +1,13 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { type Range, RangeSet } from './range-set.ts'
 
 const offsets = (ranges: Range[]) =>
   ranges.flatMap(([start, end]) => Array.from({ length: end - start }, (_, n) => start + n))
 
-test('a range set behaves like a set of offsets', () => {
+test('a range set behaves like a set of offsets', async () => {
   const step = fc.tuple(fc.boolean(), fc.nat(60), fc.integer({ min: 1, max: 12 }))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 30 }), steps => {
       const ranges = new RangeSet()
       const model = new Set<number>()

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { parseVolfile, printVolfile, sameTopology, VolfileError } from './volfile.ts'
 
@@ -87,7 +87,7 @@ describe('volfiles', () => {
     expect(found.message).toContain(message)
   })
 
-  it('are never parsed partially, whatever they contain', () => {
+  it('are never parsed partially, whatever they contain', async () => {
     const word = fc.constantFrom(
       'volume',
       'type',
@@ -98,7 +98,7 @@ describe('volfiles', () => {
       '"',
       '#',
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(word, fc.constantFrom(' ', '\n')), { maxLength: 30 }),
         parts => {

@@ -10,7 +10,7 @@
  * locks that only a reply releases, so they are written from the thread pool.
  */
 
-import { Socket } from 'node:net'
+import { Socket, type SocketConstructorOpts } from 'node:net'
 import { assert, BufferLoan, BufferPool, Errno, type Log } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { type BackgroundLimits, writeBackgroundLimits } from './background-limits.ts'
@@ -110,12 +110,12 @@ export class FuseDevice {
       writable: false,
       onread: {
         buffer: () => this.#polled,
-        callback: length => {
+        callback: (length: number) => {
           this.#receive(length)
           return true
         },
       },
-    } as ConstructorParameters<typeof Socket>[0])
+    } as unknown as SocketConstructorOpts)
     this.#socket.on('error', error => this.#end((error as NodeJS.ErrnoException).errno))
     this.#socket.on('close', () => this.#end(undefined))
   }

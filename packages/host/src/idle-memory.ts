@@ -23,7 +23,7 @@ export interface ProcessMemory {
   trim(): void
 }
 
-let gc: ((options?: object) => void) | undefined
+let gc: ((options: object) => void) | undefined
 
 const OWN_PROCESS: ProcessMemory = {
   processorMs() {
@@ -35,9 +35,8 @@ const OWN_PROCESS: ProcessMemory = {
     if (getHeapStatistics().used_heap_size > COLLECTED_BYTES_MAX) return false
     if (gc === undefined) setFlagsFromString('--expose-gc')
     gc ??= runInNewContext('gc') as NonNullable<typeof gc>
-    // This flavor also compacts the heap and shrinks the young generation. Node 20 lacks it.
-    if (process.versions.node.startsWith('20.')) gc()
-    else gc({ type: 'major', execution: 'sync', flavor: 'last-resort' })
+    // This flavor also compacts the heap and shrinks the young generation.
+    gc({ type: 'major', execution: 'sync', flavor: 'last-resort' })
     return true
   },
   trim: releaseFreedMemory,

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 
 /** The flags apply to a whole process, so each run gets its own. */
-function youngMiB(isBounded: boolean): number {
+function halfMiB(isBounded: boolean): number {
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8'
     import { boundYoungGeneration } from '${new URL('../dist/young-generation.js', import.meta.url).href}'
@@ -12,13 +12,14 @@ function youngMiB(isBounded: boolean): number {
     for (let turn = 0; turn < 1000; turn++) {
       kept[turn % 20] = Array.from({ length: 4000 }, (_, n) => ({ n }))
       await new Promise(setImmediate)
-      peak = Math.max(peak, getHeapSpaceStatistics().find(each => each.space_name === 'new_space').space_size)
+      const young = getHeapSpaceStatistics().find(each => each.space_name === 'new_space')
+      peak = Math.max(peak, young.space_used_size + young.space_available_size)
     }
-    process.stdout.write(String(peak / 2 ** 20))`
+    process.stdout.write(String(Math.round(peak / 2 ** 20)))`
   return Number(execFileSync(process.execPath, ['--input-type=module', '--eval', script]))
 }
 
-test('the young generation stops growing at 16 MiB', () => {
-  expect(youngMiB(false)).toBeGreaterThan(16)
-  expect(youngMiB(true)).toBe(16)
+test('each half of the young generation stops growing at 8 MiB', () => {
+  expect(halfMiB(false)).toBeGreaterThan(8)
+  expect(halfMiB(true)).toBe(8)
 })

@@ -1,5 +1,5 @@
 /**
- * Bounds V8's young generation, which is otherwise the largest part of a busy mount on Node 24.
+ * Bounds V8's young generation, which is otherwise the largest part of a busy mount.
  * `--max-semi-space-size` works only on Node's command line, where V8 would reject the code caches for it.
  */
 

@@ -1,7 +1,7 @@
 /** How records leave a connection: at once as far as the system takes them, or lazily. */
 
 import { type Stream, systemClock } from '@ashlar/core'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { RpcConnection } from './connection.ts'
 

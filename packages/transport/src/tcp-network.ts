@@ -258,7 +258,7 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
       noDelay: true,
       keepAlive: true,
       keepAliveInitialDelay: KEEPALIVE_IDLE_MS,
-    } as SocketConstructorOpts)
+    } as unknown as SocketConstructorOpts)
     const stream = new SocketStream(
       socket,
       handler,
@@ -364,7 +364,7 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
         handle,
         onread: reading(() => handler),
         manualStart: true,
-      } as SocketConstructorOpts)
+      } as unknown as SocketConstructorOpts)
       open.add(socket)
       const relay = relayTo(
         () => handler,
@@ -421,7 +421,7 @@ function relayTo(
 }
 
 function deliver(socket: Socket, handler: StreamHandler): void {
-  socket.on('data', chunk => handler.received(chunk, chunk.length))
+  socket.on('data', (chunk: Buffer) => handler.received(chunk, chunk.length))
 }
 
 function boundAddress(server: Server, asked: Address): Address {

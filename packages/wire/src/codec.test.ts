@@ -1,7 +1,7 @@
 /** Whatever can be said comes through: encode, then decode, gives the same. */
 
 import { Dict, type DictValue, type Gfid, gfidInode, Iatt, makedev, NULL_GFID } from '@ashlar/core'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   AuthFlavor,
@@ -98,12 +98,12 @@ describe('numbers and texts', () => {
     expect(through(big, 2n ** 64n - 1n)).toBe(2n ** 64n - 1n)
   })
 
-  test('any unsigned number', () => {
-    fc.assert(fc.property(u53s, n => through(uhyper, n) === n))
+  test('any unsigned number', async () => {
+    await fc.assert(fc.property(u53s, n => through(uhyper, n) === n))
   })
 
-  test('a name of any bytes keeps them', () => {
-    fc.assert(
+  test('a name of any bytes keeps them', async () => {
+    await fc.assert(
       fc.property(names, bytes => {
         const writer = new Writer()
         writer.opaque(bytes)
@@ -154,8 +154,8 @@ function inodeNumber(stat: Iatt): bigint {
 }
 
 describe('attributes', () => {
-  test('gfx_iattx', () => {
-    fc.assert(
+  test('gfx_iattx', async () => {
+    await fc.assert(
       fc.property(iatts, stat => {
         const back = through(iattx, stat)
         expect(inodeNumber(back)).toBe(inodeNumber(stat))
@@ -198,8 +198,8 @@ describe('dicts', () => {
     values,
   )
 
-  test('typed form', () => {
-    fc.assert(
+  test('typed form', async () => {
+    await fc.assert(
       fc.property(dicts, entries => {
         const dict = new Dict()
         for (const [key, value] of Object.entries(entries)) dict.set(key, value)

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'
 import { NULL_GFID } from '@ashlar/core'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   AuthFlavor,
@@ -100,8 +100,8 @@ const opening: CompoundStep = {
 }
 
 describe('requests', () => {
-  test('of any recorded calls round-trip', () => {
-    fc.assert(
+  test('of any recorded calls round-trip', async () => {
+    await fc.assert(
       fc.property(compounds, value => {
         const bytes = encoded(value)
         const back = decoded(bytes)
@@ -166,8 +166,8 @@ describe('replies', () => {
     return back
   }
 
-  test('of any recorded replies round-trip', () => {
-    fc.assert(
+  test('of any recorded replies round-trip', async () => {
+    await fc.assert(
       fc.property(values, value => {
         expect(through(value)).toEqual(value)
       }),
@@ -195,8 +195,8 @@ describe('damaged', () => {
     }
   }
 
-  test('words overwritten, ends cut off', () => {
-    fc.assert(
+  test('words overwritten, ends cut off', async () => {
+    await fc.assert(
       fc.property(
         compounds,
         fc.array(fc.tuple(fc.nat(), pick(hostile)), { maxLength: 4 }),
@@ -212,8 +212,10 @@ describe('damaged', () => {
     )
   })
 
-  test('noise', () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 600 }), noise => attempt(Buffer.from(noise))))
+  test('noise', async () => {
+    await fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 600 }), noise => attempt(Buffer.from(noise))),
+    )
   })
 })
 
@@ -222,13 +224,13 @@ describe('version 2', () => {
   const writes = steps.filter(({ row }) => row === P.WRITE)
   const others = fc.array(pick(middles.filter(({ row }) => !opensFd(row))), { maxLength: 7 })
 
-  test('keeps a write at its position', () => {
+  test('keeps a write at its position', async () => {
     const property = fc.property(others, pick(writes), others, (before, write, after) => {
       const writer = new Writer()
       request.encode(writer, [...before, write, ...after])
       expect(request.decode(Reader.of(writer.toBuffer()))).toEqual([...before, write, ...after])
     })
-    fc.assert(property, { seed: 1 })
+    await fc.assert(property, { seed: 1 })
   })
 
   test.each([

@@ -1,5 +1,5 @@
 import { Iatt, parseGfid } from '@ashlar/core'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { completeOptions } from '../bridge/options.ts'
 import { parseGroups } from '../bridge/callers.ts'
@@ -43,23 +43,23 @@ test.each([
   expect(layout.size).toBe(size)
 })
 
-test('64-bit numbers round-trip', () => {
+test('64-bit numbers round-trip', async () => {
   const buffer = Buffer.alloc(8)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.maxSafeNat(), value => {
       u64.write(buffer, 0, value)
       expect(buffer.readBigUInt64LE(0)).toBe(BigInt(value))
       expect(u64.read(buffer, 0)).toBe(value)
     }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.maxSafeInteger(), value => {
       i64.write(buffer, 0, value)
       expect(buffer.readBigInt64LE(0)).toBe(BigInt(value))
       expect(i64.read(buffer, 0)).toBe(value)
     }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), value => {
       big64.write(buffer, 0, value)
       expect(big64.read(buffer, 0)).toBe(value)
@@ -120,8 +120,8 @@ test('requests and replies print on one line', () => {
   expect(printReply(6, 0, 144)).toBe('unique=6 ok +128 bytes')
 })
 
-test('the printer takes any bytes', () => {
-  fc.assert(
+test('the printer takes any bytes', async () => {
+  await fc.assert(
     fc.property(fc.nat(60), fc.uint8Array({ maxLength: 120 }), (opcode, body) => {
       const text = printRequest(message(opcode, Buffer.from(body)))
       expect(text.includes('\n')).toBe(false)

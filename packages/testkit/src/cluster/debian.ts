@@ -7,7 +7,8 @@ import { join } from 'node:path'
 import { type RunOptions, succeed } from './processes.ts'
 import { until } from './until.ts'
 
-const PACKAGES = 'procps,logrotate,systemd,systemd-sysv,man-db,ifupdown,iproute2,etcd-server'
+const PACKAGES =
+  'procps,logrotate,systemd,systemd-sysv,man-db,ifupdown,iproute2,etcd-server,libatomic1'
 const BOOTSTRAP_MS_MAX = 900_000
 const BOOT_MS_MAX = 120_000
 /** The hierarchies that systemd uses, with cgroup v1 or v2. */
@@ -18,6 +19,14 @@ export async function createDebianRoot(root: string): Promise<void> {
   const prepared = process.env['ASHLAR_DEBIAN_ROOT']
   if (prepared === undefined) await bootstrapDebian(root, 'bookworm', PACKAGES)
   else await succeed('cp', ['-a', prepared, root], { timeoutMs: BOOTSTRAP_MS_MAX })
+}
+
+/** Runs a checkout's `npm run package` with `words` and ASHLAR_PACKAGE_FLAGS. Returns the packages' paths. */
+export async function buildPackages(checkout: string, words: readonly string[]): Promise<string[]> {
+  const given = process.env['ASHLAR_PACKAGE_FLAGS']?.split(' ') ?? []
+  const all = [join(checkout, 'packaging/main.mjs'), ...given, ...words]
+  const output = await succeed(process.execPath, all, { timeoutMs: BOOTSTRAP_MS_MAX })
+  return output.trim().split('\n')
 }
 
 /** `packages` are separated by commas. */

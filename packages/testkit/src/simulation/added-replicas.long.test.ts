@@ -191,7 +191,9 @@ test('the new replicas honour an ACL, and serve no empty file without the old on
   const acl = Buffer.from(ACL.replaceAll(' ', ''), 'hex')
   await added.done(added.admin.setxattr('/d/e/g', { 'system.posix_acl_access': acl }))
   await added.addBricks()
-  await rig.finish(Promise.all([added.switchClients(), (await added.glfsheal()).createOpenFiles()]))
+  const switching = added.switchClients()
+  const glfsheal = await added.glfsheal()
+  await rig.finish(Promise.all([switching, glfsheal.createOpenFiles()]))
   await added.useFiles()
   cluster.stopBrick(0, true)
   await rig.pass(5000)
@@ -211,7 +213,9 @@ test("a client's own heal waits for the last write of a client with the old volf
   }
   await added.useFiles()
   await rig.finish(added.admin.write('/d/e/late', 'late'))
-  await rig.finish(Promise.all([added.switchClients(), (await added.glfsheal()).createOpenFiles()]))
+  const switching = added.switchClients()
+  const glfsheal = await added.glfsheal()
+  await rig.finish(Promise.all([switching, glfsheal.createOpenFiles()]))
   await added.expectHealed()
 })
 

@@ -11,11 +11,8 @@ export const PACKAGES = fileURLToPath(new URL('../../..', import.meta.url))
  * Most objects of a seed die young. Each core runs a process of its own, so the collector gets no threads.
  */
 export const NODE_FLAGS = ['--max-semi-space-size=64', '--single-threaded-gc']
-/** A few seeds do not repay V8's best compiler, but Node 20 has no other. */
-export const SHORT_RUN_FLAGS = [
-  ...NODE_FLAGS,
-  ...(Number.parseInt(process.versions.node, 10) >= 24 ? ['--no-turbofan'] : []),
-]
+/** A few seeds do not repay V8's best compiler. */
+export const SHORT_RUN_FLAGS = [...NODE_FLAGS, '--no-turbofan']
 
 /** Calls `use` with the path of the bundle, and then deletes it. `entry` is below `packages/`. */
 export async function withBundle<T>(

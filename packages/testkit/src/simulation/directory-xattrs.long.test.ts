@@ -3,7 +3,6 @@
 import { Dict, Errno, failure, inodeLoc } from '@ashlar/core'
 import { expect, it } from 'vitest'
 import { good } from '../test-volume.ts'
-import { deferred } from './deferred.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
@@ -54,7 +53,7 @@ async function start(path = '/d') {
 
 /** Delays each `fop` to `child` until the returned function is called. */
 function delay(child, fop) {
-  const { promise, resolve } = deferred()
+  const { promise, resolve } = Promise.withResolvers<void>()
   const send = child[fop].bind(child)
   child[fop] = (ctx, args) => promise.then(() => send(ctx, args))
   return resolve

@@ -19,7 +19,6 @@ import { describe, expect, it } from 'vitest'
 import { Task } from '../kernel/task.ts'
 import { errnoOf, good } from '../test-volume.ts'
 import { healersOf } from './cluster.ts'
-import { deferred } from './deferred.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
@@ -373,7 +372,7 @@ it.each(['library', 'mount'])(
     const rebalancer = await rig.newRebalancer()
     const { children } = cluster.daemons.at(-1).process.graph.xlator('gv0-dht').distribution
     const { fsync } = children[1]
-    const paused = deferred()
+    const paused = Promise.withResolvers<void>()
     children[1].fsync = (ctx, args) => paused.promise.then(() => fsync(ctx, args))
     const running = rebalancer.run()
     await rig.pass(5000)
@@ -397,7 +396,7 @@ it('fails the appends, locks and xattr changes of a file that is being copied, a
   const rebalancer = await rig.newRebalancer()
   const { children } = cluster.daemons.at(-1).process.graph.xlator('gv0-dht').distribution
   const { fsync } = children[1]
-  const paused = deferred()
+  const paused = Promise.withResolvers<void>()
   children[1].fsync = (caller, args) => paused.promise.then(() => fsync(caller, args))
   const running = rebalancer.run()
   await rig.pass(5000)

@@ -5,7 +5,6 @@ import { expect, test } from 'vitest'
 import { errnoOf } from '../kernel/process.ts'
 import { Task } from '../kernel/task.ts'
 import { good } from '../test-volume.ts'
-import { deferred } from './deferred.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -182,7 +181,7 @@ test.each([
       if (args.loc.name !== 'new') return lookup(ctx, args)
       await remote.rename('/f', '/old')
       await remote.rename('/g', '/f')
-      const found = deferred()
+      const found = Promise.withResolvers<void>()
       top.lookup = async (...call) => {
         const reply = await lookup(...call)
         if (reply.ok) found.resolve(undefined)

@@ -5,7 +5,6 @@ import { rebalanceVolfile } from '@ashlar/glusterd/volumes'
 import { newSubvolumesOf } from '@ashlar/xlators'
 import { expect, it, vi } from 'vitest'
 import { good } from '../test-volume.ts'
-import { deferred } from './deferred.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from './directed.ts'
 import { makePlan } from './plan.ts'
 import { rootOf } from './stored.ts'
@@ -59,7 +58,7 @@ it('gets no second leader from a lookup that overlaps its rename', async () => {
   // The leader gets the lookup only after the next rename.
   const child = distribution.children[leader]
   const lookup = child.lookup.bind(child)
-  const renamed = deferred()
+  const renamed = Promise.withResolvers<void>()
   child.lookup = (ctx, args) => renamed.promise.then(() => lookup(ctx, args))
   const looking = looker.lookup(`/${name}`)
   await rig.pass(100)
@@ -80,7 +79,7 @@ it('gets one leader from two clients that prefer different subvolumes', async ()
     distribution.hashedChild = () => preferred
     const setxattr = preferred.setxattr.bind(preferred)
     preferred.setxattr = (ctx, args) => {
-      const { promise, resolve } = deferred()
+      const { promise, resolve } = Promise.withResolvers<void>()
       marks.push(resolve)
       return promise.then(() => setxattr(ctx, args))
     }
@@ -250,7 +249,7 @@ it('gets one leader from a lookup that overlaps an add-brick', async () => {
   const preferred = distribution.children[2]
   distribution.hashedChild = () => preferred
   const setxattr = preferred.setxattr.bind(preferred)
-  const sent = deferred()
+  const sent = Promise.withResolvers<void>()
   preferred.setxattr = (ctx, args) => sent.promise.then(() => setxattr(ctx, args))
   const looking = other.lookup('/d')
   await rig.pass(100)

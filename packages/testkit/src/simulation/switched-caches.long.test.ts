@@ -4,7 +4,6 @@ import { Volume } from '@ashlar/client'
 import { OpenFlag } from '@ashlar/core'
 import { describe, expect, it } from 'vitest'
 import { Task } from '../kernel/task.ts'
-import { deferred } from './deferred.ts'
 import { withOptions } from './definition.ts'
 import { DirectedVolume } from './directed.ts'
 import { makePlan } from './plan.ts'
@@ -46,7 +45,7 @@ async function start(via, volumeOptions) {
   const file = await rig.finish((via === 'mount' ? openInMount : openInLibrary)(client))
   await rig.pass(5000)
   const hold = (graph, fop) => {
-    const { promise, resolve } = deferred()
+    const { promise, resolve } = Promise.withResolvers<void>()
     const call = graph.top[fop]
     graph.top[fop] = (ctx, args) => promise.then(() => call(ctx, args))
     return resolve

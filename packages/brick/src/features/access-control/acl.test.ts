@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { aclOfMode, parseAclText, printAclText } from './acl-text.ts'
 import { AclTag, allows, parseAcl, printAcl } from './acl.ts'
@@ -41,13 +41,13 @@ describe('acl', () => {
     expect(allows(plain, user(5), 1)).toBe(false)
   })
 
-  it('parses what it prints', () => {
+  it('parses what it prints', async () => {
     const entry = fc.record({
       tag: fc.constantFrom(...Object.values(AclTag)),
       permissions: fc.integer({ min: 0, max: 7 }),
       id: fc.integer({ min: 0, max: 0xffffffff }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(entry), entries => {
         expect(parseAcl(printAcl(entries))).toEqual(entries)
       }),

@@ -1,12 +1,12 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { readUnique, writeUnique } from '../../protocol/words.ts'
 import { Ledger } from './ledger.ts'
 import { NameLog } from './name-log.ts'
 import { Slots } from './slots.ts'
 
-test('the id of a resent request keeps all of its bits', () => {
-  fc.assert(
+test('the id of a resent request keeps all of its bits', async () => {
+  await fc.assert(
     fc.property(fc.bigInt(1n, 2n ** 53n), fc.boolean(), (id, resent) => {
       const [sent, replied] = [Buffer.alloc(8), Buffer.alloc(8)]
       sent.writeBigUInt64LE(resent ? id | (1n << 63n) : id)
@@ -17,8 +17,8 @@ test('the id of a resent request keeps all of its bits', () => {
   )
 })
 
-test('a successor reads all records, or knows that some are missing', () => {
-  fc.assert(
+test('a successor reads all records, or knows that some are missing', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.integer({ min: 1, max: 6 }), fc.nat(3)), { size: 'medium' }),
       steps => {
@@ -42,8 +42,8 @@ test('a successor reads all records, or knows that some are missing', () => {
   )
 })
 
-test('the log keeps each name that it accepts for ten minutes, and then has room again', () => {
-  fc.assert(
+test('the log keeps each name that it accepts for ten minutes, and then has room again', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(0, 0, 0, 1, 30, 400), { size: 'medium' }), pauses => {
       const memory = Buffer.alloc(128)
       let now = 0

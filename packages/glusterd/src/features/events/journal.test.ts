@@ -2,7 +2,7 @@ import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'no
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Env, silentLog, systemClock } from '@ashlar/core'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { occurrence } from './catalog.ts'
 import { Journal } from './journal.ts'
@@ -88,7 +88,7 @@ describe('the journal', () => {
     expect(() => read(journal, '17')).toThrow('The cursor is malformed')
   })
 
-  it('returns each event once to a reader that switches servers', () => {
+  it('returns each event once to a reader that switches servers', async () => {
     const kinds = fc.constantFrom('record', 'push', 'read', 'skew')
     const steps = fc.array(fc.tuple(kinds, fc.boolean()), { maxLength: 16, size: 'max' })
     let run = 0
@@ -113,7 +113,7 @@ describe('the journal', () => {
       expect(seen).toHaveLength(recorded.length)
       expect(new Set(seen)).toEqual(new Set(recorded))
     })
-    fc.assert(property, { seed: 1, numRuns: 25 })
+    await fc.assert(property, { seed: 1, numRuns: 25 })
   })
 })
 

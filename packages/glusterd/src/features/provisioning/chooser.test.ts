@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { bytesPerBrick, chooseStorage } from './chooser.ts'
 import { shapeOf, subvolumesOf } from './shape.ts'
@@ -14,7 +14,7 @@ function candidates(servers: number[][]) {
   )
 }
 
-test('finds a placement exactly if there is one, with each set on different servers', () => {
+test('finds a placement exactly if there is one, with each set on different servers', async () => {
   const disks = fc.array(fc.integer({ min: 0, max: 100 }), { minLength: 1, maxLength: 3 })
   const servers = fc.array(disks, { minLength: 1, maxLength: 6 })
   const counts = fc.tuple(fc.integer({ min: 2, max: 4 }), fc.integer({ min: 1, max: 4 }))
@@ -38,7 +38,7 @@ test('finds a placement exactly if there is one, with each set on different serv
       }
     },
   )
-  fc.assert(property, { seed: 37, numRuns: 300 })
+  await fc.assert(property, { seed: 37, numRuns: 300 })
 })
 
 test('takes the fewest subvolumes, and file systems that the volume does not use yet', () => {

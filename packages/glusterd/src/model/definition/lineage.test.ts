@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { isFork, type Lineage, withCommit } from './lineage.ts'
 
@@ -14,19 +14,19 @@ const ones = (minLength: number) =>
   fc.integer({ min: minLength, max: 999 }).map(length => Array<number>(length).fill(1))
 const gapped = fc.array(fc.integer({ min: 1, max: 700 }), { maxLength: 8 })
 
-test('two branches are a fork, however far each has come', () => {
+test('two branches are a fork, however far each has come', async () => {
   const property = fc.property(ones(0), ones(1), ones(1), (shared, left, right) => {
     const base = extended(undefined, 's', shared)
     expect(isFork(extended(base, 'l', left), extended(base, 'r', right))).toBe(true)
   })
-  fc.assert(property, { seed: 1, numRuns: 50 })
+  await fc.assert(property, { seed: 1, numRuns: 50 })
 })
 
-test('a copy that is merely behind is no fork, also across gaps and beyond the window', () => {
+test('a copy that is merely behind is no fork, also across gaps and beyond the window', async () => {
   const property = fc.property(gapped, gapped, (shared, later) => {
     const base = extended(undefined, 's', shared)
     const ahead = extended(base, 's', later)
     expect([isFork(base, ahead), isFork(ahead, base)]).toEqual([false, false])
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })

@@ -53,7 +53,7 @@ export class EtcdClient {
 
   constructor(deps: EtcdClientDeps) {
     this.#deps = deps
-    this.#https = new HttpsAgent({ ...deps.tls, keepAlive: true, noDelay: true })
+    this.#https = new HttpsAgent({ ...deps.tls, keepAlive: true })
   }
 
   /** Sends the request to a member that has quorum. Rejects with EtcdError; does not retry. */

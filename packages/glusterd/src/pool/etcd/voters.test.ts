@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { Member } from './cluster.ts'
 import { type Candidate, nextVoterStep, VOTER_DOWN_MS_MAX, voterCount } from './voters.ts'
@@ -27,10 +27,10 @@ function converge(initial: Member[], candidates: Candidate[]) {
   throw new Error('the voters do not settle')
 }
 
-it('reaches an odd number of voters from any start, and never removes the leader', () => {
+it('reaches an odd number of voters from any start, and never removes the leader', async () => {
   const names = 'abcdefgh'.split('')
   const some = (maxLength: number) => fc.shuffledSubarray(names, { minLength: 1, maxLength })
-  fc.assert(
+  await fc.assert(
     fc.property(some(5), some(8), (voters, servers) => {
       const initial = voters.map((server, n) => member(server, { leader: n === 0 }))
       const result = converge(initial, up(...servers))

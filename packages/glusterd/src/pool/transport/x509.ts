@@ -1,5 +1,7 @@
 /** Creates keys and certificates. This is the only file that imports `@peculiar/x509`. */
 
+// The library needs this polyfill before it loads.
+import 'reflect-metadata'
 import { createPrivateKey, KeyObject, webcrypto } from 'node:crypto'
 import { isIP } from 'node:net'
 import type { Clock } from '@ashlar/core'

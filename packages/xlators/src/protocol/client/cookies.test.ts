@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { Cookies } from './cookies.ts'
 
@@ -12,13 +12,13 @@ function encode(x: bigint, max: bigint, id: bigint): bigint {
 }
 
 describe('directory cookies', () => {
-  test('as GlusterFS computes them', () => {
+  test('as GlusterFS computes them', async () => {
     const offsets = fc.oneof(
       fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }),
       fc.bigInt({ min: 0n, max: 2n ** 32n }),
       fc.bigInt({ min: 2n ** 58n, max: 2n ** 63n }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(offsets, fc.integer({ min: 1, max: 40 }), fc.nat(), (x, max, n) => {
         const id = n % max
         const cookies = new Cookies(max, id)

@@ -1,5 +1,5 @@
 import { SeededRandom } from '@ashlar/testkit'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Codec } from './codec.ts'
 import { encodingRow, multiply } from './field.ts'
@@ -22,7 +22,7 @@ function firstChunk(stripe: Buffer, brick: number, dataCount: number): Buffer {
   return chunk
 }
 
-test('any geometry encodes as defined, and decodes from any bricks', () => {
+test('any geometry encodes as defined, and decodes from any bricks', async () => {
   const cases = fc
     .integer({ min: 2, max: 16 })
     .chain(k =>
@@ -37,7 +37,7 @@ test('any geometry encodes as defined, and decodes from any bricks', () => {
         ),
     )
   const largest: [number, number[], number] = [31, [...Array(31).keys()].slice(15), 9]
-  fc.assert(
+  await fc.assert(
     fc.property(cases, ([n, bricks, stripes]) => {
       const codec = new Codec(bricks.length, n)
       const data = new SeededRandom(stripes, 'data').bytes(stripes * codec.stripeBytes)
