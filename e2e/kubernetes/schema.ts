@@ -11,7 +11,7 @@ const SYNTAX = 'b\x06proto3'
 /** Depending on its generator, Go code has a schema plain or gzipped. */
 function* contentsOf(binary: Buffer): Generator<Buffer> {
   yield binary
-  for (let at = 0; (at = binary.indexOf(GZIP_HEADER, at + 1)) >= 0; ) {
+  for (let at = 0; (at = binary.indexOf(GZIP_HEADER, at + 1)) >= 0;) {
     try {
       yield inflateRawSync(binary.subarray(at + GZIP_HEADER.length))
     } catch {

@@ -6,15 +6,7 @@
 import type { Command } from './command.ts'
 
 export type HelpClass =
-  | 'volume'
-  | 'peer'
-  | 'snapshot'
-  | 'global'
-  | 'bitrot'
-  | 'quota'
-  | 'api'
-  | 'client'
-  | 'storage'
+  'volume' | 'peer' | 'snapshot' | 'global' | 'bitrot' | 'quota' | 'api' | 'client' | 'storage'
 
 export interface GrammarRow {
   /** The command's keywords, separated by spaces. */

@@ -33,7 +33,7 @@ export function processTerminal(): Terminal {
 /** Handles short writes, and EAGAIN from a non-blocking pipe. */
 function write(fd: number, text: string): void {
   const bytes = Buffer.from(text)
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     try {
       at += writeSync(fd, bytes, at)
     } catch (error) {

@@ -59,8 +59,7 @@ const GROWTH_BYTES = 1024 * 1024
 const ABORTABLE_BYTES = 4 * 1024 * 1024
 
 export type WriteFileOptions =
-  | Exclude<EncodingOption, object>
-  | (Extract<EncodingOption, object> & { readonly flush?: boolean })
+  Exclude<EncodingOption, object> | (Extract<EncodingOption, object> & { readonly flush?: boolean })
 
 /** Emits `close` once, when it is closed. */
 export class FileHandle extends EventEmitter implements AsyncDisposable {
@@ -202,7 +201,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
   /** Fills `piece` up to the end of the file. Returns the number of bytes read. */
   async #fill(piece: Buffer, signal: AbortSignal | undefined): Promise<number> {
     const step = signal === undefined ? piece.length : ABORTABLE_BYTES
-    for (let done = 0; done < piece.length; ) {
+    for (let done = 0; done < piece.length;) {
       const length = Math.min(step, piece.length - done)
       const { bytesRead } = await this.read({ buffer: piece, offset: done, length })
       checkSignal(signal)
@@ -241,7 +240,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
 
   async #writeAll(bytes: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
     const step = signal === undefined ? bytes.length : ABORTABLE_BYTES
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const { bytesWritten } = await this.write(bytes, done, Math.min(step, bytes.length - done))
       done += bytesWritten
       checkSignal(signal)

@@ -262,7 +262,7 @@ async function inPieces(
   if (length <= PIECE_BYTES) return length === 0 ? 0 : piece(0, length)
   const concurrency = kind === 'append' ? 1 : PIECES_MAX
   let total = 0
-  for (let start = 0; start < length; ) {
+  for (let start = 0; start < length;) {
     const batch: { size: number; result: Promise<number | Failure> }[] = []
     for (; batch.length < concurrency && start < length; start += PIECE_BYTES) {
       const size = Math.min(PIECE_BYTES, length - start)

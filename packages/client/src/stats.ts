@@ -146,16 +146,7 @@ export function statFs(statfs: Statfs): StatFs {
 }
 
 type Counts =
-  | 'dev'
-  | 'ino'
-  | 'mode'
-  | 'nlink'
-  | 'uid'
-  | 'gid'
-  | 'rdev'
-  | 'size'
-  | 'blksize'
-  | 'blocks'
+  'dev' | 'ino' | 'mode' | 'nlink' | 'uid' | 'gid' | 'rdev' | 'size' | 'blksize' | 'blocks'
 type Times = 'atime' | 'mtime' | 'ctime' | 'birthtime'
 
 /** The result of `stat` with `bigint`: exact inode numbers, and times in nanoseconds too. */

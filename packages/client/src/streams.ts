@@ -195,7 +195,7 @@ export class WriteStream extends Writable {
   async #put(pieces: readonly Buffer[]): Promise<void> {
     const handle = await this.#opening
     const data = pieces.length === 1 ? (pieces[0] as Buffer) : Buffer.concat(pieces)
-    for (let done = 0; done < data.length; ) {
+    for (let done = 0; done < data.length;) {
       const left = data.length - done
       const { bytesWritten } = await handle.write(data, done, left, this.#position ?? null)
       done += bytesWritten

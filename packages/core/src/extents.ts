@@ -74,7 +74,7 @@ export async function* extentsOf(query: ExtentQuery): AsyncGenerator<Extent> {
   const first = plain ? undefined : await reservedPage(files[0], start)
   const preallocated = first !== undefined && (first.ranges.length > 0 || first.next > 0)
 
-  for (let offset = start; offset < size; ) {
+  for (let offset = start; offset < size;) {
     let [from, to] = preallocated || isSparse(stat) ? await nextData(files, offset) : [offset, size]
     from = from >= size ? size : Math.max(offset, from - (from % alignBytes))
     to = Math.min(size, Math.ceil(to / alignBytes) * alignBytes)
@@ -84,7 +84,7 @@ export async function* extentsOf(query: ExtentQuery): AsyncGenerator<Extent> {
     offset = to
   }
 
-  for (let offset = start; preallocated && offset < end; ) {
+  for (let offset = start; preallocated && offset < end;) {
     const { ranges, next } = await reservedPage(files[0], offset)
     for (const [from, length] of ranges)
       if (from < end) yield { kind: 'reserved', offset: from, length: Math.min(length, end - from) }

@@ -10,14 +10,7 @@ import type { FopArgs, PlainFop } from './fops.ts'
  * - `internal` concerns single bricks.
  */
 export type FopKind =
-  | 'read'
-  | 'open'
-  | 'change'
-  | 'sync'
-  | 'creation'
-  | 'removal'
-  | 'lock'
-  | 'internal'
+  'read' | 'open' | 'change' | 'sync' | 'creation' | 'removal' | 'lock' | 'internal'
 
 interface Traits {
   readonly kind: FopKind

@@ -168,7 +168,7 @@ export class InodeList {
   }
 
   *[Symbol.iterator](): IterableIterator<Inode> {
-    for (let inode = this.#first; inode !== undefined; ) {
+    for (let inode = this.#first; inode !== undefined;) {
       const next: Inode | undefined = inode.next
       yield inode
       inode = next

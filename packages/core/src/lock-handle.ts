@@ -244,7 +244,7 @@ export function joinOwners(owners: readonly string[]): Buffer {
 /** A malformed value gives owners that hold no lock. */
 export function splitOwners(value: Buffer): string[] {
   const owners: string[] = []
-  for (let at = 0; at < value.length; ) {
+  for (let at = 0; at < value.length;) {
     const end = at + 1 + (value[at] as number)
     owners.push(value.toString('latin1', at + 1, end))
     at = end

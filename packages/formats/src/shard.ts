@@ -93,7 +93,7 @@ export interface Piece {
 }
 
 export function* piecesOf(offset: number, length: number, blockSize: number): Generator<Piece> {
-  for (let start = 0; start < length; ) {
+  for (let start = 0; start < length;) {
     const within = (offset + start) % blockSize
     const index = (offset + start - within) / blockSize
     const piece = {

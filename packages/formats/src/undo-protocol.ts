@@ -187,7 +187,7 @@ export function decodePage(bytes: Buffer): UndoPage | undefined {
   const [session, expired = 0] = decodeNumbers(bytes, PAGE_NUMBERS) ?? []
   if (session === undefined) return undefined
   const records: UndoRecord[] = []
-  for (let at = PAGE_HEADER_BYTES; at < bytes.length; ) {
+  for (let at = PAGE_HEADER_BYTES; at < bytes.length;) {
     const [kind, number = 0, offset = 0, length = 0, intact = 0, stored = 0] =
       decodeNumbers(bytes.subarray(at), RECORD_NUMBERS) ?? []
     at += RECORD_HEADER_BYTES + stored

@@ -43,7 +43,7 @@ export function inodeGeneration(fd: number, inode: number | bigint): number {
 /** The inodes that have changed in `generation` or later, or −errno. */
 export function inodesChangedSince(fd: number, generation: number): bigint[] | number {
   const changed: bigint[] = []
-  for (let from = 0n; ; ) {
+  for (let from = 0n; ;) {
     const items = search(fd, from, generation)
     if (typeof items === 'number') return items
     const last = items.at(-1)

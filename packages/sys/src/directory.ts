@@ -41,7 +41,7 @@ export class DirectoryReader {
     if (length < 0) return outcome(length)
     const entries: Dirent[] = []
     const bytes = this.#bytes
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       const record = (bytes[at + 16] as number) | ((bytes[at + 17] as number) << 8)
       // The record is padded to 8 bytes: the name's NUL is in its last 8.
       let end = at + Math.max(NAME_OFFSET, record - 8)

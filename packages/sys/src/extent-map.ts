@@ -69,7 +69,7 @@ export interface DiskExtent {
 /** All extents that have blocks of their own, or −errno. */
 export function diskExtents(fd: number): DiskExtent[] | number {
   const extents: DiskExtent[] = []
-  for (let offset = 0, count = EXTENTS_MAX; count === EXTENTS_MAX; ) {
+  for (let offset = 0, count = EXTENTS_MAX; count === EXTENTS_MAX;) {
     const map = extentMap(fd, offset)
     if (typeof map === 'number') return map
     count = map.readUInt32LE(20)
@@ -88,7 +88,7 @@ export function diskExtents(fd: number): DiskExtent[] | number {
 /** Equal for two files of a file system only if they have the same blocks. Undefined if that is unknown. */
 export function sharedExtentsDigest(fd: number): string | undefined {
   const hash = createHash('sha256')
-  for (let offset = 0, count = EXTENTS_MAX; count === EXTENTS_MAX; ) {
+  for (let offset = 0, count = EXTENTS_MAX; count === EXTENTS_MAX;) {
     const map = extentMap(fd, offset)
     if (typeof map === 'number') return undefined
     count = map.readUInt32LE(20)

@@ -75,7 +75,7 @@ export function fremovexattr(fd: number, name: string): number {
 function names(length: number): string[] | number {
   if (length < 0) return length
   const list: string[] = []
-  for (let start = 0; start < length; ) {
+  for (let start = 0; start < length;) {
     const end = scratch.indexOf(0, start)
     list.push(decodeName(scratch, start, end))
     start = end + 1

@@ -378,7 +378,7 @@ describe('a connection', () => {
     cleanups.push(() => silent.close())
     const { clock, timers, time } = ownTime()
     const pass = async (ms: number): Promise<void> => {
-      for (const end = time.now + ms; time.now < end; ) {
+      for (const end = time.now + ms; time.now < end;) {
         time.now += 1
         for (const [timer, { at, action }] of timers) {
           if (at <= time.now && timers.delete(timer)) action()

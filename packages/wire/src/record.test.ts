@@ -20,7 +20,7 @@ function feed(stream: Buffer, piece: number, limit?: number): Buffer[] {
     out.push(Buffer.from(buffer.subarray(start, end)))
   }, limit)
   const scratch = Buffer.alloc(piece)
-  for (let at = 0; at < stream.length; ) {
+  for (let at = 0; at < stream.length;) {
     const target = assembler.target() ?? scratch
     const count = Math.min(target.length, piece, stream.length - at)
     stream.copy(target, 0, at, at + count)

@@ -445,7 +445,7 @@ export class Server implements Xlator {
     const taken = (): boolean =>
       !connection.open || connection.session !== undefined || isImpostor()
     // The same client has reconnected, so its old connection is dead: clean that up first.
-    for (let before; !taken() && (before = this.#predecessorOf(result.session)) !== undefined; ) {
+    for (let before; !taken() && (before = this.#predecessorOf(result.session)) !== undefined;) {
       const { session } = before
       this.#cleanUp(before)
       if (session.client !== client) session.connection.close('the client has reconnected')

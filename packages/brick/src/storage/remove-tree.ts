@@ -30,7 +30,7 @@ export async function removeTree(
   must(fd, `open ${path}`)
   let failure: Error | undefined
   try {
-    for (let page; (page = reader.read(fd)) !== -Errno.ENOENT; ) {
+    for (let page; (page = reader.read(fd)) !== -Errno.ENOENT;) {
       const names = must(page, `list ${path}`).map(({ name }) => name)
       if (names.length === 0) break
       for (const name of names.filter(each => each !== '.' && each !== '..')) {

@@ -24,7 +24,7 @@ export async function waitIfAsked<K extends PoolJob['kind']>(
   const { terminal, options, api } = input
   const draws = terminal.interactive === true && options.format === 'text'
   let job = started
-  for (let failedPolls = 0; job.state === 'running'; ) {
+  for (let failedPolls = 0; job.state === 'running';) {
     if (draws) terminal.print(`${CLEAR_LINE}${progressLine(job)}`)
     await delay(POLL_MS)
     try {

@@ -17,13 +17,7 @@ export interface ProcessReply {
 }
 
 export type ProcessOperation =
-  | 'TERMINATE'
-  | 'STATUS'
-  | 'XLATOR_INFO'
-  | 'XLATOR_OP'
-  | 'NODE_STATUS'
-  | 'SVC_ATTACH'
-  | 'SVC_DETACH'
+  'TERMINATE' | 'STATUS' | 'XLATOR_INFO' | 'XLATOR_OP' | 'NODE_STATUS' | 'SVC_ATTACH' | 'SVC_DETACH'
 
 export interface ProcessRequest {
   /** A brick's path, a volfile id, or nothing. */

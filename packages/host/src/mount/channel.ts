@@ -9,8 +9,7 @@ import type { Calls, DescriptorName, Handlers } from './protocol.ts'
 const DESCRIPTOR_MS_MAX = 10_000
 
 type Call =
-  | { readonly call: keyof Calls; readonly args: never }
-  | { readonly descriptor: DescriptorName }
+  { readonly call: keyof Calls; readonly args: never } | { readonly descriptor: DescriptorName }
 
 /** A channel as a handover uses it. The simulator's has no socket. */
 export type CallChannel = Omit<Channel, 'closeAfter' | typeof Symbol.dispose>
@@ -77,7 +76,7 @@ export class Channel {
 
   /** Replies to calls until the channel is closed. */
   async serve(handlers: Handlers): Promise<void> {
-    for (let request; (request = await this.#read<Call>()) !== undefined; ) {
+    for (let request; (request = await this.#read<Call>()) !== undefined;) {
       try {
         if ('descriptor' in request) {
           if (sys.sendDescriptor(this.#fd(), handlers.descriptor(request.descriptor)) < 0) break

@@ -114,7 +114,7 @@ async function confirm(
  */
 async function hasBrokenEntry(exam: Examination): Promise<boolean> {
   let broken = scanned.get(exam)
-  for (let after: string | null = null; broken === undefined; ) {
+  for (let after: string | null = null; broken === undefined;) {
     const { objects, last } = await scanPage(exam, after)
     if (
       objects

@@ -131,7 +131,7 @@ export class Cursors {
         const [serial = latest, doubtEnd = 0] = notes[n] ?? []
         const certainFrom =
           complete && serial === latest ? Math.min(doubtEnd, cursor.limit) : Infinity
-        for (let { position } = cursor; position < cursor.limit; ) {
+        for (let { position } = cursor; position < cursor.limit;) {
           const certain = position >= certainFrom
           const end = certain ? cursor.limit : Math.min(certainFrom, cursor.limit)
           const page = await journal.read({ ...cursor, position }, end)

@@ -159,7 +159,7 @@ export class Replay {
   /** The entries from the root to the directory. Undefined if they are not known, or form a cycle. */
   #chain(directory: Gfid, placeOf: (gfid: Gfid) => Place | undefined): Place[] | undefined {
     const chain = new Set<Place>()
-    for (let at = directory; at !== ROOT_GFID; ) {
+    for (let at = directory; at !== ROOT_GFID;) {
       const place = placeOf(at)
       if (place === undefined || chain.has(place)) return undefined
       chain.add(place)

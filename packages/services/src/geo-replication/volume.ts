@@ -207,7 +207,7 @@ export class GfidVolume {
   read(file: Found, offset: number, length: number): Promise<Buffer> {
     return this.withFd(file, OpenFlag.RDONLY, async fd => {
       const parts: Buffer[] = []
-      for (let done = 0; done < length; ) {
+      for (let done = 0; done < length;) {
         const size = Math.min(length - done, READ_BYTES_MAX)
         const reply = await this.top.readv(GEO_CTX, { fd, size, offset: offset + done, flags: 0 })
         const { data, eof } = succeeded(reply, 'read the file')

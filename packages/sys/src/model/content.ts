@@ -76,7 +76,7 @@ export class Content {
 }
 
 function* sectorsOf({ offset, data }: Edit & { kind: 'write' }): Generator<Edit> {
-  for (let at = 0; at < data.length; ) {
+  for (let at = 0; at < data.length;) {
     const end = at + SECTOR_BYTES - ((offset + at) % SECTOR_BYTES)
     yield { kind: 'write', offset: offset + at, data: data.subarray(at, end) }
     at = end

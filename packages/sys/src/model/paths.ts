@@ -89,7 +89,7 @@ function walk({ machine, inode: start }: Found, path: string, follow: boolean): 
   let inode: ModelInode | undefined = start
   let symlinks = 0
   // Undefined after the last name.
-  for (let rest: string | undefined = path; rest !== undefined; ) {
+  for (let rest: string | undefined = path; rest !== undefined;) {
     const slash: number = rest.indexOf('/')
     const next = slash < 0 ? rest : rest.slice(0, slash)
     rest = slash < 0 ? undefined : rest.slice(slash + 1)

@@ -235,7 +235,7 @@ export const ENTRY_CASES: readonly Case[] = [
       for (const fop of ['readdir', 'readdirp'] as const) {
         const fd = await s.opendir()
         const seen: string[] = []
-        for (let offset = 0n; seen.length <= expected.length; ) {
+        for (let offset = 0n; seen.length <= expected.length;) {
           const { entries, eof } = await s.ok(fop, { fd, offset, size: 512 })
           for (const { name, type } of entries)
             if (name !== '.' && name !== '..') seen.push(`${name} ${type}`)

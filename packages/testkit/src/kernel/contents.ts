@@ -63,7 +63,7 @@ export class Contents {
     let done = 0
     inode.isResizing = offset + data.length > inode.stat.size
     try {
-      for (let isShort = false; done < data.length && !isShort; ) {
+      for (let isShort = false; done < data.length && !isShort;) {
         const reply = await this.#writePages(call, file, data.subarray(done), offset + done)
         done += reply.written
         isShort = reply.isShort

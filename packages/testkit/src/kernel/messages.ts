@@ -43,7 +43,7 @@ export function entryOf(body: Buffer): EntryReply {
 /** A series of `struct fuse_direntplus`. */
 export function listingOf(body: Buffer): (ListedEntry & EntryReply)[] {
   const entries: (ListedEntry & EntryReply)[] = []
-  for (let rest = body; rest.length > 0; ) {
+  for (let rest = body; rest.length > 0;) {
     const dirent = rest.subarray(ENTRY_OUT.size)
     const end = 24 + dirent.readUInt32LE(16)
     entries.push({

@@ -110,7 +110,7 @@ export class Task {
     const fd = await this.open(path, OpenFlag.RDONLY | OpenFlag.DIRECTORY)
     const names: string[] = []
     try {
-      for (let next: bigint | undefined = 0n; next !== undefined; ) {
+      for (let next: bigint | undefined = 0n; next !== undefined;) {
         const offset: bigint = next
         const entries = await this.#onFile('getdents', fd, (call, file) =>
           this.#kernel.contents.list(call, file, offset),

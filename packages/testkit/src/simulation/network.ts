@@ -381,7 +381,7 @@ function linkName(one: string, other: string): string {
 /** Removes up to `count` bytes from the front of the chunks, and returns a copy of them. */
 function take(chunks: Buffer[], count: number): Buffer {
   const taken: Buffer[] = []
-  for (let left = count; chunks.length > 0 && left > 0; ) {
+  for (let left = count; chunks.length > 0 && left > 0;) {
     const chunk = chunks.shift() as Buffer
     if (chunk.length > left) chunks.unshift(chunk.subarray(left))
     taken.push(chunk.subarray(0, left))
@@ -392,7 +392,7 @@ function take(chunks: Buffer[], count: number): Buffer {
 
 /** Gives bytes to a handler, where it wants to have them. */
 function receive(handler: StreamHandler, bytes: Buffer): void {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const target = handler.target()
     if (target === undefined) {
       handler.received(bytes.subarray(at), bytes.length - at)

@@ -15,7 +15,7 @@ interface Element {
 
 function elementsOf(bytes: Buffer = Buffer.alloc(0)): Element[] {
   const elements: Element[] = []
-  for (let at = 0; at + 1 < bytes.length; ) {
+  for (let at = 0; at + 1 < bytes.length;) {
     const first = bytes.readUInt8(at + 1)
     const start = at + 2 + (first < 0x80 ? 0 : first & 0x7f)
     const length =

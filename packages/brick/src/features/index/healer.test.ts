@@ -70,7 +70,7 @@ async function namesIn(directory: Inode): Promise<string[]> {
   good(await top.opendir(ctx, { loc: inodeLoc(directory), fd }))
   fd.bind()
   const names: string[] = []
-  for (let offset = 0n; ; ) {
+  for (let offset = 0n; ;) {
     const reply = good(await top.readdir(ctx, { fd, size: 131_072, offset }))
     names.push(...reply.entries.map(entry => entry.name))
     const last = reply.entries.at(-1)

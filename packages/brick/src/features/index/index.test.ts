@@ -103,7 +103,7 @@ async function namesIn(gfid: Gfid, size = 4096, xdata?: Dict) {
   good(await volume.top.opendir(volume.ctx, { loc, fd }))
   fd.bind()
   const found = []
-  for (let offset = 0n; ; ) {
+  for (let offset = 0n; ;) {
     const reply = good(await volume.top.readdir(volume.ctx, { fd, size, offset, xdata }))
     found.push(...reply.entries)
     if (reply.eof) break

@@ -148,7 +148,7 @@ export class LockDomain<L extends DomainHolder> {
   #grantWaiting(): void {
     if (this.#waiting.length === 0) return
     const granted = new Set<L>()
-    for (let i = 0; i < this.#waiting.length; ) {
+    for (let i = 0; i < this.#waiting.length;) {
       const { lock, settle } = this.#waiting[i] as Waiting<L>
       const before = this.#waiting.slice(0, i)
       if (this.#blocker(lock) !== undefined || this.#mustQueue(lock, before)) {

@@ -306,7 +306,7 @@ export class PosixLocks {
   }
 
   #grantWaiting(): void {
-    for (let again = this.#freeze === undefined; again; ) {
+    for (let again = this.#freeze === undefined; again;) {
       again = false
       for (const waiting of this.#waiting) {
         if (this.conflict(waiting.lock) !== undefined) continue

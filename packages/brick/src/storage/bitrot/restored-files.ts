@@ -27,7 +27,7 @@ export async function verifyRestored(brick: RestoredBrick): Promise<void> {
   // Bitrot detection has never run here.
   if (!sys.existsSync(`${tree.root}/${dirname(SUSPECTS_DIRECTORY)}`)) return
   const buffer = Buffer.allocUnsafe(CHUNK_BYTES)
-  for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0; ) {
+  for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0;) {
     for (const gfid of page) {
       const path = tree.handles.path(gfid)
       const { signed, stamp } = readSigning(tree.xattrs, path)

@@ -163,7 +163,7 @@ export class Source {
 
   async #catchUp(session: Session): Promise<void> {
     const deadline = this.#clock.monotonic() + CATCH_UP_MS_MAX
-    for (let took = Number.POSITIVE_INFINITY, now = 0; took > SHORT_ROUND_MS && now < deadline; ) {
+    for (let took = Number.POSITIVE_INFINITY, now = 0; took > SHORT_ROUND_MS && now < deadline;) {
       const start = this.#clock.monotonic()
       await session.round()
       await session.sync()

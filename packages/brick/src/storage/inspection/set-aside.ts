@@ -26,7 +26,7 @@ export async function setAside(
   must(sys.renameat2(directoryFd(brick, parent) ?? -1, name, sys.AT_FDCWD, kept), `move ${name}`)
   brick.handles.dropAllDirectories()
   const pending = [{ path: kept, parent, name }]
-  for (let next; (next = pending.pop()) !== undefined; ) {
+  for (let next; (next = pending.pop()) !== undefined;) {
     const gfid = detach(brick, next)
     if (gfid === undefined) continue
     for (const page of pagesOf(brick, next.path)) {

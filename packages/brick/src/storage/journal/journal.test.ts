@@ -54,7 +54,7 @@ describe('the journal', () => {
   const unread = (consumer: string) => {
     const numbers: number[] = []
     const limit = journal.closed()
-    for (let at = journal.cursor(consumer)!; at < limit; ) {
+    for (let at = journal.cursor(consumer)!; at < limit;) {
       const { records, next } = journal.read(consumer, at, limit)!
       numbers.push(...records.map(({ gfid }) => gfid.charCodeAt(0)))
       at = next

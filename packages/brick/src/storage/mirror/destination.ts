@@ -137,7 +137,7 @@ export class Destination {
           const result = sys.fallocate(fd, sys.FALLOC_FL_KEEP_SIZE, start, length)
           if (result !== -Errno.EOPNOTSUPP) must(result, 'preallocate')
         }
-        for (let done = 0; data !== undefined && done < data.length; ) {
+        for (let done = 0; data !== undefined && done < data.length;) {
           done += must<number>(sys.pwrite(fd, data.subarray(done), offset + done), 'write')
         }
       })

@@ -48,7 +48,7 @@ export async function copyRange(copy: RangeCopy, [start, end]: Range): Promise<v
 
 async function copyInKernel(copy: RangeCopy, start: number, end: number): Promise<void> {
   const { source, target } = copy
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const range = { source, sourceOffset: at, target, targetOffset: at, length: end - at }
     const count = await sys.copyFileRangeAsync(range)
     // An error that is not about this system call occurs again.
@@ -61,7 +61,7 @@ async function copyInKernel(copy: RangeCopy, start: number, end: number): Promis
 async function copyThroughMemory(copy: RangeCopy, start: number, end: number): Promise<void> {
   const buffer = Buffer.allocUnsafe(end - start)
   const count = must<number>(await sys.preadFully(copy.source, buffer, start), 'read a file')
-  for (let done = 0; done < count; ) {
+  for (let done = 0; done < count;) {
     const part = buffer.subarray(done, count)
     done += must<number>(await sys.pwriteAsync(copy.target, part, start + done), 'write a file')
   }

@@ -209,7 +209,7 @@ export class Session {
   /** Counts the source's files through their handles, for the progress report. */
   async count(cancelled: () => boolean): Promise<void> {
     const total = { files: 0, bytes: 0 }
-    for (let page: Gfid[] = []; (page = await handlesAfter(this.#tree, page.at(-1))).length > 0; ) {
+    for (let page: Gfid[] = []; (page = await handlesAfter(this.#tree, page.at(-1))).length > 0;) {
       if (cancelled()) return
       for (const gfid of page) {
         const stat = statOf(sys.AT_FDCWD, this.#tree.handles.path(gfid))
@@ -257,7 +257,7 @@ export class Session {
   async #visit(gfid: Gfid, throttled: boolean): Promise<Visit<Gfid> | undefined> {
     const directory = gfidText(gfid)
     const extra = new Set<string>()
-    for (let first = 0; ; ) {
+    for (let first = 0; ;) {
       const page = await this.#send('names', { directory, first })
       if (page === null) return undefined
       if (page.length === 0) break

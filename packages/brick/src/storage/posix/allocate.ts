@@ -107,7 +107,7 @@ async function writeZeros(
   obstacle: () => Errno | undefined,
 ): Promise<number> {
   const zeros = Buffer.alloc(Math.min(length, ZEROS_BYTES))
-  for (let done = 0; done < length; ) {
+  for (let done = 0; done < length;) {
     const errno = obstacle()
     if (errno !== undefined) return -errno
     const written = await sys.pwriteAsync(

@@ -144,7 +144,7 @@ function decode(bytes: Buffer): RecordedFile[] {
   const entries = bytes.subarray(HEADER_BYTES, HEADER_BYTES + bytes.readUInt32BE(0))
   if (crc32(entries) !== bytes.readUInt32BE(4)) return []
   const files: RecordedFile[] = []
-  for (let at = 0; at < entries.length; ) {
+  for (let at = 0; at < entries.length;) {
     const end = entries.indexOf(0, at + NAME_AT)
     if (end < 0) return []
     files.push({

@@ -72,7 +72,7 @@ describe('with a listing', () => {
     const ctx = { ...volume.ctx, uid, gid: uid }
     const xdata = new Dict().setUint('ashlar.content', limit)
     const contents = new Map<string, string | undefined>()
-    for (let offset = 0n; ; ) {
+    for (let offset = 0n; ;) {
       const reply = good(await volume.top.readdirp(ctx, { fd, size: 1_000_000, offset, xdata }))
       pieces += 1
       for (const { name, dict } of reply.entries) {

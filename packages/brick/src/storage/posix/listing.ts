@@ -78,7 +78,7 @@ export class Listing {
    * the following ones are prefetched in parallel, off the event loop, however fast the disk.
    */
   async readdirp(ctx: Ctx, args: FopArgs['readdirp']): Promise<Reply<'readdirp'>> {
-    for (let { offset } = args; ; ) {
+    for (let { offset } = args; ;) {
       const reply = await this.#describeFrom(ctx, args, offset)
       const fd = reply.ok ? undefined : this.#recreated(args.fd, reply)
       if (fd !== undefined) return this.readdirp(ctx, { ...args, fd }).finally(() => fd.unref())

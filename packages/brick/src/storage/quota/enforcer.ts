@@ -119,7 +119,7 @@ export class Enforcer {
   /** The other bricks start their scans of a directory only with the first sum that requests it. */
   async #measure(gfid: Gfid, deadline: number): Promise<Total | undefined> {
     const { clock } = this.#self.env
-    for (const backoff = new Backoff(1, MOVE_PAUSE_MS_MAX); ; ) {
+    for (const backoff = new Backoff(1, MOVE_PAUSE_MS_MAX); ;) {
       const total = await this.#totals.refresh(gfid)
       if (total?.counting !== true || clock.monotonic() >= deadline) return total
       await delay(clock, backoff.next())

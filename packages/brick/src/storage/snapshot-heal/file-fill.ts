@@ -122,7 +122,7 @@ async function fillFrom(
   )
   const own = fill.hashes === true || hashes.some(Boolean) ? createHash('sha256') : undefined
   must(sys.ftruncate(fd, size), 'set the size of a file')
-  for (let offset = 0; offset < size; ) {
+  for (let offset = 0; offset < size;) {
     const length = Math.min(CHUNK_BYTES, size - offset)
     step(length)
     const local = await readLocal(fd, offset, length)
@@ -182,7 +182,7 @@ export async function writeDifferences(
     for (const { kind, offset: start, length } of extentsIn(block)) {
       if (kind === 'hole') punch(fd, offset + at + start, length)
       else
-        for (let done = start; done < start + length; )
+        for (let done = start; done < start + length;)
           done += must<number>(
             await sys.pwriteAsync(fd, block.subarray(done, start + length), offset + at + done),
             'write a file',

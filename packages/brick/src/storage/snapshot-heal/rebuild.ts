@@ -229,7 +229,7 @@ class Rebuild {
   async #entriesOf(gfid: Gfid, fresh: readonly Source[]): Promise<ListedEntry[]> {
     const votes = new Map<string, { entry: ListedEntry; count: number }>()
     for (const { brick } of fresh) {
-      for (let offset: number | null = 0; offset !== null; ) {
+      for (let offset: number | null = 0; offset !== null;) {
         const { value }: { value: ReadResults['list'] } = await callHolder(this.#heal, brick, {
           action: 'list',
           gfid: gfidText(gfid),

@@ -51,7 +51,7 @@ export async function dropOtherFiles(
   step: () => void,
   rewrites = false,
 ): Promise<void> {
-  for (let page: Gfid[] = []; (page = await handlesAfter(target, page.at(-1))).length > 0; ) {
+  for (let page: Gfid[] = []; (page = await handlesAfter(target, page.at(-1))).length > 0;) {
     step()
     for (const gfid of page) {
       const path = target.handles.path(gfid)

@@ -114,7 +114,7 @@ class Coordinator<B extends SnapshotBrick> {
 
   async #poll(working: SnapshotPhase, wanted: SnapshotPhase): Promise<void> {
     const { clock, signal } = this.#plan
-    for (const backoff = new Backoff(POLL_MS_MIN, POLL_MS_MAX); ; ) {
+    for (const backoff = new Backoff(POLL_MS_MIN, POLL_MS_MAX); ;) {
       this.#plan.onProgress?.(this.#reports)
       if (signal?.aborted === true) throw new Error('the snapshot was cancelled')
       if ([...this.#reports.values()].every(({ phase }) => phase === wanted)) return
@@ -170,7 +170,7 @@ class Coordinator<B extends SnapshotBrick> {
       if (drain) {
         await this.#send({ action: 'drain' }, ['draining'], DRAIN_REPLY_MS_MAX)
         const stuck = this.#lockObstacle()
-        if (stuck !== undefined) return (this.#undrained += 1), stuck
+        if (stuck !== undefined) return ((this.#undrained += 1), stuck)
       }
       await this.#send({ action: 'hold' }, ['held'], this.#msLeft / 2)
       const locked = this.#lockObstacle()

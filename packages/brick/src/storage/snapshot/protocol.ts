@@ -38,15 +38,7 @@ export interface SnapshotRequest {
 
 /** `unknown`: the brick has no such snapshot, as after a restart. `done`: it is complete and synced. */
 export type SnapshotPhase =
-  | 'unknown'
-  | 'preparing'
-  | 'ready'
-  | 'draining'
-  | 'held'
-  | 'cut'
-  | 'finishing'
-  | 'done'
-  | 'failed'
+  'unknown' | 'preparing' | 'ready' | 'draining' | 'held' | 'cut' | 'finishing' | 'done' | 'failed'
 
 export interface SnapshotReport {
   readonly phase: SnapshotPhase

@@ -177,7 +177,7 @@ async function allocatedRanges(tree: Tree, gfid: Gfid): Promise<Range[] | undefi
 /** The parts of the ranges that have no data, also beyond the end of the file. */
 function* holesIn(fd: number, ranges: readonly Range[]): Generator<Range> {
   for (const [start, end] of ranges) {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const hole = seek(fd, at, sys.SEEK_HOLE) ?? at
       at = Math.min(end, seek(fd, hole, sys.SEEK_DATA) ?? end)
       if (hole < at) yield [hole, at]
@@ -191,6 +191,6 @@ function seek(fd: number, from: number, whence: number): number | undefined {
 }
 
 async function* gfidsOf(tree: Tree): AsyncGenerator<Gfid> {
-  for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0; )
+  for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0;)
     yield* page
 }

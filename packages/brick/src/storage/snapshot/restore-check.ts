@@ -84,7 +84,7 @@ export async function checkRestore(
 }
 
 async function* objectsOf(tree: Tree, step: () => void): AsyncGenerator<[Gfid, Located]> {
-  for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0; ) {
+  for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0;) {
     step()
     for (const gfid of page) {
       const object = locate(tree, gfid)
@@ -96,7 +96,7 @@ async function* objectsOf(tree: Tree, step: () => void): AsyncGenerator<[Gfid, L
 async function isReadable(tree: Tree, gfid: Gfid, step: () => void): Promise<boolean> {
   using reader = FileReader.open(tree, gfid, false)
   if (reader === undefined) return true
-  for (let end = 0; ; ) {
+  for (let end = 0; ;) {
     const start = sys.lseek(reader.fd, end, sys.SEEK_DATA)
     if (start === -Errno.ENXIO) return true
     end = must(sys.lseek(reader.fd, must(start, 'seek'), sys.SEEK_HOLE), 'seek')

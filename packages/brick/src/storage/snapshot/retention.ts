@@ -33,7 +33,7 @@ export async function findRetainedFile(
   const now = env.clock.wall().sec
   let files = 0
   try {
-    for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0; ) {
+    for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0;) {
       files += page.length
       onProgress?.({ files, bytes: 0 })
       const gfid = page.find(each => isRetained(tree, each, now, autoCommitSeconds))

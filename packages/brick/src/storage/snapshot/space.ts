@@ -118,7 +118,7 @@ async function sample(
   const tree: Tree = openTree(root)
   try {
     let [files, bytes, share] = [0, 0, 1]
-    for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0; ) {
+    for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0;) {
       if (files >= countMax) {
         share = gfidShare(page[0] as Gfid)
         break

@@ -265,7 +265,7 @@ export class Taking {
     const clock = this.#clock
     const guard = this.#guard
     const deadline = clock.monotonic() + CATCH_UP_MS_MAX
-    for (let last = Number.POSITIVE_INFINITY; this.phase !== 'finishing' && !this.isOver; ) {
+    for (let last = Number.POSITIVE_INFINITY; this.phase !== 'finishing' && !this.isOver;) {
       const start = clock.monotonic()
       await this.#mutex.run(async () => {
         if (!this.#cutting && !this.isOver && this.phase !== 'held') await this.#builder.catchUp()

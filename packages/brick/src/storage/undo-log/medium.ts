@@ -68,7 +68,7 @@ export class FileMedium {
     if (this.#fd < 0) return failure(-this.#fd)
     let at = offset
     for (const part of parts) {
-      for (let done = 0; done < part.length; ) {
+      for (let done = 0; done < part.length;) {
         const written = sys.pwrite(this.#fd, done === 0 ? part : part.subarray(done), at)
         if (written < 0) return failure(-written)
         done += written

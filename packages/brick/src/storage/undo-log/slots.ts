@@ -230,12 +230,12 @@ export class Slots {
   /** Finds every intact slot in the file. */
   #scan(secret: Buffer): [Gfid, Slot][] | Failure {
     const slots: [Gfid, Slot][] = []
-    for (let unit = 1; unit < UNITS_MAX; ) {
+    for (let unit = 1; unit < UNITS_MAX;) {
       const start = unit * UNIT_BYTES
       const bytes = this.#medium.read(start, PIECE_BYTES + SLOT_BYTES_MAX)
       if ('ok' in bytes) return bytes
       if (bytes.length < CONTENT_AT) break
-      for (let at = 0; at < PIECE_BYTES && at + CONTENT_AT <= bytes.length; ) {
+      for (let at = 0; at < PIECE_BYTES && at + CONTENT_AT <= bytes.length;) {
         const marked = secret.compare(bytes, at, at + SECRET_BYTES) === 0
         const slot = marked ? parseSlot(bytes.subarray(at), unit) : undefined
         if (slot !== undefined) {

@@ -62,7 +62,7 @@ export class NameLog {
     const names = new Map<number, Set<string>>()
     for (const half of [this.#other, this.#current]) {
       if (hasExpired(half, this.#seconds())) continue
-      for (let at = 0; at < word(half, Word.LENGTH); ) {
+      for (let at = 0; at < word(half, Word.LENGTH);) {
         const directory = half.body.readDoubleLE(at)
         const start = at + PREFIX_BYTES
         at = start + half.body.readUInt16LE(at + 8)

@@ -63,7 +63,7 @@ export class Replicator {
 /** Rejects if the peer does not reply. */
 export async function pullEvents(pool: Pool, journal: Journal, peer: string): Promise<void> {
   try {
-    for (let page = { cursor: journal.cursor, more: true }; page.more; ) {
+    for (let page = { cursor: journal.cursor, more: true }; page.more;) {
       const reply = await pool.call(peer, PULL_EVENTS, { cursor: page.cursor }, PROMPT_MS_MAX)
       // After a loss of its journal, this server would send its old events to the webhooks again.
       journal.add(reply.events.filter(({ nodeid }) => nodeid !== pool.state.serverId))

@@ -106,7 +106,7 @@ export class Rounds {
   async #run(name: string): Promise<void> {
     const { pool } = this.#context
     const { clock } = pool.env
-    for (let last = NO_ROUND; !this.#stopped; ) {
+    for (let last = NO_ROUND; !this.#stopped;) {
       const volume = pool.state.volume(name)
       if (volume === undefined || !this.#hasRounds(volume)) return
       const next = delay(clock, INTERVAL_MS)

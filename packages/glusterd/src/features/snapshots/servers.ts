@@ -55,7 +55,7 @@ export async function pollServers<P extends Procedure>(
   signal?: AbortSignal,
 ): Promise<ReplyOf<P>[]> {
   const replies: ReplyOf<P>[] = []
-  for (let busy = servers; busy.length > 0; ) {
+  for (let busy = servers; busy.length > 0;) {
     const outcomes = await context.callAll(busy, procedure, () => request, POLL_REPLY_MS_MAX)
     signal?.throwIfAborted()
     busy = outcomes.flatMap(({ server, reply, error }) => {

@@ -65,7 +65,7 @@ async function writePiece(
     if (args.length > 0) succeeded(await top.discard(WRITE_CTX, args), 'punch a hole')
     return size
   }
-  for (let done = 0; done < data.length; ) {
+  for (let done = 0; done < data.length;) {
     const args = { fd, data: data.subarray(done), offset: offset + done, flags: 0 }
     const { written } = succeeded(await top.writev(WRITE_CTX, args), 'write the file')
     if (written === 0) throw new FopError(Errno.EIO, 'cannot write the file: nothing was written')

@@ -200,7 +200,7 @@ class TreeActor implements Actor {
       ...this.#tops,
       ...ofKind(['directory']).filter(path => this.#tops.includes(dirname(path))),
     ]
-    for (const stamp = newStamp(); ; ) {
+    for (const stamp = newStamp(); ;) {
       const name = random.pick(paths.length < ENTRIES_MAX ? Object.keys(CHANGES) : REMOVALS)
       const change = CHANGES[name]?.({
         client: this.client,

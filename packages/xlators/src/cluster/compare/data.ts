@@ -43,7 +43,7 @@ export async function compareData(
   const { redundancy } = exam
   const file = { gfid: gfidText(inode.gfid), fold: redundancy.coded }
   let agreeing = members
-  for (let offset = 0; size(agreeing) > redundancy.sources; ) {
+  for (let offset = 0; size(agreeing) > redundancy.sources;) {
     let windows: (WindowDigest | undefined)[] = []
     const read = async (evict: boolean): Promise<void> => {
       const digests = await exam.sendAll(agreeing, 'digest', { ...file, offset, evict })

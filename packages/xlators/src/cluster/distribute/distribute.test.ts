@@ -640,7 +640,7 @@ describe.each([
       fd.bind()
       const names: string[] = []
       let changed = false
-      for (let offset = 0n; ; ) {
+      for (let offset = 0n; ;) {
         const reply = good(await volume.top.readdirp(volume.ctx, { fd, size: 1000, offset }))
         names.push(...reply.entries.map(({ name }) => name))
         // The first brick has told all that it has.
@@ -686,7 +686,7 @@ describe.each([
       good(await volume.top.opendir(volume.ctx, { loc, fd }))
       fd.bind()
       const entries: DirentPlus[] = []
-      for (let offset = 0n; ; ) {
+      for (let offset = 0n; ;) {
         const xdata = new Dict().setString(NAMES_LEASE, 'lease')
         const reply = good(await volume.top.readdirp(volume.ctx, { fd, size: 1000, offset, xdata }))
         entries.push(...reply.entries)
@@ -751,7 +751,7 @@ describe.each([
       // Gone from the first brick, shown by the one it belongs to.
       for (let i = 0; i < 6; i++) rmdirSync(brick(0, `/d/sub3/x${i}`))
       const names: string[] = []
-      for (let offset = 0n; ; ) {
+      for (let offset = 0n; ;) {
         const reply = good(await volume.top.readdirp(volume.ctx, { fd, size: 4096, offset }))
         names.push(...reply.entries.map(({ name }) => name).filter(name => name.startsWith('x')))
         offset = reply.entries.at(-1)?.offset ?? offset

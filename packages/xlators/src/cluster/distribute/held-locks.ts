@@ -220,7 +220,7 @@ async function tryAll(
     answers.forEach((reply, i) => judge(requests[i] as LockRequest, reply))
     return { held, refused }
   }
-  for (let next = 0; next < steps.length && refused.length === 0; ) {
+  for (let next = 0; next < steps.length && refused.length === 0;) {
     const reply = await on.compound(ctx, {
       steps: [...steps.slice(next), ...work.map(each => each.step)],
     })

@@ -161,8 +161,7 @@ async function follow<F extends FopName>(
 }
 
 type Outcome<F extends FopName> =
-  | Reply<F>
-  | { readonly retryOn: Subvolume; readonly waits: boolean }
+  Reply<F> | { readonly retryOn: Subvolume; readonly waits: boolean }
 
 /** Under the migration lock: moves on to the destination if a crashed migrator had committed. */
 async function afterMigrator(

@@ -130,7 +130,7 @@ it('continues on another brick when the listing brick disconnects', async () => 
   // Read ahead, and thrown away: the reader had taken only a part of what came before.
   expect((await piece(last.offset)).length).toBeGreaterThan(0)
   told.push(...first.slice(0, 3).map(({ name }) => name))
-  for (let rest = await piece(half.offset); rest.length > 0; ) {
+  for (let rest = await piece(half.offset); rest.length > 0;) {
     told.push(...rest.map(({ name }) => name))
     rest = await piece((rest.at(-1) as DirentPlus).offset)
   }

@@ -43,7 +43,7 @@ async function list<R extends Reply<'readdir'> | Reply<'readdirp'>>(
   progress.set(args.fd, listed)
   let failed = NO_CHILDREN
   let lastFailure: R | undefined
-  for (let attempt = 0; ; ) {
+  for (let attempt = 0; ;) {
     const isUndone = listed.isUndone(offset)
     const index =
       listed.knows(offset) && !isUndone

@@ -72,7 +72,7 @@ export function* spans(
   length: number,
 ): Generator<Span> {
   const end = offset + length
-  for (let at = offset; at < end; ) {
+  for (let at = offset; at < end;) {
     const block = Math.floor(at / blockSize)
     const next = Math.min((block + 1) * blockSize, end)
     yield { index: block % count, offset: at, length: next - at }
@@ -94,7 +94,7 @@ export function* extents(
     if (own > 0) yield { offset: start, length: own }
     return
   }
-  for (let at = nextOwned(geometry, index, offset); at < end; ) {
+  for (let at = nextOwned(geometry, index, offset); at < end;) {
     const next = Math.min(at - (at % geometry.blockSize) + geometry.blockSize, end)
     yield { offset: at, length: next - at }
     at = nextOwned(geometry, index, next)
@@ -110,7 +110,7 @@ export function* blocksOf(
   index: number,
   extent: Extent,
 ): Generator<Extent & { readonly position: number }> {
-  for (let position = 0; position < extent.length; ) {
+  for (let position = 0; position < extent.length;) {
     const at = extent.offset + position
     const room = geometry.blockSize - (at % geometry.blockSize)
     const length = Math.min(room, extent.length - position)

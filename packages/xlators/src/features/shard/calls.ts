@@ -45,7 +45,7 @@ export async function untilFailure<T>(
   const iterator = items[Symbol.iterator]()
   let failed: Failure | undefined
   const worker = async (first: T): Promise<void> => {
-    for (let next: IteratorResult<T> = { value: first }; next.done !== true; ) {
+    for (let next: IteratorResult<T> = { value: first }; next.done !== true;) {
       const result = await work(next.value)
       failed = decisive(failed, result)
       if (failed !== undefined) return

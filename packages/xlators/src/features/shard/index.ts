@@ -66,14 +66,7 @@ import * as write from './write.ts'
 const ENTRY_EXTENSIONS = [NAMES_LEASE, RENAME_NOREPLACE_KEY, RENAME_GFID, RMDIR_GFID, UNLINK_GFID]
 
 type DataFop =
-  | 'readv'
-  | 'writev'
-  | 'ftruncate'
-  | 'fallocate'
-  | 'discard'
-  | 'zerofill'
-  | 'seek'
-  | 'fsync'
+  'readv' | 'writev' | 'ftruncate' | 'fallocate' | 'discard' | 'zerofill' | 'seek' | 'fsync'
 
 class Shard implements Xlator {
   readonly #self: Self

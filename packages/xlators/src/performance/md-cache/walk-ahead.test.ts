@@ -109,7 +109,7 @@ function start({ widths = [8], files = 1, watched = true, bare = false }: TreeOp
   }
 
   async function drain(): Promise<void> {
-    for (await turn(); pending().length > 0; ) await serve()
+    for (await turn(); pending().length > 0;) await serve()
   }
 
   /** Links an entry as the FUSE bridge does. */
@@ -130,7 +130,7 @@ function start({ widths = [8], files = 1, watched = true, bare = false }: TreeOp
 
   async function read(fd: Fd, ctx = WALKER): Promise<DirentPlus[]> {
     const entries: DirentPlus[] = []
-    for (let eof = false; !eof; ) {
+    for (let eof = false; !eof;) {
       const offset = entries.at(-1)?.offset ?? 0n
       const page = good(await run(top.readdirp(ctx, { fd, size: PIECE_BYTES, offset })))
       entries.push(...page.entries)

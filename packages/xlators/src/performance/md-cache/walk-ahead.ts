@@ -311,7 +311,7 @@ export class WalkAhead {
       const opened = await child.opendir(caller, { loc: inodeLoc(inode), fd })
       if (!opened.ok || prefetch.dropped) return
       prefetch.fd = fd.bind().ref()
-      for (let offset = 0n, count = 0; count < WALK_ENTRIES_MAX; ) {
+      for (let offset = 0n, count = 0; count < WALK_ENTRIES_MAX;) {
         const page = await child.readdirp(caller, { fd, size: PIECE_BYTES, offset })
         if (!page.ok || prefetch.dropped) return
         prefetch.pages.set(offset, page)

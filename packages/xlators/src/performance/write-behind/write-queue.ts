@@ -359,7 +359,7 @@ export class WriteQueue {
     const writes = this.#writes
     // The unsent writes are usually the last ones of up to `LIMITS.pendingWrites`.
     let at = writes.length
-    for (let unsent = at - this.#inFlight; unsent > 0; )
+    for (let unsent = at - this.#inFlight; unsent > 0;)
       if (!(writes[--at] as Write).sent) unsent -= 1
     for (; at < writes.length; at++) {
       const write = writes[at] as Write

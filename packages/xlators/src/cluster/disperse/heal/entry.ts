@@ -170,7 +170,7 @@ export class EntryHeal {
       for (const name of done.copied) copied.add(name)
       return done.tried
     }
-    for (let at = 0; at < names.length && offersBatches(set) && !this.#stopped(); ) {
+    for (let at = 0; at < names.length && offersBatches(set) && !this.#stopped();) {
       const some = names.slice(at, at + BATCH_FILES_MAX)
       const tried = await withRoomFor(set, some.length, () =>
         locked(set, directory, lock => copy(lock, some)),

@@ -60,7 +60,7 @@ export class Retrier {
     const { clock } = this.#volume.self.env
     const outages = (): number => this.#volume.outages
     const outagesAtFirst = outages()
-    for (let attempts = 1; ; ) {
+    for (let attempts = 1; ;) {
       await this.#allUp()
       const before = outages()
       try {

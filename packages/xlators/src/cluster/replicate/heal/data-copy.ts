@@ -201,7 +201,7 @@ export class DataCopy {
     // If the file system cannot punch holes, write the zeros.
     if (hole && (await child.discard(ctx, { fd, offset, length: data.length })).ok) return undefined
     // Only the write after a short one shows whether the disk is full or has a bad sector.
-    for (let done = 0; done < data.length; ) {
+    for (let done = 0; done < data.length;) {
       const rest = { fd, data: data.subarray(done), offset: offset + done, flags: 0 }
       const reply = await child.writev(ctx, rest)
       if (!reply.ok) return reply.errno

@@ -76,7 +76,7 @@ export async function createOpenInodes(
   if (sinks === NO_CHILDREN) return { failed: NO_QUORUM, ...pass }
   const known = done.size
   for (const index of indices(old)) {
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const listed = await inspectBrick(set.child(index), 'openInodes', { after })
       if (!('value' in listed)) return { ...pass, failed: failureOf([listed]) }
       const page = listed.value as Inspections['openInodes'][1]

@@ -159,7 +159,7 @@ export class Comparison {
 
   async #compareHistory(index: number, due: readonly Doubt[]): Promise<Failure | undefined> {
     // Segments that begin later hold no change from before the power failure.
-    for (let after = 0, newest = Number.POSITIVE_INFINITY; after < newest; ) {
+    for (let after = 0, newest = Number.POSITIVE_INFINITY; after < newest;) {
       if (this.#isVoid()) return failure(Errno.ENOTCONN)
       const claim = await this.#call((due[0] as Doubt).brick, CatchUpCall.CLAIM)
       if (!claim.ok) return claim

@@ -158,7 +158,7 @@ export class Failover {
     await this.#resuming
     if (await this.isReady(gfids, use)) return false
     using _ = this.#set.self.graph.brickWaits.begin()
-    for (const backoff = new Backoff(PAUSE_FIRST_MS, CHECKED_MS); !this.hasGivenUp(ctx); ) {
+    for (const backoff = new Backoff(PAUSE_FIRST_MS, CHECKED_MS); !this.hasGivenUp(ctx);) {
       // A change in progress can make the replies differ, and a heal can make the brick unnecessary.
       await this.absences.change(backoff.next())
       if (await this.isReady(gfids, use)) break

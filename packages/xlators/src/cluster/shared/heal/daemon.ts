@@ -140,7 +140,7 @@ export class HealDaemon {
 
   async soleSources(rules: FailoverRules, limitMs: number): Promise<SoleSources> {
     const { clock } = this.#set.env
-    for (const deadline = clock.monotonic() + limitMs; this.#isConnecting; ) {
+    for (const deadline = clock.monotonic() + limitMs; this.#isConnecting;) {
       if (clock.monotonic() >= deadline) return { count: 0, isComplete: false, canHeal: true }
       await delay(clock, CONNECTING_POLL_MS)
     }

@@ -73,7 +73,7 @@ export class Acquisition {
     const { signal } = this.#ctx
     let hasBlocked = false
     let turn: Turn = command === LockCommand.SETLKW ? 'newcomer' : 'none'
-    for (let readyAt = clock.monotonic(); ; ) {
+    for (let readyAt = clock.monotonic(); ;) {
       const refused = await file.verdict(this.#ctx)
       if (fd.lockLost) return LOCK_LOST
       const outcome: Outcome =

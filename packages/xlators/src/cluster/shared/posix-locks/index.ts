@@ -124,7 +124,7 @@ export class PosixLocks {
     const bricks = this.#bricks
     const { clock } = bricks.set.self.env
     const xdata = withClaimant(bricks, { ...given.flock, lkOwner: ctx.lkOwner })
-    for (const deadline = clock.monotonic() + UNREADY_MS_MAX; ; ) {
+    for (const deadline = clock.monotonic() + UNREADY_MS_MAX; ;) {
       const reply = await query(bricks, ctx, { ...given, xdata })
       if (reply !== undefined) return reply
       if (bricks.stopped || clock.monotonic() > deadline) return NO_QUORUM
