@@ -72,16 +72,20 @@ test('parts are chosen by a text in their names', () => {
 test('a part passes only if each of its own tests has passed', () => {
   const part = withoutTests({}, ['suite > a (1 > 0)'])
   const verdict = (succeeded: boolean, ...tests: string[][]) => {
-    const assertionResults = tests.map(([fullName, status]) => ({ fullName, status }))
+    const assertionResults = tests.map(([title, status]) => ({
+      ancestorTitles: ['suite'],
+      title,
+      status,
+    }))
     return verdictOf(part, { succeeded, report: { testResults: [{ assertionResults }] } })
   }
-  const quick = ['suite a (1 > 0)', 'skipped']
-  const long = ['suite a (1 > 0) again', 'passed']
+  const quick = ['a (1 > 0)', 'skipped']
+  const long = ['a (1 > 0) again', 'passed']
   expect(verdict(true, quick, long)).toBe('passed')
   expect(verdict(false, quick, long)).toBe('failed')
   expect(verdict(true, quick)).toBe('skipped')
   expect(verdict(true, quick, quick, long)).toBe('skipped')
-  expect(verdict(true, quick, long, ['suite b', 'skipped'])).toBe('skipped')
+  expect(verdict(true, quick, long, ['b', 'skipped'])).toBe('skipped')
 })
 
 test('a result holds for its revision, and a failed part comes first on any', () => {

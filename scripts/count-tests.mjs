@@ -8,6 +8,7 @@ import { ciShare } from './ci-share.mjs'
 import {
   allParts,
   FILES_WITH_CASES,
+  isSelected,
   namedParts,
   verdictOf,
   vitestArguments,
@@ -61,7 +62,7 @@ async function listLongTests() {
   for (const { name, message } of files) if (message) print(`${name}: ${message}`)
   for (const { file, name, pattern } of allParts()) {
     const tests = files.find(each => each.name === join(ROOT, file))?.assertionResults ?? []
-    if (pattern !== undefined && !tests.some(test => new RegExp(pattern).test(test.fullName)))
+    if (pattern !== undefined && !tests.some(test => isSelected(pattern, test)))
       fail(`scripts/long-costs.mjs: no test belongs to ${name}`)
   }
 }

@@ -49,7 +49,7 @@ export const LONG_COSTS = {
   'e2e/manual.long.test.ts': 120,
   'e2e/multiplex.long.test.ts': 50,
   'e2e/needed-brick.long.test.ts': 60,
-  'e2e/npm-package.long.test.ts': { 'tarball': 40, 'git URL a global': 100, rest: 100 },
+  'e2e/npm-package.long.test.ts': { 'tarball': 40, 'git URL > a global': 100, rest: 100 },
   'e2e/operator-input.long.test.ts': 50,
   'e2e/overview.long.test.ts': 50,
   'e2e/package-upgrade.long.test.ts': 'it bootstraps Debian',

@@ -67,11 +67,9 @@ export function namedParts(texts, parts = allParts()) {
   return [...new Set(named)]
 }
 
-/** Leaves out the tests that `vitest list` has named. It joins titles with " > ", and `-t` with a space. */
+/** Leaves out the tests that `vitest list` has named. */
 export function withoutTests(part, names) {
-  const patterns = names.map(name =>
-    name.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&').replaceAll(' > ', ' (?:> )?'),
-  )
+  const patterns = names.map(name => name.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&'))
   return { ...part, pattern: `^(?!(?:${patterns.join('|')})$)`, omittedMax: names.length }
 }
 
@@ -79,11 +77,16 @@ export function vitestArguments({ file, pattern }) {
   return ['run', join(ROOT, file), ...(pattern === undefined ? [] : ['-t', pattern])]
 }
 
+/** Whether `-t pattern` selects a test of a report. That flag joins the titles with " > ", unlike `fullName`. */
+export function isSelected(pattern, { ancestorTitles, title }) {
+  return new RegExp(pattern).test([...ancestorTitles, title].join(' > '))
+}
+
 /** A part has passed only if it has tests, and each of them has run. */
 export function verdictOf({ pattern = '', omittedMax = Infinity }, { succeeded, report }) {
   if (!succeeded) return 'failed'
   const tests = report.testResults.flatMap(file => file.assertionResults)
-  const own = tests.filter(test => new RegExp(pattern).test(test.fullName))
+  const own = tests.filter(test => isSelected(pattern, test))
   // A long case with the title of a quick test is omitted with it.
   const isComplete = own.length > 0 && tests.length - own.length <= omittedMax
   return isComplete && own.every(test => test.status === 'passed') ? 'passed' : 'skipped'
