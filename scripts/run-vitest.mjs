@@ -68,7 +68,8 @@ export async function runTests(command, options) {
 export async function quickTestsOf(file, output) {
   const options = { env: { ASHLAR_LONG: '' }, output }
   const { succeeded, json } = await runForJson(
-    [VITEST, 'list', join(ROOT, file)],
+    // A parse of the source cannot tell the long cases from the quick ones.
+    [VITEST, 'list', '--no-static-parse', join(ROOT, file)],
     '--json',
     options,
   )
