@@ -124,8 +124,8 @@ class PretendedProcesses implements Launcher {
     return this.#healer?.has(spec.pidFile) === true ? HEALER_PID : undefined
   }
 
-  commandLine(): readonly string[] {
-    return this.#healerWords
+  commandLine(pid: number): readonly string[] | undefined {
+    return pid === HEALER_PID && this.#healer !== undefined ? this.#healerWords : undefined
   }
 
   signal(pid: number): boolean {

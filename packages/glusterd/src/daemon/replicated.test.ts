@@ -55,8 +55,8 @@ class Processes implements Launcher {
     return this.healer?.has(spec.pidFile) === true ? HEALER_PID : undefined
   }
 
-  commandLine(): readonly string[] {
-    return this.#healerWords
+  commandLine(pid: number): readonly string[] | undefined {
+    return pid === HEALER_PID && this.healer !== undefined ? this.#healerWords : undefined
   }
 
   signal(pid: number): boolean {

@@ -22,11 +22,14 @@ function supervised(row: Partial<Service>) {
     alive: false,
     crashes: false,
     obeys: 'SIGTERM',
+    /** The command line of the process with the pid, after the pid file has gone. */
+    remains: undefined as string[] | undefined,
     starts: [] as number[],
     signals: [] as string[],
   }
   const launcher = {
     running: () => (world.alive ? 7 : undefined),
+    commandLine: () => (world.alive ? ['worker'] : world.remains),
     signal: (_pid: number, signal: string) => {
       world.signals.push(signal)
       world.alive &&= signal !== world.obeys
@@ -79,6 +82,26 @@ test('an unwanted process gets SIGTERM, then SIGKILL, and is retried if it survi
   world.obeys = 'SIGTERM'
   await follow(1_000)
   expect([world.alive, runner.failures.size]).toEqual([false, 0])
+})
+
+test('a process that has removed its pid file counts as stopped only when it has exited', async () => {
+  let cleaned = false
+  const { world, follow } = supervised({ cleanUp: () => void (cleaned = true) })
+  await follow(1_000)
+  Object.assign(world, { wanted: [], remains: ['worker'] })
+  await follow(6_000)
+  expect([cleaned, world.signals]).toEqual([false, ['SIGTERM', 'SIGKILL']])
+  world.remains = undefined
+  await follow(100)
+  expect(cleaned).toBe(true)
+})
+
+test('another program that has got the pid of a stopped process gets no signal', async () => {
+  const { world, runner, follow } = supervised({})
+  await follow(1_000)
+  Object.assign(world, { wanted: [], remains: ['other'] })
+  await follow(11_000)
+  expect([world.signals, runner.failures.size]).toEqual([['SIGTERM'], 0])
 })
 
 test("an earlier glusterd's process is stopped unless it is wanted", async () => {

@@ -171,15 +171,7 @@ export class ServiceRunner {
     this.#attempted.delete(instance.id)
     const requested = (await service.requestExit?.(instance)) ?? false
     const pid = this.pid(instance)
-    const ended =
-      pid === undefined ||
-      (await endProcess(this.#env.clock, {
-        alive: () => this.pid(instance) === pid,
-        signal: signal => this.#isNeeded(pid, instance) || this.#launcher.signal(pid, signal),
-        requested,
-        exitMs: service.exitMs,
-      }))
-    if (!ended) {
+    if (pid !== undefined && !(await this.#end(pid, instance, requested))) {
       this.#fail(
         instance,
         'stop',
@@ -191,6 +183,27 @@ export class ServiceRunner {
     this.#forget(instance.id)
     this.#env.log.info(`${service.title} stopped`, { id: instance.id })
     return true
+  }
+
+  /**
+   * An instance may leave a shared process, which its pid file then shows. A process that got a signal
+   * must be gone itself, because GlusterFS's processes remove their pid file before they exit.
+   */
+  #end(pid: number, instance: Instance, requested: boolean): Promise<boolean> {
+    const commandLine = (): string | undefined => this.#launcher.commandLine(pid)?.join('\0')
+    // Compared in full, because another process may get the pid.
+    let signalled: string | undefined
+    return endProcess(this.#env.clock, {
+      alive: () =>
+        this.pid(instance) === pid || (signalled !== undefined && commandLine() === signalled),
+      signal: signal => {
+        if (this.#isNeeded(pid, instance)) return
+        signalled = commandLine()
+        this.#launcher.signal(pid, signal)
+      },
+      requested,
+      exitMs: this.service.exitMs,
+    })
   }
 
   /** True for a shared process in which another wanted instance runs, which would not be restarted. */
