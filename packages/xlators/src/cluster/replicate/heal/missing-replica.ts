@@ -10,6 +10,7 @@ import {
   Dict,
   Errno,
   errnoText,
+  failure,
   type Gfid,
   ROOT_GFID,
   S_IFDIR,
@@ -42,6 +43,10 @@ export function namelessRules(set: ReplicaSet): NamelessRules {
   const counters = newObjectBlame(set, 'file')
   return {
     async mark(inode, holders, sinks) {
+      // If the brick with the data has freed it, the heal would take the empty replicas for an empty file.
+      const logs = logsOf(await replicasOf(set, inode.gfid))
+      if (judgeReplicas(set, ChangeKind.DATA, logs).contentSources === NO_CHILDREN)
+        return failure(Errno.EIO)
       const step = blameStep(set, inode, sinks, counters)
       return failuresIn(await set.onAll(holders, child => callStep(child, HEAL_CTX, step)))[0]
     },
