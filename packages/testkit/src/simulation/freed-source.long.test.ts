@@ -40,3 +40,9 @@ it('the heal does not turn the file into an empty one', async () => {
   const read = set.readv(ctx, { fd, offset: 0, size: 100, flags: 0 })
   expect(errnoOf(await rig.finish(read))).toBe(Errno.EIO)
 })
+
+it('fsync fails instead of returning a size that the file never had', async () => {
+  const { rig, ctx, set, fd } = await openWhileDeleted()
+  const synced = set.fsync(ctx, { fd, datasync: false })
+  expect(errnoOf(await rig.finish(synced))).toBe(Errno.ESTALE)
+})

@@ -24,7 +24,9 @@ export function withCurrentSize(call: AnyFop, stat: AnyFop): AnyFop {
       return reply
     }
     const current = await stat(ctx, args)
-    if (!current.ok) return isGone(current) ? reply : NO_QUORUM
+    if (!current.ok && !isGone(current)) return NO_QUORUM
+    // Another client has deleted the file. Only an open one can still be read with the wrong size.
+    if (!current.ok) return args.fd === undefined ? reply : current
     const { size, blocks } = current.stat as Iatt
     Object.assign(stale, { size, blocks })
     return reply
