@@ -27,11 +27,10 @@ describe.skipIf((diskPoolSkipReason() ?? mailSkipReason()) !== undefined)('a bad
   let operator: Operator
   let disks = 0
 
-  /** Without `allocsize`, XFS can preallocate the rest of so small a disk behind the end of a large file. */
   const mountNewDisk = (server: TestServer) => {
     const image = `${server.disk}/disk${++disks}.img`
     return server.sh(`truncate -s 400M ${image}; mkfs.xfs -q ${image}
-      mkdir -p /data/disk; mount -o loop,allocsize=64k ${image} /data/disk`)
+      mkdir -p /data/disk; mount -o loop ${image} /data/disk`)
   }
   const mailed = (subject: RegExp) =>
     until(`a mail about ${subject}`, WAIT_MS, () =>

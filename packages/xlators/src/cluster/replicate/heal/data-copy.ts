@@ -14,6 +14,7 @@ import {
   type Iatt,
   OpenFlag,
   reserve,
+  Seek,
   type Seeker,
   seekerOf,
   type Step,
@@ -46,6 +47,8 @@ export class DataCopy {
   /** The source has holes. */
   readonly #sparse: boolean
   readonly #compare: boolean
+  /** The result of each sink's last seek for a hole, which can scan the rest of the file. */
+  readonly #nextHoles = new Map<number, number>()
   /** Sinks on which every write has succeeded so far. */
   activeSinks: ChildMask
   /** The errno of each failed sink, by brick. */
@@ -229,15 +232,26 @@ export class DataCopy {
     )
     const own = sums[this.source]
     if (own?.ok !== true) return this.activeSinks
-    // Zeros on a sink may be a hole where the source has blocks, so they are written anyway.
+    // Equal zeros are written only to fill a hole: a write unshares the blocks of a snapshot.
     const zeros = own.xdata?.getNumber('buf-has-zeroes') === 1 && !this.#sparse
     let differing = this.activeSinks
     for (const sink of asked) {
       const sum = sums[sink]
-      if (sum?.ok === true && !zeros && sum.weak === own.weak && sum.strong.equals(own.strong))
-        differing = without(differing, only(sink))
+      if (sum?.ok !== true || sum.weak !== own.weak || !sum.strong.equals(own.strong)) continue
+      if (zeros && (await this.#mayHaveHole(sink, offset, length))) continue
+      differing = without(differing, only(sink))
     }
     return differing
+  }
+
+  /** Also true if the sink fails the seek. The ranges of one copy must come in ascending order. */
+  async #mayHaveHole(sink: number, offset: number, length: number): Promise<boolean> {
+    const end = offset + length
+    if (end <= (this.#nextHoles.get(sink) ?? 0)) return false
+    const { set, ctx } = this.#job
+    const hole = await set.child(sink).seek(ctx, { fd: this.#reader, offset, what: Seek.HOLE })
+    if (hole.ok) this.#nextHoles.set(sink, hole.offset)
+    return !hole.ok || hole.offset < end
   }
 
   /**

@@ -1,9 +1,17 @@
 /** Heals of data and attributes over real bricks, set up as an outage leaves them. */
 
-import { readFileSync, statSync } from 'node:fs'
+import {
+  closeSync,
+  openSync,
+  readFileSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs'
 import { arbiter } from '@ashlar/brick'
 import { Errno, failure, type Gfid, gfidText, KEEP_SIZE, SetAttr } from '@ashlar/core'
-import { BrickSet, good, type SetGraph } from '@ashlar/testkit'
+import { BrickSet, faultInjector, faultInjectorOf, good, type SetGraph } from '@ashlar/testkit'
 import { afterEach, expect, it } from 'vitest'
 import { bare, bareSet } from './fixtures/bare-set.ts'
 import { healInode } from './inode.ts'
@@ -68,6 +76,49 @@ it.each([
   const [from, to] = bricks.roots.map(root => `${root}/f`)
   expect(Math.abs(statSync(to).blocks - statSync(from).blocks)).toBeLessThanOrEqual(32)
   expect(readFileSync(to).equals(readFileSync(from))).toBe(true)
+})
+
+const MiB = 1024 * 1024
+
+/** Heals 4 MiB of written zeros to a sink that `prepare` has filled. Returns the offsets of the heal's writes. */
+async function healZeros(prepare: (path: string) => void, seekFails = false): Promise<number[]> {
+  bricks = await BrickSet.start({ count: 2, onDisk: true, layers: () => [faultInjector] })
+  await bricks.join(bare)
+  const gfid = await bricks.write('/f', '')
+  const [source, sink] = bricks.roots.map(root => `${root}/f`)
+  writeFileSync(source, Buffer.alloc(4 * MiB))
+  prepare(sink)
+  await bricks.blame(0, '/f', 1, [1, 0, 0])
+  const written: number[] = []
+  faultInjectorOf(bricks.brick(1).graph.xlator('testing-fault-injector'))!.interfere(
+    (fop, args) => {
+      if (fop === 'writev') written.push(args.offset)
+      return seekFails && fop === 'seek' ? failure(Errno.EOPNOTSUPP) : undefined
+    },
+  )
+  expect(await healInode(bareSet(), gfid)).toEqual({ kind: 'healed' })
+  expect(readFileSync(sink).equals(readFileSync(source))).toBe(true)
+  expect(statSync(sink).blocks * 512).toBeGreaterThanOrEqual(4 * MiB)
+  return written
+}
+
+it('does not rewrite zeros that the sink has, whose blocks a snapshot may share', async () => {
+  expect(await healZeros(sink => writeFileSync(sink, Buffer.alloc(4 * MiB)))).toEqual([])
+})
+
+it('writes zeros only to the windows in which the sink has a hole', async () => {
+  const written = await healZeros(sink => {
+    const fd = openSync(sink, 'r+')
+    writeSync(fd, Buffer.alloc(1.5 * MiB), { position: 0 })
+    writeSync(fd, Buffer.alloc(1.5 * MiB), { position: 2 * MiB })
+    closeSync(fd)
+  })
+  expect(written).toEqual([MiB, 3 * MiB])
+})
+
+it('writes all zeros to a sink that cannot report its holes', async () => {
+  const written = await healZeros(sink => truncateSync(sink, 4 * MiB), true)
+  expect(written).toEqual([0, MiB, 2 * MiB, 3 * MiB])
 })
 
 const MODES = [0o600, 0o640]
