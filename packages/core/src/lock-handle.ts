@@ -103,6 +103,11 @@ export class LockHandle {
    * Those bricks count only if the others still hold the locks afterwards. Undefined if there is nothing to do.
    */
   extend(): Promise<void> | undefined {
+    // A running extension misses the bricks that have connected since it began.
+    return this.#extending?.then(() => this.#extendIfShort()) ?? this.#extendIfShort()
+  }
+
+  #extendIfShort(): Promise<void> | undefined {
     if (this.#extending === undefined && this.#quorums.some(isShort) && this.isHeld)
       this.#extending = this.#extend().finally(() => {
         this.#extending = undefined
