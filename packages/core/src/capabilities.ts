@@ -72,6 +72,8 @@ export const NO_CAPABILITIES = {
   honoursPrivileges: false,
   /** The brick serves the keys of formats/src/inode-states.ts. */
   inodeStates: false,
+  /** The brick honours `ONLY_SUBVOLUME`. Other bricks would try to store it as an xattr. */
+  checksOnlySubvolume: false,
 }
 
 export type Capability = keyof typeof NO_CAPABILITIES

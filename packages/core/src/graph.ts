@@ -111,6 +111,7 @@ export class Graph {
       watchedLeaves: new Map(),
       absentLeaves: new Set(),
       outgrownLeaves: new Set(),
+      growth: 0,
       lostWrites: options.lostWrites ?? new LostWrites(),
       brickWaits: new BrickWaits(options.env.clock, options.process),
       volumeId: volumeIdOf(options.volfile) ?? options.volumeId,

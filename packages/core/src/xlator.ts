@@ -209,6 +209,8 @@ export interface GraphInfo {
   readonly absentLeaves: Set<string>
   /** The leaves whose bricks know of subvolumes that this graph lacks. */
   readonly outgrownLeaves: Set<string>
+  /** The volume's version at the last add-brick that this graph knows of. Its leaves set it. */
+  growth: number
   readonly lostWrites: LostWrites
   readonly brickWaits: BrickWaits
   /** The volume's UUID, from the volfile's `debug/io-stats`; undefined when it names none. */

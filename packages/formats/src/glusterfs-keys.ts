@@ -6,3 +6,5 @@ import { PIECE_AS_CONTENT, registerKey } from '@ashlar/core'
 export const LOOKUP_CONTENT = registerKey('glusterfs.content', PIECE_AS_CONTENT)
 /** In the xdata of every change of data that GlusterFS's features/shard sends. */
 export const UPDATE_ATOMIC = 'glusterfs.write-update-atomic'
+/** The xattr with a directory's hash range on one subvolume of distribute. */
+export const LAYOUT_KEY = 'trusted.glusterfs.dht'

@@ -132,6 +132,7 @@ export class Server implements Xlator {
     this.#hosts = new HostMatcher(self.env)
     this.#callers = new Callers(self.env, self.options)
     this.#growth = self.options[GROWTH]
+    if (storage !== undefined) storage.growth = () => this.#growth
     this.#fence = new Fence(
       self.env.clock,
       () => self.options[BRICK_GENERATION],

@@ -3,11 +3,36 @@
  * number would rename or remove a directory on the old subvolumes alone, and miss files that have migrated.
  */
 
-import { defineOptions } from '@ashlar/core'
+import {
+  crossing,
+  defineOptions,
+  Dict,
+  Errno,
+  extensionKey,
+  type Failure,
+  failure,
+} from '@ashlar/core'
 
 export const GROWTH = 'growth'
 /** The brick's number: in its reply to SETVOLUME, and in a cache invalidation when it changes. */
 export const ANNOUNCED_GROWTH = 'ashlar-growth'
+
+/**
+ * In a request that adds a name: the growth of a client whose graph has one subvolume. A brick with a higher number
+ * refuses the request if the directory's layout has given a part of its names to another subvolume.
+ */
+export const ONLY_SUBVOLUME = extensionKey(
+  'only-subvolume',
+  crossing('the brick that commits an entry has the layout of its directory'),
+)
+
+export function refusedAsOutgrown(): Failure {
+  return failure(Errno.EIO, new Dict().setInt(ONLY_SUBVOLUME, 1))
+}
+
+export function isRefusedAsOutgrown({ xdata }: Failure): boolean {
+  return xdata?.has(ONLY_SUBVOLUME) === true
+}
 
 export const growthOptions = defineOptions({
   [GROWTH]: {

@@ -3,8 +3,13 @@
 import type { Graph } from '@ashlar/core'
 import { Opcode } from '../protocol/constants.ts'
 
-/** These are refused from the moment that a brick announces an add-brick, also if they are in progress then. */
+/** These can be refused although they began before a brick announced the add-brick. */
 const ALWAYS: ReadonlySet<number> = new Set([
+  Opcode.CREATE,
+  Opcode.MKNOD,
+  Opcode.MKDIR,
+  Opcode.SYMLINK,
+  Opcode.LINK,
   Opcode.RMDIR,
   Opcode.RENAME,
   Opcode.RENAME2,
@@ -13,11 +18,6 @@ const ALWAYS: ReadonlySet<number> = new Set([
 ])
 const WHILE_OUTGROWN: ReadonlySet<number> = new Set([
   Opcode.LOOKUP,
-  Opcode.CREATE,
-  Opcode.MKNOD,
-  Opcode.MKDIR,
-  Opcode.SYMLINK,
-  Opcode.LINK,
   Opcode.UNLINK,
   Opcode.OPENDIR,
   Opcode.READDIR,

@@ -39,7 +39,7 @@ import {
   type XlatorSelf,
   SpecialPid,
 } from '@ashlar/core'
-import { isSquashed } from '@ashlar/formats'
+import { isSquashed, LAYOUT_KEY } from '@ashlar/formats'
 import { actsAsOwner, allows, type Guarded, isInGroup, parseAcl, printAcl } from './acl.ts'
 import {
   ACL_ACCESS_TEXT_KEY,
@@ -51,7 +51,6 @@ import {
 import {
   createsLinkto,
   isLinkto,
-  LAYOUT_KEY,
   LINKTO_KEY,
   onlyClearsSetId,
   ownsMigrationTarget,

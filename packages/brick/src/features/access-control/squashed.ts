@@ -13,10 +13,9 @@ import {
   S_IFREG,
   SetAttr,
 } from '@ashlar/core'
-import { isSquashed } from '@ashlar/formats'
+import { isSquashed, LAYOUT_KEY } from '@ashlar/formats'
 import type { Guarded } from './acl.ts'
 
-export const LAYOUT_KEY = 'trusted.glusterfs.dht'
 export const LINKTO_KEY = `${LAYOUT_KEY}.linkto`
 const PERMISSION_BITS = 0o7777
 const SET_ID_BITS = 0o6000

@@ -133,6 +133,8 @@ export class Brick extends Tree {
   readonly openFlags: number
   /** Set when the disk is fuller than the reserve allows. */
   reserveReached = false
+  /** Set by protocol/server: the volume's growth, as the brick has announced it to its clients. */
+  growth: () => number = () => 0
   /** Scratch buffers, valid only within one synchronous section. */
   readonly stat = new sys.Stat()
   readonly #directoryStat = new sys.Stat()

@@ -30,6 +30,7 @@ import {
   valueBytes,
   type WholeFile,
 } from '@ashlar/core'
+import { ONLY_SUBVOLUME } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { type Brick, type Entry, isRegular, notOpened } from './brick.ts'
 import { ownedGfid } from './file-handle.ts'
@@ -58,6 +59,7 @@ const NOT_XATTRS = new Set([
   'gfidless-lookup',
   'glusterfs.inodelk-dom-count',
   PREOP_KEY,
+  ONLY_SUBVOLUME,
   'force-replace',
   'umask',
   'mode',

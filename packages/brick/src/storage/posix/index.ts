@@ -35,6 +35,7 @@ import { DataPath } from './io.ts'
 import { reportingLinkto } from './linkto-report.ts'
 import { Listing } from './listing.ts'
 import * as lookup from './lookup.ts'
+import { refuseOutgrown } from './only-subvolume.ts'
 import { posixOptions } from './options.ts'
 import { applyOwner } from './owner.ts'
 import * as remove from './remove.ts'
@@ -67,6 +68,14 @@ function bind<F extends FopName>(
     brick.disk.called(start)
     return reply
   }
+}
+
+/** `bind`, for a fop that adds a name. */
+function bindAdding<F extends 'create' | 'mknod' | 'mkdir' | 'symlink' | 'link' | 'rename'>(
+  brick: Brick,
+  section: Section<F>,
+): (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>> {
+  return bind<F>(brick, (_, ctx, args) => refuseOutgrown(brick, args) ?? section(brick, ctx, args))
 }
 
 /** Throws BrickError. */
@@ -119,17 +128,17 @@ function storageOf(self: Self, brick: Brick): Xlator {
     fstat: bind(brick, lookup.fstat),
     access: bind(brick, lookup.access),
     readlink: bind(brick, lookup.readlink),
-    mknod: bind(brick, create.mknod),
-    mkdir: bind(
+    mknod: bindAdding<'mknod'>(brick, create.mknod),
+    mkdir: bindAdding<'mkdir'>(
       brick,
       (_, ctx, args) => rename.moveDirectory(brick, ctx, args) ?? create.mkdir(brick, ctx, args),
     ),
-    symlink: bind(brick, create.symlink),
-    create: bind(brick, create.create),
-    link: bind(brick, rename.link),
+    symlink: bindAdding<'symlink'>(brick, create.symlink),
+    create: bindAdding<'create'>(brick, create.create),
+    link: bindAdding<'link'>(brick, rename.link),
     unlink: bind(brick, remove.unlink),
     rmdir: bind(brick, remove.rmdir),
-    rename: bind(brick, rename.rename),
+    rename: bindAdding<'rename'>(brick, rename.rename),
     truncate: reportingLinkto<'truncate'>(brick, bind(brick, attributes.truncate)),
     ftruncate: reportingLinkto<'ftruncate'>(brick, bind(brick, attributes.ftruncate)),
     setattr: reportingLinkto<'setattr'>(brick, bind(brick, attributes.setattr)),

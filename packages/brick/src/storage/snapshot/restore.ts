@@ -12,6 +12,7 @@ import {
   LOST_AND_FOUND,
   ROOT_GFID,
 } from '@ashlar/core'
+import { LAYOUT_KEY } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { copyMarkedList } from '../bitrot/marks.ts'
 import { verifyRestored } from '../bitrot/restored-files.ts'
@@ -37,7 +38,6 @@ import { reserveAgain } from './reservations.ts'
 import { estimateSnapshot, methodOf, requireSpace } from './space.ts'
 
 const PROGRESS_INTERVAL_MS = 100
-const LAYOUT_KEY = 'trusted.glusterfs.dht'
 /** An unconfirmed commit hash, the hash type, and the first and the last hash. */
 const WHOLE_RING = Buffer.from('000000010000000000000000ffffffff', 'hex')
 

@@ -38,7 +38,7 @@ import { LockTransfers } from './lock-transfers.ts'
 import { lookup, refreshLayout } from './lookup.ts'
 import { followMoved, onFile } from './migration.ts'
 import { distributeOptions } from './options.ts'
-import { whileOutgrown } from './outgrown.ts'
+import { declaringOnlySubvolume, whileOutgrown } from './outgrown.ts'
 import { MIGRATE_DATA, RequestedMigrations } from './rebalance/requested.ts'
 import { rmdir } from './remove-directory.ts'
 import { unlink } from './remove-file.ts'
@@ -69,6 +69,7 @@ class Distribute implements Xlator {
     this.top = layered<Xlator>(
       this,
       whileOutgrown(this.#volume),
+      declaringOnlySubvolume(this.#volume),
       needingOnlyEntries(this.#volume),
       inner => this.#countingChanges(inner),
     )

@@ -5,6 +5,7 @@
 
 import {
   type Ctx,
+  Dict,
   Errno,
   type Failure,
   type FopArgs,
@@ -21,6 +22,7 @@ import {
   UNLINKED_LOOKUP,
   wrapFops,
 } from '@ashlar/core'
+import { isRefusedAsOutgrown, ONLY_SUBVOLUME } from '@ashlar/formats'
 import { viewDirectory } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { rangeLookup } from './layout-check.ts'
@@ -104,7 +106,23 @@ export function whileOutgrown(volume: Distribution): Layer {
 }
 
 /**
- * Keeps the directory's layout from changing during `run`. With one subvolume, no fop verifies it. An entry that
+ * A call can begin before the first add-brick, and reach the bricks after its directory has got a new layout. Only
+ * they can refuse it then, so each request that adds a name tells them that this graph has one subvolume.
+ */
+export function declaringOnlySubvolume(volume: Distribution): Layer {
+  const fops: readonly FopName[] = volume.single ? [...ADDING_NAMES, 'link'] : []
+  return inner =>
+    wrapFops<{ xdata?: Dict | undefined }>(inner, fops, call => async (ctx, args) => {
+      const { growth } = volume.self.graph
+      const xdata = (args.xdata?.clone() ?? new Dict()).setUint(ONLY_SUBVOLUME, growth)
+      const reply = await call(ctx, { ...args, xdata })
+      const isRefused = !reply.ok && volume.isOutgrown && isRefusedAsOutgrown(reply)
+      return isRefused ? refusedUntilNextGraph() : reply
+    })
+}
+
+/**
+ * Keeps the directory's layout from changing during `run`, which bricks of 0.4.0 do not verify. An entry that
  * followed the change would be hidden, and another client could create its name on a new subvolume.
  */
 async function withLayout<R>(

@@ -29,6 +29,7 @@ import {
   type Subvolume,
   UNLINK_GFID,
 } from '@ashlar/core'
+import { isRefusedAsOutgrown } from '@ashlar/formats'
 import { syncEntries } from '../../barriers.ts'
 import { STRIPE_GEOMETRY } from '../shared/stripe-geometry.ts'
 import { mergeStats } from './attributes.ts'
@@ -164,7 +165,7 @@ async function hasNoEffect(
   { name, gfid }: Addition,
   failed: Failure,
 ): Promise<boolean> {
-  if (failed.xdata?.has(PARENT_CHECK_FAILED) === true) return true
+  if (failed.xdata?.has(PARENT_CHECK_FAILED) === true || isRefusedAsOutgrown(failed)) return true
   if (isOutcomeUnknown('create', failed)) return false
   const found = await set.first.lookup(asRoot(ctx), { loc: set.nameLoc(name.loc) })
   return found.ok ? found.stat.gfid !== gfid : isAbsent(found)

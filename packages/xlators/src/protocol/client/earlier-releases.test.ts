@@ -21,6 +21,7 @@ const LISTED_ONLY = [
   'countsUnindexed',
   'honoursPrivileges',
   'inodeStates',
+  'checksOnlySubvolume',
 ]
 
 test('a brick without the list has the capabilities of its release', () => {

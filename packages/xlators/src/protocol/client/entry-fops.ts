@@ -12,7 +12,7 @@ import {
   NULL_GFID,
   UpcallFlag,
 } from '@ashlar/core'
-import { SURVIVOR } from '@ashlar/formats'
+import { ONLY_SUBVOLUME, SURVIVOR } from '@ashlar/formats'
 import { fopProgram } from '@ashlar/wire'
 import { gfidOf, type Link, openFlagsToWire, parentGfidOf } from './link.ts'
 import { RemoteFd } from './remote-fd.ts'
@@ -29,6 +29,14 @@ const SURVIVOR_REQUEST = new Dict().setUint(SURVIVOR, 1)
 function requestSurvivor({ peer }: Link, xdata: Dict | undefined): Dict | undefined {
   if (!peer.capabilities.inodeStates) return xdata
   return xdata?.clone().setUint(SURVIVOR, 1) ?? SURVIVOR_REQUEST
+}
+
+/** The xdata of a request that adds a name, without what this brick would not understand. */
+function understood({ peer }: Link, xdata: Dict | undefined): Dict | undefined {
+  if (peer.capabilities.checksOnlySubvolume || xdata?.has(ONLY_SUBVOLUME) !== true) return xdata
+  const rest = xdata.size === 1 ? undefined : xdata.clone()
+  rest?.delete(ONLY_SUBVOLUME)
+  return rest
 }
 
 /** The caches expect the inode of their dentry to lose a link, but another client may have given the name to a different file. */
@@ -72,7 +80,7 @@ export function entryFops(link: Link): EntryFops {
         mode,
         umask,
         name: loc.name,
-        xdata,
+        xdata: understood(link, xdata),
       })
       if ('ok' in reply) return reply
       const { stat, preparent, postparent } = reply
@@ -81,7 +89,13 @@ export function entryFops(link: Link): EntryFops {
 
     async mkdir(ctx, { loc, mode, umask, xdata }) {
       const pargfid = parentGfidOf(loc)
-      const reply = await link.call(P.MKDIR, ctx, { pargfid, mode, umask, name: loc.name, xdata })
+      const reply = await link.call(P.MKDIR, ctx, {
+        pargfid,
+        mode,
+        umask,
+        name: loc.name,
+        xdata: understood(link, xdata),
+      })
       if ('ok' in reply) return reply
       const { stat, preparent, postparent } = reply
       return { ok: true, xdata: reply.xdata, stat, preparent, postparent }
@@ -94,7 +108,7 @@ export function entryFops(link: Link): EntryFops {
         name: loc.name,
         umask,
         target,
-        xdata,
+        xdata: understood(link, xdata),
       })
       if ('ok' in reply) return reply
       const { stat, preparent, postparent } = reply
@@ -108,7 +122,7 @@ export function entryFops(link: Link): EntryFops {
         mode,
         umask,
         name: loc.name,
-        xdata,
+        xdata: understood(link, xdata),
       })
       if ('ok' in reply) return reply
       const { stat, preparent, postparent } = reply
@@ -122,7 +136,7 @@ export function entryFops(link: Link): EntryFops {
         oldgfid: gfidOf(oldloc),
         newpargfid: parentGfidOf(newloc),
         newname: newloc.name,
-        xdata,
+        xdata: understood(link, xdata),
       })
       if ('ok' in reply) return reply
       const { stat, preparent, postparent } = reply
@@ -157,7 +171,7 @@ export function entryFops(link: Link): EntryFops {
         newpargfid: parentGfidOf(newloc),
         oldname: oldloc.name,
         newname: newloc.name,
-        xdata: requestSurvivor(link, xdata),
+        xdata: requestSurvivor(link, understood(link, xdata)),
       })
       if ('ok' in reply) return reply
       invalidateSurvivor(link, newloc, reply.xdata)

@@ -221,6 +221,8 @@ export class Peer {
   hasGrowth(growth: number): void {
     const { graph, name, options } = this.#self
     this.#growth = growth
+    // The leaf for a snapshot daemon has no number.
+    graph.growth = Math.max(graph.growth, options[GROWTH])
     if (growth > options[GROWTH]) graph.outgrownLeaves.add(name)
     else graph.outgrownLeaves.delete(name)
   }

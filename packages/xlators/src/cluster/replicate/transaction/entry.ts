@@ -34,6 +34,7 @@ import {
   first,
   has,
   indices,
+  isRefusedAsOutgrown,
   judgeExistence,
   judgeReplicas,
   NO_CHILDREN,
@@ -658,7 +659,10 @@ function exclusive<R extends EntryFopReply>(operation: EntryOperation<R>): Entry
 
 /** The error of an operation that missed quorum and could not be rolled back. */
 function halfDone(replies: readonly ({ readonly ok: boolean } | undefined)[]): Failure {
-  const reasons = failuresIn(replies).filter(({ errno }) => !CONTENT_ERRORS.has(errno))
+  // Distribute would repeat an operation that was refused as outgrown.
+  const reasons = failuresIn(replies).filter(
+    failed => !CONTENT_ERRORS.has(failed.errno) && !isRefusedAsOutgrown(failed),
+  )
   return reasons.length > 0 ? worstOf(reasons) : failure(Errno.EIO)
 }
 
