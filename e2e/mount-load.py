@@ -31,7 +31,8 @@ def appends():
     kept = []
     for n in steps():
         with allowing(EXPECTED):
-            lines = [b'%8d %d\n' % (n, i) for i in range(6)]
+            # The kernel splits a write at a page boundary, and a crash can keep one half. No line of 16 bytes crosses one.
+            lines = [b'%13d %d\n' % (n, i) for i in range(6)]
             with open('/mnt/a/log', 'ab', 0) as file:
                 for line in lines[:3]: file.write(line)
                 if n % 2:
