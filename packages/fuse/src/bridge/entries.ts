@@ -416,13 +416,15 @@ async function renameCached(
 ): Promise<Reply<'rename'>> {
   const isOvertaken = uncertainRenames.mayHoldPredecessor(args.oldloc.inode, ctx.pid)
   const { gfid, isDirectory } = args.oldloc.inode
-  if (uncertainRenames.isRepeated(ctx.pid) && isSourceKnown)
-    return top.rename(ctx, isDirectory ? renameOnly(args, gfid) : args)
+  if (uncertainRenames.isRepeated(ctx.pid) && isSourceKnown) {
+    const release = uncertainRenames.holdSource(args.oldloc)
+    return top.rename(ctx, isDirectory ? renameOnly(args, gfid) : args).finally(release)
+  }
   const reply =
     !isSourceKnown || isOvertaken || isOntoItself(args)
       ? failure(Errno.ESTALE)
       : await top.rename(ctx, renameOnly(args, gfid))
-  if (!reply.ok && reply.errno === Errno.ESTALE) uncertainRenames.refused(ctx.pid)
+  if (!reply.ok && reply.errno === Errno.ESTALE) uncertainRenames.refused(ctx.pid, args.oldloc)
   return reply
 }
 

@@ -371,6 +371,6 @@ export function isSlow(request: Request, now: number): boolean {
 }
 
 /** The empty name stands for all entries of the directory. */
-function entryKey(gfid: Gfid, name: string): string {
+export function entryKey(gfid: Gfid, name: string): string {
   return `${gfid}/${name}`
 }

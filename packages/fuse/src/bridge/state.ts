@@ -372,6 +372,8 @@ export class BridgeState {
     if (parent?.shared === true || isSlow(request, this.env.clock.monotonic())) {
       node.cache.attributesUntil = 0
       entry = attribute = NO_TIME
+    } else if (parent && this.invalidations.uncertainRenames.isHeldSource(parent.gfid, name)) {
+      entry = NO_TIME
     } else if (long && parent !== undefined && this.cache.grantName(request, parent, name)) {
       entry = attribute = LONG_TIME
     }

@@ -5,9 +5,13 @@
  * The kernel takes the invalidation of that name only after the rename has returned. An open or
  * truncate of the name could reach the wrong file first. Such a request names only the node, so it
  * fails once with ESTALE: the kernel then looks the whole path up again, and repeats the call.
+ *
+ * A stat sends no request that could fail. So the source of a repeated rename, which moves whichever file has that
+ * name, gets no timeout in the kernel. Its dentry is then expired when it arrives under the new name.
  */
 
-import type { Clock, Inode } from '@ashlar/core'
+import type { Clock, Gfid, Inode, Loc } from '@ashlar/core'
+import { entryKey } from './kernel-cache.ts'
 import type { Node } from './nodes.ts'
 
 /** A call that has resolved its path before the invalidation can arrive after it. */
@@ -28,6 +32,8 @@ export class UncertainRenames {
   readonly #doubts = new WeakMap<Node, Doubt>()
   /** The threads whose rename has just failed with ESTALE. */
   readonly #refused = new Set<number>()
+  /** The sources of such renames and of their repetitions by `entryKey`, with the number of those requests. */
+  readonly #sources = new Map<string, number>()
   /** The files that a lookup has found in place of the kernel's, with the last thread that has looked each up. */
   readonly #successors = new WeakMap<Inode, number>()
   /** Until then the kernel may use dentries that the graph lacks. By the monotonic clock. */
@@ -69,9 +75,26 @@ export class UncertainRenames {
   }
 
   /** The kernel looks both names up again after this, and repeats the rename once. */
-  refused(pid: number): void {
+  refused(pid: number, source: Loc): void {
     this.#refused.add(pid)
     this.#clock.after(LATE_CALL_MS_MAX, () => this.#refused.delete(pid))
+    this.holdSource(source)()
+  }
+
+  /** Keeps the kernel from caching this name. The returned function ends that, after a delay for late calls. */
+  holdSource({ pargfid, name }: Loc): () => void {
+    const key = entryKey(pargfid, name)
+    const count = (change: number): void => {
+      const holders = (this.#sources.get(key) ?? 0) + change
+      if (holders > 0) this.#sources.set(key, holders)
+      else this.#sources.delete(key)
+    }
+    count(1)
+    return () => void this.#clock.after(LATE_CALL_MS_MAX, () => count(-1))
+  }
+
+  isHeldSource(directory: Gfid, name: string): boolean {
+    return this.#sources.size > 0 && this.#sources.has(entryKey(directory, name))
   }
 
   /** True if this thread's rename is such a repetition, whose ESTALE would reach the program. */

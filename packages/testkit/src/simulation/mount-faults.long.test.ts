@@ -154,6 +154,30 @@ test.each([1, 3])(
   },
 )
 
+// Found by simulation (seed 5700043).
+test.each([false, true])(
+  'a stat just after a repeated rename shows the file that has moved (another thread uses the source: %s)',
+  async isShared => {
+    const { rig, client, local, remote } = await start({ setSize: 3, notifications: false })
+    await rig.finish(remote.open('/second', RDWR | CREAT))
+    const fd = await rig.finish(remote.open('/third', RDWR | CREAT))
+    await rig.finish(remote.write(fd, DATA, 0))
+    await rig.pass(5000)
+    const { top } = client.process.graph
+    const { rename } = top
+    const successors = ['second', 'third']
+    top.rename = async (ctx, args) => {
+      const successor = successors.shift()
+      if (isShared && successors.length === 0) await local.fork().stat('/f')
+      await remote.rename('/f', `/before-${successor}`)
+      await remote.rename(`/${successor}`, '/f')
+      return rename(ctx, args)
+    }
+    const found = await rig.finish(local.rename('/f', '/new').then(() => local.stat('/new')))
+    expect([successors, found.size]).toEqual([[], DATA.length])
+  },
+)
+
 test.each([
   [0, 'nothing'],
   [5000, 'nothing'],
