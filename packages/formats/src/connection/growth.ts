@@ -18,13 +18,24 @@ export const GROWTH = 'growth'
 export const ANNOUNCED_GROWTH = 'ashlar-growth'
 
 /**
- * In a request that adds a name: the growth of a client whose graph has one subvolume. A brick with a higher number
- * refuses the request if the directory's layout has given a part of its names to another subvolume.
+ * In a request that adds or removes a name: the growth of a client whose graph has one subvolume. A brick with a higher
+ * number refuses the request if the layout of the parent, or of the named directory, has given names to another subvolume.
  */
 export const ONLY_SUBVOLUME = extensionKey(
   'only-subvolume',
   crossing('the brick that commits an entry has the layout of its directory'),
 )
+
+export const ONLY_SUBVOLUME_FOPS = [
+  'create',
+  'mknod',
+  'mkdir',
+  'symlink',
+  'link',
+  'rename',
+  'unlink',
+  'rmdir',
+] as const
 
 export function refusedAsOutgrown(): Failure {
   return failure(Errno.EIO, new Dict().setInt(ONLY_SUBVOLUME, 1))

@@ -10,6 +10,7 @@ const ALWAYS: ReadonlySet<number> = new Set([
   Opcode.MKDIR,
   Opcode.SYMLINK,
   Opcode.LINK,
+  Opcode.UNLINK,
   Opcode.RMDIR,
   Opcode.RENAME,
   Opcode.RENAME2,
@@ -18,7 +19,6 @@ const ALWAYS: ReadonlySet<number> = new Set([
 ])
 const WHILE_OUTGROWN: ReadonlySet<number> = new Set([
   Opcode.LOOKUP,
-  Opcode.UNLINK,
   Opcode.OPENDIR,
   Opcode.READDIR,
   Opcode.READDIRPLUS,

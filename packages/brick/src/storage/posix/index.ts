@@ -21,6 +21,7 @@ import {
   type Reply,
   type Xlator,
 } from '@ashlar/core'
+import type { ONLY_SUBVOLUME_FOPS } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { Throttle } from '../../throttle.ts'
 import { type LoggedStorage, withFrozenUndoLog, withUndoLog } from '../undo-log/index.ts'
@@ -70,8 +71,8 @@ function bind<F extends FopName>(
   }
 }
 
-/** `bind`, for a fop that adds a name. */
-function bindAdding<F extends 'create' | 'mknod' | 'mkdir' | 'symlink' | 'link' | 'rename'>(
+/** `bind`, for a fop that adds or removes a name. */
+function bindEntry<F extends (typeof ONLY_SUBVOLUME_FOPS)[number]>(
   brick: Brick,
   section: Section<F>,
 ): (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>> {
@@ -128,17 +129,17 @@ function storageOf(self: Self, brick: Brick): Xlator {
     fstat: bind(brick, lookup.fstat),
     access: bind(brick, lookup.access),
     readlink: bind(brick, lookup.readlink),
-    mknod: bindAdding<'mknod'>(brick, create.mknod),
-    mkdir: bindAdding<'mkdir'>(
+    mknod: bindEntry<'mknod'>(brick, create.mknod),
+    mkdir: bindEntry<'mkdir'>(
       brick,
       (_, ctx, args) => rename.moveDirectory(brick, ctx, args) ?? create.mkdir(brick, ctx, args),
     ),
-    symlink: bindAdding<'symlink'>(brick, create.symlink),
-    create: bindAdding<'create'>(brick, create.create),
-    link: bindAdding<'link'>(brick, rename.link),
-    unlink: bind(brick, remove.unlink),
-    rmdir: bind(brick, remove.rmdir),
-    rename: bindAdding<'rename'>(brick, rename.rename),
+    symlink: bindEntry<'symlink'>(brick, create.symlink),
+    create: bindEntry<'create'>(brick, create.create),
+    link: bindEntry<'link'>(brick, rename.link),
+    unlink: bindEntry<'unlink'>(brick, remove.unlink),
+    rmdir: bindEntry<'rmdir'>(brick, remove.rmdir),
+    rename: bindEntry<'rename'>(brick, rename.rename),
     truncate: reportingLinkto<'truncate'>(brick, bind(brick, attributes.truncate)),
     ftruncate: reportingLinkto<'ftruncate'>(brick, bind(brick, attributes.ftruncate)),
     setattr: reportingLinkto<'setattr'>(brick, bind(brick, attributes.setattr)),

@@ -1,4 +1,4 @@
-/** Refuses a new name from a client that has missed the volume's first add-brick; see `ONLY_SUBVOLUME`. */
+/** Refuses a change of names from a client that has missed the volume's first add-brick; see `ONLY_SUBVOLUME`. */
 
 import { type Dict, Errno, type Failure, type Loc } from '@ashlar/core'
 import { LAYOUT_KEY, ONLY_SUBVOLUME, refusedAsOutgrown } from '@ashlar/formats'
@@ -22,14 +22,16 @@ export function refuseOutgrown(brick: Brick, args: Args): Failure | undefined {
     : undefined
 }
 
-/** True unless the directory of `loc` is known to keep all its names on this subvolume. */
+/** True if another subvolume may have names of the directory that holds `loc`, or of the one that `loc` names. */
 function sharesNames(brick: Brick, loc: Loc): boolean {
   const entry = brick.entry(loc)
   // The source of a link has no name. Otherwise the fop reports the error.
   if (typeof entry === 'number') return false
   const directory = brick.handles.directoryPath(entry.directoryFd, entry.parent)
-  const range = brick.xattrs.get(directory, LAYOUT_KEY)
-  // The root of a volume with one subvolume has no layout.
-  if (typeof range === 'number') return range !== -Errno.ENODATA
-  return !range.subarray(-WHOLE_RING.length).equals(WHOLE_RING)
+  return [directory, entry].some(subject => {
+    const range = brick.xattrs.get(subject, LAYOUT_KEY)
+    // Files and free names have no layout, and neither has the root of a volume with one subvolume.
+    if (typeof range === 'number') return range !== -Errno.ENODATA && range !== -Errno.ENOENT
+    return !range.subarray(-WHOLE_RING.length).equals(WHOLE_RING)
+  })
 }

@@ -22,7 +22,7 @@ import {
   UNLINKED_LOOKUP,
   wrapFops,
 } from '@ashlar/core'
-import { isRefusedAsOutgrown, ONLY_SUBVOLUME } from '@ashlar/formats'
+import { isRefusedAsOutgrown, ONLY_SUBVOLUME, ONLY_SUBVOLUME_FOPS } from '@ashlar/formats'
 import { viewDirectory } from './directory-view.ts'
 import { acquire } from './held-locks.ts'
 import { rangeLookup } from './layout-check.ts'
@@ -30,10 +30,10 @@ import { layoutReadLock } from './locks.ts'
 import { UNKNOWN_DESTINATION } from './migration-target.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
-/** These add a name. A link uses `unlessOutgrown`, because its migration lock must precede that of a layout. */
-const ADDING_NAMES: readonly FopName[] = ['create', 'mknod', 'symlink', 'mkdir', 'rename']
+/** These run under `withLayout`. A link uses `unlessOutgrown`, because its migration lock must precede that of a layout. */
+const UNDER_LAYOUT: readonly FopName[] = ['create', 'mknod', 'symlink', 'mkdir', 'rename', 'unlink']
 /** These are checked before they run. */
-const GUARDED: readonly FopName[] = [...ADDING_NAMES, 'link', 'opendir', 'unlink', 'rmdir']
+const GUARDED: readonly FopName[] = [...ONLY_SUBVOLUME_FOPS, 'opendir']
 
 /** These fail with ESTALE if their open file has migrated to an unknown subvolume. */
 const ON_OPEN_FILES: readonly FopName[] = [
@@ -64,7 +64,7 @@ export function whileOutgrown(volume: Distribution): Layer {
       const run = async (): Promise<Reply<FopName>> =>
         (await refusal(volume, ctx, fop, args)) ?? call(ctx, args)
       const parent = (args.newloc ?? args.loc)?.parent
-      const needsLock = volume.single && parent !== undefined && ADDING_NAMES.includes(fop)
+      const needsLock = volume.single && parent !== undefined && UNDER_LAYOUT.includes(fop)
       return needsLock ? withLayout(volume, ctx, parent, run) : run()
     }),
     ...wrapFops<InodeArgs>(inner, XATTR_CHANGES, call => (ctx, args) => {
@@ -107,10 +107,10 @@ export function whileOutgrown(volume: Distribution): Layer {
 
 /**
  * A call can begin before the first add-brick, and reach the bricks after its directory has got a new layout. Only
- * they can refuse it then, so each request that adds a name tells them that this graph has one subvolume.
+ * they can refuse it then, so each request that changes a name tells them that this graph has one subvolume.
  */
 export function declaringOnlySubvolume(volume: Distribution): Layer {
-  const fops: readonly FopName[] = volume.single ? [...ADDING_NAMES, 'link'] : []
+  const fops: readonly FopName[] = volume.single ? ONLY_SUBVOLUME_FOPS : []
   return inner =>
     wrapFops<{ xdata?: Dict | undefined }>(inner, fops, call => async (ctx, args) => {
       const { growth } = volume.self.graph

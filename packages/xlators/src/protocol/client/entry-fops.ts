@@ -31,7 +31,7 @@ function requestSurvivor({ peer }: Link, xdata: Dict | undefined): Dict | undefi
   return xdata?.clone().setUint(SURVIVOR, 1) ?? SURVIVOR_REQUEST
 }
 
-/** The xdata of a request that adds a name, without what this brick would not understand. */
+/** The xdata of a request that changes a name, without what this brick would not understand. */
 function understood({ peer }: Link, xdata: Dict | undefined): Dict | undefined {
   if (peer.capabilities.checksOnlySubvolume || xdata?.has(ONLY_SUBVOLUME) !== true) return xdata
   const rest = xdata.size === 1 ? undefined : xdata.clone()
@@ -149,7 +149,7 @@ export function entryFops(link: Link): EntryFops {
         pargfid,
         name: loc.name,
         xflags,
-        xdata: requestSurvivor(link, xdata),
+        xdata: requestSurvivor(link, understood(link, xdata)),
       })
       if ('ok' in reply) return reply
       invalidateSurvivor(link, loc, reply.xdata)
@@ -159,7 +159,12 @@ export function entryFops(link: Link): EntryFops {
 
     async rmdir(ctx, { loc, xflags, xdata }) {
       const pargfid = parentGfidOf(loc)
-      const reply = await link.call(P.RMDIR, ctx, { pargfid, xflags, name: loc.name, xdata })
+      const reply = await link.call(P.RMDIR, ctx, {
+        pargfid,
+        xflags,
+        name: loc.name,
+        xdata: understood(link, xdata),
+      })
       if ('ok' in reply) return reply
       const { prestat, poststat } = reply
       return { ok: true, xdata: reply.xdata, preparent: prestat, postparent: poststat }
