@@ -159,6 +159,14 @@ export class Dict {
   }
 }
 
+/** Copies `dict` only if it has `key`. Undefined if that is its only key. */
+export function withoutKey(dict: Dict | undefined, key: string): Dict | undefined {
+  if (dict?.has(key) !== true) return dict
+  const rest = dict.size === 1 ? undefined : dict.clone()
+  rest?.delete(key)
+  return rest
+}
+
 /** Text of a value; numbers in decimal. Undefined for iatt and mdata. */
 export function valueText(entry: DictValue): string | undefined {
   switch (entry.kind) {

@@ -7,7 +7,7 @@
  * holds a lock there. ARCHITECTURE.md says what protects a change on another set.
  */
 
-import type { Dict } from './dict.ts'
+import { type Dict, withoutKey } from './dict.ts'
 import { Errno } from './errno.ts'
 import { crossing, extensionKey } from './extension-keys.ts'
 import { type Ctx, type Failure, failure } from './fops.ts'
@@ -234,11 +234,8 @@ export function unguarded(ctx: Ctx): Ctx {
 
 /** A create would store the key as an xattr. */
 export function withoutLockOwners<A extends { readonly xdata?: Dict | undefined }>(args: A): A {
-  const { xdata } = args
-  if (xdata?.has(LOCK_OWNERS) !== true) return args
-  const rest = xdata.size === 1 ? undefined : xdata.clone()
-  rest?.delete(LOCK_OWNERS)
-  return { ...args, xdata: rest }
+  const xdata = withoutKey(args.xdata, LOCK_OWNERS)
+  return xdata === args.xdata ? args : { ...args, xdata }
 }
 
 /** The value of `LOCK_OWNERS`: each owner after its length in one byte. */

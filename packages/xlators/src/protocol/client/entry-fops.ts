@@ -11,6 +11,7 @@ import {
   type Loc,
   NULL_GFID,
   UpcallFlag,
+  withoutKey,
 } from '@ashlar/core'
 import { ONLY_SUBVOLUME, SURVIVOR } from '@ashlar/formats'
 import { fopProgram } from '@ashlar/wire'
@@ -33,10 +34,7 @@ function requestSurvivor({ peer }: Link, xdata: Dict | undefined): Dict | undefi
 
 /** The xdata of a request that changes a name, without what this brick would not understand. */
 function understood({ peer }: Link, xdata: Dict | undefined): Dict | undefined {
-  if (peer.capabilities.checksOnlySubvolume || xdata?.has(ONLY_SUBVOLUME) !== true) return xdata
-  const rest = xdata.size === 1 ? undefined : xdata.clone()
-  rest?.delete(ONLY_SUBVOLUME)
-  return rest
+  return peer.capabilities.checksOnlySubvolume ? xdata : withoutKey(xdata, ONLY_SUBVOLUME)
 }
 
 /** The caches expect the inode of their dentry to lose a link, but another client may have given the name to a different file. */
