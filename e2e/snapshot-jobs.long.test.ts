@@ -251,7 +251,7 @@ describe.skipIf(unfit !== undefined)('snapshot jobs', { timeout: 400_000 }, () =
     await until(
       'it is taken',
       WAIT_MS,
-      async () => (await site.json('snapshot schedule gv0')).schedules[0].last,
+      async () => (await site.json('snapshot schedule gv0')).schedules[0].last !== null,
     )
     const home = `${path(1)}/.glusterfs/snapshots`
     await fs.mkdir(`${home}/spare`)

@@ -197,7 +197,7 @@ describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () =>
     await until(
       'it is taken',
       WAIT_MS,
-      async () => (await json('snapshot schedule gv0')).schedules[0].last,
+      async () => (await json('snapshot schedule gv0')).schedules[0].last !== null,
     )
     expect((await json('snapshot list')).snapshots).toMatchObject([
       { name: 'b', scheduled: false },
@@ -318,7 +318,7 @@ describe.skipIf(obstacle !== undefined)('snapshots', { timeout: 300_000 }, () =>
     await until(
       'it is taken',
       WAIT_MS,
-      async () => (await json('snapshot schedule gv0')).schedules[0].last,
+      async () => (await json('snapshot schedule gv0')).schedules[0].last !== null,
     )
     await run('snapshot delete all')
     await until('the space is free', WAIT_MS, () => trees(1).join() === 'deleted')
