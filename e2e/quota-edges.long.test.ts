@@ -16,10 +16,14 @@ assert [reserve(name) for name in 'abc'] == [0, 0, 1]
 for n in range(6):
     fd = os.open('f', os.O_CREAT | os.O_WRONLY)
     try:
-        for i in range(40): os.write(fd, b'x' * (MIB, 4096, 1000 * n, MIB - 1000 * n)[i % 4])
-        raise SystemExit('the limit was not reached')
+        for size in (MIB, 4096, 1000 * n, MIB - 1000 * n) * 10:
+            # The kernel splits an unaligned write of 1 MiB, and returns a short count if the second part fails.
+            if os.write(fd, b'x' * size) < size: break
+        else: raise SystemExit('the limit was not reached')
     except OSError as error: assert error.errno == errno.EDQUOT, error
-    try: os.close(fd)
+    try:
+        os.close(fd)
+        raise SystemExit('the close has reported no error')
     except OSError as error: assert error.errno == errno.EDQUOT, error
     with open('f', 'rb') as file: data = file.read()
     assert 2 * MIB < len(data) < 5 * MIB and 0 not in data, (n, len(data), data.find(0))
