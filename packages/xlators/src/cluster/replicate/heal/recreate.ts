@@ -41,9 +41,11 @@ import { syncBricks, syncInode } from '../../shared/heal/sync.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'
 import { failuresIn } from '../../shared/replies.ts'
 import { AnonymousInodeDirectory } from './anonymous-inode.ts'
+import { awaitNotice } from './blame-notice.ts'
 import { isDuplicate, removeDuplicate } from './duplicate-directory.ts'
 import {
   type Replicas,
+  directionOf,
   isAbsent,
   isReplica,
   logsOf,
@@ -70,6 +72,8 @@ export class NameWorker {
   /** The bricks that blame themselves for the directory, because it was created empty there. */
   #unfilled: ChildMask = NO_CHILDREN
   #blamed: ChildMask = NO_CHILDREN
+  /** The directory is only dirty, so other clients may take the set to be in sync. */
+  #looksInSync = false
 
   constructor(job: HealJob) {
     this.#job = job
@@ -80,6 +84,8 @@ export class NameWorker {
   begin(directory: Replicas): void {
     this.#unfilled = judgeReplicas(this.#job.set, ChangeKind.ENTRY, logsOf(directory)).unfilled
     this.#blamed = blamedBy(ChangeKind.ENTRY, logsOf(directory))
+    this.#looksInSync =
+      this.#blamed === NO_CHILDREN && directionOf(this.#job.set, directory, ChangeKind.ENTRY).dirty
   }
 
   /** Call after the directory's locks have been released. */
@@ -229,6 +235,8 @@ export class NameWorker {
         return failed
       }
       const blamed = await this.#markNew(inode, replicas, from, on)
+      if (blamed === undefined && this.#looksInSync && stat.isRegular && stat.size > 0)
+        await awaitNotice(this.#job, { gfid: stat.gfid, from, on })
       const blamesItself =
         this.#job.isPartial ||
         (has(this.#unfilled, on) && set.hasQuorum(without(set.all, withGfid(replicas, stat.gfid))))
