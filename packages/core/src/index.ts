@@ -6,6 +6,7 @@
 
 import './buffer.ts'
 
+export * from './abandoned-connections.ts'
 export * from './append.ts'
 export * from './assert.ts'
 export * from './backoff.ts'

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import {
+  AbandonedConnections,
   Dict,
   Errno,
   failure,
@@ -56,6 +57,7 @@ export class Arrival {
       if (removed.has(node.id)) state.markRemoved(node, undefined)
     }
     for (const file of saved.files) this.#restoreFile(file)
+    AbandonedConnections.restore(state.graph.info.process, saved.abandoned ?? [])
     if (saved.losses !== undefined) state.graph.info.lostWrites.restore(saved.losses)
     state.graph.info.lostWrites.unsyncedEntries.forgetUntil(state.env.clock.monotonic())
     if (saved.leaves !== undefined && !isDeepStrictEqual(saved.leaves, leafOrder(state.graph)))

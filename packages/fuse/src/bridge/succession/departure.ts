@@ -1,6 +1,6 @@
 /** Departure: the predecessor's side of one handover. It ends with `cancel` or `commit`. */
 
-import { Errno, failure, forEachConcurrently, ROOT_CTX } from '@ashlar/core'
+import { AbandonedConnections, Errno, failure, forEachConcurrently, ROOT_CTX } from '@ashlar/core'
 import { directoryKeyOf, type OpenFile, pendingError } from '../files.ts'
 import {
   dependsOnLocks,
@@ -70,6 +70,7 @@ export class Departure {
       nextNodeid: state.nodes.nextId,
       files: Array.from(state.files, saveFile),
       losses: state.graph.info.lostWrites.save(),
+      abandoned: AbandonedConnections.save(state.graph.info.process),
       leaves: leafOrder(state.graph),
       nextHandle: state.files.nextHandle,
       names: directories.map(node => [

@@ -3,7 +3,7 @@
  * so every later release must read this form.
  */
 
-import type { Errno, Flock, Gfid, SavedLosses } from '@ashlar/core'
+import type { Errno, Flock, Gfid, SavedConnections, SavedLosses } from '@ashlar/core'
 import type { LeafOrder } from '../listing-offsets.ts'
 import type { Session } from '../session.ts'
 
@@ -62,6 +62,8 @@ export interface SavedMount {
   readonly nextHandle: number
   /** The write errors that no fsync has reported. */
   readonly losses?: SavedLosses
+  /** A failed write may still arrive on these. */
+  readonly abandoned?: SavedConnections
   /** The names that may have a long timeout, by the nodeid of their directory. */
   readonly names: readonly (readonly [number, readonly string[]])[]
   readonly removedDirectories: readonly number[]

@@ -1,4 +1,5 @@
 import { locks } from '@ashlar/brick'
+import { AbandonedConnections } from '@ashlar/core'
 import {
   faultInjector,
   faultInjectorOf,
@@ -8,7 +9,6 @@ import {
   until,
 } from '@ashlar/testkit'
 import { expect, onTestFinished, test } from 'vitest'
-import { AbandonedConnections } from './abandoned-connections.ts'
 
 test('a brick ends an abandoned connection only for a client that knows its token', async () => {
   const brick = await SocketBrick.start({ layers: [scratchStorage] })

@@ -1,15 +1,15 @@
 /** ClientState: tells a brick what to do with this client's files and locks when the connection ends. */
 
 import {
+  AbandonedConnections,
   DEFAULT_KEEPALIVE,
   Dict,
   type GraphInfo,
   type LockLink,
   type XlatorSelf,
 } from '@ashlar/core'
-import { CLIENT_NOTICE, ClientNotice, KEEPS_STATE } from '@ashlar/formats'
+import { ABANDONED_CONNECTION, CLIENT_NOTICE, ClientNotice, KEEPS_STATE } from '@ashlar/formats'
 import { endingOf } from '@ashlar/transport'
-import { AbandonedConnections } from './abandoned-connections.ts'
 import type { ClientOptions } from './options.ts'
 
 const TOKEN_BYTES = 16
@@ -75,7 +75,7 @@ export class ClientState implements LockLink {
     const { token } = this
     if (!this.keepsState || token === undefined) return
     const { graph, name } = this.#self
-    this.#ended = AbandonedConnections.of(graph.process, name).admitted(token, id, this.#send)
+    this.#ended = AbandonedConnections.of(graph.process, name).admitted(token, id, this.#end)
   }
 
   up(): void {
@@ -94,6 +94,9 @@ export class ClientState implements LockLink {
     this.#ended?.({ isAbandoned: !isKnown })
     this.#noticedAt = this.#self.env.clock.monotonic() + (isKnown ? 0 : 2 * this.#timeoutMs)
   }
+
+  readonly #end = (token: string, id: string): void =>
+    this.#send(new Dict().setString(ABANDONED_CONNECTION, `${token} ${id}`))
 
   #notify(notice: ClientNotice): void {
     if (this.#isAdmitted && this.keepsState) this.#send(new Dict().setUint(CLIENT_NOTICE, notice))
