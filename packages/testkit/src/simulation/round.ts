@@ -35,6 +35,8 @@ const STORM_FAULTS = 8
 
 /** The courses in which the self-heal daemon may be down. */
 const WITHOUT_HEALS = new Set<Course>(['one-brick', 'absence', 'hasty-replacement'])
+/** A client reconnects to the bricks one by one after these, so others than the victim can miss its changes. */
+const CUT_OFF_FAULTS = new Set<FaultName>(['isolation', 'partition'])
 const REPLACEMENTS = new Set<CommandName>(['replace-brick', 'reset-brick', 'move-brick'])
 
 export class Round {
@@ -97,7 +99,12 @@ export class Round {
       return
     if (isExchange) this.#damage.disturb()
     await stage.sleep(stage.rng.between(0, 2000))
-    return COMMANDS[name](stage, this.#victim())
+    const victim = this.#victim()
+    const mayBeNeeded =
+      name === 'replace-brick' && stage.scenario.faults.some(fault => CUT_OFF_FAULTS.has(fault))
+    if (mayBeNeeded && victim.up && (await isNeeded(stage, victim)))
+      return stage.note(`${victim.name} cannot be replaced yet`)
+    return COMMANDS[name](stage, victim)
   }
 
   async #faults(): Promise<void> {
