@@ -1,7 +1,7 @@
 // Two bricks on real directories and sockets. After a seal their trees must be identical.
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
-import { Dict, Errno, KEEP_SIZE, ROOT_CTX, Xattrop } from '@ashlar/core'
+import { Dict, Errno, KEEP_SIZE, OpenFlag, ROOT_CTX, Xattrop } from '@ashlar/core'
 import { decodePage, encodeDelta, PAGE_BYTES, UNDO_KEY } from '@ashlar/formats'
 import { controlOf } from '@ashlar/host'
 import {
@@ -93,6 +93,18 @@ describe('a brick move', () => {
     expect(decodePage(data)?.records).toMatchObject([
       { intact: true, previous: Buffer.alloc(512, 'a') },
     ])
+  })
+
+  test("carries the last stripe that GlusterFS's disperse rewrites with O_APPEND", async () => {
+    const { volume } = source
+    const { fd } = await volume.create('/f')
+    good(await volume.setxattr('/f', { 'trusted.ec.config': Buffer.alloc(8) }))
+    good(await volume.writeFd(fd, 'a'.repeat(8192)))
+    await start()
+    await reaches('complete')
+    const write = { fd, data: Buffer.alloc(512, 'b'), offset: 8192 - 512, flags: OpenFlag.APPEND }
+    good(await volume.top.writev(volume.ctx, write))
+    await sealAndCompare()
   })
 
   test.each(Array.from({ length: sized(1, 25) }, (_, n) => n + 5))(

@@ -5,7 +5,6 @@ import {
   type FopArgs,
   type Gfid,
   type Inode,
-  isAppend,
   LINKTO_KEY,
   type Loc,
   missedRangeIn,
@@ -28,6 +27,7 @@ type EntryItem = Extract<Item, { kind: 'entry' }>
 /** The state of a brick before a fop. */
 export interface BrickView {
   sizeOf(inode: Inode): number
+  appends(write: FopArgs['writev']): boolean
   /** None if the fop cannot reach the entry either. */
   entryOf(loc: Loc): EntryItem[]
 }
@@ -35,6 +35,7 @@ export interface BrickView {
 export function itemsOf(brick: Brick, fop: PlainFop, args: FopArgs[PlainFop]): readonly Item[] {
   const view: BrickView = {
     sizeOf: inode => (typeof brick.object(inode) === 'number' ? 0 : brick.stat.size),
+    appends: write => brick.appends(write),
     entryOf: loc => entryOf(brick, loc),
   }
   return itemsIn(view, fop, args)
@@ -55,7 +56,7 @@ export function itemsIn(view: BrickView, fop: PlainFop, args: FopArgs[PlainFop])
       }))
     }
     if (change.kind !== 'data') return [{ kind: 'object', gfid }]
-    if (fop !== 'writev' || !isAppend(args as FopArgs['writev']))
+    if (fop !== 'writev' || !view.appends(args as FopArgs['writev']))
       return [range(gfid, change.offset, change.length)]
     return [tail(gfid, view.sizeOf(change.inode))]
   }
@@ -77,7 +78,7 @@ export function itemsIn(view: BrickView, fop: PlainFop, args: FopArgs[PlainFop])
 /** For a fop that was running when the first consumer subscribed. An append's offset is unknown by now. */
 export function itemsAfter(brick: Brick, fop: PlainFop, args: FopArgs[PlainFop]): readonly Item[] {
   const write = args as FopArgs['writev']
-  return fop === 'writev' && isAppend(write)
+  return fop === 'writev' && brick.appends(write)
     ? [tail(write.fd.inode.gfid, 0)]
     : itemsOf(brick, fop, args)
 }

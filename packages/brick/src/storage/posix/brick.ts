@@ -10,12 +10,14 @@ import {
   errnoText,
   failure,
   type Fd,
+  type FopArgs,
   type Gfid,
   gfidText,
   hasLinktoMode,
   Iatt,
   IATT_FLAGS_STAT,
   type Inode,
+  isAppend,
   isBrickEntry,
   type Loc,
   mayLoseData,
@@ -345,6 +347,21 @@ export class Brick extends Tree {
     // fragments' times would differ, and clients would report different mtimes.
     const coarse = touch.mtime && !hasTime(ctx) && stored !== null && this.isFragment(subject)
     this.#touchTimes(inode, stored, coarse ? coarsened(stored, touch) : touch)
+  }
+
+  /**
+   * True if the write ignores its offset.
+   *
+   * O_APPEND in the write's own flags makes an append even if the fd was opened without it: fcntl
+   * can set it later, and GlusterFS's replicate uses an anonymous fd on a brick that was down.
+   * Fragments are the exception: GlusterFS's disperse forwards the flag with writes that rewrite
+   * the last stripe.
+   */
+  appends(write: Pick<FopArgs['writev'], 'fd' | 'flags'>): boolean {
+    const { fd } = write
+    if (!isAppend(write)) return false
+    if (!fd.anonymous && (fd.flags & OpenFlag.APPEND) !== 0) return true
+    return !this.isFragment(this.filePath(fd.inode))
   }
 
   isFragment(subject: Subject): boolean {

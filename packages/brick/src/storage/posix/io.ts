@@ -16,7 +16,6 @@ import {
   type FopArgs,
   type Iatt,
   type Inode,
-  isAppend,
   isDiskError,
   mayLoseData,
   MdataFlag,
@@ -182,7 +181,7 @@ export class DataPath {
     const brick = this.#brick
     if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
     if (isBeyond(args.offset, args.data.length)) return failure(Errno.EFBIG)
-    const appends = this.#appends(args)
+    const appends = brick.appends(args)
     const borrowed = brick.borrowWritable(args.fd, appends)
     if (typeof borrowed === 'number') return failure(-borrowed)
     try {
@@ -224,22 +223,6 @@ export class DataPath {
     } finally {
       borrowed.done()
     }
-  }
-
-  /**
-   * O_APPEND in the write's own flags makes an append even if the fd was opened without it: fcntl
-   * can set it later, and GlusterFS's replicate uses an anonymous fd on a brick that was down.
-   * Fragments are the exception: GlusterFS's disperse forwards the flag with writes that rewrite
-   * the last stripe.
-   */
-  #appends(args: FopArgs['writev']): boolean {
-    const { fd } = args
-    if (!isAppend(args)) return false
-    if (!fd.anonymous && (fd.flags & OpenFlag.APPEND) !== 0) return true
-    const { handles } = this.#brick
-    const state = this.#brick.state(fd.inode)
-    const path = state.unlinked ? handles.unlinkedPath(fd.inode.gfid) : handles.path(fd.inode.gfid)
-    return !this.#brick.isFragment(path)
   }
 
   #write(inode: Inode, fd: number, data: Buffer, offset: number): number | Promise<number> {

@@ -310,6 +310,17 @@ describe('a limit', () => {
     fd.unref()
   })
 
+  test("allows GlusterFS's disperse to rewrite a last stripe with O_APPEND", async () => {
+    await limit('/a', 64 * KIB)
+    expect(await put('/a/f', 64)).toBe(0)
+    const fd = await brick.open('/a/f', OpenFlag.RDWR)
+    const write = { fd, data: Buffer.alloc(512), offset: 64 * KIB - 512, flags: OpenFlag.APPEND }
+    expect(errnoOf(await brick.top.writev(brick.ctx, write))).toBe(Errno.EDQUOT)
+    good(await brick.setxattr('/a/f', { 'trusted.ec.config': Buffer.alloc(8) }))
+    good(await brick.top.writev(brick.ctx, write))
+    fd.unref()
+  })
+
   test('counts space reserved beyond the end, which can then be written', async () => {
     await limit('/a', 64 * KIB)
     const { fd } = await brick.create('/a/f')
