@@ -212,7 +212,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['fsync-does-not-sync', 'await (datasync ? sys.fdatasyncAsync(fd) : sys.fsyncAsync(fd))', '0'],
     ['failed-fsync-succeeds', 'this.#brick.disk.completed += 1\n    return result', 'return 0'],
     ['failed-write-succeeds', 'return failure(-written)', 'return { ok: true, written: args.data.length, prestat, poststat: prestat }'],
-    ['append-uses-the-offset', 'const appends = this.#appends(args)', 'const appends = false'],
+    ['append-uses-the-offset', 'const appends = brick.appends(args)', 'const appends = false'],
   ],
   'brick/src/storage/undo-log/logs.ts': [
     ['full-log-drops-records', 'if (!this.isLive(file)) return undefined\n', 'this.pressure = () => 0; if (this.#shares.isCrowded(this.slots.bytes)) this.#remove([...this.files.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a), file)); if (!this.isLive(file)) return undefined\n'],
