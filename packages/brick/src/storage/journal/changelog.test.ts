@@ -77,6 +77,12 @@ test('the blame for a failed write records its range again', () => {
   expect(itemsFor(Number.NaN, 1)).toEqual([{ kind: 'object', gfid: ROOT_GFID, origin: 'heal' }])
 })
 
+test('a write that may or may not append records both places', () => {
+  const view = { sizeOf: () => 8192, appends: () => -Errno.EIO }
+  const write = { fd: { inode: { gfid: ROOT_GFID } }, data: Buffer.alloc(1), offset: 4096 }
+  expect(itemsIn(view as never, 'writev', write as never)).toEqual([ITEM])
+})
+
 test("malformed requests and the brick's own consumers are refused", async () => {
   expect(errnoOf(await remote('move').unsubscribe())).toBe(Errno.EINVAL)
   for (const text of ['', 'null', '{"name":"read","consumer":"a:b","position":"x"}']) {

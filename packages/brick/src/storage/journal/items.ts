@@ -27,7 +27,7 @@ type EntryItem = Extract<Item, { kind: 'entry' }>
 /** The state of a brick before a fop. */
 export interface BrickView {
   sizeOf(inode: Inode): number
-  appends(write: FopArgs['writev']): boolean
+  appends(write: FopArgs['writev']): boolean | number
   /** None if the fop cannot reach the entry either. */
   entryOf(loc: Loc): EntryItem[]
 }
@@ -56,9 +56,11 @@ export function itemsIn(view: BrickView, fop: PlainFop, args: FopArgs[PlainFop])
       }))
     }
     if (change.kind !== 'data') return [{ kind: 'object', gfid }]
-    if (fop !== 'writev' || !view.appends(args as FopArgs['writev']))
-      return [range(gfid, change.offset, change.length)]
-    return [tail(gfid, view.sizeOf(change.inode))]
+    const appends = fop === 'writev' && view.appends(args as FopArgs['writev'])
+    if (appends === false) return [range(gfid, change.offset, change.length)]
+    const size = view.sizeOf(change.inode)
+    // After a read error, the disk may still answer storage, which then writes at either place.
+    return [tail(gfid, appends === true ? size : Math.min(size, change.offset))]
   }
   const entries = view.entryOf(change.loc)
   if (change.kind === 'rename') return [...view.entryOf(change.oldloc), ...entries]
@@ -78,7 +80,7 @@ export function itemsIn(view: BrickView, fop: PlainFop, args: FopArgs[PlainFop])
 /** For a fop that was running when the first consumer subscribed. An append's offset is unknown by now. */
 export function itemsAfter(brick: Brick, fop: PlainFop, args: FopArgs[PlainFop]): readonly Item[] {
   const write = args as FopArgs['writev']
-  return fop === 'writev' && brick.appends(write)
+  return fop === 'writev' && brick.appends(write) !== false
     ? [tail(write.fd.inode.gfid, 0)]
     : itemsOf(brick, fop, args)
 }

@@ -62,7 +62,7 @@ import { Tree } from './tree.ts'
 import { UnstoredTimes } from './unstored-times.ts'
 import { UnsyncedFiles } from './unsynced-files.ts'
 import { WritebackErrors } from './writeback-errors.ts'
-import type { Place, Subject } from './xattr-space.ts'
+import { isReadError, type Place, type Subject } from './xattr-space.ts'
 
 /** glusterd kills a brick 10 s after it has asked it to stop, and the clients may take 2 s of those. */
 const STOP_SYNC_MS_MAX = 7000
@@ -345,27 +345,32 @@ export class Brick extends Tree {
     const stored = this.mdata(inode, subject)
     // GlusterFS's client sends no time with a discard. If each brick used its exact clock, the
     // fragments' times would differ, and clients would report different mtimes.
-    const coarse = touch.mtime && !hasTime(ctx) && stored !== null && this.isFragment(subject)
+    const coarse =
+      touch.mtime && !hasTime(ctx) && stored !== null && this.#isFragment(subject) === true
     this.#touchTimes(inode, stored, coarse ? coarsened(stored, touch) : touch)
   }
 
   /**
-   * True if the write ignores its offset.
+   * True if the write ignores its offset, or −errno if the disk cannot tell.
    *
    * O_APPEND in the write's own flags makes an append even if the fd was opened without it: fcntl
    * can set it later, and GlusterFS's replicate uses an anonymous fd on a brick that was down.
    * Fragments are the exception: GlusterFS's disperse forwards the flag with writes that rewrite
    * the last stripe.
    */
-  appends(write: Pick<FopArgs['writev'], 'fd' | 'flags'>): boolean {
+  appends(write: Pick<FopArgs['writev'], 'fd' | 'flags'>): boolean | number {
     const { fd } = write
     if (!isAppend(write)) return false
     if (!fd.anonymous && (fd.flags & OpenFlag.APPEND) !== 0) return true
-    return !this.isFragment(this.filePath(fd.inode))
+    const isFragment = this.#isFragment(this.filePath(fd.inode))
+    return typeof isFragment === 'number' ? isFragment : !isFragment
   }
 
-  isFragment(subject: Subject): boolean {
-    return typeof this.xattrs.get(subject, EC_CONFIG_KEY) !== 'number'
+  /** −errno if the xattr may exist, but cannot be read. */
+  #isFragment(subject: Subject): boolean | number {
+    const config = this.xattrs.get(subject, EC_CONFIG_KEY)
+    if (typeof config !== 'number') return true
+    return isReadError(config) || config === -Errno.ENOMEM ? config : false
   }
 
   applyTouch(inode: Inode, subject: Subject, touch: Touch): void {

@@ -182,6 +182,7 @@ export class DataPath {
     if (isReserveReached(brick, ctx, args.xdata)) return failure(Errno.ENOSPC)
     if (isBeyond(args.offset, args.data.length)) return failure(Errno.EFBIG)
     const appends = brick.appends(args)
+    if (typeof appends === 'number') return failure(-appends)
     const borrowed = brick.borrowWritable(args.fd, appends)
     if (typeof borrowed === 'number') return failure(-borrowed)
     try {

@@ -1,7 +1,7 @@
 /** A disk that cannot read an xattr. A changelog that appeared absent would make a stale replica good. */
 
 import { mkdtempSync, rmSync } from 'node:fs'
-import { Dict, entryLoc, Errno, inodeLoc } from '@ashlar/core'
+import { Dict, entryLoc, Errno, inodeLoc, OpenFlag } from '@ashlar/core'
 import { errnoOf, good, scratchParent, TestVolume } from '@ashlar/testkit'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { Brick } from './brick.ts'
@@ -64,6 +64,15 @@ it('lists the entry without attributes, so that the client looks it up', async (
   unreadable = BLAME
   const { entries } = good(await top.readdirp(ctx, { fd, offset: 0n, size: 65_536, xdata }))
   expect(entries.find(({ name }) => name === 'f')?.stat.isEmpty).toBe(true)
+})
+
+it('fails a write with O_APPEND if the file may be a fragment', async () => {
+  good(await volume.setxattr('/f', { 'trusted.ec.config': Buffer.alloc(8) }))
+  const fd = await volume.open('/f')
+  unreadable = 'trusted.ec.config'
+  const write = { fd, data: Buffer.from('n'), offset: 0, flags: OpenFlag.APPEND }
+  expect(errnoOf(await volume.top.writev(volume.ctx, write))).toBe(Errno.EIO)
+  expect(await volume.read('/f')).toBe('text')
 })
 
 it('does not report a file with an unreadable gfid as missing', async () => {

@@ -138,7 +138,7 @@ function create(self: Self, { storage }: BrickServices): Xlator {
             quota,
             ctx,
             args.fd.inode,
-            quota.brick.appends(args) ? AT_END : args.offset,
+            quota.brick.appends(args) === false ? args.offset : AT_END,
             args.data.length,
             () => child.writev(ctx, args),
             true,
