@@ -1,24 +1,51 @@
 /** Commands that give up a brick fail while the rest of its set lacks some of its data. */
 
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
-import { Cluster, until } from '@ashlar/testkit'
+import { existsSync } from 'node:fs'
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { Cluster, isAlive, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { obstacle } from './mounted.ts'
 
 const WAIT_MS = 60_000
 const TEST_MS = 180_000
 
+/** Runs glfsheal. If the file `hold` exists, it withholds the answer of a check while `held` exists. */
+const HEAL_PROGRAM = `#!/bin/sh
+'${import.meta.dirname}/../bin/glfsheal' "$@" || exit
+cd "$(dirname "$0")" || exit
+if [ "$2" = sole-sources ] && [ -e hold ]; then mv hold held; fi
+while [ -e held ] && [ ! -e go ]; do sleep 0.05; done
+rm -f "$PWD/held" "$PWD/go"
+`
+
 describe.skipIf(obstacle !== undefined)('a brick that is needed', { timeout: TEST_MS }, () => {
   let cluster: Cluster
+  let gate: string
   const run = (words: string) => cluster.command(...words.split(' '))
   const brick = (volume: string, n: number) => `${cluster.host}:${cluster.brickPath(volume, n)}`
   const replace = (volume: string, n: number, by: number) =>
     `volume replace-brick ${volume} ${brick(volume, n)} ${brick(volume, by)} commit force`
 
   beforeAll(async () => {
-    cluster = await Cluster.start()
+    gate = await mkdtemp(`${tmpdir()}/ashlar-gate-`)
+    await writeFile(`${gate}/glfsheal`, HEAL_PROGRAM, { mode: 0o755 })
+    cluster = await Cluster.start(undefined, { env: { ASHLAR_HEAL_PROGRAM: `${gate}/glfsheal` } })
   }, TEST_MS)
-  afterAll(() => cluster[Symbol.asyncDispose](), TEST_MS)
+  afterAll(async () => {
+    await cluster[Symbol.asyncDispose]()
+    await rm(gate, { recursive: true })
+  }, TEST_MS)
+
+  const holdNextCheck = () => writeFile(`${gate}/hold`, '')
+  const heldCheck = () => until('the check', WAIT_MS, () => !existsSync(`${gate}/hold`))
+  const releaseCheck = () => writeFile(`${gate}/go`, '')
+  async function heldSecondCheck() {
+    await heldCheck()
+    await holdNextCheck()
+    await releaseCheck()
+    await heldCheck()
+  }
 
   /** A volume without a self-heal daemon, which has one file in a directory. */
   async function start(name: string, count: number, type: string) {
@@ -66,6 +93,63 @@ describe.skipIf(obstacle !== undefined)('a brick that is needed', { timeout: TES
     await run(replace(name, 1, 7))
     await heal(name)
     expect(await readFile(`${(await cluster.mount(name)).path}/d/f`, 'utf8')).toBe('new')
+  })
+
+  describe.each([
+    ['replace', (name: string) => replace(name, 1, 7)],
+    ['reset', (name: string) => `volume reset-brick ${name} ${brick(name, 1)} start`],
+    [
+      'remove',
+      (name: string) =>
+        `volume remove-brick ${name} replica 1 ${brick(name, 1)} ${brick(name, 3)} force`,
+    ],
+  ])('during %s-brick', (name, command) => {
+    it('stays after a write that follows the first check, and takes none after the second', async () => {
+      const mount = await start(name, 3, 'replica 3 arbiter 1')
+      const write = (text: string) => writeFile(`${mount.path}/d/f`, text, { flush: true })
+      const onBrick = () => readFile(`${cluster.brickPath(name, 1)}/d/f`, 'utf8')
+
+      await holdNextCheck()
+      const refused = expect(run(command(name))).rejects.toThrow('as the source of')
+      await heldCheck()
+      const other = cluster.brickPid(name, 2)!
+      process.kill(other, 'SIGSTOP')
+      await write('new').finally(() => process.kill(other, 'SIGCONT'))
+      await releaseCheck()
+      await refused
+      await heal(name)
+      await until('the return of the mount', WAIT_MS, async () => {
+        await write('newer').catch(() => {})
+        return (await onBrick()) === 'newer'
+      })
+      await heal(name)
+
+      await holdNextCheck()
+      const accepted = run(command(name))
+      await heldSecondCheck()
+      // Without the two bricks that are removed, the set has no quorum.
+      if (name === 'remove') await expect(write('last')).rejects.toThrow('ENOTCONN')
+      else await write('last')
+      await releaseCheck()
+      await accepted
+      expect(await onBrick()).toBe('newer')
+      const reader = await cluster.mount(name)
+      const expected = name === 'remove' ? 'newer' : 'last'
+      expect(await readFile(`${reader.path}/d/f`, 'utf8')).toBe(expected)
+    })
+  })
+
+  it('stays if it has not excluded the clients throughout the second check', async () => {
+    await start('ended', 3, 'replica 3')
+    await holdNextCheck()
+    const refused = expect(run(replace('ended', 1, 7))).rejects.toThrow('may have changed it')
+    await heldSecondCheck()
+    const pid = cluster.brickPid('ended', 1)!
+    process.kill(pid, 'SIGTERM')
+    await until('its end', WAIT_MS, () => !isAlive(pid))
+    await releaseCheck()
+    await refused
+    await run(replace('ended', 1, 7))
   })
 
   it('is given up without an answer only with the flag, or if it is dead', async () => {

@@ -13,7 +13,7 @@ type Handlers = ProcessControl &
   XlatorControls['features/index'] &
   Pick<XlatorControls['features/bitrot-stub'], 'bitrot'> &
   Pick<XlatorControls['features/quota'], 'quota-report' | 'quota-totals' | 'quota-locate'> &
-  Pick<XlatorControls['protocol/server'], 'dropouts' | 'activity'> &
+  Pick<XlatorControls['protocol/server'], 'dropouts' | 'activity' | 'exclude'> &
   Pick<XlatorControls['storage/posix'], 'move' | 'snapshot' | 'refill-tally' | 'refill-census'>
 type ArgumentsOf<H> = H extends (request: infer A) => unknown ? A : never
 
@@ -42,6 +42,7 @@ export const CONTROL_TARGETS: Readonly<Record<ControlKind, keyof XlatorControls 
   'quota-locate': 'features/quota',
   dropouts: 'protocol/server',
   activity: 'protocol/server',
+  exclude: 'protocol/server',
   move: 'storage/posix',
   snapshot: 'storage/posix',
   'refill-tally': 'storage/posix',

@@ -48,13 +48,14 @@ import { handshakeProgram, type RequestOf } from '@ashlar/wire'
 import type { ClientRecords } from '../clients/client-records.ts'
 import type { BrickServices } from '../services.ts'
 import type { ActivitySample } from './activity.ts'
-import { admit, type AdmissionSettings, setvolumeReply } from './admission.ts'
+import { admit, type AdmissionSettings, type Refused, setvolumeReply } from './admission.ts'
 import { refusal } from './authentication.ts'
 import { Batches } from './batches/index.ts'
 import { Brick } from './brick.ts'
 import { Callers } from './callers.ts'
 import { Calls, type Client } from './calls.ts'
 import { DiskQueue } from './disk-queue.ts'
+import { EXCLUDED, Exclusion, type ExclusionReport, type ExclusionRequest } from './exclusion.ts'
 import { FilesShare } from './fd-table.ts'
 import { Fence } from './fence.ts'
 import { HostMatcher } from './host-matcher.ts'
@@ -108,6 +109,7 @@ export class Server implements Xlator {
   #rulesVersion = 0
   readonly #callers: Callers
   readonly #fence: Fence
+  readonly #exclusion: Exclusion
   /** As the clients know it. */
   #growth: number
   readonly #liveness: Liveness
@@ -133,11 +135,18 @@ export class Server implements Xlator {
     this.#callers = new Callers(self.env, self.options)
     this.#growth = self.options[GROWTH]
     if (storage !== undefined) storage.growth = () => this.#growth
-    this.#fence = new Fence(
-      self.env.clock,
-      () => self.options[BRICK_GENERATION],
-      () => Array.from(this.#clients.values(), ({ session }) => session),
-    )
+    const sessions = (): Session[] => Array.from(this.#clients.values(), ({ session }) => session)
+    this.#fence = new Fence(self.env.clock, () => self.options[BRICK_GENERATION], sessions)
+    this.#exclusion = new Exclusion({
+      clock: self.env.clock,
+      sessions,
+      announce: () => this.#liveness.announceStop(),
+      disconnect: ({ connection }) => {
+        // The requests that wait for the disk must not run either.
+        if (connection.session !== undefined) this.#cleanUp(connection.session as Client)
+        connection.close(EXCLUDED)
+      },
+    })
     this.#calls = new Calls({
       self,
       callers: this.#callers,
@@ -349,6 +358,10 @@ export class Server implements Xlator {
     return this.#calls.activity.sample(ms, sessions)
   }
 
+  exclude(request: ExclusionRequest): Promise<ExclusionReport> {
+    return this.#exclusion.set(request)
+  }
+
   *pendingCalls(): IterableIterator<PendingCall> {
     const { name } = this.#self
     for (const { session, unanswered } of this.#rpc.connections) {
@@ -431,15 +444,7 @@ export class Server implements Xlator {
     }
     const version = this.#rulesVersion
     const result = await admit(connection, dict, this.#settings())
-    if ('errno' in result) {
-      env.log.info('a client is refused', { reason: result.reason, errno: result.errno })
-      const reply = setvolumeReply(graph.process.uuid, graph.volumeId).setString(
-        'ERROR',
-        result.reason,
-      )
-      call.reply({ ret: -1, errno: result.errno, dict: reply.setInt('child_up', 0) })
-      return
-    }
+    if ('errno' in result) return this.#refuse(call, result)
     const { client, token } = result.session
     // A client's id is no secret, and would make this connection the owner of that client's locks.
     const isImpostor = (): boolean => (this.#records.tokenOf(client) ?? token) !== token
@@ -456,6 +461,8 @@ export class Server implements Xlator {
       call.reply({ ret: -1, errno: Errno.EINVAL, dict: undefined })
       return
     }
+    if (this.#exclusion.covers(result.session))
+      return this.#refuse(call, { errno: Errno.EAGAIN, reason: EXCLUDED })
     assert(
       !this.#clients.has(client),
       "a client's earlier session has ended before its next begins",
@@ -481,6 +488,13 @@ export class Server implements Xlator {
     this.#dropOutdatedHealer(result)
     this.#checkCertificate(result)
     this.#authenticateAgain(result)
+  }
+
+  #refuse(call: IncomingCall, { errno, reason }: Refused): void {
+    const { env, graph } = this.#self
+    env.log.info('a client is refused', { reason, errno })
+    const reply = setvolumeReply(graph.process.uuid, graph.volumeId).setString('ERROR', reason)
+    call.reply({ ret: -1, errno, dict: reply.setInt('child_up', 0) })
   }
 
   #noticed(session: Session, notice: ClientNotice): void {

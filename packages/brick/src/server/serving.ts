@@ -7,6 +7,7 @@ import type { IncomingCall } from '@ashlar/transport'
 import { type CompoundStep, compoundProgram } from '@ashlar/wire'
 import type { ActivitySample } from './activity.ts'
 import type { Brick } from './brick.ts'
+import type { ExclusionReport, ExclusionRequest } from './exclusion.ts'
 import type { DropoutQuery } from './liveness/dropouts.ts'
 import type { Session } from './session.ts'
 
@@ -65,6 +66,7 @@ export interface ServerControl {
   dropouts(query: DropoutQuery): Dropout[]
   /** Resolves after `ms`. */
   activity(request: { ms: number }): Promise<ActivitySample>
+  exclude(request: ExclusionRequest): Promise<ExclusionReport>
 }
 
 export function servedClient(session: Session): ServedClient {

@@ -220,22 +220,26 @@ for (const [type, plan] of Object.entries({
   arbiter: { ...REPLICATED, arbiter: true },
   disperse: DISPERSED,
 }))
-  knownFault(`a write after the check for a needed brick is lost on ${type}`, NEW, async () => {
-    const { rig, clients, fds } = await twoClients(plan)
-    const { cluster } = rig
-    const [{ volume, name }, reader] = clients
-    await rig.pass()
-    const check = cluster.healers[0].soleSourcesAmong([cluster.childName(1)], 5000)
-    expect(await rig.finish(check)).toMatchObject({ count: 0, isComplete: true })
-    cluster.network.set(name, 'brick-0', 'cut')
-    await rig.pass(10)
-    good(await rig.finish(volume.writeFd(fds[0], NEW)))
-    good(await rig.finish(volume.top.fsync(volume.ctx, { fd: fds[0], datasync: false })))
-    await rig.finish(cluster.replaceBrick(1))
-    cluster.network.set(name, 'brick-0', 'good')
-    await rig.pass()
-    return rig.finish(reader.volume.read('/f').catch(() => 'failed'))
-  })
+  knownFault(
+    `a brick that cannot exclude clients leaves with a write on ${type}`,
+    NEW,
+    async () => {
+      const { rig, clients, fds } = await twoClients(plan)
+      const { cluster } = rig
+      const [{ volume, name }, reader] = clients
+      await rig.pass()
+      const check = cluster.healers[0].soleSourcesAmong([cluster.childName(1)], 5000)
+      expect(await rig.finish(check)).toMatchObject({ count: 0, isComplete: true })
+      cluster.network.set(name, 'brick-0', 'cut')
+      await rig.pass(10)
+      good(await rig.finish(volume.writeFd(fds[0], NEW)))
+      good(await rig.finish(volume.top.fsync(volume.ctx, { fd: fds[0], datasync: false })))
+      await rig.finish(cluster.replaceBrick(1))
+      cluster.network.set(name, 'brick-0', 'good')
+      await rig.pass()
+      return rig.finish(reader.volume.read('/f').catch(() => 'failed'))
+    },
+  )
 
 test('self-heal completes a deletion on disperse that a crash interrupts while a brick is outdated', async () => {
   const { cluster, client, write, startBricks, differences } = await start(DISPERSED)

@@ -27,12 +27,12 @@ import {
 } from '../../model/volume/volume.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import { requireNoConflict } from '../shared/jobs.ts'
-import { runOperation } from '../shared/operation.ts'
+import { type BrickOperation, runOperation } from '../shared/operation.ts'
 import { findBrick, placeBricks, refuseOneServer, refuseSameBrick } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
 import { volumeProcesses } from '../shared/status.ts'
 import { refuseLastCopy } from '../snapshots/last-copy.ts'
-import { refuseNeededBricks } from './needed-bricks.ts'
+import { givingUpBricks } from './leaving-bricks.ts'
 import { NewDirectories } from './new-directories.ts'
 import { grownShape } from './shape-change.ts'
 
@@ -85,13 +85,12 @@ export class BrickChanges {
       await refuseLastCopy(this.#context, volume, old)
       const placement = { volume: name, firstId: 0, bricks: [replacement] }
       const [placed] = await placeBricks(placement, this.#context.pool)
-      if (request.acceptDataLoss !== true) await refuseNeededBricks(this.#context, volume, [old])
       // It inherits the id, under which the other bricks record what it lacks.
-      return this.#exchange(volume, {
-        ...(placed as Brick),
-        id: old.id,
-        decommissioned: old.decommissioned,
-      })
+      const next = { ...(placed as Brick), id: old.id, decommissioned: old.decommissioned }
+      const checked = request.acceptDataLoss === true ? [] : [old]
+      return givingUpBricks(this.#context, volume, checked, beforeStopping =>
+        this.#exchange(volume, next, { force: true, beforeStopping }),
+      )
     })
   }
 
@@ -104,20 +103,23 @@ export class BrickChanges {
       if (!context.pool.links.isConnected(brick.peer)) throw notConnected(brick)
       if (request.step === 'commit') await this.#checkReset(volume, brick, request)
       else await refuseLastCopy(context, volume, brick)
-      if (request.acceptDataLoss !== true) await refuseNeededBricks(context, volume, [brick])
       if (request.step === 'commit' && brick.offline !== true) {
         // A later refusal withdraws the stop below, which would start the dead brick on its old disk.
         const reset = { volume: name, brick: brick.id, force: request.force === true }
         await context.prepare({ reset }, [brick])
       }
-      const down = await this.#setOffline(name, brick, true)
+      const checked = request.acceptDataLoss === true ? [] : [brick]
+      const down = await givingUpBricks(context, volume, checked, async confirm => {
+        await confirm()
+        return this.#setOffline(name, brick, true)
+      })
       const applied = await context.apply({ volume: name })
       context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
       if (request.step === 'start') return context.view(down, applied)
       const current = context.find(name)
       const next = withReset({ ...brick, offline: false }, current.version + 1)
       try {
-        return await this.#exchange(current, next, request.force === true)
+        return await this.#exchange(current, next, { force: request.force === true })
       } catch (error) {
         // Left offline after a refusal, the brick would not start when its own disk is back.
         if (brick.offline !== true && isRefusedDirectory(error)) {
@@ -156,12 +158,16 @@ export class BrickChanges {
   }
 
   /** `next` is empty and takes the place of the brick that has its id. */
-  async #exchange(current: Volume, next: Brick, force = true): Promise<VolumeView> {
+  async #exchange(
+    current: Volume,
+    next: Brick,
+    how: Pick<BrickOperation, 'force' | 'beforeStopping'>,
+  ): Promise<VolumeView> {
     const bricks = current.bricks.map(brick => (brick.id === next.id ? next : brick))
     const { volume, applied } = await runOperation(this.#context, {
       current,
       pending: changed(current, { bricks }),
-      force,
+      ...how,
       replicas: canHeal(current),
     })
     const losses = this.#context.vetoBricks(current, volume, undefined)

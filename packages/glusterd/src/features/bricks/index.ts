@@ -3,6 +3,7 @@
 import { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { BrickChanges } from './changes.ts'
+import { exclusionHandler } from './leaving-bricks.ts'
 import { removeBricks } from './remove.ts'
 
 export function bricksFeature(context: CommandContext): Feature {
@@ -14,5 +15,6 @@ export function bricksFeature(context: CommandContext): Feature {
       replaceBrick: ({ name, body }) => changes.replace(name, body),
       resetBrick: ({ name, body }) => changes.reset(name, body),
     },
+    procedures: [exclusionHandler(context)],
   }
 }

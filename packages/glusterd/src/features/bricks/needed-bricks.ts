@@ -24,39 +24,39 @@ const soleSources = z.object({
 
 /**
  * Throws BRICK_NEEDED unless the rest of their sets is known to have all the current data of the
- * `leaving` bricks. A brick that is down may have failed, and must be replaceable.
+ * `leaving` bricks. A brick that is down may have failed, and must be replaceable. Returns those that run.
  */
 export async function refuseNeededBricks(
   context: CommandContext,
   volume: Volume,
   leaving: readonly Brick[],
-): Promise<void> {
-  if (!canHeal(volume) || volume.status === 'created') return
+): Promise<Brick[]> {
+  if (leaving.length === 0 || !canHeal(volume) || volume.status === 'created') return []
   const { name } = volume
   const isServerUp = ({ peer }: Brick): boolean => context.pool.links.isConnected(peer)
   if (volume.status === 'stopped') {
     const present = leaving.filter(isServerUp)
-    if (present.length === 0) return
-    throw unknown(present, `volume ${name} is stopped`, 'Start the volume')
+    if (present.length === 0) return []
+    throw unknownNeed(present, `volume ${name} is stopped`, 'Start the volume')
   }
   const { bricks } = await volumeProcesses(context, volume, {})
   const running = leaving.filter(brick => bricks[volume.bricks.indexOf(brick)]?.online === true)
   // A brick can outlive its glusterd.
   const asked = leaving.filter(brick => running.includes(brick) || !isServerUp(brick))
-  if (asked.length === 0) return
+  if (asked.length === 0) return []
 
   const question = { kind: 'sole-sources', bricks: leaving.map(({ id }) => id) } as const
   const { count, isComplete, unreachable } = soleSources.parse(
     await context.healProgram.run(name, question).catch((error: unknown) => {
       if (!(error instanceof ManagementError)) throw error
-      throw unknown(asked, `the bricks cannot be inspected (${error.message})`, 'Try again')
+      throw unknownNeed(asked, `the bricks cannot be inspected (${error.message})`, 'Try again')
     }),
   )
   const isReached = ({ id }: Brick): boolean => !unreachable.includes(id)
   const silent = running.filter(brick => !isReached(brick))
   if (silent.length > 0) {
     const remedy = "Wait until 'gluster pool health' lists no problem of it, or end its process"
-    throw unknown(silent, 'it runs but does not serve clients', remedy)
+    throw unknownNeed(silent, 'it runs but does not serve clients', remedy)
   }
   const working = asked.filter(isReached)
   requireRest(volume, leaving, isReached)
@@ -65,7 +65,8 @@ export async function refuseNeededBricks(
     const entries = `${isComplete ? '' : 'at least '}${count} ${count === 1 ? 'entry' : 'entries'}`
     throw refusal(`Self-heal needs ${namesOf(working)} as the source of ${entries}`, remedy)
   }
-  if (!isComplete) throw unknown(working, 'its heal index could not be read in full', remedy)
+  if (!isComplete) throw unknownNeed(working, 'its heal index could not be read in full', remedy)
+  return running
 }
 
 /** No heal index lists the files that a brick which is down still has. It may never return. */
@@ -92,7 +93,11 @@ function namesOf(bricks: readonly Brick[]): string {
   return bricks.map(brickName).join(', ')
 }
 
-function unknown(bricks: readonly Brick[], cause: string, remedy: string): ManagementError {
+export function unknownNeed(
+  bricks: readonly Brick[],
+  cause: string,
+  remedy: string,
+): ManagementError {
   return refusal(`It is unknown whether self-heal needs ${namesOf(bricks)}: ${cause}`, remedy)
 }
 

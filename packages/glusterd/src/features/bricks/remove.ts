@@ -16,7 +16,7 @@ import type { CommandContext } from '../shared/command-context.ts'
 import { requireNoConflict, withJobChange } from '../shared/jobs.ts'
 import { findBrick } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
-import { refuseNeededBricks } from './needed-bricks.ts'
+import { givingUpBricks } from './leaving-bricks.ts'
 import { namedBricks, shrunkVolume } from './shape-change.ts'
 
 export async function removeBricks(
@@ -63,19 +63,23 @@ async function dropBricks(
   const replaced = endsDrain
     ? [job]
     : await requireNoConflict(context, volume, 'drop-bricks', REBALANCE_IN_PROGRESS)
-  if (next.replicaCount < volume.replicaCount && request.acceptDataLoss !== true)
-    await refuseNeededBricks(context, volume, namedBricks(volume, request))
+  const hasFewerReplicas = next.replicaCount < volume.replicaCount
+  const checked =
+    hasFewerReplicas && request.acceptDataLoss !== true ? namedBricks(volume, request) : []
   const remedy = request.step === 'force' ? undefined : "use 'force' in place of 'commit'"
   const losses = context.vetoBricks(volume, next, remedy)
   const hook: HookCall = { operation: 'remove-brick', volume: name, words: [] }
   // The remaining bricks take over data, directories and layouts that the removed ones have durably.
-  const takesOver = request.step === 'commit' || next.replicaCount < volume.replicaCount
+  const takesOver = request.step === 'commit' || hasFewerReplicas
   const sync = takesOver ? { volume: name, bricks: next.bricks.map(({ id }) => id) } : undefined
-  await context.prepare({ hook, sync })
-  await context.pool.store.update(definition => {
-    context.requireIdle(definition, name)
-    const change = { volume, next, replaced, activity: 'drop-bricks' } as const
-    return withRemovedJournals(withJobChange(context, definition, change), volume, next)
+  await givingUpBricks(context, volume, checked, async confirm => {
+    await context.prepare({ hook, sync })
+    await confirm()
+    await context.pool.store.update(definition => {
+      context.requireIdle(definition, name)
+      const change = { volume, next, replaced, activity: 'drop-bricks' } as const
+      return withRemovedJournals(withJobChange(context, definition, change), volume, next)
+    })
   })
   const applied = await context.apply({ volume: name, hook })
   context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')

@@ -31,6 +31,8 @@ export interface BrickOperation {
   /** The new bricks join replica sets that hold data. */
   readonly replicas: boolean
   readonly hook?: HookCall
+  /** Runs when the new bricks are claimed, before those that they replace are stopped. */
+  readonly beforeStopping?: (() => Promise<void>) | undefined
   /** Runs when the new bricks of a started volume are up, before clients learn of them. */
   readonly beforePublishing?: () => Promise<void>
 }
@@ -132,6 +134,7 @@ async function complete(
     ).then(() => context.apply({ volume: name }))
 
   if (pending.status === 'started') {
+    await request.beforeStopping?.()
     let pauseHeal = false
     if (replicas) {
       const { failures, unconfirmed } = await advance('marking', false)
