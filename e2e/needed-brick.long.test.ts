@@ -1,51 +1,33 @@
 /** Commands that give up a brick fail while the rest of its set lacks some of its data. */
 
-import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { Cluster, isAlive, until } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { HealGate } from './heal-gate.ts'
 import { obstacle } from './mounted.ts'
 
 const WAIT_MS = 60_000
 const TEST_MS = 180_000
 
-/** Runs glfsheal. If the file `hold` exists, it withholds the answer of a check while `held` exists. */
-const HEAL_PROGRAM = `#!/bin/sh
-'${import.meta.dirname}/../bin/glfsheal' "$@" || exit
-cd "$(dirname "$0")" || exit
-if [ "$2" = sole-sources ] && [ -e hold ]; then mv hold held; fi
-while [ -e held ] && [ ! -e go ]; do sleep 0.05; done
-rm -f "$PWD/held" "$PWD/go"
-`
-
 describe.skipIf(obstacle !== undefined)('a brick that is needed', { timeout: TEST_MS }, () => {
   let cluster: Cluster
-  let gate: string
+  let scratch: string
+  let gate: HealGate
   const run = (words: string) => cluster.command(...words.split(' '))
   const brick = (volume: string, n: number) => `${cluster.host}:${cluster.brickPath(volume, n)}`
   const replace = (volume: string, n: number, by: number) =>
     `volume replace-brick ${volume} ${brick(volume, n)} ${brick(volume, by)} commit force`
 
   beforeAll(async () => {
-    gate = await mkdtemp(`${tmpdir()}/ashlar-gate-`)
-    await writeFile(`${gate}/glfsheal`, HEAL_PROGRAM, { mode: 0o755 })
-    cluster = await Cluster.start(undefined, { env: { ASHLAR_HEAL_PROGRAM: `${gate}/glfsheal` } })
+    scratch = await mkdtemp(`${tmpdir()}/ashlar-gate-`)
+    gate = new HealGate(scratch)
+    cluster = await Cluster.start(undefined, { env: { ASHLAR_HEAL_PROGRAM: gate.program } })
   }, TEST_MS)
   afterAll(async () => {
     await cluster[Symbol.asyncDispose]()
-    await rm(gate, { recursive: true })
+    await rm(scratch, { recursive: true })
   }, TEST_MS)
-
-  const holdNextCheck = () => writeFile(`${gate}/hold`, '')
-  const heldCheck = () => until('the check', WAIT_MS, () => !existsSync(`${gate}/hold`))
-  const releaseCheck = () => writeFile(`${gate}/go`, '')
-  async function heldSecondCheck() {
-    await heldCheck()
-    await holdNextCheck()
-    await releaseCheck()
-    await heldCheck()
-  }
 
   /** A volume without a self-heal daemon, which has one file in a directory. */
   async function start(name: string, count: number, type: string) {
@@ -109,13 +91,13 @@ describe.skipIf(obstacle !== undefined)('a brick that is needed', { timeout: TES
       const write = (text: string) => writeFile(`${mount.path}/d/f`, text, { flush: true })
       const onBrick = () => readFile(`${cluster.brickPath(name, 1)}/d/f`, 'utf8')
 
-      await holdNextCheck()
+      gate.holdNextCheck()
       const refused = expect(run(command(name))).rejects.toThrow('as the source of')
-      await heldCheck()
+      await gate.heldCheck()
       const other = cluster.brickPid(name, 2)!
       process.kill(other, 'SIGSTOP')
       await write('new').finally(() => process.kill(other, 'SIGCONT'))
-      await releaseCheck()
+      gate.releaseCheck()
       await refused
       await heal(name)
       await until('the return of the mount', WAIT_MS, async () => {
@@ -124,13 +106,13 @@ describe.skipIf(obstacle !== undefined)('a brick that is needed', { timeout: TES
       })
       await heal(name)
 
-      await holdNextCheck()
+      gate.holdNextCheck()
       const accepted = run(command(name))
-      await heldSecondCheck()
+      await gate.heldSecondCheck()
       // Without the two bricks that are removed, the set has no quorum.
       if (name === 'remove') await expect(write('last')).rejects.toThrow('ENOTCONN')
       else await write('last')
-      await releaseCheck()
+      gate.releaseCheck()
       await accepted
       expect(await onBrick()).toBe('newer')
       const reader = await cluster.mount(name)
@@ -141,13 +123,13 @@ describe.skipIf(obstacle !== undefined)('a brick that is needed', { timeout: TES
 
   it('stays if it has not excluded the clients throughout the second check', async () => {
     await start('ended', 3, 'replica 3')
-    await holdNextCheck()
+    gate.holdNextCheck()
     const refused = expect(run(replace('ended', 1, 7))).rejects.toThrow('may have changed it')
-    await heldSecondCheck()
+    await gate.heldSecondCheck()
     const pid = cluster.brickPid('ended', 1)!
     process.kill(pid, 'SIGTERM')
     await until('its end', WAIT_MS, () => !isAlive(pid))
-    await releaseCheck()
+    gate.releaseCheck()
     await refused
     await run(replace('ended', 1, 7))
   })

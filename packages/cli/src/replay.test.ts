@@ -19,7 +19,7 @@ import {
   type ProcessSpec,
   resolveSettings,
 } from '@ashlar/glusterd'
-import { PretendedHealer } from '@ashlar/testkit'
+import { PretendedBrick, PretendedHealer } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import type { Healer } from '@ashlar/xlators'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -100,6 +100,7 @@ const HEALER_PID = 9_999
 /** Processes that run as long as nobody signals them; the self-heal daemon answers. */
 class PretendedProcesses implements Launcher {
   readonly #pids = new Map<string, number>()
+  readonly #bricks = new Map<number, PretendedBrick>()
   #healer: PretendedHealer | undefined
   #healerWords: readonly string[] = []
   #started = 10_000
@@ -115,6 +116,9 @@ class PretendedProcesses implements Launcher {
       return this.#healer.listen()
     }
     const pid = this.#started++
+    const brick = new PretendedBrick()
+    await brick.listen(spec.socket)
+    this.#bricks.set(pid, brick)
     this.#pids.set(spec.sign, pid)
     this.signIn(spec as BrickSpec, pid)
   }
@@ -130,6 +134,7 @@ class PretendedProcesses implements Launcher {
 
   signal(pid: number): boolean {
     if (pid === HEALER_PID) this.#healer = undefined
+    void this.#bricks.get(pid)?.close()
     for (const [path, each] of this.#pids) if (each === pid) this.#pids.delete(path)
     return true
   }

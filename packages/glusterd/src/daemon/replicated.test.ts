@@ -7,15 +7,18 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
+import { ManagementError } from '@ashlar/contract'
 import { Errno, failure, ROOT_GFID, silentLog, systemClock, systemRandom } from '@ashlar/core'
-import { PretendedHealer } from '@ashlar/testkit'
+import { PretendedBrick, PretendedHealer } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import type { BrickHealInfo, Healer, HealEntry } from '@ashlar/xlators'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { Launcher, ProcessSpec } from '../system/launcher.ts'
 import { Glusterd } from './daemon.ts'
 import type { HealProgram, HealRequest } from '../services/heal-program.ts'
+import { BrickService } from '../services/bricks/service.ts'
 import { Prober } from '../services/prober.ts'
+import { Supervisor } from '../services/supervisor.ts'
 import { resolveSettings, type Settings } from '../system/settings.ts'
 
 const env = {
@@ -26,12 +29,16 @@ const env = {
 }
 
 const HEALER_PID = 5000
+/** No real process has such a pid. */
+const BRICK_PID_MIN = 5_000_000
 /** The daemon is looked after every second. */
 const WATCH_MS_MAX = 10_000
 
 /** Bricks sign in as soon as they are launched; the self-heal daemon answers on its socket. */
 class Processes implements Launcher {
   readonly bricks = new Map<string, number>()
+  /** By path. */
+  readonly controls = new Map<string, PretendedBrick>()
   readonly launched: ProcessSpec[] = []
   healer: PretendedHealer | undefined
   /** What the daemon has. */
@@ -46,7 +53,12 @@ class Processes implements Launcher {
       this.healer = new PretendedHealer(spec, () => this.healers)
       return this.healer.listen()
     }
-    this.bricks.set(spec.sign, 100 + this.launched.length)
+    const pid = BRICK_PID_MIN + this.launched.length
+    await this.controls.get(spec.sign)?.close()
+    const control = new PretendedBrick()
+    await control.listen(spec.socket)
+    this.controls.set(spec.sign, control)
+    this.bricks.set(spec.sign, pid)
     this.signIn(spec)
   }
 
@@ -82,9 +94,13 @@ class Questions implements HealProgram {
   failing = false
   during: () => unknown = () => {}
   answer: unknown = {}
+  duringCheck: () => unknown = () => {}
 
   async run(_volume: string, question: HealRequest): Promise<unknown> {
-    if (question.kind === 'sole-sources') return { count: 0, isComplete: true, unreachable: [] }
+    if (question.kind === 'sole-sources') {
+      await this.duringCheck()
+      return { count: 0, isComplete: true, unreachable: [] }
+    }
     this.asked.push(question)
     await this.during()
     return this.failing
@@ -163,6 +179,7 @@ let house: House
 afterEach(async () => {
   await house.daemon.stop()
   await house.processes.loseHealer()
+  for (const control of house.processes.controls.values()) await control.close()
   rmSync(house.scratch, { recursive: true, force: true })
 })
 
@@ -736,6 +753,82 @@ describe('bricks of a replicated volume', () => {
     })
     expect(house.processes.bricks.has(brick.path)).toBe(true)
     expect(house.questions.asked).toEqual([])
+  })
+})
+
+describe.each(['replace', 'reset', 'remove'] as const)('the brick of %s-brick', kind => {
+  async function leaving() {
+    using started = vi.spyOn(Supervisor.prototype, 'start')
+    const daemon = await houseAt()
+    const supervisor = started.mock.contexts[0] as Supervisor
+    await house.volume('one', ['a1', 'a2', 'a3'], 3)
+    const brick = house.place('a2')
+    const name = 'one'
+    const commands = {
+      replace: () =>
+        daemon.call('replaceBrick', { name, body: { brick, replacement: house.place('new') } }),
+      reset: () => daemon.call('resetBrick', { name, body: { brick, step: 'start' } }),
+      remove: () =>
+        daemon.call('removeBricks', { name, body: { bricks: [brick], replica: 2, step: 'force' } }),
+    }
+    const { bricks, controls, launched } = house.processes
+    return {
+      command: commands[kind],
+      control: controls.get(brick.path)!,
+      kill: () => bricks.delete(brick.path),
+      runs: () => bricks.has(brick.path),
+      starts: () => launched.filter(({ sign }) => sign === brick.path).length,
+      startDead: () => supervisor.run(name),
+    }
+  }
+
+  it('stays if it fails to exclude its clients', async () => {
+    const { command, control, runs } = await leaving()
+    control.onExclude = () => {
+      throw new Error('the brick is not running')
+    }
+    await expect(command()).rejects.toThrow('has not confirmed that it refuses clients')
+    await control.close()
+    await expect(command()).rejects.toThrow('has not confirmed that it refuses clients')
+    expect(runs()).toBe(true)
+  })
+
+  it('is checked although its glusterd reports no status', async () => {
+    const { command } = await leaving()
+    using state = vi.spyOn(BrickService.prototype, 'state')
+    state.mockRejectedValue(new ManagementError('BUSY', 'no status'))
+    house.questions.duringCheck = () => Promise.reject(new ManagementError('BUSY', 'checked'))
+    await expect(command()).rejects.toThrow('cannot be inspected (checked)')
+  })
+
+  it('stays if it dies after the first check', async () => {
+    const { command, kill, runs } = await leaving()
+    house.questions.duringCheck = kill
+    await expect(command()).rejects.toThrow('may have changed it')
+    expect(runs()).toBe(false)
+    await command()
+  })
+
+  it('gets no new process after the second check', async () => {
+    const { command, control, kill, starts, startDead } = await leaving()
+    control.onExclude = wasInForce => {
+      if (wasInForce && kill()) void startDead()
+    }
+    await command()
+    expect(starts()).toBe(1)
+  })
+
+  it('gets the process that was due once the command has failed', async () => {
+    const { command, control, kill, runs, startDead } = await leaving()
+    let ranDuringCheck
+    house.questions.duringCheck = async () => {
+      if (!control.excludesClients) return
+      kill()
+      await startDead()
+      ranDuringCheck = runs()
+    }
+    await expect(command()).rejects.toThrow('may have changed it')
+    expect([ranDuringCheck, runs()]).toEqual([false, true])
   })
 })
 

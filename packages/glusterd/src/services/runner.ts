@@ -155,6 +155,7 @@ export class ServiceRunner {
   async #start(instance: Instance): Promise<void> {
     // The definition may have changed since the pass began.
     if (this.service.mayStart?.(instance) === false) return
+    if (this.service.defersStart?.(instance) === true) return
     this.#known.set(instance.id, instance)
     this.#attempted.add(instance.id)
     try {

@@ -48,6 +48,8 @@ export interface Service<Wanted extends Instance = Instance> {
 
   /** False keeps a wanted process from being started. One that runs is left running. */
   mayStart?(instance: Wanted): boolean
+  /** True leaves a start that is due to a later pass. Unlike `mayStart`, it makes no dead process due. */
+  defersStart?(instance: Wanted): boolean
   /** Resolves when the process serves. Without a restart policy it may be running already. */
   start(instance: Wanted): Promise<void>
   /** Runs the two steps of a pass, with the service's own work around them. */

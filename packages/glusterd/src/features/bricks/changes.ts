@@ -12,6 +12,7 @@ import {
   type VolumeView,
 } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
+import { withVolume } from '../../model/definition/definition.ts'
 import { Format } from '../../model/definition/format.ts'
 import { grown, widened, withReset } from '../../model/volume/brick-versions.ts'
 import { canHeal } from '../../model/volume/healing.ts'
@@ -32,7 +33,7 @@ import { findBrick, placeBricks, refuseOneServer, refuseSameBrick } from '../sha
 import type { HookCall } from '../shared/procedures.ts'
 import { volumeProcesses } from '../shared/status.ts'
 import { refuseLastCopy } from '../snapshots/last-copy.ts'
-import { givingUpBricks } from './leaving-bricks.ts'
+import { commitDeparture, givingUpBricks } from './leaving-bricks.ts'
 import { NewDirectories } from './new-directories.ts'
 import { grownShape } from './shape-change.ts'
 
@@ -108,34 +109,29 @@ export class BrickChanges {
         const reset = { volume: name, brick: brick.id, force: request.force === true }
         await context.prepare({ reset }, [brick])
       }
-      const checked = request.acceptDataLoss === true ? [] : [brick]
-      const down = await givingUpBricks(context, volume, checked, async confirm => {
-        await confirm()
-        return this.#setOffline(name, brick, true)
+      const warnings = await commitDeparture(context, {
+        volume,
+        next: withOffline(volume, brick, true),
+        leaving: request.acceptDataLoss === true ? [] : [brick],
+        plan: definition => withVolume(definition, withOffline(context.find(name), brick, true)),
       })
       const applied = await context.apply({ volume: name })
       context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
-      if (request.step === 'start') return context.view(down, applied)
       const current = context.find(name)
+      if (request.step === 'start')
+        return context.view(current, { warnings: [...warnings, ...applied.warnings] })
       const next = withReset({ ...brick, offline: false }, current.version + 1)
       try {
         return await this.#exchange(current, next, { force: request.force === true })
       } catch (error) {
         // Left offline after a refusal, the brick would not start when its own disk is back.
         if (brick.offline !== true && isRefusedDirectory(error)) {
-          await this.#setOffline(name, brick, false)
+          await context.updateVolume(name, latest => withOffline(latest, brick, false))
           await context.apply({ volume: name })
         }
         throw error
       }
     })
-  }
-
-  #setOffline(name: string, { id }: Brick, offline: boolean): Promise<Volume> {
-    return this.#context.updateVolume(name, latest => ({
-      ...latest,
-      bricks: latest.bricks.map(each => (each.id === id ? { ...each, offline } : each)),
-    }))
   }
 
   async #checkReset(volume: Volume, brick: Brick, request: ResetBrickRequest): Promise<void> {
@@ -287,4 +283,11 @@ function hasEarlierRelease({ pool }: CommandContext): boolean {
 
 function isRefusedDirectory(error: unknown): boolean {
   return error instanceof ManagementError && ['BRICK_IN_USE', 'BRICK_INVALID'].includes(error.code)
+}
+
+function withOffline(volume: Volume, { id }: Brick, offline: boolean): Volume {
+  return {
+    ...volume,
+    bricks: volume.bricks.map(each => (each.id === id ? { ...each, offline } : each)),
+  }
 }

@@ -3,7 +3,7 @@
 import { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { BrickChanges } from './changes.ts'
-import { exclusionHandler } from './leaving-bricks.ts'
+import { exclusionHandler } from './exclusion.ts'
 import { removeBricks } from './remove.ts'
 
 export function bricksFeature(context: CommandContext): Feature {

@@ -1,72 +1,49 @@
 /** Gives up working bricks without losing a change that a client makes just before they stop. */
 
-import { existsSync } from 'node:fs'
-import * as z from 'zod'
-import type { Brick, Volume } from '../../model/volume/volume.ts'
-import {
-  handle,
-  type Handler,
-  isOfEarlierRelease,
-  procedure,
-} from '../../pool/transport/procedure.ts'
-import { callBrick } from '../../system/brick-call.ts'
+import { type Definition, withoutOperation } from '../../model/definition/definition.ts'
+import { canHeal } from '../../model/volume/healing.ts'
+import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
+import { commitStep, withLockedVolume } from '../shared/operation.ts'
+import { EXCLUDED_MS, excludeClients, type ExclusionState } from './exclusion.ts'
 import { refuseNeededBricks, unknownNeed } from './needed-bricks.ts'
-
-/** Covers the check, or the commit and the stop. The clients return then if this server has died. */
-const EXCLUDED_MS = 120_000
-/** Covers the brick's wait for its clients. */
-const BRICK_MS_MAX = 20_000
-const SERVER_MS_MAX = 25_000
-
-/** `unable`: the brick has ended, or belongs to GlusterFS or an earlier release. */
-const exclusionState = z.enum(['begun', 'continued', 'unable', 'silent'])
-type ExclusionState = z.infer<typeof exclusionState>
-
-/** Keeps clients off a brick of the callee for `ms`. */
-const EXCLUDE_CLIENTS = procedure('excludeClients', {
-  request: z.object({ volume: z.string(), path: z.string(), ms: z.int().min(0).max(EXCLUDED_MS) }),
-  reply: z.object({ state: exclusionState }),
-})
-
-export function exclusionHandler(context: CommandContext): Handler {
-  const { pool, bricks } = context
-  return handle(EXCLUDE_CLIENTS, async ({ volume: name, path, ms }) => {
-    const volume = context.find(name)
-    const brick = pool.state.localBricks(volume).find(each => each.path === path)
-    const spec = brick && bricks.spec(volume, brick)
-    if (spec === undefined || !existsSync(spec.socket)) return { state: 'unable' } as const
-    const reply = await callBrick(pool.env, spec, { kind: 'exclude', ms }, BRICK_MS_MAX)
-    if (!reply.ok) return { state: reply.message === undefined ? 'silent' : 'unable' } as const
-    return { state: reply.result.wasInForce ? 'continued' : 'begun' } as const
-  })
-}
 
 /**
  * Runs `steps`, which call `confirm` just before they stop the bricks. Throws BRICK_NEEDED if their sets
- * need them. The first check disturbs no client; `confirm` repeats it while the bricks exclude them.
+ * need them. The first check disturbs no client; `confirm` repeats it while the bricks exclude them, and
+ * returns warnings. A new process would admit clients, so its caller must hold an operation that
+ * `isLeaving` applies to.
  */
 export async function givingUpBricks<T>(
   context: CommandContext,
   volume: Volume,
   leaving: readonly Brick[],
-  steps: (confirm: () => Promise<void>) => Promise<T>,
+  steps: (confirm: () => Promise<string[]>) => Promise<T>,
 ): Promise<T> {
-  const running = await refuseNeededBricks(context, volume, leaving)
+  const workedBefore = await refuseNeededBricks(context, volume, leaving)
   const exclude = (ms: number): Promise<ExclusionState[]> =>
-    Promise.all(running.map(brick => excludeClients(context, volume, brick, ms)))
+    Promise.all(leaving.map(brick => excludeClients(context, volume, brick, ms)))
   let mayExclude = false
-  const confirm = async (): Promise<void> => {
-    if (running.length === 0) return
+  const confirm = async (): Promise<string[]> => {
+    if (!needsConfirming(volume, leaving)) return []
     mayExclude = true
     const before = await exclude(EXCLUDED_MS)
-    const silent = running.filter((_, at) => before[at] === 'silent')
-    if (silent.length > 0) throw unknownNeed(silent, 'it does not reply', 'Try again')
-    await refuseNeededBricks(context, volume, leaving)
+    const failed = leaving.filter((_, at) => before[at] === 'failed')
+    if (failed.length > 0) {
+      const remedy = 'Try again. If the brick has failed, end its process'
+      throw unknownNeed(failed, 'it has not confirmed that it refuses clients', remedy)
+    }
+    const expected = before.map(state => (state === 'begun' ? 'continued' : state))
+    const warnings = leaving.filter((_, at) => before[at] === 'unable').map(openBrickWarning)
+    if (workedBefore.length === 0 && !expected.includes('continued')) return warnings
+    const working = await refuseNeededBricks(context, volume, leaving)
     const after = await exclude(EXCLUDED_MS)
-    const lapsed = running.filter((_, at) => before[at] !== 'unable' && after[at] !== 'continued')
+    const hasEnded = (brick: Brick): boolean =>
+      workedBefore.includes(brick) && !working.includes(brick)
+    const lapsed = leaving.filter((brick, at) => after[at] !== expected[at] || hasEnded(brick))
     if (lapsed.length > 0)
       throw unknownNeed(lapsed, 'clients may have changed it during the check', 'Try again')
+    return warnings
   }
   try {
     return await steps(confirm)
@@ -76,13 +53,52 @@ export async function givingUpBricks<T>(
   }
 }
 
-async function excludeClients(
+export interface Departure {
+  readonly volume: Volume
+  /** Its next version, in which the bricks are offline or absent. */
+  readonly next: Volume
+  /** The bricks to check. */
+  readonly leaving: readonly Brick[]
+  /** Runs between the two checks. */
+  readonly prepare?: () => Promise<unknown>
+  /** Publishes `next`. */
+  readonly plan: (definition: Definition) => Definition
+}
+
+/** `givingUpBricks` for a command that has a single commit. Returns the warnings. */
+export function commitDeparture(
   context: CommandContext,
-  { name }: Volume,
-  { peer, path }: Brick,
-  ms: number,
-): Promise<ExclusionState> {
-  const request = { volume: name, path, ms }
-  const [outcome] = await context.callAll([peer], EXCLUDE_CLIENTS, () => request, SERVER_MS_MAX)
-  return outcome?.reply?.state ?? (isOfEarlierRelease(outcome?.error) ? 'unable' : 'silent')
+  { volume, next, leaving, prepare, plan }: Departure,
+): Promise<string[]> {
+  const { env, store } = context.pool
+  return givingUpBricks(context, volume, leaving, async confirm => {
+    await prepare?.()
+    if (!needsConfirming(volume, leaving)) {
+      await store.update(definition => {
+        context.requireIdle(definition, volume.name)
+        return plan(definition)
+      })
+      return []
+    }
+    const id = env.random.bytes(16).toString('hex')
+    const lock = { id, phase: 'claiming', pending: next } as const
+    return withLockedVolume(context, volume, lock, async operation => {
+      const warnings = await confirm()
+      await commitStep(context, operation, definition =>
+        plan(withoutOperation(definition, volume.name)),
+      )
+      return warnings
+    })
+  })
+}
+
+function needsConfirming(volume: Volume, leaving: readonly Brick[]): boolean {
+  return leaving.length > 0 && canHeal(volume) && volume.status === 'started'
+}
+
+function openBrickWarning(brick: Brick): string {
+  return (
+    `${brickName(brick)} runs an earlier release or has no glusterd, so it may have served clients ` +
+    'after the check. Keep its disk, which can then have the only current data of a file.'
+  )
 }

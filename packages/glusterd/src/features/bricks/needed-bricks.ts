@@ -24,7 +24,7 @@ const soleSources = z.object({
 
 /**
  * Throws BRICK_NEEDED unless the rest of their sets is known to have all the current data of the
- * `leaving` bricks. A brick that is down may have failed, and must be replaceable. Returns those that run.
+ * `leaving` bricks. A brick that is down may have failed, and must be replaceable. Returns those that work.
  */
 export async function refuseNeededBricks(
   context: CommandContext,
@@ -33,16 +33,19 @@ export async function refuseNeededBricks(
 ): Promise<Brick[]> {
   if (leaving.length === 0 || !canHeal(volume) || volume.status === 'created') return []
   const { name } = volume
-  const isServerUp = ({ peer }: Brick): boolean => context.pool.links.isConnected(peer)
   if (volume.status === 'stopped') {
-    const present = leaving.filter(isServerUp)
+    const present = leaving.filter(({ peer }) => context.pool.links.isConnected(peer))
     if (present.length === 0) return []
     throw unknownNeed(present, `volume ${name} is stopped`, 'Start the volume')
   }
-  const { bricks } = await volumeProcesses(context, volume, {})
-  const running = leaving.filter(brick => bricks[volume.bricks.indexOf(brick)]?.online === true)
-  // A brick can outlive its glusterd.
-  const asked = leaving.filter(brick => running.includes(brick) || !isServerUp(brick))
+  const states = await Promise.all(
+    leaving.map(brick => volumeProcesses(context, volume, { brick: brickName(brick) })),
+  )
+  const running = leaving.filter((_, at) => states[at]?.bricks[0]?.online === true)
+  // A brick can work although its glusterd does not reply.
+  const asked = leaving.filter(
+    (brick, at) => running.includes(brick) || states[at]?.warnings !== undefined,
+  )
   if (asked.length === 0) return []
 
   const question = { kind: 'sole-sources', bricks: leaving.map(({ id }) => id) } as const
@@ -66,7 +69,7 @@ export async function refuseNeededBricks(
     throw refusal(`Self-heal needs ${namesOf(working)} as the source of ${entries}`, remedy)
   }
   if (!isComplete) throw unknownNeed(working, 'its heal index could not be read in full', remedy)
-  return running
+  return working
 }
 
 /** No heal index lists the files that a brick which is down still has. It may never return. */

@@ -16,7 +16,7 @@ import type { CommandContext } from '../shared/command-context.ts'
 import { requireNoConflict, withJobChange } from '../shared/jobs.ts'
 import { findBrick } from '../shared/placement.ts'
 import type { HookCall } from '../shared/procedures.ts'
-import { givingUpBricks } from './leaving-bricks.ts'
+import { commitDeparture } from './leaving-bricks.ts'
 import { namedBricks, shrunkVolume } from './shape-change.ts'
 
 export async function removeBricks(
@@ -64,7 +64,7 @@ async function dropBricks(
     ? [job]
     : await requireNoConflict(context, volume, 'drop-bricks', REBALANCE_IN_PROGRESS)
   const hasFewerReplicas = next.replicaCount < volume.replicaCount
-  const checked =
+  const leaving =
     hasFewerReplicas && request.acceptDataLoss !== true ? namedBricks(volume, request) : []
   const remedy = request.step === 'force' ? undefined : "use 'force' in place of 'commit'"
   const losses = context.vetoBricks(volume, next, remedy)
@@ -72,18 +72,18 @@ async function dropBricks(
   // The remaining bricks take over data, directories and layouts that the removed ones have durably.
   const takesOver = request.step === 'commit' || hasFewerReplicas
   const sync = takesOver ? { volume: name, bricks: next.bricks.map(({ id }) => id) } : undefined
-  await givingUpBricks(context, volume, checked, async confirm => {
-    await context.prepare({ hook, sync })
-    await confirm()
-    await context.pool.store.update(definition => {
-      context.requireIdle(definition, name)
-      const change = { volume, next, replaced, activity: 'drop-bricks' } as const
-      return withRemovedJournals(withJobChange(context, definition, change), volume, next)
-    })
+  const change = { volume, next, replaced, activity: 'drop-bricks' } as const
+  const warnings = await commitDeparture(context, {
+    volume,
+    next,
+    leaving,
+    prepare: () => context.prepare({ hook, sync }),
+    plan: definition =>
+      withRemovedJournals(withJobChange(context, definition, change), volume, next),
   })
   const applied = await context.apply({ volume: name, hook })
   context.throwFailures(applied.failures, 'BRICK_STOP_FAILED')
-  return context.view(next, { warnings: [...losses, ...applied.warnings] })
+  return context.view(next, { warnings: [...losses, ...warnings, ...applied.warnings] })
 }
 
 /** A brick may be named by any name of its server. */

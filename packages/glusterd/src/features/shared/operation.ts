@@ -31,8 +31,8 @@ export interface BrickOperation {
   /** The new bricks join replica sets that hold data. */
   readonly replicas: boolean
   readonly hook?: HookCall
-  /** Runs when the new bricks are claimed, before those that they replace are stopped. */
-  readonly beforeStopping?: (() => Promise<void>) | undefined
+  /** Runs when the new bricks are claimed, before those that they replace are stopped. Returns warnings. */
+  readonly beforeStopping?: () => Promise<string[]>
   /** Runs when the new bricks of a started volume are up, before clients learn of them. */
   readonly beforePublishing?: () => Promise<void>
 }
@@ -84,7 +84,8 @@ function begin(
   const { pending } = operation
   const { name } = pending
   context.requireIdle(definition, name)
-  if (operation.phase !== 'switching')
+  const incoming = incomingBricks(current, pending)
+  if (operation.phase !== 'switching' && incoming.length > 0)
     context.jobs.requireNonePending(definition, name, 'new-bricks')
   const latest = definition.volumes.get(name)
   if (current === undefined && latest !== undefined) {
@@ -93,14 +94,12 @@ function begin(
   if (latest !== current) {
     throw new ManagementError('BUSY', `Volume ${name} has changed meanwhile. Please try again.`)
   }
-  const outside = incomingBricks(current, pending).find(
+  const outside = incoming.find(
     ({ peer }) =>
       peer !== operation.owner && definition.peers.get(peer)?.state !== PeerState.MEMBER,
   )
   if (outside !== undefined) throw notConnected(outside)
-  const resting = incomingBricks(current, pending).find(({ peer }) =>
-    inMaintenance(definition, peer),
-  )
+  const resting = incoming.find(({ peer }) => inMaintenance(definition, peer))
   if (resting !== undefined && pending.status === 'started') {
     throw new ManagementError('PEER_REFUSED', `Host ${resting.hostname} is in maintenance`)
   }
@@ -134,7 +133,7 @@ async function complete(
     ).then(() => context.apply({ volume: name }))
 
   if (pending.status === 'started') {
-    await request.beforeStopping?.()
+    notices.push(...((await request.beforeStopping?.()) ?? []))
     let pauseHeal = false
     if (replicas) {
       const { failures, unconfirmed } = await advance('marking', false)

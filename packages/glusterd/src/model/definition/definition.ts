@@ -39,7 +39,7 @@ export interface Operation {
   /** UUID of the server that runs the command. */
   readonly owner: string
   /**
-   * claiming: servers check and claim the new brick directories.
+   * claiming: servers check and claim the new brick directories, and start no outgoing brick.
    * marking: outgoing bricks are stopped, and the other replicas record the new ones as empty.
    * starting: the new bricks run, but no client's volfile names them yet.
    * switching: the source of a brick move is sealed, and the destination is about to replace it.

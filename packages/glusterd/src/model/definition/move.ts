@@ -34,5 +34,9 @@ export function movesOf(definition: Definition): Move[] {
 
 /** The version of the volume whose new bricks run before any client knows them. */
 export function pendingVolume(definition: Definition, name: string): Volume | undefined {
-  return definition.operations.get(name)?.pending ?? moveOf(definition, name)?.pending
+  const operation = definition.operations.get(name)
+  const moved = moveOf(definition, name)?.pending
+  // reset-brick can hold the volume while the destination of a move runs.
+  if (operation?.phase === 'claiming') return moved ?? operation.pending
+  return operation?.pending ?? moved
 }

@@ -21,8 +21,17 @@ export function wantedBricks(
   if (volume.status !== 'started') return { volume, bricks: [] }
   // An outgoing replica that still ran would be healed, which clears the marks for its successor.
   const outgoing = (brick: Brick): boolean =>
-    operation?.phase === 'marking' && !operation.pending.bricks.some(each => isSame(each, brick))
+    operation?.phase === 'marking' && !keeps(operation, brick)
   return { volume, bricks: volume.bricks.filter(each => each.offline !== true && !outgoing(each)) }
+}
+
+/** True while a command checks that the brick's set can do without it. */
+export function isLeaving(brick: Brick, operation: Operation | undefined): boolean {
+  return operation?.phase === 'claiming' && !keeps(operation, brick)
+}
+
+function keeps({ pending }: Operation, brick: Brick): boolean {
+  return pending.bricks.some(each => isSame(each, brick))
 }
 
 function isSame(a: Brick, b: Brick): boolean {

@@ -9,7 +9,7 @@ import { basename, dirname, join } from 'node:path'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { moveOf } from '../../model/definition/move.ts'
 import { isHeldByRestore } from '../../model/definition/restore.ts'
-import { wantedBricks } from '../../model/definition/wanted-bricks.ts'
+import { isLeaving, wantedBricks } from '../../model/definition/wanted-bricks.ts'
 import { type Brick, brickName, dashed, type Volume } from '../../model/volume/volume.ts'
 import { Pool } from '../../pool/pool.ts'
 import { hasLostServerQuorum, hasServerQuorum, usesServerQuorum } from '../../pool/server-quorum.ts'
@@ -130,6 +130,11 @@ export class BrickService implements Service<WantedBrick> {
     if (usesServerQuorum(current) && !state.frozen && !hasServerQuorum(this.#deps.pool))
       return false
     return this.#wantedOf(current).some(each => each.id === id)
+  }
+
+  /** A new process would admit clients, whose writes the check for a needed brick can miss. */
+  defersStart({ volume, brick }: WantedBrick): boolean {
+    return isLeaving(brick, this.#deps.pool.state.definition.operations.get(volume.name))
   }
 
   async aroundPass(steps: PassSteps<WantedBrick>): Promise<void> {
