@@ -33,7 +33,7 @@ export async function atCrashPoints(
   /** Returns how many steps the victim has reached. It has crashed if that is `step`. */
   async function crashAt(step: number) {
     writeFileSync(countdown, String(step))
-    await command(++run)
+    const reply = await command(++run)
     const crashed = !existsSync(countdown)
     // The file is empty while the victim rewrites it.
     const left = crashed ? 0 : Number(readFileSync(countdown, 'utf8')) || 1
@@ -41,7 +41,7 @@ export async function atCrashPoints(
     if (crashed) await victim.startGlusterd('', WITH_CRASH_POINT)
     const outcome = await check(run)
     if (crashed) outcomes.add(outcome)
-    else expect(outcome).toBe('finished')
+    else expect(outcome, `without a crash: ${JSON.stringify(reply)}`).toBe('finished')
     return step - left
   }
   async function sweep() {
