@@ -3,6 +3,7 @@
 import { installedBuild } from '@ashlar/host'
 import * as z from 'zod'
 import { positionSchema } from '../../model/definition/epoch.ts'
+import { isLeaving } from '../../model/definition/wanted-bricks.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 import {
   handle,
@@ -32,6 +33,8 @@ export type ExclusionState = z.infer<typeof exclusionState>
 const EXCLUDE_CLIENTS = procedure('excludeClients', {
   request: z.object({
     position: positionSchema,
+    /** UUID of the server that runs the command. */
+    owner: z.string(),
     volume: z.string(),
     path: z.string(),
     ms: z.int().min(0).max(EXCLUDED_MS),
@@ -47,7 +50,7 @@ export async function excludeClients(
   ms: number,
 ): Promise<ExclusionState> {
   const { state, links } = context.pool
-  const request = { position: state.position, volume: name, path, ms }
+  const request = { position: state.position, owner: state.serverId, volume: name, path, ms }
   const [outcome] = await context.callAll([peer], EXCLUDE_CLIENTS, () => request, SERVER_MS_MAX)
   if (outcome?.reply !== undefined) return outcome.reply.state
   return isOfEarlierRelease(outcome?.error) || !links.isConnected(peer) ? 'unable' : 'failed'
@@ -55,7 +58,7 @@ export async function excludeClients(
 
 export function exclusionHandler(context: CommandContext): Handler {
   const { pool, bricks, launcher, supervisor } = context
-  return handle(EXCLUDE_CLIENTS, async ({ position, volume: name, path, ms }, caller) => {
+  return handle(EXCLUDE_CLIENTS, async ({ position, owner, volume: name, path, ms }, caller) => {
     if (ms > 0) {
       // The caller's operation defers the brick's starts. One that began earlier ends with its pass.
       await context.catchUp(position, caller)
@@ -64,6 +67,10 @@ export function exclusionHandler(context: CommandContext): Handler {
     const volume = context.find(name)
     const brick = pool.state.localBricks(volume).find(each => each.path === path)
     if (brick === undefined) return { state: 'failed' } as const
+    // A failed command admits the clients after its operation. Another may have excluded them since.
+    const operation = pool.state.definition.operations.get(name)
+    if (isLeaving(brick, operation) && operation?.owner !== owner)
+      return { state: 'failed' } as const
     const spec = bricks.spec(volume, brick)
     const pid = launcher.running(spec)
     if (pid === undefined) return { state: 'down' } as const
