@@ -3,7 +3,7 @@
 import { installedBuild } from '@ashlar/host'
 import * as z from 'zod'
 import { positionSchema } from '../../model/definition/epoch.ts'
-import { isLeaving } from '../../model/definition/wanted-bricks.ts'
+import { isLeaving, wantedBricks } from '../../model/definition/wanted-bricks.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 import {
   handle,
@@ -69,8 +69,11 @@ export function exclusionHandler(context: CommandContext): Handler {
     if (brick === undefined) return { state: 'failed' } as const
     // A failed command admits the clients after its operation. Another may have excluded them since.
     const operation = pool.state.definition.operations.get(name)
-    if (isLeaving(brick, operation) && operation?.owner !== owner)
-      return { state: 'failed' } as const
+    const isHeld = isLeaving(brick, operation) && operation?.owner !== owner
+    const isStopping = !wantedBricks(volume, operation).bricks.some(
+      each => each.peer === brick.peer && each.path === path,
+    )
+    if (isHeld || (ms === 0 && isStopping)) return { state: 'failed' } as const
     const spec = bricks.spec(volume, brick)
     const pid = launcher.running(spec)
     if (pid === undefined) return { state: 'down' } as const
