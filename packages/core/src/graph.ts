@@ -5,21 +5,28 @@
  * that implements it. A translator with several children must implement or decline every fop.
  */
 
-import { assert, AssertionError } from './assert.ts'
-import { BrickWaits } from './brick-waits.ts'
-import { haltOnAssertion } from './bug.ts'
-import { type Capabilities, NO_CAPABILITIES } from './capabilities.ts'
-import { ContextKey } from './context.ts'
-import { runSteps } from './compound.ts'
-import type { Env } from './env.ts'
-import { Errno } from './errno.ts'
-import { Fd } from './fd.ts'
-import { type Ctx, failure, FOP_NAMES, type FopName, type PlainFop, type Reply } from './fops.ts'
-import { gfidText } from './gfid.ts'
-import { type Inode, InodeTable } from './inode.ts'
-import { LostWrites } from './lost-writes.ts'
+import { assert, AssertionError } from './base/assert.ts'
+import { BrickWaits } from './client/brick-waits.ts'
+import { haltOnAssertion } from './env/bug.ts'
+import { type Capabilities, NO_CAPABILITIES } from './extensions/capabilities.ts'
+import { ContextKey } from './fops/context.ts'
+import { runSteps } from './extensions/compound.ts'
+import type { Env } from './env/env.ts'
+import { Errno } from './base/errno.ts'
+import { Fd } from './fops/fd.ts'
+import {
+  type Ctx,
+  failure,
+  FOP_NAMES,
+  type FopName,
+  type PlainFop,
+  type Reply,
+} from './fops/fops.ts'
+import { gfidText } from './base/gfid.ts'
+import { type Inode, InodeTable } from './fops/inode.ts'
+import { LostWrites } from './client/lost-writes.ts'
 import { type OptionSchema, parseOptions } from './options.ts'
-import { healSubdirectory } from './subdirectory-heal.ts'
+import { healSubdirectory } from './client/subdirectory-heal.ts'
 import { sameTopology, type Volfile, VolfileError, type VolfileNode } from './volfile.ts'
 import type {
   AnyXlatorDefinition,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { Errno } from './errno.ts'
-import { failure, ROOT_CTX } from './fops.ts'
+import { Errno } from './base/errno.ts'
+import { failure, ROOT_CTX } from './fops/fops.ts'
 import { type Layer, layered, wrapFops } from './layers.ts'
 
 test('layers run from the last to the first, and leave the core unchanged', async () => {

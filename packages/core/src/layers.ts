@@ -1,6 +1,6 @@
 /** Composes a translator from a core and the layers around it, without changing the core. */
 
-import type { Ctx, FopArgs, FopName, Fops, Reply } from './fops.ts'
+import type { Ctx, FopArgs, FopName, Fops, Reply } from './fops/fops.ts'
 import type { Xlator } from './xlator.ts'
 
 type Call<A, R> = (ctx: Ctx, args: A) => Promise<R>

@@ -123,19 +123,19 @@ const BANS: readonly Ban[] = [
   {
     pattern: /\bDate\.now\(|\bnew Date\(\)|\bperformance\.(now|timeOrigin)/,
     instead: 'env.clock',
-    except: { 'packages/core/src/env.ts': 'is the clock' },
+    except: { 'packages/core/src/env/env.ts': 'is the clock' },
   },
   {
     pattern: /\bMath\.random\(|\brandomUUID\(|\brandomBytes\(|\brandomFillSync\(/,
     instead: 'env.random',
-    except: { 'packages/core/src/env.ts': 'is the source of randomness' },
+    except: { 'packages/core/src/env/env.ts': 'is the source of randomness' },
   },
   { pattern: /\bconsole\./, instead: 'the log, or process.stdout in programs' },
   {
     pattern: /\bset(Timeout|Interval)\(/,
     instead: 'env.clock.after',
     except: {
-      'packages/core/src/env.ts': 'is the clock',
+      'packages/core/src/env/env.ts': 'is the clock',
       'packages/host/src/process-environment.ts': 'keeps the process alive, times nothing',
     },
   },
@@ -156,13 +156,13 @@ const BANS: readonly Ban[] = [
   {
     pattern: /from 'pino'/,
     instead: 'Log of @ashlar/core',
-    except: { 'packages/core/src/log.ts': 'stands before it' },
+    except: { 'packages/core/src/env/log.ts': 'stands before it' },
   },
   { pattern: /\b(FIXME|XXX|HACK|TODO)\b/, instead: 'doing it, or an issue' },
   {
     pattern: /\bnot (yet )?implemented\b/i,
     instead: 'what it says to the user',
-    except: { 'packages/core/src/errno.ts': 'the text of ENOSYS' },
+    except: { 'packages/core/src/base/errno.ts': 'the text of ENOSYS' },
   },
 ]
 

@@ -31,7 +31,7 @@ test('no source spells out an extension key, so each one is registered', () => {
   const spelled = sources.filter(file =>
     /['"`]ashlar\.(?:[a-z-]+['"`]|['"]|\$)/.test(readFileSync(join(packages, file), 'utf8')),
   )
-  expect(spelled).toEqual(['core/src/extension-keys.ts'])
+  expect(spelled).toEqual(['core/src/base/extension-keys.ts'])
 })
 
 test('the manual describes every extension key of a fop', () => {

@@ -1,4 +1,4 @@
-/** Refuses a fop whose sender does not hold the internal locks that it names (core/src/lock-handle.ts). */
+/** Refuses a fop whose sender does not hold the internal locks that it names (core/src/fops/lock-handle.ts). */
 
 import {
   type Ctx,

@@ -113,10 +113,10 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   'brick/src/storage/mirror/session.ts': [
     ['mirror-trusts-old-times', 'timesShowChanges(since, this.#deps.timesLostAt)', 'true'],
   ],
-  'core/src/reserved-names.ts': [
+  'core/src/fops/reserved-names.ts': [
     ['one-subvolume-hides-the-shards', ' || (pargfid === ROOT_GFID && name === SHARD_DIRECTORY)', ''],
   ],
-  'core/src/lost-writes.ts': [
+  'core/src/client/lost-writes.ts': [
     ['new-descriptor-sees-no-error', 'const unreported = this.#failed.get(inode.gfid)', 'const unreported = undefined'],
   ],
   'brick/src/storage/undo-log/medium.ts': [
@@ -125,7 +125,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   [`${REPLICATE}/heal/info.ts`]: [
     ['heal-info-omits-deleted-files', 'if (members === NO_CHILDREN) return', 'if (replicas.every(each => !isReplica(each) || each.stat.nlink === 0)) return'],
   ],
-  'core/src/error-causes.ts': [
+  'core/src/fops/error-causes.ts': [
     ['medium-error-is-a-refusal', 'const SYNC: readonly Errno[] = []', 'const SYNC = [ENODATA]'],
   ],
   [`${REPLICATE}/heal/mark-empty.ts`]: [

@@ -1,5 +1,5 @@
 /**
- * Guards: the side of one connection in core/src/lock-handle.ts. It records the internal locks that the
+ * Guards: the side of one connection in core/src/fops/lock-handle.ts. It records the internal locks that the
  * brick grants, and checks each guarded fop before it is sent.
  */
 
