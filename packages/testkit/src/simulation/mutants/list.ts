@@ -104,7 +104,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   [`${REPLICATE}/transaction/entry-locking.ts`]: [
     ['name-claims-deadlock', 'await Promise.all(\n      sorted.map(({ loc, name }) => {', 'await (async steps => { const all = []; for (const step of steps) all.push(await step()); return all })(sorted.map(({ loc, name }) => () => {'],
   ],
-  [`${DISTRIBUTE}/directory-rename.ts`]: [
+  [`${DISTRIBUTE}/rename/directory-progress.ts`]: [
     ['renamed-directory-is-not-created', 'if (!created.ok) {', 'if (false) {'],
   ],
   'brick/src/features/index/power-safety.ts': [

@@ -31,11 +31,11 @@ import {
   type Name,
   removeMark,
 } from './contested-mark.ts'
-import { lookupXdata } from './directory-view.ts'
-import { acquire } from './held-locks.ts'
-import { placementIn, rangeLookup } from './layout-check.ts'
+import { lookupXdata } from './directories/directory-view.ts'
+import { acquire } from './locks/held-locks.ts'
+import { placementIn, rangeLookup } from './directories/layout-check.ts'
 import { isLinkto, linktoTarget, makeLinkto } from './linkto.ts'
-import { migrateLock, namespaceLocks } from './locks.ts'
+import { migrateLock, namespaceLocks } from './locks/locks.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** `unreachable`: the file keeps the name, but lacks its linkto file. */

@@ -28,10 +28,10 @@ import {
   type WriteThenSetattr,
 } from '@ashlar/core'
 import { markedPhase } from '@ashlar/formats'
-import { reportingCopy, reportingCopyUnlessOpen } from './copy-report.ts'
+import { reportingCopy, reportingCopyUnlessOpen } from './migration/copy-report.ts'
 import { isFailure, locate } from './locate.ts'
-import { onFile } from './migration.ts'
-import { lockAsOwner, MOVABLE } from './open-files.ts'
+import { onFile } from './migration/migration.ts'
+import { lockAsOwner, MOVABLE } from './migration/open-files.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** Makes the destination brick fail the migrator's later writes, which could carry older data. */

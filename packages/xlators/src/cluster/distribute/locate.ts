@@ -6,7 +6,7 @@
 import { type Ctx, Errno, failure, type Failure, type Inode, inodeLoc, isGone } from '@ashlar/core'
 import { evenIfNameless } from '../shared/heal/nameless.ts'
 import { lookup } from './lookup.ts'
-import { lookupOn } from './migration-target.ts'
+import { lookupOn } from './migration/migration-target.ts'
 import { type Distribution, internalCtx, type InodeState, namelessLoc } from './volume.ts'
 
 const ATTEMPTS_MAX = 8

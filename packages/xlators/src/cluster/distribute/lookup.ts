@@ -42,17 +42,22 @@ import { hideMarks } from '@ashlar/formats'
 import { fenceXdata, ReadFence } from '../shared/read-fence.ts'
 import { lookupValid } from './contested-entries.ts'
 import { CONTESTED_KEY } from './contested-mark.ts'
-import { leadingStat } from './directory-leader.ts'
-import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
-import { type ChildReply, lookupXdata, MDS_BYTES, viewDirectory } from './directory-view.ts'
-import { healDirectory } from './heal.ts'
-import { finishReplacing } from './replaced-directory.ts'
+import { leadingStat } from './directories/directory-leader.ts'
+import { asDirectory, mergeDirectoryStats } from './directories/directory-stats.ts'
+import {
+  type ChildReply,
+  lookupXdata,
+  MDS_BYTES,
+  viewDirectory,
+} from './directories/directory-view.ts'
+import { healDirectory } from './directories/heal.ts'
+import { finishReplacing } from './directories/replaced-directory.ts'
 import { printRange } from './layout.ts'
-import { rangeLookup } from './layout-check.ts'
+import { rangeLookup } from './directories/layout-check.ts'
 import { isLinkto, linktoTarget } from './linkto.ts'
 import { dropStaleLinks, type Found, mayLeadToNewSubvolume, repairLinkto } from './linkto-repair.ts'
-import { healNewSubdirectories } from './subdirectories.ts'
-import { isCopying, isUnfinishedCopy, sourceOfCopy } from './unfinished-copy.ts'
+import { healNewSubdirectories } from './directories/subdirectories.ts'
+import { isCopying, isUnfinishedCopy, sourceOfCopy } from './migration/unfinished-copy.ts'
 import { type Distribution, internalCtx, namelessLoc, newInodeLoc, worstFailure } from './volume.ts'
 
 /** `hashAskedAt`: for the root, when its commit hash was requested. */

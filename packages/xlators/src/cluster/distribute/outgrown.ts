@@ -23,11 +23,11 @@ import {
   wrapFops,
 } from '@ashlar/core'
 import { isRefusedAsOutgrown, ONLY_SUBVOLUME, ONLY_SUBVOLUME_FOPS } from '@ashlar/formats'
-import { viewDirectory } from './directory-view.ts'
-import { acquire } from './held-locks.ts'
-import { rangeLookup } from './layout-check.ts'
-import { layoutReadLock } from './locks.ts'
-import { UNKNOWN_DESTINATION } from './migration-target.ts'
+import { viewDirectory } from './directories/directory-view.ts'
+import { acquire } from './locks/held-locks.ts'
+import { rangeLookup } from './directories/layout-check.ts'
+import { layoutReadLock } from './locks/locks.ts'
+import { UNKNOWN_DESTINATION } from './migration/migration-target.ts'
 import { type Distribution, internalCtx } from './volume.ts'
 
 /** These run under `withLayout`. A link uses `unlessOutgrown`, because its migration lock must precede that of a layout. */

@@ -24,17 +24,17 @@ import {
   UNLINK_NO_LINKTO,
 } from '@ashlar/core'
 import { markedPhase, RETURN_REMOVED_IATT } from '@ashlar/formats'
-import { parentLoc } from './directories.ts'
+import { parentLoc } from './directories/directories.ts'
 import { awaitName } from './entries.ts'
-import { acquire } from './held-locks.ts'
+import { acquire } from './locks/held-locks.ts'
 import { linktoTarget, removeLinkto } from './linkto.ts'
 import { isFailure, locate } from './locate.ts'
-import { migrateLock, namespaceLocks } from './locks.ts'
+import { migrateLock, namespaceLocks } from './locks/locks.ts'
 import { confirmCommitHash, repairName } from './lookup.ts'
-import { releaseWithTimeout } from './lock-timeout.ts'
-import { lookupOn } from './migration-target.ts'
+import { releaseWithTimeout } from './locks/lock-timeout.ts'
+import { lookupOn } from './migration/migration-target.ts'
 import { isDurablyGone } from './name-sync.ts'
-import { tidyParents } from './remove-directory.ts'
+import { tidyParents } from './directories/remove-directory.ts'
 import { type Distribution, internalCtx, newInodeLoc } from './volume.ts'
 
 /** Attempts of an unlink whose file keeps moving to another subvolume. */

@@ -31,7 +31,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Peer } from '../../protocol/client/peer.ts'
 import { distribute } from './index.ts'
 import { Layout, parseRange, type Range } from './layout.ts'
-import { LOCK_HOLD_MS_MAX } from './lock-timeout.ts'
+import { LOCK_HOLD_MS_MAX } from './locks/lock-timeout.ts'
 
 const BRICKS = 3
 /** Enough to hash to every brick. */

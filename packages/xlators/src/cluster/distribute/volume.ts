@@ -26,13 +26,13 @@ import { AbsentNames } from './absent-names.ts'
 import { recordingEntries } from './changed-entries.ts'
 import { FreeSpace } from './free-space.ts'
 import { NameHash } from './hash.ts'
-import { ListedDirectories } from './listed-directories.ts'
-import { ListingPrefetch } from './listing-prefetch.ts'
+import { ListedDirectories } from './listing/listed-directories.ts'
+import { ListingPrefetch } from './listing/listing-prefetch.ts'
 import type { Layout } from './layout.ts'
-import { OpenFiles } from './open-files.ts'
+import { OpenFiles } from './migration/open-files.ts'
 import type { distributeOptions } from './options.ts'
-import { Placements } from './placements.ts'
-import { UpperLocks } from './upper-locks.ts'
+import { Placements } from './listing/placements.ts'
+import { UpperLocks } from './locks/upper-locks.ts'
 
 /** Distribute's context of an inode. */
 export interface InodeState {

@@ -22,13 +22,13 @@ import {
   xattrRules,
 } from '@ashlar/core'
 import { REAL_FILENAME } from '@ashlar/formats'
-import { reportingCopyUnlessOpen } from './copy-report.ts'
-import { reachableLeader, xattrSources } from './directory-leader.ts'
-import { count, syncCopies } from './heal-xattrs.ts'
-import { acquire } from './held-locks.ts'
+import { reportingCopyUnlessOpen } from './migration/copy-report.ts'
+import { reachableLeader, xattrSources } from './directories/directory-leader.ts'
+import { count, syncCopies } from './directories/heal-xattrs.ts'
+import { acquire } from './locks/held-locks.ts'
 import { isFailure, locate } from './locate.ts'
-import { xattrLock } from './locks.ts'
-import { onFile } from './migration.ts'
+import { xattrLock } from './locks/locks.ts'
+import { onFile } from './migration/migration.ts'
 import { type Distribution, internalCtx, worstFailure } from './volume.ts'
 
 /** Only internal processes may write distribute's own xattrs. */

@@ -18,10 +18,10 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { directoryNames } from '../../shared/paths-on-brick.ts'
-import { lookupXdata } from '../directory-view.ts'
+import { lookupXdata } from '../directories/directory-view.ts'
 import { isLinkto, isLinktoEntry } from '../linkto.ts'
 import { lookup } from '../lookup.ts'
-import { listSubvolume } from '../subvolume-listing.ts'
+import { listSubvolume } from '../directories/subvolume-listing.ts'
 import { type Distribution, namelessLoc } from '../volume.ts'
 import { MigrationError, stepError, together, unlessGone } from './steps.ts'
 

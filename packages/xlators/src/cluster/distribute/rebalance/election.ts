@@ -6,7 +6,7 @@
  */
 
 import { type Ctx, delay, Dict, Errno, inodeLoc, internalFop, type Subvolume } from '@ashlar/core'
-import { acquire, type HeldLocks } from '../held-locks.ts'
+import { acquire, type HeldLocks } from '../locks/held-locks.ts'
 import type { JobDeps, Plan } from './job.ts'
 import { JobEnded } from './retry.ts'
 import { MigrationError, stepError, syncBricks, together } from './steps.ts'

@@ -11,8 +11,8 @@ import {
   type Loc,
   type Subvolume,
 } from '@ashlar/core'
-import { listSubvolume } from '../subvolume-listing.ts'
-import { lookupXdata } from '../directory-view.ts'
+import { listSubvolume } from '../directories/subvolume-listing.ts'
+import { lookupXdata } from '../directories/directory-view.ts'
 import { isLinkto } from '../linkto.ts'
 import { repairName } from '../lookup.ts'
 import { type Distribution, namelessLoc, newInodeLoc } from '../volume.ts'

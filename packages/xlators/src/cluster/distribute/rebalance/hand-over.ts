@@ -13,7 +13,7 @@ import {
   XattrFlag,
   xattrRules,
 } from '@ashlar/core'
-import { healXattrs } from '../heal-xattrs.ts'
+import { healXattrs } from '../directories/heal-xattrs.ts'
 import type { Distribution } from '../volume.ts'
 import { userKeys } from './metadata.ts'
 import { MigrationError, stepError, unlessGone } from './steps.ts'

@@ -18,9 +18,9 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { syncEntries } from '../../../barriers.ts'
-import { lookupAgain } from '../directory-view.ts'
-import { writeLayout } from '../heal.ts'
-import { acquire } from '../held-locks.ts'
+import { lookupAgain } from '../directories/directory-view.ts'
+import { writeLayout } from '../directories/heal.ts'
+import { acquire } from '../locks/held-locks.ts'
 import {
   COMMIT_HASH_INVALID,
   emptyRange,
@@ -29,7 +29,7 @@ import {
   planLayout,
   type Range,
 } from '../layout.ts'
-import { layoutWriteLocks } from '../locks.ts'
+import { layoutWriteLocks } from '../locks/locks.ts'
 import type { Distribution } from '../volume.ts'
 import { MigrationError, must, stepError, together, unlessGone } from './steps.ts'
 

@@ -10,7 +10,7 @@ import {
   type Subvolume,
   UNLINK_GFID,
 } from '@ashlar/core'
-import { lookupXdata } from '../directory-view.ts'
+import { lookupXdata } from '../directories/directory-view.ts'
 import { isLinkto, removeLinkto } from '../linkto.ts'
 import { newInodeLoc } from '../volume.ts'
 import { MigrationError, type Move, must, unlessGone } from './steps.ts'

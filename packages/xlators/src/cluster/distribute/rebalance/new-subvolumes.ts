@@ -17,11 +17,11 @@ import {
   type Subvolume,
   type Visit,
 } from '@ashlar/core'
-import { lookupXdata, viewDirectory } from '../directory-view.ts'
-import { count, healXattrs } from '../heal-xattrs.ts'
-import { createDirectoryOn } from '../heal.ts'
+import { lookupXdata, viewDirectory } from '../directories/directory-view.ts'
+import { count, healXattrs } from '../directories/heal-xattrs.ts'
+import { createDirectoryOn } from '../directories/heal.ts'
 import { lookup } from '../lookup.ts'
-import { electMds } from '../mds-election.ts'
+import { electMds } from '../directories/mds-election.ts'
 import { type Distribution, NO_TIMES, ownTimesOnly } from '../volume.ts'
 import { healSubdirectories, listSubdirectories, openDirectory } from './directories.ts'
 import { isLater, TIMES } from './hand-over.ts'

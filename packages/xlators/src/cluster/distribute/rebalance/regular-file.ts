@@ -36,10 +36,15 @@ import { evenIfNameless } from '../../shared/heal/nameless.ts'
 import { ReadFence, fenceXdata } from '../../shared/read-fence.ts'
 import { geometryOn } from '../../shared/stripe-geometry.ts'
 import type { WholeInodeLock } from '../../shared/whole-inode-lock.ts'
-import { lookupXdata } from '../directory-view.ts'
+import { lookupXdata } from '../directories/directory-view.ts'
 import { PROTECT_WRITES } from '../file-fops.ts'
 import { isLinkto, linktoTarget, makeLinkto } from '../linkto.ts'
-import { lacksMode, MODE_KEY, originalPermissions, PERMISSION_BITS } from '../migrating-mode.ts'
+import {
+  lacksMode,
+  MODE_KEY,
+  originalPermissions,
+  PERMISSION_BITS,
+} from '../migration/migrating-mode.ts'
 import { awaitSize, copyData, type OpenCopies, syncSource, verifyData } from './data.ts'
 import {
   copyAcl,

@@ -5,7 +5,7 @@
  */
 
 import { hasLinktoMode, type Iatt, inodeLoc, internalFop, type Loc, SetAttr } from '@ashlar/core'
-import { parentLoc } from '../directories.ts'
+import { parentLoc } from '../directories/directories.ts'
 import { isLinkto } from '../linkto.ts'
 import { ownTimesOnly } from '../volume.ts'
 import { copyAcl, copyXattrs, OWNER, setAttributes, TIMES } from './metadata.ts'
