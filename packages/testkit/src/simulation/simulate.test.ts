@@ -35,7 +35,10 @@ it('has only mutants that apply', () => {
 })
 
 it('tolerates no fault that lacks a strict expected failure', () => {
-  const tests = readFileSync(new URL('known-issues.long.test.ts', import.meta.url), 'utf8')
+  const tests = readFileSync(
+    new URL('tests/seeds/known-issues.long.test.ts', import.meta.url),
+    'utf8',
+  )
   expect(Object.keys(KnownFault).filter(name => !tests.includes(`(KnownFault.${name},`))).toEqual(
     [],
   )

@@ -1,6 +1,6 @@
 /**
  * The open faults that seeds find. The oracle still reports each case, with the fault's name, and the
- * runner counts it apart. Each has a strict expected failure in ../known-issues.long.test.ts,
+ * runner counts it apart. Each has a strict expected failure in ../tests/seeds/known-issues.long.test.ts,
  * and a row in docs/known-issues.md. With the fix, delete its name here
  * and the condition that assigns it.
  */
