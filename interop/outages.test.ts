@@ -2,7 +2,14 @@
 
 import { SeededRandom, longOnly, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
-import { audit, compareCopies, isHealed, SECONDS, type Trouble, Users } from '../e2e/users.ts'
+import {
+  audit,
+  compareCopies,
+  isHealed,
+  SECONDS,
+  type Trouble,
+  Users,
+} from '../e2e/support/users.ts'
 import { obstacle, Site } from './servers.ts'
 
 const VOLUME = 'gv0'

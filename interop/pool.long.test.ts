@@ -11,7 +11,7 @@ import {
   type TestServer,
 } from '@ashlar/testkit'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { damagedFiles, startWriter } from '../e2e/writer.ts'
+import { damagedFiles, startWriter } from '../e2e/support/writer.ts'
 import { obstacle } from './servers.ts'
 import { healed, mountWithGlusterfs, takeOverAndHandBack } from './takeover.ts'
 

@@ -2,7 +2,7 @@
 
 import { type TestPool, type TestServer, until, WAIT_MS } from '@ashlar/testkit'
 import { expect } from 'vitest'
-import { damagedFiles, startWriter } from '../e2e/writer.ts'
+import { damagedFiles, startWriter } from '../e2e/support/writer.ts'
 
 export async function mountWithGlusterfs(pool: TestPool, setup = ':') {
   const client = pool.server(9)

@@ -7,20 +7,20 @@ const FAULT_SECONDS = 900
 const RUN_SECONDS_MAX = 1680
 
 export const [UPGRADE, TORTURE] = namedParts([
-  'e2e/short-upgrade.long.test.ts (last release)',
-  'e2e/torture.long.test.ts (rest)',
+  'e2e/upgrades/short-upgrade.long.test.ts (last release)',
+  'e2e/seeds/torture.long.test.ts (rest)',
 ])
 
 /** Faults of glusterd, mounts and real disks, which the simulator lacks. */
 const FAULT_PARTS = namedParts([
-  'e2e/torture.long.test.ts (seed 12)',
-  'e2e/pool-faults.long.test.ts (server quorum',
-  'e2e/pool-crashes',
-  'e2e/power-stripes',
-  'e2e/power-entries',
-  'e2e/empty-brick',
-  'e2e/absent-brick',
-  'e2e/snapshot-crashes.long.test.ts (during (restore',
+  'e2e/seeds/torture.long.test.ts (seed 12)',
+  'e2e/pool/pool-faults.long.test.ts (server quorum',
+  'e2e/pool/pool-crashes',
+  'e2e/disperse/power-stripes',
+  'e2e/durability/power-entries',
+  'e2e/bricks/empty-brick',
+  'e2e/failover/absent-brick',
+  'e2e/snapshots/snapshot-crashes.long.test.ts (during (restore',
 ])
 
 /** Yields each part when it is due. `elapsed` returns the seconds since the start of the run. */

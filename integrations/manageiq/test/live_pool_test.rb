@@ -1,5 +1,5 @@
 # Runs against a live pool of three servers that has storage and a started replica 3 volume, gv0.
-# e2e/manageiq.long.test.ts starts such a pool and sets the variables.
+# e2e/integrations/manageiq.long.test.ts starts such a pool and sets the variables.
 require "minitest/autorun"
 require "time"
 require_relative "../lib/manageiq/providers/ashlar"

@@ -53,7 +53,7 @@ end
   require_relative "../app/models/manageiq/providers/ashlar/#{file}"
 end
 
-# For tests against the pool that e2e/manageiq.long.test.ts starts.
+# For tests against the pool that e2e/integrations/manageiq.long.test.ts starts.
 module Models
   Ashlar = ManageIQ::Providers::Ashlar
   Volume = Ashlar::StorageManager::CloudVolume

@@ -54,7 +54,7 @@ const COMMANDS =
 const SKIPPED = new Map<number, string>([
   ...range(0, 1, 'the version is our own, and so is the wording of help'),
   ...range(75, 75, 'GlusterFS 10 has no striped volumes'),
-  ...range(44, 51, 'needs peers; see e2e/pool.test.ts'),
+  ...range(44, 51, 'needs peers; see e2e/pool/pool.test.ts'),
   ...range(130, 141, 'facts of the file system and of brick processes'),
   ...range(144, 145, 'clients of real bricks'),
   ...range(154, 155, 'facts of the file system'),
@@ -72,9 +72,9 @@ const SKIPPED = new Map<number, string>([
   ...range(416, 430, 'a peer was down'),
   ...range(454, 454, 'the same name on two servers'),
   ...range(458, 458, 'the same name on two servers'),
-  ...range(450, 452, 'needs peers; see e2e/pool.test.ts'),
-  ...range(464, 468, 'needs peers; see e2e/pool.test.ts'),
-  ...range(472, 472, 'needs peers; see e2e/pool.test.ts'),
+  ...range(450, 452, 'needs peers; see e2e/pool/pool.test.ts'),
+  ...range(464, 468, 'needs peers; see e2e/pool/pool.test.ts'),
+  ...range(472, 472, 'needs peers; see e2e/pool/pool.test.ts'),
 ])
 
 /** Sets over several servers: here all bricks are on one, which takes `force`. */

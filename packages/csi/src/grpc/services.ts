@@ -1,6 +1,6 @@
 /**
  * The calls and fields that the driver uses, from `csi.proto` of CSI 1.9 and kubelet's
- * `pluginregistration/v1/api.proto`. e2e/kubernetes.long.test.ts compares them with kubelet's schemas.
+ * `pluginregistration/v1/api.proto`. e2e/integrations/kubernetes.long.test.ts compares them with kubelet's schemas.
  */
 
 import { Enumeration, type Message, type Received, type Sent } from './codec.ts'

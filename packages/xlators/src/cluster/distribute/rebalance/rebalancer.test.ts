@@ -1,4 +1,4 @@
-/** Whole jobs on bricks in this process. e2e/rebalance*.ts and the simulator add clients and faults. */
+/** Whole jobs on bricks in this process. e2e/distribute/ and the simulator add clients and faults. */
 
 import {
   existsSync,

@@ -1,4 +1,4 @@
-/** Bricks that return to an earlier state, as after a power failure. e2e/power-heals.long.test.ts has real disks. */
+/** Bricks that return to an earlier state, as after a power failure. e2e/durability/power-heals.long.test.ts has real disks. */
 
 import { execFileSync } from 'node:child_process'
 import {

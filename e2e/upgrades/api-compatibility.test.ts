@@ -1,0 +1,108 @@
+/** Every route, parameter and field of the released HTTP APIs remains, and every name of the library. */
+
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { gunzipSync } from 'node:zlib'
+import { Cluster, run, succeed } from '@ashlar/testkit'
+import { beforeAll, describe, expect, test } from 'vitest'
+
+type Json = { paths: unknown; components: { schemas: Record<string, unknown> } }
+
+const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
+// As commits e88d98c0, 6a1399bd (0.2.0), e107f69d (0.3.0) and 1cf21abd (0.4.0) served them. Never regenerate them.
+const DOCUMENTS = [2, 4, 5, 6].map(format => `openapi-${format}.json.gz`)
+const PROSE = new Set(['summary', 'description'])
+/** These now take more forms. shares/admitted.test.ts checks that they include those of 0.3.0. */
+const WIDENED =
+  /\/shares\S* post requestBody .* (hosts items anyOf|(users items|name allOf\[]) pattern)/
+/** Release 0.4.0 has this schema under another name than the releases before it. */
+const RENAMED: Record<string, string> = { WebhookTest: 'DeliveryTest' }
+
+/** The releases' documents omitted the capital letters of these patterns. */
+const CORRECTED_PATTERNS = [
+  ['ffffffff-ffff-ffff-ffff-ffffffffffff', '[fF]{8}-[fF]{4}-[fF]{4}-[fF]{4}-[fF]{12}'],
+  ['@[a-z\\d][a-z\\d.-]*', '@[a-zA-Z\\d][a-zA-Z\\d.-]*'],
+] as const
+/** JSON Schema has no such format. The pattern beside it states the rule. */
+const UNDEFINED_FORMAT = ' format = starts_with'
+
+/** The facts of a document, one line each, with references resolved. */
+function factsOf(document: Json): Set<string> {
+  const facts = new Set<string>()
+  const visit = (value: unknown, path: string): void => {
+    if (typeof value !== 'object' || value === null) facts.add(`${path} = ${String(value)}`)
+    else if ('$ref' in value) {
+      visit(document.components.schemas[String(value.$ref).replace(/.*\//, '')], path)
+    } else if (Array.isArray(value)) {
+      for (const item of value) visit(item, `${path}[${item?.name ?? ''}]`)
+    } else {
+      for (const [key, member] of Object.entries(value)) {
+        if (!PROSE.has(key) || typeof member !== 'string') visit(member, `${path} ${key}`)
+      }
+    }
+  }
+  visit(document.paths, '')
+  // Generated clients name their types after the schemas.
+  for (const name of Object.keys(document.components.schemas))
+    facts.add(`schema ${RENAMED[name] ?? name}`)
+  return facts
+}
+
+describe('the HTTP API', () => {
+  let now: Set<string>
+  beforeAll(async () => {
+    await using cluster = await Cluster.start('localhost')
+    const socket = cluster.env['ASHLAR_API_SOCKET'] as string
+    const text = await succeed('curl', [
+      '-sf',
+      '--unix-socket',
+      socket,
+      'http://localhost/v1/openapi.json',
+    ])
+    now = factsOf(JSON.parse(text))
+  })
+
+  test.each(DOCUMENTS)('has all of %s, and its requests need nothing new', name => {
+    const released = gunzipSync(readFileSync(new URL(`../fixtures/${name}`, import.meta.url)))
+    const before = factsOf(JSON.parse(released.toString()))
+    expect(before.size).toBeGreaterThan(5_000)
+    const isWidened = (fact: string) => name === 'openapi-5.json.gz' && WIDENED.test(fact)
+    const promised = [...before]
+      .filter(fact => !isWidened(fact) && !fact.endsWith(UNDEFINED_FORMAT))
+      .map(fact => CORRECTED_PATTERNS.reduce((text, [old, next]) => text.replace(old, next), fact))
+    expect(promised.filter(fact => !now.has(fact))).toEqual([])
+
+    // A member can become required only within an object that the release did not have.
+    const places = new Set([...before].map(fact => fact.replace(/ type = object$/, '')))
+    const demands = [...now].filter(fact => {
+      const [, member] = /^(.* requestBody .*) required\[\] = /.exec(fact) ?? []
+      const [, operation] = /^(.*) parameters\[\w+\] required = true/.exec(fact) ?? []
+      const existed =
+        places.has(member ?? '') ||
+        [...(operation ? before : [])].some(each => each.startsWith(`${operation} `))
+      return existed && !before.has(fact)
+    })
+    expect(demands).toEqual([])
+  })
+})
+
+describe('the built library', () => {
+  test('exports the values of releases 0.2.0 to 0.4.0', async () => {
+    const program = `import { AbortError, connect, ConnectError, constants, Dir, Directory, Dirent, File,
+      FileHandle, FsError, Session, Stats, Volume } from 'ashlar'`
+    const outcome = await run(process.execPath, ['--input-type=module', '-e', program], {
+      cwd: CHECKOUT,
+    })
+    expect(outcome).toMatchObject({ status: 0, err: '' })
+  })
+
+  test('declares the types, methods and options of releases 0.2.0 to 0.4.0', async () => {
+    const flags = '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --lib esnext'
+    const words = [
+      ...flags.split(' '),
+      ...['0.2.0', '0.3.0', '0.4.0'].map(release => `e2e/fixtures/library-${release}.ts`),
+    ]
+    const outcome = await run(`${CHECKOUT}node_modules/.bin/tsc`, words, { cwd: CHECKOUT })
+    expect(outcome).toMatchObject({ status: 0, out: '' })
+  })
+})
