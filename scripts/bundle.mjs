@@ -78,8 +78,8 @@ const LOCAL_BUFFER = 'const { Buffer } = globalThis;'
 const modules = await build({
   ...common,
   entryPoints: MODULES,
-  // They load files of their own, so they are the npm package's dependencies.
-  external: ['koffi', 'pino'],
+  // koffi loads files of its own, so it is a dependency of the npm package.
+  external: ['koffi'],
   banner: { js: LOCAL_BUFFER },
 })
 

@@ -153,11 +153,6 @@ const BANS: readonly Ban[] = [
     instead: '@ashlar/sys',
     except: { 'packages/sys/src/ffi.ts': 'the one door to it' },
   },
-  {
-    pattern: /from 'pino'/,
-    instead: 'Log of @ashlar/core',
-    except: { 'packages/core/src/env/log.ts': 'stands before it' },
-  },
   { pattern: /\b(FIXME|XXX|HACK|TODO)\b/, instead: 'doing it, or an issue' },
   {
     pattern: /\bnot (yet )?implemented\b/i,

@@ -44,3 +44,25 @@ test('a value with control characters stays on its line', () => {
   expect(readFileSync(file, 'utf8')).toMatch(/^[^\n]* healed \{path=\/a\\nb\\x7f\}\n$/)
   rmSync(directory, { recursive: true })
 })
+
+test('a new level applies to all areas', () => {
+  const lines: string[] = []
+  const log = openLog({ area: 'brick', level: 'error', sink: { write: line => lines.push(line) } })
+  const posix = log.child('posix')
+  posix.warning('too quiet')
+  log.child('io-stats').setLevel('debug')
+  posix.trace('too quiet')
+  posix.debug('heard')
+  posix.setLevel('none')
+  log.critical('too quiet')
+  expect(lines).toEqual([expect.stringMatching(/ D \[posix\] heard\n$/)])
+})
+
+test('a field may have any name, and is left out if it is undefined', () => {
+  const lines: string[] = []
+  const log = openLog({ area: 'brick', level: 'info', sink: { write: line => lines.push(line) } })
+  log.error('failed', { level: 1, time: 'late', path: undefined, offset: 2n ** 63n - 1n })
+  expect(lines.map(line => line.replace(/^\[.*?\] /, ''))).toEqual([
+    'E [brick] failed {level=1}, {time=late}, {offset=9223372036854775807}\n',
+  ])
+})

@@ -1,16 +1,13 @@
-/**
- * The structured logger of every process, built on pino.
- *
- * Lines have GlusterFS's format (`[time] LEVEL [area] message {key=value}`) or are JSON.
- */
+/** The logger of every process. Lines have GlusterFS's format: `[time] L [area] message {key=value}`. */
 
 import { mkdirSync, openSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { Writable } from 'node:stream'
-import { pino } from 'pino'
 import { type Clock, systemClock } from './env.ts'
 
-export type LogLevel = 'trace' | 'debug' | 'info' | 'warning' | 'error' | 'critical' | 'none'
+/** By rising severity. GlusterFS marks a line with the first letter of its level. */
+const LEVELS = ['trace', 'debug', 'info', 'warning', 'error', 'critical', 'none'] as const
+
+export type LogLevel = (typeof LEVELS)[number]
 export type LogFields = Readonly<Record<string, string | number | boolean | bigint | undefined>>
 
 export interface Log {
@@ -25,46 +22,19 @@ export interface Log {
   setLevel(level: LogLevel): void
 }
 
-const PINO_LEVEL: Readonly<Record<LogLevel, string>> = {
-  trace: 'trace',
-  debug: 'debug',
-  info: 'info',
-  warning: 'warn',
-  error: 'error',
-  critical: 'fatal',
-  none: 'silent',
-}
-/** The letter by which GlusterFS marks a level. */
-const LETTER: Readonly<Record<number, string>> = {
-  10: 'T',
-  20: 'D',
-  30: 'I',
-  40: 'W',
-  50: 'E',
-  60: 'C',
-}
-
 /** Parses a GlusterFS level name (TRACE … NONE), ignoring case; undefined for anything else. */
 export function parseLogLevel(word: string): LogLevel | undefined {
-  const level = word.toLowerCase()
-  return Object.hasOwn(PINO_LEVEL, level) ? (level as LogLevel) : undefined
+  return LEVELS.find(level => level === word.toLowerCase())
 }
 
-interface Line {
-  level: number
-  time: number
-  area: string
-  msg: string
-  [field: string]: unknown
-}
-
-function formatLine(json: string): string {
-  const { level, time, area, msg, ...fields } = JSON.parse(json) as Line
-  const stamp = new Date(time).toISOString().replace('T', ' ').replace('Z', '000 +0000')
-  const rest = Object.entries(fields)
-    .map(([key, value]) => `{${key}=${oneLine(value)}}`)
-    .join(', ')
-  return `[${stamp}] ${LETTER[level] ?? '?'} [${area}] ${msg}${rest === '' ? '' : ` ${rest}`}\n`
+function formatLine(level: LogLevel, area: string, message: string, fields: LogFields): string {
+  const { sec, nsec } = systemClock.wall()
+  const time = new Date(sec * 1000 + nsec / 1e6)
+  const stamp = time.toISOString().replace('T', ' ').replace('Z', '000 +0000')
+  const values = Object.entries(fields)
+    .filter(([, value]) => value !== undefined)
+    .map(([key, value]) => ` {${key}=${oneLine(value)}}`)
+  return `[${stamp}] ${level.charAt(0).toUpperCase()} [${area}] ${message}${values.join(',')}\n`
 }
 
 export interface LogOptions {
@@ -74,7 +44,6 @@ export interface LogOptions {
   readonly file?: string | undefined
   /** Receives the lines instead of `file`. */
   readonly sink?: Sink
-  readonly json?: boolean
   /** Absent: the system's. */
   readonly clock?: Clock
 }
@@ -94,17 +63,17 @@ class RateLimiter {
   }
 
   /** Returns the fields to log, with the number of suppressed lines, or undefined to suppress. */
-  pass(message: string, fields: LogFields | undefined): LogFields | undefined {
+  pass(message: string, fields: LogFields): LogFields | undefined {
     const now = this.#clock.monotonic()
     const before = this.#counts.get(message)
     if (before !== undefined && now - before.since < REPEATS_MS) {
       before.count += 1
       if (before.count > REPEATS_MAX) return undefined
-      return before.count < REPEATS_MAX ? (fields ?? {}) : { ...fields, further: LEFT_OUT }
+      return before.count < REPEATS_MAX ? fields : { ...fields, further: LEFT_OUT }
     }
     this.#counts.set(message, { since: now, count: 1 })
     const omitted = before === undefined ? 0 : before.count - REPEATS_MAX
-    return omitted > 0 ? { ...fields, omitted } : (fields ?? {})
+    return omitted > 0 ? { ...fields, omitted } : fields
   }
 }
 
@@ -132,41 +101,30 @@ export function openLog(options: LogOptions): Log {
     mkdirSync(dirname(options.file), { recursive: true })
     sink = fileSink(openSync(options.file, 'a'))
   }
-  const output =
-    options.json === true
-      ? sink
-      : new Writable({
-          decodeStrings: false,
-          write(chunk: string, _encoding, done) {
-            sink.write(formatLine(String(chunk)))
-            done()
-          },
-        })
-  const base = pino({ level: PINO_LEVEL[options.level], base: null }, output)
-  const all = new Set<pino.Logger>()
-  return wrap(base, options.area, all, new RateLimiter(options.clock ?? systemClock))
-}
-
-function wrap(logger: pino.Logger, area: string, all: Set<pino.Logger>, limiter: RateLimiter): Log {
-  const own = logger.child({ area })
-  all.add(own)
-  const rateLimited = (level: 'info' | 'warn', message: string, fields?: LogFields): void => {
-    if (!own.isLevelEnabled(level)) return
-    const passed = limiter.pass(message, fields)
-    if (passed !== undefined) own[level](passed, message)
+  const limiter = new RateLimiter(options.clock ?? systemClock)
+  let threshold = LEVELS.indexOf(options.level)
+  const writer = (area: string, level: LogLevel): Log['info'] => {
+    const severity = LEVELS.indexOf(level)
+    const isLimited = level === 'info' || level === 'warning'
+    return (message, fields) => {
+      if (severity < threshold) return
+      const passed = isLimited ? limiter.pass(message, fields ?? {}) : (fields ?? {})
+      if (passed !== undefined) sink.write(formatLine(level, area, message, passed))
+    }
   }
-  return {
-    trace: (message, fields) => own.trace(fields ?? {}, message),
-    debug: (message, fields) => own.debug(fields ?? {}, message),
-    info: (message, fields) => rateLimited('info', message, fields),
-    warning: (message, fields) => rateLimited('warn', message, fields),
-    error: (message, fields) => own.error(fields ?? {}, message),
-    critical: (message, fields) => own.fatal(fields ?? {}, message),
-    child: name => wrap(logger, name, all, limiter),
+  const child = (area: string): Log => ({
+    trace: writer(area, 'trace'),
+    debug: writer(area, 'debug'),
+    info: writer(area, 'info'),
+    warning: writer(area, 'warning'),
+    error: writer(area, 'error'),
+    critical: writer(area, 'critical'),
+    child,
     setLevel: level => {
-      for (const each of all) each.level = PINO_LEVEL[level]
+      threshold = LEVELS.indexOf(level)
     },
-  }
+  })
+  return child(options.area)
 }
 
 /** A log that keeps nothing: for tests and short-lived library users. */

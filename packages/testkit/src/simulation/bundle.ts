@@ -34,7 +34,7 @@ export async function withBundle<T>(
       format: 'esm',
       target: `node${process.versions.node}`,
       conditions: ['ashlar-simulation', ...conditions],
-      external: ['koffi', 'pino'],
+      external: ['koffi'],
       logLevel: 'error',
       // For the dependencies that are CommonJS.
       banner: {
