@@ -101,4 +101,9 @@ export class Fd {
     this.#onRelease = undefined
     release?.(this)
   }
+
+  /** Lets `using` drop one reference. */
+  [Symbol.dispose](): void {
+    this.unref()
+  }
 }

@@ -98,6 +98,11 @@ export class Inode {
     if (this.#fds?.delete(fd) === true) this.table.unref(this)
   }
 
+  /** Lets `using` drop the reference that `InodeTable.ref` has returned. */
+  [Symbol.dispose](): void {
+    this.table.unref(this)
+  }
+
   /** Adds a dentry of this inode. Only for `InodeTable`, which counts the references. */
   attach(dentry: Dentry): void {
     dentry.parent.#children ??= new Map()
