@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ALL_CAPABILITIES, NO_CAPABILITIES, sharedCapabilities } from './extensions/capabilities.ts'
+import { ALL_CAPABILITIES, NO_CAPABILITIES } from './extensions/capabilities.ts'
 import { offlineNetwork, silentLog, systemClock, systemRandom } from './index.ts'
 import { Errno } from './base/errno.ts'
 import { FOP_NAMES, ROOT_CTX } from './fops/fops.ts'
@@ -46,16 +46,4 @@ it('sends omitted fops to the first child where the translator opts in', async (
 it('inherits capabilities from an only child, but not from several', () => {
   expect(build({}, 'a').top.capabilities()).toEqual(ALL_CAPABILITIES)
   expect(build({ declines: FOP_NAMES }).top.capabilities()).toEqual(NO_CAPABILITIES)
-})
-
-it('shares only the preserved capabilities that every child has', () => {
-  const preserved = ['stableHandles'] as const
-  expect(sharedCapabilities([ALL_CAPABILITIES, ALL_CAPABILITIES], preserved)).toEqual({
-    ...NO_CAPABILITIES,
-    stableHandles: true,
-  })
-  expect(sharedCapabilities([ALL_CAPABILITIES, NO_CAPABILITIES], preserved)).toEqual(
-    NO_CAPABILITIES,
-  )
-  expect(sharedCapabilities([], preserved)).toEqual(NO_CAPABILITIES)
 })

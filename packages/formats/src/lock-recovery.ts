@@ -43,7 +43,7 @@ export const LOCK_CLAIMANT = extensionKey('lock-claimant', OF_OWN_LOCKS)
 export const LOCK_RECLAIM = extensionKey('lock-reclaim', OF_OWN_LOCKS)
 /** On the reply to a reclaim: the brick has granted no conflicting lock while the client was away. */
 export const LOCK_UNBROKEN = extensionKey('lock-unbroken', OF_OWN_LOCKS)
-/** Its value if no conflicting query has found the range free either. A brick of 0.4.0 cannot tell, and sends 1. */
+/** The value of `LOCK_UNBROKEN`. A client of 0.5.0 with `strict-locks` needs it for a shared lock. */
 export const UNBROKEN_BY_QUERIES = 2
 /**
  * On a refusal: the brick has just started, and waits for earlier holders. On a migrator's unlock with

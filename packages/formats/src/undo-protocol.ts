@@ -1,6 +1,6 @@
 /**
  * The messages between cluster/disperse and a brick's undo log (the README of storage/undo-log). They
- * are carried by xdata keys that GlusterFS and earlier releases ignore.
+ * are carried by xdata keys that GlusterFS ignores.
  */
 
 import { confined, Dict, extensionKey, SYNC_BATCHED, SYNC_WHOLE_BRICK } from '@ashlar/core'

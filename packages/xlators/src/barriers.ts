@@ -49,7 +49,7 @@ export async function syncFile(
 
 /**
  * Makes everything durable on the bricks below `on`, and fails while a subvolume is down. A brick of
- * GlusterFS or of Ashlar 0.2.0 syncs only its root directory.
+ * GlusterFS syncs only its root directory.
  */
 export function syncBricks(self: Self, ctx: Ctx, on: Target): Promise<Failure | undefined> {
   return syncEntries(self, ctx, on, self.inodes.root, new Dict().setInt(SYNC_WHOLE_BRICK, 1))

@@ -5,16 +5,17 @@
  */
 
 import {
-  CAPABILITIES_KEY,
   Dict,
   Errno,
   type Failure,
   type Gfid,
   gfidText,
+  Level,
   type OptionValues,
   parseGfid,
   ROOT_CTX,
   ROOT_GFID,
+  sharedLevel,
   type Subvolume,
 } from '@ashlar/core'
 import {
@@ -38,6 +39,9 @@ import type { ServerConnection } from '@ashlar/transport'
 
 /** Components of a subdirectory mount's path. */
 const SUBDIRECTORY_DEPTH_MAX = 256
+
+const OLD_CLIENT =
+  'this client runs Ashlar 0.4 or earlier, which the server no longer supports. Upgrade the client to 0.5.0 or later'
 
 export interface AdmissionSettings extends AuthSettings {
   readonly options: OptionValues<ServerOptions>
@@ -109,6 +113,9 @@ export async function admit(
   }
   const why = await refusal(name, applicant, settings)
   if (why !== undefined) return refuse(Errno.EACCES, why)
+  const level = asked.has('ashlar-client') ? sharedLevel(asked) : Level.GLUSTERFS
+  // An old client shows the reason to its user only with EACCES.
+  if (level === undefined) return refuse(Errno.EACCES, OLD_CLIENT)
   if (isOutdatedHealer(healGeneration, settings.healGeneration))
     return refuse(Errno.EAGAIN, OUTDATED_HEALER)
   const root = await rootOf(brick, subdirectory)
@@ -126,15 +133,13 @@ export async function admit(
     announcedFingerprint: asked.getString('credentials-fingerprint'),
     version: asked.getString('client-version') ?? '',
     opVersion: asked.getNumber('opversion') ?? 0,
-    isAshlar: asked.has('ashlar-client'),
+    isAshlar: level > Level.GLUSTERFS,
     trusted,
     outsider: !trusted && settings.texts.has(`auth.login.${name}.allow`),
     files: settings.files,
   })
   session.readOnly = isReadOnly(certificate, settings.options)
   session.token = token
-  session.hasInodeStates =
-    asked.getString(CAPABILITIES_KEY)?.split(',').includes('inodeStates') === true
   session.brickGeneration = asked.getNumber(ANNOUNCED_GENERATION)
   const fenced = settings.fence.refusal(session)
   return fenced === undefined ? { session, brick } : refuse(Errno.EAGAIN, fenced)

@@ -4,9 +4,8 @@
 
 import {
   type Address,
+  announceLevel,
   assert,
-  CAPABILITIES_KEY,
-  CAPABILITY_NAMES,
   type Dropout,
   Errno,
   type Gfid,
@@ -169,7 +168,7 @@ export class Server implements Xlator {
     filesShares.set(network, shares)
     this.#files = shares.open
     hooks.hasOldClients = () => this.#fence.hasOldClients
-    hooks.isFollowed = gfid => this.#openersOf(gfid).every(each => each.hasInodeStates)
+    hooks.isFollowed = gfid => this.#openersOf(gfid).every(each => each.isAshlar)
     this.#retention = new Retention(
       self,
       clients,
@@ -297,7 +296,7 @@ export class Server implements Xlator {
       case 'entrylk-contention': {
         if ('domain' in event && event.domain === FILE_MOVED) {
           for (const session of this.#openersOf(event.gfid))
-            if (session.hasInodeStates) sendUpcall(session, event)
+            if (session.isAshlar) sendUpcall(session, event)
           return
         }
         const client = event.client === undefined ? undefined : this.#clients.get(event.client)
@@ -477,7 +476,7 @@ export class Server implements Xlator {
     if (token !== undefined) this.#records.admitted(client, token)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
     const reply = setvolumeReply(graph.process.uuid, graph.volumeId)
-    if (result.session.isAshlar) reply.setString(CAPABILITIES_KEY, CAPABILITY_NAMES.join())
+    if (result.session.isAshlar) announceLevel(reply)
     if (this.#behind.has(result.brick.child.name)) reply.setInt(BEHIND, 1)
     if (token !== undefined && this.#growth > 0) reply.setUint(ANNOUNCED_GROWTH, this.#growth)
     if (this.#custody !== undefined) reply.setString(LAST_CACHE_LOSS, this.#custody.announcedLoss)

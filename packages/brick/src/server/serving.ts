@@ -30,7 +30,6 @@ export interface ServedClient {
   readonly certificateName?: string | undefined
   /** The name that it claims for its credentials, also without TLS. */
   readonly announcedName?: string | undefined
-  /** Clients of 0.2.0 announce only the name. */
   readonly announcedFingerprint?: string | undefined
   /** It has presented the volume's password. */
   readonly trusted?: boolean

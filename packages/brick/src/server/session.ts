@@ -43,7 +43,7 @@ export class Session {
   readonly #priority: Priority | undefined
   readonly version: string
   readonly opVersion: number
-  /** False for GlusterFS's clients, and for Ashlar's before 0.2.0, which did not say so. */
+  /** False for GlusterFS's clients. */
   readonly isAshlar: boolean
   /** The client presented the volume's user name and password. */
   readonly trusted: boolean
@@ -51,13 +51,11 @@ export class Session {
   readonly outsider: boolean
   /** The client has read-only credentials, or the brick is a snapshot. */
   readOnly = false
-  /** Of the client's volfile. Undefined for GlusterFS's clients, and for Ashlar's up to 0.2.0. */
+  /** The generation of the client's volfile. Undefined for GlusterFS's clients. */
   brickGeneration: number | undefined
   /** The secret by which a later connection proves to be the same client's. Never shown or logged. */
   token: string | undefined
   notice: ClientNotice | undefined
-  /** The client follows a file that migrates without a name. */
-  hasInodeStates = false
   /** Disconnects the client when its credentials expire. */
   expiry: Timer | undefined
   /** The name that the client claims for its credentials. It is not verified, and grants nothing. */

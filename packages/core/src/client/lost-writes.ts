@@ -34,7 +34,7 @@ export interface CacheWatcher {
 /** The connection to a brick, as the keeper of its set's unsynced writes sees it. */
 export interface CacheLink {
   readonly isConnected: boolean
-  /** The brick reports the loss of its cache. GlusterFS's and those up to 0.3.0 do not. */
+  /** The brick reports the loss of its cache. GlusterFS's bricks do not. */
   readonly reportsLoss: boolean
   /** The monotonic time of the brick's last successful reply. */
   readonly repliedAt: number

@@ -14,14 +14,14 @@ import { crossing, extensionKey } from '../base/extension-keys.ts'
 import { WATCHED_CACHE_MS } from '../env/staleness.ts'
 import { type GraphInfo, UpcallFlag } from '../xlator.ts'
 
-/** The ipc op that subscribes a connection. Bricks of earlier releases fail it. */
+/** The ipc op that subscribes a connection. GlusterFS's bricks fail it. */
 export const IPC_WATCH = 0x4157
 /** xdata key of a notification. Its value is a slash and the name of the changed entry, if any. */
 export const WATCH_KEY = extensionKey(
   'watch',
   crossing('it is part of upcalls only, and names an entry'),
 )
-/** xdata key of the reply to `IPC_WATCH`: the brick's `BrickRules`. Earlier releases omit it. */
+/** xdata key of the reply to `IPC_WATCH`: the brick's `BrickRules`. */
 export const WATCH_RULES_KEY = extensionKey('watch-rules', crossing('protocol/client consumes it'))
 
 /** Access rules that a brick applies, and that a client's kernel may not know. */

@@ -8,7 +8,7 @@ import { type Ctx, type Failure, failure } from './fops.ts'
 export interface LockLink {
   /** Differs for each connection. Undefined while no fop can be sent. */
   readonly connection: number | undefined
-  /** The brick of the last connection keeps a client's state. GlusterFS's and those up to 0.3.0 do not. */
+  /** The brick of the last connection keeps a client's state. GlusterFS's bricks do not. */
   readonly keepsState: boolean
   /** The brick has certainly noticed that the last connection has ended. */
   readonly knowsAbsence: boolean

@@ -12,7 +12,7 @@ import { watchPlacement } from './placement.ts'
 import type { Stage } from './stage.ts'
 
 const SERVERS_MAX = 3
-/** Of the jobs: those in a pool with a server of release 0.4.0, which cut all layouts evenly. */
+/** The share of jobs that release 0.4.0 has started. They cut all layouts evenly. */
 const UNPLANNED_SHARE = 0.2
 
 /** The shares of each server. `parts` consecutive servers have the bricks of a subvolume. */

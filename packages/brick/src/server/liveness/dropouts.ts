@@ -8,7 +8,7 @@ const BRICKS_MAX = 64
 const NAME_LENGTH_MAX = 512
 
 export interface DropoutQuery {
-  /** For each brick id of the set, a text that changes when the brick is replaced or reset. Release 0.4.0 sends none. */
+  /** For each brick id of the set, a text that changes when the brick is replaced or reset. */
   readonly directories?: Readonly<Record<string, string>>
 }
 

@@ -40,7 +40,7 @@ const WAITING_MS = 1000
  * ever relaxes `mayBeLate`, so a client that is not asked loses a round trip, and no protection.
  */
 const CHANGING_MS = 5000
-/** Clients of 0.3.0 never answer. */
+/** How long a brick that stops waits for its clients' RELEASE. */
 const STOPPING_MS_MAX = 2000
 const LOCKS: ReadonlySet<unknown> = new Set([P.INODELK, P.FINODELK, P.ENTRYLK, P.FENTRYLK])
 const COUNTERS: ReadonlySet<unknown> = new Set([P.XATTROP, P.FXATTROP])

@@ -21,7 +21,8 @@ export class RepairWatch {
   /** `bricks` are those of this server. A repair needs every brick of the set. */
   poll(bricks: readonly number[], stopped: () => boolean): void {
     const { set } = this.#redundancy
-    const capable = set.allSupport(set.all, 'inspection')
+    // GlusterFS's bricks do not list their damaged files.
+    const capable = set.areAshlar(set.all)
     if (this.#working || set.up !== set.all || !capable) return
     this.#working = true
     this.run(bricks, stopped)

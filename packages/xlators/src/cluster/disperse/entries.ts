@@ -163,7 +163,8 @@ export class EntryFops {
     const { gfid, linked, isDirectory } = args.loc.inode
     const meant = args.xdata?.getGfid(RMDIR_GFID) ?? gfid
     const set = this.#set
-    const checked = indices(set.up).every(index => set.supports(index, 'checksRmdirFirst'))
+    // If `RMDIR_GFID` does not match, an Ashlar brick fails without waiting for any lock.
+    const checked = set.areAshlar(set.up)
     if (linked && isDirectory && meant === gfid && checked) {
       await this.#tryBothLocks(ctx, args.loc)
       // The bricks check that the name still belongs to the locked directory, which saves a lookup.
@@ -206,8 +207,7 @@ export class EntryFops {
    * brick first waits for that directory's locks.
    */
   get #bricksSpareDirectories(): boolean {
-    const set = this.#set
-    return indices(set.up).every(index => set.supports(index, 'removesLockedFiles'))
+    return this.#set.areAshlar(this.#set.up)
   }
 
   /** Undefined unless the new file is likely to be written, and its lock costs no round trip. */
@@ -216,7 +216,8 @@ export class EntryFops {
     const gfid = xdata?.getGfid('gfid-req')
     const writes = (flags & (OpenFlag.WRONLY | OpenFlag.RDWR)) !== 0
     if (gfid === undefined || !writes || loc.inode.linked) return undefined
-    if (!set.options['eager-lock'] || set.up !== set.all || !set.allSupport(set.all, 'compounds'))
+    // Only an Ashlar brick takes the create and the lock in one compound.
+    if (!set.options['eager-lock'] || set.up !== set.all || !set.areAshlar(set.all))
       return undefined
     // Not in the inode table: the caller links its own inode, and only if the create succeeds.
     const inode = Object.assign(set.self.inodes.create(), { gfid, type: S_IFREG })

@@ -23,14 +23,12 @@ import {
   NAMES_LEASE,
   NULL_GFID,
   OpenFlag,
-  PRESERVED_BY_SETS,
   RENAME_GFID,
   RENAME_NOREPLACE_KEY,
   type Reply,
   RESERVED_RANGES,
   RMDIR_GFID,
   S_IFREG,
-  sharedCapabilities,
   type Statfs,
   type Subvolume,
   UNLINK_GFID,
@@ -309,9 +307,7 @@ class Disperse implements HealingXlator {
   }
 
   capabilities(): Capabilities {
-    const set = this.#set
-    const up = set.capabilities.filter((_, index) => set.isUp(index))
-    return sharedCapabilities(up, PRESERVED_BY_SETS)
+    return this.#set.capabilities()
   }
 
   hasQuorum(): boolean {

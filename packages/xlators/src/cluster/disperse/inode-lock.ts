@@ -241,7 +241,8 @@ export class InodeLock {
     const set = this.#set
     if (!isZeroPair(this.#version) || this.size > 0 || this.#changes > 0 || this.suspect)
       return false
-    return this.good === set.all && set.allSupport(set.all, 'countsOnlyWholeWrites')
+    // In a compound, an Ashlar brick fails the fxattrop that follows a short write with ENOSPC.
+    return this.good === set.all && set.areAshlar(set.all)
   }
 
   /** Some fragment may be longer than the size requires. */
@@ -419,7 +420,8 @@ export class InodeLock {
     const { inode, ctx } = this
     if (this.#synced === this.#changes || !this.#flushable || !set.hasQuorum(this.good)) return
     const synced = this.syncing()
-    if (batched && set.allSupport(this.members, 'syncsWholeBrick')) {
+    // GlusterFS's bricks cannot make all their files durable with one request.
+    if (batched && set.areAshlar(this.members)) {
       const flushed = await set.postOps.flush(this.members)
       if (set.hasQuorum(this.good) && (this.members & ~flushed) === NO_CHILDREN) return synced()
     }
@@ -480,7 +482,7 @@ export class InodeLock {
     const set = this.#set
     const { ctx, inode, members } = this
     const partingOf = (member: boolean): Parting => (member ? parting : { mark: ZERO_PAIR })
-    if (!batched || !set.allSupport(this.#locked, 'compounds')) {
+    if (!batched || !set.areAshlar(this.#locked)) {
       await set.onAll(this.#locked, (child, index) =>
         unlock(set, child, ctx, inode, partingOf(has(members, index))),
       )

@@ -100,25 +100,12 @@ test.each([
     rmdir: [2, 12],
   },
   {
-    name: 'bricks of an earlier release',
-    create: [1, 6],
-    firstWrite: [2, 12],
-    rmdir: [3, 18],
-  },
-  {
     name: 'plain fops',
     create: [1, 6],
     firstWrite: [4, 24],
     rmdir: [4, 24],
   },
 ])('$name', async ({ name, ...expected }) => {
-  if (name !== 'compounds')
-    vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({
-      ...ALL_CAPABILITIES,
-      stepsAfterWrite: false,
-      countsOnlyWholeWrites: false,
-      checksRmdirFirst: false,
-    })
   if (name === 'plain fops')
     vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   await start()

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import {
-  ALL_CAPABILITIES,
+  NO_CAPABILITIES,
   Dict,
   entryLoc,
   LISTED_CONTENT,
@@ -132,11 +132,8 @@ test('any one brick puts the fragments in doubt', async () => {
   expect(await content()).toBeUndefined()
 })
 
-test('bricks of an earlier release get no request for fragments', async () => {
-  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({
-    ...ALL_CAPABILITIES,
-    reportsUnlockedTime: false,
-  })
+test('bricks of GlusterFS get no request for fragments', async () => {
+  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   await start()
   expect(await content()).toBeUndefined()
   expect(network.take()).toHaveLength(4)

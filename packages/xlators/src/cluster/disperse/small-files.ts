@@ -39,7 +39,8 @@ export function readsWithLookups(set: DisperseSet): boolean {
   return (
     set.up === set.all &&
     set.late.bricks === NO_CHILDREN &&
-    set.allSupport(set.all, 'reportsUnlockedTime')
+    // GlusterFS's bricks do not serve `UNLOCKED_MS`.
+    set.areAshlar(set.all)
   )
 }
 

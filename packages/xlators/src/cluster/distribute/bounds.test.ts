@@ -58,7 +58,7 @@ async function setUp() {
 
 it('replicate over Ashlar bricks needs no lock timeout, and takes no compounds', async () => {
   const client = await (await setUp()).mount('replicate', 2)
-  expect(client.top.capabilities()).toMatchObject({ removesLockedFiles: true, compounds: false })
+  expect(client.top.capabilities()).toMatchObject({ isAshlar: true, compounds: false })
 })
 
 it('an upcall registration reaches every replica, and again after a reconnect', async () => {

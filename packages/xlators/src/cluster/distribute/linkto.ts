@@ -130,7 +130,7 @@ export async function replaceLinkto(
   const { parent, name } = newloc
   const make = (loc: Loc) => makeLinkto(volume, ctx, { ...request, loc, force: false })
   const isHashed = parent !== undefined && on === volume.hashedChild(parent, name)
-  if (!isHashed || !on.capabilities().removesLockedFiles) {
+  if (!isHashed || !on.capabilities().isAshlar) {
     // GlusterFS's `force-replace` cannot be used: its server rejects a name that it has cached before
     // posix can replace it (server-resolve.c), and its brick loses the name if it has another linkto
     // file with that gfid.

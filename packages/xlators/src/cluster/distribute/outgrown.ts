@@ -122,8 +122,9 @@ export function declaringOnlySubvolume(volume: Distribution): Layer {
 }
 
 /**
- * Keeps the directory's layout from changing during `run`, which bricks of 0.4.0 do not verify. An entry that
- * followed the change would be hidden, and another client could create its name on a new subvolume.
+ * Keeps the directory's layout from changing during `run`, which GlusterFS's bricks do not verify.
+ * An entry that followed the change would be hidden, and another client could create its name on
+ * a new subvolume.
  */
 async function withLayout<R>(
   volume: Distribution,

@@ -123,8 +123,7 @@ async function unlinkFrom(
     // A GlusterFS brick delays the unlink of a file that another client has locked, and that client
     // may be waiting for this entry lock. The same check covers subvolumes that ignore
     // UNLINK_NO_LINKTO.
-    const { conditionalUnlink, removesLockedFiles } = cached.capabilities()
-    if (!(conditionalUnlink && removesLockedFiles) && !(await leadsTo(ctx, cached, loc)))
+    if (!cached.capabilities().conditionalUnlink && !(await leadsTo(ctx, cached, loc)))
       return failure(Errno.ENOENT)
     const guarded = locks.guard(ctx)
     const reply = await cached.unlink(guarded, { ...args, xdata })

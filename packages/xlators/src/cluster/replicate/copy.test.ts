@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync, truncateSync } from 'node:fs'
 import { arbiter } from '@ashlar/brick'
 import {
-  ALL_CAPABILITIES,
+  NO_CAPABILITIES,
   type Clock,
   Errno,
   failure,
@@ -123,11 +123,8 @@ test.each<[string, () => unknown]>([
   good(await client.volume.writeFd(target, 'fallback'))
 })
 
-test('bricks of an earlier release get no copy', async () => {
-  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({
-    ...ALL_CAPABILITIES,
-    copiesWholeRanges: false,
-  })
+test('bricks of GlusterFS get no copy', async () => {
+  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue(NO_CAPABILITIES)
   await start()
   expect(errnoOf(await copy(0, 1000))).toBe(Errno.EXDEV)
 })

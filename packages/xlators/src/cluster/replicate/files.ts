@@ -258,7 +258,8 @@ export class Files {
   async statfs(ctx: Ctx, args: FopArgs['statfs']): Promise<Reply<'statfs'>> {
     const set = this.#set
     const replies = await set.onAll(set.up & set.dataBricks, async (child, index) => {
-      if (!set.supports(index, 'stableHandles')) await lookUpPath(child, ctx, args.loc.inode)
+      // A GlusterFS brick resolves paths, and can return a false ENOENT after a rename.
+      if (!set.isAshlar(index)) await lookUpPath(child, ctx, args.loc.inode)
       return child.statfs(ctx, args)
     })
     let least: StatfsReply | undefined

@@ -36,7 +36,6 @@ import {
   OpenFlag,
   OptionError,
   type ParentReply,
-  PRESERVED_BY_SETS,
   type RenameReply,
   type Reply,
   RMDIR_GFID,
@@ -45,7 +44,6 @@ import {
   S_IFMT,
   S_IFREG,
   SpecialPid,
-  sharedCapabilities,
   type Step,
   type Subvolume,
   type Xlator,
@@ -583,14 +581,8 @@ class Replicate implements HealingXlator {
     return replies.find(reply => reply?.ok === true) ?? worstOf(failuresIn(replies))
   }
 
-  /**
-   * Compounds are split into transactions here, and replicas that disagree would each judge the
-   * conditions of an unlink or mkdir differently, so those capabilities are not preserved.
-   */
   capabilities(): Capabilities {
-    const set = this.#set
-    const up = set.capabilities.filter((_, index) => set.isUp(index))
-    return sharedCapabilities(up, PRESERVED_BY_SETS)
+    return this.#set.capabilities()
   }
 
   hasQuorum(): boolean {

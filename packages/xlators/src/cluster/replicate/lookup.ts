@@ -168,7 +168,8 @@ async function lookupAtRest(
   attempt: number,
 ): Promise<Round> {
   const { set, locking } = deps
-  if (!set.allSupport(set.up, 'removesLockedFiles')) {
+  // On a GlusterFS brick, a removal can wait for an inode lock while it holds the entry lock.
+  if (!set.areAshlar(set.up)) {
     await delay(set.env.clock, ATTEMPT_MS * 2 ** (attempt - 1))
     return lookupAll(deps, ctx, args)
   }

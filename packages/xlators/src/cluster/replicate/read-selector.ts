@@ -338,11 +338,9 @@ export class ReadSelector {
     const existence = await this.#existence(ctx, inode, { ...sighting, subject })
     if (existence === 'exists') return this.cache(inode, generation, found, began)
     if (existence === 'gone') return failure(Errno.ESTALE)
+    // An Ashlar brick reports a recent removal, so only a GlusterFS brick is worth a pause.
     const pauseMs = REMOVAL_PAUSES_MS[attempt]
-    if (
-      pauseMs === undefined ||
-      set.allSupport(without(sighting.lacking, found.accused), 'inodeStates')
-    )
+    if (pauseMs === undefined || set.areAshlar(without(sighting.lacking, found.accused)))
       return NO_QUORUM
     await delay(set.env.clock, pauseMs)
     return this.#refresh(ctx, inode, use, attempt + 1)

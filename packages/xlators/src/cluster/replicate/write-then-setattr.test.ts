@@ -57,21 +57,14 @@ function counters(index: number, name: string) {
 const asRoot = test.skipIf(process.getuid!() !== 0)
 const OK = errnoOf({ ok: true })
 
-asRoot.each([
-  [true, ['COMPOUND(INODELK WRITE INODELK FSETATTR)']],
-  [false, ['COMPOUND(INODELK FSETATTR)', 'COMPOUND(INODELK WRITE)']],
-])('where bricks run steps after a write is %s', async (current, expected) => {
-  vi.spyOn(Peer.prototype, 'capabilities', 'get').mockReturnValue({
-    ...ALL_CAPABILITIES,
-    stepsAfterWrite: current,
-    checksRmdirFirst: current,
-  })
+asRoot('a write and its setattr share one compound', async () => {
   const { network, send } = await start()
   network.take()
   expect(await send()).toEqual([OK, OK])
   const changes = network.take().filter(({ name }) => /WRITE|SETATTR/.test(name))
-  expect(changes).toHaveLength(3 * expected.length)
-  expect([...new Set(changes.map(({ name }) => name))].sort()).toEqual(expected)
+  expect(changes.map(({ name }) => name)).toEqual(
+    Array(3).fill('COMPOUND(INODELK WRITE INODELK FSETATTR)'),
+  )
   expect([0, 1, 2].map(onDisk)).toEqual([DONE, DONE, DONE])
 })
 

@@ -6,7 +6,6 @@
 import {
   assert,
   type Capabilities,
-  type Capability,
   type Ctx,
   type Env,
   type Gfid,
@@ -15,6 +14,7 @@ import {
   readLatin1,
   ROOT_CTX,
   setGuardOf,
+  setCapabilities,
   type Subvolume,
   type XlatorSelf,
 } from '@ashlar/core'
@@ -52,12 +52,14 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
     extend(): Promise<void> | undefined
   }>()
   readonly late: LateReads = new LateReads(this)
-  /** By child, as of its last connection. */
-  readonly capabilities: Capabilities[] = []
+  /** The children that are Ashlar bricks, as of their last connection. */
+  ashlarBricks: ChildMask = NO_CHILDREN
   /** Incremented when a child connects or disconnects, which invalidates cached state. */
   generation = 0
   /** Incremented when a child connects. That child has none of the locks held on the others. */
   arrivals = 0
+  /** By child, as of its last connection. */
+  readonly #capabilities: Capabilities[] = []
   readonly #losses: number[]
   #lostAt = Number.NEGATIVE_INFINITY
   #owners = 0
@@ -94,13 +96,26 @@ export abstract class ChildSet<Self extends AnySelf = AnySelf> {
     return this.children[index] as Subvolume
   }
 
-  supports(index: number, capability: Capability): boolean {
-    return this.capabilities[index]?.[capability] === true
+  /** Call when the child has connected. */
+  learnCapabilities(child: Subvolume): void {
+    this.#capabilities[child.index] = child.capabilities()
+    this.ashlarBricks = where(this.count, index => this.#capabilities[index]?.compounds === true)
   }
 
-  allSupport(members: ChildMask, capability: Capability): boolean {
-    const capable = where(this.count, index => this.supports(index, capability))
-    return without(members, capable) === NO_CHILDREN
+  /**
+   * The capabilities of the set as a whole. The set splits compounds into transactions, and bricks
+   * that disagree would each judge the conditions of an unlink or a mkdir differently.
+   */
+  capabilities(): Capabilities {
+    return setCapabilities(this.#capabilities.filter((_, index) => this.isUp(index)))
+  }
+
+  isAshlar(index: number): boolean {
+    return has(this.ashlarBricks, index)
+  }
+
+  areAshlar(members: ChildMask): boolean {
+    return without(members, this.ashlarBricks) === NO_CHILDREN
   }
 
   isUp(index: number): boolean {

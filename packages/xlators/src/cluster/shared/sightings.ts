@@ -7,7 +7,7 @@ import type { FailoverRules } from './failover/index.ts'
 import { type Lookups, succeeded, whose } from './replies.ts'
 
 export function requestRemovals(set: ChildSet, xdata: Dict): Dict {
-  return set.allSupport(set.up, 'inodeStates') ? xdata.clone().setUint(JUST_REMOVED, 1) : xdata
+  return set.areAshlar(set.up) ? xdata.clone().setUint(JUST_REMOVED, 1) : xdata
 }
 
 export function sightingOf({ all }: ChildSet, replies: Lookups, blamed = NO_CHILDREN): Sighting {
@@ -24,7 +24,7 @@ export function sightingOf({ all }: ChildSet, replies: Lookups, blamed = NO_CHIL
 /** A removal does not lock its inode, and reaches the bricks at different times. True if one has just reached some or all. */
 export function isJustRemoved(set: ChildSet, rules: FailoverRules, gfid: Gfid): Promise<boolean> {
   return set.withInode(gfid, 0, async inode => {
-    if (!set.hasQuorum(set.up) || !set.allSupport(set.up, 'inodeStates')) return false
+    if (!set.hasQuorum(set.up) || !set.areAshlar(set.up)) return false
     const args = { loc: inodeLoc(inode), xdata: requestRemovals(set, rules.xdata) }
     return showRemoval(set, rules, await set.onAll(set.up, child => child.lookup(ROOT_CTX, args)))
   })

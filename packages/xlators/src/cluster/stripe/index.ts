@@ -13,12 +13,11 @@ import {
   layered,
   OpenFlag,
   OptionError,
-  PRESERVED_BY_SETS,
   RENAME_GFID,
   RENAME_NOREPLACE_KEY,
   RESERVED_RANGES,
   RMDIR_GFID,
-  sharedCapabilities,
+  setCapabilities,
   type Subvolume,
   UNLINK_GFID,
   UNLINK_LAST,
@@ -197,11 +196,11 @@ function create(self: Self): Xlator {
     ...metadataFops(set),
     notify: (event, from) => notify(set, event, from),
     reconfigure: () => set.reconfigure(),
-    capabilities: () =>
-      sharedCapabilities(
-        set.children.map(child => child.capabilities()),
-        ['conditionalUnlink', ...PRESERVED_BY_SETS],
-      ),
+    capabilities: () => {
+      const children = set.children.map(child => child.capabilities())
+      const conditionalUnlink = children.every(child => child.conditionalUnlink)
+      return { ...setCapabilities(children), conditionalUnlink }
+    },
     dump: () => ({
       subvolumes: set.children.map(
         ({ name, index }) => `${name} ${set.isUp(index) ? 'up' : 'down'}`,

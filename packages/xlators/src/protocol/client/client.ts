@@ -3,7 +3,6 @@
  */
 
 import {
-  BrickRules,
   Dict,
   type Ctx,
   type Fd,
@@ -55,11 +54,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   /** The last upcall registration. A brick that restarts, or was down at the time, needs it again. */
   let registration: FopArgs['ipc'] | undefined
   let filesOfSet: ReadonlyMap<Fd, Ctx> = new Map()
-  const subscription = new Subscription(
-    self,
-    () => fops.ipc(ROOT_CTX, { op: IPC_WATCH }),
-    () => (peer.capabilities.reportsSetattrRule ? 0 : BrickRules.SETATTR),
-  )
+  const subscription = new Subscription(self, () => fops.ipc(ROOT_CTX, { op: IPC_WATCH }))
   const peer: Peer = new Peer(self, {
     admitted: () => recover(link, filesOfSet),
     lost: () => {
@@ -69,7 +64,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     up: behind => {
       if (!peer.state.isAttached) locks.bricksChanged()
       if (registration !== undefined) sendIpc(registration)
-      if (self.graph.process.watchesChanges === true && peer.capabilities.changeWatches)
+      if (self.graph.process.watchesChanges === true && peer.capabilities.isAshlar)
         subscription.start()
       self.notify(behind ? { kind: 'child-up', behind } : { kind: 'child-up' })
     },
@@ -128,7 +123,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     lockLink: peer.state,
     cacheLink: peer.cache,
     fdLink: {
-      lacks: fd => peer.capabilities.inodeStates && link.fds.get(fd)?.open !== true,
+      lacks: fd => peer.capabilities.isAshlar && link.fds.get(fd)?.open !== true,
       open: (opener, fd) => openLate(link, fd, opener),
       track: files => void (filesOfSet = files),
     },

@@ -65,7 +65,7 @@ export class Collected {
     if (withData === undefined) return true
     if (withData.row !== WRITE || this.#fds !== undefined) return false
     const waits = step.fop === 'inodelk' && step.args.command === LockCommand.SETLKW
-    return this.#link.peer.capabilities.stepsAfterWrite && AFTER_WRITE.has(step.fop) && !waits
+    return AFTER_WRITE.has(step.fop) && !waits
   }
 
   get program(): typeof compoundProgram {

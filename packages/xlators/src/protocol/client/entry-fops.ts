@@ -28,13 +28,13 @@ type EntryFops = Pick<
 const SURVIVOR_REQUEST = new Dict().setUint(SURVIVOR, 1)
 
 function requestSurvivor({ peer }: Link, xdata: Dict | undefined): Dict | undefined {
-  if (!peer.capabilities.inodeStates) return xdata
+  if (!peer.capabilities.isAshlar) return xdata
   return xdata?.clone().setUint(SURVIVOR, 1) ?? SURVIVOR_REQUEST
 }
 
-/** The xdata of a request that changes a name, without what this brick would not understand. */
+/** The xdata of a request that changes a name, without `ONLY_SUBVOLUME` for GlusterFS, which would store it as an xattr. */
 function understood({ peer }: Link, xdata: Dict | undefined): Dict | undefined {
-  return peer.capabilities.checksOnlySubvolume ? xdata : withoutKey(xdata, ONLY_SUBVOLUME)
+  return peer.capabilities.isAshlar ? xdata : withoutKey(xdata, ONLY_SUBVOLUME)
 }
 
 /** The caches expect the inode of their dentry to lose a link, but another client may have given the name to a different file. */

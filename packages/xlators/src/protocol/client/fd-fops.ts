@@ -94,7 +94,8 @@ export function fdFops(link: Link): FdFops {
 
     async flush(ctx, { fd, xdata }) {
       const number = link.fdNumber(fd)
-      if (link.peer.capabilities.flushOnlyUnlocks && !link.fds.mayHoldLocks(fd)) return { ok: true }
+      // On an Ashlar brick, flush does nothing but release the owner's locks.
+      if (link.peer.capabilities.isAshlar && !link.fds.mayHoldLocks(fd)) return { ok: true }
       const reply = await link.call(P.FLUSH, ctx, { gfid: fd.inode.gfid, fd: number, xdata })
       return 'ok' in reply ? reply : { ok: true, xdata: reply.xdata }
     },
@@ -195,7 +196,8 @@ export function fdFops(link: Link): FdFops {
 
     async readdirp(ctx, { fd, size, offset, xdata }) {
       const number = link.fdNumber(fd)
-      const asksGfids = !link.peer.capabilities.listsGfids
+      // An Ashlar brick returns the gfid of every entry without being asked for it.
+      const asksGfids = !link.peer.capabilities.isAshlar
       const reply = await link.call(P.READDIRP, ctx, {
         gfid: fd.inode.gfid,
         fd: number,

@@ -147,8 +147,7 @@ export class Guards {
       owners.push(guard.lock.owner.lkOwner)
     }
     // The unlock that follows a lazy request does not wait for it, and can overtake it on the brick.
-    if (held === undefined || ctx.lazy || !this.#link.peer.capabilities.checksLockOwners)
-      return args
+    if (held === undefined || ctx.lazy || !this.#link.peer.capabilities.isAshlar) return args
     const { xdata } = args as { xdata?: Dict | undefined }
     const isPlain = xdata === undefined && owners.length === 1
     return { ...args, xdata: isPlain ? held.xdata : naming(xdata, owners) }

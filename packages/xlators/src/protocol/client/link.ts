@@ -130,10 +130,11 @@ export class Link {
     const credential = credentialOf(ctx, this.self.options['send-gids'])
     const pid = pidOnWire(this.self.graph.process, ctx)
     if (pid !== ctx.pid) return { ...credential, pid }
-    if (ctx.privileges !== undefined && ctx.uid !== 0 && this.peer.capabilities.honoursPrivileges)
+    // A GlusterFS brick would mistake the privileges in the group list for gids.
+    if (ctx.privileges !== undefined && ctx.uid !== 0 && this.peer.capabilities.isAshlar)
       return { ...credential, groups: privilegedGroups(ctx.privileges, credential.groups) }
-    if (this.peer.capabilities.honoursDelegation || ctx.pid < 0 || !HOUSEKEEPING.has(fop))
-      return credential
+    // An Ashlar brick lets a request on behalf of a user pass root-squash without a special pid.
+    if (this.peer.capabilities.isAshlar || ctx.pid < 0 || !HOUSEKEEPING.has(fop)) return credential
     return delegatorOf(ctx) === undefined
       ? credential
       : { ...credential, pid: SpecialPid.NO_ROOT_SQUASH }

@@ -62,9 +62,9 @@ export const clientOptions = defineOptions({
   'strict-locks': {
     kind: 'bool',
     default: 'off',
-    doc: 'Count a lock as broken on a brick of GlusterFS, or of 0.3.0 and earlier, after any reconnect.',
+    doc: 'Count a lock as broken on a brick of GlusterFS after any reconnect.',
     details:
-      'Those cannot tell whether another program has held it. On a brick of 0.4.0 this applies to shared locks. Later bricks always can tell.',
+      "Such a brick cannot tell whether another program has held the lock. Ashlar's bricks can tell.",
   },
 })
 

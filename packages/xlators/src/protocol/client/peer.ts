@@ -12,13 +12,16 @@
 
 import {
   type Address,
+  brickCapabilities,
   type Capabilities,
   Dict,
   Errno,
   GLUSTERD_PORT,
   type KeepaliveOptions,
+  Level,
   NO_CAPABILITIES,
   onBug,
+  sharedLevel,
   SpecialPid,
   TLS_FAILURE,
   TLS_FAILURES_MAX,
@@ -39,6 +42,7 @@ import { isFailure, RpcClient } from '@ashlar/transport'
 import {
   AuthFlavor,
   batchProgram,
+  compoundProgram,
   type Credential,
   DUMP_ID,
   dumpProgram,
@@ -53,7 +57,6 @@ import {
 } from '@ashlar/wire'
 import { BrickCache } from './brick-cache.ts'
 import { ClientState } from './client-state.ts'
-import { capabilitiesOf, type Serves } from './earlier-releases.ts'
 import { LastPort } from './last-port.ts'
 import { isBlockingLock, Liveness } from './liveness.ts'
 import { waitsForLock } from './lock-waits.ts'
@@ -83,6 +86,12 @@ const CREDENTIALS_HINT =
 
 const CLEARTEXT_REFUSAL =
   "require-tls is set, but the volume is not encrypted. Run 'gluster volume secure VOLUME on'"
+
+const OLD_BRICK =
+  'runs Ashlar 0.4 or earlier, which cannot serve this client. Upgrade its server to 0.5.0 or later'
+
+/** True if the brick has listed the program in its reply to DUMP. */
+type Serves = (program: { readonly number: number; readonly version: number }) => boolean
 
 export interface PeerEvents {
   /** SETVOLUME succeeded: reopen fds. Fops may be sent when this resolves. */
@@ -230,7 +239,7 @@ export class Peer {
   /** Reports a new volfile without reconnecting, which would drop the locks and fail the fops in flight. */
   #sendGeneration(): void {
     const generation = this.#self.options[BRICK_GENERATION]
-    if (!this.#admitted || !this.#capabilities.compounds || generation === this.#sentGeneration)
+    if (!this.#admitted || !this.#capabilities.isAshlar || generation === this.#sentGeneration)
       return
     this.#sentGeneration = generation
     this.#amendSetvolume(new Dict().setUint(ANNOUNCED_GENERATION, generation))
@@ -389,19 +398,22 @@ export class Peer {
     return this.#setvolume(current, has)
   }
 
-  /** If it is not allowed, a pending mount fails and an established one keeps retrying. */
   #allowCleartext(): boolean {
     const { network, log } = this.#self.env
-    const brick = this.#brick
-    if (network.requiresTls !== true) {
-      if (network.credentials?.() !== undefined)
-        log.warning('the volume is not secure: data is sent in cleartext', { brick })
-      return true
+    if (network.requiresTls === true) {
+      this.#refuse(CLEARTEXT_REFUSAL)
+      return false
     }
-    log.warning(CLEARTEXT_REFUSAL, { brick })
-    this.#later(CLEARTEXT_REFUSAL)
-    this.#events.refused(CLEARTEXT_REFUSAL)
-    return false
+    if (network.credentials?.() !== undefined)
+      log.warning('the volume is not secure: data is sent in cleartext', { brick: this.#brick })
+    return true
+  }
+
+  /** This client does not use the brick. A pending mount fails; an established one keeps retrying. */
+  #refuse(reason: string): void {
+    this.#self.env.log.warning(reason, { brick: this.#brick })
+    this.#later(reason)
+    this.#events.refused(reason)
   }
 
   async #queryPortmap(current: () => boolean, serves: Serves): Promise<void> {
@@ -453,7 +465,10 @@ export class Peer {
       this.#connections += 1
       return this.rpc.reconnect('now')
     }
-    this.#capabilities = capabilitiesOf(answer.dict, serves)
+    // Every Ashlar brick serves compounds, and no GlusterFS brick does.
+    const level = serves(compoundProgram) ? sharedLevel(answer.dict) : Level.GLUSTERFS
+    if (level === undefined) return this.#refuse(`the brick ${this.#brick} ${OLD_BRICK}`)
+    this.#capabilities = brickCapabilities(level)
     this.#batches = serves(batchProgram)
     this.state.admitted(answer.dict, dict.getString('process-uuid') as string)
     this.cache.admitted(answer.dict)

@@ -33,7 +33,7 @@ const REOPEN_PARALLEL = 64
 export async function recover(link: Link, filesOfSet: ReadonlyMap<Fd, Ctx>): Promise<void> {
   // The reply to an open can be handled after the disconnect, with a number of the old connection.
   link.fds.lose()
-  if (link.peer.capabilities.inodeStates)
+  if (link.peer.capabilities.isAshlar)
     for (const [fd, opener] of filesOfSet) if (fd.inode.linked) link.fds.obtain(fd, opener)
   const waiting = [...link.fds]
   const workers = Array.from({ length: Math.min(REOPEN_PARALLEL, waiting.length) }, async () => {
@@ -83,7 +83,7 @@ async function reopen(link: Link, remote: RemoteFd): Promise<Errno> {
 
 /** Without a descriptor, a brick whose disk has failed the open would free a deleted file. */
 async function askToKeep({ peer }: Link, gfid: Gfid): Promise<void> {
-  if (!peer.capabilities.inodeStates) return
+  if (!peer.capabilities.isAshlar) return
   const args = { gfid, pargfid: NULL_GFID, flags: 0, name: '', xdata: awaitingXdata() }
   await peer.rpc.call(fopProgram, P.LOOKUP, args, BRICK_CREDENTIAL)
 }

@@ -3,7 +3,7 @@
  * (`client_setvolume`, xlators/protocol/client/src/client-handshake.c).
  */
 
-import { CAPABILITIES_KEY, Dict, type XlatorSelf } from '@ashlar/core'
+import { announceLevel, Dict, type XlatorSelf } from '@ashlar/core'
 import {
   ANNOUNCED_GENERATION,
   BRICK_GENERATION,
@@ -24,7 +24,7 @@ export function setvolumeRequest(
   token?: string,
 ): Dict {
   const { process, id, volumeId } = self.graph
-  const dict = new Dict()
+  const dict = announceLevel(new Dict())
     .setInt('opversion', OP_VERSION)
     .setUint('clnt-lk-version', 1)
     .setUint('volfile-checksum', 0)
@@ -34,7 +34,6 @@ export function setvolumeRequest(
     .setString('process-uuid', connectionId(self, id, reconnects))
     .setInt('fops-version', fopProgram.number)
     .setUint('ashlar-client', 1)
-    .setString(CAPABILITIES_KEY, 'inodeStates')
     .setUint(ANNOUNCED_GENERATION, self.options[BRICK_GENERATION])
   if (token !== undefined) dict.setString(CLIENT_TOKEN, token)
   if (volumeId !== undefined) dict.setString('volume-id', volumeId)

@@ -18,19 +18,12 @@ const RENEW_MS = 1000
 export class Subscription {
   readonly #self: XlatorSelf
   readonly #subscribe: () => Promise<Reply<'ipc'>>
-  readonly #assumedRules: () => number
   #timer: Timer | undefined
   #renewal: Timer | undefined
   /** The heartbeat that awaits its reply. */
   #pending: Promise<Reply<'ipc'>> | undefined
 
-  /** `assumedRules`: the `BrickRules` that the brick is too old to report. */
-  constructor(
-    self: XlatorSelf,
-    subscribe: () => Promise<Reply<'ipc'>>,
-    assumedRules: () => number,
-  ) {
-    this.#assumedRules = assumedRules
+  constructor(self: XlatorSelf, subscribe: () => Promise<Reply<'ipc'>>) {
     this.#self = self
     this.#subscribe = subscribe
   }
@@ -70,10 +63,7 @@ export class Subscription {
     const reply = await request
     if (this.#pending !== request) return
     this.#pending = undefined
-    const reported = reply.xdata?.getNumber(WATCH_RULES_KEY) ?? 0
-    this.#setRules(reply.ok ? reported | this.#assumedRules() : undefined)
-    // A brick of an earlier release.
-    if (!reply.ok) this.#timer?.cancel()
+    this.#setRules(reply.ok ? (reply.xdata?.getNumber(WATCH_RULES_KEY) ?? 0) : undefined)
   }
 
   /** Undefined: the subscription is not active. */

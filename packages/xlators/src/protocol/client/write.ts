@@ -31,7 +31,8 @@ export async function writev(link: Link, ctx: Ctx, args: Write): Promise<Reply<'
   }
   const number = link.writableNumber(fd)
   if (typeof number !== 'number') return number
-  if (link.peer.capabilities.writesInPlace) return send(link, ctx, args, number, args.flags)
+  // On an Ashlar brick a write's own flags decide whether it appends, and not those of its fd.
+  if (link.peer.capabilities.isAshlar) return send(link, ctx, args, number, args.flags)
   const flags = args.flags & ~WRITE_IN_PLACE
   const appends = isAppend(args)
   if (appends === ((fd.flags & OpenFlag.APPEND) !== 0)) return send(link, ctx, args, number, flags)

@@ -101,7 +101,7 @@ it.each(['rmdir', 'rename'])(
   },
 )
 
-it('a brick without the capability gets no request for the check', async () => {
+it('a brick of GlusterFS gets no request for the check', async () => {
   const { rig, early, late } = await start('distribute')
   const resume = stall(late, 'mknod')
   const adding = late.volume.mknod('/d/new')
@@ -109,7 +109,7 @@ it('a brick without the capability gets no request for the check', async () => {
   await rig.addSubvolume([early])
   await fixLayouts(rig)
   const [set] = late.process.graph.xlator('gv0-dht').distribution.children
-  set.capabilities().checksOnlySubvolume = false
+  set.capabilities().isAshlar = false
   resume()
   good(await rig.finish(adding))
 })

@@ -152,14 +152,6 @@ it.each(['returns at once', 'returns after the others have finished'])(
   },
 )
 
-it('hides no file if a server of release 0.4.0 cuts the planned layouts again', async () => {
-  const site = await start(6, TREE, 4)
-  await site.addSet()
-  const [planned, other] = jobsOf(many(7), 2)
-  await site.finish(await runAll(site, [planned, { ...other, team: undefined }]))
-  await site.expectAllFiles()
-})
-
 it('shares a large directory among the servers, and counts the files of each', async () => {
   const site = await start(2, ['/large'], 200)
   await site.addSet()
@@ -254,21 +246,6 @@ it('shares the plan if the last set has no room for it', async () => {
   }
   await site.finish(await runAll(site, jobsOf(many(3), 2)))
   expect(offers).toEqual(['brick-2', 'brick-1'])
-  site.expectSettled()
-})
-
-it('resumes with its plan after a server of 0.4.0 has rewritten the record of the job', async () => {
-  const site = await start(6, TREE, 4)
-  await site.addSet()
-  const [job] = jobsOf(many(7), 1)
-  const { host, rebalancer } = await site.run(job)
-  while (rebalancer.checkpoint.pass === 0) await site.rig.pass(1)
-  const { checkpoint } = rebalancer
-  site.rig.cluster.stopClient(host, false)
-  const planned = () => TREE.flatMap(site.ranges).map(range => range.toString('hex', 8))
-  const before = planned()
-  await site.finish([await site.run({ ...job, team: undefined }, checkpoint)])
-  expect(planned()).toEqual(before)
   site.expectSettled()
 })
 

@@ -67,7 +67,8 @@ export class EntryHeal {
   /** The caller holds the directory's lock, and calls `end` later. */
   async begin(bricks: ChildMask): Promise<undefined> {
     this.#bricks = bricks
-    if (!this.#set.allSupport(bricks, 'entryWatches')) return
+    // GlusterFS's bricks do not record the names that change during a heal.
+    if (!this.#set.areAshlar(bricks)) return
     const begun = succeeded(await this.#send(bricks, 'begin'))
     this.#watching |= begun
     this.#watched = begun === bricks

@@ -255,7 +255,7 @@ class InodeHeal {
     const unsynced = firstFailure(set, await syncInode(set, current, inode), 'flush')
     if (unsynced !== undefined) return unsynced
     if (current !== set.all) return this.#incomplete(current)
-    const hasRecords = inode.type === S_IFREG && set.allSupport(set.all, 'changeRecords')
+    const hasRecords = inode.type === S_IFREG && set.areAshlar(set.all)
     const cleaned = await set.addTo(
       set.all,
       end.ctx,

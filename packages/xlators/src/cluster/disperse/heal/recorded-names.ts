@@ -14,7 +14,8 @@ export async function recordedNames(
   set: DisperseSet,
   { inode, present, states }: InodeLock,
 ): Promise<string[] | undefined> {
-  if (!set.allSupport(present, 'changeRecords')) return undefined
+  // GlusterFS's bricks keep no record of changed names.
+  if (!set.areAshlar(present)) return undefined
   // The heal then has another cause than a missed change.
   if (states.every(state => state === undefined || isZeroPair(state.dirty))) return undefined
   const request = { gfid: gfidText(inode.gfid) }

@@ -26,7 +26,8 @@ export function releaseWithTimeout(
   locks: HeldLocks,
   names: readonly Loc[],
 ): () => Promise<void> {
-  const deadlockFree = locks.subvolumes.every(child => child.capabilities().removesLockedFiles)
+  // On an Ashlar brick, unlink and rename do not wait for the inode locks of distribute or a heal.
+  const deadlockFree = locks.subvolumes.every(child => child.capabilities().isAshlar)
   let late = false
   const timer = deadlockFree
     ? undefined

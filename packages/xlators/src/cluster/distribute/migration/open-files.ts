@@ -118,8 +118,8 @@ export class OpenFiles {
     const file = this.#key.get(fd)
     if (file === undefined) return
     file.locker = ctx
-    if (flock.type !== LockType.UNLCK)
-      file.isAwaited = file.on?.capabilities().clientMovesLocks === true
+    // On Ashlar's bricks the client moves its POSIX locks. GlusterFS's lock-migration moves them itself.
+    if (flock.type !== LockType.UNLCK) file.isAwaited = file.on?.capabilities().isAshlar === true
     file.locks ??= new HeldLocks()
     file.locks.granted(flock)
   }
@@ -188,7 +188,7 @@ export class OpenFiles {
       const locked = await lockAsOwner(child, fd, flock)
       if (locked.ok) continue
       if (locked.errno === Errno.ENOTCONN) return locked
-      if (child.capabilities().clientMovesLocks) fd.lockLost = true
+      if (child.capabilities().isAshlar) fd.lockLost = true
       this.#log.warning('a lock could not be taken on the destination of a migrated file', {
         path: fd.inode.path(),
         errno: locked.errno,

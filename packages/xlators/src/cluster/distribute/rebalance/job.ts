@@ -30,8 +30,8 @@ export interface RebalanceJob {
   readonly commitHash: number
   readonly shares: readonly Share[]
   /**
-   * Absent if a server of release 0.4.0 or earlier may take part. Such a server replaces every uneven
-   * layout, so each server then cuts all directories evenly, and moves the files of its own shares.
+   * Absent from a job that was started in a pool of release 0.4.0. Each server then cuts all
+   * directories evenly, and moves the files of its own shares.
    */
   readonly team?: Team | undefined
 }

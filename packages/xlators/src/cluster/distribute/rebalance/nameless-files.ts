@@ -62,7 +62,8 @@ async function listNameless(
   source: Subvolume,
   brickOf: BrickOf,
 ): Promise<Set<Gfid>> {
-  if (!children.every(child => child.capabilities().inodeStates)) return new Set()
+  // GlusterFS's bricks cannot list or receive a file that has no name.
+  if (!children.every(child => child.capabilities().isAshlar)) return new Set()
   const results = await Promise.all(
     source.leaves.map(leaf => inspectBrick(brickOf(leaf), 'nameless', {})),
   )

@@ -19,10 +19,12 @@ import {
   KEEP_SIZE,
   LINKTO_KEY,
   LINKTO_MODE,
-  NO_CAPABILITIES,
+  ALL_CAPABILITIES,
+  setCapabilities,
   S_IFREG,
   SYNC_WHOLE_BRICK,
 } from '@ashlar/core'
+import { inspectionCall } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import {
   breakableLink,
@@ -55,7 +57,10 @@ const ashlarPosix: typeof posix = {
     const record = (step: string) => steps.push(`${step} ${self.options.directory!.at(-1)}`)
     return {
       ...brick,
-      capabilities: () => ({ ...NO_CAPABILITIES, listsPaths: true, clientMovesLocks: true }),
+      capabilities: () => setCapabilities([ALL_CAPABILITIES]),
+      // The brick lacks the translator that lists deleted open files, and these tests have none.
+      ipc: async (ctx, args) =>
+        args.op === inspectionCall.op ? inspectionCall.reply({ value: [] }) : brick.ipc!(ctx, args),
       unlink: (ctx, args) => (record('unlink'), brick.unlink!(ctx, args)),
       fsetattr: (ctx, args) => (record('stub'), brick.fsetattr!(ctx, args)),
       fsync: (ctx, args) => (

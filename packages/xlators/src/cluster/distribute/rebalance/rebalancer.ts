@@ -97,15 +97,9 @@ export class Rebalancer {
   #baseline: { readonly at: number; readonly work: number } | undefined
 
   /** A checkpoint of other layouts is ignored. */
-  constructor(
-    { volume, job: given, uncertainSets, brickOf }: RebalancerDeps,
-    checkpoint?: Checkpoint,
-  ) {
+  constructor({ volume, job, uncertainSets, brickOf }: RebalancerDeps, checkpoint?: Checkpoint) {
     const isResumable = checkpoint?.pass !== 0 || checkpoint.planning !== undefined
-    const saved =
-      checkpoint?.commitHash === given.commitHash && isResumable ? checkpoint : undefined
-    // A server of 0.4.0 that was down at the job's start omits `planned` from the records that it passes on.
-    const job = { ...given, team: given.team ?? saved?.team }
+    const saved = checkpoint?.commitHash === job.commitHash && isResumable ? checkpoint : undefined
     const { signal } = this.#stop
     this.#volume = volume
     this.#job = job

@@ -14,7 +14,8 @@ export interface Link {
 
 /** The components of each path. */
 export async function recordedPaths(ctx: Ctx, on: Subvolume, file: Inode): Promise<string[][]> {
-  if (!on.capabilities().listsPaths) return []
+  // A request for `GFID_TO_PATH` can crash a GlusterFS brick.
+  if (!on.capabilities().isAshlar) return []
   const reply = await on.getxattr(ctx, { loc: inodeLoc(file), name: GFID_TO_PATH })
   const paths = reply.ok ? reply.dict.getString(GFID_TO_PATH)?.split(SEPARATOR) : undefined
   return paths?.map(path => path.split('/').filter(component => component !== '')) ?? []

@@ -96,7 +96,7 @@ export class RenameMarks {
       modified: undefined,
     })
     const locked = [sourceCached, sourceHashed, targetCached, targetHashed]
-    return locked.every(child => child.capabilities().removesLockedFiles)
+    return locked.every(child => child.capabilities().isAshlar)
   }
 
   /** A full brick, or one that squashes this client, refuses the mark. The rename then goes on without it. */

@@ -10,7 +10,9 @@ import {
   failure,
   layered,
   MODIFYING_FOPS,
+  ALL_CAPABILITIES,
   NO_CAPABILITIES,
+  setCapabilities,
   wrapFops,
   type Xlator,
 } from '@ashlar/core'
@@ -251,7 +253,7 @@ async function renameWithoutLinkto() {
 }
 
 it('keep the file reachable when its hashed subvolume can neither rename nor create the linkto file', () => {
-  capabilities = { ...NO_CAPABILITIES, removesLockedFiles: true }
+  capabilities = setCapabilities([ALL_CAPABILITIES])
   return renameWithoutLinkto()
 })
 

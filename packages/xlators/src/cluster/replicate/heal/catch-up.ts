@@ -20,7 +20,6 @@ import {
   NO_CHILDREN,
   only,
   setPeers,
-  where,
   without,
 } from '@ashlar/formats'
 import type { CatchUpRules } from '../../shared/catch-up/comparison.ts'
@@ -72,7 +71,7 @@ export function catchUpRules(set: ReplicaSet): CatchUpRules {
 /** Call when a brick is up again. No heal notifies the others of that if it has missed only syncs. */
 export async function announceReturn(set: ReplicaSet, index: number): Promise<void> {
   const xdata = setPeers(new Dict(), CatchUpKey.OUTLIVED, [set.pendingKeys[index] as string])
-  const others = where(set.count, other => other !== index && set.supports(other, 'catchUp'))
+  const others = without(set.ashlarBricks, only(index))
   await set.onAll(others & set.up, child =>
     child.ipc(HEAL_CTX, { op: CatchUpCall.RETURNED, xdata }),
   )

@@ -398,8 +398,8 @@ class DataHeal {
     const outvoted = healed & accusersOf(ChangeKind.DATA, logsOf(replicas), only(plan.source))
     // Likewise, a source that becomes a sink must stop blaming before it is blamed.
     const first = lostSources === NO_CHILDREN || hasBetter ? outvoted : lostSources
-    const isComplete =
-      !this.#job.isPartial && healed === sinks && set.allSupport(set.all, 'changeRecords')
+    // `HEAL_COMPLETE` clears the records of changed ranges, which GlusterFS's bricks lack.
+    const isComplete = !this.#job.isPartial && healed === sinks && set.areAshlar(set.all)
     const xdata = isComplete ? new Dict().setInt(HEAL_COMPLETE, 1) : undefined
     const undoOn =
       (bricks: ChildMask) =>

@@ -35,7 +35,7 @@ export async function planRestOfRemoval(
   // Without the arbiter's blame, the stale replica would pass for current under its other name.
   if (statOf(replicas, first(stale)).nlink > 1) return undefined
   // GlusterFS's bricks cannot set it aside.
-  if (!set.supports(first(stale), 'inspection')) return undefined
+  if (!set.isAshlar(first(stale))) return undefined
   const current = without(set.dataBricks, stale)
   const elsewhere = await holdersOf(job, gfid, current)
   if ('kind' in elsewhere) return elsewhere

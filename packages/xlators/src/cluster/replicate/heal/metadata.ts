@@ -118,8 +118,8 @@ async function lacksLinks(
   const differing = await job.set.onAll(sinks, async (child, index) => {
     const stat = statOf(replicas, index)
     if (!linksDiffer([wanted, stat])) return false
-    if (stat.nlink !== wanted.nlink + 1 || !job.set.supports(index, 'removesLockedFiles'))
-      return true
+    // A GlusterFS brick would make the unlink wait for this heal's own lock.
+    if (stat.nlink !== wanted.nlink + 1 || !job.set.isAshlar(index)) return true
     const anonymous = AnonymousInodeDirectory.of(job.set, job.ctx)
     const isRemoved = await anonymous?.remove(child, gfidText(stat.gfid))
     await anonymous?.end()

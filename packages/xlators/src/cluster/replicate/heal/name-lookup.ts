@@ -73,7 +73,8 @@ export async function confirmAbsent(
   name: string,
 ): Promise<Found> {
   const { set, ctx, child } = request
-  if (set.supports(child.index, 'stableHandles')) return failure(Errno.ENOENT)
+  // An Ashlar brick resolves entries by directory handles, which a rename leaves intact.
+  if (set.isAshlar(child.index)) return failure(Errno.ENOENT)
   // If the directory resolves between the two lookups, it was in place for the first, or is in its
   // new place for the second.
   const found = await child.stat(ctx, { loc: inodeLoc(directory) })

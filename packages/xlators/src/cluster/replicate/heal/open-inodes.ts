@@ -71,8 +71,7 @@ export async function createOpenInodes(
   const sinks = judgeReplicas(set, ChangeKind.ENTRY, logs).unfilled
   // `markEmpty` has raised the data counter.
   const old = without(set.all, sinks | without(blamedBy(ChangeKind.DATA, logs), present(root)))
-  if (old === NO_CHILDREN || set.hasQuorum(old) || !set.allSupport(set.up, 'inodeStates'))
-    return pass
+  if (old === NO_CHILDREN || set.hasQuorum(old) || !set.areAshlar(set.up)) return pass
   if (sinks === NO_CHILDREN) return { failed: NO_QUORUM, ...pass }
   const known = done.size
   for (const index of indices(old)) {

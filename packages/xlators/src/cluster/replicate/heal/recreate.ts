@@ -186,8 +186,9 @@ export class NameWorker {
       }
     }
     if (stat.isDirectory) return removeTree(removal, directory, name, stat.gfid)
+    // A GlusterFS brick delays the unlink of a file that another client has locked.
     const unlinked =
-      anonymous !== undefined && !set.supports(on, 'removesLockedFiles')
+      anonymous !== undefined && !set.isAshlar(on)
         ? await anonymous.discard(child, directory, name)
         : await this.#unlink(child, name)
     if (unlinked !== undefined || stat.nlink <= 1) return unlinked

@@ -90,7 +90,7 @@ export async function lookupReplicasOfAll(
   if (one === undefined) return []
   const steps = jobs.map(job => lookupStep(job, more(job)))
   const byBrick = await set.onAll(set.up, (child, index) =>
-    runEach(child, set.supports(index, 'compounds'), one.ctx, steps),
+    runEach(child, set.isAshlar(index), one.ctx, steps),
   )
   return jobs.map((_, k) => byBrick.map(replies => parseReplica(set, replies?.[k])))
 }

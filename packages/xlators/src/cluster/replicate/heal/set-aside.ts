@@ -10,7 +10,7 @@ export async function setAside(
   on: number,
 ): Promise<'kept' | 'unsupported' | Unhealed> {
   const { set } = job
-  if (!set.supports(on, 'inspection')) return 'unsupported'
+  if (!set.isAshlar(on)) return 'unsupported'
   const [gfid, brick] = [gfidText(file), job.brick(on)]
   const result = await inspectBrick(set.child(on), 'copyAside', { gfid })
   if ('error' in result) return unhealed(Errno.EIO, `${brick}: ${result.error}`)

@@ -153,7 +153,9 @@ export class DataTransactions {
     if (source.inode.gfid === target.inode.gfid || !exceeds(set.env, 'clientCopyBytes', length))
       return false
     if ((target.flags & (OpenFlag.APPEND | OpenFlag.SYNC | OpenFlag.DSYNC)) !== 0) return false
-    return set.up === set.all && set.allSupport(set.all, 'copiesWholeRanges')
+    // An Ashlar brick copies less than requested only at the source's end or on a full disk.
+    // The count of a GlusterFS brick depends on its file system, so replicas could differ.
+    return set.up === set.all && set.areAshlar(set.all)
   }
 
   #change(ctx: Ctx, inode: Inode, range: RangeClaim, step: Step): Promise<ChangeReply | Failure> {

@@ -71,7 +71,8 @@ export class DirectoryLock {
       this.use()
       return true
     }
-    if (!this.#set.allSupport(this.#set.up, 'reportsEntryContention')) return false
+    // A GlusterFS brick does not notify the holder when another client waits for an entry lock.
+    if (!this.#set.areAshlar(this.#set.up)) return false
     if (this.#shared.isPaused(this.#set.env.clock.monotonic())) return false
     if (this.#releasing || this.#users > 0) return false
     this.#acquiring ??= this.#acquire().finally(() => {

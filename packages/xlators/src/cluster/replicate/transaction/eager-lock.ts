@@ -242,7 +242,7 @@ export class EagerLock {
     const sent = set.unsynced.serial
     const absent = without(set.all, members)
     // On Ashlar bricks the lock itself implies the pre-op.
-    held.hasImplicitPreOp = absent === NO_CHILDREN && set.allSupport(members, 'implicitPreOp')
+    held.hasImplicitPreOp = absent === NO_CHILDREN && set.areAshlar(members)
     const opening = held.hasImplicitPreOp
       ? [lockStep(set.name, held.lock.owner, this.#request, 'try', CHANGES)]
       : [

@@ -506,7 +506,8 @@ export class EntryTransactions {
     done: ChildMask,
   ): Promise<void> {
     const set = this.#set
-    if (!set.allSupport(done, 'inodeStates')) return
+    // GlusterFS's bricks do not serve the keys of formats/src/inode-states.ts.
+    if (!set.areAshlar(done)) return
     const missed = without(set.all, done)
     const { stat } = replies[first(done)] as Partial<EntryReply>
     const named = stat?.isDirectory === false ? [stat.gfid] : []

@@ -4,7 +4,7 @@
  */
 
 import { type Ctx, Errno, type Failure, failure, type Step } from '@ashlar/core'
-import { type ChildMask, has, where } from '@ashlar/formats'
+import { type ChildMask, without } from '@ashlar/formats'
 import { internalCtx } from '../../shared/child-set.ts'
 import { isWithin } from '../../shared/paths-on-brick.ts'
 import type { ReplicaSet } from '../replica-set.ts'
@@ -23,10 +23,7 @@ export async function intoItself(
   const { oldloc, newloc } = step.args
   const target = newloc.parent
   if (!oldloc.inode.isDirectory || target === undefined || target === oldloc.parent) return []
-  const glusterBricks = where(
-    set.count,
-    index => has(members, index) && !set.supports(index, 'stableHandles'),
-  )
+  const glusterBricks = without(members, set.ashlarBricks)
   const internal = internalCtx(ctx, ctx.lkOwner)
   const within = await set.onAll(glusterBricks, child =>
     isWithin(child, internal, target, oldloc.inode),

@@ -64,7 +64,7 @@ export class Admission {
 
   connected(child: Subvolume, behind: boolean): void {
     const brick = only(child.index)
-    this.#set.capabilities[child.index] = child.capabilities()
+    this.#set.learnCapabilities(child)
     this.#set.arriving |= brick
     if (behind) this.#behind |= brick
     this.#changed(brick)

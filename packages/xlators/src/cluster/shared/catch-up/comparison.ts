@@ -71,7 +71,7 @@ export class Comparison {
   /** Of the members that are behind. */
   readonly #starts: string[] = []
   #standings: readonly (BrickStanding | undefined)[] = []
-  /** The members that keep a history. GlusterFS's bricks and those of Ashlar 0.2.0 do not. */
+  /** The members that keep a history. GlusterFS's bricks do not. */
   #recording: ChildMask = NO_CHILDREN
 
   /** `isVoid`: a member has disconnected, and may have lost its cache again. */
@@ -209,7 +209,7 @@ export class Comparison {
         (inode): Step => ({ fop: 'lookup', args: { loc: inodeLoc(inode), xdata } }),
       )
       const byBrick = await set.onAll(this.#members, (child, index) =>
-        runEach(child, set.supports(index, 'compounds'), HEAL_CTX, steps),
+        runEach(child, set.isAshlar(index), HEAL_CTX, steps),
       )
       const failures = await Promise.all(
         inodes.map(async (inode, k) => {

@@ -9,7 +9,7 @@ import {
 } from '@ashlar/formats'
 import { HEAL_CTX } from './context.ts'
 
-/** Fails with EOPNOTSUPP on a brick of GlusterFS or of an earlier release. */
+/** Fails with EOPNOTSUPP on a brick of GlusterFS. */
 export async function inspectBrick<N extends InspectionName>(
   brick: Pick<Subvolume, 'ipc'>,
   name: N,

@@ -14,14 +14,7 @@ import {
   UNLINKED_LOOKUP,
   valueBytes,
 } from '@ashlar/core'
-import {
-  type ChildMask,
-  type CommandResult,
-  majority,
-  OPEN_FD_COUNT,
-  size,
-  where,
-} from '@ashlar/formats'
+import { type ChildMask, type CommandResult, majority, OPEN_FD_COUNT, size } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import { failuresIn, type Lookups, NO_QUORUM, succeeded, whose } from '../replies.ts'
 import { HEAL_CTX } from './context.ts'
@@ -70,7 +63,7 @@ export async function findNameless(set: ChildSet, inode: Inode): Promise<Nameles
   const holders = succeeded(replies)
   const sinks = whose(replies, set.all, reply => !reply.ok)
   const isOpen = found.some(({ xdata }) => (xdata?.getNumber(OPEN_FD_COUNT) ?? 0) > 0)
-  const isHealable = isOpen && canHealNameless(set, holders) && set.allSupport(sinks, 'inodeStates')
+  const isHealable = isOpen && canHealNameless(set, holders) && set.areAshlar(sinks)
   return { stat: one.stat, holders, sinks, isHealable }
 }
 
@@ -128,7 +121,7 @@ export async function setOrphansAside(
   { gfid }: Inode,
   holders: ChildMask,
 ): Promise<'gone' | Failure> {
-  const able = holders & where(set.count, index => set.supports(index, 'inspection'))
+  const able = holders & set.ashlarBricks
   const results = await set.onAll(able, child =>
     inspectBrick(child, 'setOrphanAside', { gfid: gfidText(gfid) }),
   )

@@ -22,7 +22,6 @@ import {
   indices,
   RANGES_HEAL_MESSAGE,
   scopeOf,
-  where,
   WHOLE_FILE,
   WHOLE_HEAL_MESSAGE,
 } from '@ashlar/formats'
@@ -100,7 +99,8 @@ function send(
   action: 'read' | 'peek' | 'progress',
   bytesLeft?: number,
 ): Promise<Replies> {
-  const recording = bricks & where(set.count, index => set.supports(index, 'changeRecords'))
+  // GlusterFS's bricks keep no record of changed ranges.
+  const recording = bricks & set.ashlarBricks
   const request = { action, gfid: gfidText(gfid), bytesLeft }
   return set.onAll(recording, child => changedRangesCall.send(child, HEAL_CTX, request))
 }
@@ -130,7 +130,7 @@ function judge({ set, bricks, size }: HealedFile, replies: Replies): HealScope |
 
 /** A string is the reason why there is none. */
 function recordIn(reply: Replies[number]): ChangedRanges | string {
-  if (reply === undefined) return 'a brick runs GlusterFS or an earlier release'
+  if (reply === undefined) return 'a brick runs GlusterFS'
   if (!reply.ok) return 'a brick has failed to return its record'
   const { record, isSigned, hasLostPower } = reply.result
   if (record === undefined) return hasLostPower === true ? LOST_POWER : 'a brick has no record'

@@ -70,8 +70,8 @@ export async function countLosses(
   })
   const { needed, isComplete } = await search(set, searched, isNeeded, limitMs, RECHECK_PAUSES_MS)
   const query = { loc: inodeLoc(set.self.inodes.root), name: UNINDEXED_COUNT }
-  // GlusterFS and earlier releases do not count them.
-  const counting = searched & where(set.count, at => set.child(at).capabilities().countsUnindexed)
+  // GlusterFS's bricks do not serve `UNINDEXED_COUNT`.
+  const counting = searched & where(set.count, at => set.child(at).capabilities().isAshlar)
   const counts = await set.onAll(counting, child => child.getxattr(HEAL_CTX, query))
   const isAllIndexed = indices(counting).every(
     index => counts[index]?.ok === true && counts[index].dict.getNumber(UNINDEXED_COUNT) === 0,

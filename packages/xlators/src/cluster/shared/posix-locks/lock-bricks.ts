@@ -83,11 +83,7 @@ export class LockBricks {
 
   /** True if the brick cannot tell whether a lock has had another holder, and is believed all the same. */
   isBelieved(index: number): boolean {
-    return has(this.#stateless, index) && !this.isStrict(index)
-  }
-
-  isStrict(index: number): boolean {
-    return this.child(index).lockLink?.isStrict === true
+    return has(this.#stateless, index) && this.child(index).lockLink?.isStrict !== true
   }
 
   /** The disconnected bricks that will be able to tell whether they have granted a lock from now on. */

@@ -8,7 +8,6 @@ import {
   LOCK_UNBROKEN,
   NO_CHILDREN,
   only,
-  UNBROKEN_BY_QUERIES,
   without,
 } from '@ashlar/formats'
 import type { LockBricks } from './lock-bricks.ts'
@@ -58,11 +57,8 @@ async function placeOn(bricks: LockBricks, index: number, lock: Held): Promise<b
   }
   const isUnanswered =
     !reply.ok && reply.errno === Errno.ENOTCONN && bricks.connections[index] !== connection
-  // The rival of a shared lock may only have queried it.
-  const isStrict = lock.type === LockType.RDLCK && bricks.isStrict(index)
-  const assurance = reply.xdata?.getNumber(LOCK_UNBROKEN) ?? 0
   const isUnbroken =
-    reply.ok && (assurance >= (isStrict ? UNBROKEN_BY_QUERIES : 1) || bricks.isBelieved(index))
+    reply.ok && (reply.xdata?.has(LOCK_UNBROKEN) === true || bricks.isBelieved(index))
   if (!isUnanswered && !isUnbroken) lock.cover.unbroken = without(lock.cover.unbroken, only(index))
   return reply.ok
 }
