@@ -9,22 +9,9 @@ import { beforeAll, describe, expect, test } from 'vitest'
 type Json = { paths: unknown; components: { schemas: Record<string, unknown> } }
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
-// As commits e88d98c0, 6a1399bd (0.2.0), e107f69d (0.3.0) and 1cf21abd (0.4.0) served them. Never regenerate them.
-const DOCUMENTS = [2, 4, 5, 6].map(format => `openapi-${format}.json.gz`)
+// As 0.5.0 served it. That release had all routes of the releases before it. Never regenerate it.
+const DOCUMENTS = ['openapi-7.json.gz']
 const PROSE = new Set(['summary', 'description'])
-/** These now take more forms. shares/admitted.test.ts checks that they include those of 0.3.0. */
-const WIDENED =
-  /\/shares\S* post requestBody .* (hosts items anyOf|(users items|name allOf\[]) pattern)/
-/** Release 0.4.0 has this schema under another name than the releases before it. */
-const RENAMED: Record<string, string> = { WebhookTest: 'DeliveryTest' }
-
-/** The releases' documents omitted the capital letters of these patterns. */
-const CORRECTED_PATTERNS = [
-  ['ffffffff-ffff-ffff-ffff-ffffffffffff', '[fF]{8}-[fF]{4}-[fF]{4}-[fF]{4}-[fF]{12}'],
-  ['@[a-z\\d][a-z\\d.-]*', '@[a-zA-Z\\d][a-zA-Z\\d.-]*'],
-] as const
-/** JSON Schema has no such format. The pattern beside it states the rule. */
-const UNDEFINED_FORMAT = ' format = starts_with'
 
 /** The facts of a document, one line each, with references resolved. */
 function factsOf(document: Json): Set<string> {
@@ -43,8 +30,7 @@ function factsOf(document: Json): Set<string> {
   }
   visit(document.paths, '')
   // Generated clients name their types after the schemas.
-  for (const name of Object.keys(document.components.schemas))
-    facts.add(`schema ${RENAMED[name] ?? name}`)
+  for (const name of Object.keys(document.components.schemas)) facts.add(`schema ${name}`)
   return facts
 }
 
@@ -66,11 +52,7 @@ describe('the HTTP API', () => {
     const released = gunzipSync(readFileSync(new URL(`../fixtures/${name}`, import.meta.url)))
     const before = factsOf(JSON.parse(released.toString()))
     expect(before.size).toBeGreaterThan(5_000)
-    const isWidened = (fact: string) => name === 'openapi-5.json.gz' && WIDENED.test(fact)
-    const promised = [...before]
-      .filter(fact => !isWidened(fact) && !fact.endsWith(UNDEFINED_FORMAT))
-      .map(fact => CORRECTED_PATTERNS.reduce((text, [old, next]) => text.replace(old, next), fact))
-    expect(promised.filter(fact => !now.has(fact))).toEqual([])
+    expect([...before].filter(fact => !now.has(fact))).toEqual([])
 
     // A member can become required only within an object that the release did not have.
     const places = new Set([...before].map(fact => fact.replace(/ type = object$/, '')))
@@ -87,7 +69,7 @@ describe('the HTTP API', () => {
 })
 
 describe('the built library', () => {
-  test('exports the values of releases 0.2.0 to 0.4.0', async () => {
+  test('exports the values of releases 0.2.0 to 0.5.0', async () => {
     const program = `import { AbortError, connect, ConnectError, constants, Dir, Directory, Dirent, File,
       FileHandle, FsError, Session, Stats, Volume } from 'ashlar'`
     const outcome = await run(process.execPath, ['--input-type=module', '-e', program], {
@@ -96,11 +78,11 @@ describe('the built library', () => {
     expect(outcome).toMatchObject({ status: 0, err: '' })
   })
 
-  test('declares the types, methods and options of releases 0.2.0 to 0.4.0', async () => {
+  test('declares the types, methods and options of releases 0.2.0 to 0.5.0', async () => {
     const flags = '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --lib esnext'
     const words = [
       ...flags.split(' '),
-      ...['0.2.0', '0.3.0', '0.4.0'].map(release => `e2e/fixtures/library-${release}.ts`),
+      ...['0.2.0', '0.3.0', '0.4.0', '0.5.0'].map(release => `e2e/fixtures/library-${release}.ts`),
     ]
     const outcome = await run(`${CHECKOUT}node_modules/.bin/tsc`, words, { cwd: CHECKOUT })
     expect(outcome).toMatchObject({ status: 0, out: '' })

@@ -16,12 +16,13 @@ import {
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 
-// fixtures/record-state.mjs recorded them with commits 6a1399bd, e107f69d and 1cf21abd. Never regenerate them.
-// Their client credentials expire in December 2036.
+// fixtures/record-state.mjs recorded them with commits 6a1399bd, e107f69d, 1cf21abd and 817c4e44.
+// Never regenerate them. The first of their client credentials expire in December 2036.
 const RELEASES = [
   ['0.2.0', 4],
   ['0.3.0', 5],
   ['0.4.0', 6],
+  ['0.5.0', 7],
 ] as const
 const DISKS = ['xfs', 'btrfs', 'ext4']
 const BLOCK_BYTES = 4 * 1024 ** 2
@@ -110,8 +111,31 @@ describe.skipIf(skipped).each(RELEASES)('the state of release %s', (_release, fo
   })
 
   test('has the stored destinations of alerts', async () => {
-    expect((await server.gluster('alert list')).includes('ops@example.com')).toBe(format >= 6)
+    const list = await server.gluster('alert list')
+    expect(list.includes('ops@example.com')).toBe(format >= 6)
+    for (const word of ['oncall@example.com', 'ntfy']) expect(list.includes(word)).toBe(format >= 7)
   })
+
+  if (format >= 7) {
+    test('a rebalance finds the planned layouts in order, and moves nothing', async () => {
+      const files = 'd{1..4}/f{1..8}'
+      await online('grown')
+      expect(await server.get('/volumes/grown/rebalance')).toMatchObject({ state: 'completed' })
+      await server.mount('grown', { at: '/mnt/grown' })
+      expect(await server.sh(`cd /mnt/grown; cat ${files}`)).toBe(
+        await server.sh(`printf '%s\\n' ${files}`),
+      )
+      const reply = await server.gluster('--json --wait volume rebalance grown start force')
+      expect(JSON.parse(reply).job).toMatchObject({ state: 'completed', files: 0, problems: [] })
+    })
+
+    test('a large file with a record of changed ranges is healed', async () => {
+      await online('stale')
+      await server.healed('stale')
+      await server.sh('cmp /data/{xfs,ext4}/stale/large; cmp /data/{btrfs,ext4}/stale/large')
+      expect(await server.sh('grep -c missed /data/ext4/stale/large')).toBe('1\n')
+    })
+  }
 
   test('credentials, a revocation and a token stay in force', async () => {
     await mount('gv0', '/mnt/reader', 'reader')
