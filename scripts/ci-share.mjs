@@ -7,7 +7,7 @@ const FAULT_SECONDS = 900
 const RUN_SECONDS_MAX = 1680
 
 export const [UPGRADE, TORTURE] = namedParts([
-  'e2e/upgrades/short-upgrade.long.test.ts (last release)',
+  'e2e/upgrades/short-upgrade.long.test.ts',
   'e2e/seeds/torture.long.test.ts (rest)',
 ])
 

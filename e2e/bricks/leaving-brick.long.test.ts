@@ -1,19 +1,10 @@
 /** A command gives up a brick of another server, which restarts or cannot exclude clients. */
 
-import {
-  BIN,
-  buildReleasePrograms,
-  LAST_RELEASE,
-  poolSkipReason,
-  releaseObstacle,
-  TestPool,
-  until,
-  WAIT_MS,
-} from '@ashlar/testkit'
+import { poolSkipReason, TestPool, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { HealGate } from '../support/heal-gate.ts'
 
-const WARNING = /server2:\S+ runs an earlier release or has no glusterd/
+const WARNING = /server2:\S+ runs GlusterFS or has no glusterd/
 const CREATE = `gluster volume create gv0 replica 3 server{1,2,3}:/data/b force
   gluster volume start gv0`
 const KILL_BRICK = 'kill -9 $(cat /run/gluster/vols/gv0/server2-data-b.pid)'
@@ -55,28 +46,4 @@ describe.skipIf(poolSkipReason() !== undefined)('a leaving brick', { timeout: 60
     const { status, err } = await one.attempt(replace('server2:/data/b', 'server1:/data/new'))
     expect([status, err]).toEqual([0, expect.stringMatching(WARNING)])
   })
-
-  test.skipIf(releaseObstacle(LAST_RELEASE) !== undefined)(
-    'of the last release is given up with a warning',
-    async () => {
-      await using pool = await TestPool.create({
-        programs: await buildReleasePrograms(LAST_RELEASE),
-      })
-      const [one, two] = await pool.form(3)
-      await one.sh(`gluster volume create gv0 replica 3 server{1,2}:/data/b server2:/data/c force
-        gluster volume start gv0`)
-      for (const [server, path] of [
-        [one, '/data/b'],
-        [two, '/data/c'],
-      ] as const) {
-        await server.stopGlusterd()
-        server.programs = BIN
-        await server.startGlusterd()
-        await one.settled(3, 3)
-        const { status, err } = await one.attempt(replace(`server2:${path}`, `server3:${path}`))
-        expect([status, err]).toEqual([0, expect.stringMatching(WARNING)])
-        await one.healed('gv0')
-      }
-    },
-  )
 })

@@ -1,4 +1,4 @@
-/** Three servers of a release are upgraded under a writer of that release. CI starts from the last one. */
+/** Three servers of the last release are upgraded under a writer of that release. CI always runs this. */
 
 import {
   BIN,
@@ -12,13 +12,9 @@ import {
 import { describe, expect, test } from 'vitest'
 import { damagedFiles, startWriter } from '../support/writer.ts'
 
-describe.skipIf(poolSkipReason() !== undefined).each([
-  ['the last release', LAST_RELEASE],
-  // Its volfiles do not record a volume's growth.
-  ['release 0.3.0', 'e107f69d'],
-])('a pool of %s', (_, commit) => {
+describe.skipIf(poolSkipReason() !== undefined)('a pool of the last release', () => {
   // Not `skipReason`: CI can install a missing program, but not the history that a shallow clone lacks.
-  const noHistory = releaseObstacle(commit)
+  const noHistory = releaseObstacle(LAST_RELEASE)
   if (noHistory !== undefined) process.stderr.write(`skipping the short upgrade: ${noHistory}\n`)
 
   test.skipIf(noHistory !== undefined)(
@@ -27,7 +23,9 @@ describe.skipIf(poolSkipReason() !== undefined).each([
       timeout: 900_000,
     },
     async () => {
-      await using pool = await TestPool.create({ programs: await buildReleasePrograms(commit) })
+      await using pool = await TestPool.create({
+        programs: await buildReleasePrograms(LAST_RELEASE),
+      })
       const servers = await pool.form(3)
       const one = pool.server(1)
       await one.sh(`gluster volume create gv0 replica 3 server{1,2,3}:/data/gv0 force
@@ -43,7 +41,7 @@ describe.skipIf(poolSkipReason() !== undefined).each([
         server.programs = BIN
         await server.startGlusterd()
         await server.settled(3, 3)
-        if (server === one) await growWithEarlierVolfiles(one)
+        if (server === one) await changeBricks(one)
       }
       expect((await one.attempt('pool health')).out).toContain('other code')
       const restart = await one.sh('gluster --wait pool restart', { timeoutMs: 300_000 })
@@ -60,14 +58,24 @@ describe.skipIf(poolSkipReason() !== undefined).each([
   )
 })
 
-/** The mount gets its volfiles from a server that has not been upgraded, and must not wait for a newer one. */
-async function growWithEarlierVolfiles(upgraded: TestServer): Promise<void> {
+/**
+ * The upgraded server grows a volume, and moves bricks of both releases to servers of the other.
+ * The mount gets its volfiles from a server that has not been upgraded.
+ */
+async function changeBricks(upgraded: TestServer): Promise<void> {
   await upgraded.sh(`gluster volume create gv1 server1:/data/first force
     gluster volume start gv1
-    gluster volume add-brick gv1 server1:/data/second force`)
-  await upgraded.sh('mkdir /run/gv1; glusterfs -s server2 --volfile-id gv1 /run/gv1')
-  await upgraded.sh('mkdir /run/gv1/d; rmdir /run/gv1/d; umount /run/gv1')
-  await upgraded.sh(
-    'gluster --mode=script volume stop gv1; gluster --mode=script volume delete gv1',
-  )
+    gluster volume add-brick gv1 server2:/data/second force
+    mkdir /run/gv1; glusterfs -s server2 --volfile-id gv1 /run/gv1
+    mkdir /run/gv1/d; for n in {1..8}; do echo $n > /run/gv1/d/$n; done`)
+  for (const move of [
+    'server1:/data/first server3:/data/third',
+    'server2:/data/second server1:/data/fourth',
+  ]) {
+    await upgraded.gluster(`--wait volume replace-brick gv1 ${move} start force`)
+    await upgraded.gluster(`volume replace-brick gv1 ${move} commit`)
+  }
+  expect(await upgraded.sh('cat /run/gv1/d/{1..8} | xargs')).toBe('1 2 3 4 5 6 7 8\n')
+  await upgraded.sh(`rm -r /run/gv1/d; umount /run/gv1
+    gluster --mode=script volume stop gv1; gluster --mode=script volume delete gv1`)
 }

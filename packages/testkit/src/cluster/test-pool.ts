@@ -14,17 +14,14 @@ import type { FileSystem } from '../loop-disk.ts'
 import { BIN } from './cluster.ts'
 import { BASH_FLAGS, Machine, machineObstacle } from './machine.ts'
 import { type Outcome, type RunOptions, succeed } from './processes.ts'
-import { RELEASE_BIN } from './release.ts'
 import { programObstacle, skipReason } from './requirements.ts'
 import { ServerDisk } from './server-disk.ts'
 import { until, WAIT_MS } from './until.ts'
 
-/** `release` needs `buildRelease`. */
-export type Software = 'ashlar' | 'release' | 'glusterfs'
+export type Software = 'ashlar' | 'glusterfs'
 
 const PROGRAMS: Readonly<Record<Software, string>> = {
   ashlar: BIN,
-  release: RELEASE_BIN,
   glusterfs: '/usr/sbin',
 }
 const SERVERS_MAX = 32
