@@ -64,7 +64,7 @@ export const clientAuthority = z.object({
 export type ClientAuthority = z.infer<typeof clientAuthority>
 
 export const clientAuthorityRequest = z.object({
-  /** Go on although some clients could not reconnect. */
+  /** Retire the authority although some clients could not reconnect. A replacement ignores it. */
   force: z.boolean().default(false),
 })
 

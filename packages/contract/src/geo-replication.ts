@@ -129,7 +129,7 @@ export const geoAttachment = geoSecondary.extend({
     .string()
     .regex(/^\w{1,128}$/, 'must be 1 to 128 letters, digits or underscores')
     .optional(),
-  /** The secondary is a secure volume. Absent in 0.2.0. */
+  /** The secondary is a secure volume. */
   secure: z.boolean().optional(),
 })
 export type GeoAttachment = z.infer<typeof geoAttachment>

@@ -160,11 +160,11 @@ export const inventoryPool = z.object({
     volumesHealthy: z.number().int(),
     bricks: z.number().int(),
     bricksOnline: z.number().int(),
-    /** Those of volumes that are not started. Earlier releases omit this and `causes`. */
-    bricksStopped: z.number().int().optional(),
+    /** Those of volumes that are not started. */
+    bricksStopped: z.number().int(),
     problems: z.number().int(),
     /** The problems that do not follow from another. */
-    causes: z.number().int().optional(),
+    causes: z.number().int(),
   }),
   health,
   ...age,

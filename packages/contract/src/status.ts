@@ -146,6 +146,8 @@ export const peerView = z.object({
   hostnames: z.array(z.string()),
   state: z.number().int(),
   connected: z.boolean(),
+  /** Why the peer stays disconnected although it replies, and what to upgrade. */
+  refusal: z.string().optional(),
 })
 export type PeerView = z.infer<typeof peerView>
 

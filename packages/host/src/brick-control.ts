@@ -63,7 +63,7 @@ export const CONTROL_ENVELOPE: ControlEnvelope = {
   resultKey: extensionKey('result', OF_MANAGEMENT),
 }
 
-/** Bricks keep running across an upgrade, and those of release 0.1 accept a move only in this form. */
+/** A glusterd of 0.5.0 sends moves in this form, and can start a brick of this release. */
 export const MOVE_ENVELOPE: ControlEnvelope = {
   operation: 'XLATOR_OP',
   requestKey: 'brick-move.request',

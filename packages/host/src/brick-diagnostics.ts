@@ -33,7 +33,7 @@ const USER_PROCESS = /^(fuse|gfapi)/
 export interface BrickAccess {
   /** The brick enforces the volfile that glusterd has now. */
   readonly current: boolean
-  /** It verifies the certificates of open connections again. Absent in 0.2.0. */
+  /** Only a glusterd of 0.5.0 reads this member, and replaces no authority without it. */
   readonly rechecks?: true
   /** The connected clients, except the servers' own processes. */
   readonly users: readonly {

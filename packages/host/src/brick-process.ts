@@ -268,7 +268,7 @@ export class BrickProcess {
     )
   }
 
-  /** Replies to a control call. `implied` has the fields that an earlier glusterd does not send. */
+  /** Replies to a control call. `implied` has the fields that a request in `envelope` omits. */
   async #serve(call: BrickCall, envelope: ControlEnvelope, implied = {}): Promise<void> {
     const output = new Dict()
     try {

@@ -52,6 +52,7 @@ export const peerStatus: Command = async input => {
         input.terminal.out(`\nHostname: ${hostname}\nUuid: ${peer.uuid}`)
         const link = peer.connected ? 'Connected' : 'Disconnected'
         input.terminal.out(`State: ${stateText(peer.state)} (${link})`)
+        if (peer.refusal !== undefined) input.terminal.out(`${peer.refusal}.`)
         if (others.length > 0) input.terminal.out(['Other names:', ...others].join('\n'))
       }
     },

@@ -17,7 +17,7 @@ export async function runTaskProcess(logFile: string): Promise<number> {
     const env = processEnv(openProgramLog({ area: 'snapshot', level: 'info', file: logFile }))
     const task = JSON.parse(line) as SnapshotTask & { readonly reports?: boolean }
     let [progress, reportAt] = ['', 0]
-    // Lines of progress precede the result. A glusterd of 0.2.0 expects none.
+    // Lines of progress precede the result, if glusterd has asked for them.
     const result = await runSnapshotTask(env, task, latest => {
       if (task.reports !== true) return
       progress = `${JSON.stringify(latest)}\n`

@@ -22,7 +22,7 @@ const poolHealth: Command = input => {
 
 export function healthLines({ health, counts, capacity }: InventoryPool): string[] {
   const unlisted = counts.problems - health.problems.length
-  const { bricksStopped = 0 } = counts
+  const { bricksStopped } = counts
   const stopped = bricksStopped > 0 ? `, and ${bricksStopped} in volumes that are not started` : ''
   return [
     `Health: ${health.state}`,

@@ -106,7 +106,7 @@ const grow: Command = async input => {
       const plan = await preview()
       if (plan.bricks.length > 0) input.terminal.out(movementText(plan))
     } catch (error) {
-      // A glusterd of 0.4.0 has no preview. The growth itself reports any other cause.
+      // The growth itself reports the cause.
       if (!(error instanceof RefusedError)) throw error
     }
   }

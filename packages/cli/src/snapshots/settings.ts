@@ -10,7 +10,6 @@ import {
   SNAPSHOTS_MAX,
   type SnapshotSchedule,
 } from '@ashlar/contract'
-import { RefusedError } from '../api-client.ts'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { report, table } from '../management/output.ts'
@@ -104,14 +103,7 @@ async function acceptsDeletions(
   keep: SnapshotRetention,
 ): Promise<boolean> {
   if (options.script || options.format !== 'text' || !(await canAnswer())) return true
-  // A server of 0.2.0 has no preview.
-  const preview = await api
-    .call('planSnapshotSchedule', { name, body: { keep } })
-    .catch((error: unknown) => {
-      if (error instanceof RefusedError && error.httpStatus === 404) return undefined
-      throw error
-    })
-  const deletes = preview?.deletes ?? []
+  const { deletes = [] } = await api.call('planSnapshotSchedule', { name, body: { keep } })
   if (deletes.length === 0) return true
   terminal.out(['The new schedule replaces the present one, and deletes:', ...deletes].join('\n  '))
   return confirm(terminal, 'Do you want to continue?')

@@ -8,7 +8,7 @@ import { Stat } from './stat.tsx'
 type BrickCounts = Pick<InventoryPool['counts'], 'bricks' | 'bricksOnline' | 'bricksStopped'>
 
 /** The bricks of a volume that is not started are not missing. */
-export function describeBricks({ bricks, bricksOnline, bricksStopped = 0 }: BrickCounts): string {
+export function describeBricks({ bricks, bricksOnline, bricksStopped }: BrickCounts): string {
   const parts = [
     bricks > bricksStopped && `${bricksOnline} of ${bricks - bricksStopped} online`,
     bricksStopped > 0 && `${bricksStopped} in stopped volumes`,

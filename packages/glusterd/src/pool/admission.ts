@@ -9,11 +9,13 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { PeerState, withPeer } from '../model/definition/definition.ts'
+import { FORMAT_MAX } from '../model/definition/format.ts'
 import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import { findEtcd } from './etcd/program.ts'
-import { FORMAT_ANNOUNCEMENT } from './format.ts'
-import { HELLO, JOIN } from './procedures.ts'
+import { releaseRefusal } from './format.ts'
+import { PROMPT_MS_MAX } from './peer-link.ts'
+import { HELLO, JOIN, PING } from './procedures.ts'
 import {
   type Caller,
   handle,
@@ -101,7 +103,7 @@ export class Admission {
       callerName,
       proof,
       etcd: etcd.version,
-      ...FORMAT_ANNOUNCEMENT,
+      format: FORMAT_MAX,
     }
   }
 
@@ -142,13 +144,21 @@ export class Admission {
   }
 
   async #join(caller: Caller): Promise<ReplyOf<typeof JOIN>> {
-    const { state, identity, links } = this.#pool
+    const { state, identity, links, client } = this.#pool
     const reservation = this.#reservation
     if (reservation?.fingerprint !== caller.fingerprint) {
       throw new ManagementError('PEER_REFUSED', 'this server is not reserved for the caller')
     }
     try {
-      const copy = await this.#sync.fetch({ host: caller.address, fingerprint: caller.fingerprint })
+      const target = { host: caller.address, fingerprint: caller.fingerprint }
+      const copy = await this.#sync.fetch(target)
+      // A server announces its format only in replies.
+      const { format } = await client.call(target, PING, {}, { timeoutMs: PROMPT_MS_MAX })
+      const refusal = releaseRefusal(
+        copy.definition.peers.get(reservation.uuid)?.hostnames[0] ?? caller.address,
+        format,
+      )
+      if (refusal !== undefined) throw new ManagementError('PEER_REFUSED', refusal)
       const { fingerprint } = await identity.credentials()
       const listed = copy.definition.peers.get(state.serverId)?.fingerprint === fingerprint
       if (copy.epoch.id === state.epoch?.id) state.accept(copy.definition)

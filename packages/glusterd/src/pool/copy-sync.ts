@@ -5,6 +5,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
+import { ManagementError } from '@ashlar/contract'
 import { Mutex } from '@ashlar/core'
 import { type Definition, emptyDefinition, PeerState } from '../model/definition/definition.ts'
 import {
@@ -14,11 +15,11 @@ import {
   isConflict,
   type Position,
 } from '../model/definition/epoch.ts'
+import { FORMAT_MAX } from '../model/definition/format.ts'
 import { commitAt, isFork } from '../model/definition/lineage.ts'
 import { TOMBSTONES } from '../model/definition/tombstones.ts'
 import { deserialize, serialize } from '../store/records.ts'
 import type { PoolContext } from './context.ts'
-import { FORMAT_ANNOUNCEMENT } from './format.ts'
 import type { PeerLink } from './peer-link.ts'
 import { FETCH, PING, RECHECK, REVOKE } from './procedures.ts'
 import type { Target } from './transport/client.ts'
@@ -42,14 +43,17 @@ export class CopySync {
     handle(PING, (_request, { uuid, fingerprint, address }): ReplyOf<typeof PING> => {
       const { state, links, etcd, revocations } = this.#pool
       if (uuid !== undefined) {
-        links.get(uuid)?.heardFrom(address)
+        const link = links.get(uuid)
+        link?.heardFrom(address)
+        // The caller then counts this server as down, and sends it no commands.
+        if (link?.refusal !== undefined) throw new ManagementError('PEER_REFUSED', link.refusal)
         return {
           standing: 'member',
           position: state.position,
           revoked: [...revocations.pending],
           etcd: etcd.version,
           lostPromotions: etcd.hasLostPromotions,
-          ...FORMAT_ANNOUNCEMENT,
+          format: FORMAT_MAX,
         }
       }
       return state.definition.detached.includes(fingerprint)

@@ -6,8 +6,9 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { assert, delay } from '@ashlar/core'
-import type { Definition } from '../model/definition/definition.ts'
+import { type Definition, withFormat } from '../model/definition/definition.ts'
 import type { Epoch } from '../model/definition/epoch.ts'
+import { FORMAT_MIN } from '../model/definition/format.ts'
 import { lineageId, withCommit } from '../model/definition/lineage.ts'
 import type { PoolContext } from './context.ts'
 import { EtcdError } from './etcd/client.ts'
@@ -46,7 +47,7 @@ export async function foundEpoch(pool: PoolContext, seed: Definition): Promise<v
   const epoch = await nextEpoch(pool)
   const generation = before.generation + 1
   const lineage = withCommit(seed.lineage, generation, lineageId(env.random))
-  const definition = { ...seed, generation, lineage }
+  const definition = { ...withFormat(seed, FORMAT_MIN), generation, lineage }
   const { client, ledger } = await connectEtcd(epoch, {
     clock: env.clock,
     settings,

@@ -8,7 +8,8 @@ import { connect } from 'node:net'
 import { delay, type Env } from '@ashlar/core'
 import { type Peer, peerName } from '../model/definition/definition.ts'
 import type { Position } from '../model/definition/epoch.ts'
-import { announcedFormat } from './format.ts'
+import { FORMAT_MIN } from '../model/definition/format.ts'
+import { releaseRefusal } from './format.ts'
 import type { Hosts } from './hosts.ts'
 import { PING } from './procedures.ts'
 import { type PoolClient, UnreachableError } from './transport/client.ts'
@@ -41,7 +42,9 @@ export class PeerLink {
   /** The ids of its revocations that are not committed, according to its last reply. */
   revoked: readonly string[] = []
   /** The newest format of the pool's state that it reads, according to its last reply. */
-  format = 1
+  format = FORMAT_MIN
+  /** Set while the peer replies, but stays disconnected because its release is too old. */
+  refusal: string | undefined
   /** Its copy and the local one are forks of each other. */
   forked = false
   /** The version of its etcd program. */
@@ -188,22 +191,28 @@ export class PeerLink {
 
   async #ping(): Promise<void> {
     if (this.peer.fingerprint === undefined) return this.#connectToManagementPort()
+    let refusal: string | undefined
     try {
       const send = () => this.call(PING, {}, this.connected ? PING_MS_MAX : PROMPT_MS_MAX)
       const moved = new Promise<undefined>(resolve => (this.#moved = () => resolve(undefined)))
       // A heartbeat to the old address gets no reply.
       const reply = (await Promise.race([send(), moved])) ?? (await send())
+      if (reply.standing === 'member') refusal = releaseRefusal(peerName(this.peer), reply.format)
+      if (refusal !== undefined) throw new Error(refusal)
       this.standing = reply.standing
       this.position = reply.position
       this.revoked = reply.revoked ?? []
       this.etcdVersion = reply.etcd
       this.hasLostPromotions = reply.lostPromotions === true
-      this.format = announcedFormat(reply)
+      this.format = reply.format ?? this.format
     } catch (error) {
       this.standing = undefined
       this.position = undefined
       this.forked = false
       throw error
+    } finally {
+      if (refusal !== undefined && this.refusal === undefined) this.#deps.env.log.error(refusal)
+      this.refusal = refusal
     }
     if (this.standing !== 'member') throw new Error('it does not know this server as a member')
   }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { type Env, silentLog, systemRandom } from '@ashlar/core'
 import { MemoryEtcd, Timeline } from '@ashlar/testkit'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import * as z from 'zod'
+import type * as z from 'zod'
 import { newVolume } from '../features/volumes/shape.ts'
 import {
   type Definition,
@@ -18,8 +18,7 @@ import {
   withPeer,
 } from '../model/definition/definition.ts'
 import type { Epoch } from '../model/definition/epoch.ts'
-import { Format, FORMAT_MAX } from '../model/definition/format.ts'
-import { Section } from '../model/definition/section.ts'
+import { FORMAT_MAX, FORMAT_MIN } from '../model/definition/format.ts'
 import type { Brick } from '../model/volume/volume.ts'
 import { LocalState } from '../store/local-state.ts'
 import { type EtcdClient, EtcdError } from './etcd/client.ts'
@@ -35,7 +34,7 @@ const EPOCH: Epoch = {
   etcd: { kind: 'external', endpoints: ['memory'] },
 }
 
-async function simulatedPool() {
+async function simulatedPool(format = FORMAT_MIN) {
   const directory = mkdtempSync(join(tmpdir(), 'ashlar-pool-store-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const timeline = new Timeline()
@@ -70,10 +69,10 @@ async function simulatedPool() {
       return Math.max(0, timeline.now - this.downSince)
     },
   }))
-  const definition = views.reduce(
-    (each, { peer }) => withPeer(each, peer),
-    emptyDefinition(100_000),
-  )
+  const definition = views.reduce((each, { peer }) => withPeer(each, peer), {
+    ...emptyDefinition(100_000),
+    format,
+  })
   await ledger.seed(definition)
   const servers = states.map((state, n) => {
     state.commit({ definition, epoch: EPOCH })
@@ -179,17 +178,24 @@ describe('commits', () => {
 
   test('a new format is refused, by name, until every server reads it', async () => {
     const { one, two, three, finish } = await simulatedPool()
-    const raise = () => finish(one.store.update(each => withFormat(each, Format.JOBS)))
-    three.view.format = Format.SECTIONS
+    const raise = () => finish(one.store.update(each => withFormat(each, FORMAT_MAX + 1)))
+    two.view.format = FORMAT_MAX + 1
     await expect(raise()).rejects.toThrow('server3 runs an earlier release. Upgrade it first.')
     three.view.downSince = 0
     await expect(raise()).rejects.toThrow('server3 is down.')
-    await finish(one.store.update(each => new Section('note', z.string(), '').write(each, 'x')))
-    expect(await finish(two.store.refresh())).toMatchObject({ format: Format.SECTIONS })
-    three.view.format = FORMAT_MAX
-    await raise()
-    expect(await finish(two.store.refresh())).toMatchObject({ format: Format.JOBS })
+    three.view.format = FORMAT_MAX + 1
+    expect(await raise()).toMatchObject({ format: FORMAT_MAX + 1 })
   })
+
+  test.each([1, 6])(
+    'the first commit raises format %i in etcd, although a server is down',
+    async format => {
+      const { one, two, three, finish } = await simulatedPool(format)
+      Object.assign(three.view, { format, downSince: 0 })
+      await finish(one.store.update(count))
+      expect(await finish(two.store.refresh())).toMatchObject({ format: FORMAT_MIN })
+    },
+  )
 })
 
 describe('a restore from a backup', () => {

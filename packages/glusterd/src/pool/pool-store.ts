@@ -5,8 +5,9 @@
 
 import { ManagementError } from '@ashlar/contract'
 import { delay, type Env, Mutex } from '@ashlar/core'
-import { type Definition, peerName } from '../model/definition/definition.ts'
+import { type Definition, peerName, withFormat } from '../model/definition/definition.ts'
 import { type Epoch, isConflict } from '../model/definition/epoch.ts'
+import { FORMAT_MIN } from '../model/definition/format.ts'
 import { isFork, lineageId, withCommit } from '../model/definition/lineage.ts'
 import type { LocalState } from '../store/local-state.ts'
 import { volumeBytes } from '../store/records.ts'
@@ -135,7 +136,8 @@ export class PoolStore {
         refuseOversized(base, planned)
         const generation = base.generation + 1
         const lineage = epoch && withCommit(base.lineage, generation, lineageId(env.random))
-        const next = { ...planned, generation, lineage }
+        // Every supported server reads FORMAT_MIN, so a server that is down need not confirm it.
+        const next = { ...withFormat(planned, FORMAT_MIN), generation, lineage }
         if (epoch === undefined) this.#commitLocally(next)
         else if (!(await this.#commitToEtcd(epoch, base, next))) {
           await delay(env.clock, env.random.integer(RETRY_MS))
@@ -181,7 +183,7 @@ export class PoolStore {
     await links.check()
     const obstacle = links.all().find(link => link.format < format)
     if (obstacle === undefined) return
-    throw formatRefusal(peerName(obstacle.peer), obstacle.connected, format)
+    throw formatRefusal(peerName(obstacle.peer), obstacle.connected)
   }
 
   #commitLocally(definition: Definition): void {

@@ -19,7 +19,7 @@ import type { Admission } from './admission.ts'
 import type { PoolContext } from './context.ts'
 import { requireCompatibleEtcd } from './etcd-versions.ts'
 import { ETCD_MISSING } from './etcd/program.ts'
-import { announcedFormat } from './format.ts'
+import { formatRefusal, releaseRefusal } from './format.ts'
 import { externalEndpoints, foundEpoch, requireEtcd } from './founding.ts'
 import { HELLO, JOIN } from './procedures.ts'
 import { requirePeerQuorum } from './server-quorum.ts'
@@ -261,9 +261,9 @@ async function refuseUnless(pool: PoolContext, { target, reply }: Greeting): Pro
   if (!/^[0-9a-f-]{36}$/.test(reply.uuid) || !isHostName(reply.callerName)) {
     refuse(`${host} sent a malformed reply`)
   }
-  if (announcedFormat(reply) < state.definition.format) {
-    refuse(`${host} runs an earlier release. Upgrade it first`)
-  }
+  const refusal = releaseRefusal(host, reply.format)
+  if (refusal !== undefined) refuse(refusal)
+  if ((reply.format ?? 0) < state.definition.format) throw formatRefusal(host, true)
   const { peers } = state.definition
   if (peers.size >= PEERS_MAX && !peers.has(reply.uuid))
     refuse(`A pool has at most ${PEERS_MAX} servers`)

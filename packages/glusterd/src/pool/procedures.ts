@@ -3,10 +3,11 @@
 import * as z from 'zod'
 import { epochSchema, positionSchema } from '../model/definition/epoch.ts'
 import { serializedDefinition } from '../store/records.ts'
-import { formatAnnouncement } from './format.ts'
 import { procedure } from './transport/procedure.ts'
 
 const nothing = z.object({})
+/** The newest format of the pool's state that the callee reads. A stranger is not told. */
+const format = z.number().int().optional()
 
 /** First step of a probe. A free server reserves itself for the caller. */
 export const HELLO = procedure('hello', {
@@ -25,7 +26,7 @@ export const HELLO = procedure('hello', {
     callerName: z.string(),
     /** The version of its etcd program. */
     etcd: z.string().optional(),
-    ...formatAnnouncement.shape,
+    format,
     proof: z.string().optional(),
   }),
 })
@@ -61,7 +62,7 @@ export const PING = procedure('ping', {
     revoked: z.array(z.string()).optional(),
     etcd: z.string().optional(),
     lostPromotions: z.boolean().optional(),
-    ...formatAnnouncement.shape,
+    format,
   }),
 })
 

@@ -95,7 +95,7 @@ export class Revocations {
     return this.revokers.reduce((rest, revoke) => revoke(rest, ids), definition)
   }
 
-  /** A server of 0.2.0 records any tombstone, but removes only tokens and clients. */
+  /** A definition that 0.2.0 has stored can have a tombstone and still grant that access. */
   #lackedBy(definition: Definition, ids: readonly string[]): string[] {
     return ids.filter(
       id =>

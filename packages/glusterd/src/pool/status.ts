@@ -12,11 +12,12 @@ import { hasLostServerQuorum, usesServerQuorum } from './server-quorum.ts'
 
 export async function peerViews({ links }: Pool): Promise<PeerView[]> {
   await links.settled()
-  return links.all().map(({ peer: { uuid, hostnames, state }, connected }) => ({
+  return links.all().map(({ peer: { uuid, hostnames, state }, connected, refusal }) => ({
     uuid,
     hostnames: [...hostnames],
     state,
     connected,
+    ...(refusal !== undefined && { refusal }),
   }))
 }
 
@@ -70,6 +71,7 @@ async function inspectEtcd({
 function problemsOf(pool: Pool, members: readonly Member[] | undefined): string[] {
   const { state, links, takeover } = pool
   const problems = state.frozen ? [...takeover.obstacles] : []
+  problems.push(...links.all().flatMap(({ refusal }) => refusal ?? []))
   if (state.epoch !== undefined && members === undefined) {
     problems.push("etcd has no quorum: bring servers back, or run 'gluster pool recover'")
   }

@@ -59,7 +59,7 @@ export class Prober {
     if (socket === undefined) return
     if (await pingProcess(this.#env, socket, REPLY_MS_MAX)) {
       this.#misses.delete(pid)
-      // A brick of an earlier release fails the request, and reports nothing.
+      // A brick of GlusterFS fails the request, and reports nothing.
       const reply = await callProcess(this.#env, socket, 'NODE_STATUS', {})
       if (reply !== undefined) this.#rejections.set(pid, rejectionsOf(reply.output))
       return

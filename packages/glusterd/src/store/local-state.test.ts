@@ -108,6 +108,26 @@ describe('a commit', () => {
     expect(readdirSync(join(directory, 'pool'))).toEqual([])
   })
 
+  it.each([
+    ['a section', new Map([['note', '1']]), null],
+    ['the value of a quota limit', new Map(), { hard: 5, softPercent: null }],
+  ])('keeps the copy of a single server while it has %s', (_, sections, limit) => {
+    const directory = recorded()
+    const state = new LocalState(directory, env)
+    const plain = state.definition
+    const limits = [
+      { gfid: '00000000-0000-0000-0000-000000000001', kind: 'bytes' as const, serial: 1, limit },
+    ]
+    const volume = { ...(state.volume('rep3') as Volume), quota: { version: 1, limits } }
+    const definition = withVolume({ ...plain, sections }, volume)
+    state.commit({ definition, epoch: undefined })
+    state.flush(Infinity)
+    expect(serialize(new LocalState(directory, env).definition)).toEqual(serialize(definition))
+    state.commit({ definition: plain, epoch: undefined })
+    state.flush(Infinity)
+    expect(readdirSync(join(directory, 'pool'))).toEqual([])
+  })
+
   it("in a pool rewrites a damaged layout, but not GlusterFS's later changes", () => {
     const directory = recorded()
     const state = new LocalState(directory, env)

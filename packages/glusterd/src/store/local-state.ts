@@ -22,7 +22,6 @@ import {
   volumesOf,
 } from '../model/definition/definition.ts'
 import type { Epoch, Position } from '../model/definition/epoch.ts'
-import { Format } from '../model/definition/format.ts'
 import { commitAt, isFork } from '../model/definition/lineage.ts'
 import { pendingVolume } from '../model/definition/move.ts'
 import { sampleVolfiles, volumeVolfiles } from '../model/volgen/files.ts'
@@ -352,7 +351,9 @@ export class LocalState extends EventEmitter<Events> {
       this.epoch !== undefined ||
       this.definition.operations.size > 0 ||
       this.definition.jobs.size > 0 ||
-      this.definition.format > Format.VOLUMES ||
+      this.definition.sections.size > 0 ||
+      // `quota.conf` has no values of limits.
+      this.volumes().some(({ quota }) => quota?.limits.some(({ limit }) => limit !== null)) ||
       this.volumes().some(volume => volume.bricks.some(brick => brick.offline === true))
     )
   }

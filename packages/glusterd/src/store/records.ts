@@ -3,7 +3,7 @@
  * servers all use it. A volume's record holds the lines of its GlusterFS files, so one parser
  * validates both forms.
  *
- *   format        from format 3 on; earlier ones follow from the other records
+ *   format        absent in formats 1 and 2
  *   settings      op-version, pool options, keys of detached servers, lineage
  *   peers/UUID    a server
  *   vols/NAME     a volume
@@ -21,7 +21,7 @@ import {
   type Operation,
   type Peer,
 } from '../model/definition/definition.ts'
-import { Format, FORMAT_MAX } from '../model/definition/format.ts'
+import { FORMAT_MAX } from '../model/definition/format.ts'
 import type { Job } from '../model/definition/job.ts'
 import type { Lineage } from '../model/definition/lineage.ts'
 import type { Volume } from '../model/volume/volume.ts'
@@ -34,6 +34,9 @@ export const serializedDefinition = z.object({
   records: z.record(z.string(), z.string()),
 })
 export type SerializedDefinition = z.infer<typeof serializedDefinition>
+
+/** The format of state without a `format` record. Format 1 is a subset of it. */
+const UNRECORDED_FORMAT = 2
 
 /** Volume names and UUIDs become file names. */
 const SAFE_KEY = /^(peers|vols|ops|jobs|work|sections)\/(?!\.\.?$)([^/\0]+)$/
@@ -87,7 +90,7 @@ export function serialize(definition: Definition): SerializedDefinition {
       lineage,
     }),
   }
-  if (definition.format > Format.SECTIONS) records['format'] = String(definition.format)
+  if (definition.format > UNRECORDED_FORMAT) records['format'] = String(definition.format)
   for (const { uuid, hostnames, state, joined, fingerprint } of definition.peers.values()) {
     records[`peers/${uuid}`] = JSON.stringify({ hostnames, state, joined, fingerprint })
   }
@@ -156,10 +159,7 @@ export function volumeBytes(volume: Volume): number {
 }
 
 function formatOf(records: SerializedDefinition['records']): number {
-  if (records['format'] === undefined) {
-    const hasSections = Object.keys(records).some(key => key.startsWith('sections/'))
-    return hasSections ? Format.SECTIONS : Format.VOLUMES
-  }
+  if (records['format'] === undefined) return UNRECORDED_FORMAT
   const format = parse(z.number().int(), 'format', records['format'])
   if (format <= FORMAT_MAX) return format
   throw new StoreError(

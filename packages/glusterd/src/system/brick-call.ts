@@ -1,12 +1,7 @@
 /** glusterd's side of the control call to a brick of this server (host/src/brick-control.ts). */
 
 import { Dict, type Env } from '@ashlar/core'
-import {
-  CONTROL_ENVELOPE,
-  type ControlRequest,
-  type ControlResult,
-  MOVE_ENVELOPE,
-} from '@ashlar/host'
+import { CONTROL_ENVELOPE, type ControlRequest, type ControlResult } from '@ashlar/host'
 import { ANSWER_MS_MAX, callProcess } from './control-call.ts'
 
 /** `message` is undefined if the brick cannot be reached or does not reply in time. */
@@ -20,8 +15,7 @@ export async function callBrick<R extends ControlRequest>(
   request: R,
   answerMs: number = ANSWER_MS_MAX,
 ): Promise<BrickReply<ControlResult<R['kind']>>> {
-  const { operation, requestKey, resultKey } =
-    request.kind === 'move' ? MOVE_ENVELOPE : CONTROL_ENVELOPE
+  const { operation, requestKey, resultKey } = CONTROL_ENVELOPE
   const input = new Dict().setString(requestKey, JSON.stringify(request))
   const reply = await callProcess(env, brick.socket, operation, {
     name: brick.path,

@@ -49,7 +49,7 @@ export function callProcess(
   })
 }
 
-/** True if the process reacts to a ping in any way. Those of GlusterFS and of earlier releases do. */
+/** True if the process reacts to a ping in any way. The processes of GlusterFS do. */
 export async function pingProcess(env: Env, socket: string, timeoutMs: number): Promise<boolean> {
   const ping = (client: RpcClient): Promise<unknown> =>
     client.call(dumpProgram, dumpProgram.procedures.PING, undefined)

@@ -24,7 +24,7 @@ export interface MountStatus {
   readonly servers: readonly Address[]
   /** The option `recover`; `unheld` if the holder has died. */
   readonly recovery: 'off' | 'on' | 'unheld'
-  /** It serves the call `root`, which 0.3.0 lacks. */
+  /** Only a glusterd of 0.5.0 reads this member, and probes no share's mount without it. */
   readonly locatesRoot?: true
   /** Set by a holder, which reports the last status of the dead worker. */
   readonly crashed?: true

@@ -120,11 +120,11 @@ const COMMANDS = {
   commit: { args: opaque, result: nothing },
   /** Hands a file over to WORM. Returns 0 instead if the file does not have `links` entries yet. */
   seal: { args: struct({ gfid, links: uint }), result: uint },
-  /** The latest `TIMES_LOST_KEY` of the secondary's bricks. Release 0.4.0 fails with EPROTO. */
+  /** The latest `TIMES_LOST_KEY` of the secondary's bricks. */
   timesLostAt: { args: nothing, result: uhyper },
 }
 
-/** A last member that release 0.2.0 neither sends nor reads. */
+/** A last member that takes no bytes when it is absent. */
 function trailing<T>(codec: Codec<T>): Codec<T | undefined> {
   return {
     encode(writer, value) {

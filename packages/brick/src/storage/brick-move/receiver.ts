@@ -70,10 +70,7 @@ export class Receiver {
       return this.#destination.handlers.update(update, data)
     },
     sync: () => this.#sync(),
-    begin: ({ now, resumes }) => {
-      const begun = this.#begin(now, resumes === true)
-      return resumes === true ? begun : begun.since
-    },
+    begin: ({ now }) => this.#begin(now),
     checkpoint: async (checkpoint): Promise<true> => {
       const session = this.#session
       await this.#sync()
@@ -108,13 +105,13 @@ export class Receiver {
   }
 
   /** After a lost cache a file may have the right size and mtime but not its data: no stamp is trusted. */
-  #begin(now: number, resumes: boolean): Begun {
+  #begin(now: number): Begun {
     const boot = sys.bootId() + this.#brick.custody.lastLoss
     // There is none if an earlier session was sealed.
     const marker = markerFile.readIfUsable(this.#brick.root, this.#brick.self.env.log)
     let since = marker?.boot === boot ? (marker.since ?? 0) : 0
     if (marker !== undefined && marker.boot === undefined) since = now - CLOCK_MARGIN_S
-    const checkpoint = resumes ? marker?.checkpoint : undefined
+    const checkpoint = marker?.checkpoint
     this.#saveMarker({ boot, since, checkpoint })
     this.#destination.namespace.open()
     this.#brick.handles.dropAllDirectories()

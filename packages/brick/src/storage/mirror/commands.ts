@@ -65,7 +65,7 @@ export interface Begun {
   /** Files whose ctime is before this second may be compared by stamp. */
   readonly since: number
   readonly checkpoint?: Checkpoint | undefined
-  /** The destination of a move, from release 0.3 on, takes files that are unlinked but open. */
+  /** Only a source of 0.5.0 reads this member, and sends no open deleted files without it. */
   readonly takesUnlinked?: true
 }
 
@@ -73,7 +73,10 @@ type Nothing = Record<never, never>
 
 /** Arguments and result of each command. A null result means that the gfid is unknown. */
 export interface Commands {
-  /** Opens a session. Release 0.1 ignores `resumes`, returns only `since`, and has no checkpoints. */
+  /**
+   * Opens a session. A local mirror returns only `since`: it stores no checkpoints, and takes no open
+   * deleted files. Only a destination of 0.5.0 reads `resumes`.
+   */
   begin: [{ readonly now: number; readonly resumes?: true }, number | Begun]
   /** Makes the copy durable, and stores where a later session may go on. */
   checkpoint: [Checkpoint, true]
@@ -94,8 +97,8 @@ export interface Commands {
   unlinked: [{ readonly gfid: string; readonly exists: boolean }, true]
   /** Deletes some of the objects that have no entry any more. Returns true if none is left. */
   purge: [Nothing, boolean]
-  /** Also removes the undo log. An earlier release, which lacks `undoLog`, returns true. */
-  clearIndices: [Nothing, true | 'undoLog']
+  /** Also removes the undo log. A source of 0.5.0 sends the undo log only after this reply. */
+  clearIndices: [Nothing, 'undoLog']
   undoLog: [{ readonly offset: number }, true]
   addToIndex: [
     { readonly kind: string; readonly folder: string; readonly names: readonly string[] },

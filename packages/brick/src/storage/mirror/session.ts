@@ -138,9 +138,10 @@ export class Session {
     const begun = await this.#send('begin', { now: clock.wall().sec, resumes: true })
     const { since, checkpoint } = typeof begun === 'number' ? { since: begun } : begun
     this.#trustedBefore = timesShowChanges(since, this.#deps.timesLostAt) ? since : 0
-    if (typeof begun !== 'number' && begun.takesUnlinked) this.#unlinked = new Set()
-    if (typeof begun !== 'number') this.#checkpointAt = clock.monotonic() + CHECKPOINT_MS
-    else if (this.#feed !== undefined) this.#feed.releasesAtOnce = true
+    if (typeof begun !== 'number') {
+      this.#unlinked = new Set()
+      this.#checkpointAt = clock.monotonic() + CHECKPOINT_MS
+    } else if (this.#feed !== undefined) this.#feed.releasesAtOnce = true
     const resumed = this.#feed?.open(checkpoint) === true ? checkpoint : undefined
     if (resumed !== undefined) {
       log.info('the brick move goes on from its checkpoint', { files: resumed.files })
@@ -194,16 +195,16 @@ export class Session {
   /** The caller holds all fops. `behind` is the source's `Custody.behind`. */
   async seal(clients: ClientRecords, behind: boolean): Promise<void> {
     await this.drain()
-    if (await this.copyIndices()) await sendUndoLog(this.#tree.root, this.#send)
+    await this.copyIndices()
+    await sendUndoLog(this.#tree.root, this.#send)
     const { timesLostAt } = this.#deps
     await this.#send('seal', { clients: [...clients.present], timesLostAt, behind })
   }
 
   /** Replaces the destination's heal indices. Returns true if it can take an undo log. */
-  async copyIndices(): Promise<boolean> {
-    const cleared = await this.#send('clearIndices', {})
+  async copyIndices(): Promise<void> {
+    await this.#send('clearIndices', {})
     for (const kind of INDEX_KINDS) await this.#copyIndex(kind, '')
-    return cleared !== true
   }
 
   /** Counts the source's files through their handles, for the progress report. */

@@ -14,7 +14,6 @@ import { BLOCK_BYTES } from '../mirror/pending-changes.ts'
 import type { Tree } from '../posix/tree.ts'
 import { fragmentStateOf, xattrOf } from './freshness.ts'
 import { largestInStep } from './in-flight.ts'
-import { mayBeInFlight } from './reader.ts'
 import { callHolder, ObjectError, type SnapshotHeal, type Source, TornError } from './sources.ts'
 
 const ZEROS = Buffer.alloc(CHUNK_BYTES)
@@ -59,9 +58,6 @@ export async function fillFile(
   fresh: readonly Source[],
 ): Promise<string | undefined> {
   const needed = fill.heal.set.fragments ?? 1
-  const outdated = fresh.find(source => mayBeInFlight(source) && source.inFlight === undefined)
-  if (outdated !== undefined)
-    throw new ObjectError(`it was being written, and ${outdated.brick} runs an earlier release`)
   // A fragment that is computed from a torn stripe would make the stripe pass for consistent.
   const size = lengthOf(fill.heal, fresh[0] as Source)
   const inStep = largestInStep(fresh, size)

@@ -52,11 +52,11 @@ const LISTINGS_MAX = 4
 export interface Description extends Attributes, Pick<Signing, 'signed'> {
   readonly size: number
   readonly hasUndoLog: boolean
-  /** Of a dirty fragment in a tree with an undo log. An earlier release omits it. */
+  /** Of a dirty fragment in a tree with an undo log. */
   readonly inFlight?: InFlight
-  /** `Custody.timesLostAt` of the brick that has the snapshot. An earlier release omits it. */
+  /** `Custody.timesLostAt` of the brick that has the snapshot. */
   readonly timesLostAt?: number
-  /** The ranges that `fallocate` has reserved. An earlier release omits them. */
+  /** The ranges that `fallocate` has reserved. */
   readonly reserved?: readonly Range[]
 }
 

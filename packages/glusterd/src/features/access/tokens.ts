@@ -14,7 +14,6 @@ import {
   tokenView,
 } from '@ashlar/contract'
 import * as z from 'zod'
-import { Format } from '../../model/definition/format.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { updateSection } from '../../pool/sections.ts'
 import type { Definition } from '../../model/definition/definition.ts'
@@ -34,8 +33,8 @@ const tokenRecord = tokenView
 export type TokenRecord = z.infer<typeof tokenRecord>
 
 export const TOKENS = new Section('tokens', z.array(tokenRecord), [])
-/** Apart from the others: to release 0.2.0, every token in `TOKENS` may read the whole pool. */
-const QUOTA_TOKENS = new Section('quota-tokens', z.array(tokenRecord), [], Format.RENEWALS)
+/** Stored pools have these tokens in a section of their own. */
+const QUOTA_TOKENS = new Section('quota-tokens', z.array(tokenRecord), [])
 const SECTIONS = [TOKENS, QUOTA_TOKENS]
 
 export function tokensOf(definition: Definition): TokenRecord[] {

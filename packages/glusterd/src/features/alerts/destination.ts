@@ -3,7 +3,6 @@
 import { alertSettings, ManagementError } from '@ashlar/contract'
 import * as z from 'zod'
 import type { Definition } from '../../model/definition/definition.ts'
-import { Format } from '../../model/definition/format.ts'
 import { Section } from '../../model/definition/section.ts'
 import { maskTypedUrls } from '../shared/secrets.ts'
 
@@ -15,22 +14,11 @@ const destination = z.object({
 })
 export type Destination = z.infer<typeof destination>
 
-/** A server of an earlier release would send nothing while it leads. */
 export const DESTINATIONS = new Section<Destination[]>(
   'alert-destinations',
   z.array(destination),
   [],
-  all => Math.max(Format.ALERTS, ...all.map(formatOf)),
 )
-
-/** A server of format 6 would take another kind for damage, and drop the members that it does not know. */
-function formatOf({ settings }: Destination): number {
-  const isNewer =
-    settings.kind === 'mail'
-      ? settings.helo !== undefined
-      : settings.kind !== 'slack' || settings.authority !== undefined
-  return isNewer ? Format.CHATS : Format.ALERTS
-}
 
 /** Throws ALERT_DESTINATION_NOT_FOUND. */
 export function findDestination(definition: Definition, id: string): Destination {

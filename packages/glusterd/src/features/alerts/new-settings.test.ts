@@ -1,4 +1,4 @@
-import { alertSettings, mailSettings } from '@ashlar/contract'
+import { mailSettings } from '@ashlar/contract'
 import { systemClock, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { emptyDefinition } from '../../model/definition/definition.ts'
@@ -31,15 +31,4 @@ test('a destination that 0.4.0 has stored without a sender is not added again', 
 
 test('a misplaced dot passes the stored schema, but not the command', () => {
   expect(() => checked({ to: ['a@example..com'] })).toThrow('misplaced dot')
-})
-
-test.each([
-  [MAIL, 6],
-  [{ kind: 'slack', url: 'u' }, 6],
-  [{ ...MAIL, helo: 'a' }, 7],
-  [{ kind: 'slack', url: 'u', authority: 'a' }, 7],
-  [{ kind: 'teams', url: 'u' }, 7],
-])('%j needs format %i', (given, format) => {
-  const destination = { id: '', created: '', settings: alertSettings.parse(given) }
-  expect(DESTINATIONS.write(emptyDefinition(1), [destination]).format).toBe(format)
 })

@@ -13,7 +13,6 @@ import {
 } from '@ashlar/contract'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
 import { withVolume } from '../../model/definition/definition.ts'
-import { Format } from '../../model/definition/format.ts'
 import { grown, widened, withReset } from '../../model/volume/brick-versions.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { inSets } from '../../model/volume/topology.ts'
@@ -205,7 +204,7 @@ export class BrickChanges {
     const directories = replicas ? undefined : new NewDirectories(context, current)
     const { volume, applied } = await runOperation(context, {
       current,
-      pending: hasEarlierRelease(context) ? pending : (replicas ? widened : grown)(pending),
+      pending: replicas ? widened(pending) : grown(pending),
       force,
       replicas,
       hook,
@@ -274,11 +273,6 @@ function insertBricks(volume: Volume, added: readonly Brick[], replicaCount: num
   if (more === 0) return [...volume.bricks, ...added]
   const sets = inSets(volume.bricks, setWidth(volume))
   return sets.flatMap((set, n) => [...set, ...added.slice(n * more, (n + 1) * more)])
-}
-
-/** Such a server writes no growth into its volfiles, so its clients would seem outdated for good. */
-function hasEarlierRelease({ pool }: CommandContext): boolean {
-  return pool.links.all().some(({ connected, format }) => connected && format < Format.GROWTH)
 }
 
 function isRefusedDirectory(error: unknown): boolean {

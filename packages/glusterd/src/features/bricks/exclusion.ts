@@ -5,12 +5,7 @@ import * as z from 'zod'
 import { positionSchema } from '../../model/definition/epoch.ts'
 import { isLeaving, wantedBricks } from '../../model/definition/wanted-bricks.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
-import {
-  handle,
-  type Handler,
-  isOfEarlierRelease,
-  procedure,
-} from '../../pool/transport/procedure.ts'
+import { handle, type Handler, procedure } from '../../pool/transport/procedure.ts'
 import { callBrick } from '../../system/brick-call.ts'
 import { runsOtherBuild } from '../../system/version.ts'
 import type { CommandContext } from '../shared/command-context.ts'
@@ -24,7 +19,7 @@ const SERVER_MS_MAX = 25_000
 /**
  * begun, continued: the brick refuses clients; in the second case it already did.
  * down: it has no process.
- * unable: it belongs to GlusterFS or an earlier release, or its glusterd is disconnected.
+ * unable: it belongs to GlusterFS, or its glusterd is disconnected.
  * failed: any other outcome.
  */
 const exclusionState = z.enum(['begun', 'continued', 'down', 'unable', 'failed'])
@@ -53,7 +48,7 @@ export async function excludeClients(
   const request = { position: state.position, owner: state.serverId, volume: name, path, ms }
   const [outcome] = await context.callAll([peer], EXCLUDE_CLIENTS, () => request, SERVER_MS_MAX)
   if (outcome?.reply !== undefined) return outcome.reply.state
-  return isOfEarlierRelease(outcome?.error) || !links.isConnected(peer) ? 'unable' : 'failed'
+  return links.isConnected(peer) ? 'failed' : 'unable'
 }
 
 export function exclusionHandler(context: CommandContext): Handler {

@@ -98,7 +98,7 @@ function needsConfirming(volume: Volume, leaving: readonly Brick[]): boolean {
 
 function openBrickWarning(brick: Brick): string {
   return (
-    `${brickName(brick)} runs an earlier release or has no glusterd, so it may have served clients ` +
+    `${brickName(brick)} runs GlusterFS or has no glusterd, so it may have served clients ` +
     'after the check. Keep its disk, which can then have the only current data of a file.'
   )
 }

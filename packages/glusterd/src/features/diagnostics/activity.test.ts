@@ -1,7 +1,5 @@
-import { ManagementError } from '@ashlar/contract'
 import { expect, test } from 'vitest'
 import { activityOf } from './activity.ts'
-import { runOnBricks } from './fan-out.ts'
 
 const IDLE = { calls: 0, timedCalls: 0, busyMs: 0, bytesSent: 0, bytesReceived: 0, pending: 0 }
 const connection = (context: string, brick: number, address: string, load = {}) => ({
@@ -32,16 +30,4 @@ test('each process is listed once, the busiest first, and each brick with its ow
     ],
     bricks: [{ latencyMs: 1 }, { latencyMs: 9 }],
   })
-})
-
-test('a server that does not know the task is named as of an earlier release', async () => {
-  const error = new ManagementError('REQUEST_INVALID', '[{ "code": "invalid_union" }]')
-  const context = {
-    pool: { links: { settled: async () => {} } },
-    callAll: async () => [{ server: 's', error }],
-  }
-  const run = { volume: {}, bricks: [{ peer: 's', hostname: 'old', path: '/b' }] }
-  await expect(runOnBricks(context as never, run as never)).rejects.toThrow(
-    'Brick old:/b: its glusterd runs an earlier release',
-  )
 })

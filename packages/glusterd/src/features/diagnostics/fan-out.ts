@@ -51,7 +51,7 @@ export async function runOnBricks<T>(
     const name = `Brick ${brickName(brick)}`
     const { reply, error } = replies.find(({ server }) => server === brick.peer) ?? {}
     const outcome = reply?.outcomes[on(brick.peer).indexOf(brick)]
-    if (error instanceof ManagementError) failed.push(`${name}: ${refusalText(error)}`)
+    if (error instanceof ManagementError) failed.push(`${name}: ${error.message}`)
     else if (outcome === undefined) skipped.push(`${name} is on an unreachable server.`)
     else if (outcome.status === 'offline') skipped.push(`${name} is not running.`)
     else if (outcome.status === 'failed') failed.push(`${name}: ${outcome.message}`)
@@ -64,9 +64,4 @@ export async function runOnBricks<T>(
     throw new ManagementError('DIAGNOSTIC_FAILED', warnings.join('\n'))
   }
   return { volume: volume.name, bricks: results, ...(warnings.length > 0 ? { warnings } : {}) }
-}
-
-/** A glusterd that does not know the task replies with the errors of its schema. */
-function refusalText({ code, message }: ManagementError): string {
-  return code === 'REQUEST_INVALID' ? 'its glusterd runs an earlier release; upgrade it' : message
 }

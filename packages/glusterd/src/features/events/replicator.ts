@@ -6,7 +6,6 @@
 
 import { PROMPT_MS_MAX } from '../../pool/peer-link.ts'
 import type { Pool } from '../../pool/pool.ts'
-import { isOfEarlierRelease } from '../../pool/transport/procedure.ts'
 import { Periodic } from '../../system/periodic.ts'
 import type { Journal } from './journal.ts'
 import { PULL_EVENTS, PUSH_EVENTS } from './procedures.ts'
@@ -62,14 +61,10 @@ export class Replicator {
 
 /** Rejects if the peer does not reply. */
 export async function pullEvents(pool: Pool, journal: Journal, peer: string): Promise<void> {
-  try {
-    for (let page = { cursor: journal.cursor, more: true }; page.more;) {
-      const reply = await pool.call(peer, PULL_EVENTS, { cursor: page.cursor }, PROMPT_MS_MAX)
-      // After a loss of its journal, this server would send its old events to the webhooks again.
-      journal.add(reply.events.filter(({ nodeid }) => nodeid !== pool.state.serverId))
-      page = reply
-    }
-  } catch (error) {
-    if (!isOfEarlierRelease(error)) throw error
+  for (let page = { cursor: journal.cursor, more: true }; page.more;) {
+    const reply = await pool.call(peer, PULL_EVENTS, { cursor: page.cursor }, PROMPT_MS_MAX)
+    // After a loss of its journal, this server would send its old events to the webhooks again.
+    journal.add(reply.events.filter(({ nodeid }) => nodeid !== pool.state.serverId))
+    page = reply
   }
 }

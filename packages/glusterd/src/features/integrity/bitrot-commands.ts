@@ -2,8 +2,7 @@
 
 import { type BitrotChange, type BitrotView, ManagementError } from '@ashlar/contract'
 import { withOptions } from '../../model/changes/with-options.ts'
-import { withFormat, withVolume } from '../../model/definition/definition.ts'
-import { Format } from '../../model/definition/format.ts'
+import { withVolume } from '../../model/definition/definition.ts'
 import { brickName, isArbiter, serversOf, type Volume } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { changedBitrot, hasBitrot, notEnabled, refused, settingsOf } from './bitrot-settings.ts'
@@ -22,9 +21,7 @@ export function changeBitrot(
     await context.pool.store.update(definition => {
       context.requireIdle(definition, name)
       const volume = context.find(name)
-      const next = withVolume(definition, withOptions(volume, changedBitrot(volume, change)))
-      // The bricks of an earlier release would reject their volfiles.
-      return change.enabled === true ? withFormat(next, Format.FEATURES) : next
+      return withVolume(definition, withOptions(volume, changedBitrot(volume, change)))
     })
     await context.apply({ volume: name })
     return bitrotStatus(context, name)

@@ -132,6 +132,7 @@ export class Inventory {
         hostname: pool.publicNameOf(id),
         local: id === pool.state.serverId,
         connected,
+        refusal: pool.links.get(id)?.refusal,
         maintenance: inMaintenance(pool.state.definition, id),
         bricks: bricks.filter(({ brick }) => brick.peer === id),
         report: last?.report,

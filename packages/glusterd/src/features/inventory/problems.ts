@@ -32,7 +32,7 @@ const POOL_OBSTACLES: readonly [RegExp, ProblemCode][] = [
 
 /** The problems of `pool status` that end when the unreachable servers return. */
 const FOLLOWS_OUTAGE =
-  /^(etcd has no quorum|server quorum is not met|a command of .* was interrupted)/
+  /^(etcd has no quorum|server quorum is not met|a command of .* was interrupted|\S+ is refused)/
 
 export function healthOf(problems: readonly HealthProblem[]): Health {
   const critical = problems.filter(({ severity }) => severity === 'critical')
@@ -53,12 +53,20 @@ export function causedBy(parent: HealthProblem | undefined, problem: HealthProbl
   return { ...problem, cause: cause ?? own }
 }
 
-export type DownServer = Pick<SurveyedServer, 'id' | 'hostname' | 'bricks'>
+export type DownServer = Pick<SurveyedServer, 'id' | 'hostname' | 'bricks' | 'refusal'>
 
-export function serverDown({ id, hostname: host, bricks }: DownServer): HealthProblem {
+export function serverDown({ id, hostname: host, bricks, refusal }: DownServer): HealthProblem {
   const reason = `Server ${host} does not reply: it is down or cut off, or its glusterd has stopped.`
   const start = `ssh ${quoted(host)} ${START_GLUSTERD}`
   const common = { code: 'SERVER_DOWN', severity: 'critical', serverId: id } as const
+  if (refusal !== undefined) {
+    const restart = `ssh ${quoted(host)} systemctl restart glusterd`
+    return {
+      ...common,
+      reason: `Server ${refusal}, and then restart its glusterd.`,
+      remedy: restart,
+    }
+  }
   if (bricks.length === 0) {
     return {
       ...common,
@@ -101,7 +109,8 @@ export function serversDown(servers: readonly DownServer[]): HealthProblem {
     severity: 'critical',
     reason:
       `Servers ${listOf(servers.map(({ hostname }) => hostname))} do not reply: they are down or cut off from this server, or ` +
-      'their glusterds have stopped. Their bricks count as down.',
+      'their glusterds have stopped. Their bricks count as down.' +
+      servers.map(({ refusal }) => (refusal === undefined ? '' : ` ${refusal}.`)).join(''),
     remedy: (needed.length > 0 ? needed : servers).map(each => serverDown(each).remedy).join('; '),
   }
 }
@@ -123,10 +132,6 @@ export function outdatedProblems(
   outdated: ServerReport['outdated'],
 ): HealthProblem[] {
   const common = { code: 'PROCESS_OUTDATED', severity: 'warning', serverId } as const
-  if (outdated === undefined) {
-    const reason = `glusterd of ${host} is of an earlier release. Upgrade its package.`
-    return [{ ...common, reason, remedy: `ssh ${quoted(host)} systemctl restart glusterd` }]
-  }
   if (outdated.glusterd) {
     const reason = `glusterd of ${host} runs other code than is installed.`
     return [{ ...common, reason, remedy: `ssh ${quoted(host)} systemctl restart glusterd` }]

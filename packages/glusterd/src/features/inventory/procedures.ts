@@ -23,8 +23,8 @@ const brickReport = z.object({
   pendingHeals: z.number().int().nullable(),
   healBytesLeft: z.number().optional(),
   splitBrains: z.number().int(),
-  /** It runs, but does not reply. Absent in the report of an earlier release. */
-  hung: z.boolean().optional(),
+  /** It runs, but does not reply. */
+  hung: z.boolean(),
   refill: refillProgress.optional(),
   /** Why it has stopped itself. */
   diskFailure: z.object({ disk: z.string(), error: z.string() }).optional(),
@@ -60,9 +60,9 @@ export type SnapshotHold = z.infer<typeof snapshotHold>
 
 const serverReport = z.object({
   version: z.string(),
-  /** Releases before format 3 send and read this instead of `faults`. */
-  selfHealDown: z.boolean(),
-  faults: z.array(fault).optional(),
+  /** `faults` has this fact too. Only the schema of 0.5.0 needs this member. */
+  selfHealDown: z.boolean().optional(),
+  faults: z.array(fault),
   /** Those that its features report. A code of a later release is shown as a general problem. */
   problems: z
     .array(healthProblem.extend({ code: problemCode.catch('POOL_NEEDS_ATTENTION') }))
@@ -77,16 +77,14 @@ const serverReport = z.object({
       }),
     )
     .optional(),
-  /** The processes that run other code than is installed. Absent if glusterd is of an earlier release. */
-  outdated: z.object({ glusterd: z.boolean(), others: z.array(z.string()) }).optional(),
-  /** Absent in the report of an earlier release. */
-  rejectedVolfiles: z.array(rejectedVolfile).optional(),
-  /** Absent in the report of an earlier release. */
-  serverQuorumLost: z.boolean().optional(),
-  /** glusterd has started with `secure-access`. Absent in the report of an earlier release. */
-  secureAccess: z.boolean().optional(),
-  /** By brick path. An earlier release reports the problem SNAPSHOT_SPACE instead. */
-  snapshotHolds: z.record(z.string(), snapshotHold).optional(),
+  /** The processes that run other code than is installed. */
+  outdated: z.object({ glusterd: z.boolean(), others: z.array(z.string()) }),
+  rejectedVolfiles: z.array(rejectedVolfile),
+  serverQuorumLost: z.boolean(),
+  /** glusterd has started with `secure-access`. */
+  secureAccess: z.boolean(),
+  /** By brick path. */
+  snapshotHolds: z.record(z.string(), snapshotHold),
   filesystems: z.array(filesystemReport),
   /** All bricks and registered storage, by path. */
   directories: z.record(z.string(), directoryReport),

@@ -12,9 +12,10 @@ import { isUnknown } from '../alerts/alerter.ts'
 import { capacitiesOf } from '../metrics/service.ts'
 import { toleranceOf } from '../provisioning/tolerance.ts'
 import { emptyDefinition, withVolume } from '../../model/definition/definition.ts'
+import { releaseRefusal } from '../../pool/format.ts'
 import { newVolume } from '../volumes/shape.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
-import { poolProblem, quoted, serverDown } from './problems.ts'
+import { poolProblem, quoted, serverDown, serversDown } from './problems.ts'
 import type { RejectedVolfile, SnapshotHold } from './procedures.ts'
 import { buildSnapshot } from './snapshot.ts'
 
@@ -47,14 +48,14 @@ function snapshotOf(
   const heals = { pendingHeals: pendingHeals + splitBrains, splitBrains }
   const report = {
     version: '0',
-    selfHealDown: false,
+    faults: [],
     outdated: { glusterd: false, others: [] },
     serverQuorumLost,
     rejectedVolfiles,
     filesystems: [
       { id: '1', isRoot: false, totalBytes: 100, usedBytes, freeBytes: 100 - usedBytes },
     ],
-    snapshotHolds: hold && perBrick(() => hold),
+    snapshotHolds: hold === undefined ? {} : perBrick(() => hold),
     problems,
     directories: perBrick(() => ({ filesystem: '1', missing: false })),
     bricks: perBrick(n => ({ online: !down.includes(n), pid: 1, port: 1, ...heals })),
@@ -153,6 +154,16 @@ test('a path in a remedy is one word for the shell', () => {
   expect(execFileSync('sh', ['-c', `printf %s ${quoted(path)}`]).toString()).toBe(path)
 })
 
+test('health names a refused server and what to upgrade, also among servers that are down', () => {
+  const refusal = releaseRefusal('old', 6)
+  const [old, down] = [
+    { id: 'o', hostname: 'old', bricks: [], refusal },
+    { id: 'd', hostname: 'd', bricks: [] },
+  ]
+  expect(serverDown(old).reason).toMatch(/^Server old is refused.* Upgrade it to 0\.5\.0/)
+  expect(serversDown([old, down]).reason).toContain(refusal)
+})
+
 test('a rejected volfile is one problem of its volume for each server', () => {
   const rejectedVolfiles = ['v', 'v', 'w'].map(volume => ({
     title: 'brick',
@@ -167,7 +178,7 @@ test('a rejected volfile is one problem of its volume for each server', () => {
 
 test('servers that differ in secure-access are named', () => {
   const reasons = (...settings: (boolean | undefined)[]) => {
-    const base = { version: '0', selfHealDown: false, filesystems: [], directories: {}, bricks: {} }
+    const base = { version: '0', faults: [], filesystems: [], directories: {}, bricks: {} }
     const outdated = { glusterd: false, others: [] }
     const state = { local: false, connected: true, maintenance: false, current: true }
     const survey = new Map(

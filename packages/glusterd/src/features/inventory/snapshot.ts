@@ -120,9 +120,8 @@ function ownProblems(server: SurveyedServer, common: HealthProblem | undefined):
   if (maintenance) return [serverInMaintenance(id, hostname)]
   if (!connected) return [causedBy(common, serverDown(server))]
   if (!current || report === undefined) return []
-  const earlier = report.selfHealDown ? [{ title: 'self-heal daemon', daemon: 'selfHeal' }] : []
   return [
-    ...(report.faults ?? earlier).flatMap(fault => faultProblems(id, hostname, fault)),
+    ...report.faults.flatMap(fault => faultProblems(id, hostname, fault)),
     ...(report.problems ?? []).filter(({ volume }) => volume === undefined),
     ...outdatedProblems(id, hostname, report.outdated),
   ]

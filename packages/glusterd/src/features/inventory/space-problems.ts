@@ -165,7 +165,7 @@ function holdText({ count, heldBytes, estimated, deletion }: SnapshotHold): stri
 
 function holdOf(survey: Survey, { serverId, path }: Measured): SnapshotHold | undefined {
   const server = survey.get(serverId)
-  return server?.current === true ? server.report?.snapshotHolds?.[path] : undefined
+  return server?.current === true ? server.report?.snapshotHolds[path] : undefined
 }
 
 function percentOf(capacity: Capacity | null): number {

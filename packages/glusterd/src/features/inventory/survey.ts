@@ -9,6 +9,8 @@ export interface SurveyedServer {
   readonly hostname: string
   readonly local: boolean
   readonly connected: boolean
+  /** Why the server is not connected although it replies. */
+  readonly refusal?: string | undefined
   readonly maintenance: boolean
   /** The bricks that the definition places on it. */
   readonly bricks: readonly { readonly volume: Volume; readonly brick: Brick }[]

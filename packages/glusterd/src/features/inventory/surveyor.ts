@@ -199,7 +199,7 @@ export class Surveyor {
     return Math.min(listed, reply?.output.getNumber(key) ?? listed)
   }
 
-  /** Undefined if the brick is down, is of an earlier release, or has too many heals to count. */
+  /** Undefined if the brick is down, belongs to GlusterFS, or has too many heals to count. */
   async #healBytes(volume: Volume, brick: Brick): Promise<number | undefined> {
     const { pool, bricks } = this.#context
     const spec = bricks.spec(volume, brick)

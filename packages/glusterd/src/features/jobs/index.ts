@@ -21,11 +21,9 @@ export function jobsFeature(context: CommandContext, journal: Journal): Feature 
       getJob: async ({ id }) => listed(await jobWithId(context, id)),
     },
     procedures: [
-      handle(JOB_PROGRESS, ({ id, volume, kind }) => {
-        // Releases before format 3 send no kind.
-        const name = kind ?? context.pool.state.definition.jobs.get(id)?.kind ?? 'rebalance'
-        return context.jobs.kind(name).progress({ id, volume })
-      }),
+      handle(JOB_PROGRESS, ({ id, volume, kind }) =>
+        context.jobs.kind(kind).progress({ id, volume }),
+      ),
     ],
   }
 }

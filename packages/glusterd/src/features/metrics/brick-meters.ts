@@ -26,7 +26,7 @@ export class BrickMeters {
 
   /**
    * The readings of the running bricks. A brick that does not reply within `waitMs` has its previous
-   * reading, and a brick of an earlier release has none.
+   * reading, and a brick of GlusterFS has none.
    */
   async read(waitMs: number): Promise<MeteredBrick[]> {
     const { pool, portmap } = this.#context

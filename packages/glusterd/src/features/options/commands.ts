@@ -11,13 +11,10 @@ import {
   changedOptions,
   checkPoolOption,
   MAX_OP_VERSION,
-  needsFeaturesFormat,
-  NEW_POOL_OP_VERSION,
   resetOptions,
 } from '../../model/changes/options.ts'
 import { withOptions } from '../../model/changes/with-options.ts'
-import { type Definition, withFormat } from '../../model/definition/definition.ts'
-import { Format } from '../../model/definition/format.ts'
+import type { Definition } from '../../model/definition/definition.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../../model/options/lookup.ts'
 import { storedSetting } from '../../model/options/typed.ts'
 import { ADDRESS_FAMILY, type Volume } from '../../model/volume/volume.ts'
@@ -54,8 +51,6 @@ export class OptionCommands {
       const hook: HookCall = { operation: 'set', volume: name, words: ['-o', ...words] }
       await context.checkOptions(name, options)
       await context.prepare({ tls, hook })
-      if (needsFeaturesFormat(context.find(name).options, options, tls !== undefined))
-        await context.pool.store.update(definition => withFormat(definition, Format.FEATURES))
       const volume = await context.updateVolume(name, current => {
         const next = plan(current)
         // Another server may have started the volume meanwhile.
@@ -105,11 +100,7 @@ export class OptionCommands {
       }
       const { options, opVersion } = definition
       const key = checkPoolOption(setting, options, opVersion)
-      if (key === 'cluster.op-version') {
-        const raised = { ...definition, opVersion: Number(setting.value) }
-        // An earlier release would not start again with GlusterFS 11's number.
-        return raised.opVersion > NEW_POOL_OP_VERSION ? withFormat(raised, Format.JOBS) : raised
-      }
+      if (key === 'cluster.op-version') return { ...definition, opVersion: Number(setting.value) }
       return withPoolOptions(definition, new Map(options).set(key, setting.value))
     })
   }

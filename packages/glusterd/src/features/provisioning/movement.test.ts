@@ -11,7 +11,7 @@ const OLD = Array.from({ length: 16 }, (_, n) => disk(`old${n}`, 1000, 450))
 const pair = size => [disk('new0', size), disk('new1', size)]
 
 /** Eight sets of two replicas hold 3,600 bytes. */
-function estimate(added, options = {}, planned = true) {
+function estimate(added, options = {}) {
   const counts = {
     replicaCount: 2,
     arbiterCount: 0,
@@ -25,7 +25,7 @@ function estimate(added, options = {}, planned = true) {
     bricks: OLD,
     options: new Map(Object.entries(options)),
   }
-  return expectedMove(volume, [...OLD, ...added], planned)
+  return expectedMove(volume, [...OLD, ...added])
 }
 
 test('a new set takes its share by size, unless layouts are not weighted', () => {
@@ -34,9 +34,8 @@ test('a new set takes its share by size, unless layouts are not weighted', () =>
   expect(estimate(pair(2000), { 'cluster.weighted-rebalance': 'off' }).bytes).toBe(400)
 })
 
-test('more moves on a sharded volume, and in a pool with an earlier release', () => {
+test('more moves on a sharded volume', () => {
   expect(estimate(pair(1000), { 'features.shard': 'on' }).bytes).toBe(900)
-  expect(estimate(pair(1000), {}, false)).toMatchObject({ bytes: 1800, bytesMax: 3600 })
 })
 
 test('there is no estimate without the size of every set', () => {

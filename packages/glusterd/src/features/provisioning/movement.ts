@@ -8,17 +8,14 @@ import { stripeWidth, type Volume } from '../../model/volume/volume.ts'
 import { type Filesystem, usableSpace } from '../inventory/capacity.ts'
 
 const WEIGHTED = 'cluster.weighted-rebalance'
-/** What an even cut of all directories moves between subvolumes of one size. Otherwise it can move all. */
-const EVEN_CUT_SHARE = 0.5
 
 /**
- * `filesystems`: those of the volume's bricks, and then those of the new ones. `planned`: one server
- * plans the layouts. Returns null if the size of a subvolume is unknown.
+ * `filesystems`: those of the volume's bricks, and then those of the new ones.
+ * Returns null if the size of a subvolume is unknown.
  */
 export function expectedMove(
   volume: Volume,
   filesystems: readonly (Filesystem | undefined)[],
-  planned: boolean,
 ): ExpectedMove | null {
   const { options, bricks } = volume
   const before = usableSpace(volume, filesystems.slice(0, bricks.length))
@@ -30,9 +27,11 @@ export function expectedMove(
       isWeighted ? (limitedBy(stripe, 1) as Capacity).totalBytes : 1,
     )
   const { spread, concentrated } = expectedMovement(weights(before.sets), weights(after.sets))
-  const [share, shareMax] = planned
-    ? [isOn(options, 'features.shard') ? concentrated : spread, concentrated]
-    : [Math.max(spread, EVEN_CUT_SHARE), 1]
+  const share = isOn(options, 'features.shard') ? concentrated : spread
   const { usedBytes } = before.volume
-  return { share, bytes: Math.round(share * usedBytes), bytesMax: Math.round(shareMax * usedBytes) }
+  return {
+    share,
+    bytes: Math.round(share * usedBytes),
+    bytesMax: Math.round(concentrated * usedBytes),
+  }
 }

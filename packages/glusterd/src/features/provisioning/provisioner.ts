@@ -20,7 +20,6 @@ import type { Inventory } from '../inventory/inventory.ts'
 import { PROVISIONED, type ProvisioningJob } from '../inventory/storage-records.ts'
 import { jobWithId } from '../jobs/listing.ts'
 import { commitQuota } from '../quota/commands.ts'
-import { plansLayouts } from '../rebalance/plan.ts'
 import { startRebalance } from '../rebalance/rebalance.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { newJobId } from '../../system/job-id.ts'
@@ -130,7 +129,7 @@ export class Provisioner {
       bricks: placed.map(({ host, path }) => ({ host, path })),
       expectedMove: fits
         ? { share: 0, bytes: 0, bytesMax: 0 }
-        : expectedMove(volume, space.filesystems(volume, placed), plansLayouts(this.#context)),
+        : expectedMove(volume, space.filesystems(volume, placed)),
     }
     return { volume, plan, force: placed.some(({ onRoot }) => onRoot) }
   }

@@ -15,8 +15,7 @@ import {
   withLimit,
   withQuotaChange,
 } from '../../model/changes/quota.ts'
-import { withFormat, withVolume } from '../../model/definition/definition.ts'
-import { Format } from '../../model/definition/format.ts'
+import { withVolume } from '../../model/definition/definition.ts'
 import { isOn } from '../../model/volgen/switches.ts'
 import { serversOf, type Volume } from '../../model/volume/volume.ts'
 import { type EventName, type Occurrence, occurrence } from '../events/catalog.ts'
@@ -202,8 +201,7 @@ export async function commitQuota(
 ): Promise<readonly string[]> {
   await context.pool.store.update(definition => {
     context.requireIdle(definition, name)
-    // An earlier release would drop the limits, and its bricks would reject their volfiles.
-    return withFormat(withVolume(definition, plan(context.find(name))), Format.FEATURES)
+    return withVolume(definition, plan(context.find(name)))
   })
   return (await context.apply({ volume: name })).warnings
 }

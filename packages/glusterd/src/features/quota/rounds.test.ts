@@ -117,12 +117,6 @@ it.each(
     'its requests arrive late': {
       intercept: (to, name) => (name === 'quotaCollect' && to !== 's11' ? 1400 : 0),
     },
-    'a server is of an earlier release': {
-      intercept(to, name) {
-        if (to === 's11' && name !== 'quotaUsage')
-          throw new ManagementError('REQUEST_INVALID', 'There is no such procedure')
-      },
-    },
   }),
 )('feeds each brick every 2 s with a new sum of all bricks when %s', async (_, fault) => {
   const world = await start()

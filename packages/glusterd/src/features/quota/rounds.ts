@@ -6,7 +6,7 @@
 import { delay, gfidText, onBug } from '@ashlar/core'
 import { limitsOf } from '../../model/changes/quota.ts'
 import { serversOf, type Volume } from '../../model/volume/volume.ts'
-import { isOfEarlierRelease, type ReplyOf, type RequestOf } from '../../pool/transport/procedure.ts'
+import type { ReplyOf, RequestOf } from '../../pool/transport/procedure.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { INTERVAL_MS, isEnforced } from './feeder.ts'
 import { QUOTA_COLLECT, QUOTA_SHARE } from './procedures.ts'
@@ -127,8 +127,6 @@ export class Rounds {
         .finally(() => tookMs.set(server, clock.monotonic() - startedAt)),
     )
     const outcomes = (await Promise.all(collecting)).flat()
-    // The sum would lack that server's bricks, so no server would use it.
-    if (outcomes.some(({ error }) => isOfEarlierRelease(error))) return NO_ROUND
     const replies = outcomes.flatMap(({ server, reply }) => (reply ? { server, ...reply } : []))
     const reports = new Map(
       replies.flatMap(({ hasBase, bricks }) => [

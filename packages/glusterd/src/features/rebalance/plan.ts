@@ -1,6 +1,5 @@
 /** Builds the record of a job that runs the rebalance process. */
 
-import { Format } from '../../model/definition/format.ts'
 import type { MigrationJob } from '../../model/definition/job.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
@@ -49,14 +48,7 @@ export function newJob({ pool }: CommandContext, volume: Volume, plan: JobPlan):
       commitHash: Math.max(RESERVED_COMMIT_HASH_MAX + 1, random.bytes(4).readUInt32BE()),
       bricks: ids,
       shares,
-      ...(plansLayouts({ pool }) && { planned: true }),
+      planned: true,
     },
   }
-}
-
-/** False while a server would replace each planned layout with an even one. */
-export function plansLayouts({ pool }: Pick<CommandContext, 'pool'>): boolean {
-  return pool.links
-    .all()
-    .every(({ connected, format }) => !connected || format >= Format.PLANNED_LAYOUTS)
 }

@@ -13,7 +13,7 @@ export interface ListedRefill extends Pick<RefillReport, 'progress' | 'hasEnded'
   readonly brick: Brick
 }
 
-/** A server that is unreachable, or of an earlier release, reports none. */
+/** A server that is unreachable reports none. */
 export async function listRefills(
   context: CommandContext,
   servers: readonly string[],

@@ -85,7 +85,7 @@ export class RefillMonitor {
     // The brick may have lost its tally, or have ended it without a reply in time. The job must end too.
     const tally = (reply.ok ? reply.result : null) ?? running?.tally
     if (tally === undefined) {
-      // A brick of an earlier release rejects the request with a message.
+      // A brick of GlusterFS rejects the request with a message.
       if (reply.ok || reply.message !== undefined) this.#idle.set(id, pid)
       return
     }

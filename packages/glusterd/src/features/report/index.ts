@@ -6,7 +6,7 @@ import { Mutex } from '@ashlar/core'
 import { chosenLogFile } from '../../model/options/log-options.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 import { poolView } from '../../pool/status.ts'
-import { handle, isOfEarlierRelease, procedure } from '../../pool/transport/procedure.ts'
+import { handle, procedure } from '../../pool/transport/procedure.ts'
 import { callBrick } from '../../system/brick-call.ts'
 import type { Journal } from '../events/journal.ts'
 import type { Inventory } from '../inventory/inventory.ts'
@@ -70,10 +70,7 @@ async function requestPart(
     SERVER_REPLY_MS_MAX,
   )
   if (outcome?.reply !== undefined) return outcome.reply
-  const reason = isOfEarlierRelease(outcome?.error)
-    ? 'its glusterd runs an earlier release'
-    : (outcome?.error.message ?? '')
-  throw new ManagementError('PEER_UNREACHABLE', reason)
+  throw new ManagementError('PEER_UNREACHABLE', outcome?.error.message ?? '')
 }
 
 async function ownPart(context: CommandContext, bytesMax: number): Promise<ReportPart> {

@@ -29,7 +29,7 @@ export interface JobKind {
   describe?(job: Job, volume: Volume): Pick<JobView, 'bricks' | 'replacement'>
 }
 
-/** Jobs whose records are in a feature's own section, because earlier releases of the pool read them there. */
+/** Jobs whose records are in a feature's own section. */
 export interface JobSource {
   /** The running jobs of the pool, and those that have ended lately. */
   list(): Promise<PoolJob[]>

@@ -1,7 +1,6 @@
 import { type Env, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { emptyDefinition, jobsOf, withJob, withVolume } from '../../model/definition/definition.ts'
-import { Format } from '../../model/definition/format.ts'
 import { type Job, MOVEMENTS } from '../../model/definition/job.ts'
 import type { Brick } from '../../model/volume/volume.ts'
 import { deserialize, serialize } from '../../store/records.ts'
@@ -48,7 +47,6 @@ test('a volume has several jobs of kinds that do not conflict, and stores them',
   const both = start(start(base, job('rebalance')), job('survey'))
   const stored = deserialize(serialize(both))
   expect(jobsOf(stored, 'v')).toEqual([job('rebalance'), job('survey')])
-  expect(stored.format).toBe(Format.FEATURES)
 })
 
 test.each([

@@ -23,7 +23,7 @@ export const PREPARE = procedure('prepare', {
     claim: z
       .object({ volume: z.string(), force: z.boolean(), move: z.boolean().optional() })
       .optional(),
-    /** Check the directory of the brick with this id for a reset. Release 0.4.0 checks only at the claim. */
+    /** Check the directory of the brick with this id for a reset. */
     reset: z.object({ volume: z.string(), brick: z.string(), force: z.boolean() }).optional(),
     /** Check that the local bricks of this volume can be started. */
     verify: z.object({ volume: z.string(), force: z.boolean() }).optional(),
@@ -72,14 +72,14 @@ export const STATUS = procedure('status', {
   }),
   reply: z.object({
     bricks: z.array(brickStatus),
-    /** The self-heal daemon. Releases before format 3 send and read only this. */
-    daemon: daemonStatus,
-    daemons: z.array(daemonStatus.extend({ kind: z.string() })).optional(),
+    /** The self-heal daemon, which `daemons` has too. Only the schema of 0.5.0 needs this member. */
+    daemon: daemonStatus.optional(),
+    daemons: z.array(daemonStatus.extend({ kind: z.string() })),
   }),
 })
 
 /** The callee's progress in a job. */
 export const JOB_PROGRESS = procedure('jobProgress', {
-  request: z.object({ volume: z.string(), id: z.string(), kind: z.string().optional() }),
+  request: z.object({ volume: z.string(), id: z.string(), kind: z.string() }),
   reply: jobProgress,
 })

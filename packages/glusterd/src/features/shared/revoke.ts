@@ -32,7 +32,7 @@ export async function revoke(context: CommandContext, ids: string[]): Promise<st
       ...outcomes.flatMap(({ server, reply, error }) => {
         const host = pool.nameOf(server)
         if (error instanceof ManagementError)
-          return `${host} runs an earlier release, and grants the access until then.`
+          return `${host} grants the access until then: ${error.message}`
         if (reply?.saveFailure === undefined) return []
         return `${host} cannot save it, and forgets it if glusterd restarts: ${reply.saveFailure}`
       }),

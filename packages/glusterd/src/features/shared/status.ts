@@ -72,7 +72,7 @@ export async function volumeProcesses(
     }
   const daemons = listed.flatMap(({ kind }) =>
     outcomes.map(({ server, reply }): DaemonStatusView => {
-      const found = (reply?.daemons ?? [reply?.daemon]).find(each => each?.kind === kind)
+      const found = reply?.daemons.find(each => each.kind === kind)
       return { peer: server, online: false, pid: null, ...found, kind, host: pool.nameOf(server) }
     }),
   )

@@ -34,9 +34,9 @@ export function sharesFeature(
     procedures: [
       handle(SHARE_CHECK, async ({ protocol, name, share }) => {
         service.check(protocol, name, share)
-        if (share !== undefined) await service.tryMount(share)
-        const notices = await unknownUserNotices(share?.users ?? [])
-        if (share?.nameSearch === true && !hasModule(SEARCH_MODULE))
+        await service.tryMount(share)
+        const notices = await unknownUserNotices(share.users)
+        if (share.nameSearch === true && !hasModule(SEARCH_MODULE))
           notices.push(`Samba lacks the module ${SEARCH_MODULE}, so name-search has no effect`)
         const { included, gateway } = service.files[protocol]
         return { restart: !included && gateway.pid() !== undefined, notices }

@@ -27,10 +27,9 @@ export async function probeMount({ share, path }: MountedShare): Promise<MountFa
 }
 
 async function rootFault(
-  { channel, status }: MountWorker,
+  { channel }: MountWorker,
   directory: string,
 ): Promise<MountFault | undefined> {
-  if (status.locatesRoot !== true) return undefined
   try {
     const root = await channel.call('root', {}, BRICKS_MS_MAX)
     if ('path' in root)

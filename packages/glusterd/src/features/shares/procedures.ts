@@ -7,11 +7,11 @@ import { shareRecord } from './records.ts'
 
 /**
  * Fails if the callee cannot offer the share. `restart`: its gateway has started without the include
- * file. 0.3.0 knows neither the planned `share` nor `notices`.
+ * file.
  */
 export const SHARE_CHECK = procedure('shareCheck', {
-  request: z.object({ protocol: shareProtocol, name: z.string(), share: shareRecord.optional() }),
-  reply: z.object({ restart: z.boolean(), notices: z.array(z.string()).optional() }),
+  request: z.object({ protocol: shareProtocol, name: z.string(), share: shareRecord }),
+  reply: z.object({ restart: z.boolean(), notices: z.array(z.string()) }),
 })
 
 /** Why a share of the callee is offline, if it is. `settle` first waits for the end of its start. */

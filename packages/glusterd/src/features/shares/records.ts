@@ -4,7 +4,6 @@ import { createHash } from 'node:crypto'
 import { ManagementError, SHARES_MAX, type ShareProtocol, shareView } from '@ashlar/contract'
 import * as z from 'zod'
 import type { Definition } from '../../model/definition/definition.ts'
-import { Format } from '../../model/definition/format.ts'
 import { Section } from '../../model/definition/section.ts'
 
 /** The range of Ganesha's Export_Id that shares use. The others are left to the operator. */
@@ -29,14 +28,7 @@ const storedShare = shareRecord.transform(
   (share): Share => (share.protocol === 'smb' ? { nameSearch: true, ...share } : share),
 )
 
-export const SHARES = new Section<Share[]>('shares', z.array(storedShare), [], shares =>
-  shares.some(needsSwitches) ? Format.SHARE_SWITCHES : Format.SECTIONS,
-)
-
-/** 0.3.0 would ignore the switch, and drop it with its next change of the section. */
-function needsSwitches({ privilegedPorts, encrypt, leases, fruit }: Share): boolean {
-  return [privilegedPorts, encrypt, leases, fruit].includes(true)
-}
+export const SHARES = new Section<Share[]>('shares', z.array(storedShare), [])
 
 export function sharesOf(definition: Definition, volume: { readonly id: string }): Share[] {
   return SHARES.read(definition).filter(({ volumeId }) => volumeId === volume.id)

@@ -29,16 +29,13 @@ async function set(body: object, previous?: Share, secureVolume = false, name = 
   })
   return withShare(previous ? [previous] : [], { ...settings, serverId: 's', volumeId: 'v' })[0]!
 }
-const formatWith = (share: Share) =>
-  SHARES.write({ format: 5, sections: new Map() } as unknown as Definition, [share]).format
 const rendered = (share: Share, main = '') =>
   (share.protocol === 'nfs' ? GANESHA : SAMBA).render([{ share, volume, path: '/m' }], main)
 
-test('a new NFS share requires privileged ports, which 0.3.0 must not ignore', async () => {
+test('a new NFS share requires privileged ports', async () => {
   const share = await set({ protocol: 'nfs' })
   expect(rendered(share)).toContain('PrivilegedPort = true')
   expect(exposuresOf(share, volume, false)).toEqual([])
-  expect(formatWith(share)).toBe(6)
 })
 
 test('an NFS share of 0.3.0 stays open, also when its command is repeated, and says so', async () => {

@@ -31,7 +31,6 @@ import {
   stripeWidth,
   type Volume,
 } from '../../model/volume/volume.ts'
-import { isOfEarlierRelease } from '../../pool/transport/procedure.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import { newJobId } from '../../system/job-id.ts'
 import { assessDamage } from './damage.ts'
@@ -97,14 +96,7 @@ async function checkRestore(
   const lacking = [...missing, ...added]
   const request = { ...about(context, snapshot), job, lacking, force, acceptsDamage: true }
   const checks = serversOf(origin.bricks).map(server =>
-    pollServers(context, [server], SNAPSHOT_CHECK, request, signal).catch((error: unknown) => {
-      if (!isOfEarlierRelease(error)) throw error
-      const outdated = `${context.pool.nameOf(server)} runs an earlier release`
-      if (added.length > 0)
-        throw snapshotRefused(`${outdated}, which cannot restore a volume that has grown.`)
-      warnings.push(`${outdated}, so its bricks were not checked beforehand.`)
-      return []
-    }),
+    pollServers(context, [server], SNAPSHOT_CHECK, request, signal),
   )
   const reports = (await Promise.all(checks)).flat().flatMap(({ damage }) => damage ?? [])
   const { emptied, warnings: flaws } = assessDamage(found, missing, reports)

@@ -11,7 +11,6 @@ import {
 import { ManagementError } from '@ashlar/contract'
 import { setOf } from '../../model/definition/snapshot-loss.ts'
 import { setWidth } from '../../model/volume/volume.ts'
-import { isOfEarlierRelease } from '../../pool/transport/procedure.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { type Found, omissionsText } from './lookup.ts'
@@ -85,7 +84,7 @@ function setsOf({ origin, snapshot }: Found, bricks: readonly string[]): Iterabl
   return new Map(sets.map(set => [set.bricks[0], set])).values()
 }
 
-/** The objects in the set's heal indices. None if a server of an earlier release cannot list them. */
+/** The objects in the set's heal indices. */
 async function pendingIn(
   context: CommandContext,
   { snapshot }: Found,
@@ -93,7 +92,6 @@ async function pendingIn(
   holders: readonly string[],
   atCut: boolean,
 ): Promise<{ path: string; witnesses: Witness[] }[]> {
-  let isUnknown = false
   const read = async (
     bricks: readonly string[],
     gfids?: string[],
@@ -110,12 +108,11 @@ async function pendingIn(
           HOLDER_MS_MAX,
         )
         const error = live ? undefined : outcome?.error
-        if (error !== undefined && !isOfEarlierRelease(error))
+        if (error !== undefined)
           throw new ManagementError(
             'SNAPSHOT_FAILED',
             `The pending heals of ${brick} cannot be read: ${error.message}`,
           )
-        isUnknown ||= error !== undefined
         return outcome?.reply?.objects.map(object => ({ ...object, brick })) ?? []
       })
     return (await Promise.all(replies)).flat()
@@ -132,7 +129,6 @@ async function pendingIn(
   const isReplicated = set.fragments === undefined
   // A replica that blames another has the file in its index. A stale fragment may be in none.
   const states = isReplicated || files.size === 0 ? indexed : await read(holders, [...files.keys()])
-  if (isUnknown) return []
   for (const state of states) files.get(state.gfid)?.witnesses.push(state)
   const blameless = isReplicated ? holders.map(brick => ({ brick, xattrs: [] })) : []
   return [...files.values()]

@@ -39,7 +39,7 @@ export async function localProcesses(
     }
   }
   const bricks = await Promise.all(wanted.map(brick => brickStatus(context, volume, brick, detail)))
-  // An earlier release rejects a reply that has a kind of daemon unknown to it.
+  // A server of 0.5.0 rejects a reply without the self-heal daemon.
   const served = context.supervisor
     .daemons()
     .filter(each => each.kind === 'selfHeal' || each.refusal(volume) === undefined)

@@ -11,9 +11,6 @@ import { completeKey, isUserKey, rowsOf, suggestion } from '../options/lookup.ts
 import { type OptionRow, schemaOf } from '../options/row.ts'
 import { RULES } from '../options/rules.ts'
 import { missingFeature, supportOf } from '../options/support.ts'
-import { isOn } from '../volgen/switches.ts'
-import { usesTls } from '../volgen/tls.ts'
-import { usesWorm } from '../support/retention.ts'
 import { valueProblem } from '../options/values.ts'
 import { DEEM_STATFS, hasQuota } from './quota.ts'
 
@@ -308,18 +305,4 @@ function poolValueProblem(key: string, value: string): string | undefined {
     )
   }
   return undefined
-}
-
-/**
- * An earlier release would serve cleartext, and migrate a sharded file without its size. It would
- * also ignore a request for a synced undo log, and cannot enforce WORM.
- */
-export function needsFeaturesFormat(
-  before: Volume['options'],
-  options: Volume['options'],
-  tlsChanges: boolean,
-): boolean {
-  if (tlsChanges && usesTls(options)) return true
-  const syncsUndoLog = options.get(UNDO_LOG) === 'sync' && before.get(UNDO_LOG) !== 'sync'
-  return isOn(options, 'features.shard') || syncsUndoLog || usesWorm(options)
 }

@@ -2,7 +2,6 @@
 
 import * as z from 'zod'
 import type { Definition } from './definition.ts'
-import { Format } from './format.ts'
 import { Section } from './section.ts'
 import { authorityId } from './tombstones.ts'
 
@@ -35,12 +34,7 @@ export const clientAccess = z.object({
 })
 export type ClientAccess = z.infer<typeof clientAccess>
 
-export const CLIENT_ACCESS = new Section(
-  'clients',
-  clientAccess,
-  { secured: [], clients: [] },
-  Format.FEATURES,
-)
+export const CLIENT_ACCESS = new Section('clients', clientAccess, { secured: [], clients: [] })
 
 export function isSecure({ secured }: ClientAccess, volume: { readonly id: string }): boolean {
   return secured.some(each => each.volume === volume.id)

@@ -4,7 +4,7 @@
  */
 
 import type { Volume } from '../volume/volume.ts'
-import { Format } from './format.ts'
+import { FORMAT_MIN } from './format.ts'
 import { isMove, isMovement, type Job, type MigrationJob, type MoveJob } from './job.ts'
 import type { Lineage } from './lineage.ts'
 
@@ -55,7 +55,7 @@ export interface Definition {
   readonly generation: number
   /** Only in a pool. Earlier releases drop it, or leave it behind the generation. */
   readonly lineage?: Lineage | undefined
-  /** A `Format`. A change that raises it is refused while a server does not read the new one. */
+  /** See format.ts. A change that raises it is refused while a server does not read the new one. */
   readonly format: number
   readonly opVersion: number
   /** Options of the pool as a whole. */
@@ -82,7 +82,7 @@ const DETACHED_MAX = 256
 export function emptyDefinition(opVersion: number): Definition {
   return {
     generation: 0,
-    format: Format.VOLUMES,
+    format: FORMAT_MIN,
     opVersion,
     options: new Map(),
     optionsVersion: 0,
@@ -126,9 +126,7 @@ export function movementOf(
 }
 
 export function withJob(definition: Definition, job: Job): Definition {
-  const next = { ...definition, jobs: new Map(definition.jobs).set(job.id, job) }
-  if (isMovement(job)) return next
-  return withFormat(next, job.kind === 'pool-restart' ? Format.JOBS : Format.FEATURES)
+  return { ...definition, jobs: new Map(definition.jobs).set(job.id, job) }
 }
 
 export function withoutJobs(definition: Definition, jobs: readonly Job[]): Definition {

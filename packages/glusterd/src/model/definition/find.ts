@@ -4,7 +4,6 @@ import { findSessionView } from '@ashlar/contract'
 import * as z from 'zod'
 import { brickName, type Volume } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
-import { Format } from './format.ts'
 import { Section } from './section.ts'
 
 const sessionRecord = findSessionView.omit({ volume: true }).extend({
@@ -18,7 +17,6 @@ export const FIND_SESSIONS = new Section(
   'find-sessions',
   z.record(z.string(), z.array(sessionRecord)),
   {},
-  Format.FEATURES,
 )
 
 /**

@@ -1,30 +1,13 @@
 /**
- * The formats of the pool's state. A definition has the lowest format that expresses it, so that
- * servers of an earlier release stay members until a feature needs more. It never goes down.
+ * The format of the pool's state. A feature that a supported release must not ignore raises the
+ * format with `withFormat`. The format never goes down.
  */
 
-export const Format = {
-  /** Peers, volumes and operations. */
-  VOLUMES: 1,
-  /** Adds sections. */
-  SECTIONS: 2,
-  /** Adds jobs that move no data, maintenance, and the record of the format itself. */
-  JOBS: 3,
-  /** Adds volume features that earlier releases would ignore, such as secure volumes. */
-  FEATURES: 4,
-  /** Adds a client's earlier credentials, a second authority of secure volumes, and quota tokens. */
-  RENEWALS: 5,
-  /** Adds the switches of a share, such as privileged ports and encryption. */
-  SHARE_SWITCHES: 6,
-  /** Adds the destinations of alerts, and the least severity of a webhook. */
-  ALERTS: 6,
-  /** Servers write a volume's growth into its volfiles. The stored state does not need this format. */
-  GROWTH: 6,
-  /** Adds chats other than Slack, a chat's authority, and a mail's greeting. */
-  CHATS: 7,
-  /** A rebalance accepts uneven layouts. The stored state does not need this format. */
-  PLANNED_LAYOUTS: 7,
-} as const
+/**
+ * The format of release 0.5.0. Every server of a pool must read this format. State that was stored
+ * in a lower format still opens, and gets this format with its next commit.
+ */
+export const FORMAT_MIN = 7
 
 /** The newest format that this release reads. */
-export const FORMAT_MAX: number = Math.max(...Object.values(Format))
+export const FORMAT_MAX = 7

@@ -4,7 +4,6 @@ import { geoSecondary, geoSessionState, jobState } from '@ashlar/contract'
 import * as z from 'zod'
 import type { Volume } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
-import { Format } from './format.ts'
 import { Section } from './section.ts'
 import { type Snapshot, snapshotsOf } from './snapshot.ts'
 
@@ -74,19 +73,9 @@ const failbackSchema = z.object({
 })
 export type Failback = z.infer<typeof failbackSchema>
 
-export const GEO_FAILBACKS = new Section(
-  'geo-failbacks',
-  z.array(failbackSchema),
-  [],
-  Format.FEATURES,
-)
-export const GEO_SESSIONS = new Section('geo-sessions', z.array(sessionSchema), [], Format.FEATURES)
-export const GEO_SECONDARIES = new Section(
-  'geo-secondaries',
-  z.array(secondarySchema),
-  [],
-  Format.FEATURES,
-)
+export const GEO_FAILBACKS = new Section('geo-failbacks', z.array(failbackSchema), [])
+export const GEO_SESSIONS = new Section('geo-sessions', z.array(sessionSchema), [])
+export const GEO_SECONDARIES = new Section('geo-secondaries', z.array(secondarySchema), [])
 
 /** Those that `create` has set up. */
 export function sessionsOf(definition: Definition, { id }: Volume): Session[] {

@@ -33,7 +33,7 @@ export interface MigrationJob
     readonly bricks: readonly string[]
     /** For each child of distribute, the UUIDs of the servers that share its files. */
     readonly shares: readonly (readonly string[])[]
-    /** One server plans the layouts. Absent if the pool had a server of 0.4.0 or earlier. */
+    /** One server plans the layouts. Absent in a stored job that began beside a server of 0.4.0. */
     readonly planned?: true
   }> {
   readonly kind: 'rebalance' | 'fix-layout' | 'remove-brick'

@@ -2,11 +2,10 @@
 
 import * as z from 'zod'
 import type { Definition } from './definition.ts'
-import { Format } from './format.ts'
 import { Section } from './section.ts'
 
 /** Their UUIDs. */
-export const MAINTENANCE = new Section('maintenance', z.array(z.string()), [], Format.JOBS)
+export const MAINTENANCE = new Section('maintenance', z.array(z.string()), [])
 
 export function inMaintenance(definition: Definition, server: string): boolean {
   return MAINTENANCE.read(definition).includes(server)

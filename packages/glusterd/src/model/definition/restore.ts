@@ -6,7 +6,6 @@
 import * as z from 'zod'
 import type { Brick, Volume } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
-import { Format } from './format.ts'
 import { SectionGroup } from './section.ts'
 
 const restoreRecord = z.object({
@@ -23,7 +22,7 @@ const restoreRecord = z.object({
 })
 export type Restore = z.infer<typeof restoreRecord>
 
-const RESTORES = new SectionGroup('restore', restoreRecord, Format.FEATURES)
+const RESTORES = new SectionGroup('restore', restoreRecord)
 
 export function restoreOf(definition: Definition, volume: Pick<Volume, 'id'>): Restore | undefined {
   return RESTORES.read(definition).find(restore => restore.volume === volume.id)

@@ -5,24 +5,15 @@
 
 import type { z } from 'zod'
 import { StoreError } from '../../system/files.ts'
-import { type Definition, withFormat } from './definition.ts'
-import { Format } from './format.ts'
+import type { Definition } from './definition.ts'
 
 export class Section<T> {
   readonly #name: string
   readonly #schema: z.ZodType<T>
   readonly #empty: T
-  readonly #format: number | ((value: T) => number)
   #parsed: { readonly text: string; readonly value: T } | undefined
 
-  /** `format` keeps the section out of a pool in which a server would ignore it. */
-  constructor(
-    name: string,
-    schema: z.ZodType<T>,
-    empty: T,
-    format: number | ((value: T) => number) = Format.SECTIONS,
-  ) {
-    this.#format = format
+  constructor(name: string, schema: z.ZodType<T>, empty: T) {
     this.#name = name
     this.#schema = schema
     this.#empty = empty
@@ -40,8 +31,7 @@ export class Section<T> {
 
   write(definition: Definition, value: T): Definition {
     const sections = new Map(definition.sections).set(this.#name, JSON.stringify(value))
-    const format = typeof this.#format === 'number' ? this.#format : this.#format(value)
-    return withFormat({ ...definition, sections }, format)
+    return { ...definition, sections }
   }
 }
 
@@ -49,15 +39,13 @@ export class Section<T> {
 export class SectionGroup<T> {
   readonly #prefix: string
   readonly #schema: z.ZodType<T>
-  readonly #format: number
   #sections: Definition['sections'] | undefined
   /** The values of those sections, by their text. */
   #parsed = new Map<string, T>()
 
-  constructor(kind: string, schema: z.ZodType<T>, format: number) {
+  constructor(kind: string, schema: z.ZodType<T>) {
     this.#prefix = `${kind}.`
     this.#schema = schema
-    this.#format = format
   }
 
   /** An unchanged value keeps its identity. Throws StoreError for a damaged record. */
@@ -80,7 +68,7 @@ export class SectionGroup<T> {
     const sections = new Map(definition.sections)
     if (value === undefined) sections.delete(this.#prefix + key)
     else sections.set(this.#prefix + key, JSON.stringify(value))
-    return withFormat({ ...definition, sections }, this.#format)
+    return { ...definition, sections }
   }
 }
 

@@ -11,7 +11,6 @@ import {
 } from '@ashlar/contract'
 import * as z from 'zod'
 import type { Definition } from './definition.ts'
-import { Format } from './format.ts'
 import { Section } from './section.ts'
 import type { Snapshot } from './snapshot.ts'
 
@@ -32,12 +31,7 @@ const scheduleRecord = z.object({
 export type Schedule = z.infer<typeof scheduleRecord>
 
 /** By volume id. */
-const SCHEDULES = new Section(
-  'snapshot-schedules',
-  z.record(z.string(), scheduleRecord),
-  {},
-  Format.FEATURES,
-)
+const SCHEDULES = new Section('snapshot-schedules', z.record(z.string(), scheduleRecord), {})
 
 export function scheduleOf(definition: Definition, volumeId: string): Schedule | undefined {
   return SCHEDULES.read(definition)[volumeId]

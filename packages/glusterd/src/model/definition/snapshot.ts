@@ -8,7 +8,6 @@ import { snapshotPath } from '@ashlar/brick'
 import * as z from 'zod'
 import { type Brick, VOLUME_KIND_CODE, type Volume, type VolumeKind } from '../volume/volume.ts'
 import type { Definition } from './definition.ts'
-import { Format } from './format.ts'
 import { SectionGroup } from './section.ts'
 
 /** The options without which a client could not read the snapshot's files. */
@@ -65,7 +64,7 @@ const snapshotRecord = z.object({
 })
 export type Snapshot = z.infer<typeof snapshotRecord>
 
-const SNAPSHOTS = new SectionGroup('snapshot', snapshotRecord, Format.FEATURES)
+const SNAPSHOTS = new SectionGroup('snapshot', snapshotRecord)
 
 /** All records, oldest first, also those of snapshots that are being deleted. */
 export function snapshotRecords(definition: Definition): Snapshot[] {

@@ -4,7 +4,6 @@
  * request or reply must be optional.
  */
 
-import { ManagementError } from '@ashlar/contract'
 import * as z from 'zod'
 
 export interface Procedure<Request = unknown, Reply = unknown> {
@@ -43,9 +42,4 @@ export function handle<Request, Reply>(
   run: (request: Request, caller: Caller) => Promise<NoInfer<Reply>> | NoInfer<Reply>,
 ): Handler {
   return { procedure: served, run: run as Handler['run'] }
-}
-
-/** True for the error of a server that lacks a procedure. */
-export function isOfEarlierRelease(error: unknown): boolean {
-  return error instanceof ManagementError && error.message.endsWith('There is no such procedure')
 }

@@ -6,8 +6,8 @@
 
 import { createHash } from 'node:crypto'
 import { assert, type Env, ROOT_GFID, STAGING_DIRECTORY } from '@ashlar/core'
-import { timesShowChanges, UNKNOWN_LOSS } from '@ashlar/formats'
-import { FopError, type GfidVolume } from '../volume.ts'
+import { timesShowChanges } from '@ashlar/formats'
+import type { GfidVolume } from '../volume.ts'
 import { Changes } from './changes.ts'
 import { Failures, parseSubject, subjectText } from './failures.ts'
 import type { Feed } from './feed.ts'
@@ -200,10 +200,7 @@ export class Rounds {
     const { state } = this
     const since = state.trustedBefore
     if (since === 0) return
-    const secondary = await link.call('timesLostAt', undefined).catch((error: unknown) => {
-      if (!(error instanceof FopError)) throw error
-      return UNKNOWN_LOSS
-    })
+    const secondary = await link.call('timesLostAt', undefined)
     if (timesShowChanges(since, secondary) && !(await feed.mayHideChanges(since))) return
     env.log.info('comparing the data of all files', { reason: 'a brick may have lost power' })
     state.trustedBefore = 0

@@ -11,8 +11,6 @@ import {
   type ClientAccess,
   isSecure,
 } from '../../../model/definition/client-access.ts'
-import { withFormat } from '../../../model/definition/definition.ts'
-import { Format } from '../../../model/definition/format.ts'
 import { authorityId } from '../../../model/definition/tombstones.ts'
 import { updateSection } from '../../../pool/sections.ts'
 import {
@@ -24,7 +22,7 @@ import type { CommandContext } from '../../shared/command-context.ts'
 import { grantedAccess, revoke } from '../../shared/revoke.ts'
 import { SHARES } from '../../shares/records.ts'
 import { WITHOUT_SERVER_QUORUM } from '../tokens.ts'
-import { describeUsers, enforce, nameList, refreshBricks } from './bricks.ts'
+import { enforce, nameList } from './bricks.ts'
 
 /** The pool's authority, which its first use creates. */
 export async function requireAuthority({ pool }: CommandContext): Promise<KeyPair> {
@@ -52,25 +50,20 @@ export function authorityStatus({ pool }: Pick<CommandContext, 'pool'>): ClientA
   }
 }
 
-export function replaceAuthority(
-  context: CommandContext,
-  force: boolean,
-): Promise<ClientAuthority> {
+export function replaceAuthority(context: CommandContext): Promise<ClientAuthority> {
   const { env, state, store } = context.pool
   return context.change(async () => {
     const { authority: old, previous: unretired } = CLIENT_ACCESS.read(state.definition)
     if (old === undefined) throw invalid('The pool has no authority for secure volumes yet.')
     if (unretired !== undefined)
       throw invalid("The authority is being replaced. Run 'gluster client authority retire' first.")
-    await requireUpgraded(context, force)
     const authority = await createClientAuthority(env)
     const previous = { cert: old.cert, bridge: await createBridge(old, authority) }
     await store.update(definition => {
       const access = CLIENT_ACCESS.read(definition)
       requireSameAuthority(access, old)
       const clients = access.clients.map(client => ({ ...client, outdated: true }))
-      const next = CLIENT_ACCESS.write(definition, { ...access, authority, previous, clients })
-      return withFormat(next, Format.RENEWALS)
+      return CLIENT_ACCESS.write(definition, { ...access, authority, previous, clients })
     })
     return { ...authorityStatus(context), warnings: await enforce(context, []) }
   }, WITHOUT_SERVER_QUORUM)
@@ -102,31 +95,6 @@ export async function retireAuthority(
   }
   const notices = await revoke(context, [authorityId(previous)])
   return { ...authorityStatus(context), warnings: [...notices, ...(await enforce(context, []))] }
-}
-
-/** A brick of 0.2.0 would keep a server of the retired authority connected, and such a client rejects the bridge. */
-async function requireUpgraded(context: CommandContext, force: boolean): Promise<void> {
-  const volumes = context.pool.state.volumes().map(({ id }) => id)
-  const refreshed = await refreshBricks(context, volumes)
-  const bricks = refreshed.flatMap(({ reply }) => reply?.bricks ?? [])
-  const outdated = bricks.find(
-    ({ state, rechecks }) => state !== 'unconfirmed' && rechecks !== true,
-  )
-  if (outdated !== undefined) {
-    const message = `Brick ${outdated.name} runs an earlier release. Upgrade all servers, and run 'gluster pool restart' first.`
-    throw new ManagementError('PEER_REFUSED', message)
-  }
-  const clients = await describeUsers(
-    context,
-    refreshed,
-    ({ credentials, fingerprint }) => credentials !== undefined && fingerprint === undefined,
-  )
-  if (clients === undefined || force) return
-  throw new ManagementError(
-    'CLIENTS_CONNECTED',
-    `These clients run 0.2.0, and could not reconnect until their credentials are renewed: ${clients}. ` +
-      'Upgrade them, or use force.',
-  )
 }
 
 function nameOf(authority: { readonly cert: string } | undefined): string | null {

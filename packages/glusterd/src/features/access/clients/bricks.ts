@@ -17,7 +17,7 @@ const brickAccess = z.object({
   name: z.string(),
   /** `outdated`: the process is of a release that does not check credentials. */
   state: z.enum(['current', 'unconfirmed', 'outdated']),
-  /** It closes connections whose authority is no longer trusted, which 0.2.0 does not. */
+  /** Only 0.5.0 reads this member, and replaces no authority unless the member is true. */
   rechecks: z.boolean().optional(),
   users: z.array(
     z.object({

@@ -21,8 +21,7 @@ import {
   isSecure,
   revocationIdsOf,
 } from '../../../model/definition/client-access.ts'
-import { type Definition, withFormat } from '../../../model/definition/definition.ts'
-import { Format } from '../../../model/definition/format.ts'
+import type { Definition } from '../../../model/definition/definition.ts'
 import { type Session, sessionsOf } from '../../../model/definition/geo-replication.ts'
 import { moveOf } from '../../../model/definition/move.ts'
 import { withTombstones } from '../../../model/definition/tombstones.ts'
@@ -200,7 +199,7 @@ export function renewClient(
         outdated: undefined,
       }
       const clients = access.clients.map(each => (each.name === name ? renewed : each))
-      return withFormat(CLIENT_ACCESS.write(definition, { ...access, clients }), Format.RENEWALS)
+      return CLIENT_ACCESS.write(definition, { ...access, clients })
     })
     const record = findClient(after, name)
     return {

@@ -41,7 +41,7 @@ export function clientsFeature(context: CommandContext): Feature {
       listClients: () => listClients(context),
       createClient: ({ body }) => createClient(context, body),
       getClientAuthority: () => authorityStatus(context),
-      replaceClientAuthority: ({ body }) => replaceAuthority(context, body.force),
+      replaceClientAuthority: () => replaceAuthority(context),
       retireClientAuthority: ({ body }) => retireAuthority(context, body.force),
       renewClient: ({ name, body }) => renewClient(context, name, body.days),
       revokeClient: ({ name }) => revokeClient(context, name),

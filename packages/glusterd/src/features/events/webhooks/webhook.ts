@@ -3,7 +3,6 @@
 import { eventSeverity, type PoolEvent } from '@ashlar/contract'
 import * as z from 'zod'
 import type { Definition } from '../../../model/definition/definition.ts'
-import { Format } from '../../../model/definition/format.ts'
 import { Section } from '../../../model/definition/section.ts'
 
 const webhook = z.object({
@@ -19,10 +18,7 @@ const webhook = z.object({
 })
 export type Webhook = z.infer<typeof webhook>
 
-/** 0.3.0 would ignore a severity, and drop it with its next change of the section. */
-export const WEBHOOKS = new Section<Webhook[]>('webhooks', z.array(webhook), [], all =>
-  all.some(({ severity }) => severity !== undefined) ? Format.ALERTS : Format.SECTIONS,
-)
+export const WEBHOOKS = new Section<Webhook[]>('webhooks', z.array(webhook), [])
 
 export function receives({ events, severity = 'info' }: Webhook, event: PoolEvent): boolean {
   const ranks: readonly unknown[] = eventSeverity.options
