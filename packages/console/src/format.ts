@@ -1,16 +1,9 @@
 /** Numbers, sizes and times as text. */
 
-const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB']
-
-export function formatBytes(bytes: number): string {
-  let value = bytes
-  let unit = 0
-  for (; value >= 1000 && unit < UNITS.length - 1; unit++) value /= 1024
-  return `${Number(value.toPrecision(3))} ${UNITS[unit]}`
-}
+import { sizeText } from '@ashlar/contract'
 
 export function formatRate(bytesPerSecond: number): string {
-  return `${formatBytes(Math.round(bytesPerSecond))}/s`
+  return `${sizeText(Math.round(bytesPerSecond))}/s`
 }
 
 export function formatNumber(value: number): string {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { formatBytes, formatDuration } from './format.ts'
+import { formatDuration } from './format.ts'
 import { pendingFiles, resolveTarget } from './pages/healing/pending-files.ts'
 import { describeRefill, percentDone } from './pages/jobs/job-progress.ts'
 import { byTopic } from './pages/options/topics.ts'
@@ -7,14 +7,7 @@ import { serverProblems } from './pages/servers/server-problems.ts'
 import { connectedClients } from './pages/volume/connected-clients.ts'
 import { parsePlace, parsePlaces } from './places.ts'
 
-test('sizes have at most three digits, and durations their largest units', () => {
-  expect([0, 999, 1023, 1536, 2 ** 40].map(formatBytes)).toEqual([
-    '0 B',
-    '999 B',
-    '0.999 KiB',
-    '1.5 KiB',
-    '1 TiB',
-  ])
+test('durations have their largest units', () => {
   expect([-1, 59.6, 3660, 200_000].map(formatDuration)).toEqual([
     '0 s',
     '1 min',

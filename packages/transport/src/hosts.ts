@@ -1,7 +1,7 @@
-/** Host names and IP addresses: their spellings, and the system resolver. */
+/** Host names and IP addresses: their spellings, subnets, and the system resolver. */
 
 import { lookup, lookupService } from 'node:dns/promises'
-import { isIPv4, isIPv6 } from 'node:net'
+import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
 import type { TcpAddress } from '@ashlar/core'
 
 const IPV4_MAPPED_PREFIX = '::ffff:'
@@ -23,6 +23,25 @@ export function parseHostPort(text: string, defaultPort: number): TcpAddress | u
   const port = digits === undefined ? defaultPort : Number(digits)
   const valid = (isIPv6(host) || /^[\w.-]{1,255}$/.test(host)) && port >= 1 && port <= 65_535
   return valid ? { host, port } : undefined
+}
+
+/**
+ * True if the address `host` lies in `network`/`bits`. Without `bits`, the subnet is one address.
+ * A malformed subnet contains no address.
+ */
+export function inSubnet(host: string, network: string, bits: string | undefined): boolean {
+  const version = isIP(network)
+  const width = version === 4 ? 32 : 128
+  const prefix = bits === undefined ? width : /^\d+$/.test(bits) ? Number(bits) : Number.NaN
+  if (version === 0 || isIP(host) !== version || !(prefix <= width)) return false
+  const family = version === 4 ? 'ipv4' : 'ipv6'
+  const subnet = new BlockList()
+  subnet.addSubnet(withoutZone(network), prefix, family)
+  return subnet.check(withoutZone(host), family)
+}
+
+function withoutZone(address: string): string {
+  return address.replace(/%.*/, '')
 }
 
 /** Name resolution. Both methods reject if there is no result. */

@@ -4,9 +4,9 @@
  * (xlators/protocol/auth/addr/src/addr.c).
  */
 
-import { BlockList, isIP } from 'node:net'
+import { isIP } from 'node:net'
 import { globRegExp } from '@ashlar/core'
-import { plainHost } from '@ashlar/transport'
+import { inSubnet, plainHost } from '@ashlar/transport'
 
 /** A directory with its optional patterns in parentheses, or one pattern. */
 const ENTRY = /(\/[^(,]*)(?:\(([^)]*)\)?)?|[^,|\s]+/g
@@ -60,21 +60,6 @@ export function addressMatches(pattern: string, host: string): boolean {
   const mapped = bits !== undefined && isIP(network) === 4 && written.includes(':')
   if (isIP(network) !== 0) return inSubnet(host, network, mapped ? String(Number(bits) - 96) : bits)
   return hasWildcard(pattern) && globMatches(pattern, host)
-}
-
-function inSubnet(host: string, network: string, bits: string | undefined): boolean {
-  const version = isIP(network)
-  const width = version === 4 ? 32 : 128
-  const prefix = bits === undefined ? width : /^\d+$/.test(bits) ? Number(bits) : Number.NaN
-  if (isIP(host) !== version || !(prefix <= width)) return false
-  const family = version === 4 ? 'ipv4' : 'ipv6'
-  const subnet = new BlockList()
-  subnet.addSubnet(withoutZone(network), prefix, family)
-  return subnet.check(withoutZone(host), family)
-}
-
-function withoutZone(address: string): string {
-  return address.replace(/%.*/, '')
 }
 
 /** fnmatch(3) with `*`, `?` and sets, ignoring case. */

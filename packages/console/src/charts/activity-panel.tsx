@@ -1,9 +1,10 @@
 /** Live charts of throughput, operations and capacity, for a volume or the whole pool. */
 
+import { sizeText } from '@ashlar/contract'
 import { SegmentedControl, SimpleGrid, Stack } from '@mantine/core'
 import { memo, useState } from 'react'
 import { useHistory } from '../api/queries.ts'
-import { formatBytes, formatNumber, formatRate } from '../format.ts'
+import { formatNumber, formatRate } from '../format.ts'
 import { Loaded } from '../ui/loaded.tsx'
 import { Warnings } from '../ui/notice.tsx'
 import { Panel } from '../ui/panel.tsx'
@@ -32,7 +33,7 @@ const CAPACITY: ChartSpec = {
     { label: 'Used', color: '#5c7cfa' },
     { label: 'Total', color: '#8a93a6', dashed: true },
   ],
-  format: formatBytes,
+  format: sizeText,
   floor: 2 ** 20,
   binary: true,
 }

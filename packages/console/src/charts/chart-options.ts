@@ -39,7 +39,7 @@ export function chartOptions(
       },
       {
         ...axis,
-        size: 66,
+        size: 74,
         space: 28,
         grid: { stroke: dark ? '#272d3c' : '#eceef4', width: 1 },
         ...(spec.binary && { incrs: POWERS_OF_TWO }),

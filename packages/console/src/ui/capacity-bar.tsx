@@ -1,8 +1,8 @@
 /** Used and total space. */
 
-import type { Capacity } from '@ashlar/contract'
+import { type Capacity, sizeText } from '@ashlar/contract'
 import { Group, Progress, Text } from '@mantine/core'
-import { formatBytes, percent } from '../format.ts'
+import { percent } from '../format.ts'
 
 /** The thresholds of the alert rules, in percent. */
 const FILLING = 80
@@ -21,7 +21,7 @@ export function CapacityBar({ capacity }: { capacity: Capacity | null }) {
     <div>
       <Group justify="space-between" gap="xs" wrap="nowrap" mb={4} fz="xs" c="dimmed">
         <span>
-          {formatBytes(capacity.usedBytes)} of {formatBytes(capacity.totalBytes)}
+          {sizeText(capacity.usedBytes)} of {sizeText(capacity.totalBytes)}
         </span>
         <span>{Math.round(used)}%</span>
       </Group>

@@ -1,7 +1,7 @@
 /** The headline figures that the pool and a server have in common. */
 
-import type { Capacity, InventoryPool } from '@ashlar/contract'
-import { formatBytes, formatNumber } from '../format.ts'
+import { type Capacity, type InventoryPool, sizeText } from '@ashlar/contract'
+import { formatNumber } from '../format.ts'
 import { CapacityBar } from './capacity-bar.tsx'
 import { Stat } from './stat.tsx'
 
@@ -27,7 +27,7 @@ export function BricksStat({ counts }: { counts: BrickCounts }) {
 export function RawSpaceStat({ capacity }: { capacity: Capacity }) {
   const known = capacity.totalBytes > 0
   return (
-    <Stat label="Raw space" value={known ? `${formatBytes(capacity.freeBytes)} free` : '–'}>
+    <Stat label="Raw space" value={known ? `${sizeText(capacity.freeBytes)} free` : '–'}>
       {known ? <CapacityBar capacity={capacity} /> : 'No brick or storage has been measured'}
     </Stat>
   )

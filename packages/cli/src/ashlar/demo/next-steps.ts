@@ -1,12 +1,13 @@
 /** The commands that the demo suggests. Each works as printed, in any other shell. */
 
 import { join } from 'node:path'
+import { quoted } from '@ashlar/contract'
 import { isRoot } from '../executables.ts'
 import type { Home } from './home.ts'
 import type { MountSource } from './mount.ts'
 
 export function nextSteps(home: Home, { host, port, volume }: MountSource, login: string): string {
-  const mount = quote(home.mount)
+  const mount = quoted(home.mount)
   const options = port === 24_007 ? '' : `-o server-port=${port} `
   const source = `${options}${host}:/${volume}`
   const unmount = isRoot() ? 'umount' : 'fusermount3 -u'
@@ -25,11 +26,11 @@ Mounted: ${home.mount}
 ${login}
 
 Use it like any directory:
-  cp -r ${quote(join(home.bin, '../docs'))} ${mount}/
+  cp -r ${quoted(join(home.bin, '../docs'))} ${mount}/
   df -h ${mount}
 
 Manage it, in another shell:
-  export PATH=${quote(home.bin)}:"$PATH" ASHLAR_RUNDIR=${quote(home.run)} ASHLAR_LOGDIR=${quote(home.log)}
+  export PATH=${quoted(home.bin)}:"$PATH" ASHLAR_RUNDIR=${quoted(home.run)} ASHLAR_LOGDIR=${quoted(home.log)}
   gluster volume info ${volume}
   gluster volume set ${volume} performance.cache-size 256MB
 ${home.type.heals ? outage : ''}
@@ -42,9 +43,4 @@ Mount it on another machine, with ${client}, as root:
   mount -t glusterfs ${source} /mnt
 
 Ctrl-C ends it. The data stays in ${home.path}.`
-}
-
-/** Quotes a path for the shell, if necessary. */
-export function quote(path: string): string {
-  return /^[\w./+:@=-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`
 }

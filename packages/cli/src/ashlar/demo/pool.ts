@@ -5,9 +5,9 @@
 
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { quoted } from '@ashlar/contract'
 import { type Home, type ServerPaths, serverPaths } from './home.ts'
 import { freePortBlock } from './network.ts'
-import { quote } from './next-steps.ts'
 import { processIn, signalProcess } from './pid-files.ts'
 import { DemoError, EXIT_MS_MAX, type Print, run, within } from './programs.ts'
 import { VOLUME, volumesOf } from './volumes.ts'
@@ -80,22 +80,22 @@ export async function closePool(servers: Servers): Promise<void> {
 
 export function poolNextSteps(home: Home, servers: Servers, port: number, login: string): string {
   const [first, last] = [servers[0], servers.at(-1) as Server]
-  const mount = quote(home.mount)
-  const directory = quote(last.run)
+  const mount = quoted(home.mount)
+  const directory = quoted(last.run)
   // A named type may have more bricks on one server than it can lose.
   const outage = `
 Stop the server ${last.address}, write without it, and restart it:
-  kill -9 $(cat ${quote(last.daemonPidFile)}) $(find ${directory} -name '*.pid' -exec cat {} +)
+  kill -9 $(cat ${quoted(last.daemonPidFile)}) $(find ${directory} -name '*.pid' -exec cat {} +)
   echo written > ${mount}/meanwhile
   gluster volume heal ${VOLUME} info
-  glusterd ${daemonFlags(last, port).map(quote).join(' ')}
+  glusterd ${daemonFlags(last, port).map(quoted).join(' ')}
 `
   return `
 Mounted: ${home.mount}
 ${login}
 
 Manage the pool, in another shell:
-  export PATH=${quote(home.bin)}:"$PATH" ASHLAR_RUNDIR=${quote(first.run)}
+  export PATH=${quoted(home.bin)}:"$PATH" ASHLAR_RUNDIR=${quoted(first.run)}
   gluster pool status
   gluster volume status ${VOLUME}
 ${home.typeIsNamed ? '' : outage}

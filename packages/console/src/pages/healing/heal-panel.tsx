@@ -1,12 +1,12 @@
 /** The files of a volume that need heal, and why. */
 
-import type { HealInfoView, InventoryVolume } from '@ashlar/contract'
+import { type HealInfoView, type InventoryVolume, sizeText } from '@ashlar/contract'
 import { Group } from '@mantine/core'
 import { CirclePause, HeartPulse } from 'lucide-react'
 import { useMemo } from 'react'
 import { call } from '../../api/client.ts'
 import { useHealInfo } from '../../api/queries.ts'
-import { count, formatBytes, formatDuration } from '../../format.ts'
+import { count, formatDuration } from '../../format.ts'
 import { placeName } from '../../places.ts'
 import { ChangeButton } from '../../ui/change-button.tsx'
 import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
@@ -79,7 +79,7 @@ function Refills({ volume }: { volume: InventoryVolume }) {
           <Notice key={id} tone={refill.stalled ? 'warning' : 'info'} mx="lg" mb="sm">
             {name} is being refilled: {describeRefill({ ...refill, state: 'running' })}
             {refill.filesPerSecond !== null &&
-              ` · ${count(refill.filesPerSecond, 'file')} and ${formatBytes(refill.bytesPerSecond ?? 0)} a second`}
+              ` · ${count(refill.filesPerSecond, 'file')} and ${sizeText(refill.bytesPerSecond ?? 0)} a second`}
           </Notice>
         ),
     )
@@ -94,7 +94,7 @@ function Files({ volume, info }: { volume: InventoryVolume; info: HealInfoView }
     {
       title: 'Left',
       width: 120,
-      cell: ({ bytesLeft }) => (bytesLeft === undefined ? '–' : formatBytes(bytesLeft)),
+      cell: ({ bytesLeft }) => (bytesLeft === undefined ? '–' : sizeText(bytesLeft)),
     },
     { title: 'Age', width: 120, cell: ({ age }) => (age === null ? '–' : formatDuration(age)) },
     {

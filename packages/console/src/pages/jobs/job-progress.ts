@@ -1,7 +1,7 @@
 /** A job's progress as a percentage and as text. */
 
-import type { JobProgress } from '@ashlar/contract'
-import { count, formatBytes, formatDuration, percent } from '../../format.ts'
+import { type JobProgress, sizeText } from '@ashlar/contract'
+import { count, formatDuration, percent } from '../../format.ts'
 
 /** 100 only for a completed job. Undefined until the job has counted its files. */
 export function percentDone(job: JobProgress): number | undefined {
@@ -16,7 +16,7 @@ export function percentDone(job: JobProgress): number | undefined {
 export function describeProgress(job: JobProgress): string {
   const { state, files, bytes, scanned, failures, skipped, seconds, secondsLeft } = job
   return [
-    `${count(files, 'file')} moved (${formatBytes(bytes)})`,
+    `${count(files, 'file')} moved (${sizeText(bytes)})`,
     `${count(scanned, 'file')} scanned in ${formatDuration(seconds)}`,
     failures > 0 && `${failures} failed`,
     skipped > 0 && `${skipped} skipped`,
@@ -30,11 +30,11 @@ export function describeRefill(
   job: Omit<JobProgress, 'scanned' | 'failures' | 'skipped' | 'problems'> & { stalled?: boolean },
 ): string {
   const { state, files, bytes, filesLeft, bytesLeft, seconds, secondsLeft } = job
-  const done = `${count(files, 'file')} copied (${formatBytes(bytes)}) in ${formatDuration(seconds)}`
+  const done = `${count(files, 'file')} copied (${sizeText(bytes)}) in ${formatDuration(seconds)}`
   if (state !== 'running') return done
   return [
     done,
-    filesLeft !== null && `${count(filesLeft, 'file')} to go (${formatBytes(bytesLeft ?? 0)})`,
+    filesLeft !== null && `${count(filesLeft, 'file')} to go (${sizeText(bytesLeft ?? 0)})`,
     job.stalled === true && 'nothing copied for a minute',
     secondsLeft === null ? 'time left unknown' : `about ${formatDuration(secondsLeft)} left`,
   ]
@@ -57,7 +57,7 @@ export function describeCheck(job: JobProgress): string {
 export function describeCopy({ files, bytes, scanned, skipped, seconds }: JobProgress): string {
   return [
     scanned > 0 && `${count(scanned, 'object')} checked`,
-    `${count(files, 'file')} copied (${formatBytes(bytes)}) in ${formatDuration(seconds)}`,
+    `${count(files, 'file')} copied (${sizeText(bytes)}) in ${formatDuration(seconds)}`,
     skipped > 0 && `${skipped} omitted`,
   ]
     .filter(Boolean)

@@ -1,11 +1,10 @@
 /** The directories below which the pool creates the bricks of volumes that are sized. */
 
-import type { RegisterStorageRequest, StorageView } from '@ashlar/contract'
+import { type RegisterStorageRequest, sizeText, type StorageView } from '@ashlar/contract'
 import { Checkbox, NativeSelect, Text, TextInput } from '@mantine/core'
 import { HardDrive } from 'lucide-react'
 import { call } from '../../api/client.ts'
 import { useServers, useStorage } from '../../api/queries.ts'
-import { formatBytes } from '../../format.ts'
 import { placeName } from '../../places.ts'
 import { ActionMenu } from '../../ui/action-menu.tsx'
 import { CapacityBar } from '../../ui/capacity-bar.tsx'
@@ -27,8 +26,8 @@ const COLUMNS: readonly Column<StorageView>[] = [
     ),
   },
   { title: 'Bricks', cell: storage => storage.bricks },
-  { title: 'Allocated', cell: storage => formatBytes(storage.allocatedBytes) },
-  { title: 'Available', cell: storage => formatBytes(storage.availableBytes) },
+  { title: 'Allocated', cell: storage => sizeText(storage.allocatedBytes) },
+  { title: 'Available', cell: storage => sizeText(storage.availableBytes) },
   { title: 'Capacity', width: 240, cell: storage => <CapacityBar capacity={storage.capacity} /> },
   {
     cell: storage => (

@@ -1,9 +1,9 @@
 /** A volume's snapshots, newest first. */
 
-import type { InventoryVolume, SnapshotView } from '@ashlar/contract'
+import { type InventoryVolume, sizeText, type SnapshotView } from '@ashlar/contract'
 import { Button, Group, Text } from '@mantine/core'
 import { useSnapshots, useSnapshotSpace } from '../../api/queries.ts'
-import { formatBytes, formatTime } from '../../format.ts'
+import { formatTime } from '../../format.ts'
 import { ActionMenu } from '../../ui/action-menu.tsx'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
 import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
@@ -27,7 +27,7 @@ export function SnapshotsPanel({ volume: { name, status } }: { volume: Inventory
   const sizeOf = (bytes: number | null | undefined): string => {
     if (space === undefined && !isError) return 'Measuring …'
     return typeof bytes === 'number'
-      ? `${space?.estimated ? 'About ' : ''}${formatBytes(bytes)}`
+      ? `${space?.estimated ? 'About ' : ''}${sizeText(bytes)}`
       : 'Unknown'
   }
   const held =

@@ -1,9 +1,8 @@
 /** The space that a snapshot holds on each brick. */
 
-import type { SnapshotBrickStatus, SnapshotMethodName } from '@ashlar/contract'
+import { sizeText, type SnapshotBrickStatus, type SnapshotMethodName } from '@ashlar/contract'
 import { Modal } from '@mantine/core'
 import { useSnapshotStatus } from '../../api/queries.ts'
-import { formatBytes } from '../../format.ts'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
 import { useShowDialog } from '../../ui/dialogs.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
@@ -23,7 +22,7 @@ const COLUMNS: Column<SnapshotBrickStatus>[] = [
   {
     title: 'Freed by deleting only it',
     cell: ({ heldBytes, estimated }) =>
-      heldBytes === null ? 'Unknown' : `${estimated ? 'About ' : ''}${formatBytes(heldBytes)}`,
+      heldBytes === null ? 'Unknown' : `${estimated ? 'About ' : ''}${sizeText(heldBytes)}`,
   },
 ]
 

@@ -1,8 +1,8 @@
 /** The picture of a volume's bricks, with their states and the actions on each. */
 
-import type { InventoryBrick, InventorySet, InventoryVolume } from '@ashlar/contract'
+import { type InventoryBrick, type InventorySet, type InventoryVolume, sizeText } from '@ashlar/contract'
 import { Group, Text } from '@mantine/core'
-import { formatBytes, formatNumber } from '../../format.ts'
+import { formatNumber } from '../../format.ts'
 import { ActionMenu } from '../../ui/action-menu.tsx'
 import { BrickMap, BrickPath } from '../../ui/brick-map.tsx'
 import { CapacityBar } from '../../ui/capacity-bar.tsx'
@@ -43,7 +43,7 @@ function SetHeading(props: { volume: InventoryVolume; set: InventorySet; number:
       <Text fw={580}>Set {number}</Text>
       <Text size="xs" c="dimmed">
         {VOLUME_TYPES[volume.type].striped && `Stripe ${set.subvolume + 1}, `}
-        {set.capacity && formatBytes(set.capacity.totalBytes)}
+        {set.capacity && sizeText(set.capacity.totalBytes)}
       </Text>
       {volume.status === 'started' && !set.available && (
         <Status tone="critical">Unavailable</Status>

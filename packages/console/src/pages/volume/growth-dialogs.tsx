@@ -1,12 +1,12 @@
 /** Enlarging a volume, and spreading its files over the new bricks. */
 
-import type { GrowthPlan, InventoryVolume } from '@ashlar/contract'
+import { type GrowthPlan, type InventoryVolume, sizeText } from '@ashlar/contract'
 import { Checkbox, Text, Textarea } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { call } from '../../api/client.ts'
-import { count, formatBytes } from '../../format.ts'
+import { count } from '../../format.ts'
 import { parsePlaces } from '../../places.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import {
@@ -64,7 +64,7 @@ function growthText({ bricks, expectedMove }: GrowthPlan): string {
   const adds = `The pool adds ${count(bricks.length, 'brick')}.`
   if (expectedMove === null) return `${adds} The data to move cannot be estimated.`
   const { share, bytes } = expectedMove
-  return `${adds} A rebalance is expected to move ${formatBytes(bytes)} (${(100 * share).toFixed(1)}% of the data).`
+  return `${adds} A rebalance is expected to move ${sizeText(bytes)} (${(100 * share).toFixed(1)}% of the data).`
 }
 
 export function AddBricksDialog({ volume }: { volume: InventoryVolume }) {

@@ -1,17 +1,12 @@
 /** A volume's limited directories, their usage, and changes of the limits. */
 
-import type {
-  InventoryVolume,
-  QuotaDirectory,
-  QuotaLimitKind,
-  QuotaLimitView,
-} from '@ashlar/contract'
+import { type InventoryVolume, type QuotaDirectory, type QuotaLimitKind, type QuotaLimitView, sizeText } from '@ashlar/contract'
 import { readCount } from '@ashlar/contract/values'
 import { Group, NativeSelect, Stack, Text, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import { call } from '../../api/client.ts'
 import { useQuota } from '../../api/queries.ts'
-import { formatBytes, formatNumber } from '../../format.ts'
+import { formatNumber } from '../../format.ts'
 import { ChangeButton } from '../../ui/change-button.tsx'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
@@ -41,7 +36,7 @@ function rowsOf({ path, usedBytes, files, directories, limits }: QuotaDirectory)
 }
 
 function amount(kind: QuotaLimitKind, value: number): string {
-  return kind === 'bytes' ? formatBytes(value) : `${formatNumber(value)} objects`
+  return kind === 'bytes' ? sizeText(value) : `${formatNumber(value)} objects`
 }
 
 function State({ limit }: { limit: QuotaLimitView }) {

@@ -1,10 +1,10 @@
 /** A volume's problems, figures, job, bricks and charts. */
 
-import type { InventoryVolume } from '@ashlar/contract'
+import { type InventoryVolume, sizeText } from '@ashlar/contract'
 import { Stack, Text } from '@mantine/core'
 import { useJobs, useQuota, useVolumeDefinition } from '../../api/queries.ts'
 import { ActivityPanel } from '../../charts/activity-panel.tsx'
-import { count, formatBytes, formatNumber } from '../../format.ts'
+import { count, formatNumber } from '../../format.ts'
 import { CapacityBar } from '../../ui/capacity-bar.tsx'
 import { Command } from '../../ui/command.tsx'
 import { Panel } from '../../ui/panel.tsx'
@@ -65,7 +65,7 @@ function Figures({ volume }: { volume: InventoryVolume }) {
   const origin = sizeBytes === null ? 'Created from given bricks' : 'Guides placement; not a quota'
   return (
     <Stats>
-      <Stat label="Usable space" value={capacity ? `${formatBytes(capacity.freeBytes)} free` : '–'}>
+      <Stat label="Usable space" value={capacity ? `${sizeText(capacity.freeBytes)} free` : '–'}>
         <CapacityBar capacity={capacity} />
         {capacity && (
           <Text inherit mt={6}>
@@ -73,9 +73,9 @@ function Figures({ volume }: { volume: InventoryVolume }) {
           </Text>
         )}
       </Stat>
-      <Stat label="Provisioned size" value={sizeBytes === null ? '–' : formatBytes(sizeBytes)}>
+      <Stat label="Provisioned size" value={sizeBytes === null ? '–' : sizeText(sizeBytes)}>
         {root && limit
-          ? `${formatBytes(root.usedBytes)} used of a ${formatBytes(limit.hard)} quota`
+          ? `${sizeText(root.usedBytes)} used of a ${sizeText(limit.hard)} quota`
           : origin}
       </Stat>
       <Stat

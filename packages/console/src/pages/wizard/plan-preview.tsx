@@ -1,8 +1,7 @@
 /** A planned volume: its usable space, what may fail, and where its bricks go. */
 
-import type { PlannedBrick, VolumePlan } from '@ashlar/contract'
+import { type PlannedBrick, sizeText, type VolumePlan } from '@ashlar/contract'
 import { SimpleGrid, Stack, Text } from '@mantine/core'
-import { formatBytes } from '../../format.ts'
 import { BrickMap, BrickPath } from '../../ui/brick-map.tsx'
 import { Notice, Warnings } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
@@ -39,7 +38,7 @@ function Plan({ plan }: { plan: VolumePlan }) {
       <SimpleGrid cols={3}>
         <Figure
           label="Usable space"
-          value={usableBytes === null ? '–' : formatBytes(usableBytes)}
+          value={usableBytes === null ? '–' : sizeText(usableBytes)}
         />
         <Figure label="Bricks that may fail" value={`${tolerates.bricks} of ${bricks.length}`} />
         <Figure
@@ -73,7 +72,7 @@ function Tile({ brick: { path, arbiter, freeBytes } }: { brick: PlannedBrick }) 
       <BrickPath path={path} />
       <Text size="xs" c="dimmed">
         {arbiter && 'Arbiter, '}
-        {freeBytes === null ? 'free space unknown' : `${formatBytes(freeBytes)} free`}
+        {freeBytes === null ? 'free space unknown' : `${sizeText(freeBytes)} free`}
       </Text>
     </div>
   )

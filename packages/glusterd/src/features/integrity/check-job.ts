@@ -1,18 +1,11 @@
 /** CheckJobs: this server's share of each volume's latest check, and what it has found. */
 
-import {
-  type CheckFinding,
-  checkFinding,
-  type HealthProblem,
-  type JobProgress,
-  jobProgress,
-} from '@ashlar/contract'
+import { type CheckFinding, checkFinding, type HealthProblem, type JobProgress, jobProgress, quoted } from '@ashlar/contract'
 import { CHECK_PROCESS } from '@ashlar/host'
 import type { CheckJob } from '@ashlar/services'
 import * as z from 'zod'
 import type { Job } from '../../model/definition/job.ts'
 import { stripeWidth, type Volume } from '../../model/volume/volume.ts'
-import { quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Figure } from '../shared/feature.ts'
 import { JobService } from '../shared/job-service.ts'

@@ -3,7 +3,7 @@
  * events and metrics. It repeats its requests, which also reaches a brick that has restarted.
  */
 
-import type { BrickScrub, HealthProblem } from '@ashlar/contract'
+import { type BrickScrub, type HealthProblem, quoted } from '@ashlar/contract'
 import { delay } from '@ashlar/core'
 import type { BitrotReport } from '@ashlar/brick'
 import { canHeal } from '../../model/volume/healing.ts'
@@ -12,7 +12,6 @@ import { callBrick } from '../../system/brick-call.ts'
 import { Periodic } from '../../system/periodic.ts'
 import { type EventName, type Occurrence, occurrence } from '../events/catalog.ts'
 import { brickId } from '../inventory/brick-id.ts'
-import { quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Figure } from '../shared/feature.ts'
 import { brickSettings, hasBitrot } from './bitrot-settings.ts'

@@ -1,16 +1,6 @@
 /** The problems that the inventory reports, each with its reason and the command that fixes it. */
 
-import {
-  type DaemonKind,
-  DAEMONS,
-  type Health,
-  type HealthProblem,
-  listOf,
-  OPERATIONS,
-  printable,
-  type ProblemCode,
-  type RemedyAction,
-} from '@ashlar/contract'
+import { type DaemonKind, DAEMONS, type Health, type HealthProblem, listOf, OPERATIONS, type ProblemCode, quoted, type RemedyAction } from '@ashlar/contract'
 import type { DiskFailure } from '@ashlar/host'
 import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'
@@ -389,12 +379,6 @@ export function splitBrain(volume: Volume, entries: number): HealthProblem {
     remedy: `${heal} split-brain source-brick BRICK FILE`,
     volume: volume.name,
   }
-}
-
-/** As one word for a shell, without control characters. */
-export function quoted(word: string): string {
-  if (printable(word) !== word) return `$'${printable(word.replace(/['\\]/g, '\\$&'))}'`
-  return /^[\w.:/@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
 }
 
 /** Health is read on any server. The remote shell reads the command once more, so it is quoted again. */

@@ -1,10 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import {
-  groupByCause,
-  type HealthProblem,
-  type PoolEvent,
-  POOL_PROBLEMS_MAX,
-} from '@ashlar/contract'
+import { groupByCause, type HealthProblem, POOL_PROBLEMS_MAX, type PoolEvent, quoted } from '@ashlar/contract'
 import { type Env, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { QUORUM_TYPE } from '../../pool/server-quorum.ts'
@@ -15,7 +10,7 @@ import { emptyDefinition, withVolume } from '../../model/definition/definition.t
 import { releaseRefusal } from '../../pool/format.ts'
 import { newVolume } from '../volumes/shape.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
-import { poolProblem, quoted, serverDown, serversDown } from './problems.ts'
+import { poolProblem, serverDown, serversDown } from './problems.ts'
 import type { RejectedVolfile, SnapshotHold } from './procedures.ts'
 import { buildSnapshot } from './snapshot.ts'
 

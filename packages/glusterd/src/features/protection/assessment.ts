@@ -1,16 +1,6 @@
 /** Judges a volume's protection from measured facts. It does no I/O. */
 
-import {
-  type AlertDestination,
-  type GeoSession,
-  type InventoryVolume,
-  isProtectedShare,
-  type ProblemCode,
-  type ProtectionItem,
-  shareAccessText,
-  type VolumeProtection,
-  type WebhookView,
-} from '@ashlar/contract'
+import { type AlertDestination, type GeoSession, type InventoryVolume, isProtectedShare, type ProblemCode, type ProtectionItem, quoted, shareAccessText, type VolumeProtection, type WebhookView } from '@ashlar/contract'
 import { parseBoolean } from '@ashlar/core'
 import { type ClientAccess, clientsOf, isSecure } from '../../model/definition/client-access.ts'
 import { secondaryOf } from '../../model/definition/geo-replication.ts'
@@ -22,7 +12,6 @@ import { type Brick, isArbiter, setWidth, type Volume } from '../../model/volume
 import type { ReplyOf } from '../../pool/transport/procedure.ts'
 import { brickSettings, settingsOf } from '../integrity/bitrot-settings.ts'
 import { SCRUB_END_FIGURE } from '../integrity/scrub-director.ts'
-import { quoted } from '../inventory/problems.ts'
 import type { Snapshot } from '../inventory/snapshot.ts'
 import { filesystemAt } from '../inventory/survey.ts'
 import { sharesOf } from '../shares/records.ts'

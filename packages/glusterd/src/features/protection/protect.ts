@@ -1,17 +1,11 @@
 /** `volume protect`. Each step is an existing command, so a repetition completes an interrupted run. */
 
-import {
-  ManagementError,
-  type ProtectPlan,
-  type ProtectRequest,
-  type ProtectStep,
-} from '@ashlar/contract'
+import { ManagementError, type ProtectPlan, type ProtectRequest, type ProtectStep, quoted } from '@ashlar/contract'
 import { isSecure } from '../../model/definition/client-access.ts'
 import { scheduleOf } from '../../model/definition/snapshot-schedule.ts'
 import { brickName, serversOf, type Volume } from '../../model/volume/volume.ts'
 import { requireStarted } from '../integrity/bitrot-commands.ts'
 import { settingsOf } from '../integrity/bitrot-settings.ts'
-import { quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { allowanceOf } from '../snapshots/limits.ts'
 import { dataBricks } from './assessment.ts'

@@ -3,19 +3,11 @@
  * running bricks reports them, so that a pool has each once.
  */
 
-import {
-  type HealthProblem,
-  printable,
-  type QuotaDirectory,
-  type QuotaLimitKind,
-  type QuotaLimitView,
-  sizeText,
-} from '@ashlar/contract'
+import { type HealthProblem, printable, type QuotaDirectory, type QuotaLimitKind, type QuotaLimitView, quoted, sizeText } from '@ashlar/contract'
 import { LIMIT_KINDS } from '@ashlar/brick'
 import { quotaSettingsOf } from '../../model/changes/quota.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
-import { quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Figure } from '../shared/feature.ts'
 import { isEnforced } from './feeder.ts'

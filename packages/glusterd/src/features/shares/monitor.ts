@@ -1,9 +1,9 @@
 /** ShareMonitor: whether this server's shares are online, for status, health and events. */
 
-import type { HealthProblem, ShareProtocol } from '@ashlar/contract'
+import { type HealthProblem, quoted, type ShareProtocol } from '@ashlar/contract'
 import type { Pool } from '../../pool/pool.ts'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
-import { causedBy, onServer, quoted } from '../inventory/problems.ts'
+import { causedBy, onServer } from '../inventory/problems.ts'
 import { type MountFault, probeMount } from './probe.ts'
 import { eventValues, shareKey } from './records.ts'
 import type { ShareService, WantedShare } from './service.ts'

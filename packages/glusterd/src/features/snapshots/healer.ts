@@ -1,7 +1,7 @@
 /** Healer: rebuilds the snapshots that this server's bricks lack, and repairs those that a scrub has found damaged. */
 
 import { readdir } from 'node:fs/promises'
-import type { HealthProblem } from '@ashlar/contract'
+import { type HealthProblem, quoted } from '@ashlar/contract'
 import { parseGfid } from '@ashlar/core'
 import { DAMAGE_LISTS, type Omitted, type SnapshotMethod, snapshotPath } from '@ashlar/brick'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
@@ -17,7 +17,6 @@ import { Periodic } from '../../system/periodic.ts'
 import { ownHost } from '../../system/settings.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import { brickId } from '../inventory/brick-id.ts'
-import { quoted } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { newJobId } from '../../system/job-id.ts'
 import { NAMED_FILES_MAX } from './cut.ts'

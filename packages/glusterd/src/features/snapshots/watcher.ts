@@ -1,7 +1,7 @@
 /** Watcher: compares this server's bricks with the records of snapshots, for health and the metrics, and records which snapshots a new disk lacks. */
 
 import { statfs } from 'node:fs/promises'
-import type { HealthProblem } from '@ashlar/contract'
+import { type HealthProblem, quoted } from '@ashlar/contract'
 import { listSnapshots, snapshotPath } from '@ashlar/brick'
 import { pendingBricks, restoreOf } from '../../model/definition/restore.ts'
 import {
@@ -17,7 +17,7 @@ import { Periodic } from '../../system/periodic.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import { isoTime } from '../access/iso-time.ts'
 import { brickId } from '../inventory/brick-id.ts'
-import { onServer, quoted } from '../inventory/problems.ts'
+import { onServer } from '../inventory/problems.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import type { Figure } from '../shared/feature.ts'
 import { omissionsText } from './lookup.ts'

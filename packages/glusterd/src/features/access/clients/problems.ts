@@ -1,13 +1,13 @@
 /** Health: the certificates that expire within 30 days, and an unfinished replacement of the authority. */
 
-import type { HealthProblem } from '@ashlar/contract'
+import { type HealthProblem, quoted } from '@ashlar/contract'
 import { authorityEnds, certificateEnd, TlsError, tlsFiles } from '@ashlar/transport'
 import type { TlsSettings } from '@ashlar/core'
 import { isSecure } from '../../../model/definition/client-access.ts'
 import { usesTls } from '../../../model/volgen/tls.ts'
 import type { Pool } from '../../../pool/pool.ts'
 import { expiryAt } from '../expiry.ts'
-import { onServer, quoted } from '../../inventory/problems.ts'
+import { onServer } from '../../inventory/problems.ts'
 import { authorityStatus } from './authority.ts'
 import { nameList } from './bricks.ts'
 import type { ServerCredentials } from './server-credentials.ts'

@@ -1,6 +1,7 @@
 /** Chooses the proxy of an HTTPS request by `https_proxy` and `no_proxy`, as curl reads them. */
 
-import { BlockList, isIP } from 'node:net'
+import { isIP } from 'node:net'
+import { inSubnet } from '@ashlar/transport'
 
 /** Throws for a malformed variable, without quoting it: it may have a password. */
 export function proxyFor(target: URL, environment = process.env): URL | undefined {
@@ -21,12 +22,7 @@ export function proxyFor(target: URL, environment = process.env): URL | undefine
 function matches(entry: string, { host, hostname }: URL): boolean {
   if (entry === '*' || entry === host) return true
   const address = hostname.replace(/^\[|\]$/g, '')
-  const version = isIP(address)
-  if (version === 0) return entry !== '' && `.${hostname}`.endsWith(entry.replace(/^\*?\.?/, '.'))
-  const [family, bitsMax] = version === 4 ? (['ipv4', 32] as const) : (['ipv6', 128] as const)
-  const [, network = '', bits = bitsMax] = /^([^/]+)(?:\/(\d+))?$/.exec(entry) ?? []
-  if (isIP(network) !== version || Number(bits) > bitsMax) return false
-  const subnet = new BlockList()
-  subnet.addSubnet(network, Number(bits), family)
-  return subnet.check(address, family)
+  if (isIP(address) === 0) return entry !== '' && `.${hostname}`.endsWith(entry.replace(/^\*?\.?/, '.'))
+  const [, network = '', bits] = /^([^/]+)(?:\/(\d+))?$/.exec(entry) ?? []
+  return inSubnet(address, network, bits)
 }
