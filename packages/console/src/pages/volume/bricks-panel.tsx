@@ -1,6 +1,11 @@
 /** The picture of a volume's bricks, with their states and the actions on each. */
 
-import { type InventoryBrick, type InventorySet, type InventoryVolume, sizeText } from '@ashlar/contract'
+import {
+  type InventoryBrick,
+  type InventorySet,
+  type InventoryVolume,
+  sizeText,
+} from '@ashlar/contract'
 import { Group, Text } from '@mantine/core'
 import { formatNumber } from '../../format.ts'
 import { ActionMenu } from '../../ui/action-menu.tsx'

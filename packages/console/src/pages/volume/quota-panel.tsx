@@ -1,6 +1,12 @@
 /** A volume's limited directories, their usage, and changes of the limits. */
 
-import { type InventoryVolume, type QuotaDirectory, type QuotaLimitKind, type QuotaLimitView, sizeText } from '@ashlar/contract'
+import {
+  type InventoryVolume,
+  type QuotaDirectory,
+  type QuotaLimitKind,
+  type QuotaLimitView,
+  sizeText,
+} from '@ashlar/contract'
 import { readCount } from '@ashlar/contract/values'
 import { Group, NativeSelect, Stack, Text, TextInput } from '@mantine/core'
 import { useState } from 'react'

@@ -36,10 +36,7 @@ function Plan({ plan }: { plan: VolumePlan }) {
   return (
     <Stack style={{ '--brick-width': '140px' }}>
       <SimpleGrid cols={3}>
-        <Figure
-          label="Usable space"
-          value={usableBytes === null ? '–' : sizeText(usableBytes)}
-        />
+        <Figure label="Usable space" value={usableBytes === null ? '–' : sizeText(usableBytes)} />
         <Figure label="Bricks that may fail" value={`${tolerates.bricks} of ${bricks.length}`} />
         <Figure
           label="Servers that may fail"

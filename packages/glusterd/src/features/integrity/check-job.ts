@@ -1,6 +1,13 @@
 /** CheckJobs: this server's share of each volume's latest check, and what it has found. */
 
-import { type CheckFinding, checkFinding, type HealthProblem, type JobProgress, jobProgress, quoted } from '@ashlar/contract'
+import {
+  type CheckFinding,
+  checkFinding,
+  type HealthProblem,
+  type JobProgress,
+  jobProgress,
+  quoted,
+} from '@ashlar/contract'
 import { CHECK_PROCESS } from '@ashlar/host'
 import type { CheckJob } from '@ashlar/services'
 import * as z from 'zod'

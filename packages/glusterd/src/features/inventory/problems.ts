@@ -1,6 +1,16 @@
 /** The problems that the inventory reports, each with its reason and the command that fixes it. */
 
-import { type DaemonKind, DAEMONS, type Health, type HealthProblem, listOf, OPERATIONS, type ProblemCode, quoted, type RemedyAction } from '@ashlar/contract'
+import {
+  type DaemonKind,
+  DAEMONS,
+  type Health,
+  type HealthProblem,
+  listOf,
+  OPERATIONS,
+  type ProblemCode,
+  quoted,
+  type RemedyAction,
+} from '@ashlar/contract'
 import type { DiskFailure } from '@ashlar/host'
 import { canHeal, healIsEnabled } from '../../model/volume/healing.ts'
 import { type Brick, brickName, type Volume } from '../../model/volume/volume.ts'

@@ -1,5 +1,11 @@
 import { execFileSync } from 'node:child_process'
-import { groupByCause, type HealthProblem, POOL_PROBLEMS_MAX, type PoolEvent, quoted } from '@ashlar/contract'
+import {
+  groupByCause,
+  type HealthProblem,
+  POOL_PROBLEMS_MAX,
+  type PoolEvent,
+  quoted,
+} from '@ashlar/contract'
 import { type Env, systemRandom } from '@ashlar/core'
 import { expect, test } from 'vitest'
 import { QUORUM_TYPE } from '../../pool/server-quorum.ts'

@@ -1,6 +1,14 @@
 /** The problems of file systems that fill up. The bricks of a set fill together, so a volume has one for each set. */
 
-import { type Capacity, type HealthProblem, type InventoryBrick, type InventoryVolume, type ProblemCode, quoted, sizeText } from '@ashlar/contract'
+import {
+  type Capacity,
+  type HealthProblem,
+  type InventoryBrick,
+  type InventoryVolume,
+  type ProblemCode,
+  quoted,
+  sizeText,
+} from '@ashlar/contract'
 import type { Volume } from '../../model/volume/volume.ts'
 import { causedBy } from './problems.ts'
 import type { SnapshotHold } from './procedures.ts'

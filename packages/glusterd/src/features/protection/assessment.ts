@@ -1,6 +1,17 @@
 /** Judges a volume's protection from measured facts. It does no I/O. */
 
-import { type AlertDestination, type GeoSession, type InventoryVolume, isProtectedShare, type ProblemCode, type ProtectionItem, quoted, shareAccessText, type VolumeProtection, type WebhookView } from '@ashlar/contract'
+import {
+  type AlertDestination,
+  type GeoSession,
+  type InventoryVolume,
+  isProtectedShare,
+  type ProblemCode,
+  type ProtectionItem,
+  quoted,
+  shareAccessText,
+  type VolumeProtection,
+  type WebhookView,
+} from '@ashlar/contract'
 import { parseBoolean } from '@ashlar/core'
 import { type ClientAccess, clientsOf, isSecure } from '../../model/definition/client-access.ts'
 import { secondaryOf } from '../../model/definition/geo-replication.ts'

@@ -1,6 +1,12 @@
 /** `volume protect`. Each step is an existing command, so a repetition completes an interrupted run. */
 
-import { ManagementError, type ProtectPlan, type ProtectRequest, type ProtectStep, quoted } from '@ashlar/contract'
+import {
+  ManagementError,
+  type ProtectPlan,
+  type ProtectRequest,
+  type ProtectStep,
+  quoted,
+} from '@ashlar/contract'
 import { isSecure } from '../../model/definition/client-access.ts'
 import { scheduleOf } from '../../model/definition/snapshot-schedule.ts'
 import { brickName, serversOf, type Volume } from '../../model/volume/volume.ts'

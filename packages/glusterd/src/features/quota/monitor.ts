@@ -3,7 +3,15 @@
  * running bricks reports them, so that a pool has each once.
  */
 
-import { type HealthProblem, printable, type QuotaDirectory, type QuotaLimitKind, type QuotaLimitView, quoted, sizeText } from '@ashlar/contract'
+import {
+  type HealthProblem,
+  printable,
+  type QuotaDirectory,
+  type QuotaLimitKind,
+  type QuotaLimitView,
+  quoted,
+  sizeText,
+} from '@ashlar/contract'
 import { LIMIT_KINDS } from '@ashlar/brick'
 import { quotaSettingsOf } from '../../model/changes/quota.ts'
 import type { Volume } from '../../model/volume/volume.ts'

@@ -22,7 +22,8 @@ export function proxyFor(target: URL, environment = process.env): URL | undefine
 function matches(entry: string, { host, hostname }: URL): boolean {
   if (entry === '*' || entry === host) return true
   const address = hostname.replace(/^\[|\]$/g, '')
-  if (isIP(address) === 0) return entry !== '' && `.${hostname}`.endsWith(entry.replace(/^\*?\.?/, '.'))
+  if (isIP(address) === 0)
+    return entry !== '' && `.${hostname}`.endsWith(entry.replace(/^\*?\.?/, '.'))
   const [, network = '', bits] = /^([^/]+)(?:\/(\d+))?$/.exec(entry) ?? []
   return inSubnet(address, network, bits)
 }
