@@ -12,7 +12,7 @@ test('a connected server may miss the survey of one scrape, but not of two', asy
   const pool = {
     env: { clock, log: silentLog },
     state: { on() {}, volumes: () => [], definition: emptyDefinition(1) },
-    links: { settled() {}, isConnected: () => true },
+    links: { settled() {}, isConnected: () => true, get() {} },
     publicNameOf: id => id,
   }
   const callAll = async () => [{ server: 'busy', reply: now === 0 ? {} : undefined }]

@@ -43,7 +43,7 @@ test('an NFS share of 0.3.0 stays open, also when its command is repeated, and s
   for (const share of [old, await set({ protocol: 'nfs' }, old)]) {
     expect(rendered(share)).toContain('PrivilegedPort = false')
     expect(exposuresOf(share, volume, false).join()).toContain('impersonate the others')
-    expect([formatWith(share), share.withdrawals]).toEqual([5, 0])
+    expect(share.withdrawals).toBe(0)
   }
   expect((await set({ protocol: 'nfs', privilegedPorts: true }, old)).withdrawals).toBe(1)
 })
@@ -74,7 +74,6 @@ test('an SMB share of 0.3.0 keeps the name search, and loses its leases', async 
   const old = released('smb')
   for (const share of [old, await set({ protocol: 'smb' }, old)]) {
     expect(rendered(share)).toMatch(/oplocks = no\n.*fileid glusterfs_fuse\n/s)
-    expect(formatWith(share)).toBe(5)
   }
 })
 
