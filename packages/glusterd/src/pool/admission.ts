@@ -14,7 +14,6 @@ import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import { findEtcd } from './etcd/program.ts'
 import { releaseRefusal } from './format.ts'
-import { PROMPT_MS_MAX } from './peer-link.ts'
 import { HELLO, JOIN, PING } from './procedures.ts'
 import {
   type Caller,
@@ -27,6 +26,7 @@ import { prove, readJoinToken, verify } from './transport/proof.ts'
 
 /** Other probes wait this long for the caller. Its own join is accepted until one takes over. */
 const RESERVATION_MS = 10_000
+const PING_MS_MAX = 10_000
 
 export class Admission {
   /** Set while this server runs a probe of its own. */
@@ -153,7 +153,7 @@ export class Admission {
       const target = { host: caller.address, fingerprint: caller.fingerprint }
       const copy = await this.#sync.fetch(target)
       // A server announces its format only in replies.
-      const { format } = await client.call(target, PING, {}, { timeoutMs: PROMPT_MS_MAX })
+      const { format } = await client.call(target, PING, {}, { timeoutMs: PING_MS_MAX })
       const refusal = releaseRefusal(
         copy.definition.peers.get(reservation.uuid)?.hostnames[0] ?? caller.address,
         format,
