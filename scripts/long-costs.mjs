@@ -92,6 +92,7 @@ export const LONG_COSTS = {
   'e2e/seeds/torture.long.test.ts': { 'seed 12': 90, rest: 230 },
   'e2e/installation/units.long.test.ts': 5,
   'e2e/upgrades/upgrade.long.test.ts': 120,
+  'e2e/upgrades/unsupported-release.long.test.ts': 120,
   'e2e/security/withdrawal.long.test.ts': 180,
   'interop/ansible.long.test.ts': 'it needs Ansible and its Gluster modules',
   'interop/bitrot.long.test.ts': 50,
