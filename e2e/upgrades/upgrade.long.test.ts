@@ -11,7 +11,6 @@ import {
   TestPool,
   type TestServer,
   until,
-  WAIT_MS,
 } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { startWriter } from '../support/writer.ts'

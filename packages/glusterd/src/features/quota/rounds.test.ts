@@ -1,6 +1,5 @@
 /** The quota feature of twelve servers on a simulated clock: its calls, and the age of the totals that bricks get. */
 
-import { ManagementError } from '@ashlar/contract'
 import { delay, silentLog, systemRandom } from '@ashlar/core'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { newVolume } from '../../volumes.ts'
