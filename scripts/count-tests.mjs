@@ -13,8 +13,8 @@ import {
   verdictOf,
   vitestArguments,
 } from './long-parts.mjs'
-import { ROOT, runTests, VITEST } from './run-vitest.mjs'
-import { Tally } from './test-tally.mjs'
+import { quickTestsOf, ROOT, runTests, VITEST } from './run-vitest.mjs'
+import { filesWithSkips, incompleteFiles, Tally } from './test-tally.mjs'
 
 const SLOWEST_FILES = 10
 const MATCHES_NOTHING = '(?!)'
@@ -34,6 +34,7 @@ const override = named ? namedParts(named === 'none' ? [] : named.split(',')) : 
 const tally = new Tally()
 const steps = []
 const print = text => process.stdout.write(`${text}\n`)
+const npmRun = script => ['npm', 'run', '--silent', script, '--']
 const column = seconds => `${seconds.toFixed(0).padStart(5)} s`
 
 function fail(message) {
@@ -67,12 +68,30 @@ async function listLongTests() {
   }
 }
 
+/**
+ * Runs `npm test` as on a fresh machine. Then repeats, with all programs, the files that have lacked
+ * one. A listing separates those from the files that only leave tests to the long run.
+ */
+async function runQuickTests() {
+  const { report } = await run(
+    'npm test, on a bare machine',
+    [process.execPath, join(ROOT, 'scripts/bare-machine.mjs'), ...npmRun('test')],
+    { env: { ASHLAR_INTEROP: '' } },
+  )
+  const candidates = filesWithSkips(report)
+  const listed = candidates.length === 0 ? [] : await quickTestsOf(candidates)
+  if (listed === undefined) fail('list of the tests that a bare machine skips')
+  const files = listed === undefined ? candidates : incompleteFiles(report, listed)
+  if (files.length > 0) await run('quick tests that need programs', [VITEST, 'run', ...files])
+}
+
 // The listing needs one core, and so does CI's first script.
 const listing = listLongTests()
 let simulated = Number(values.simulated)
 for (const script of scripts) {
-  const { seconds } = await run(`npm run ${script}`, ['npm', 'run', '--silent', script, '--'])
-  if (script === 'test:simulation') simulated += seconds
+  const outcome =
+    script === 'test' ? await runQuickTests() : await run(`npm run ${script}`, npmRun(script))
+  if (script === 'test:simulation') simulated += outcome.seconds
 }
 await listing
 for (const part of override ??

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const ROOT = fileURLToPath(new URL('..', import.meta.url))
@@ -64,14 +64,14 @@ export async function runTests(command, options) {
   }
 }
 
-/** The names of the tests of `file` that `npm test` runs. Undefined if the file does not load. */
-export async function quickTestsOf(file, output) {
+/** The tests of `files` that `npm test` runs, as `{ name, file }`. Undefined if a file does not load. */
+export async function quickTestsOf(files, output) {
   const options = { env: { ASHLAR_LONG: '' }, output }
   const { succeeded, json } = await runForJson(
     // A parse of the source cannot tell the long cases from the quick ones.
-    [VITEST, 'list', '--no-static-parse', join(ROOT, file)],
+    [VITEST, 'list', '--no-static-parse', ...files.map(file => resolve(ROOT, file))],
     '--json',
     options,
   )
-  return succeeded ? json.map(({ name }) => name) : undefined
+  return succeeded ? json : undefined
 }

@@ -45,9 +45,10 @@ function parseCommandLine() {
 async function runPart(part, log, whole) {
   const output = openSync(log, 'w')
   try {
-    const quick = part.onlyLongCases ? await quickTestsOf(part.file, output) : []
+    const quick = part.onlyLongCases ? await quickTestsOf([part.file], output) : []
     if (quick === undefined) return 'failed'
-    const narrowed = quick.length > 0 ? withoutTests(part, quick) : part
+    const names = quick.map(({ name }) => name)
+    const narrowed = names.length > 0 ? withoutTests(part, names) : part
     const command = [VITEST, ...vitestArguments(narrowed), '--reporter=verbose', '--no-color']
     const env = { ASHLAR_LONG: whole ? '1' : 'cases' }
     // Linux gives each detached process, and so each daemon, an equal share of the processors.

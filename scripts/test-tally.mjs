@@ -1,5 +1,24 @@
 // Adds up the JSON reports of several vitest runs, which may cover the same files.
 
+const hasRun = test => test.status === 'passed' || test.status === 'failed'
+
+/** The files in which a report has a skipped test. */
+export function filesWithSkips(report) {
+  const files = report.testResults.filter(file => !file.assertionResults.every(hasRun))
+  return [...new Set(files.map(file => file.name))]
+}
+
+/** The files that have more tests in a `listing` of vitest than have run in `report`. */
+export function incompleteFiles(report, listing) {
+  const ran = name =>
+    report.testResults
+      .filter(file => file.name === name)
+      .flatMap(file => file.assertionResults.filter(hasRun))
+  return [...Map.groupBy(listing, test => test.file)]
+    .filter(([name, tests]) => tests.length > ran(name).length)
+    .map(([name]) => name)
+}
+
 export class Tally {
   /** By file: the most tests that a report had, the outcomes of those that ran, and the time. */
   #files = new Map()
@@ -14,8 +33,7 @@ export class Tally {
       for (const test of assertionResults) {
         repeats.set(test.fullName, (repeats.get(test.fullName) ?? 0) + 1)
         const key = `${repeats.get(test.fullName)} ${test.fullName}`
-        const ran = test.status === 'passed' || test.status === 'failed'
-        if (ran && file.outcomes.get(key) !== 'failed') file.outcomes.set(key, test.status)
+        if (hasRun(test) && file.outcomes.get(key) !== 'failed') file.outcomes.set(key, test.status)
       }
       // A file that does not load, or whose hook throws, has no failed test.
       if (status === 'failed' && !assertionResults.some(test => test.status === 'failed'))

@@ -3,6 +3,7 @@
 import { execSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { lacksPrograms } from '@ashlar/testkit'
 import { expect, onTestFinished, test } from 'vitest'
 import { ciShare, TORTURE, UPGRADE } from '../../scripts/ci-share.mjs'
 import { CASES_COSTS, LONG_COSTS, ORDERED_FILES } from '../../scripts/long-costs.mjs'
@@ -16,7 +17,7 @@ import {
   withoutTests,
 } from '../../scripts/long-parts.mjs'
 import { LongResults, revisionOf } from '../../scripts/long-results.mjs'
-import { Tally } from '../../scripts/test-tally.mjs'
+import { filesWithSkips, incompleteFiles, Tally } from '../../scripts/test-tally.mjs'
 
 function scratch() {
   const path = mkdtempSync(`${tmpdir()}/ashlar-parts-`)
@@ -102,7 +103,7 @@ test('a result holds for its revision, and a failed part comes first on any', ()
   expect(parts.map(part => same.verdict(part))).toEqual(['failed', 'not run', 'not run'])
 })
 
-test('every change of the checkout is a new revision', () => {
+test.skipIf(lacksPrograms('git'))('every change of the checkout is a new revision', () => {
   const cwd = scratch()
   const commit = 'git add .; git -c user.name=test -c user.email=test@example.com commit -qm test'
   const changes = [
@@ -134,8 +135,29 @@ test('a test counts once: as failed or passed if it ran, and otherwise as skippe
   expect(tally.slowest(1)).toEqual([{ file: 'a', seconds: 2 }])
 })
 
+test('CI repeats only the files in which a bare machine has skipped a quick test', () => {
+  const file = (name: string, ...statuses: string[]) => ({
+    name,
+    assertionResults: statuses.map(status => ({ status })),
+  })
+  const report = {
+    testResults: [
+      file('whole', 'passed', 'failed'),
+      file('has a long test', 'passed', 'skipped'),
+      file('lacks a program', 'passed', 'skipped'),
+      file('in two projects', 'passed', 'skipped'),
+      file('in two projects', 'passed', 'skipped'),
+    ],
+  }
+  expect(filesWithSkips(report)).toEqual(['has a long test', 'lacks a program', 'in two projects'])
+  const listing = ['has a long test', 'lacks a program', 'lacks a program']
+    .concat('in two projects', 'in two projects')
+    .map(file => ({ file }))
+  expect(incompleteFiles(report, listing)).toEqual(['lacks a program'])
+})
+
 test("a part has its own process group, and gets the runner's signal", () => {
-  const part = `[ $(ps -o pgid= $$) = $$ ] || exit
+  const part = `[ $(cut -d ' ' -f 5 /proc/$$/stat) = $$ ] || exit
     trap 'echo stopped; exit' TERM; kill -USR2 $PPID; for _ in {1..60}; do sleep 1; done`
   const runner = `import { runTests } from '${new URL('../../scripts/run-vitest.mjs', import.meta.url).href}'
     process.on('SIGUSR2', () => process.kill(process.pid))

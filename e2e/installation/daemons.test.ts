@@ -13,7 +13,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { flock, LOCK_EX, mounts } from '@ashlar/sys'
-import { BIN, longOnly, run, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
+import { BIN, lacksPrograms, longOnly, run, signal, succeed, until, WAIT_MS } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from '../support/mounted.ts'
 
@@ -80,27 +80,30 @@ describe.skipIf(obstacle !== undefined)('daemons and the mount helper', () => {
     writeFileSync(join(path, 'g'), 'x')
   })
 
-  test('the client mounts before it leaves the process group, then releases the directory', async () => {
-    const [path, start] = [directory('traced'), directory('start')]
-    const trace = join(start, 'trace')
-    const words = helperWords(path, 'pid-file=client.pid')
-    const script = `cd '${start}'; strace -f -qq -e trace=mount,setsid -o trace "$@" >/dev/null 2>&1 &`
-    const command = ['-c', script, 'sh', join(BIN, 'mount.glusterfs'), ...words]
-    await succeed('sh', command, { env: volume.cluster.env })
-    const pidFile = join(start, 'client.pid')
-    const pid = () => readFileSync(pidFile, 'utf8').trim()
-    const calls = () =>
-      [...readFileSync(trace, 'utf8').matchAll(/^(\d+) +(\w+)\(/gm)].flatMap(call =>
-        call[1] === pid() ? call[2] : [],
+  test.skipIf(lacksPrograms('strace'))(
+    'the client mounts before it leaves the process group, then releases the directory',
+    async () => {
+      const [path, start] = [directory('traced'), directory('start')]
+      const trace = join(start, 'trace')
+      const words = helperWords(path, 'pid-file=client.pid')
+      const script = `cd '${start}'; strace -f -qq -e trace=mount,setsid -o trace "$@" >/dev/null 2>&1 &`
+      const command = ['-c', script, 'sh', join(BIN, 'mount.glusterfs'), ...words]
+      await succeed('sh', command, { env: volume.cluster.env })
+      const pidFile = join(start, 'client.pid')
+      const pid = () => readFileSync(pidFile, 'utf8').trim()
+      const calls = () =>
+        [...readFileSync(trace, 'utf8').matchAll(/^(\d+) +(\w+)\(/gm)].flatMap(call =>
+          call[1] === pid() ? call[2] : [],
+        )
+      await until(
+        'the client detaches',
+        30_000,
+        () => existsSync(pidFile) && calls().includes('setsid'),
       )
-    await until(
-      'the client detaches',
-      30_000,
-      () => existsSync(pidFile) && calls().includes('setsid'),
-    )
-    expect(calls()).toEqual(['mount', 'setsid'])
-    expect(readlinkSync(`/proc/${pid()}/cwd`)).toBe('/')
-  })
+      expect(calls()).toEqual(['mount', 'setsid'])
+      expect(readlinkSync(`/proc/${pid()}/cwd`)).toBe('/')
+    },
+  )
 
   test.each(['bricks', 'bricks/gv0-1', 'bricks/gv0-1/inside'])('no mount on %s', async name => {
     const { status, err } = await helper(directory(name), 'rw')

@@ -1,9 +1,9 @@
 // The daemons under the names that operators' scripts search for.
-import { Cluster, processesOf, succeed } from '@ashlar/testkit'
+import { Cluster, lacksPrograms, processesOf, succeed } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { obstacle } from '../support/mounted.ts'
 
-describe.skipIf(obstacle !== undefined)('process names', () => {
+describe.skipIf(obstacle !== undefined || lacksPrograms('pgrep', 'ps'))('process names', () => {
   test('pidof, pgrep -x and ps -C find each daemon, with its arguments', async () => {
     await using cluster = await Cluster.start()
     await cluster.volume('gv0', 1)

@@ -12,7 +12,7 @@ import {
   longCases,
   longOnly,
   type Mount,
-  run,
+  programObstacle,
   signal,
   sized,
   skipReason,
@@ -24,9 +24,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from '../support/mounted.ts'
 
 const ROUNDS = sized(30, 150)
-const python =
-  obstacle === undefined && (await run('python3', ['-c', 'import sqlite3'])).status === 0
-const missing = obstacle ?? (python ? undefined : 'python3 with sqlite3 is not installed')
+const missing = obstacle ?? programObstacle('python3')
 skipReason('locks', missing)
 
 /** Adds one to a number in a file, under a lock, so many times; what it read is on its way out. */

@@ -9,7 +9,7 @@ import {
   Cluster,
   longOnly,
   type Mount,
-  run,
+  programObstacle,
   signal,
   skipReason,
   until,
@@ -19,8 +19,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from '../support/mounted.ts'
 
 const COPIES = 2
-const python = obstacle === undefined && (await run('python3', ['--version'])).status === 0
-const missing = obstacle ?? skipReason('status', python ? undefined : 'python3 is not installed')
+const missing = obstacle ?? skipReason('status', programObstacle('python3'))
 
 /** Says so when it has the lock, and keeps it until its input ends. */
 const LOCK = `

@@ -1,15 +1,18 @@
 // `npm start` as a newcomer has it: it lives, it ends without a trace, it finds its data again.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import * as fs from 'node:fs/promises'
+import { get } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import {
   DROP_INHERITED_MOUNTS,
   etcdSkipReason,
   isMounted,
+  lacksPrograms,
   longOnly,
   mountsBelow,
   processesOf,
@@ -26,7 +29,6 @@ import { VOLUME_TYPES } from '../support/volume-types.ts'
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
 const NOBODY = 65_534
-const CURL_CANNOT_CONNECT = 7
 
 /** What an owner may do with a directory whose mode denies him much; each line says how it went. */
 const DIRECTORY_MODES = `
@@ -112,10 +114,17 @@ async function logInToConsole(quick: Started): Promise<void> {
   const printed = /^Console: https:\/\/127\.0\.0\.1:(\d+) .*\nToken: +(\S+)$/m
   expect(quick.output()).toMatch(printed)
   const [, port, token] = printed.exec(quick.output()) as string[]
-  const flags = ['-sk', '--noproxy', '*', '-H', `Authorization: Bearer ${token}`]
-  const session = (host: string) => run('curl', [...flags, `https://${host}:${port}/v1/session`])
-  expect(JSON.parse((await session('127.0.0.1')).out)).toEqual({ name: 'demo', role: 'admin' })
-  expect((await session('127.0.0.2')).status).toBe(CURL_CANNOT_CONNECT)
+  const request = {
+    port,
+    path: '/v1/session',
+    headers: { authorization: `Bearer ${token}` },
+    agent: false,
+    rejectUnauthorized: false,
+  }
+  const session = (host: string) => once(get({ ...request, host }), 'response')
+  const [reply] = await session('127.0.0.1')
+  expect(await json(reply)).toEqual({ name: 'demo', role: 'admin' })
+  await expect(session('127.0.0.2')).rejects.toMatchObject({ code: 'ECONNREFUSED' })
 }
 
 afterEach(async () => {
@@ -327,7 +336,7 @@ describe.skipIf(obstacle !== undefined)('the quick start', { timeout: 300_000 },
     expect(err).not.toContain('    at ')
   })
 
-  longOnly(test.skipIf(!existsSync('/usr/bin/fusermount3')))('runs without root', async () => {
+  longOnly(test.skipIf(lacksPrograms('fusermount3', 'pgrep')))('runs without root', async () => {
     const home = makeHome()
     const device = join(home, 'fuse')
     mkdirSync(join(home, 'state'))

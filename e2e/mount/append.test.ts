@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process'
 import { open, readFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
+import { lacksPrograms } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { mountedVolume, obstacle } from '../support/mounted.ts'
 
@@ -23,11 +24,14 @@ with open(sys.argv[1], 'a+b', buffering=0) as f:
 describe.skipIf(obstacle !== undefined)('a file opened with O_APPEND', () => {
   const volume = mountedVolume(1)
 
-  it('is changed in place through mmap and after fcntl', async () => {
-    await promisify(execFile)('python3', ['-c', IN_PLACE, volume.at('in-place')])
-    const other = await volume.cluster.mount('gv0')
-    expect(await readFile(`${other.path}/in-place`, 'utf8')).toBe('ab23cd6789+')
-  })
+  it.skipIf(lacksPrograms('python3'))(
+    'is changed in place through mmap and after fcntl',
+    async () => {
+      await promisify(execFile)('python3', ['-c', IN_PLACE, volume.at('in-place')])
+      const other = await volume.cluster.mount('gv0')
+      expect(await readFile(`${other.path}/in-place`, 'utf8')).toBe('ab23cd6789+')
+    },
+  )
 
   it.each(['as', 'as+'])(
     'keeps the appends of every mount, with the write-back cache too: %s',

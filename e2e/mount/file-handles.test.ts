@@ -3,6 +3,7 @@
 import { execFile } from 'node:child_process'
 import { stat, writeFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
+import { lacksPrograms } from '@ashlar/testkit'
 import { describe, expect, it } from 'vitest'
 import { mountedVolume, obstacle } from '../support/mounted.ts'
 
@@ -25,7 +26,7 @@ async function handles(verb: 'get' | 'read', mount: string, items: string[]): Pr
   return stdout.trim().split('\n')
 }
 
-describe.skipIf(obstacle !== undefined)('a file handle', () => {
+describe.skipIf(obstacle !== undefined || lacksPrograms('python3'))('a file handle', () => {
   const volume = mountedVolume(1)
 
   it('opens its own file or fails with ESTALE on the next mount', async () => {

@@ -1,6 +1,8 @@
 // How a mounted volume behaves to programs: what POSIX says of names, attributes, links, locks,
 // holes and open files. The whole of pjdfstest is run by hand: HACKING.md.
 import * as fs from 'node:fs/promises'
+import { Errno } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import { longCases, sampled, sized, succeed } from '@ashlar/testkit'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from '../support/mounted.ts'
@@ -111,14 +113,15 @@ describe.skipIf(obstacle !== undefined).each(TYPES)('a mount of a $name volume',
   })
 
   test('extended attributes', async () => {
-    expect(
-      await shell(
-        'touch f; setfattr -n user.a -v 1 f; setfattr -n user.b -v 2 f; setfattr -x user.a f; getfattr --absolute-names -d f | grep user',
-      ),
-    ).toBe('user.b="2"')
-    expect(await shell('touch f; getfattr -n user.none f 2>&1 | grep -c "No such attribute"')).toBe(
-      '1',
-    )
+    const path = volume.at('attributed')
+    await fs.writeFile(path, '')
+    expect(sys.lsetxattr(path, 'user.a', Buffer.from('1'))).toBe(0)
+    expect(sys.lsetxattr(path, 'user.b', Buffer.from('2'))).toBe(0)
+    expect(sys.lremovexattr(path, 'user.a')).toBe(0)
+    const names = sys.llistxattr(path) as string[]
+    expect(names.filter(name => name.startsWith('user.'))).toEqual(['user.b'])
+    expect(sys.lgetxattr(path, 'user.b')).toEqual(Buffer.from('2'))
+    expect(sys.lgetxattr(path, 'user.none')).toBe(-Errno.ENODATA)
   })
 
   test('appenders do not overwrite each other', async () => {

@@ -3,7 +3,16 @@
 import * as fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { BEFORE_FALLBACK_MS, run, sized, succeed, until, WAIT_MS } from '@ashlar/testkit'
+import { lgetxattr } from '@ashlar/sys'
+import {
+  BEFORE_FALLBACK_MS,
+  lacksPrograms,
+  run,
+  sized,
+  succeed,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { connect } from 'ashlar'
 import { describe, expect, test } from 'vitest'
 import { mountedVolume, obstacle } from '../support/mounted.ts'
@@ -95,11 +104,13 @@ describe.skipIf(obstacle !== undefined)('a mounted volume', () => {
     await other.unmount()
   })
 
-  test('of two mounts that rename files to one name without replacing, one succeeds', async () => {
-    const other = await volume.cluster.mount('gv0')
-    const count = sized(20, 60)
-    await fs.mkdir(volume.at('race'))
-    const race = `
+  test.skipIf(lacksPrograms('python3'))(
+    'of two mounts that rename files to one name without replacing, one succeeds',
+    async () => {
+      const other = await volume.cluster.mount('gv0')
+      const count = sized(20, 60)
+      await fs.mkdir(volume.at('race'))
+      const race = `
 import ctypes, sys
 libc = ctypes.CDLL(None, use_errno=True)
 won = 0
@@ -110,19 +121,20 @@ for i in range(${count}):
     won += libc.renameat2(-100, f'{sys.argv[1]}{i}'.encode(), -100, f'to{i}'.encode(), 1) == 0
 print(won)
 `
-    const won = await Promise.all(
-      [volume.mount, other].map((mount, i) =>
-        succeed('python3', ['-c', race, 'ab'[i] as string], {
-          cwd: join(mount.path, 'race'),
-          input: 'go\n',
-        }),
-      ),
-    )
-    expect(won.map(Number).reduce((sum, n) => sum + n)).toBe(count)
-    expect(await fs.readdir(volume.at('race'))).toHaveLength(2 * count)
-    await other.unmount()
-    await fs.rm(volume.at('race'), { recursive: true })
-  })
+      const won = await Promise.all(
+        [volume.mount, other].map((mount, i) =>
+          succeed('python3', ['-c', race, 'ab'[i] as string], {
+            cwd: join(mount.path, 'race'),
+            input: 'go\n',
+          }),
+        ),
+      )
+      expect(won.map(Number).reduce((sum, n) => sum + n)).toBe(count)
+      expect(await fs.readdir(volume.at('race'))).toHaveLength(2 * count)
+      await other.unmount()
+      await fs.rm(volume.at('race'), { recursive: true })
+    },
+  )
 
   test('the example of the library writes what the mount reads', async () => {
     const { cluster } = volume
@@ -149,7 +161,7 @@ print(won)
       'a/b/mount',
     ])
     await library.xattrs.set('/both/a', 'user.note', 'seen by both')
-    expect(await shell('getfattr --only-values -n user.note both/a')).toBe('seen by both')
+    expect(String(lgetxattr(volume.at('both/a'), 'user.note'))).toBe('seen by both')
     expect((await library.statfs()).blocks).toBe((await fs.statfs(volume.mount.path)).blocks)
     await expect(library.readFile('/nowhere')).rejects.toMatchObject({ code: 'ENOENT' })
     await library.rm('/both', { recursive: true })

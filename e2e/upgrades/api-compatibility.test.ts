@@ -1,9 +1,12 @@
 /** Every route, parameter and field of the released HTTP APIs remains, and every name of the library. */
 
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { get } from 'node:http'
+import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
-import { Cluster, run, succeed } from '@ashlar/testkit'
+import { Cluster, run } from '@ashlar/testkit'
 import { beforeAll, describe, expect, test } from 'vitest'
 
 type Json = { paths: unknown; components: { schemas: Record<string, unknown> } }
@@ -38,14 +41,9 @@ describe('the HTTP API', () => {
   let now: Set<string>
   beforeAll(async () => {
     await using cluster = await Cluster.start('localhost')
-    const socket = cluster.env['ASHLAR_API_SOCKET'] as string
-    const text = await succeed('curl', [
-      '-sf',
-      '--unix-socket',
-      socket,
-      'http://localhost/v1/openapi.json',
-    ])
-    now = factsOf(JSON.parse(text))
+    const socketPath = cluster.env['ASHLAR_API_SOCKET'] as string
+    const [reply] = await once(get({ socketPath, path: '/v1/openapi.json' }), 'response')
+    now = factsOf((await json(reply)) as Json)
   })
 
   test.each(DOCUMENTS)('has all of %s, and its requests need nothing new', name => {

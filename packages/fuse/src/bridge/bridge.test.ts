@@ -19,7 +19,14 @@ import {
   systemRandom,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { removeScratchBricks, ScratchBrick, sized, skipReason, until } from '@ashlar/testkit'
+import {
+  lacksPrograms,
+  removeScratchBricks,
+  ScratchBrick,
+  sized,
+  skipReason,
+  until,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FuseBridge, type FuseDevice, mountFuse } from '../index.ts'
 
@@ -45,6 +52,15 @@ const env: Env = {
   random: systemRandom(),
   log: silentLog,
   network: offlineNetwork,
+}
+
+/** Evaluates an expression with `sys` and the file's `path` in a child, whose calls may block. */
+async function evaluate(path: string, expression: string): Promise<unknown> {
+  const script = `import * as sys from '@ashlar/sys'
+    const path = process.argv[1]
+    console.log(JSON.stringify(${expression}))`
+  const words = ['--input-type=module', '-e', script, path]
+  return JSON.parse((await run(process.execPath, words, { cwd: import.meta.dirname })).stdout)
 }
 
 /** Node's synchronous calls on our own mount would wait for themselves: everything is awaited. */
@@ -121,9 +137,9 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     const { gfid } = await store.volume.stat('/numbered')
     expect(BigInt.asUintN(64, ino)).toBe(gfidInode(gfid))
     expect(blksize).toBe(131_072n)
-    expect(await shell('getfattr --only-values -n glusterfs.gfid.string numbered')).toBe(
-      gfidText(gfid),
-    )
+    expect(
+      await evaluate(at('numbered'), "String(sys.lgetxattr(path, 'glusterfs.gfid.string'))"),
+    ).toBe(gfidText(gfid))
   })
 
   test('large writes and reads, in requests of up to a mebibyte, keep every byte', async () => {
@@ -285,25 +301,24 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
   })
 
   test('extended attributes', async () => {
-    expect(
-      await shell(
-        'touch x; setfattr -n user.k -v value x; setfattr -n user.l -v 0x0001ff x; ' +
-          'getfattr --only-values -n user.k x; echo; getfattr -d -m - -e hex x | grep user',
-      ),
-    ).toBe('value\nuser.k=0x76616c7565\nuser.l=0x0001ff')
-    expect(await shell('setfattr -x user.k x; getfattr -n user.k x 2>&1 || true')).toContain(
-      'No such attribute',
-    )
-    expect(await shell('setfattr -n trusted.gfid -v x x 2>&1 || true')).toContain('not permitted')
-    expect(await shell('getfattr -n security.capability x 2>&1 || true')).toContain(
-      'No such attribute',
-    )
-    expect(await shell('getfattr -n system.posix_acl_access x 2>&1 || true')).toContain(
-      'not supported',
-    )
+    await fs.writeFile(at('x'), '')
+    const steps = [
+      ["sys.lsetxattr(path, 'user.k', Buffer.from('value'))", 0],
+      ["sys.lsetxattr(path, 'user.l', Buffer.from('0001ff', 'hex'))", 0],
+      ["sys.lgetxattr(path, 'user.k').toString()", 'value'],
+      ["sys.lgetxattr(path, 'user.l').toString('hex')", '0001ff'],
+      ['sys.llistxattr(path).filter(name => /^user/.test(name)).sort()', ['user.k', 'user.l']],
+      ["sys.lremovexattr(path, 'user.k')", 0],
+      ["sys.lgetxattr(path, 'user.k')", -Errno.ENODATA],
+      ["sys.lsetxattr(path, 'trusted.gfid', Buffer.from('x'))", -Errno.EPERM],
+      ["sys.lgetxattr(path, 'security.capability')", -Errno.ENODATA],
+      ["sys.lgetxattr(path, 'system.posix_acl_access')", -Errno.EOPNOTSUPP],
+    ] as const
+    const results = await evaluate(at('x'), `[${steps.map(([call]) => call).join()}]`)
+    expect(results).toEqual(steps.map(([, result]) => result))
   })
 
-  test('fallocate, holes and seeking', async () => {
+  test.skipIf(lacksPrograms('python3'))('fallocate, holes and seeking', async () => {
     const result = await shell(`
       dd if=/dev/urandom of=f bs=64K count=8 status=none
       fallocate -p -o 65536 -l 65536 f
@@ -326,9 +341,11 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
     ).toContain('No such device or address')
   })
 
-  test('copy_file_range and names refused by rename flags', async () => {
-    expect(
-      await shell(`python3 - <<'EOF'
+  test.skipIf(lacksPrograms('python3'))(
+    'copy_file_range and names refused by rename flags',
+    async () => {
+      expect(
+        await shell(`python3 - <<'EOF'
 import os, ctypes
 open('from', 'wb').write(os.urandom(300000))
 a, b = os.open('from', os.O_RDONLY), os.open('to', os.O_CREAT | os.O_WRONLY)
@@ -339,8 +356,9 @@ for flags in (1, 2):
     print(r, ctypes.get_errno())
 EOF
 cmp -n 200000 <(tail -c +101 from) <(tail -c +8 to); cmp -n 199993 <(tail -c +101 from) <(tail -c +8 to)`),
-    ).toBe('200000 200007\n-1 17\n-1 22')
-  })
+      ).toBe('200000 200007\n-1 17\n-1 22')
+    },
+  )
 
   test('a write by an unprivileged user clears the set-user-id bit', async () => {
     if (sys.geteuid() !== 0) return
@@ -379,23 +397,25 @@ cmp -n 200000 <(tail -c +101 from) <(tail -c +8 to); cmp -n 199993 <(tail -c +10
     })
     await withAcls.ready
     // u::rwx,g::---,o::---, which a brick's file system turns into permission bits.
-    const acl = '0x0200000001000700ffffffff04000000ffffffff20000000ffffffff'
+    const acl = '0200000001000700ffffffff04000000ffffffff20000000ffffffff'
     const stat = Object.assign(new Iatt(), { mode: 0o102700 })
     using _brick = vi
       .spyOn(own.top, 'setxattr')
       .mockImplementation((ctx, { loc }) =>
         own.top.setattr(ctx, { loc, stat, valid: SetAttr.MODE }),
       )
-    expect(
-      await shell(`
-        cd ${path}; touch f; chown 5:5 f; chmod 2777 f
-        setpriv --reuid 5 --clear-groups setfattr -n system.posix_acl_access -v ${acl} f; stat -c %a f`),
-    ).toBe('700')
+    await shell(`cd ${path}; touch f; chown 5:5 f; chmod 2777 f`)
+    const setAcl = `sys.lsetxattr(path, 'system.posix_acl_access', Buffer.from('${acl}', 'hex'))`
+    const asOwner = `(process.setgroups([]), process.setuid(5), ${setAcl})`
+    expect(await evaluate(join(path, 'f'), asOwner)).toBe(0)
+    expect(await shell(`stat -c %a ${path}/f`)).toBe('700')
   })
 
-  test('locks exclude, wait, and are cancelled by a signal', async () => {
-    await fs.writeFile(at('locked'), '')
-    const output = await shell(`python3 - <<'EOF'
+  test.skipIf(lacksPrograms('python3'))(
+    'locks exclude, wait, and are cancelled by a signal',
+    async () => {
+      await fs.writeFile(at('locked'), '')
+      const output = await shell(`python3 - <<'EOF'
 import fcntl, os, signal, struct, subprocess, sys, time
 f = open('locked', 'r+')
 fcntl.lockf(f, fcntl.LOCK_EX, 100, 50)
@@ -435,14 +455,15 @@ f.close()
 fcntl.flock(g, fcntl.LOCK_EX | fcntl.LOCK_NB)
 print('flock free')
 EOF`)
-    expect(output.split('\n')).toEqual([
-      'refused 11',
-      'interrupted',
-      'granted at last',
-      'flock 11',
-      'flock free',
-    ])
-  })
+      expect(output.split('\n')).toEqual([
+        'refused 11',
+        'interrupted',
+        'granted at last',
+        'flock 11',
+        'flock free',
+      ])
+    },
+  )
 
   test('the kernel drops invalidated entries and pages', async () => {
     await fs.writeFile(at('watched'), 'before')

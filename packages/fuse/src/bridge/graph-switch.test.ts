@@ -16,13 +16,20 @@ import {
   systemClock,
   systemRandom,
 } from '@ashlar/core'
-import { removeScratchBricks, ScratchBrick, settled, skipReason, until } from '@ashlar/testkit'
+import {
+  programObstacle,
+  removeScratchBricks,
+  ScratchBrick,
+  settled,
+  skipReason,
+  until,
+} from '@ashlar/testkit'
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { FuseBridge, mountFuse } from '../index.ts'
 
 afterAll(removeScratchBricks)
 
-const obstacle = existsSync('/dev/fuse') ? undefined : 'no /dev/fuse'
+const obstacle = existsSync('/dev/fuse') ? programObstacle('python3') : 'no /dev/fuse'
 skipReason('graph switches of the FUSE bridge', obstacle)
 
 /** Runs each line of its input, and prints `ok` or the errno. A child of this process could not close a file of the mount. */

@@ -1,7 +1,7 @@
 /**
  * Machine: private pid, mount and network namespaces with overlays of the directories that a server
  * writes to, for daemons that use the system's paths and ports. Its processes are killed with it.
- * Needs root, overlayfs and iproute2.
+ * Needs root and overlayfs.
  */
 
 import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
@@ -41,7 +41,7 @@ mount --make-rprivate /
 ${DROP_INHERITED_MOUNTS}
 mount -t tmpfs -o mode=755 tmpfs ${root}
 # One table for all mounts: a process for each takes many seconds on a loaded host.
-links=() folders=(${root}/data)
+links=() folders=(${root}/data ${root}/.sys)
 {
   for entry in /*; do
     if [ -L "$entry" ]; then links+=("$entry"); continue; fi
@@ -64,7 +64,9 @@ mkdir -p "\${folders[@]}"
 mount --all --fstab ${root}/.fstab
 mount -t proc proc ${root}/proc
 ${system === '' ? '' : node}
-ip link set lo up
+# Brings the loopback interface up (IFF_UP | IFF_LOOPBACK) on a host that lacks iproute2 too.
+mount -t sysfs sysfs ${root}/.sys
+echo 0x9 > ${root}/.sys/class/net/lo/flags
 rm -rf ${root}/var/lib/glusterd
 {
   echo "127.0.0.1 localhost"

@@ -22,6 +22,11 @@ export function programObstacle(...programs: readonly string[]): string | undefi
   return missing.length === 0 ? undefined : `not installed: ${missing.join(', ')}`
 }
 
+/** `skipReason` for tests that run programs: `test.skipIf(lacksPrograms('python3'))`. */
+export function lacksPrograms(...programs: readonly string[]): boolean {
+  return skipReason('other programs', programObstacle(...programs)) !== undefined
+}
+
 /** `skipReason` for tests that start etcd: `describe.skipIf(etcdSkipReason() !== undefined)`. */
 export function etcdSkipReason(): string | undefined {
   return skipReason('etcd', programObstacle('etcd'))

@@ -32,7 +32,14 @@ import {
   ROOT_NODEID,
 } from '@ashlar/fuse'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
-import { removeScratchBricks, ScratchBrick, skipReason, TestVolume, until } from '../index.ts'
+import {
+  programObstacle,
+  removeScratchBricks,
+  ScratchBrick,
+  skipReason,
+  TestVolume,
+  until,
+} from '../index.ts'
 import { Kernel } from './kernel.ts'
 import { encode, nameOf } from './messages.ts'
 import { errnoOf } from './process.ts'
@@ -41,7 +48,9 @@ import { Task } from './task.ts'
 afterAll(removeScratchBricks)
 
 const obstacle =
-  existsSync('/dev/fuse') && process.geteuid() === 0 ? undefined : 'needs root and /dev/fuse'
+  existsSync('/dev/fuse') && process.geteuid() === 0
+    ? programObstacle('python3')
+    : 'needs root and /dev/fuse'
 skipReason("the comparison of the kernel's model", obstacle)
 
 const { APPEND, CREAT, DSYNC, EXCL, RDWR, TRUNC } = OpenFlag

@@ -1,5 +1,5 @@
 import { shareRequest } from '@ashlar/contract'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import type { Definition } from '../../model/definition/definition.ts'
 import type { Volume } from '../../model/volume/volume.ts'
 import { GANESHA } from './ganesha.ts'
@@ -7,6 +7,9 @@ import { exposuresOf } from './notices.ts'
 import { SHARES, type Share, withShare } from './records.ts'
 import { globalSection, SAMBA } from './samba.ts'
 import { settingsFor } from './settings.ts'
+
+// These tests assume that every module of Samba is installed.
+vi.mock('./gateway.ts', async original => ({ ...(await original()), hasLibrary: () => true }))
 
 const volume = { name: 'gv0', options: new Map() } as Volume
 /** As 0.3.0 has stored them. */
