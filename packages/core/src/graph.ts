@@ -189,8 +189,9 @@ export class Graph {
   }
 
   /** The instance that translators with these `services` were given. */
-  services<T>(Services: new (env: Env) => T): T {
-    if (!this.#services.has(Services)) this.#services.set(Services, new Services(this.#env))
+  services<T>(Services: new (env: Env, volfile: Volfile) => T): T {
+    if (!this.#services.has(Services))
+      this.#services.set(Services, new Services(this.#env, this.#volfile))
     return this.#services.get(Services) as T
   }
 

@@ -23,6 +23,7 @@ import type { Inode, InodeTable } from './fops/inode.ts'
 import type { LockLink } from './fops/lock-guard.ts'
 import type { CacheLink, LostWrites } from './client/lost-writes.ts'
 import type { OptionSchema, OptionValues } from './options.ts'
+import type { Volfile } from './volfile.ts'
 
 /** The upcall for a change by another client (rpc/xdr/src/glusterfs3-xdr.x). */
 export interface CacheInvalidation {
@@ -278,6 +279,7 @@ export interface XlatorDefinition<S extends OptionSchema = OptionSchema, T = voi
   /** A graph creates one instance of this class, for all of its translators that name it. */
   readonly services?: new (
     env: Env,
+    volfile: Volfile,
   ) => T
   /** Throws if the configuration is invalid. */
   readonly create: (self: XlatorSelf<S>, services: T) => Xlator

@@ -124,9 +124,10 @@ export class Server implements Xlator {
     this.#self = self
     this.#records = clients
     this.#custody = storage?.custody
-    this.#liveness = new Liveness(self, hooks)
+    const disk = services.storage?.brick.disk
+    this.#liveness = new Liveness(self, hooks, disk)
     const patienceMs = (): number => self.options['transport.tcp-user-timeout'] * 1000
-    this.#diskQueue = hooks.disk && new DiskQueue(hooks.disk, self.env.clock, patienceMs)
+    this.#diskQueue = disk && new DiskQueue(disk, self.env.clock, patienceMs)
     this.#bricks = new Map(
       self.children.map(child => [child.name, new Brick(self, child, storage)]),
     )
@@ -167,8 +168,10 @@ export class Server implements Xlator {
     }
     filesShares.set(network, shares)
     this.#files = shares.open
-    hooks.hasOldClients = () => this.#fence.hasOldClients
-    hooks.isFollowed = gfid => this.#openersOf(gfid).every(each => each.isAshlar)
+    hooks.provide('protocol/server', {
+      hasOldClients: () => this.#fence.hasOldClients,
+      isFollowed: gfid => this.#openersOf(gfid).every(each => each.isAshlar),
+    })
     this.#retention = new Retention(
       self,
       clients,

@@ -17,7 +17,7 @@ import {
   type Timer,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import type { Hooks } from '../../services.ts'
+import type { IndexObserver } from '../../services.ts'
 import type { GfidList } from './recent-changes.ts'
 import type { Listed } from './dirty-list.ts'
 import { LinkDirectory, syncPaths } from './link-directory.ts'
@@ -64,9 +64,9 @@ export class IndexStore {
     random: Random
     log: Log
     indexed: ContextKey<Indexed>
-    hooks: Hooks
+    observers: Iterable<IndexObserver>
   }) {
-    const { base, random, hooks } = options
+    const { base, random, observers } = options
     // Only root can use a directory without search permission.
     const mode = sys.geteuid() === 0 ? 0o600 : 0o700
     sys.mkdirat(sys.AT_FDCWD, base, mode)
@@ -79,7 +79,9 @@ export class IndexStore {
         start,
         random,
         mode,
-        changed: (folder, name) => hooks.indexChanged?.(kind, folder, name),
+        changed: (folder, name) => {
+          for (const observe of observers) observe(kind, folder, name)
+        },
       })
     this.pending = directory('xattrop')
     this.dirty = directory('dirty')

@@ -144,7 +144,7 @@ class Index implements Xlator {
       random,
       log,
       indexed: self.contextKey<Indexed>(),
-      hooks: services.hooks,
+      observers: services.indexObservers,
     })
     this.#queues = self.contextKey<InodeQueue>()
     this.#views = new Views({
@@ -200,7 +200,7 @@ class Index implements Xlator {
       self: this.#self,
       brick,
       roleOf: deps.roleOf,
-      isSigned: gfid => this.#hooks.isSigned?.(gfid) === true,
+      isSigned: gfid => this.#hooks.of('features/bitrot-stub').isSigned(gfid),
       pending: () => this.#store.pending.names(),
       isChanging: inode => this.#changing.has(inode.gfid) || this.#store.has(inode, Watch.DIRTY),
     }))

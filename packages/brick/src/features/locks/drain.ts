@@ -5,7 +5,7 @@
 
 import type { Clock, Gfid, Inode } from '@ashlar/core'
 import { isDisperseDomain } from '@ashlar/formats'
-import type { LockDrain } from '../../services.ts'
+import type { LockDrain } from '../../hooks.ts'
 import type { InodeLocks } from './inode-locks.ts'
 import type { RangeLock } from './range-locks.ts'
 

@@ -1,10 +1,10 @@
 /** Finds the clients whose silence would block others. */
 
-import type { LockWaiter } from '../../services.ts'
+import type { LockWaiter } from '../../hooks.ts'
 import { priorityOf } from '../../throttle.ts'
 import type { InodeLocks } from './inode-locks.ts'
 
-/** See `Hooks.lockHolders`. */
+/** The clients that hold or await locks of replicate or disperse. */
 export function lockHolders(locked: Iterable<InodeLocks>): Map<string, LockWaiter> {
   const holders = new Map<string, LockWaiter>()
   for (const locks of locked) {

@@ -181,10 +181,12 @@ class Locks implements Xlator {
       requestTransfer: (inode, client) =>
         self.notify(contentionEvent(inode, { client, domain: LOCK_TRANSFER_DOMAIN }, undefined)),
     })
-    hooks.locks = this.#drain
-    hooks.recallInternalLocks = () => this.#moving.recall()
-    hooks.hasPosixLocks = () => [...this.#locked].some(({ posix }) => posix.granted.length > 0)
-    hooks.lockHolders = () => lockHolders(this.#locked)
+    hooks.provide('features/locks', {
+      drain: this.#drain,
+      holders: () => lockHolders(this.#locked),
+      hasPosixLocks: () => [...this.#locked].some(({ posix }) => posix.granted.length > 0),
+      recallInternalLocks: () => this.#moving.recall(),
+    })
   }
 
   inodelk(ctx: Ctx, args: FopArgs['inodelk']): Promise<Reply<'inodelk'>> {

@@ -198,7 +198,7 @@ describe('inodelks', () => {
   it('of disperse wait for a snapshot, unless they are optional', async () => {
     const domain = 'gv0-disperse-0'
     const xdata = new Dict().setInt(LOCK_OPTIONAL, 1)
-    const drain = volume.graph.services(BrickServices).hooks.locks!
+    const drain = volume.graph.services(BrickServices).hooks.of('features/locks').drain
     drain.watch()
     drain.park()
     const parked = inodelk(by('a'), LockType.RDLCK, { domain })

@@ -310,10 +310,12 @@ function create(self: Self, { hooks }: BrickServices): Xlator {
     self.notify({ kind: 'names-recall', client, gfid, lease }),
   )
   const watches = new Watches(clock, event => self.notify(event), self.env)
-  hooks.endCaching = () => {
-    leases.close()
-    watches.close()
-  }
+  hooks.provide('features/upcall', {
+    endCaching() {
+      leases.close()
+      watches.close()
+    },
+  })
   const invalidations = new Invalidations(self)
   const fops = invalidations.fops()
   const below = (): Fops => ({ ...self.child, ...fops })

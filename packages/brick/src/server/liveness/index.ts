@@ -22,7 +22,8 @@ import {
   type Probe,
   type Pulse,
 } from '@ashlar/wire'
-import type { Hooks, LockWaiter } from '../../services.ts'
+import type { Hooks, LockWaiter } from '../../hooks.ts'
+import type { DiskControl } from '../../storage/posix/disk/control.ts'
 import { onlyReads } from '../read-only-client.ts'
 import type { Session } from '../session.ts'
 import { Dropouts } from './dropouts.ts'
@@ -61,15 +62,22 @@ export class Liveness {
   readonly heals: RecentHeals
   readonly #self: Pick<XlatorSelf, 'env' | 'clientFenced'>
   readonly #hooks: Hooks
+  /** Undefined for a snapshot, which is never written. */
+  readonly #disk: DiskControl | undefined
   readonly #watched = new Map<Session, Watched>()
   /** The clients that have not answered STOPPING, and the end of the wait for them. */
   #stopping: { readonly sessions: Set<Session>; readonly done: () => void } | undefined
   #timer: Timer | undefined
   #clientWaitedAt = Number.NEGATIVE_INFINITY
 
-  constructor(self: Pick<XlatorSelf, 'env' | 'clientFenced'>, hooks: Hooks) {
+  constructor(
+    self: Pick<XlatorSelf, 'env' | 'clientFenced'>,
+    hooks: Hooks,
+    disk: DiskControl | undefined,
+  ) {
     this.#self = self
     this.#hooks = hooks
+    this.#disk = disk
     this.heals = new RecentHeals(self.env)
     this.dropouts = new Dropouts(self.env.clock)
   }
@@ -98,7 +106,7 @@ export class Liveness {
   contended(session: Session): void {
     if (!this.#isSilent(session)) return
     queueMicrotask(() => {
-      const waiter = this.#hooks.lockHolders?.().get(session.client)
+      const waiter = this.#hooks.of('features/locks').holders().get(session.client)
       if (this.#isSilent(session) && this.#isUrgent(waiter)) this.#fence(session)
     })
   }
@@ -165,18 +173,18 @@ export class Liveness {
     if (timeoutMs === 0) this.#watched.delete(session)
     else this.#watched.set(session, { activity: -1, silentMs: 0, asked: false, lockedAt })
     if (testsDisk === 0) return
-    this.#hooks.disk?.test()
+    this.#disk?.test()
     if (!session.isHealer) this.#clientWaitedAt = this.#self.env.clock.monotonic()
   }
 
   #pulse(): Pulse {
-    const stalledMs = Math.min(Math.round(this.#hooks.disk?.stalledMs() ?? 0), 2 ** 31)
+    const stalledMs = Math.min(Math.round(this.#disk?.stalledMs() ?? 0), 2 ** 31)
     return { stalledMs, healSerial: this.heals.publish() }
   }
 
   #tick(): void {
     this.#timer = undefined
-    const holders = this.#hooks.lockHolders?.()
+    const holders = this.#hooks.of('features/locks').holders()
     const pulse = this.#pulse()
     const now = this.#self.env.clock.monotonic()
     let busy = false
@@ -184,12 +192,12 @@ export class Liveness {
       const { connection } = session
       const { activity, unfinished } = connection.rpc
       const heard = activity !== watched.activity
-      const waiter = holders?.get(session.client)
+      const waiter = holders.get(session.client)
       // The client's probe is queued behind its calls, so it could take this brick for silent.
       const behind = connection.saturated || (heard && unfinished > 0)
       watched.activity = activity
       watched.silentMs = heard || behind || waiter === undefined ? 0 : watched.silentMs + TICK_MS
-      if (connection.saturated) this.#hooks.disk?.test()
+      if (connection.saturated) this.#disk?.test()
       const isChanging = now - watched.lockedAt < CHANGING_MS
       const asks =
         watched.silentMs >= QUIET_MS || (isChanging && session.healSerial < pulse.healSerial)

@@ -67,8 +67,10 @@ function create(self: XlatorSelf<typeof options>, { storage }: BrickServices): X
   const guarded = readGuard(child, guards, isMarked)
   const verifies = (ctx: Ctx, { gfid }: Inode): boolean =>
     self.options.bitrot && isCopier(ctx) && !isMarked(gfid)
-  storage.hooks.verify = async gfid => void (self.options.bitrot && (await copyGuard.verify(gfid)))
-  storage.hooks.isSigned = gfid => self.options.bitrot && copyGuard.isSigned(gfid)
+  storage.hooks.provide('features/bitrot-stub', {
+    verify: async gfid => void (self.options.bitrot && (await copyGuard.verify(gfid))),
+    isSigned: gfid => self.options.bitrot && copyGuard.isSigned(gfid),
+  })
 
   async function verifiedRead(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {
     const refusal = await copyGuard.admit(args.fd.inode)

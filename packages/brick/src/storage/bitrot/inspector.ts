@@ -67,14 +67,14 @@ export class Inspector {
       linkHandle: place => durably(done(linkHandle(parts, place))),
       nameless: () =>
         unlinkedGfids(brick.root)
-          .filter(gfid => parts.hooks.isFollowed?.(gfid))
+          .filter(gfid => parts.hooks.of('protocol/server').isFollowed(gfid))
           .map(gfidText),
       openInodes: ({ after }) => ({
         gfids: Array.from(brick.nameless.inUse(), gfidText)
           .filter(text => text > after)
           .sort()
           .slice(0, OPEN_INODES_PAGE),
-        hasOldClients: parts.hooks.hasOldClients?.() === true,
+        hasOldClients: parts.hooks.of('protocol/server').hasOldClients(),
       }),
       awaitClients: ({ gfids }) =>
         done(gfids.map(gfidFrom).forEach(gfid => brick.nameless.keep(gfid))),

@@ -138,7 +138,7 @@ export class Source {
   async forward(): Promise<void> {
     if (!this.sealed) return
     this.#forwarding = true
-    this.#storage.hooks.endCaching?.()
+    this.#storage.hooks.of('features/upcall').endCaching()
     const gate = this.#gate
     const deadline = this.#clock.monotonic() + FORWARD_MS_MAX
     const waitFor = async (condition: () => boolean): Promise<void> => {
@@ -155,7 +155,7 @@ export class Source {
     const isQuiet = (): boolean =>
       gate.forwarding === 0 && this.#clock.monotonic() - gate.forwardedAt > QUIET_MS
     // A client that holds a lock here must not write beside one that has got it from the destination.
-    const isUnsafe = (): boolean => clients.superseded && hooks.hasPosixLocks?.() === true
+    const isUnsafe = (): boolean => clients.superseded && hooks.of('features/locks').hasPosixLocks()
     if (!isUnsafe()) gate.open(this.#connection.client)
     await waitFor(() => isQuiet() || isUnsafe())
     await gate.close()
@@ -176,7 +176,8 @@ export class Source {
   async #recallLocks(session: Session): Promise<void> {
     const deadline = this.#clock.monotonic() + RECALL_MS_MAX
     this.#gate.holdLocks()
-    while (this.#storage.hooks.recallInternalLocks?.() && this.#clock.monotonic() < deadline) {
+    const locks = this.#storage.hooks.of('features/locks')
+    while (locks.recallInternalLocks() && this.#clock.monotonic() < deadline) {
       await delay(this.#clock, POLL_MS)
       this.#requireCurrent(session)
     }
@@ -256,7 +257,7 @@ export class Source {
       copy: async copy => {
         // In the first crawl. The mark of a damaged file is copied with it, and so is its repair.
         if (copy.throttle !== undefined && copy.change.from === 0)
-          await this.#storage.hooks.verify?.(copy.gfid)
+          await this.#storage.hooks.of('features/bitrot-stub').verify(copy.gfid)
         brick.storeTimesOf(copy.gfid)
         return copyObject(brick, checked, copy)
       },

@@ -11,7 +11,7 @@ import {
   type PlainFop,
 } from '@ashlar/core'
 import { EC_DIRTY_KEY } from '@ashlar/formats'
-import type { LockDrain } from '../../services.ts'
+import type { LockDrain } from '../../hooks.ts'
 import type { ChangeGuard } from '../gate.ts'
 import type { Brick } from '../posix/brick.ts'
 
@@ -30,10 +30,10 @@ export class Guard implements ChangeGuard {
   /** The directories that were renamed, oldest first. */
   readonly renamed = new Set<Gfid>()
   readonly #brick: Brick
-  readonly #locks: LockDrain | undefined
+  readonly #locks: LockDrain
   #held: (() => void)[] | undefined
 
-  constructor(brick: Brick, locks: LockDrain | undefined) {
+  constructor(brick: Brick, locks: LockDrain) {
     this.#brick = brick
     this.#locks = locks
   }
@@ -77,10 +77,10 @@ export class Guard implements ChangeGuard {
 
   #note(change: Change): void {
     if (change.kind === 'counters' && onlyMarksDirty(change.dict)) return
-    if ('inode' in change) this.#locks?.changed(change.inode.gfid)
-    if ('loc' in change) this.#locks?.changed(change.loc.pargfid)
+    if ('inode' in change) this.#locks.changed(change.inode.gfid)
+    if ('loc' in change) this.#locks.changed(change.loc.pargfid)
     if (change.kind !== 'rename') return
-    this.#locks?.changed(change.oldloc.pargfid)
+    this.#locks.changed(change.oldloc.pargfid)
     const entry = this.#brick.entry(change.oldloc)
     if (typeof entry === 'number') return
     const gfid = this.#brick.storedGfid(entry)

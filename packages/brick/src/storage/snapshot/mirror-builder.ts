@@ -34,6 +34,9 @@ export class MirrorBuilder implements Builder {
   readonly #recycles: boolean
   /** Entries of the heal indices that have changed, as `KIND/FOLDER/NAME`. */
   readonly #indexChanges = new Set<string>()
+  readonly #indexChanged = (kind: string, folder: string, name: string): void => {
+    if (INDEX_KINDS.includes(kind)) this.#indexChanges.add(`${kind}/${folder}/${name}`)
+  }
   /** Their reservations are read again after the release, because a large extent map would lengthen the pause. */
   readonly #changedFiles = new Set<Gfid>()
   #target: Tree | undefined
@@ -95,9 +98,7 @@ export class MirrorBuilder implements Builder {
     brick.storeAllTimes()
     await mirror.session.round()
     this.#deferred = new DeferredData(brick, mirror, step)
-    this.#deps.hooks.indexChanged = (kind, folder, name) => {
-      if (INDEX_KINDS.includes(kind)) this.#indexChanges.add(`${kind}/${folder}/${name}`)
-    }
+    this.#deps.indexObservers.add(this.#indexChanged)
     await mirror.session.copyIndices()
   }
 
@@ -120,7 +121,7 @@ export class MirrorBuilder implements Builder {
     mirror.hurried = true
     await mirror.session.drain()
     this.#copyIndexChanges()
-    this.#deps.hooks.indexChanged = undefined
+    this.#deps.indexObservers.delete(this.#indexChanged)
     copyMarkedList(brick, this.#target as Tree, brick.self.env.random)
     if (this.#deps.hasUndoRecords()) await sendUndoLog(brick.root, mirror.send)
     journal.unsubscribe(SNAPSHOT_CONSUMER)
@@ -148,8 +149,8 @@ export class MirrorBuilder implements Builder {
   }
 
   async close(): Promise<void> {
-    const { hooks, journal } = this.#deps
-    hooks.indexChanged = undefined
+    const { indexObservers, journal } = this.#deps
+    indexObservers.delete(this.#indexChanged)
     journal.unsubscribe(SNAPSHOT_CONSUMER)
     await this.#copying?.catch(() => undefined)
     await this.#deferred?.close()

@@ -1,7 +1,8 @@
 /** Taking: one snapshot on one running brick, from its preparation until it is complete or has failed. */
 
 import { assert, type Clock, delay, haltOnAssertion, Mutex, type Timer } from '@ashlar/core'
-import type { LocalStorage, LockDrain } from '../../services.ts'
+import type { LockDrain } from '../../hooks.ts'
+import type { LocalStorage } from '../../services.ts'
 import { gfidFrom } from '../disk.ts'
 import { reservedBytes } from '../posix/housekeeping.ts'
 import { BtrfsBuilder } from './btrfs-builder.ts'
@@ -46,7 +47,7 @@ export class Taking {
   readonly #method: SnapshotMethod
   readonly #builder: Builder
   readonly #guard: Guard
-  readonly #locks: LockDrain | undefined
+  readonly #locks: LockDrain
   /** Serializes the builder's steps. */
   readonly #mutex = new Mutex()
   #error: string | null = null
@@ -71,8 +72,8 @@ export class Taking {
       this.#method === 'btrfs'
         ? new BtrfsBuilder(building)
         : new MirrorBuilder(building, this.#method, recycles)
-    this.#locks = deps.hooks.locks
-    this.#locks?.watch()
+    this.#locks = deps.hooks.of('features/locks').drain
+    this.#locks.watch()
     this.#guard = new Guard(brick, this.#locks)
     gate.guard = this.#guard
     this.ended = this.#run()
@@ -91,7 +92,7 @@ export class Taking {
     const report = { phase, method: this.#method, files, bytes, omitted, error: this.#error }
     if (phase === 'ready' && this.#deps.brick.custody.behind) return { ...report, behind: true }
     if (phase !== 'draining' && phase !== 'held') return report
-    const locked = this.#drains && this.#locks?.isBusy() === true
+    const locked = this.#drains && this.#locks.isBusy()
     const renamed = this.#guard.entriesOf(directories?.map(gfidFrom) ?? this.#guard.renamed)
     return { ...report, locked, renamed }
   }
@@ -101,9 +102,9 @@ export class Taking {
     this.#guard.open()
     this.#drains = true
     const locks = this.#locks
-    locks?.park()
+    locks.park()
     const deadline = this.#clock.monotonic() + DRAIN_MS_MAX
-    while (locks !== undefined && this.phase === 'draining' && this.#clock.monotonic() < deadline) {
+    while (this.phase === 'draining' && this.#clock.monotonic() < deadline) {
       locks.recall()
       if (!locks.isBusy()) return
       await delay(this.#clock, POLL_MS)
@@ -178,7 +179,7 @@ export class Taking {
     this.#paused = undefined
     this.#drains = false
     this.#guard.open()
-    this.#locks?.resume()
+    this.#locks.resume()
     this.#wake.abort()
     this.#wake = new AbortController()
   }
@@ -189,7 +190,7 @@ export class Taking {
     this.#guard.throttleMs = 0
     this.#unpolled?.cancel()
     this.#resume()
-    this.#locks?.end()
+    this.#locks.end()
   }
 
   #expireUnpolled(): void {
@@ -252,11 +253,7 @@ export class Taking {
    */
   async #recallEarlierLocks(): Promise<void> {
     const deadline = this.#clock.monotonic() + DRAIN_MS_MAX
-    while (
-      !this.isOver &&
-      this.#clock.monotonic() < deadline &&
-      this.#locks?.recallEarlier() === true
-    )
+    while (!this.isOver && this.#clock.monotonic() < deadline && this.#locks.recallEarlier())
       await delay(this.#clock, POLL_MS)
   }
 
