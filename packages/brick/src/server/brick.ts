@@ -21,7 +21,6 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import type { Brick as Storage } from '../storage/posix/brick.ts'
-import type { FailedOpens } from '../storage/posix/failed-opens.ts'
 import type { UnsyncedFiles } from '../storage/posix/unsynced-files.ts'
 import { EntryLoc, InodeLoc } from './brick-loc.ts'
 import type { ServerOptions } from './options.ts'
@@ -41,7 +40,7 @@ export function openFlagsFromWire(flags: number): number {
 export class Brick {
   readonly child: Subvolume
   readonly inodes: InodeTable
-  readonly failedOpens: FailedOpens | undefined
+  readonly nameless: Storage['nameless'] | undefined
   readonly #self: XlatorSelf<ServerOptions>
   readonly #unsynced: UnsyncedFiles | undefined
   /** The storage, if it is on btrfs. */
@@ -51,7 +50,7 @@ export class Brick {
     this.#self = self
     this.#unsynced = storage?.unsynced
     this.#btrfs = storage !== undefined && sys.isOnBtrfs(storage.root) ? storage : undefined
-    this.failedOpens = storage?.failedOpens
+    this.nameless = storage?.nameless
     this.child = child
     this.inodes = self.inodes
   }

@@ -229,7 +229,7 @@ on(P.OPEN, ({ brick, session, ctx, args: { gfid, flags, xdata } }) =>
     const fd = brick.newFd(loc.inode, wanted, ctx)
     const reply = await brick.child.open(ctx, { loc, fd, flags: wanted, xdata })
     if (!reply.ok) {
-      if (isGone(reply) && ctx.pid >= 0) brick.failedOpens?.add(loc.inode.gfid)
+      if (isGone(reply) && ctx.pid >= 0) brick.nameless?.openFailed(loc.inode.gfid)
       fd.unref()
       return reply
     }

@@ -1,6 +1,6 @@
-/** ChangeRecord: when objects last changed, so that a cache can reject a reply that is older. */
+/** ChangeRecord: when objects last changed, in bounded memory. A cache rejects older replies by it. */
 
-import { isAtLimit, type Limited } from '../env/limits.ts'
+import { isAtLimit, type Limited, type LimitName } from '../env/limits.ts'
 
 /** The record has two generations, so it forgets a change after one or two of them. */
 const GENERATION_MS = 10_000
@@ -8,6 +8,8 @@ const GENERATION_MS = 10_000
 /** All times are monotonic. Whatever the record has forgotten counts as changed. */
 export class ChangeRecord {
   readonly #env: Limited
+  readonly #limit: LimitName
+  readonly #generationMs: number
   #current = new Map<string, number>()
   #previous = new Map<string, number>()
   #rotatedAt = Number.NEGATIVE_INFINITY
@@ -16,8 +18,15 @@ export class ChangeRecord {
   #previousUntil = Number.NEGATIVE_INFINITY
   #forgottenUntil = Number.NEGATIVE_INFINITY
 
-  constructor(env: Limited = {}) {
+  /** A generation ends when it has `limit` keys, or after `generationMs`. */
+  constructor(
+    env: Limited = {},
+    limit: LimitName = 'recordedChanges',
+    generationMs: number = GENERATION_MS,
+  ) {
     this.#env = env
+    this.#limit = limit
+    this.#generationMs = generationMs
   }
 
   get size(): number {
@@ -26,8 +35,8 @@ export class ChangeRecord {
 
   add(key: string, now: number): void {
     if (
-      now - this.#rotatedAt >= GENERATION_MS ||
-      isAtLimit(this.#env, 'recordedChanges', this.#current.size)
+      now - this.#rotatedAt >= this.#generationMs ||
+      isAtLimit(this.#env, this.#limit, this.#current.size)
     ) {
       this.#forgottenUntil = Math.max(this.#forgottenUntil, this.#previousUntil)
       this.#previous = this.#current
@@ -42,6 +51,12 @@ export class ChangeRecord {
   /** Any object may have changed until `now`. */
   addAll(now: number): void {
     this.#forgottenUntil = now
+  }
+
+  /** The object has not changed after this time. */
+  latest(key: string): number {
+    const recorded = this.#current.get(key) ?? this.#previous.get(key) ?? Number.NEGATIVE_INFINITY
+    return Math.max(recorded, this.#forgottenUntil)
   }
 
   /** True if the object may have changed at `time` or later. */

@@ -28,7 +28,7 @@ export const LIMITS = {
   recentRemovals: 8192,
   /** Files in a generation of the record of failed opens. Once one has been forgotten, any deleted file awaits its clients. */
   failedOpens: 65_536,
-  /** Inodes whose last unlock is remembered. Beyond this, all count as just unlocked. */
+  /** Inodes in a generation of the record of unlocks. All others get the latest forgotten time. */
   recentUnlocks: 4096,
   /** Items that a batch of the journal remembers in order to record each only once. */
   journalBatchItems: 32_768,

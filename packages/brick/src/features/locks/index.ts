@@ -9,6 +9,7 @@
  */
 
 import {
+  ChangeRecord,
   type Ctx,
   defineOptions,
   defineXlator,
@@ -58,8 +59,10 @@ import { parseLockInfo, printLockInfo } from './lock-info.ts'
 import { type Grant, MovingLocks } from './moving-locks.ts'
 import { describe, normalise, PosixRequests } from './posix-requests.ts'
 import { METADATA_SUFFIX, RANGE_END, type RangeLock } from './range-locks.ts'
-import { UnlockTimes } from './unlock-times.ts'
 import { type DomainHolder, type Holder, holderOf, type Outcome, ownerOf } from './waiting.ts'
+
+/** The largest value of `UNLOCKED_MS`. A request that takes longer is not worth judging. */
+const UNLOCKED_MS_MAX = 60_000
 
 const options = defineOptions({
   'notify-contention': {
@@ -134,7 +137,8 @@ class Locks implements Xlator {
   #onlyClient: string | undefined
   /** When each lock's holder was last notified of contention. A reacquired lock starts afresh. */
   readonly #notified = new WeakMap<Holder, number>()
-  readonly #unlocks: UnlockTimes
+  /** When each inode has lost its last inodelk. */
+  readonly #unlocks: ChangeRecord
   readonly #drain: Drain
   readonly #moving: MovingLocks
   readonly #gate: Gate | undefined
@@ -149,7 +153,8 @@ class Locks implements Xlator {
     this.#self = self
     this.#child = self.child
     this.#key = self.contextKey<InodeLocks>()
-    this.#unlocks = new UnlockTimes(self.env)
+    this.#unlocks = new ChangeRecord(self.env, 'recentUnlocks', UNLOCKED_MS_MAX)
+    this.#unlocks.addAll(self.env.clock.monotonic())
     const run = gfidText(self.env.random.uuid())
     this.#brick = `${self.graph.process.volfileId}:${self.name}:${run}`
     this.#drain = new Drain({
@@ -504,9 +509,9 @@ class Locks implements Xlator {
   #unlockedMs(gfid: Gfid): number | undefined {
     const inode = this.#self.inodes.find(gfid)
     const locks = inode && this.#key.get(inode)
-    return locks !== undefined && this.#rangeLocked.has(locks)
-      ? undefined
-      : this.#unlocks.msSince(gfid)
+    if (locks !== undefined && this.#rangeLocked.has(locks)) return undefined
+    const elapsed = this.#self.env.clock.monotonic() - this.#unlocks.latest(gfid)
+    return Math.min(Math.floor(elapsed), UNLOCKED_MS_MAX)
   }
 
   /** The inode whose locks are counted: the one that a lookup found, else the fop's own. */
@@ -592,7 +597,8 @@ class Locks implements Xlator {
     if (held) this.#locked.add(locks)
     else this.#locked.delete(locks)
     if (locks.ranges.size > 0) this.#rangeLocked.add(locks)
-    else if (this.#rangeLocked.delete(locks)) this.#unlocks.unlocked(locks.inode.gfid)
+    else if (this.#rangeLocked.delete(locks))
+      this.#unlocks.add(locks.inode.gfid, this.#self.env.clock.monotonic())
     // Free the lock state: every written file is locked once, and its inode stays cached for long.
     if (!held && this.#key.get(locks.inode) === locks) this.#key.set(locks.inode, undefined)
   }

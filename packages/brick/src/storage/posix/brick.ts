@@ -55,7 +55,6 @@ import {
   touchOf,
 } from './mdata.ts'
 import type { posixOptions } from './options.ts'
-import { FailedOpens } from './failed-opens.ts'
 import { RecentRemovals } from './recent-removals.ts'
 import { RemovedFiles } from './removed-files.ts'
 import { Tree } from './tree.ts'
@@ -142,12 +141,11 @@ export class Brick extends Tree {
   readonly #directoryStat = new sys.Stat()
   readonly removed: RemovedFiles
   readonly removals: RecentRemovals
-  readonly failedOpens: FailedOpens
   readonly #dirty = new Map<Gfid, Inode>()
   readonly changing: ChangingName
   readonly custody: Custody
   readonly writebacks: WritebackErrors
-  readonly nameless: NamelessFiles = new NamelessFiles(this)
+  readonly nameless: NamelessFiles
   readonly syncs: BatchSync
   readonly unsynced: UnsyncedFiles
   readonly disk: Disk
@@ -165,7 +163,7 @@ export class Brick extends Tree {
     this.openFlags = sys.O.CLOEXEC | (opened.readOnly ? sys.O.NOATIME : 0)
     this.inodes = self.contextKey<InodeState>()
     this.fds = self.contextKey<FdState>()
-    this.failedOpens = new FailedOpens(self.env)
+    this.nameless = new NamelessFiles(this)
     this.removals = new RecentRemovals(self.env)
     this.removed = new RemovedFiles(self.env.clock)
     this.custody = new Custody(opened.root, self.env.random, opened.readOnly)

@@ -5,6 +5,7 @@
 
 import {
   AWAIT_CLIENTS,
+  ChangeRecord,
   delay,
   Dict,
   errnoText,
@@ -47,10 +48,20 @@ export class NamelessFiles {
   readonly #maybeOpen = new Map<Gfid, number>()
   /** Their handles have outlived their names, because the disk was full or has failed. */
   readonly #unretired = new Set<Gfid>()
+  readonly #failedOpens: ChangeRecord
   #keepsAll = false
 
   constructor(brick: Brick) {
     this.#brick = brick
+    this.#failedOpens = new ChangeRecord(brick.self.env, 'failedOpens', AWAITED_MS)
+  }
+
+  /**
+   * Call when a client tries to open a file that the brick lacks. The client has the file open on
+   * other bricks, and repeats its attempt only now and then. Meanwhile a heal can create it here.
+   */
+  openFailed(gfid: Gfid): void {
+    this.#failedOpens.add(gfid, this.#brick.self.env.clock.monotonic())
   }
 
   /** Call at the start. A brick without records of clients may have had some: a full disk or a power failure loses those. */
@@ -112,7 +123,7 @@ export class NamelessFiles {
   deleting({ gfid }: Inode, { parent, name }: Entry): void {
     // No program opens a shard. Other clients use its gfid until that fails with ESTALE.
     if (needsCertainAbsence({ pargfid: parent, name })) return void this.#awaited.delete(gfid)
-    const until = this.#brick.failedOpens.latest(gfid) + AWAITED_MS
+    const until = this.#failedOpens.latest(gfid) + AWAITED_MS
     if (!this.#awaitsOpener(until)) return
     const stat = new sys.Stat()
     const isKnown = sys.statat(sys.AT_FDCWD, this.#brick.handles.path(gfid), stat) === 0
