@@ -4,9 +4,9 @@ import { posix } from 'node:path'
 import { Errno } from '@ashlar/core'
 import { boolean, invalidType, modeBits, object } from './arguments.ts'
 import { hasCode, SystemError } from './errors.ts'
+import type { PathCalls } from './path-calls.ts'
 import { joined } from './path-walk.ts'
 import type { Stats } from './stats.ts'
-import type { Volume } from './volume.ts'
 
 export interface CopyOptions {
   /** Copies the targets of symbolic links instead of the links. */
@@ -37,7 +37,7 @@ const DEFAULT_FLAGS = {
 }
 
 export async function copy(
-  volume: Volume,
+  volume: PathCalls,
   source: string,
   destination: string,
   given: CopyOptions = {},
@@ -56,10 +56,10 @@ export async function copy(
 }
 
 class Copy {
-  readonly #volume: Volume
+  readonly #volume: PathCalls
   readonly #options: CopyOptions
 
-  constructor(volume: Volume, options: CopyOptions) {
+  constructor(volume: PathCalls, options: CopyOptions) {
     this.#volume = volume
     this.#options = options
   }

@@ -11,6 +11,8 @@ import {
   type Env,
   Errno,
   type Failure,
+  type Fd,
+  type Gfid,
   GfidSource,
   type Graph,
   haltOnAssertion,
@@ -20,7 +22,16 @@ import {
   UnopenedFiles,
 } from '@ashlar/core'
 import { FsError } from './errors.ts'
-import type { OpenFile } from './open-file.ts'
+
+/** The part of `OpenFile` that a session needs. */
+interface SessionFile {
+  readonly serial: number
+  readonly unopenedGfid: Gfid | undefined
+  prepareMove(old: Graph): Promise<unknown>
+  moveTo(next: Graph): Promise<unknown>
+  use(work: (graph: Graph, fd: Fd) => Promise<unknown>): Promise<unknown>
+  close(): Promise<unknown>
+}
 
 /** Counts the calls running on one graph. */
 interface GraphUse {
@@ -43,7 +54,7 @@ export class Session {
   readonly env: Env
   readonly ctx: Ctx
   readonly umask: number
-  readonly files = new Set<OpenFile>()
+  readonly files = new Set<SessionFile>()
   readonly nextGraph: NextGraph
   readonly #gfids: GfidSource
   readonly #unopened: UnopenedFiles

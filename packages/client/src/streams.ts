@@ -1,9 +1,27 @@
 /** Streams over files: they open when they are first used, and close at their end. */
 
+import type { EventEmitter } from 'node:events'
 import { addAbortSignal, finished, Readable, Writable } from 'node:stream'
 import { boolean, integer, invalidValue, optionsOf, outOfRange } from './arguments.ts'
-import type { FileHandle } from './file-handle.ts'
 import type { PathLike } from './path-walk.ts'
+
+/** The part of `FileHandle` that streams use. */
+export interface StreamedFile extends Pick<EventEmitter, 'once' | 'off'> {
+  /** −1 once the file is closed. */
+  readonly fd: number
+  read<T extends Uint8Array>(options: {
+    buffer: T
+    position?: number | null
+  }): Promise<{ bytesRead: number; buffer: T }>
+  write(
+    data: Buffer,
+    offset: number,
+    length: number,
+    position: number | null,
+  ): Promise<{ bytesWritten: number }>
+  sync(): Promise<void>
+  close(): Promise<void>
+}
 
 export interface ReadStreamOptions {
   readonly encoding?: BufferEncoding
@@ -67,12 +85,12 @@ export class ReadStream extends Readable {
   readonly path: PathLike | undefined
   /** True until the file is open. */
   pending = true
-  readonly #opening: Promise<FileHandle>
+  readonly #opening: Promise<StreamedFile>
   #autoClose: boolean
   #position: number | undefined
   #left: number
 
-  constructor(opening: Promise<FileHandle>, options: ReadStreamOptions, path?: PathLike) {
+  constructor(opening: Promise<StreamedFile>, options: ReadStreamOptions, path?: PathLike) {
     const { start, end = Infinity, highWaterMark = READ_BYTES, autoClose = true } = options
     super({
       highWaterMark,
@@ -133,12 +151,12 @@ export class WriteStream extends Writable {
   readonly path: PathLike | undefined
   /** True until the file is open. */
   pending = true
-  readonly #opening: Promise<FileHandle>
+  readonly #opening: Promise<StreamedFile>
   #autoClose: boolean
   readonly #flush: boolean
   #position: number | undefined
 
-  constructor(opening: Promise<FileHandle>, options: WriteStreamOptions, path?: PathLike) {
+  constructor(opening: Promise<StreamedFile>, options: WriteStreamOptions, path?: PathLike) {
     const { highWaterMark = WRITE_BYTES, autoClose = true } = options
     super({
       highWaterMark,
@@ -220,7 +238,7 @@ type Done = (error?: Error | null) => void
 /** Closes the file once the stream has ended. A stream without `autoClose` may have ended long ago. */
 function closeAfter(
   stream: ReadStream | WriteStream,
-  opening: Promise<FileHandle>,
+  opening: Promise<StreamedFile>,
   callback: Done = () => {},
 ): void {
   finished(stream, error =>
@@ -231,7 +249,7 @@ function closeAfter(
 /** Runs `stop` if the handle is closed before the stream. */
 function onHandleClose(
   stream: ReadStream | WriteStream,
-  opening: Promise<FileHandle>,
+  opening: Promise<StreamedFile>,
   stop: () => void,
 ): void {
   opening.then(
@@ -244,7 +262,11 @@ function onHandleClose(
 }
 
 /** Emits `open` and `ready` as streams of node:fs do. */
-function opened(stream: ReadStream | WriteStream, opening: Promise<FileHandle>, done: Done): void {
+function opened(
+  stream: ReadStream | WriteStream,
+  opening: Promise<StreamedFile>,
+  done: Done,
+): void {
   opening.then(handle => {
     stream.pending = false
     done()
@@ -254,7 +276,7 @@ function opened(stream: ReadStream | WriteStream, opening: Promise<FileHandle>, 
 }
 
 function closed(
-  opening: Promise<FileHandle>,
+  opening: Promise<StreamedFile>,
   autoClose: boolean,
   error: Error | null,
   done: Done,

@@ -1,9 +1,9 @@
 /** Recursive operations: mkdir, readdir and rm. */
 
 import { DirectoryRemovalError, hasCode } from './errors.ts'
+import type { PathCalls } from './path-calls.ts'
 import { joined } from './path-walk.ts'
 import type { Dirent } from './stats.ts'
-import type { Volume } from './volume.ts'
 import { boolean, integer, object, UINT32_MAX } from './arguments.ts'
 
 /** Number of entries removed in parallel. */
@@ -19,7 +19,7 @@ export function relativeName(root: string, entry: Dirent): string {
 
 /** Entries of a directory and, with `recursive`, of those below it. */
 export async function* entries(
-  volume: Volume,
+  volume: PathCalls,
   path: string,
   recursive: boolean,
 ): AsyncGenerator<Dirent> {
@@ -34,7 +34,7 @@ export async function* entries(
 
 /** Creates the missing directories of a path. Returns the first one created, or undefined. */
 export async function makeDirectories(
-  volume: Volume,
+  volume: PathCalls,
   path: string,
   make: (path: string) => Promise<void>,
 ): Promise<string | undefined> {
@@ -76,7 +76,7 @@ export function removeOptions(options: RemoveOptions = {}): { recursive: boolean
 
 /** Removes what is at `path`. */
 export async function remove(
-  volume: Volume,
+  volume: PathCalls,
   path: string,
   options: { readonly recursive?: boolean; readonly force?: boolean },
 ): Promise<void> {
@@ -91,7 +91,7 @@ export async function remove(
 }
 
 /** As Node: only ENOTEMPTY starts the recursion, so `dir/.` and `link/` delete nothing. */
-async function removeTree(volume: Volume, path: string): Promise<void> {
+async function removeTree(volume: PathCalls, path: string): Promise<void> {
   try {
     await volume.rmdir(path)
   } catch (error) {
@@ -101,7 +101,7 @@ async function removeTree(volume: Volume, path: string): Promise<void> {
   }
 }
 
-async function removeDirectory(volume: Volume, path: string): Promise<void> {
+async function removeDirectory(volume: PathCalls, path: string): Promise<void> {
   // Another client may add entries meanwhile, so repeat until rmdir succeeds.
   for (let round = 1; ; round++) {
     const found: Dirent[] = []
@@ -119,7 +119,7 @@ async function removeDirectory(volume: Volume, path: string): Promise<void> {
   }
 }
 
-async function removeEntry(volume: Volume, path: string, entry: Dirent): Promise<void> {
+async function removeEntry(volume: PathCalls, path: string, entry: Dirent): Promise<void> {
   try {
     if (entry.isDirectory()) await removeDirectory(volume, path)
     else await volume.unlink(path)

@@ -12,9 +12,9 @@ import type { Clock } from '@ashlar/core'
 import { boolean, optionsOf } from './arguments.ts'
 import { encoded } from './bytes.ts'
 import { checkSignal, hasCode } from './errors.ts'
+import type { PathCalls } from './path-calls.ts'
 import { joined } from './path-walk.ts'
 import type { Stats } from './stats.ts'
-import type { Volume } from './volume.ts'
 
 /** Well below the default of features.cache-invalidation-timeout, 60 s. */
 const RESCAN_MS = 10_000
@@ -35,11 +35,13 @@ export interface WatchEvent<Name = string> {
   readonly filename: Name
 }
 
+type Observer = PathCalls & { unmount(): Promise<void> }
+
 /** Opens a connection without caches, which calls `onUpcall` with the gfid of each changed object. */
 export type ConnectObserver = (
   onUpcall: (gfid: string) => void,
   signal: AbortSignal,
-) => Promise<Volume>
+) => Promise<Observer>
 
 export interface WatcherDeps {
   readonly connect: ConnectObserver
@@ -67,7 +69,7 @@ export class Watcher<Name = string> implements AsyncIterableIterator<WatchEvent<
   readonly #notified = new Set<string>()
   #events: WatchEvent<Name>[] = []
   #started: Promise<void> | undefined
-  #observer: Volume | undefined
+  #observer: Observer | undefined
   #disconnected: Promise<void> | undefined
   #wake: () => void = () => {}
 
@@ -191,7 +193,7 @@ export class Watcher<Name = string> implements AsyncIterableIterator<WatchEvent<
 
   /** The lookup also registers this connection for the object's upcalls. */
   async #refresh(path: string): Promise<void> {
-    const observer = this.#observer as Volume
+    const observer = this.#observer as Observer
     const lookup = path === '' ? observer.stat(this.#path) : observer.lstat(this.#absolute(path))
     const stats = await lookup.catch(undefinedIfDeleted)
     const known = this.#entries.get(path)

@@ -1,12 +1,12 @@
 /** The WHATWG byte stream behind `FileHandle.readableWebStream`. */
 
 import { ReadableStream } from 'node:stream/web'
-import type { FileHandle } from './file-handle.ts'
+import type { StreamedFile } from './streams.ts'
 
 /** Bytes of one read, for a reader that brings no buffer. */
 const CHUNK_BYTES = 256 * 1024
 
-export function webStream(handle: FileHandle): ReadableStream<Uint8Array> {
+export function webStream(handle: StreamedFile): ReadableStream<Uint8Array> {
   return new ReadableStream({
     type: 'bytes',
     autoAllocateChunkSize: CHUNK_BYTES,
@@ -15,7 +15,8 @@ export function webStream(handle: FileHandle): ReadableStream<Uint8Array> {
         readonly view: Uint8Array
         respond(bytes: number): void
       }
-      const bytesRead = handle.fd === -1 ? 0 : (await handle.read(request.view)).bytesRead
+      const bytesRead =
+        handle.fd === -1 ? 0 : (await handle.read({ buffer: request.view })).bytesRead
       if (bytesRead === 0) controller.close()
       request.respond(bytesRead)
     },

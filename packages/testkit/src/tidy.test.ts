@@ -316,6 +316,16 @@ describe('tidy', () => {
     expect(cyclesOf(edges)).toEqual([])
   })
 
+  it('has no import cycle through types either, in the packages that are free of them', () => {
+    const exempt = ['core', 'fuse', 'xlators', 'glusterd', 'cli']
+    const edges = new Map(
+      shipped
+        .filter(source => !exempt.includes(source.package))
+        .map(source => [source.path, importedFiles(source)]),
+    )
+    expect(cyclesOf(edges)).toEqual([])
+  })
+
   it('imports only from lower layers in glusterd', () => {
     const layerOf = (path: string): string => path.split('/')[3] ?? ''
     const findings = shipped

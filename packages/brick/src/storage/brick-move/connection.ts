@@ -14,7 +14,7 @@ import {
   type XlatorSelf,
 } from '@ashlar/core'
 import { type Send, SessionError } from '../mirror/commands.ts'
-import type { Self } from '../posix/brick.ts'
+import type { Self } from '../posix/options.ts'
 import { DATA_KEY, moveCall, type MoveRequest } from './protocol.ts'
 
 export class Connection {

@@ -29,7 +29,6 @@ import {
   S_IFLNK,
   S_IFMT,
   S_IFREG,
-  type XlatorSelf,
 } from '@ashlar/core'
 import { EC_CONFIG_KEY } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
@@ -54,7 +53,7 @@ import {
   type Touch,
   touchOf,
 } from './mdata.ts'
-import type { posixOptions } from './options.ts'
+import type { Self } from './options.ts'
 import { RecentRemovals } from './recent-removals.ts'
 import { RemovedFiles } from './removed-files.ts'
 import { Tree } from './tree.ts'
@@ -65,8 +64,6 @@ import { isReadError, type Place, type Subject } from './xattr-space.ts'
 
 /** glusterd kills a brick 10 s after it has asked it to stop, and the clients may take 2 s of those. */
 const STOP_SYNC_MS_MAX = 7000
-
-export type Self = XlatorSelf<typeof posixOptions>
 
 /** The brick's context of an inode. */
 export interface InodeState {
@@ -173,7 +170,7 @@ export class Brick extends Tree {
       self.env.log.warning("gfid handles may be missing: run 'volume check'", {
         error: errnoText(-restored),
       })
-    this.unsynced = new UnsyncedFiles(this)
+    this.unsynced = new UnsyncedFiles(this, self.env, this.syncs)
     if (!opened.readOnly) this.unsynced.recover()
     this.changing = new ChangingName(this, self.env.log)
     if (!opened.readOnly) this.changing.repair()
@@ -541,6 +538,19 @@ export class Brick extends Tree {
       if (sys.fstat(open.fd, this.stat) < 0 || !hasLinktoMode(this.stat)) open.isDisowned = true
       else this.state(inode).openFds += 1
     }
+  }
+
+  /**
+   * Removes an object's last link now, and frees its space on a worker thread. When space is short it
+   * is freed immediately, since a client may be waiting for it.
+   */
+  freeingLater(last: Place, remove: () => number): number {
+    const held = this.reserveReached
+      ? -1
+      : sys.openat(last.directoryFd, last.name, sys.O.PATH | sys.O.NOFOLLOW | sys.O.CLOEXEC)
+    const removed = remove()
+    if (held >= 0) this.removed.free(held)
+    return removed
   }
 
   /** The descriptor of an open fd; opened for this one request when the fd is anonymous. */

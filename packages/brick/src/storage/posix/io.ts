@@ -32,7 +32,6 @@ import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
 import { needsRewrite, rewriteUnstored } from './page-cache.ts'
-import { releaseUnlinked, retireHandle } from './remove.ts'
 
 const WRITE_TOUCH = MdataFlag.MTIME | MdataFlag.CTIME
 /** Reads of this size or more use pooled buffers. */
@@ -77,7 +76,7 @@ export class DataPath {
     // A crash has interrupted the file's removal, and its client is back.
     if (isNameless && !state.unlinked && !brick.readOnly && ctx.pid >= 0) {
       brick.nameless.keep(inode.gfid)
-      retireHandle(brick, inode)
+      brick.nameless.retireHandle(inode)
     }
     return { ok: true }
   }
@@ -99,7 +98,7 @@ export class DataPath {
     state.openFds = Math.max(0, state.openFds - 1)
     if (state.openFds > 0) return
     if (!state.unlinked) return this.#storeWrittenTimes(fd)
-    if (!brick.nameless.isNeeded(fd.inode)) releaseUnlinked(brick, fd.inode)
+    if (!brick.nameless.isNeeded(fd.inode)) brick.nameless.release(fd.inode)
   }
 
   async readv(ctx: Ctx, args: FopArgs['readv']): Promise<Reply<'readv'>> {

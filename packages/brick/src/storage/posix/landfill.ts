@@ -6,7 +6,6 @@ import { isDirectory, must, pagesOf, statOf } from '../disk.ts'
 import { removeTree } from '../remove-tree.ts'
 import type { Brick } from './brick.ts'
 import { eraseName } from './names-record.ts'
-import { retireHandle } from './remove.ts'
 
 /** If an object fails, deletes the others and then throws the first error. */
 export async function emptyLandfill(brick: Brick, signal: AbortSignal): Promise<void> {
@@ -49,8 +48,8 @@ function dropHandle(brick: Brick, directoryFd: number, name: string): void {
   // Two links are this entry and the handle, so there is no other.
   if (hasHandle && stat.nlink === 2) {
     const inode = brick.self.inodes.obtain(gfid)
-    brick.nameless.deleting(inode, { parent, directoryFd, name })
-    retireHandle(brick, inode)
+    brick.nameless.deleting(inode, { parent, name })
+    brick.nameless.retireHandle(inode)
   } else if (hasHandle) {
     const recreated = handles.directory(parent)
     if (recreated < 0 || statOf(recreated, name) === undefined)

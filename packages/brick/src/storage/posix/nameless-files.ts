@@ -1,6 +1,6 @@
 /**
- * NamelessFiles: keeps a deleted file in `.glusterfs/unlink` although no descriptor is open on it, because a client is
- * about to open it. That follows a restart or a move of the brick, a heal and a migration.
+ * NamelessFiles: keeps a deleted file in `.glusterfs/unlink` while a client has it open, or is about
+ * to open it. The latter follows a restart or a move of the brick, a heal and a migration.
  */
 
 import {
@@ -8,6 +8,7 @@ import {
   ChangeRecord,
   delay,
   Dict,
+  Errno,
   errnoText,
   type Gfid,
   gfidText,
@@ -22,8 +23,10 @@ import { FILE_MOVED, type Inspections } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import type { ClientRecords } from '../../clients/client-records.ts'
 import { gfidFrom, isMissing, locateUnlinked, must, PERMISSION_BITS } from '../disk.ts'
-import type { Brick, Entry } from './brick.ts'
-import { releaseUnlinked, retireHandle } from './remove.ts'
+import type { Self } from './options.ts'
+import type { Tree } from './tree.ts'
+import type { UnsyncedFiles } from './unsynced-files.ts'
+import type { Place } from './xattr-space.ts'
 
 /** How long a file waits for its clients. */
 const AWAITED_MS = 300_000
@@ -32,13 +35,28 @@ const FREED_IN_A_ROW = 256
 /** A replica that is being created. */
 const STAGED = '.glusterfs/unlink/.staged'
 
+/** The part of `Brick` that its nameless files use. */
+interface Owner extends Tree {
+  readonly self: Self
+  readonly unsynced: UnsyncedFiles
+  state(inode: Inode): { openFds: number; unlinked: boolean; mdata: unknown }
+  object(inode: Inode): object | number
+  forgetTimes(inode: Inode): void
+  disownDescriptors(inode: Inode): void
+  freeingLater(last: Place, remove: () => number): number
+}
+
+function atPath(path: string): Place {
+  return { directoryFd: sys.AT_FDCWD, name: path }
+}
+
 export function unlinkedGfids(root: string): Gfid[] {
   return sys.readdirSync(`${root}/.glusterfs/unlink`).flatMap(name => parseGfid(name) ?? [])
 }
 
 export class NamelessFiles {
   clients: Pick<ClientRecords, 'awaitsOpeners'> = { awaitsOpeners: false }
-  readonly #brick: Brick
+  readonly #brick: Owner
   /** When each wait ends, in that order. */
   readonly #awaited = new Map<Gfid, number>()
   /**
@@ -51,7 +69,7 @@ export class NamelessFiles {
   readonly #failedOpens: ChangeRecord
   #keepsAll = false
 
-  constructor(brick: Brick) {
+  constructor(brick: Owner) {
     this.#brick = brick
     this.#failedOpens = new ChangeRecord(brick.self.env, 'failedOpens', AWAITED_MS)
   }
@@ -114,13 +132,39 @@ export class NamelessFiles {
     this.#unretired.add(gfid)
   }
 
+  /** After the last link is removed: deletes the handle, or moves it to `unlink/` if it is needed. */
+  retireHandle(inode: Inode): void {
+    const brick = this.#brick
+    const { gfid } = inode
+    const handle = brick.handles.path(gfid)
+    let result: number
+    if (this.isNeeded(inode)) {
+      result = sys.renameat2(sys.AT_FDCWD, handle, sys.AT_FDCWD, brick.handles.unlinkedPath(gfid))
+      brick.state(inode).unlinked = result === 0 || result === -Errno.ENOENT
+    } else {
+      brick.xattrs.forget(handle)
+      result = brick.freeingLater(atPath(handle), () => brick.handles.unlink(gfid))
+      brick.forgetTimes(inode)
+    }
+    if (result < 0 && result !== -Errno.ENOENT) this.retireLater(gfid)
+  }
+
+  /** Deletes a file from `unlink/`. Call when the file is no longer needed. */
+  release(inode: Inode): void {
+    const brick = this.#brick
+    brick.forgetTimes(inode)
+    const path = brick.handles.unlinkedPath(inode.gfid)
+    brick.xattrs.forget(path)
+    brick.freeingLater(atPath(path), () => sys.unlinkat(sys.AT_FDCWD, path))
+  }
+
   /** The brick stops. The next process decides. */
   keepAll(): void {
     this.#keepsAll = true
   }
 
   /** Call when a file loses its last name. Even a replica that a heal removes may be needed for a quorum. */
-  deleting({ gfid }: Inode, { parent, name }: Entry): void {
+  deleting({ gfid }: Inode, { parent, name }: { parent: Gfid; name: string }): void {
     // No program opens a shard. Other clients use its gfid until that fails with ESTALE.
     if (needsCertainAbsence({ pargfid: parent, name })) return void this.#awaited.delete(gfid)
     const until = this.#failedOpens.latest(gfid) + AWAITED_MS
@@ -203,14 +247,13 @@ export class NamelessFiles {
     const found = sys.statat(sys.AT_FDCWD, brick.handles.path(gfid), stat)
     if (found === 0 || isMissing(found)) this.#unretired.delete(gfid)
     // A heal may have given the file a name again.
-    if (found === 0 && stat.nlink === 1) retireHandle(brick, brick.self.inodes.obtain(gfid))
+    if (found === 0 && stat.nlink === 1) this.retireHandle(brick.self.inodes.obtain(gfid))
   }
 
   #releaseUnneeded(gfid: Gfid): void {
     const brick = this.#brick
     const inode = brick.self.inodes.obtain(gfid)
-    if (!this.isNeeded(inode) && locateUnlinked(brick, gfid) !== undefined)
-      releaseUnlinked(brick, inode)
+    if (!this.isNeeded(inode) && locateUnlinked(brick, gfid) !== undefined) this.release(inode)
   }
 
   /** Call when a new move begins, which owns the files. */

@@ -5,10 +5,12 @@
 
 import { decodeName, type Gfid, gfidText, writeLatin1, writeName } from '@ashlar/core'
 import xxhash from 'xxhash-wasm'
-import type { Brick } from './brick.ts'
+import type { Self } from './options.ts'
 import type { Tree } from './tree.ts'
 import { hasRoomFor } from './xattr-room.ts'
 import { NAME_RECORD_PREFIX as PREFIX, type Place, type Subject } from './xattr-space.ts'
+
+type ServedTree = Tree & { readonly self: Self }
 
 /** Links past this many are not recorded. */
 const RECORDED_LINKS_MAX = 500
@@ -33,7 +35,7 @@ function recordText(parent: Gfid, name: string): Buffer {
  * succeeds, unrecorded.
  */
 export function recordName(
-  brick: Brick,
+  brick: ServedTree,
   file: Subject,
   link: { parent: Gfid; name: string; links: number },
 ): void {
@@ -46,13 +48,17 @@ export function recordName(
   if (options['update-link-count-parent']) addToCount(brick, file, link.parent, 1)
 }
 
-export function eraseName(brick: Brick, file: Subject, link: { parent: Gfid; name: string }): void {
+export function eraseName(
+  brick: ServedTree,
+  file: Subject,
+  link: { parent: Gfid; name: string },
+): void {
   const options = brick.self.options
   if (options.gfid2path) brick.xattrs.remove(file, recordKey(recordText(link.parent, link.name)))
   if (options['update-link-count-parent']) addToCount(brick, file, link.parent, -1)
 }
 
-function addToCount(brick: Brick, file: Subject, parent: Gfid, by: number): void {
+function addToCount(brick: ServedTree, file: Subject, parent: Gfid, by: number): void {
   const key = `trusted.pgfid.${gfidText(parent)}`
   const stored = brick.xattrs.get(file, key)
   const count = (typeof stored === 'number' || stored.length < 4 ? 0 : stored.readUInt32BE(0)) + by

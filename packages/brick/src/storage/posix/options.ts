@@ -1,6 +1,6 @@
 /** Options of storage/posix. Facts: xlators/storage/posix/src/posix-common.c. */
 
-import { defineOptions } from '@ashlar/core'
+import { defineOptions, type XlatorSelf } from '@ashlar/core'
 
 export const posixOptions = defineOptions({
   directory: { kind: 'path', doc: 'The exported directory: the brick.' },
@@ -112,3 +112,5 @@ export const posixOptions = defineOptions({
     doc: 'Group of the root directory; -1: unchanged.',
   },
 })
+
+export type Self = XlatorSelf<typeof posixOptions>

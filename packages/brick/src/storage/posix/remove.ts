@@ -29,7 +29,6 @@ import * as sys from '@ashlar/sys'
 import type { Brick, Entry } from './brick.ts'
 import { ownedGfid } from './file-handle.ts'
 import { eraseName } from './names-record.ts'
-import type { Place } from './xattr-space.ts'
 
 const REMOVE_TOUCH = MdataFlag.CTIME | MdataFlag.PAR_CTIME | MdataFlag.PAR_MTIME
 /** The rmdir flag that removes a whole tree. */
@@ -121,52 +120,8 @@ function dropName(brick: Brick, ctx: Ctx, entry: Entry, inode: Inode, links: num
   // lookup.
   const result = sys.unlinkat(entry.directoryFd, entry.name)
   if (result < 0) return result
-  retireHandle(brick, inode)
+  brick.nameless.retireHandle(inode)
   return 0
-}
-
-/**
- * After the last link is removed: deletes the handle, or moves it to `unlink/` while the file is
- * open.
- */
-export function retireHandle(brick: Brick, inode: Inode): void {
-  const { gfid } = inode
-  const handle = brick.handles.path(gfid)
-  let result: number
-  if (brick.nameless.isNeeded(inode)) {
-    result = sys.renameat2(sys.AT_FDCWD, handle, sys.AT_FDCWD, brick.handles.unlinkedPath(gfid))
-    brick.state(inode).unlinked = result === 0 || result === -Errno.ENOENT
-  } else {
-    brick.xattrs.forget(handle)
-    result = freeingLater(brick, atPath(handle), () => brick.handles.unlink(gfid))
-    brick.forgetTimes(inode)
-  }
-  if (result < 0 && result !== -Errno.ENOENT) brick.nameless.retireLater(gfid)
-}
-
-/** The last descriptor of an unlinked file is closed. */
-export function releaseUnlinked(brick: Brick, inode: Inode): void {
-  brick.forgetTimes(inode)
-  const path = brick.handles.unlinkedPath(inode.gfid)
-  brick.xattrs.forget(path)
-  freeingLater(brick, atPath(path), () => sys.unlinkat(sys.AT_FDCWD, path))
-}
-
-function atPath(path: string): Place {
-  return { directoryFd: sys.AT_FDCWD, name: path }
-}
-
-/**
- * Removes an object's last link now, and frees its space on a worker thread. When space is short it
- * is freed immediately, since a client may be waiting for it.
- */
-function freeingLater(brick: Brick, last: Place, remove: () => number): number {
-  const held = brick.reserveReached
-    ? -1
-    : sys.openat(last.directoryFd, last.name, sys.O.PATH | sys.O.NOFOLLOW | sys.O.CLOEXEC)
-  const removed = remove()
-  if (held >= 0) brick.removed.free(held)
-  return removed
 }
 
 export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rmdir'> {
@@ -184,7 +139,7 @@ export function rmdir(brick: Brick, ctx: Ctx, args: FopArgs['rmdir']): Reply<'rm
   const removed =
     (args.xflags & RECURSIVE) !== 0
       ? toLandfill(brick, entry)
-      : freeingLater(brick, entry, () =>
+      : brick.freeingLater(entry, () =>
           sys.unlinkat(entry.directoryFd, entry.name, sys.AT_REMOVEDIR),
         )
   if (removed < 0) return failure(removed === -Errno.EEXIST ? Errno.ENOTEMPTY : -removed)

@@ -29,7 +29,7 @@ import type { Brick, Entry } from './brick.ts'
 import { isReserveReached, replacingLinkto } from './create.ts'
 import { ownedGfid } from './file-handle.ts'
 import { eraseName, recordName } from './names-record.ts'
-import { forgetDirectory, reportSurvivor, retireHandle } from './remove.ts'
+import { forgetDirectory, reportSurvivor } from './remove.ts'
 
 const RENAME_TOUCH = MdataFlag.CTIME | MdataFlag.PAR_CTIME | MdataFlag.PAR_MTIME
 
@@ -187,7 +187,7 @@ function settleTarget(brick: Brick, ctx: Ctx, to: Entry, target: Target, last: b
   const handle = brick.handles.path(target.gfid)
   if (last) {
     brick.nameless.deleting(target.inode, to)
-    retireHandle(brick, target.inode)
+    brick.nameless.retireHandle(target.inode)
     return
   }
   eraseName(brick, handle, { parent: to.parent, name: to.name })

@@ -4,15 +4,18 @@
  * gfid must wait here first: it could otherwise store the only copy of a change in that file.
  */
 
-import { Errno, errnoText, type Gfid, type Timer } from '@ashlar/core'
+import { type Env, Errno, errnoText, type Gfid, type Timer } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import { BatchRecord, flushPath, isAbsence, type RecordedFile } from './batch-record.ts'
-import type { Brick } from './brick.ts'
+import type { BatchSync } from './batch-sync.ts'
+import type { Tree } from './tree.ts'
 
 const RETRY_MS = 1000
 
 export class UnsyncedFiles {
-  readonly #brick: Brick
+  readonly #handles: Tree['handles']
+  readonly #env: Env
+  readonly #syncs: BatchSync
   readonly #record: BatchRecord
   #files: readonly RecordedFile[] = []
   readonly #held = new Set<Gfid>()
@@ -21,9 +24,11 @@ export class UnsyncedFiles {
   #retry: Timer | undefined
   #stopped = false
 
-  constructor(brick: Brick) {
-    this.#brick = brick
-    this.#record = new BatchRecord(brick)
+  constructor(tree: Tree, env: Env, syncs: BatchSync) {
+    this.#handles = tree.handles
+    this.#env = env
+    this.#syncs = syncs
+    this.#record = new BatchRecord(tree)
   }
 
   /** Undefined if requests may use the gfid now. Otherwise they wait, and fail on false. */
@@ -42,7 +47,7 @@ export class UnsyncedFiles {
 
   /** At start, before any fop: removes the files that the previous process has not synced. */
   recover(): void {
-    const { log } = this.#brick.self.env
+    const { log } = this.#env
     const files = this.#record.read()
     if (typeof files === 'number') {
       const error = errnoText(-files)
@@ -98,9 +103,8 @@ export class UnsyncedFiles {
 
   async #sync(gfids: readonly Gfid[] | number): Promise<number> {
     if (typeof gfids === 'number') return gfids
-    const { syncs, handles } = this.#brick
     if (this.#stopped) return -Errno.ENOTCONN
-    const flushes = gfids.map(gfid => syncs.file(() => flushPath(handles.path(gfid))))
+    const flushes = gfids.map(gfid => this.#syncs.file(() => flushPath(this.#handles.path(gfid))))
     return (await Promise.all(flushes)).find(result => result < 0) ?? 0
   }
 
@@ -109,7 +113,7 @@ export class UnsyncedFiles {
    * directories are held too, so that no heal can clear the blame by which the files will return.
    */
   async #discard(): Promise<boolean> {
-    const { env } = this.#brick.self
+    const env = this.#env
     if (this.#stopped) return false
     for (const { parent } of this.#files) this.#held.add(parent)
     const result =
@@ -127,11 +131,10 @@ export class UnsyncedFiles {
 
   /** After a write error, syncfs still flushes everything but reports EIO. The directories then decide. */
   async #syncRemovals(): Promise<number> {
-    const { syncs, handles } = this.#brick
-    if ((await syncs.whole()) === 0) return 0
+    if ((await this.#syncs.whole()) === 0) return 0
     for (const parent of new Set(this.#files.map(file => file.parent))) {
       if (this.#stopped) return -Errno.ENOTCONN
-      const fd = handles.directory(parent)
+      const fd = this.#handles.directory(parent)
       const result = fd < 0 ? fd : await flushPath(sys.pathAt(fd, '.'))
       if (result < 0 && !isAbsence(result)) return result
     }

@@ -225,8 +225,8 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
   'brick/src/storage/posix/custody.ts': [
     ['power-failure-is-not-noticed', 'return lastBoot !== boot || ', 'return '],
   ],
-  'brick/src/storage/posix/remove.ts': [
-    ['open-file-is-deleted', 'if (brick.nameless.isNeeded(inode)) {\n    result = ', 'if (false) {\n    result = '],
+  'brick/src/storage/posix/nameless-files.ts': [
+    ['open-file-is-deleted', 'if (this.isNeeded(inode)) {', 'if (false) {'],
   ],
 }
 
