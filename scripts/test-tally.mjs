@@ -25,8 +25,7 @@ export class Tally {
 
   add(report) {
     for (const { name, status, assertionResults, startTime, endTime } of report.testResults) {
-      const file = this.#files.get(name) ?? { tests: 0, outcomes: new Map(), seconds: 0 }
-      this.#files.set(name, file)
+      const file = this.#files.getOrInsert(name, { tests: 0, outcomes: new Map(), seconds: 0 })
       file.tests = Math.max(file.tests, assertionResults.length)
       file.seconds += (endTime - startTime) / 1000
       const repeats = new Map()

@@ -755,17 +755,11 @@ export class Volume implements AsyncDisposable {
       this.#session.run(async graph => {
         const one = await walk(this.#session, graph, path, { fresh, entry: options.entry === true })
         if ('ok' in one) return one
-        try {
-          const two = await walk(this.#session, graph, dest, { ...options, fresh })
-          if ('ok' in two) return two
-          try {
-            return missingAsStale(await work(graph, one, two), last)
-          } finally {
-            two.release()
-          }
-        } finally {
-          one.release()
-        }
+        using _one = { [Symbol.dispose]: () => one.release() }
+        const two = await walk(this.#session, graph, dest, { ...options, fresh })
+        if ('ok' in two) return two
+        using _two = { [Symbol.dispose]: () => two.release() }
+        return missingAsStale(await work(graph, one, two), last)
       }),
     )
     if (isFailure(result)) throw new FsError(result.errno, { syscall, path, dest })

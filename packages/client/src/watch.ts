@@ -210,7 +210,7 @@ export class Watcher<Name = string> implements AsyncIterableIterator<WatchEvent<
       throw Object.assign(new Error(message), { code: 'ENOSPC' })
     }
     this.#entries.set(path, { stats, names: new Set() })
-    this.#pathsByGfid.set(stats.gfid, (this.#pathsByGfid.get(stats.gfid) ?? new Set()).add(path))
+    this.#pathsByGfid.getOrInsert(stats.gfid, new Set()).add(path)
   }
 
   /** Reports the entry and everything below it as removed. */

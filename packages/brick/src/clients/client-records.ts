@@ -59,7 +59,7 @@ export class ClientRecords {
   #openersUntil = Number.NEGATIVE_INFINITY
   #retentionMs: () => number = () => 0
   #unrecordedTimer: Timer | undefined
-  #grace: { readonly over: Promise<void>; readonly end: () => void } | undefined
+  #grace: PromiseWithResolvers<void> | undefined
   #graceTimer: Timer | undefined
   #stopped = false
   #sealedAt: number | undefined
@@ -81,9 +81,7 @@ export class ClientRecords {
       if (state === 'holder') this.#awaited.add(token)
     }
     if (this.#awaited.size === 0) return
-    let end = (): void => {}
-    const over = new Promise<void>(resolve => (end = resolve))
-    this.#grace = { over, end }
+    this.#grace = Promise.withResolvers()
   }
 
   /** Call when clients can connect. `retentionMs` is the time for which an absent client keeps its open files. */
@@ -127,7 +125,7 @@ export class ClientRecords {
 
   /** Resolves when the grace period ends; undefined outside it. */
   get grace(): Promise<void> | undefined {
-    return this.#grace?.over
+    return this.#grace?.promise
   }
 
   /** True while any file may be open for a client that has not returned since the start. */
@@ -245,7 +243,7 @@ export class ClientRecords {
 
   #endGrace(): void {
     this.#graceTimer?.cancel()
-    this.#grace?.end()
+    this.#grace?.resolve()
     this.#grace = undefined
   }
 }

@@ -15,6 +15,7 @@ import {
 } from '@ashlar/core'
 import type { Place } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import { closing } from '../closing.ts'
 import { recordedNames } from './posix/names-record.ts'
 import type { Tree } from './posix/tree.ts'
 
@@ -135,17 +136,14 @@ export function* pagesOf(tree: Tree, path: string): Generator<string[]> {
   const fd = withAccess(tree, path, () => sys.openat(sys.AT_FDCWD, path, flags))
   if (isMissing(fd)) return
   must(fd, `open ${path}`)
-  try {
-    const reader = new sys.DirectoryReader()
-    for (;;) {
-      const read = reader.read(fd)
-      if (isMissing(read)) return
-      const entries = must(read, `list ${path}`)
-      if (entries.length === 0) return
-      yield entries.map(({ name }) => name).filter(name => name !== '.' && name !== '..')
-    }
-  } finally {
-    sys.close(fd)
+  using _fd = closing(fd)
+  const reader = new sys.DirectoryReader()
+  for (;;) {
+    const read = reader.read(fd)
+    if (isMissing(read)) return
+    const entries = must(read, `list ${path}`)
+    if (entries.length === 0) return
+    yield entries.map(({ name }) => name).filter(name => name !== '.' && name !== '..')
   }
 }
 

@@ -49,14 +49,13 @@ type AnyFop = (ctx: Ctx, args: FopArgs[FopName]) => Promise<Reply<FopName>>
 function create(self: XlatorSelf<typeof options>): Xlator {
   let enabled = false
   /** Set while replies are withheld. */
-  let lifted: Promise<void> | undefined
-  let resolveLifted = (): void => {}
+  let lifted: PromiseWithResolvers<void> | undefined
   let timer: Timer | undefined
 
   function lift(): void {
     timer?.cancel()
+    lifted?.resolve()
     lifted = undefined
-    resolveLifted()
   }
 
   /** After a timeout the option is still set. Only a change of it raises the barrier again. */
@@ -64,7 +63,7 @@ function create(self: XlatorSelf<typeof options>): Xlator {
     if (self.options.barrier === enabled) return
     enabled = self.options.barrier
     if (!enabled) return lift()
-    lifted = new Promise(resolve => (resolveLifted = resolve))
+    lifted = Promise.withResolvers()
     timer = self.env.clock.after(self.options['barrier-timeout'] * 1000, () => {
       self.env.log.warning('the barrier is lifted because barrier-timeout has passed')
       lift()
@@ -72,7 +71,9 @@ function create(self: XlatorSelf<typeof options>): Xlator {
   }
 
   function withheld<R>(replying: Promise<R>): Promise<R> {
-    return lifted === undefined ? replying : replying.then(async reply => (await lifted, reply))
+    return lifted === undefined
+      ? replying
+      : replying.then(async reply => (await lifted?.promise, reply))
   }
 
   const fops: Record<string, AnyFop> = {}

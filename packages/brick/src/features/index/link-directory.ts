@@ -6,6 +6,7 @@
 
 import { type Dirent, Errno, type Gfid, gfidText, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import { SEAL_NAME } from './changed/record-store.ts'
 
 /** Entries that are removed before yielding to the event loop. */
@@ -139,14 +140,11 @@ export function* entriesOf(path: string): IterableIterator<Dirent> {
   const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC)
   if (fd < 0) return
   const reader = new sys.DirectoryReader()
-  try {
-    for (;;) {
-      const read = reader.read(fd)
-      if (typeof read === 'number' || read.length === 0) return
-      yield* read
-    }
-  } finally {
-    sys.close(fd)
+  using _fd = closing(fd)
+  for (;;) {
+    const read = reader.read(fd)
+    if (typeof read === 'number' || read.length === 0) return
+    yield* read
   }
 }
 

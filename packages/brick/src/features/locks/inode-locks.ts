@@ -34,11 +34,14 @@ export class InodeLocks {
   }
 
   range(domain: string): LockDomain<RangeLock> {
-    return obtain(this.ranges, domain, () => new LockDomain(RANGE_RULES, this.#clients))
+    return this.ranges.getOrInsertComputed(domain, () => new LockDomain(RANGE_RULES, this.#clients))
   }
 
   entry(domain: string): LockDomain<EntryLock> {
-    return obtain(this.entries, domain, () => new LockDomain(ENTRY_RULES, this.#clients))
+    return this.entries.getOrInsertComputed(
+      domain,
+      () => new LockDomain(ENTRY_RULES, this.#clients),
+    )
   }
 
   /** Call after any change: pins a locked inode, drops empty domains, and resumes removals. */
@@ -158,17 +161,4 @@ export function ordersRemovals(ctx: Ctx): boolean {
 
 function blocksRemoval(lock: RangeLock, client: string): boolean {
   return lock.client !== client && lock.blocksRemovals
-}
-
-function obtain<L extends DomainHolder>(
-  domains: Map<string, LockDomain<L>>,
-  name: string,
-  make: () => LockDomain<L>,
-): LockDomain<L> {
-  let domain = domains.get(name)
-  if (domain === undefined) {
-    domain = make()
-    domains.set(name, domain)
-  }
-  return domain
 }

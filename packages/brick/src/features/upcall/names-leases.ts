@@ -90,12 +90,10 @@ export class NamesLeases {
     const now = this.#clock.monotonic()
     const directory = this.#obtain(gfid, now)
     if (directory === undefined || directory.recalls.size > 0) return undefined
-    let lease = directory.leases.get(client)
-    if (lease === undefined) {
+    const lease = directory.leases.getOrInsertComputed(client, () => {
       this.#numbers += 1
-      lease = { client, number: `${this.#start}.${this.#numbers}`, until: 0 }
-      directory.leases.set(client, lease)
-    }
+      return { client, number: `${this.#start}.${this.#numbers}`, until: 0 }
+    })
     lease.until = now + NAMES_LEASE_MS
     return lease.number
   }
@@ -156,10 +154,7 @@ export class NamesLeases {
     const left = lease.until - this.#clock.monotonic()
     if (left <= 0) return
     const { client, number } = lease
-    let resolve = (): void => undefined
-    const over = new Promise<void>(done => {
-      resolve = done
-    })
+    const { promise: over, resolve } = Promise.withResolvers<void>()
     const end = (): void => {
       timer.cancel()
       directory.recalls.delete(number)

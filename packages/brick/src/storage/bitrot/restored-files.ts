@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { dirname } from 'node:path'
 import { type Env, type Gfid, gfidText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import { isUnreadable, must, openFile } from '../disk.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import type { Tree } from '../posix/tree.ts'
@@ -53,15 +54,12 @@ async function hashOf(
 ): Promise<string | undefined> {
   const hash = createHash('sha256')
   const fd = openFile(tree, path, sys.O.RDONLY)
-  try {
-    for (let offset = 0; ; offset += buffer.length) {
-      step()
-      const count = await sys.preadFully(fd, buffer, offset)
-      if (isUnreadable(count)) return undefined
-      hash.update(buffer.subarray(0, must(count, `read ${path}`)))
-      if (count < buffer.length) return hash.digest('hex')
-    }
-  } finally {
-    sys.close(fd)
+  using _fd = closing(fd)
+  for (let offset = 0; ; offset += buffer.length) {
+    step()
+    const count = await sys.preadFully(fd, buffer, offset)
+    if (isUnreadable(count)) return undefined
+    hash.update(buffer.subarray(0, must(count, `read ${path}`)))
+    if (count < buffer.length) return hash.digest('hex')
   }
 }

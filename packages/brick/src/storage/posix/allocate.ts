@@ -18,7 +18,7 @@ import {
 } from '@ashlar/core'
 import { FROM_DISK } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
-import type { Brick } from './brick.ts'
+import { type Brick, returning } from './brick.ts'
 import { isReserveReached } from './create.ts'
 import { isBeyond, within } from './extent.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
@@ -39,23 +39,20 @@ async function changeSpace(
   if (isBeyond(offset, length)) return failure(Errno.EFBIG)
   const borrowed = brick.borrowWritable(fd, false)
   if (typeof borrowed === 'number') return failure(-borrowed)
-  try {
-    const { inode } = fd
-    const path = brick.filePath(inode)
-    let result = sys.fstat(borrowed.fd, brick.stat)
-    if (result < 0) return failure(-result)
-    const prestat = brick.iatt(inode, path)
-    const refused = guardOverwrite(brick, inode, xdata)
-    if (refused !== undefined) return refused
-    result = await brick.writebacks.during(inode, ctx.client, change(borrowed.fd))
-    if (result < 0) return failure(-result)
-    result = sys.fstat(borrowed.fd, brick.stat)
-    if (result < 0) return failure(-result)
-    brick.touch(ctx, inode, path, DATA_TOUCH)
-    return { ok: true, prestat, poststat: brick.iatt(inode, path) }
-  } finally {
-    borrowed.done()
-  }
+  using _borrowed = returning(borrowed)
+  const { inode } = fd
+  const path = brick.filePath(inode)
+  let result = sys.fstat(borrowed.fd, brick.stat)
+  if (result < 0) return failure(-result)
+  const prestat = brick.iatt(inode, path)
+  const refused = guardOverwrite(brick, inode, xdata)
+  if (refused !== undefined) return refused
+  result = await brick.writebacks.during(inode, ctx.client, change(borrowed.fd))
+  if (result < 0) return failure(-result)
+  result = sys.fstat(borrowed.fd, brick.stat)
+  if (result < 0) return failure(-result)
+  brick.touch(ctx, inode, path, DATA_TOUCH)
+  return { ok: true, prestat, poststat: brick.iatt(inode, path) }
 }
 
 export async function fallocate(
@@ -125,11 +122,8 @@ export async function seek(brick: Brick, _ctx: Ctx, args: FopArgs['seek']): Prom
   if (isBeyond(args.offset)) return failure(Errno.ENXIO)
   const borrowed = brick.borrow(args.fd, sys.O.RDONLY)
   if (typeof borrowed === 'number') return failure(-borrowed)
-  try {
-    return await seekIn(borrowed.fd, args)
-  } finally {
-    borrowed.done()
-  }
+  using _borrowed = returning(borrowed)
+  return await seekIn(borrowed.fd, args)
 }
 
 /** A seek on an open descriptor. It runs on a thread, because ZFS first writes the file's dirty data out. */
@@ -160,36 +154,30 @@ export async function copyFileRange(
   if (isBeyond(farthest)) return failure(Errno.EFBIG)
   const source = brick.borrow(args.source, sys.O.RDONLY)
   if (typeof source === 'number') return failure(-source)
+  using _source = returning(source)
   const target = brick.borrowWritable(args.target, false)
-  if (typeof target === 'number') {
-    source.done()
-    return failure(-target)
-  }
-  try {
-    const before = attributes(brick, args.target.inode, target.fd)
-    const copying = copyFully({
-      source: source.fd,
-      sourceOffset: args.sourceOffset,
-      target: target.fd,
-      targetOffset: args.targetOffset,
-      length: within(farthest, args.length).length,
-    })
-    const copied = await brick.writebacks.during(args.target.inode, ctx.client, copying)
-    if (copied < 0) return failure(-copied)
-    const statted = sys.fstat(target.fd, brick.stat)
-    if (statted < 0) return failure(-statted)
-    brick.touch(ctx, args.target.inode, brick.filePath(args.target.inode), DATA_TOUCH)
-    const poststat = brick.iatt(args.target.inode, brick.filePath(args.target.inode))
-    return {
-      ok: true,
-      copied,
-      stat: attributes(brick, args.source.inode, source.fd),
-      prestat: before,
-      poststat,
-    }
-  } finally {
-    source.done()
-    target.done()
+  if (typeof target === 'number') return failure(-target)
+  using _target = returning(target)
+  const before = attributes(brick, args.target.inode, target.fd)
+  const copying = copyFully({
+    source: source.fd,
+    sourceOffset: args.sourceOffset,
+    target: target.fd,
+    targetOffset: args.targetOffset,
+    length: within(farthest, args.length).length,
+  })
+  const copied = await brick.writebacks.during(args.target.inode, ctx.client, copying)
+  if (copied < 0) return failure(-copied)
+  const statted = sys.fstat(target.fd, brick.stat)
+  if (statted < 0) return failure(-statted)
+  brick.touch(ctx, args.target.inode, brick.filePath(args.target.inode), DATA_TOUCH)
+  const poststat = brick.iatt(args.target.inode, brick.filePath(args.target.inode))
+  return {
+    ok: true,
+    copied,
+    stat: attributes(brick, args.source.inode, source.fd),
+    prestat: before,
+    poststat,
   }
 }
 
@@ -223,28 +211,25 @@ export async function rchecksum(
 ): Promise<Reply<'rchecksum'>> {
   const borrowed = brick.borrow(args.fd, sys.O.RDONLY)
   if (typeof borrowed === 'number') return failure(-borrowed)
-  try {
-    if (args.length > CHECKSUM_BYTES_MAX || isBeyond(args.offset, args.length))
-      return failure(Errno.EINVAL)
-    const read = args.xdata?.has(FROM_DISK) === true ? readStored : readCached
-    const data = await read(borrowed.fd, args.offset, args.length)
-    if (typeof data === 'number') return failure(-data)
-    if (read === readCached && needsRewrite(brick, ctx))
-      await rewriteUnstored(brick, { inode: args.fd.inode, fd: borrowed.fd }, args.offset, data)
-    const fips = brick.self.options['fips-mode-rchecksum']
-    const strong = Buffer.alloc(32)
-    createHash(fips ? 'sha256' : 'md5')
-      .update(data)
-      .digest()
-      .copy(strong)
-    const xdata = new Dict()
-    if (fips) xdata.setInt('fips-mode-rchecksum', 1)
-    if (args.xdata?.has('check-zero-filled') === true)
-      xdata.setUint('buf-has-zeroes', data.every(byte => byte === 0) ? 1 : 0)
-    return { ok: true, flags: fips ? 1 : 0, weak: weakChecksum(data), strong, xdata }
-  } finally {
-    borrowed.done()
-  }
+  using _borrowed = returning(borrowed)
+  if (args.length > CHECKSUM_BYTES_MAX || isBeyond(args.offset, args.length))
+    return failure(Errno.EINVAL)
+  const read = args.xdata?.has(FROM_DISK) === true ? readStored : readCached
+  const data = await read(borrowed.fd, args.offset, args.length)
+  if (typeof data === 'number') return failure(-data)
+  if (read === readCached && needsRewrite(brick, ctx))
+    await rewriteUnstored(brick, { inode: args.fd.inode, fd: borrowed.fd }, args.offset, data)
+  const fips = brick.self.options['fips-mode-rchecksum']
+  const strong = Buffer.alloc(32)
+  createHash(fips ? 'sha256' : 'md5')
+    .update(data)
+    .digest()
+    .copy(strong)
+  const xdata = new Dict()
+  if (fips) xdata.setInt('fips-mode-rchecksum', 1)
+  if (args.xdata?.has('check-zero-filled') === true)
+    xdata.setUint('buf-has-zeroes', data.every(byte => byte === 0) ? 1 : 0)
+  return { ok: true, flags: fips ? 1 : 0, weak: weakChecksum(data), strong, xdata }
 }
 
 /** rsync's rolling sum over signed bytes: two 16-bit halves. */

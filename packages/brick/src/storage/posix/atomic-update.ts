@@ -14,9 +14,7 @@ export class AtomicUpdates {
   ): (ctx: Ctx, args: A) => Promise<R> {
     return (ctx, args) => {
       if (args.xdata?.has(UPDATE_ATOMIC) !== true) return fop(ctx, args)
-      const { inode } = args.fd
-      const mutex = this.#mutexes.get(inode) ?? new Mutex()
-      this.#mutexes.set(inode, mutex)
+      const mutex = this.#mutexes.getOrInsertComputed(args.fd.inode, () => new Mutex())
       return mutex.run(() => fop(ctx, args))
     }
   }

@@ -18,7 +18,7 @@ import {
   S_IFMT,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { type Brick, isRegular, type ObjectPath } from './brick.ts'
+import { type Brick, isRegular, type ObjectPath, returning } from './brick.ts'
 import { isBeyond } from './extent.ts'
 import { applyTouch, mdataOf, touchOf } from './mdata.ts'
 import { guardOverwrite } from './overwrite-guard.ts'
@@ -198,9 +198,6 @@ export function withDescriptor<R>(
 ): R | { ok: false; errno: number } {
   const borrowed = brick.borrow(fd, sys.O.RDWR)
   if (typeof borrowed === 'number') return failure(-borrowed)
-  try {
-    return section(borrowed.fd)
-  } finally {
-    borrowed.done()
-  }
+  using _borrowed = returning(borrowed)
+  return section(borrowed.fd)
 }

@@ -604,6 +604,11 @@ export interface Borrowed {
   readonly done: () => void
 }
 
+/** For `using`. Reads and writes call `done` in a `finally` block, which is cheaper. */
+export function returning({ done }: Borrowed): Disposable {
+  return { [Symbol.dispose]: done }
+}
+
 /** Attributes as clients see them: the handle's link is not counted, times are the clients'. */
 export function buildIatt(stat: sys.Stat, gfid: Gfid, mdata: Mdata | null): Iatt {
   const iatt = new Iatt()

@@ -21,7 +21,7 @@ import {
   type Reply,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
-import { type Brick, buildIatt, type FdState } from './brick.ts'
+import { type Brick, buildIatt, type FdState, returning } from './brick.ts'
 import { CONTENT_BYTES_MAX, isListed, TURN_MS, withContents } from './content.ts'
 import { repairFileHandle } from './file-handle.ts'
 import { answer } from './requested.ts'
@@ -187,32 +187,29 @@ export class Listing {
     const brick = this.#brick
     const borrowed = brick.borrow(args.fd, sys.O.RDONLY | sys.O.DIRECTORY)
     if (typeof borrowed === 'number') return failure(-borrowed)
-    try {
-      const open = brick.fds.get(args.fd)
-      if (open?.cookie !== args.offset || args.offset === 0n) {
-        const result = sys.seekDirectory(borrowed.fd, args.offset)
-        if (result < 0) return failure(-result)
-      }
-      const entries: Dirent[] = []
-      let budget = args.size
-      for (;;) {
-        const read = this.#reader.read(borrowed.fd)
-        if (typeof read === 'number') return failure(-read)
-        if (read.length === 0) return this.#listed(open, entries, args.offset, true)
-        for (const entry of read) {
-          if (isBrickEntry(args.fd.inode.gfid, entry.name)) continue
-          budget -= overhead + entry.name.length
-          if (budget < 0 && entries.length > 0) {
-            // The descriptor is already further on, so the next call must seek.
-            if (open !== undefined) open.cookie = -1n
-            return { entries, eof: false }
-          }
-          entries.push(entry)
+    using _borrowed = returning(borrowed)
+    const open = brick.fds.get(args.fd)
+    if (open?.cookie !== args.offset || args.offset === 0n) {
+      const result = sys.seekDirectory(borrowed.fd, args.offset)
+      if (result < 0) return failure(-result)
+    }
+    const entries: Dirent[] = []
+    let budget = args.size
+    for (;;) {
+      const read = this.#reader.read(borrowed.fd)
+      if (typeof read === 'number') return failure(-read)
+      if (read.length === 0) return this.#listed(open, entries, args.offset, true)
+      for (const entry of read) {
+        if (isBrickEntry(args.fd.inode.gfid, entry.name)) continue
+        budget -= overhead + entry.name.length
+        if (budget < 0 && entries.length > 0) {
+          // The descriptor is already further on, so the next call must seek.
+          if (open !== undefined) open.cookie = -1n
+          return { entries, eof: false }
         }
-        if (open !== undefined) open.cookie = (read.at(-1) as Dirent).offset
+        entries.push(entry)
       }
-    } finally {
-      borrowed.done()
+      if (open !== undefined) open.cookie = (read.at(-1) as Dirent).offset
     }
   }
 

@@ -5,6 +5,7 @@
 
 import { claimsToHeal, type Ctx, Errno, type Inode } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import { fdPath } from '../disk.ts'
 import { ALIGN_BYTES } from '../file-reader.ts'
 import type { Brick } from './brick.ts'
@@ -78,18 +79,15 @@ export async function rewriteUnstored(
 function rewrite(reader: number, blocks: ReadonlyMap<number, Buffer>): number {
   const fd = sys.openat(sys.AT_FDCWD, fdPath(reader), sys.O.RDWR | sys.O.CLOEXEC)
   if (fd < 0) return fd
-  try {
-    const stat = new sys.Stat()
-    const found = sys.fstat(fd, stat)
-    if (found < 0) return found
-    for (const [offset, block] of blocks) {
-      // The page may have been evicted or overwritten since the read.
-      const now = Buffer.alloc(block.length)
-      const isSame = sys.preadv2(fd, now, offset, 0) === now.length && now.equals(block)
-      if (!isSame || sys.pwrite(fd, block, offset) !== block.length) return -Errno.EIO
-    }
-    return sys.futimens(fd, stat)
-  } finally {
-    sys.close(fd)
+  using _fd = closing(fd)
+  const stat = new sys.Stat()
+  const found = sys.fstat(fd, stat)
+  if (found < 0) return found
+  for (const [offset, block] of blocks) {
+    // The page may have been evicted or overwritten since the read.
+    const now = Buffer.alloc(block.length)
+    const isSame = sys.preadv2(fd, now, offset, 0) === now.length && now.equals(block)
+    if (!isSame || sys.pwrite(fd, block, offset) !== block.length) return -Errno.EIO
   }
+  return sys.futimens(fd, stat)
 }

@@ -13,6 +13,7 @@ import {
   type Reply,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import type { Brick } from './brick.ts'
 
 /** Lists the one directory of handles that the prefix selects. */
@@ -26,19 +27,16 @@ export function gfidsByPrefix(brick: Brick, xdata: Dict | undefined): Reply<'get
   const fd = sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.DIRECTORY | brick.openFlags)
   if (fd < 0) return failure(fd === -Errno.ENOENT ? Errno.ENODATA : -fd)
   const found: Buffer[] = []
-  try {
-    const reader = new sys.DirectoryReader()
-    for (;;) {
-      const entries = reader.read(fd)
-      if (typeof entries === 'number') return failure(-entries)
-      if (entries.length === 0) break
-      for (const { name } of entries) {
-        const gfid = name.startsWith(start) ? parseGfid(name) : undefined
-        if (gfid !== undefined && gfidPrefix(gfid) === prefix) found.push(gfidToBytes(gfid))
-      }
+  using _fd = closing(fd)
+  const reader = new sys.DirectoryReader()
+  for (;;) {
+    const entries = reader.read(fd)
+    if (typeof entries === 'number') return failure(-entries)
+    if (entries.length === 0) break
+    for (const { name } of entries) {
+      const gfid = name.startsWith(start) ? parseGfid(name) : undefined
+      if (gfid !== undefined && gfidPrefix(gfid) === prefix) found.push(gfidToBytes(gfid))
     }
-  } finally {
-    sys.close(fd)
   }
   if (found.length === 0) return failure(Errno.ENODATA)
   return { ok: true, dict: new Dict().setBytes(GFIDS_BY_PREFIX, Buffer.concat(found)) }

@@ -73,9 +73,9 @@ export class UnsyncedFiles {
     files: readonly RecordedFile[],
     steps: { create(): Promise<readonly Gfid[] | number>; remove(): Promise<void> },
   ): Promise<number> {
-    let settle = (_isFree: boolean): void => {}
+    const { promise, resolve: settle } = Promise.withResolvers<boolean>()
     this.#hold(files)
-    this.#settled = new Promise(resolve => (settle = resolve))
+    this.#settled = promise
     let result: number = -Errno.EIO
     try {
       result =

@@ -20,6 +20,7 @@ import {
 } from '@ashlar/core'
 import { REAL_FILENAME, TIMES_LOST_KEY } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import type { Brick, ObjectPath } from './brick.ts'
 import { xattrBytes } from './create.ts'
 import { MDATA_KEY } from './mdata.ts'
@@ -135,17 +136,14 @@ function realFilename(brick: Brick, object: ObjectPath, name: string): Reply<'ge
   const wanted = name.slice(REAL_FILENAME.length).toLowerCase()
   const fd = sys.openat(sys.AT_FDCWD, object.path, sys.O.RDONLY | sys.O.DIRECTORY | brick.openFlags)
   if (fd < 0) return failure(-fd)
-  try {
-    const reader = new sys.DirectoryReader()
-    for (;;) {
-      const entries = reader.read(fd)
-      if (typeof entries === 'number') return failure(-entries)
-      if (entries.length === 0) return failure(Errno.ENODATA)
-      const match = entries.find(entry => entry.name.toLowerCase() === wanted)
-      if (match !== undefined) return text(name, match.name)
-    }
-  } finally {
-    sys.close(fd)
+  using _fd = closing(fd)
+  const reader = new sys.DirectoryReader()
+  for (;;) {
+    const entries = reader.read(fd)
+    if (typeof entries === 'number') return failure(-entries)
+    if (entries.length === 0) return failure(Errno.ENODATA)
+    const match = entries.find(entry => entry.name.toLowerCase() === wanted)
+    if (match !== undefined) return text(name, match.name)
   }
 }
 

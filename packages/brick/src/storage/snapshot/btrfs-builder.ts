@@ -45,19 +45,15 @@ export class BtrfsBuilder implements Builder {
 
   async finish(): Promise<void> {
     const { brick, path, volumeId } = this.#deps
-    const tree = openTree(path)
-    try {
-      setVolumeId(tree, volumeId)
-      await clearState(path, 'snapshot', ['mirrored', 'copied'])
-      if (this.#hasUndoRecords) sealUndoLog(path)
-      else removeUndoLog(path)
-      await markSynced(tree, brick.self.env.random)
-      inheritLostTimes(path, brick.custody.timesLostAt)
-      writeRecord(path, { method: 'btrfs', since: 0 })
-      await syncTree(tree)
-    } finally {
-      tree.close()
-    }
+    using tree = openTree(path)
+    setVolumeId(tree, volumeId)
+    await clearState(path, 'snapshot', ['mirrored', 'copied'])
+    if (this.#hasUndoRecords) sealUndoLog(path)
+    else removeUndoLog(path)
+    await markSynced(tree, brick.self.env.random)
+    inheritLostTimes(path, brick.custody.timesLostAt)
+    writeRecord(path, { method: 'btrfs', since: 0 })
+    await syncTree(tree)
   }
 
   async close(): Promise<void> {}

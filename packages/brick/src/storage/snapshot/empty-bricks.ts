@@ -22,40 +22,36 @@ export async function markForEmptyBricks(
   brickPath: string,
   empty: EmptyBricks,
 ): Promise<void> {
-  const tree = openTree(brickPath)
+  using tree = openTree(brickPath)
   const update = (key: string, change: (stored: Buffer | undefined) => Buffer): void => {
     const stored = tree.xattrs.get(brickPath, key)
     const value = change(typeof stored === 'number' ? undefined : stored)
     must(tree.xattrs.set(brickPath, key, value, 0), `set ${key} on ${brickPath}`)
   }
-  try {
-    const home = `${brickPath}/.glusterfs/indices`
-    const mode = tree.isRoot ? 0o600 : 0o700
-    const kind = 'xattrop'
-    sys.mkdirat(sys.AT_FDCWD, home, mode)
-    const index = new LinkDirectory({
-      path: `${home}/${kind}`,
-      kind,
-      start: random.uuid(),
-      random,
-      mode,
+  const home = `${brickPath}/.glusterfs/indices`
+  const mode = tree.isRoot ? 0o600 : 0o700
+  const kind = 'xattrop'
+  sys.mkdirat(sys.AT_FDCWD, home, mode)
+  const index = new LinkDirectory({
+    path: `${home}/${kind}`,
+    kind,
+    start: random.uuid(),
+    random,
+    mode,
+  })
+  must(index.add(gfidText(ROOT_GFID)), 'add to a heal index')
+  if (empty.kind === 'disperse') {
+    update(EC_DIRTY_KEY, (stored = Buffer.alloc(16)) => {
+      if (stored.readBigUInt64BE(0) === 0n) stored.writeBigUInt64BE(1n, 0)
+      return stored
     })
-    must(index.add(gfidText(ROOT_GFID)), 'add to a heal index')
-    if (empty.kind === 'disperse') {
-      update(EC_DIRTY_KEY, (stored = Buffer.alloc(16)) => {
-        if (stored.readBigUInt64BE(0) === 0n) stored.writeBigUInt64BE(1n, 0)
-        return stored
+  } else {
+    for (const child of empty.children) {
+      update(`trusted.afr.${child}`, stored => {
+        const [data, metadata, entry] = decodeCounters(stored)
+        return encodeCounters([data || 1, metadata || 1, entry || 1])
       })
-    } else {
-      for (const child of empty.children) {
-        update(`trusted.afr.${child}`, stored => {
-          const [data, metadata, entry] = decodeCounters(stored)
-          return encodeCounters([data || 1, metadata || 1, entry || 1])
-        })
-      }
     }
-    await syncTree(tree)
-  } finally {
-    tree.close()
   }
+  await syncTree(tree)
 }

@@ -132,10 +132,9 @@ function ownedRanges(files: readonly [number, sys.DiskExtent[]][]): [bytes: numb
   for (const [index, extents] of files) {
     for (const { start, end, shared } of extents) {
       for (let at = positions.get(start) as number; cuts[at] !== end; at++) {
-        const owners = pieces.get(at) ?? { first: index, last: index, count: 0, shared }
+        const owners = pieces.getOrInsert(at, { first: index, last: index, count: 0, shared })
         owners.last = Math.max(owners.last, index)
         owners.count += 1
-        pieces.set(at, owners)
       }
     }
   }
@@ -146,9 +145,7 @@ class Spans {
   readonly #spans = new Map<string, HeldSpan>()
 
   add(first: number, last: number, bytes: number): void {
-    const span = this.#spans.get(`${first} ${last}`) ?? { first, last, bytes: 0 }
-    span.bytes += bytes
-    this.#spans.set(`${first} ${last}`, span)
+    this.#spans.getOrInsert(`${first} ${last}`, { first, last, bytes: 0 }).bytes += bytes
   }
 
   scaled(factor: number): HeldSpan[] {

@@ -15,6 +15,7 @@ import {
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
 import * as z from 'zod/mini'
+import { closing } from '../../closing.ts'
 import { locate, type Located, must, openFile, pagesOf, statOf } from '../disk.ts'
 import { handlesAfter } from '../handle-crawl.ts'
 import { readAttributes, writeAttributes } from '../mirror/attributes.ts'
@@ -96,11 +97,8 @@ export async function reservedBytes(snapshot: Tree, log: Log, step: () => void):
     const ranges = await reservationsOf(snapshot, gfid, log)
     if (ranges.length === 0) continue
     const fd = openFile(snapshot, snapshot.handles.path(gfid), sys.O.RDONLY)
-    try {
-      for (const [start, end] of holesIn(fd, ranges)) bytes += end - start
-    } finally {
-      sys.close(fd)
-    }
+    using _fd = closing(fd)
+    for (const [start, end] of holesIn(fd, ranges)) bytes += end - start
   }
   return bytes
 }
@@ -154,23 +152,20 @@ async function allocatedRanges(tree: Tree, gfid: Gfid): Promise<Range[] | undefi
   if (!isRegular(stat.mode) || stat.blocks * SECTOR_BYTES <= SMALL_FILE_BYTES) return []
   const fd = openFile(tree, path, sys.O.RDONLY)
   const ranges: [number, number][] = []
-  try {
-    for (let from = 0, hole = 0; ; await sys.nextTurn()) {
-      const map = sys.unwrittenRanges(fd, from)
-      if (map === -Errno.EOPNOTSUPP || map === -Errno.ENOTTY) return []
-      const page = must(map, `read the extents of ${path}`)
-      for (const [start, length] of page.ranges) {
-        const last = ranges.at(-1)
-        if (last !== undefined && hole < last[1]) hole = seek(fd, last[1], sys.SEEK_HOLE) ?? last[1]
-        if (last !== undefined && hole >= start) last[1] = start + length
-        else if (ranges.length === RANGES_MAX) return ranges
-        else ranges.push([start, start + length])
-      }
-      if (page.next <= from) return ranges
-      from = page.next
+  using _fd = closing(fd)
+  for (let from = 0, hole = 0; ; await sys.nextTurn()) {
+    const map = sys.unwrittenRanges(fd, from)
+    if (map === -Errno.EOPNOTSUPP || map === -Errno.ENOTTY) return []
+    const page = must(map, `read the extents of ${path}`)
+    for (const [start, length] of page.ranges) {
+      const last = ranges.at(-1)
+      if (last !== undefined && hole < last[1]) hole = seek(fd, last[1], sys.SEEK_HOLE) ?? last[1]
+      if (last !== undefined && hole >= start) last[1] = start + length
+      else if (ranges.length === RANGES_MAX) return ranges
+      else ranges.push([start, start + length])
     }
-  } finally {
-    sys.close(fd)
+    if (page.next <= from) return ranges
+    from = page.next
   }
 }
 

@@ -147,9 +147,8 @@ function hasNoFiles(path: string): boolean {
 }
 
 function volumeIdOf(path: string): string | undefined {
-  const tree = openTree(path)
+  using tree = openTree(path)
   const value = tree.xattrs.get(path, VOLUME_ID_KEY)
-  tree.close()
   return typeof value === 'number' || value.length !== GFID_BYTES
     ? undefined
     : gfidText(gfidFromBytes(value))
@@ -163,12 +162,9 @@ async function cloneSubvolume(snapshot: string, target: string): Promise<boolean
   return (await sys.snapshotSubvolume(snapshot, target)) === 0
 }
 
-async function withTree<T>(tree: Tree, action: (tree: Tree) => Promise<T>): Promise<T> {
-  try {
-    return await action(tree)
-  } finally {
-    tree.close()
-  }
+async function withTree<T>(opened: Tree, action: (tree: Tree) => Promise<T>): Promise<T> {
+  using tree = opened
+  return await action(tree)
 }
 
 async function withMarker<T>(env: Env, root: string, action: () => Promise<T>): Promise<T> {

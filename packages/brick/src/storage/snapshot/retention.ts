@@ -29,20 +29,16 @@ export async function findRetainedFile(
   autoCommitSeconds = Number.POSITIVE_INFINITY,
   onProgress?: (progress: MirrorProgress) => void,
 ): Promise<string | undefined> {
-  const tree = openTree(brickPath)
+  using tree = openTree(brickPath)
   const now = env.clock.wall().sec
   let files = 0
-  try {
-    for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0;) {
-      files += page.length
-      onProgress?.({ files, bytes: 0 })
-      const gfid = page.find(each => isRetained(tree, each, now, autoCommitSeconds))
-      if (gfid !== undefined) return pathOf(tree, gfid) ?? `<gfid:${gfidText(gfid)}>`
-    }
-    return undefined
-  } finally {
-    tree.close()
+  for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0;) {
+    files += page.length
+    onProgress?.({ files, bytes: 0 })
+    const gfid = page.find(each => isRetained(tree, each, now, autoCommitSeconds))
+    if (gfid !== undefined) return pathOf(tree, gfid) ?? `<gfid:${gfidText(gfid)}>`
   }
+  return undefined
 }
 
 function isRetained(tree: Tree, gfid: Gfid, now: number, autoCommitSeconds: number): boolean {

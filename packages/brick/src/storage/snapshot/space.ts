@@ -115,28 +115,24 @@ async function sample(
   countMax: number,
   bytesOf: (path: string, stat: sys.Stat) => number,
 ): Promise<{ files: number; bytes: number; exact: boolean }> {
-  const tree: Tree = openTree(root)
-  try {
-    let [files, bytes, share] = [0, 0, 1]
-    for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0;) {
-      if (files >= countMax) {
-        share = gfidShare(page[0] as Gfid)
-        break
-      }
-      for (const gfid of page) {
-        const path = tree.handles.path(gfid)
-        const stat = statOf(sys.AT_FDCWD, path)
-        if (stat !== undefined) bytes += bytesOf(path, stat)
-      }
-      files += page.length
-      await sys.nextTurn()
+  using tree: Tree = openTree(root)
+  let [files, bytes, share] = [0, 0, 1]
+  for (let page: Gfid[] = []; (page = await handlesAfter(tree, page.at(-1))).length > 0;) {
+    if (files >= countMax) {
+      share = gfidShare(page[0] as Gfid)
+      break
     }
-    return {
-      files: Math.round(files / share),
-      bytes: Math.round(bytes / share),
-      exact: share === 1,
+    for (const gfid of page) {
+      const path = tree.handles.path(gfid)
+      const stat = statOf(sys.AT_FDCWD, path)
+      if (stat !== undefined) bytes += bytesOf(path, stat)
     }
-  } finally {
-    tree.close()
+    files += page.length
+    await sys.nextTurn()
+  }
+  return {
+    files: Math.round(files / share),
+    bytes: Math.round(bytes / share),
+    exact: share === 1,
   }
 }
