@@ -6,6 +6,7 @@ import { existsSync, linkSync, mkdirSync, mkdtempSync, realpathSync, rmSync } fr
 import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 
+const SYSTEM_PATH = '/usr/sbin:/usr/bin:/sbin:/bin'
 const FIELDS = ['Package', 'Essential', 'Priority', 'Section', 'Pre-Depends', 'Depends']
 
 function installedPackages() {
@@ -57,6 +58,8 @@ function hiddenPaths() {
 
 const command = process.argv.slice(2)
 if (command.length === 0) throw new Error('usage: bare-machine.mjs COMMAND [ARGUMENT …]')
+// Ctrl-C ends the command, and this process then removes the layer.
+process.on('SIGINT', () => {})
 const layer = mkdtempSync(join(tmpdir(), 'ashlar-hidden-'))
 try {
   // In a layer of overlayfs, the character device 0:0 hides the lower file of its name.
@@ -71,6 +74,8 @@ try {
   const script = 'mount -t overlay -o "lowerdir=$0/usr:/usr" overlay /usr && exec "$@"'
   const { status } = spawnSync('unshare', ['--mount', 'sh', '-c', script, layer, ...command], {
     stdio: 'inherit',
+    // The caller's PATH can lead to further programs, such as those of pyenv.
+    env: { ...process.env, PATH: `${dirname(process.execPath)}:${SYSTEM_PATH}` },
   })
   process.exitCode = status ?? 1
 } finally {
