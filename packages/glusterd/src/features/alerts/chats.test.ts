@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { text } from 'node:stream/consumers'
 import type { ChatKind } from '@ashlar/contract'
 import { systemClock } from '@ashlar/core'
-import { TestCertificates } from '@ashlar/testkit'
+import { lacksPrograms, TestCertificates } from '@ashlar/testkit'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { proxyFor } from '../events/webhooks/proxy.ts'
 import { testNotice } from './chats.ts'
@@ -98,46 +98,49 @@ test.each([
   })
 })
 
-test("HTTPS trusts the system's or the given authority, and goes through https_proxy", async () => {
-  const certificates = new TestCertificates(mkdtempSync(`${tmpdir()}/ashlar-chat-`))
-  onTestFinished(() => {
-    vi.unstubAllEnvs()
-    rmSync(certificates.directory, { recursive: true })
-  })
-  certificates.issue('chat', { extension: 'subjectAltName=IP:127.0.0.1' })
-  const [cert, key] = [certificates.pem('chat'), certificates.key('chat')].map(file =>
-    readFileSync(file, 'utf8'),
-  )
-  const host = await listening(createTlsServer({ cert, key }, (_, reply) => reply.end()))
-  const url = `https://${host}/hook`
-  vi.stubEnv('no_proxy', '*')
-  expect((await post(url))?.reason).toContain('certificate')
-  expect(await post(url, cert)).toBeUndefined()
-  vi.stubEnv('SSL_CERT_FILE', certificates.pem('chat'))
-  expect(await post(url)).toBeUndefined()
+test.skipIf(lacksPrograms('openssl'))(
+  "HTTPS trusts the system's or the given authority, and goes through https_proxy",
+  async () => {
+    const certificates = new TestCertificates(mkdtempSync(`${tmpdir()}/ashlar-chat-`))
+    onTestFinished(() => {
+      vi.unstubAllEnvs()
+      rmSync(certificates.directory, { recursive: true })
+    })
+    certificates.issue('chat', { extension: 'subjectAltName=IP:127.0.0.1' })
+    const [cert, key] = [certificates.pem('chat'), certificates.key('chat')].map(file =>
+      readFileSync(file, 'utf8'),
+    )
+    const host = await listening(createTlsServer({ cert, key }, (_, reply) => reply.end()))
+    const url = `https://${host}/hook`
+    vi.stubEnv('no_proxy', '*')
+    expect((await post(url))?.reason).toContain('certificate')
+    expect(await post(url, cert)).toBeUndefined()
+    vi.stubEnv('SSL_CERT_FILE', certificates.pem('chat'))
+    expect(await post(url)).toBeUndefined()
 
-  const tunnels: unknown[] = []
-  const proxy = await listening(
-    createServer().on('connect', (request, socket) => {
-      socket.on('error', () => {})
-      if (request.headers['proxy-authorization'] !== `Basic ${btoa('u:p')}`)
-        return void socket.end('HTTP/1.1 400 No\r\n\r\n')
-      tunnels.push(request.url)
-      socket.write('HTTP/1.1 200 OK\r\n\r\n')
-      socket
-        .pipe(connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {}))
-        .pipe(socket)
-    }),
-  )
-  vi.stubEnv('no_proxy', 'example.com')
-  vi.stubEnv('https_proxy', `http://u:p@${proxy}`)
-  expect([await post(url), tunnels]).toEqual([undefined, [host]])
-  vi.stubEnv('https_proxy', `u:wrong@${proxy}`)
-  expect(await post(url)).toEqual({
-    reason: `no tunnel: HTTP status 400 (through the proxy ${proxy})`,
-    permanent: false,
-  })
-})
+    const tunnels: unknown[] = []
+    const proxy = await listening(
+      createServer().on('connect', (request, socket) => {
+        socket.on('error', () => {})
+        if (request.headers['proxy-authorization'] !== `Basic ${btoa('u:p')}`)
+          return void socket.end('HTTP/1.1 400 No\r\n\r\n')
+        tunnels.push(request.url)
+        socket.write('HTTP/1.1 200 OK\r\n\r\n')
+        socket
+          .pipe(connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {}))
+          .pipe(socket)
+      }),
+    )
+    vi.stubEnv('no_proxy', 'example.com')
+    vi.stubEnv('https_proxy', `http://u:p@${proxy}`)
+    expect([await post(url), tunnels]).toEqual([undefined, [host]])
+    vi.stubEnv('https_proxy', `u:wrong@${proxy}`)
+    expect(await post(url)).toEqual({
+      reason: `no tunnel: HTTP status 400 (through the proxy ${proxy})`,
+      permanent: false,
+    })
+  },
+)
 
 test.each([
   ['chat.example.com', false],
