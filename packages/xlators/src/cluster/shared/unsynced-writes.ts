@@ -11,6 +11,8 @@
  * The file's next sync can go to another set. This one then syncs its bricks, and takes the writes for
  * lost if that fails: a brick may have lost power before the file migrated. A graph switch does the same,
  * except that a set with the same bricks in the next graph inherits the writes that are still undecided.
+ *
+ * write-record.ts has the rules. This class stores the records, and passes the events to them.
  */
 
 import {
@@ -38,85 +40,58 @@ import {
   WRITES_LOST,
   type XlatorSelf,
 } from '@ashlar/core'
-import {
-  allChildren,
-  type ChildMask,
-  has,
-  NO_CHILDREN,
-  only,
-  where,
-  without,
-} from '@ashlar/formats'
+import { allChildren, type ChildMask, has, NO_CHILDREN, only, where } from '@ashlar/formats'
 import { type AbandonedLock, AbandonedWrites } from './abandoned-writes.ts'
 import { NO_QUORUM } from './replies.ts'
+import {
+  emptyRecord,
+  type Loss,
+  nextRecord,
+  type SetRules,
+  unsyncedOn,
+  verdictOnAnswer,
+  verdictOnSync,
+  type WriteEvent,
+  type WriteRecord,
+  type WrittenBack,
+} from './write-record.ts'
 
 /** The least time between two searches for writes that have been written back. */
 const SWEEP_MS = 60_000
 /** From a blame, or from the end of a client's last appending session, to the flush that stores it. */
 const LAST_FLUSH_MS = 200
 
-export interface HolderRules {
+export interface HolderRules extends SetRules {
   readonly self: Pick<XlatorSelf, 'env' | 'graph' | 'inodes' | 'anonymousFd'>
   readonly children: readonly CachingBrick[]
-  /** All but an arbiter. */
-  readonly dataBricks: ChildMask
-  /** A brick that has lost a write passes for current unless it is blamed. The set calls `blamed` then. */
-  readonly needsBlame?: boolean
-  hasQuorum(members: ChildMask): boolean
-  /** Whether a write survives if only these bricks have it. */
-  canRestore(holders: ChildMask): boolean
 }
 
 /** Whether one of the bricks has the file's current data. A set that syncs only such bricks needs none. */
 export type IsCurrent = (gfid: Gfid, bricks: ChildMask) => Promise<boolean>
 
-/** The writes to one file that have the same holders. */
+/** A place in the table. A call that waits finds the newest record here. */
 interface Writes {
-  /** The file that reports their loss: the written one, or the one of which that is a block. */
+  readonly gfid: Gfid
+  /** The file that reports the loss: the written one, or the one of which that is a block. */
   readonly file: Gfid
-  holders: ChildMask
-  /** The holders that have synced all of them. */
-  synced: ChildMask
-  /** The stale bricks that have yet to sync them. See `wrote`. */
-  staleUnsynced: ChildMask
-  /** The replicas that have not stored them, and that no quorum blames. Any of these can overrule the others. */
-  unblamed: ChildMask
-  /** When the last of those replicas was written, or returned without its cache and began to catch up. */
-  unblamedAt: number
-  /** They change an xattr, which fdatasync need not store. */
-  readonly isXattr: boolean
-  /** A sync that is sent before this serial number counts only if it commits appends. See `appended`. */
-  flushableFrom: number
-  /** The serial number of their post-op, and the holders that have synced since. See `postOpDone`. */
-  postOp: number
-  syncedPostOp: ChildMask
-  /** A holder has lost them. */
-  isReduced: boolean
-  /** The serial number and the monotonic time of the last one. */
-  serial: number
-  at: number
+  record: WriteRecord
 }
 
-function unsyncedOn({ holders, synced, staleUnsynced }: Writes): ChildMask {
-  return without(holders, synced) | staleUnsynced
-}
-
-/** A replica that has lost the writes passes for current, at least while their holders are absent. */
-function isLostUnblamed({ holders, staleUnsynced, unblamed }: Writes): boolean {
-  return without(unblamed, holders | staleUnsynced) !== NO_CHILDREN
-}
+const NO_WRITES: readonly Writes[] = []
 
 export class UnsyncedWrites implements WriteKeeper {
   readonly graph: number
   readonly leaves: readonly string[]
   readonly abandoned: AbandonedWrites
   readonly #set: HolderRules
-  readonly #files = new Map<Gfid, Writes[]>()
+  readonly #files = new Map<Gfid, readonly Writes[]>()
   /** By file: the parts whose writes some brick lacks. One more power failure can remove such a part unnoticed. */
   readonly #doubtedParts = new Map<Gfid, Set<Gfid>>()
   readonly #lost: LostWrites
   /** By brick: the serial number of its last loss of a cache, or of its last failed sync. */
   readonly #lostAt: number[] = []
+  /** The largest number of `#lostAt`. */
+  #lastLoss = 0
   #serial = 0
   #sweptAt = 0
   #lastFlush: Timer | undefined
@@ -154,52 +129,30 @@ export class UnsyncedWrites implements WriteKeeper {
    * They must still sync it: a heal may have cleared their blame, and after a blackout one could become the source.
    */
   wrote(gfid: Gfid, holders: ChildMask, sent: number, stale = NO_CHILDREN, isXattr = false): void {
-    if (!this.#set.children.some(child => child.cacheLink?.reportsLoss === true)) return
-    const writes = this.#add(gfid, holders, isXattr)
-    writes.staleUnsynced |= stale
-    if (this.#set.needsBlame === true && !isXattr) {
-      writes.unblamed |= (holders | stale) & this.#set.dataBricks
-      writes.unblamedAt = writes.at
-    }
-    const rebooted = (holders | stale) & this.lostSince(sent)
-    if (rebooted !== NO_CHILDREN) this.#reduce(gfid, writes, rebooted)
-  }
-
-  #add(gfid: Gfid, holders: ChildMask, isXattr: boolean): Writes {
-    const at = this.#set.self.env.clock.monotonic()
-    const serial = ++this.#serial
+    const set = this.#set
+    let reportsLoss = false
+    for (const { cacheLink } of set.children) reportsLoss ||= cacheLink?.reportsLoss === true
+    if (!reportsLoss) return
+    const at = set.self.env.clock.monotonic()
     const all = this.#files.get(gfid)
-    const same = all?.find(
-      each => each.holders === holders && each.isXattr === isXattr && !each.isReduced,
-    )
-    const postOp = isXattr ? 0 : Number.POSITIVE_INFINITY
-    if (same !== undefined) {
-      same.synced = same.syncedPostOp = NO_CHILDREN
-      same.postOp = postOp
-      same.serial = serial
-      same.at = at
-      return same
+    let writes: Writes | undefined
+    for (const each of all ?? NO_WRITES) {
+      const { record } = each
+      if (record.holders === holders && record.isXattr === isXattr && !record.isReduced)
+        writes ??= each
     }
-    const file = this.#lost.wholeOf(this.#set.self.inodes.find(gfid)) ?? gfid
-    const writes = {
-      file,
-      holders,
-      synced: NO_CHILDREN,
-      staleUnsynced: NO_CHILDREN,
-      unblamed: NO_CHILDREN,
-      unblamedAt: at,
-      isXattr,
-      flushableFrom: 0,
-      postOp,
-      syncedPostOp: NO_CHILDREN,
-      isReduced: false,
-      serial,
-      at,
+    if (writes === undefined) {
+      const file = this.#lost.wholeOf(set.self.inodes.find(gfid)) ?? gfid
+      writes = { gfid, file, record: emptyRecord(holders, isXattr) }
+      this.#insert(writes)
     }
-    this.#files.set(gfid, [...(all ?? []), writes])
-    this.#noteDoubt(gfid, writes)
+    const written = { kind: 'written', stale, serial: ++this.#serial, at } as const
+    writes.record = nextRecord(writes.record, written, set)
     if (all === undefined) this.#limit(at)
-    return writes
+    if (this.#lastLoss <= sent) return
+    const bricks = (holders | stale) & this.lostSince(sent)
+    if (bricks !== NO_CHILDREN)
+      this.#apply(writes, { kind: 'lostInFlight', bricks, at, connected: this.#connected })
   }
 
   /**
@@ -207,33 +160,29 @@ export class UnsyncedWrites implements WriteKeeper {
    * flushed, until the session's end is on the disks too.
    */
   appended(gfid: Gfid): void {
-    for (const writes of this.#files.get(gfid) ?? [])
-      if (writes.serial === this.#serial) writes.flushableFrom = Number.POSITIVE_INFINITY
+    for (const writes of this.#files.get(gfid) ?? NO_WRITES)
+      if (writes.record.serial === this.#serial)
+        writes.record = nextRecord(writes.record, { kind: 'appended' }, this.#set)
   }
 
   /** A session's end is being sent. Call the result when its bricks have replied. */
   endingSession(gfid: Gfid): () => void {
-    const serial = this.#serial
+    const sent = this.#serial
     return () => {
-      for (const writes of this.#files.get(gfid) ?? []) {
-        if (writes.serial > serial || writes.flushableFrom <= serial) continue
-        writes.flushableFrom = ++this.#serial
-        this.#flushSoon()
-      }
+      for (const writes of this.#files.get(gfid) ?? NO_WRITES)
+        if (this.#apply(writes, { kind: 'sessionEnded', sent, serial: ++this.#serial }))
+          this.#flushSoon()
     }
   }
 
   /** Call when only `bricks` have made a change of the file. A heal will overwrite the others. */
   changedOn(gfid: Gfid, bricks: ChildMask): void {
-    for (const writes of this.#files.get(gfid) ?? [])
-      if (isLostUnblamed(writes) && !this.#set.canRestore(writes.holders & bricks))
-        this.#lose(gfid, writes)
+    this.#applyToFile(gfid, { kind: 'changedOn', bricks })
   }
 
   /** Call when a quorum has recorded that `bricks` lack changes of the file. */
   blamed(gfid: Gfid, bricks: ChildMask): void {
-    for (const writes of this.#files.get(gfid) ?? [])
-      writes.unblamed = without(writes.unblamed, bricks)
+    this.#applyToFile(gfid, { kind: 'blamed', bricks })
   }
 
   /**
@@ -241,10 +190,9 @@ export class UnsyncedWrites implements WriteKeeper {
    * failure undid their blame, they would pass for current and could overrule the writes.
    */
   postOpDone(gfid: Gfid): void {
-    for (const writes of this.#files.get(gfid) ?? []) {
-      if (Number.isFinite(writes.postOp)) continue
-      writes.postOp = ++this.#serial
-      if (writes.synced !== NO_CHILDREN) this.#flushSoon()
+    for (const writes of this.#files.get(gfid) ?? NO_WRITES) {
+      const isNew = this.#apply(writes, { kind: 'postOpDone', serial: ++this.#serial })
+      if (isNew && writes.record.synced !== NO_CHILDREN) this.#flushSoon()
     }
   }
 
@@ -262,7 +210,7 @@ export class UnsyncedWrites implements WriteKeeper {
   #flushEnds(): void {
     this.#lastFlush = undefined
     for (const all of this.#files.values())
-      if (all.some(each => each.flushableFrom > this.#serial)) return
+      if (all.some(each => each.record.flushableFrom > this.#serial)) return
     if (this.#files.size > 0) this.#syncBricks()
   }
 
@@ -318,97 +266,76 @@ export class UnsyncedWrites implements WriteKeeper {
 
   /** The files with writes that `bricks` have received, and can lose or may have lost. */
   filesAtRiskOn(bricks: ChildMask): Gfid[] {
-    const isAtRisk = (writes: Writes): boolean =>
-      writes.isReduced || (unsyncedOn(writes) & bricks) !== NO_CHILDREN
+    const isAtRisk = ({ record }: Writes): boolean =>
+      record.isReduced || (unsyncedOn(record) & bricks) !== NO_CHILDREN
     return [...this.#files].filter(([, all]) => all.some(isAtRisk)).map(([gfid]) => gfid)
   }
 
   async settle(gfid: Gfid): Promise<void> {
-    for (const [, writes] of await this.#syncAndList(gfid)) this.#lose(gfid, writes)
+    for (const writes of await this.#syncAndList(gfid)) this.#lose(writes)
     if (this.abandoned.has(gfid) && (await this.abandoned.verify(gfid)) !== undefined)
       this.abandoned.lose(gfid)
   }
 
   loseDoubtedParts(file: Gfid, before: number): void {
     for (const part of this.#doubtedParts.get(file) ?? [])
-      for (const writes of this.#files.get(part) ?? [])
-        if (writes.at <= before && this.#mayHaveVanished(writes)) this.#lose(part, writes)
+      for (const writes of this.#files.get(part) ?? NO_WRITES)
+        if (writes.record.at <= before)
+          this.#apply(writes, { kind: 'partSkipped', connected: this.#connected })
   }
 
   loseUnreachable(): void {
-    const set = this.#set
     const connected = this.#connected
-    if (!set.hasQuorum(connected)) this.abandoned.lose()
+    if (!this.#set.hasQuorum(connected)) this.abandoned.lose()
     this.#dropWrittenBack()
-    for (const [gfid, all] of this.#files)
-      for (const writes of all) {
-        const isReachable = set.hasQuorum(connected) && set.canRestore(writes.holders & connected)
-        if (!isReachable || this.#isDoubted(writes)) this.#lose(gfid, writes)
-      }
+    this.#applyToAll({ kind: 'handedOver', connected })
   }
 
   dropPart(part: Gfid, fate: PartFate): void {
     this.abandoned.delete(part)
-    for (const writes of this.#files.get(part) ?? []) {
-      const stays = fate === 'missing' ? this.#mayHaveVanished(writes) : this.#isDoubted(writes)
-      if (!stays) this.#remove(part, writes)
-    }
+    if (fate === 'deleted') this.#applyToFile(part, { kind: 'partDeleted' })
+    else this.#applyToFile(part, { kind: 'partMissing', connected: this.#connected })
   }
 
   async retire(heir: WriteKeeper | undefined): Promise<void> {
-    for (const [gfid, writes] of await this.#syncAndList())
-      if (heir instanceof UnsyncedWrites && heir.#inherit(this, gfid, writes))
-        this.#remove(gfid, writes)
-      else this.#lose(gfid, writes)
+    for (const writes of await this.#syncAndList())
+      if (heir instanceof UnsyncedWrites && heir.#inherit(this, writes)) this.#remove(writes)
+      else this.#lose(writes)
     if (this.abandoned.isEmpty) return
     if (heir instanceof UnsyncedWrites) this.abandoned.passTo(heir.abandoned)
     else if ((await this.abandoned.verify()) !== undefined) this.abandoned.lose()
   }
 
   /** Syncs the connected bricks. Returns the earlier writes, to one file or to all, that may still be lost. */
-  async #syncAndList(gfid?: Gfid): Promise<[Gfid, Writes][]> {
+  async #syncAndList(gfid?: Gfid): Promise<Writes[]> {
     if (this.#files.size === 0) return []
     const serial = this.#serial
     const connected = this.#connected
     const files = gfid === undefined ? Array.from(this.#files.keys()) : [gfid]
     // This set has finished with these files, so no post-op will follow.
-    for (const file of files)
-      for (const writes of this.#files.get(file) ?? [])
-        writes.postOp = Math.min(writes.postOp, serial)
+    for (const file of files) this.#applyToFile(file, { kind: 'postOpDone', serial })
     await Promise.all(
       this.#set.children.map(async (_, index) => has(connected, index) && this.#syncBrick(index)),
     )
     this.#dropWrittenBack()
-    const undecided: [Gfid, Writes][] = []
+    const undecided: Writes[] = []
     for (const file of files)
-      for (const writes of this.#files.get(file) ?? []) {
-        if (writes.serial > serial) continue
-        // An earlier sync has not stored the blame of the holder that has missed it.
-        const stored = writes.syncedPostOp
-        const isStored = this.#set.canRestore(stored) && this.#set.hasQuorum(stored)
-        if (isStored && !writes.isReduced && writes.unblamed === NO_CHILDREN)
-          this.#remove(file, writes)
-        else undecided.push([file, writes])
-      }
+      for (const writes of this.#files.get(file) ?? NO_WRITES)
+        if (writes.record.serial <= serial && !this.#apply(writes, { kind: 'leftSet' }))
+          undecided.push(writes)
     return undecided
   }
 
   /** Returns false if a holder has lost its cache without the knowledge of `earlier`. */
-  #inherit(earlier: UnsyncedWrites, gfid: Gfid, writes: Writes): boolean {
+  #inherit(earlier: UnsyncedWrites, { gfid, file, record }: Writes): boolean {
     const isIntact = this.#set.children.every(({ cacheLink }, index) => {
       const before = earlier.#set.children[index]?.cacheLink
-      if (!has(writes.holders, index)) return true
+      if (!has(record.holders, index)) return true
       return before !== undefined && cacheLink?.continueFrom(before) === true
     })
-    if (!isIntact) return false
-    // They precede every sync of this graph, including one in flight.
-    const flushableFrom = Number.isFinite(writes.flushableFrom) ? 0 : writes.flushableFrom
-    this.#files.set(gfid, [
-      ...(this.#files.get(gfid) ?? []),
-      { ...writes, serial: 0, postOp: 0, flushableFrom },
-    ])
-    this.#noteDoubt(gfid, writes)
-    return true
+    if (isIntact)
+      this.#insert({ gfid, file, record: nextRecord(record, { kind: 'inherited' }, this.#set) })
+    return isIntact
   }
 
   /**
@@ -417,120 +344,87 @@ export class UnsyncedWrites implements WriteKeeper {
    */
   async #judge(gfid: Gfid, serial: number, isCurrent?: IsCurrent): Promise<Failure | undefined> {
     const set = this.#set
-    for (const writes of this.#files.get(gfid) ?? []) {
-      if (writes.serial > serial) continue
-      const { isReduced, synced } = writes
-      if (isReduced) {
-        // A later change without the remaining holders has made them sinks of the next heal.
-        const isDoubted = this.#isDoubted(writes) || isLostUnblamed(writes)
-        const counted = isDoubted ? synced & this.#connected : synced
-        const isKept = set.canRestore(counted) && (await isCurrent?.(gfid, synced)) !== false
-        if (!isKept) this.#lose(gfid, writes)
-      } else if (!set.canRestore(synced) && isCurrent !== undefined) {
-        if (!(await isCurrent(gfid, this.#connected))) return NO_QUORUM
-        // A heal has copied the file from an absent holder, which may have lost power before that.
-        if (!writes.isXattr && !set.canRestore(writes.holders & this.#connected))
-          this.#lose(gfid, writes)
+    for (const writes of this.#files.get(gfid) ?? NO_WRITES) {
+      if (writes.record.serial > serial) continue
+      let verdict = verdictOnSync(writes.record, this.#connected, set)
+      if (typeof verdict !== 'string') {
+        const answer = isCurrent && (await isCurrent(gfid, verdict.bricks))
+        verdict = verdictOnAnswer(writes.record, this.#connected, set, verdict, answer)
       }
-      if (writes.serial <= serial) this.#remove(gfid, writes)
+      if (verdict === 'unreachable') return NO_QUORUM
+      if (verdict === 'lost') this.#lose(writes)
+      else if (writes.record.serial <= serial) this.#remove(writes)
     }
     return undefined
   }
 
   #syncing(index: number, gfid: Gfid | undefined, isFull: boolean, commits = false): () => void {
-    const serial = this.#serial
+    const sent = this.#serial
     return () => {
-      for (const file of gfid === undefined ? this.#files.keys() : [gfid])
-        for (const writes of this.#files.get(file) ?? []) {
-          if (writes.serial > serial || !has(writes.holders | writes.staleUnsynced, index)) continue
-          if ((writes.isXattr && !isFull) || (writes.flushableFrom > serial && !commits)) continue
-          const holder = writes.holders & only(index)
-          writes.synced |= holder
-          writes.staleUnsynced = without(writes.staleUnsynced, only(index))
-          writes.unblamed = without(writes.unblamed, only(index))
-          if (writes.postOp <= serial) writes.syncedPostOp |= holder
-          if (this.#isFlushed(writes)) this.#remove(file, writes)
-        }
+      if (gfid !== undefined && !this.#files.has(gfid)) return
+      const connected = this.#connected
+      const event = {
+        kind: 'synced',
+        brick: only(index),
+        sent,
+        isFull,
+        commits,
+        connected,
+      } as const
+      if (gfid === undefined) this.#applyToAll(event)
+      else this.#applyToFile(gfid, event)
     }
   }
 
-  #isFlushed(writes: Writes): boolean {
-    const unsynced = this.#unstored(writes, writes.synced)
-    if (unsynced === NO_CHILDREN && !writes.isReduced) return true
-    return !this.#isDoubted(writes) && this.#isDurable(writes, writes.syncedPostOp)
-  }
-
-  /** One stored replica is not enough: after a blackout, a heal can take another for its source. */
-  #isDurable(writes: Writes, stored: ChildMask): boolean {
-    const set = this.#set
-    if (writes.unblamed !== NO_CHILDREN) return false
-    const unstored = this.#unstored(writes, stored)
-    if (unstored === NO_CHILDREN) return true
-    const isLeftOut = (unstored & this.#connected) === NO_CHILDREN
-    return isLeftOut && set.canRestore(stored) && set.hasQuorum(without(writes.holders, unstored))
-  }
-
-  /** The bricks that have yet to store the writes. If a data brick lacks them, an arbiter must store its blame. */
-  #unstored({ holders, staleUnsynced }: Writes, stored: ChildMask): ChildMask {
-    return without(this.#set.dataBricks, stored) === NO_CHILDREN
-      ? NO_CHILDREN
-      : without(holders | staleUnsynced, stored)
-  }
-
   #cacheLost(index: number): void {
-    this.#lostAt[index] = ++this.#serial
+    const loss = this.#noteLoss(index)
     this.#dropWrittenBack()
-    for (const [gfid, ofFile] of this.#files)
-      for (const writes of ofFile) {
-        // A heal can prefer an unblamed replica to one that was dirty when it lost power.
-        const safe =
-          writes.unblamed === NO_CHILDREN ? this.#repliedLongAfter(writes.at) : NO_CHILDREN
-        if (has(without(writes.holders | writes.staleUnsynced, safe), index))
-          this.#reduce(gfid, writes, only(index))
-      }
+    this.#applyToAll({ kind: 'cacheLost', ...loss, writtenBack: this.#repliedLongAfter })
   }
 
   /** Whichever translator has sent that sync, the program's next one would succeed. */
   #syncFailed(index: number, gfid: Gfid): void {
-    this.#lostAt[index] = ++this.#serial
-    for (const writes of this.#files.get(gfid) ?? [])
-      if (has(unsyncedOn(writes), index)) this.#reduce(gfid, writes, only(index))
+    this.#applyToFile(gfid, { kind: 'syncFailed', ...this.#noteLoss(index) })
   }
 
-  #reduce(gfid: Gfid, writes: Writes, rebooted: ChildMask): void {
-    const holders = without(writes.holders, rebooted)
-    writes.holders = holders
-    writes.synced &= holders
-    writes.syncedPostOp &= holders
-    writes.staleUnsynced = without(writes.staleUnsynced, rebooted)
-    if ((writes.unblamed & rebooted) !== NO_CHILDREN)
-      writes.unblamedAt = this.#set.self.env.clock.monotonic()
-    writes.isReduced = true
-    const counted = this.#isDoubted(writes) ? holders & this.#connected : holders
-    if (this.#set.canRestore(counted)) this.#noteDoubt(gfid, writes)
-    else this.#lose(gfid, writes)
+  #noteLoss(index: number): Loss {
+    this.#lastLoss = this.#lostAt[index] = ++this.#serial
+    const at = this.#set.self.env.clock.monotonic()
+    return { bricks: only(index), at, connected: this.#connected }
   }
 
-  /** A quorum lacks the writes, and can overrule their holders while those are absent. */
-  #isDoubted({ isReduced, holders }: Writes): boolean {
-    const set = this.#set
-    return isReduced && set.hasQuorum(without(allChildren(set.children.length), holders))
+  #applyToAll(event: WriteEvent): void {
+    for (const all of this.#files.values()) for (const writes of all) this.#apply(writes, event)
   }
 
-  /** A quorum lacks the writes if the absent holders have lost power. It would then deny that their part exists. */
-  #mayHaveVanished({ holders }: Writes): boolean {
-    const all = allChildren(this.#set.children.length)
-    return holders !== all && this.#set.hasQuorum(without(all, holders & this.#connected))
+  #applyToFile(gfid: Gfid, event: WriteEvent): void {
+    for (const writes of this.#files.get(gfid) ?? NO_WRITES) this.#apply(writes, event)
   }
 
-  #noteDoubt(gfid: Gfid, { file, holders }: Writes): void {
-    if (file !== gfid && holders !== allChildren(this.#set.children.length))
-      this.#doubtedParts.set(file, (this.#doubtedParts.get(file) ?? new Set<Gfid>()).add(gfid))
+  /** Returns false if the event has left the record alone. */
+  #apply(writes: Writes, event: WriteEvent): boolean {
+    const before = writes.record
+    const record = nextRecord(before, event, this.#set)
+    writes.record = record
+    if (record.fate === 'lost') this.#lose(writes)
+    else if (record.fate !== 'unsynced') this.#remove(writes)
+    else if (record.holders !== before.holders) this.#noteDoubt(writes)
+    return record !== before
   }
 
-  #lose(gfid: Gfid, writes: Writes): void {
-    if (!this.#remove(gfid, writes)) return
-    this.abandoned.delete(gfid)
+  #insert(writes: Writes): void {
+    this.#files.set(writes.gfid, [...(this.#files.get(writes.gfid) ?? NO_WRITES), writes])
+    if (writes.file !== writes.gfid) this.#noteDoubt(writes)
+  }
+
+  #noteDoubt({ gfid, file, record }: Writes): void {
+    if (file !== gfid && record.holders !== allChildren(this.#set.children.length))
+      this.#doubtedParts.getOrInsertComputed(file, () => new Set()).add(gfid)
+  }
+
+  #lose(writes: Writes): void {
+    if (!this.#remove(writes)) return
+    this.abandoned.delete(writes.gfid)
     this.#reportLoss(writes.file)
   }
 
@@ -549,8 +443,9 @@ export class UnsyncedWrites implements WriteKeeper {
   }
 
   /** Returns false if they had been removed before. */
-  #remove(gfid: Gfid, writes: Writes): boolean {
-    const all = this.#files.get(gfid) ?? []
+  #remove(writes: Writes): boolean {
+    const { gfid } = writes
+    const all = this.#files.get(gfid) ?? NO_WRITES
     const rest = all.filter(each => each !== writes)
     if (rest.length > 0) this.#files.set(gfid, rest)
     else {
@@ -581,18 +476,11 @@ export class UnsyncedWrites implements WriteKeeper {
   }
 
   #dropWrittenBack(): void {
-    for (const [gfid, all] of this.#files)
-      for (const writes of all) {
-        const writtenBack = this.#repliedLongAfter(writes.at)
-        writes.unblamed = without(writes.unblamed, this.#repliedLongAfter(writes.unblamedAt))
-        writes.staleUnsynced = without(writes.staleUnsynced, writtenBack)
-        const stored = writes.holders & writtenBack
-        if (stored !== NO_CHILDREN && this.#isDurable(writes, stored)) this.#remove(gfid, writes)
-      }
+    const connected = this.#connected
+    this.#applyToAll({ kind: 'timePassed', writtenBack: this.#repliedLongAfter, connected })
   }
 
-  /** The bricks that have had the time to write back what they had at `at`. */
-  #repliedLongAfter(at: number): ChildMask {
+  readonly #repliedLongAfter: WrittenBack = at => {
     const { children } = this.#set
     const repliedAt = (index: number): number => children[index]?.cacheLink?.repliedAt ?? at
     return where(children.length, index =>
@@ -611,6 +499,9 @@ export class UnsyncedWrites implements WriteKeeper {
 
   get #connected(): ChildMask {
     const { children } = this.#set
-    return where(children.length, index => children[index]?.cacheLink?.isConnected !== false)
+    let connected = NO_CHILDREN
+    for (let index = 0; index < children.length; index++)
+      if (children[index]?.cacheLink?.isConnected !== false) connected |= 1 << index
+    return connected
   }
 }

@@ -473,7 +473,7 @@ export class EagerLock {
         return unrecorded
       }
     }
-    set.unsynced.changedOn(this.#inode.gfid, done)
+    if (done !== set.all) set.unsynced.changedOn(this.#inode.gfid, done)
     if (operation.unstable) {
       const holders = this.#holders(done)
       set.unsynced.wrote(this.#inode.gfid, holders, sent, without(done, holders | held.lost))
