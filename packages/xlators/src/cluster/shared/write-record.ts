@@ -14,9 +14,10 @@
  *    The flush must reach a quorum.
  * 6. The record stays while a replica has neither stored the writes nor been blamed by a quorum.
  * 7. A brick has written the data back only if it has replied long after the write.
- * 8. If the bricks that lack the writes can serve the file, only connected holders count. A change
- *    without those holders loses the writes.
- * 9. After a loss, or without a holder, an fsync needs a replica that is still current.
+ * 8. If the bricks that lack the writes can serve the file, only connected holders count. A replica
+ *    that has lost the writes has caught up only when a holder has been connected too.
+ * 9. If such a replica is unblamed, a blamed holder does not count: a heal can overwrite it.
+ * 10. After a loss, or without a holder, an fsync needs a replica that is still current.
  *
  * write-record.test.ts checks the invariant on a model of the disks, with and without each rule.
  */
@@ -55,6 +56,8 @@ export interface WriteRecord {
   readonly unblamed: ChildMask
   /** When an unblamed replica was last written, or returned without its cache to catch up. */
   readonly unblamedAt: number
+  /** The holders that have been blamed since the last write. A heal will overwrite them. */
+  readonly sinks: ChildMask
   /** A sync that is sent before this serial number counts only if it commits appends. */
   readonly flushableFrom: number
   /** The serial number of the post-op. */
@@ -105,7 +108,7 @@ type Connected = { connected: ChildMask }
 export type Loss = { bricks: ChildMask; at: number } & Connected
 
 export type WriteEvent = { [K in keyof Events]: Readonly<{ kind: K } & Events[K]> }[keyof Events]
-type EventOf<K extends keyof Events> = Extract<WriteEvent, { kind: K }>
+export type EventOf<K extends keyof Events> = Extract<WriteEvent, { kind: K }>
 
 const NOT_YET = Number.POSITIVE_INFINITY
 
@@ -120,6 +123,7 @@ export function emptyRecord(holders: ChildMask, isXattr: boolean): WriteRecord {
     staleUnsynced: NO_CHILDREN,
     unblamed: NO_CHILDREN,
     unblamedAt: 0,
+    sinks: NO_CHILDREN,
     flushableFrom: 0,
     postOp: 0,
     isReduced: false,
@@ -142,6 +146,7 @@ export function nextRecord(record: WriteRecord, event: WriteEvent, set: SetRules
         staleUnsynced: record.staleUnsynced | stale,
         unblamed: record.unblamed | replicas,
         unblamedAt: at,
+        sinks: NO_CHILDREN,
         postOp: record.isXattr ? 0 : NOT_YET,
         serial,
         at,
@@ -153,10 +158,9 @@ export function nextRecord(record: WriteRecord, event: WriteEvent, set: SetRules
       if (record.serial > event.sent || record.flushableFrom <= event.sent) return record
       return { ...record, flushableFrom: event.serial }
     case 'changedOn':
-      if (!isLostUnblamed(record) || set.canRestore(record.holders & event.bricks)) return record
-      return { ...record, fate: 'lost' }
+      return withSinks(record, ~event.bricks, set)
     case 'blamed':
-      return { ...record, unblamed: record.unblamed & ~event.bricks }
+      return withSinks({ ...record, unblamed: record.unblamed & ~event.bricks }, event.bricks, set)
     case 'postOpDone':
       return record.postOp <= event.serial ? record : { ...record, postOp: event.serial }
     case 'synced':
@@ -226,10 +230,14 @@ function afterWriteback(
   set: SetRules,
 ): WriteRecord {
   const writtenBack = event.writtenBack(record.at)
+  const settled = event.writtenBack(record.unblamedAt)
+  // An arbiter admits a replica that has lost the writes, but cannot show it that they are missing.
+  const hasCaughtUp = set.canRestore(record.holders & settled)
+  const cleared = hasCaughtUp ? settled : settled & (record.holders | record.staleUnsynced)
   const next: WriteRecord = {
     ...record,
     staleUnsynced: record.staleUnsynced & ~writtenBack,
-    unblamed: record.unblamed & ~event.writtenBack(record.unblamedAt),
+    unblamed: record.unblamed & ~cleared,
   }
   const stored = record.holders & writtenBack
   const isStored = stored !== NO_CHILDREN && isDurable(next, stored, event, set)
@@ -248,7 +256,14 @@ function reduced(record: WriteRecord, { bricks, at, connected }: Loss, set: SetR
     isReduced: true,
   }
   const counted = isDoubted(next, set) ? holders & connected : holders
-  return set.canRestore(counted) ? next : { ...next, fate: 'lost' }
+  return set.canRestore(counted) ? withSinks(next, NO_CHILDREN, set) : { ...next, fate: 'lost' }
+}
+
+/** Adds sinks. The writes are lost if a heal can overwrite every holder that could restore them. */
+function withSinks(record: WriteRecord, bricks: ChildMask, set: SetRules): WriteRecord {
+  const sinks = record.holders & (record.sinks | bricks)
+  const isLost = isLostUnblamed(record) && !set.canRestore(record.holders & ~sinks)
+  return { ...record, sinks, fate: isLost ? 'lost' : record.fate }
 }
 
 /** One stored replica is not enough: after a blackout, a heal can choose another as its source. */

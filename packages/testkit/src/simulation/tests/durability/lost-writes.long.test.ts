@@ -518,6 +518,8 @@ describe("an arbiter's data brick that loses a write while no brick can blame it
   async function outage() {
     const started = await start(SETS.arbiter)
     const { rig, cluster, volume, fd, fsync, write, restart } = started
+    const { fd: spare } = await rig.finish(volume.create('/g'))
+    for (const { disk } of cluster.bricks) disk.files.syncAll()
     good(await rig.finish(volume.writeFd(fd, 'o'.repeat(DATA.length))))
     expect(await fsync()).toBe(0)
     await rig.pass(3000)
@@ -541,7 +543,7 @@ describe("an arbiter's data brick that loses a write while no brick can blame it
       cluster.stopBrick(holder, false)
       await restart(true, [lossy])
     }
-    return { ...started, lossy, holder, awaitWriteback, swap }
+    return { ...started, spare, lossy, holder, awaitWriteback, swap }
   }
 
   it('fails the sync if it becomes the source after a blackout, however late', async () => {
@@ -583,6 +585,28 @@ describe("an arbiter's data brick that loses a write while no brick can blame it
     expect([await fsync(), (await read()).slice(0, 2)]).toEqual([EIO, 'po'])
   })
 
+  it('fails the sync although it has served the file without the holder for minutes', async () => {
+    const { rig, volume, spare, fsync, read, swap, awaitWriteback } = await outage()
+    await swap()
+    await awaitWriteback()
+    // A write to another file makes the client drop the writes that have been written back.
+    good(await rig.finish(volume.writeFd(spare, 'g')))
+    expect([await fsync(), (await read())[0]]).toEqual([EIO, 'o'])
+  })
+
+  // A known issue: the writer cannot see that a heal has overwritten its holder.
+  it.fails("fails the sync if another client's write has made it the source", async () => {
+    const { rig, cluster, fsync, restart, read, holder, swap } = await outage()
+    const { volume } = await cluster.addClient()
+    await rig.pass(200)
+    await swap()
+    const fd = await rig.finish(volume.open('/f', OpenFlag.RDWR))
+    good(await rig.finish(volume.writeFd(fd, 'p')))
+    await rig.pass(3000)
+    await restart(false, [holder])
+    expect([await fsync(), (await read()).slice(0, 2)]).toEqual([EIO, 'po'])
+  })
+
   it('causes no error if it catches up, even before a later blackout', async () => {
     const { fsync, restart, read, lossy, awaitWriteback } = await outage()
     await awaitWriteback()
@@ -591,6 +615,21 @@ describe("an arbiter's data brick that loses a write while no brick can blame it
     await restart(true)
     expect([await fsync(), await read()]).toEqual([0, DATA])
   })
+})
+
+it("fails the sync if an arbiter's blame lets a heal overwrite the only holder", async () => {
+  const { rig, cluster, volume, fd, fsync, write, restart, read } = await start(SETS.arbiter)
+  good(await rig.finish(volume.writeFd(fd, 'o'.repeat(DATA.length))))
+  expect(await fsync()).toBe(0)
+  await write()
+  const [holder, lossy] = cluster.bricks
+  chooseLosses(lossy.disk.files, LOSE_ALL)
+  cluster.stopBrick(holder, false)
+  await rig.pass(20)
+  await restart(true, [lossy])
+  await restart(false, [holder])
+  await rig.pass()
+  expect([await fsync(), (await read())[0]]).toEqual([EIO, 'o'])
 })
 
 it.each(['together', 'in turn', 'around a write'])(
