@@ -586,7 +586,7 @@ export class ReadSelector {
 }
 
 /** An fd through which this client has the file open. */
-function openFdOf(inode: Inode): Fd | undefined {
+export function openFdOf(inode: Inode): Fd | undefined {
   if (inode.isDirectory) return undefined
   for (const fd of inode.fds) if (!fd.anonymous) return fd
   return undefined

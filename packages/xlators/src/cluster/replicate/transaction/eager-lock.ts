@@ -16,11 +16,8 @@ import {
   assert,
   type Ctx,
   Dict,
-  Errno,
   exceeds,
   type Failure,
-  failure,
-  type Fd,
   type Inode,
   internalFop,
   isGone,
@@ -34,12 +31,11 @@ import {
 import {
   type BrickChangelog,
   ChangeKind,
+  type Changelogs,
   type ChildMask,
   countersOf,
-  has,
   indices,
   judgeReplicas,
-  negated,
   NO_CHILDREN,
   reporters,
   size,
@@ -48,8 +44,7 @@ import {
 } from '@ashlar/formats'
 import { type Claim, Claims, type RangeClaim, rangesConflict } from '../../shared/claims.ts'
 import { NO_QUORUM, succeeded, whose } from '../../shared/replies.ts'
-import type { ReadSelector } from '../read-selector.ts'
-import type { InodeState } from '../inode-state.ts'
+import { openFdOf, type ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { Acquisition } from './acquisition.ts'
 import { byOffset, shiftedReplicas } from './append-offsets.ts'
@@ -68,6 +63,7 @@ import {
 import { type ChangelogUpdate, changelogStep } from './changelog-update.ts'
 import { type Attempt, quorumError, verdictOn } from './data-verdict.ts'
 import { judge } from './outcome.ts'
+import { abortStale, type PreOp, precheck, rollBack } from './pre-op.ts'
 import { isRefusal } from './refusal.ts'
 import { callStep } from './steps.ts'
 
@@ -233,7 +229,7 @@ export class EagerLock {
     operation: DataOperation<R>,
   ): Promise<R | Failure> {
     const set = this.#set
-    const refused = await this.#precheck(ctx)
+    const refused = await precheck(set, this.#selector, ctx, this.#inode, 'data')
     if (refused !== undefined) return refused
     const members = set.up
     const held = (this.#held = new Acquisition(set, this.#owner))
@@ -272,7 +268,8 @@ export class EagerLock {
     if (locks.contended !== NO_CHILDREN) {
       // Contended: the fop ran without all locks. Wait for them, then repeat it on every brick.
       held.makePreOpExplicit(locks.granted)
-      if (absent !== NO_CHILDREN) await this.#rollBackBlame(absent, reporters(logs))
+      if (absent !== NO_CHILDREN)
+        await rollBack(set, held.lock.owner, this.#preOp(absent, logs), 'blame')
       unlockAll(set, locks.granted, held.lock, [this.#request])
       const tried = whose(
         steps,
@@ -284,12 +281,15 @@ export class EagerLock {
     held.granted(locks.granted)
     if (!set.hasQuorum(locks.granted)) {
       held.abandon()
-      await this.#spareLastReplica(absent, reporters(logs))
+      // If the other data brick has died before the pre-op, an arbiter's blame would leave the file
+      // without a source.
+      if ((reporters(logs) & set.dataBricks) === NO_CHILDREN)
+        await rollBack(set, held.lock.owner, this.#preOp(absent, logs), 'blame')
       const last = steps.map(each => (Array.isArray(each) ? each.at(-1) : each))
       return quorumError(set, locks.granted, last)
     }
     if (absent !== NO_CHILDREN && set.lacksGoodReplica(ChangeKind.DATA, logs))
-      return this.#abortStale(absent, reporters(logs))
+      return this.#abortStale(absent, logs)
     const own = steps.map(each =>
       Array.isArray(each) ? ((each[at] ?? each.at(-1)) as R | Failure) : each,
     )
@@ -323,7 +323,9 @@ export class EagerLock {
     // A brick that disconnected during the wait for the lock may have had the only good replica.
     const refused =
       (operation.admit && (await operation.admit(members))) ??
-      (members === set.all ? undefined : await this.#precheck(ctx, members))
+      (members === set.all
+        ? undefined
+        : await precheck(set, this.#selector, ctx, this.#inode, 'data', members))
     if (refused !== undefined) {
       this.#held.end()
       return refused
@@ -344,66 +346,23 @@ export class EagerLock {
     // The previous lock holder may have blamed a brick since the last refresh.
     this.#selector.blame(this.#inode, judgeReplicas(set, ChangeKind.DATA, logs).stale, 'data')
     if (absent !== NO_CHILDREN && set.lacksGoodReplica(ChangeKind.DATA, logs))
-      return this.#abortStale(absent, reporters(logs))
+      return this.#abortStale(absent, logs)
     return this.#settle(ctx, operation, { members, sent }, replies)
   }
 
-  /**
-   * Fails the operation with EIO when the pre-op replies show that every reachable replica is
-   * stale. The check made before locking can miss this. The pre-op has already blamed `absent`,
-   * which includes the only good replica; left in place, that would be a split-brain. Roll it back
-   * only on `recorded`, the bricks whose pre-op succeeded, so that no counter goes negative. The
-   * dirty counters stay set for self-heal.
-   */
-  async #abortStale(absent: ChildMask, recorded: ChildMask): Promise<Failure> {
+  #abortStale(absent: ChildMask, logs: Changelogs): Promise<Failure> {
     this.#held.abandon()
-    await this.#rollBackBlame(absent, recorded)
-    this.#selector.forget(this.#inode)
-    return failure(Errno.EIO)
+    return abortStale(this.#set, this.#selector, this.#held.lock.owner, this.#preOp(absent, logs))
   }
 
-  /** If the other data brick has died before the pre-op, an arbiter's blame would leave the file without a source. */
-  async #spareLastReplica(absent: ChildMask, recorded: ChildMask): Promise<void> {
-    if (absent !== NO_CHILDREN && (recorded & this.#set.dataBricks) === NO_CHILDREN)
-      await this.#rollBackBlame(absent, recorded)
-  }
-
-  async #rollBackBlame(absent: ChildMask, recorded: ChildMask): Promise<void> {
-    const update: ChangelogUpdate = {
-      ...this.#subject,
-      blamed: absent,
-      blame: negated(DATA_ONCE),
-      dirty: ZERO_COUNTERS,
-      readsAll: true,
-    }
-    const { owner } = this.#held.lock
-    const step = changelogStep(this.#set, owner, update) as Step
-    await this.#set.onAll(recorded, child => callStep(child, owner, step))
+  #preOp(absent: ChildMask, logs: Changelogs): PreOp {
+    const inode = this.#inode
+    return { inode, fd: openFdOf(inode), kind: ChangeKind.DATA, absent, recorded: reporters(logs) }
   }
 
   #recordPreOp(index: number, reply: Reply<'xattrop'> | undefined): void {
     if (reply?.ok === true)
       this.#held.raisedDirty(index, this.#set.changelog(reply.dict).dirty[ChangeKind.DATA])
-  }
-
-  /**
-   * Pre-check: a write must reach a quorum with a good replica, and not just the arbiter. `held`
-   * are the locked bricks.
-   */
-  async #precheck(ctx: Ctx, held: ChildMask = this.#set.all): Promise<Failure | undefined> {
-    const set = this.#set
-    const reached = (): ChildMask => held & set.up
-    if (!set.hasQuorum(reached())) return NO_QUORUM
-    let state =
-      this.#selector.current(this.#inode) ?? (await this.#selector.state(ctx, this.#inode))
-    const isBad = (found: InodeState): boolean =>
-      found.disputed || (found.data & reached()) === NO_CHILDREN
-    if (!('ok' in state) && isBad(state)) state = await this.#selector.refresh(ctx, this.#inode)
-    if ('ok' in state) return state
-    if (isBad(state)) return failure(Errno.EIO)
-    const good = without(reached(), state.accused)
-    if (set.arbiter >= 0 && size(good) < 2 && has(good, set.arbiter)) return NO_QUORUM
-    return undefined
   }
 
   /**
@@ -698,7 +657,7 @@ export class EagerLock {
 
   async #fsync(bricks: ChildMask): Promise<(Reply<'fsync'> | undefined)[]> {
     const set = this.#set
-    const fd = this.#openFd?.ref() ?? set.self.anonymousFd(this.#inode, 0)
+    const fd = openFdOf(this.#inode)?.ref() ?? set.self.anonymousFd(this.#inode, 0)
     const xdata = internalFop(new Dict().setInt(SYNC_BATCHED, 1))
     const replies = await set.onAll(bricks, child =>
       child.fsync(this.#owner, { fd, datasync: true, xdata }),
@@ -707,14 +666,8 @@ export class EagerLock {
     return replies
   }
 
-  /** An unlinked file is reachable only through an open fd. */
-  get #openFd(): Fd | undefined {
-    for (const fd of this.#inode.fds) if (!fd.anonymous) return fd
-    return undefined
-  }
-
   get #subject(): Pick<ChangelogUpdate, 'loc' | 'fd'> {
-    return { loc: gfidLoc(this.#inode), fd: this.#openFd }
+    return { loc: gfidLoc(this.#inode), fd: openFdOf(this.#inode) }
   }
 
   #lacking(blamed: ChildMask): {

@@ -26,7 +26,6 @@ import {
   type ChildMask,
   countersOf,
   indices,
-  negated,
   NO_CHILDREN,
   only,
   ZERO_COUNTERS,
@@ -35,6 +34,7 @@ import { internalCtx } from '../../shared/child-set.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { gfidLoc } from './lock-calls.ts'
 import { type ChangelogUpdate, changelogSteps, newObjectBlame } from './changelog-update.ts'
+import { rollBack } from './pre-op.ts'
 
 /**
  * The type of a new inode, which selects the counters that blame the bricks that lack it.
@@ -121,17 +121,14 @@ export class EntryChangelog {
     recorded: readonly ChildMask[],
   ): void {
     const lazy: Ctx = { ...internalCtx(ctx, ctx.lkOwner), lazy: true }
-    const less = negated(countersOf(ChangeKind.ENTRY, 1))
     for (const [k, { parent }] of changes.entries()) {
-      const loc = gfidLoc(parent)
-      const update: ChangelogUpdate = {
-        loc,
-        blamed: absent,
-        blame: less,
-        dirty: less,
-        readsAll: true,
+      const preOp = {
+        inode: parent,
+        kind: ChangeKind.ENTRY,
+        absent,
+        recorded: recorded[k] ?? NO_CHILDREN,
       }
-      this.#write(lazy, recorded[k] ?? NO_CHILDREN, [update]).catch(
+      rollBack(this.#set, lazy, preOp, 'blame and dirty').catch(
         onBug(this.#set.env, 'a changelog update'),
       )
     }

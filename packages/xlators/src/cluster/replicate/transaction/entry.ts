@@ -57,6 +57,7 @@ import { deletedByMajority, gfidLoc } from './lock-calls.ts'
 import { changelogsOf } from './changelog-update.ts'
 import { judge, CONTENT_ERRORS, undecided } from './outcome.ts'
 import { isRefusal } from './refusal.ts'
+import { isLoneArbiter } from './pre-op.ts'
 import { membersForLinkto } from './returning-gfid.ts'
 import { callStep } from './steps.ts'
 import { isVetoed } from './veto.ts'
@@ -193,8 +194,7 @@ export class EntryTransactions {
     for (const { parent } of operation.changes) {
       const state = await this.#selector.state(ctx, parent)
       if ('ok' in state) return state
-      const good = without(members, state.accused)
-      if (size(good) < 2 && has(good, arbiter)) return NO_QUORUM
+      if (isLoneArbiter(this.#set, without(members, state.accused))) return NO_QUORUM
     }
     return undefined
   }
@@ -350,17 +350,13 @@ export class EntryTransactions {
       index => has(members, index) && failures[index] === undefined,
     )
     const recorded = operation.changes.map(() => able)
-    if (this.#set.hasQuorum(able)) {
-      const isKept = (_: Step, k: number): boolean =>
-        !this.#set.lacksGoodReplica(ChangeKind.ENTRY, changelogsOf(this.#set, replies, k))
-      if (absent === NO_CHILDREN || steps.every(isKept)) return failures
-      // The only good replica of a parent is down. A change on the stale ones would cause a
-      // split-brain.
-      this.#changelog.rollBack(ctx, operation, absent, recorded)
-      return failure(Errno.EIO)
-    }
+    const hasQuorum = this.#set.hasQuorum(able)
+    const isKept = (_: Step, k: number): boolean =>
+      !this.#set.lacksGoodReplica(ChangeKind.ENTRY, changelogsOf(this.#set, replies, k))
+    // If the only good replica of a parent is down, a change would cause a split-brain.
+    if (hasQuorum && (absent === NO_CHILDREN || steps.every(isKept))) return failures
     this.#changelog.rollBack(ctx, operation, absent, recorded)
-    return worstOf(failures.filter(each => each !== undefined))
+    return hasQuorum ? failure(Errno.EIO) : worstOf(failures.filter(each => each !== undefined))
   }
 
   /**

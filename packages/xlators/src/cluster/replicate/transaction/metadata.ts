@@ -26,11 +26,9 @@ import {
   ChangeKind,
   type ChildMask,
   countersOf,
-  has,
   negated,
   NO_CHILDREN,
   reporters,
-  size,
   where,
   without,
   ZERO_COUNTERS,
@@ -51,6 +49,7 @@ import {
 import { changelogsOf, changelogStep } from './changelog-update.ts'
 import type { FollowUp } from './data-operation.ts'
 import { judge, CONTENT_ERRORS } from './outcome.ts'
+import { abortStale, type PreOp, precheck, rollBack } from './pre-op.ts'
 import { callStep } from './steps.ts'
 
 const ONCE = countersOf(ChangeKind.METADATA, 1)
@@ -105,7 +104,7 @@ export class MetadataTransactions {
     operation: MetadataOperation,
   ): Promise<R | Failure> {
     const set = this.#set
-    const refused = await this.#precheck(ctx, operation.inode)
+    const refused = await precheck(set, this.#selector, ctx, operation.inode, 'metadata')
     if (refused !== undefined) return refused
     const lock = set.newLock(ctx)
     const { owner } = lock
@@ -123,13 +122,13 @@ export class MetadataTransactions {
     const tried = await this.#send<R>(ctx, operation, owner, up, opening)
     const { granted, contended } = sortReplies(tried.opening as (LockReply | undefined)[])
     if (contended === NO_CHILDREN) {
-      const reply = await this.#conclude(ctx, operation, owner, tried)
+      const reply = await this.#settle(ctx, operation, owner, tried)
       if (granted !== NO_CHILDREN) unlockAll(set, granted, lock, [request])
       return reply
     }
     // Roll back the blame: the retry has its own pre-op, perhaps on other bricks, none of which may
     // have good metadata.
-    if (tried.logs !== undefined) await this.#rollBackBlame(operation.inode, owner, tried)
+    if (tried.logs !== undefined) await rollBack(set, owner, this.#preOp(operation, tried), 'blame')
     if (granted !== NO_CHILDREN) unlockAll(set, granted, lock, [request])
     const held = await this.#wait(up, lock, request)
     const reply = await this.#underLock<R>(ctx, operation, lock, request, held)
@@ -164,7 +163,8 @@ export class MetadataTransactions {
       },
     }
     const follows =
-      set.options['optimistic-change-log'] && (await this.#precheck(ctx, inode)) === undefined
+      set.options['optimistic-change-log'] &&
+      (await precheck(set, this.#selector, ctx, inode, 'metadata')) === undefined
     const written = await write(follows ? followUp : undefined)
     const changed = succeeded(changes)
     if (written.ok && changed === set.all) {
@@ -180,29 +180,6 @@ export class MetadataTransactions {
 
   #wait(members: ChildMask, lock: LockHandle, request: LockRequest): Promise<ChildMask | Failure> {
     return waitForAll(this.#set, members, lock, [request])
-  }
-
-  /**
-   * Pre-check: the change must reach a quorum with good metadata, and not just the arbiter. `held`
-   * are the locked bricks.
-   */
-  async #precheck(
-    ctx: Ctx,
-    inode: Inode,
-    held: ChildMask = this.#set.all,
-  ): Promise<Failure | undefined> {
-    const set = this.#set
-    const reached = (): ChildMask => held & set.up
-    if (!set.hasQuorum(reached())) return NO_QUORUM
-    let state = await this.#selector.state(ctx, inode)
-    if (!('ok' in state) && (state.metadata & reached()) === NO_CHILDREN) {
-      state = await this.#selector.refresh(ctx, inode)
-    }
-    if ('ok' in state) return state
-    if ((state.metadata & reached()) === NO_CHILDREN) return failure(Errno.EIO)
-    const { arbiter } = set
-    if (arbiter >= 0 && size(reached()) < 2 && has(reached(), arbiter)) return NO_QUORUM
-    return undefined
   }
 
   /**
@@ -253,55 +230,37 @@ export class MetadataTransactions {
       const absent = without(set.all, members)
       // A brick that disconnected during the wait for the lock may have had the only good replica.
       const refused =
-        absent === NO_CHILDREN ? undefined : await this.#precheck(ctx, operation.inode, members)
+        absent === NO_CHILDREN
+          ? undefined
+          : await precheck(set, this.#selector, ctx, operation.inode, 'metadata', members)
       if (refused !== undefined) return refused
       const asked = await this.#send<R>(lock.guard(ctx), operation, lock.owner, members, [])
-      return await this.#conclude(ctx, operation, lock.owner, asked)
+      return await this.#settle(ctx, operation, lock.owner, asked)
     } finally {
       unlockAll(set, members, lock, [request])
     }
   }
 
-  async #conclude<R extends { readonly ok: true }>(
+  /** Evaluates the replies. */
+  async #settle<R extends { readonly ok: true }>(
     ctx: Ctx,
     operation: MetadataOperation,
     owner: Ctx,
     asked: BrickReplies<R>,
   ): Promise<R | Failure> {
     const set = this.#set
-    const { members, logs } = asked
-    if (logs === undefined) return this.#settle(ctx, operation, owner, asked)
-    if (members !== set.all && set.lacksGoodReplica(ChangeKind.METADATA, logs)) {
-      // Only stale replicas ran the fop. They stay dirty, and must not blame the good one that is
-      // down.
-      await this.#rollBackBlame(operation.inode, owner, asked)
-      this.#selector.forget(operation.inode)
-      return failure(Errno.EIO)
-    }
-    return this.#settle(ctx, operation, owner, asked, reporters(logs))
-  }
-
-  /** Evaluates the replies. `recorded`: the bricks whose pre-op succeeded, if there was one. */
-  async #settle<R extends { readonly ok: true }>(
-    ctx: Ctx,
-    operation: MetadataOperation,
-    owner: Ctx,
-    { members, replies, sent }: BrickReplies<R>,
-    recorded?: ChildMask,
-  ): Promise<R | Failure> {
-    const set = this.#set
     const { inode } = operation
-    const hasPreOp = recorded !== undefined
+    const { members, replies, sent, logs } = asked
+    const hasPreOp = logs !== undefined
+    if (hasPreOp && members !== set.all && set.lacksGoodReplica(ChangeKind.METADATA, logs))
+      return abortStale(set, this.#selector, owner, this.#preOp(operation, asked))
     const lazy: Ctx = { ...owner, lazy: true }
-    const absent = without(set.all, members)
     const judged = judge(operation.step.fop, replies, members)
     if (judged.kind === 'refused') {
-      if (recorded !== undefined) {
-        const back = this.#changelogStep(inode, lazy, absent, negated(ONCE), negated(ONCE))
-        set
-          .onAll(recorded, child => callStep(child, lazy, back))
-          .catch(onBug(set.env, 'a changelog update'))
-      }
+      if (hasPreOp)
+        rollBack(set, lazy, this.#preOp(operation, asked), 'blame and dirty').catch(
+          onBug(set.env, 'a changelog update'),
+        )
       return judged.failure
     }
     const { done, failed } = judged
@@ -343,16 +302,9 @@ export class MetadataTransactions {
     return this.#selector.reply<R>(ctx, inode, { replies, done })
   }
 
-  /** Rolls back the pre-op's blame of the absent bricks. */
-  async #rollBackBlame(
-    inode: Inode,
-    owner: Ctx,
-    { members, logs = [] }: BrickReplies<unknown>,
-  ): Promise<void> {
+  #preOp({ inode }: MetadataOperation, { members, logs = [] }: BrickReplies<unknown>): PreOp {
     const absent = without(this.#set.all, members)
-    if (absent === NO_CHILDREN) return
-    const back = this.#changelogStep(inode, owner, absent, negated(ONCE), ZERO_COUNTERS)
-    await this.#set.onAll(reporters(logs), child => callStep(child, owner, back))
+    return { inode, kind: ChangeKind.METADATA, absent, recorded: reporters(logs) }
   }
 
   /** Needs no lock. */

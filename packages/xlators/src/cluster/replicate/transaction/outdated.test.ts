@@ -237,3 +237,14 @@ describe('with one good and one stale replica of a directory reachable', () => {
     expect(await bricks.brick(1).names('/d')).toEqual(['file', 'made'])
   })
 })
+
+it('changes no attributes while an arbiter has the only good ones', async () => {
+  for (const index of [0, 2]) await bricks.blame(index, '/file', 1, [0, 1, 0])
+  client = await bricks.join(replicate, { 'arbiter-count': '1', 'metadata-self-heal': 'off' })
+  await client.volume.inode('/file')
+  await client.cut(0)
+  const reply = await client.volume.setattr('/file', SetAttr.MODE, { mode: 0o600 })
+  expect(errnoOf(reply)).toBe(Errno.EIO)
+  const key = `trusted.afr.${bricks.childName(0)}`
+  expect([1, 2].map(index => bricks.xattr(index, '/file', key))).toEqual([undefined, undefined])
+})
