@@ -48,7 +48,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['outage-counts-as-writeback', 'children[index]?.cacheLink?.repliedAt ?? at', 'this.#set.self.env.clock.monotonic()'],
   ],
   [`${REPLICATE}/transaction/eager-lock.ts`]: [
-    ['no-blame-for-a-failed-write', 'let recorded = await this.#blame(verdict.blamed, done, changedRange(operation, whole))', 'let recorded = done'],
+    ['no-blame-for-a-failed-write', 'let recorded = await this.blames.blame(verdict.blamed, done, changedRange(operation, whole))', 'let recorded = done'],
   ],
   [`${REPLICATE}/transaction/entry.ts`]: [
     ['no-blame-for-an-entry', 'await this.#changelog.blame(ctx, change, { done, failed, hasPreOp })', 'done'],

@@ -58,7 +58,7 @@ export class DataTransactions {
 
   /** Blames the bricks whose fsync has failed on the bricks `synced`; returns those that recorded it. */
   blameUnsynced(inode: Inode, failed: ChildMask, synced: ChildMask): Promise<ChildMask> {
-    return this.#obtain(inode).blameUnsynced(failed, synced)
+    return this.#obtain(inode).blames.blameUnsynced(failed, synced)
   }
 
   #obtain(inode: Inode): EagerLock {

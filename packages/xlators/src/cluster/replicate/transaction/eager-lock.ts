@@ -9,24 +9,21 @@
  *
  * While the lock is held, each fop costs one round trip. A brick that fails a fop is blamed on the
  * others before the fop is acknowledged, and gets no further fops under this lock.
- * acquisition.ts has the state of one hold, and data-verdict.ts judges the replies.
+ * acquisition.ts has the state of one hold, data-verdict.ts judges the replies, and data-blames.ts
+ * writes the blame.
  */
 
 import {
   assert,
   type Ctx,
-  Dict,
   exceeds,
   type Failure,
   type Inode,
-  internalFop,
-  isGone,
   onBug,
   type PlainFop,
   type Reply,
   type Step,
   type Subvolume,
-  SYNC_BATCHED,
 } from '@ashlar/core'
 import {
   type BrickChangelog,
@@ -38,7 +35,6 @@ import {
   judgeReplicas,
   NO_CHILDREN,
   reporters,
-  size,
   without,
   ZERO_COUNTERS,
 } from '@ashlar/formats'
@@ -47,7 +43,8 @@ import { NO_QUORUM, succeeded, whose } from '../../shared/replies.ts'
 import { openFdOf, type ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
 import { Acquisition } from './acquisition.ts'
-import { byOffset, shiftedReplicas } from './append-offsets.ts'
+import { byOffset } from './append-offsets.ts'
+import { DATA_ONCE, DataBlames } from './data-blames.ts'
 import { changedRange, type DataOperation, shortAsFailures } from './data-operation.ts'
 import {
   CHANGES,
@@ -61,23 +58,21 @@ import {
   waitForAll,
 } from './lock-calls.ts'
 import { type ChangelogUpdate, changelogStep } from './changelog-update.ts'
-import { type Attempt, quorumError, verdictOn } from './data-verdict.ts'
+import { quorumError, verdictOn } from './data-verdict.ts'
 import { judge } from './outcome.ts'
 import { abortStale, type PreOp, precheck, rollBack } from './pre-op.ts'
-import { isRefusal } from './refusal.ts'
 import { callStep } from './steps.ts'
 
 /** An older lock is released when no fop is in flight, in case no brick reports contention. */
 const HELD_MAX_MS = 5000
-const DATA_ONCE = countersOf(ChangeKind.DATA, 1)
 
 type Phase = 'free' | 'acquiring' | 'held' | 'releasing'
 
 export class EagerLock {
+  readonly blames: DataBlames
   readonly #set: ReplicaSet
   readonly #selector: ReadSelector
   readonly #inode: Inode
-  /** The lock's owner, for the blames and syncs that need no lock. */
   readonly #owner: Ctx
   readonly #ranges = new Claims<RangeClaim>(rangesConflict)
   #phase: Phase = 'free'
@@ -89,14 +84,13 @@ export class EagerLock {
   #held: Acquisition
   /** Counts the operations that have started. */
   #operations = 0
-  /** This client has synced the file, so a power failure cannot undo its creation. */
-  #isStored = false
 
   constructor(set: ReplicaSet, selector: ReadSelector, inode: Inode, owner: Ctx) {
     this.#set = set
     this.#selector = selector
     this.#inode = inode
     this.#owner = owner
+    this.blames = new DataBlames(set, selector, inode, owner)
     this.#held = new Acquisition(set, this.#owner)
   }
 
@@ -107,7 +101,7 @@ export class EagerLock {
   syncing(): () => void {
     const written = this.#users > 0 ? -1 : this.#operations
     return () => {
-      this.#isStored = true
+      this.blames.isStored = true
       if (written === this.#operations && this.#users === 0) this.#held.isUnstable = false
     }
   }
@@ -171,7 +165,7 @@ export class EagerLock {
     // A brick that has lost the lock without a disconnect would otherwise miss every further write.
     if ((lost & this.#set.up) !== NO_CHILDREN) held.end()
     if (lost === NO_CHILDREN || held.keepsDirty) return
-    const recorded = await this.#blameDisconnected(lost, held.members)
+    const recorded = await this.blames.blameDisconnected(lost, held.members)
     if (recorded === NO_CHILDREN) held.abandon()
     else held.exclude(without(this.#set.all, recorded))
   }
@@ -247,7 +241,7 @@ export class EagerLock {
         ]
     const at = opening.length
     const followUp = held.hasImplicitPreOp ? operation.followUp : undefined
-    const replies = await this.#selector.blaming(this.#lacking(absent), members, (child, index) =>
+    const replies = await this.blames.blaming(absent, members, (child, index) =>
       child.compound(ctx, {
         steps: [...opening, operation.step(index), ...(followUp?.steps ?? [])],
       }),
@@ -342,7 +336,7 @@ export class EagerLock {
       return (reply.replies[1] ?? reply.replies[0]) as R | Failure
     }
     const sent = set.unsynced.serial
-    const replies = await this.#selector.blaming(this.#lacking(absent), members, ask)
+    const replies = await this.blames.blaming(absent, members, ask)
     // The previous lock holder may have blamed a brick since the last refresh.
     this.#selector.blame(this.#inode, judgeReplicas(set, ChangeKind.DATA, logs).stale, 'data')
     if (absent !== NO_CHILDREN && set.lacksGoodReplica(ChangeKind.DATA, logs))
@@ -370,7 +364,7 @@ export class EagerLock {
    */
   #preOpStep(absent: ChildMask, readsAll = false): Step {
     return changelogStep(this.#set, this.#held.lock.owner, {
-      ...this.#subject,
+      ...this.blames.subject,
       blamed: absent,
       blame: DATA_ONCE,
       dirty: DATA_ONCE,
@@ -396,7 +390,8 @@ export class EagerLock {
       return judged.failure
     }
     const { done, failed } = judged
-    const sources = failed === NO_CHILDREN ? 'good' : await this.#judgeSources(ctx, done, whole)
+    const sources =
+      failed === NO_CHILDREN ? 'good' : await this.blames.judgeSources(ctx, done, whole)
     const verdict = verdictOn(set, { replies: whole, done, failed, sources })
     if (verdict.failure !== undefined) {
       held.abandon()
@@ -404,16 +399,16 @@ export class EagerLock {
       // acknowledged writes.
       const lost = held.members & held.lost
       if (unsynced && lost !== NO_CHILDREN)
-        await this.#blameDisconnected(lost, without(held.members, lost))
+        await this.blames.blameDisconnected(lost, without(held.members, lost))
     }
     held.exclude(verdict.excluded)
     if (failed !== NO_CHILDREN && sources !== 'overruled')
       this.#selector.blame(this.#inode, failed, 'data')
     if (verdict.failure !== undefined) return verdict.failure
     if (verdict.blamed !== NO_CHILDREN) {
-      let recorded = await this.#blame(verdict.blamed, done, changedRange(operation, whole))
+      let recorded = await this.blames.blame(verdict.blamed, done, changedRange(operation, whole))
       // The blame for a synchronous write must be as durable as the write.
-      if (!operation.unstable) recorded = succeeded(await this.#fsync(recorded))
+      if (!operation.unstable) recorded = succeeded(await this.blames.fsync(recorded))
       if (!set.hasQuorum(recorded)) {
         held.end()
         return NO_QUORUM
@@ -426,7 +421,7 @@ export class EagerLock {
     }
     const offsets = operation.once ? byOffset(whole, done & set.dataBricks) : undefined
     if (offsets !== undefined && offsets.length > 1) {
-      const unrecorded = await this.#blameShifted(ctx, offsets, done)
+      const unrecorded = await this.blames.blameShifted(ctx, held, offsets, done)
       if (unrecorded !== undefined) {
         held.abandon()
         return unrecorded
@@ -440,94 +435,12 @@ export class EagerLock {
     return this.#selector.reply<R>(ctx, this.#inode, { replies, done })
   }
 
-  /** A shifted replica also blames itself, because the others may be too few to be part of every quorum. */
-  async #blameShifted(
-    ctx: Ctx,
-    offsets: readonly ChildMask[],
-    done: ChildMask,
-  ): Promise<Failure | undefined> {
-    const shifted = await shiftedReplicas(this.#selector, ctx, this.#inode, this.#held, offsets)
-    if (typeof shifted !== 'number') return shifted
-    if (shifted === NO_CHILDREN) return undefined
-    const { synced } = await this.#flush(without(done, shifted))
-    if (!(await this.#selector.hadGoodReplica(ctx, this.#inode, 'data', synced))) return NO_QUORUM
-    const recorded = await this.#record(shifted, done)
-    return this.#set.hasQuorum(succeeded(await this.#fsync(recorded))) ? undefined : NO_QUORUM
-  }
-
-  async #judgeSources(
-    ctx: Ctx,
-    done: ChildMask,
-    replies: readonly ({ readonly ok: true } | Failure | undefined)[],
-  ): Promise<Attempt['sources']> {
-    if (await this.#overrule(ctx, done, replies)) return 'overruled'
-    const sure = this.#mayLoseFile(done) ? (await this.#flush(done)).synced : done
-    return (await this.#selector.hadGoodReplica(ctx, this.#inode, 'data', sure)) ? 'good' : 'stale'
-  }
-
   /** The bricks of `done` from which a heal would restore the write: not the stale or disconnected ones. */
   #holders(done: ChildMask): ChildMask {
     const set = this.#set
     const stale = without(set.dataBricks, this.#selector.known(this.#inode)?.data ?? set.all)
     const holders = without(done, stale | this.#held.lost)
     return set.canRestore(holders) ? holders : done
-  }
-
-  /**
-   * Blames the stale bricks that have accepted a change which a good one refuses. Returns true if
-   * the fop must fail. A brick whose disk has become read-only cannot record the blame.
-   */
-  async #overrule(
-    ctx: Ctx,
-    done: ChildMask,
-    replies: readonly ({ readonly ok: true } | Failure | undefined)[],
-  ): Promise<boolean> {
-    const set = this.#set
-    const refusing = whose(replies, set.all, isRefusal)
-    if (done === NO_CHILDREN || refusing === NO_CHILDREN) return false
-    const state = await this.#selector.refresh(ctx, this.#inode)
-    if ('ok' in state || (refusing & state.data & state.metadata) === NO_CHILDREN) return false
-    if (set.hasQuorum(done) && (done & state.metadata) !== NO_CHILDREN) return false
-    if ((await this.#blame(done, refusing)) !== NO_CHILDREN) return true
-    await this.#selector.refresh(ctx, this.#inode)
-    return false
-  }
-
-  /** Blames `failed` on the bricks `done`; returns the bricks that recorded it. */
-  async #blame(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
-    assert((failed & done) === NO_CHILDREN, 'a brick does not blame itself for a failure')
-    const sources = done & this.#set.dataBricks
-    // If the other data brick has died too, an arbiter's blame would leave the file without a source.
-    const later = sources === NO_CHILDREN ? NO_CHILDREN : without(done, sources)
-    let recorded = await this.#record(failed, without(done, later), missed)
-    if (recorded !== NO_CHILDREN && later !== NO_CHILDREN)
-      recorded |= await this.#record(failed, later, missed)
-    if (this.#set.hasQuorum(recorded)) this.#set.unsynced.blamed(this.#inode.gfid, failed)
-    return recorded
-  }
-
-  async #record(failed: ChildMask, done: ChildMask, missed?: RangeClaim): Promise<ChildMask> {
-    const update: ChangelogUpdate = {
-      ...this.#subject,
-      missed,
-      blamed: failed,
-      blame: DATA_ONCE,
-      dirty: ZERO_COUNTERS,
-    }
-    const step = changelogStep(this.#set, this.#owner, update) as Step
-    const replies = await this.#selector.blaming(this.#lacking(failed), done, child =>
-      callStep(child, this.#owner, step),
-    )
-    return succeeded(replies)
-  }
-
-  /**
-   * True if `members` must sync before they blame the other bricks. An arbiter's blame leaves one replica.
-   * If a power failure undid the file's creation there, no brick could ever be the heal source.
-   */
-  #mayLoseFile(members: ChildMask): boolean {
-    const { arbiter, dataBricks } = this.#set
-    return arbiter >= 0 && !this.#isStored && size(members & dataBricks) === 1
   }
 
   #endOperation(): void {
@@ -569,42 +482,22 @@ export class EagerLock {
     let members = without(this.#held.members & this.#set.up, lost)
     if (this.#held.keepsDirty) {
       // No post-op follows, but these bricks can become the only source of acknowledged writes.
-      if (flushes) await this.#durable(members)
+      if (flushes) await this.blames.makeDurable(members)
       members = NO_CHILDREN
     }
-    if (doubtful !== NO_CHILDREN) members = await this.#blameDisconnected(doubtful, members)
+    if (doubtful !== NO_CHILDREN) members = await this.blames.blameDisconnected(doubtful, members)
     await new Promise<void>(done => {
       this.#set.postOps.add({
         locked,
         members,
         unsynced: flushes ? members & this.#set.dataBricks : NO_CHILDREN,
-        durable: () => this.#durable(members),
+        durable: () => this.blames.makeDurable(members),
         steps: (index, clean) => this.#postOpAndUnlock(index, clean),
         done,
       })
     })
-    this.#isStored ||= flushes && (members & this.#set.up) === this.#set.all
+    this.blames.isStored ||= flushes && (members & this.#set.up) === this.#set.all
     this.#set.unsynced.postOpDone(this.#inode.gfid)
-  }
-
-  /**
-   * Blames bricks that disconnected and may have lost unsynced writes, before any post-op. Returns
-   * the bricks that recorded the blame, or none if they are no quorum. Dirty stays set on the
-   * blamed bricks: without the lock, a decrement could repeat one that self-heal has made.
-   */
-  async #blameDisconnected(doubtful: ChildMask, members: ChildMask): Promise<ChildMask> {
-    const set = this.#set
-    // Blame is recorded even without a quorum, or no brick would be known to have all writes. But
-    // with no other replica to fall back on, those bricks must fsync first.
-    const isSafe = set.hasQuorum(members) && !this.#mayLoseFile(members)
-    const sure = isSafe ? members : (await this.#flush(members)).synced
-    // If no other replica is good, the disconnected one is the best: it is not blamed, and all stay
-    // dirty.
-    if (!(await this.#selector.hadGoodReplica(this.#owner, this.#inode, 'data', sure)))
-      return NO_CHILDREN
-    this.#selector.blame(this.#inode, doubtful, 'data')
-    const recorded = await this.#blame(doubtful, sure)
-    return set.hasQuorum(recorded) ? recorded : NO_CHILDREN
   }
 
   #postOpAndUnlock(index: number, clean: boolean): { update: Step | undefined; unlock: Step } {
@@ -612,7 +505,7 @@ export class EagerLock {
       blamed: NO_CHILDREN,
       blame: ZERO_COUNTERS,
       dirty: countersOf(ChangeKind.DATA, -this.#held.dirtyOn(index)),
-      ...this.#subject,
+      ...this.blames.subject,
     }
     const { owner } = this.#held.lock
     return {
@@ -625,57 +518,6 @@ export class EagerLock {
         clean && this.#held.hasImplicitPreOp ? CLEAN : undefined,
       ),
     }
-  }
-
-  /**
-   * Fsyncs the file and blames the bricks that fail to; returns the bricks that get the post-op.
-   */
-  async #durable(members: ChildMask): Promise<ChildMask> {
-    const { synced, gone } = await this.#flush(members)
-    // A deleted file needs no blame; the post-op lets its bricks drop it from the index.
-    if (gone) return members
-    return this.blameUnsynced(without(members, synced), synced)
-  }
-
-  /** Returns the bricks that recorded the blame: none if `synced` has no good replica. Needs no lock. */
-  async blameUnsynced(failed: ChildMask, synced: ChildMask): Promise<ChildMask> {
-    if (!(await this.#selector.hadGoodReplica(this.#owner, this.#inode, 'data', synced)))
-      return NO_CHILDREN
-    const recorded = await this.#blame(failed, synced)
-    this.#selector.blame(this.#inode, failed, 'data')
-    return recorded
-  }
-
-  /** Returns the bricks that have synced the file. `gone`: it is deleted on all others, if any. */
-  async #flush(members: ChildMask): Promise<{ synced: ChildMask; gone: boolean }> {
-    const set = this.#set
-    const replies = await this.#fsync(members & set.dataBricks)
-    const synced = succeeded(replies) | (members & ~set.dataBricks)
-    const failed = indices(without(members, synced))
-    return { synced, gone: failed.every(index => isGone(replies[index])) }
-  }
-
-  async #fsync(bricks: ChildMask): Promise<(Reply<'fsync'> | undefined)[]> {
-    const set = this.#set
-    const fd = openFdOf(this.#inode)?.ref() ?? set.self.anonymousFd(this.#inode, 0)
-    const xdata = internalFop(new Dict().setInt(SYNC_BATCHED, 1))
-    const replies = await set.onAll(bricks, child =>
-      child.fsync(this.#owner, { fd, datasync: true, xdata }),
-    )
-    fd.unref()
-    return replies
-  }
-
-  get #subject(): Pick<ChangelogUpdate, 'loc' | 'fd'> {
-    return { loc: gfidLoc(this.#inode), fd: openFdOf(this.#inode) }
-  }
-
-  #lacking(blamed: ChildMask): {
-    blamed: ChildMask
-    of: readonly Inode[]
-    what: 'data'
-  } {
-    return { blamed, of: [this.#inode], what: 'data' }
   }
 
   get #request(): LockRequest {
