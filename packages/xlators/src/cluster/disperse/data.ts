@@ -147,7 +147,7 @@ export class DataFops {
       else reply = await this.#write(ctx, lock, write)
       if (!reply.ok) return reply
       const grows = data.length > 0 && offset + data.length > lock.size
-      if (grows) lock.size = offset + data.length
+      if (grows) lock.resize(offset + data.length)
       // The brick has synced the data, but not the size or the version that follows it.
       if ((grows || lock.members !== members) && synchronous) {
         const synced =
@@ -190,7 +190,7 @@ export class DataFops {
       const reply = await this.#apply(ctx, lock, undefined, (child, guarded) =>
         child.fallocate(guarded, request),
       )
-      if (reply.ok && flags === 0) lock.size = Math.max(lock.size, offset + length)
+      if (reply.ok && flags === 0) lock.resize(Math.max(lock.size, offset + length))
       return reply
     })
   }
@@ -235,7 +235,7 @@ export class DataFops {
         })
       }
       reply ??= await this.#write(ctx, lock, { fd, data: Buffer.alloc(0), offset: 0, flags: 0 })
-      if (reply.ok && fop === 'zerofill') lock.size = Math.max(lock.size, end)
+      if (reply.ok && fop === 'zerofill') lock.resize(Math.max(lock.size, end))
       return reply
     })
   }
@@ -264,7 +264,7 @@ export class DataFops {
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
     return this.#transactions.run(ctx, args.fd.inode, Change.NONE, READ_ALL, async lock => {
-      if (lock.lostFrom !== undefined) return this.#set.noQuorum
+      if (lock.damage.lostFrom !== undefined) return this.#set.noQuorum
       // The size is an xattr, which fdatasync need not flush.
       const reply = await this.#sync(ctx, lock, { ...args, datasync: false })
       return reply.ok ? this.#withSizes(reply, lock.size, lock.size) : reply
@@ -430,7 +430,7 @@ export class DataFops {
       )
       if (!reply.ok) return reply
     }
-    lock.untrimmed = false
+    lock.trimmed()
     const offset = set.stripeFloor(lock.size)
     if (offset === lock.size) return undefined
     const data = Buffer.allocUnsafe(set.stripeBytes)
@@ -459,7 +459,7 @@ export class DataFops {
       )
       if (!grown.ok) return grown
       if (size >= lock.size) {
-        lock.size = size
+        lock.resize(size)
         return grown
       }
       const offset = set.stripeFloor(size)
@@ -468,7 +468,7 @@ export class DataFops {
       const failed = unread ?? (await lock.checkpoint())
       if (failed !== undefined) return failed
       // The size is stored first: after a crash, a fragment may be too long but never too short.
-      lock.size = size
+      lock.resize(size)
       const reply =
         (await lock.record()) ??
         (await this.#apply(ctx, lock, xdata, cut(fragmentBytes(set, size))))

@@ -9,6 +9,13 @@
  *   - A changed file or directory that is clean has a new version, so an old copy of a brick is stale.
  *   - The undo logs end only when every good brick has on its disk every change, and the version that outdates the others.
  *   - An appending session changes no stripe that the file had when it began, and none after a sync.
+ *
+ * The lock's own state has these invariants, which its transitions assert:
+ *
+ *   - The good and the healing bricks are distinct, and locked. Bricks only leave either set.
+ *   - Recovery reports its damage at most once, before any change.
+ *   - The size changes only under a dirty mark for data.
+ *   - The lock is released once, and makes no change afterwards.
  */
 
 import {
@@ -51,14 +58,13 @@ import {
   versionStep,
   where,
   ZERO_PAIR,
-  type UndoRecord,
 } from '@ashlar/formats'
 import { succeeded } from '../shared/replies.ts'
 import { type Acquired, acquire, type Parting, unlock, unlockSteps } from './acquire.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import { Appending } from './undo/appending.ts'
-import type { Overlay } from './undo/overlay.ts'
+import { type Damage, NO_DAMAGE } from './undo/damage.ts'
 import type { UndoSession } from './undo/session.ts'
 
 /**
@@ -75,7 +81,6 @@ export type WriteFragment = (
   args: FopArgs['writev'],
 ) => Promise<Reply<'writev'>>
 
-const NO_STRIPES: ReadonlySet<number> = new Set()
 export const BATCHED = new Dict().setInt(SYNC_BATCHED, 1)
 const OWN_FLUSH = new Dict().setInt(UNDO_KEY, 1)
 
@@ -92,42 +97,24 @@ export class InodeLock {
   readonly lacking: ChildMask
   /** See `Acquired.partial`. */
   readonly partial: boolean
-  good: ChildMask
-  healing: ChildMask
-  /** The file's size. `record` stores it. */
-  size: number
-  /** Reads must be verified: see `Resolved.suspect`. */
-  suspect: boolean
-  /**
-   * Fragments may extend past the end of the file, or hold data in the padding of the last stripe.
-   */
-  untrimmed: boolean
   /** Decoded stripes by offset, oldest first. */
   readonly stripes = new Map<number, Buffer>()
   readonly undo: UndoSession
   readonly appending: Appending
-  /** The offsets of stripes that recovery has found torn and could not repair. */
-  torn = NO_STRIPES
-  /** A failed read has kept recovery from finding the torn stripes, so any may be. */
-  isUninspected = false
-  /** The ranges of the fragments that only some bricks may have zeroed, and that recovery has left so. */
-  halfZeroed: readonly UndoRecord[] = []
-  /** Recovery is still due. No log would protect a change, and it would outdate the absent brick that can decide the stripes. */
-  awaitsRecovery = false
-  /**
-   * A power failure has made the fragments unreliable from this offset on, and recovery could not
-   * decide them. Changes and syncs fail, because the bricks would forget that.
-   */
-  lostFrom: number | undefined
-  overlay: Overlay | undefined
-  /** The directory has been removed, so no further operation may use this lock. */
-  isRemoved = false
 
   readonly #set: DisperseSet
   readonly #locked: ChildMask
   /** `UnsyncedWrites.serial`. A brick that has lost power since has lost this lock too. */
   readonly #takenAt: number
   readonly #updates = new Mutex()
+  #good: ChildMask
+  #healing: ChildMask
+  #size: number
+  #suspect: boolean
+  #untrimmed: boolean
+  #damage = NO_DAMAGE
+  #isRemoved = false
+  #isReleased = false
   #version: Pair
   #storedSize: number
   /** What this lock has added to the dirty counters. */
@@ -193,11 +180,13 @@ export class InodeLock {
     this.undo = undo
     this.partial = partial
     this.initial = resolved
-    this.good = resolved.good
-    this.healing = resolved.healing
-    this.size = resolved.size
-    this.suspect = resolved.suspect
-    this.untrimmed = resolved.suspect
+    this.#good = resolved.good
+    this.#healing = resolved.healing
+    this.#size = resolved.size
+    this.#suspect = resolved.suspect
+    this.#untrimmed = resolved.suspect
+    assert((resolved.good & resolved.healing) === NO_CHILDREN, 'a good brick is not being healed')
+    assert(((resolved.good | resolved.healing) & ~locked) === NO_CHILDREN, 'a member is locked')
     this.#locked = locked
     this.#takenAt = set.unsynced.serial
     this.#version = resolved.version
@@ -205,15 +194,50 @@ export class InodeLock {
     this.#mark = mark
     this.appending = new Appending(set)
     this.#began(0)
-    this.#level = indices(this.good).every(index => {
+    this.#level = indices(this.#good).every(index => {
       const { version, size } = this.#skew(index)
       return isZeroPair(version) && size === 0
     })
   }
 
+  /** The bricks that have the inode's current state, and every change under this lock. */
+  get good(): ChildMask {
+    return this.#good
+  }
+
+  get healing(): ChildMask {
+    return this.#healing
+  }
+
+  /** The file's size. `record` stores it. */
+  get size(): number {
+    return this.#size
+  }
+
+  /** Reads must be verified: see `Resolved.suspect`. */
+  get suspect(): boolean {
+    return this.#suspect
+  }
+
+  /**
+   * Fragments may extend past the end of the file, or hold data in the padding of the last stripe.
+   */
+  get untrimmed(): boolean {
+    return this.#untrimmed
+  }
+
+  get damage(): Damage {
+    return this.#damage
+  }
+
+  /** The directory has been removed, so no further operation may use this lock. */
+  get isRemoved(): boolean {
+    return this.#isRemoved
+  }
+
   /** The bricks that receive changes. */
   get members(): ChildMask {
-    return this.good | this.healing
+    return this.#good | this.#healing
   }
 
   /** The bricks that have granted the lock, and have not lost it. */
@@ -239,10 +263,10 @@ export class InodeLock {
   /** The file has never been changed, and every brick can store its first data and size with one message. */
   get takesFirstWrite(): boolean {
     const set = this.#set
-    if (!isZeroPair(this.#version) || this.size > 0 || this.#changes > 0 || this.suspect)
+    if (!isZeroPair(this.#version) || this.#size > 0 || this.#changes > 0 || this.#suspect)
       return false
     // In a compound, an Ashlar brick fails the fxattrop that follows a short write with ENOSPC.
-    return this.good === set.all && set.areAshlar(set.all)
+    return this.#good === set.all && set.areAshlar(set.all)
   }
 
   /** Some fragment may be longer than the size requires. */
@@ -251,19 +275,26 @@ export class InodeLock {
     return this.#keepDirty || this.states.some(state => (state?.fragmentBytes ?? 0) > expected)
   }
 
-  /** True if the fragments of this range of the file may mix two states. */
-  isTorn(offset: number, end: number): boolean {
-    const { dataCount } = this.#set
-    const overlaps = (range: UndoRecord): boolean =>
-      range.offset * dataCount < end && (range.offset + range.length) * dataCount > offset
-    if (this.isUninspected || this.halfZeroed.some(overlaps)) return true
-    return this.torn.size > 0 && [...this.torn].some(at => at >= offset && at < end)
+  /** Recovery has ended without a change of the fragments. */
+  recovered(damage: Damage): void {
+    assert(this.#damage === NO_DAMAGE && this.#changes === 0, 'recovery ends once, before a change')
+    this.#damage = damage
+  }
+
+  resize(size: number): void {
+    assert(this.#mark[0] === 1, 'a file is dirty before its size changes')
+    this.#size = size
+  }
+
+  /** The fragments end where the size requires. */
+  trimmed(): void {
+    this.#untrimmed = false
   }
 
   /** Excludes bricks that missed a change or lost the lock. `record` makes that persistent. */
   drop(bricks: ChildMask): void {
-    this.good &= ~bricks
-    this.healing &= ~bricks
+    this.#good &= ~bricks
+    this.#healing &= ~bricks
   }
 
   dropLost(): void {
@@ -272,19 +303,20 @@ export class InodeLock {
 
   /** A change was sent to the bricks. */
   changed(): void {
+    assert(!this.#isReleased, 'a released lock makes no change')
     this.#changes += 1
   }
 
   /** Call before a change of data is acknowledged, unless it is synchronous. */
   wrote(): void {
     const { unsynced } = this.#set
-    unsynced.wrote(this.inode.gfid, this.good, this.#takenAt)
+    unsynced.wrote(this.inode.gfid, this.#good, this.#takenAt)
     if (this.appending.active) unsynced.appended(this.inode.gfid)
   }
 
   /** Distribute can create the directory again with its gfid, and that one must get no post-op. */
   removed(): void {
-    this.isRemoved = true
+    this.#isRemoved = true
     this.#mark = ZERO_PAIR
     this.#changes = 0
     this.#synced = 0
@@ -293,22 +325,22 @@ export class InodeLock {
   /** A change may have been applied in part. The inode stays dirty, for self-heal. */
   interrupted(): void {
     this.#keepDirty = true
-    this.suspect = true
-    this.untrimmed = true
+    this.#suspect = true
+    this.#untrimmed = true
     this.stripes.clear()
   }
 
   /** The pre-op: marks the inode dirty, and outdates the bricks that will miss the change. */
   async prepare(change: Change): Promise<Failure | undefined> {
-    if (!this.#set.hasWriteQuorum(this.good)) return this.#set.noQuorum
-    if (change[0] === 1 && this.lostFrom !== undefined) return this.#set.noQuorum
+    if (!this.#set.hasWriteQuorum(this.#good)) return this.#set.noQuorum
+    if (change[0] === 1 && this.#damage.lostFrom !== undefined) return this.#set.noQuorum
     const marked = change[0] <= this.#mark[0] && change[1] <= this.#mark[1]
-    const begins = (): boolean => change[0] === 1 && this.undo.mustBegin(this.good)
+    const begins = (): boolean => change[0] === 1 && this.undo.mustBegin(this.#good)
     if (marked && this.#level && !this.#mustOutdate && !begins()) return undefined
     return this.#updates.run(async () => {
       await this.level()
       const dirty: Pair = [change[0] & ~this.#mark[0], change[1] & ~this.#mark[1]]
-      if (begins()) await this.#replaceSession(dirty, this.size === 0)
+      if (begins()) await this.#replaceSession(dirty, this.#size === 0)
       else if (!isZeroPair(dirty)) {
         // Without a request, the undo log takes the mark for that of a GlusterFS client.
         const isFile = !this.inode.isDirectory && dirty[0] === 1
@@ -366,7 +398,7 @@ export class InodeLock {
     if (reply.ok) {
       this.#version = version
       this.#versioned = versionKey
-      this.size = this.#storedSize = size
+      this.#size = this.#storedSize = size
     } else
       await this.#add(stored, () => ({ version: pairDifference(ZERO_PAIR, version), size: -size }))
     return reply
@@ -400,7 +432,7 @@ export class InodeLock {
 
   /** Completes an interrupted update of version or size on the good bricks. */
   async level(): Promise<void> {
-    if (!this.#level) await this.#add(this.good, index => this.#skew(index))
+    if (!this.#level) await this.#add(this.#good, index => this.#skew(index))
     this.#level = true
   }
 
@@ -418,12 +450,12 @@ export class InodeLock {
   async sync(batched: boolean): Promise<void> {
     const set = this.#set
     const { inode, ctx } = this
-    if (this.#synced === this.#changes || !this.#flushable || !set.hasQuorum(this.good)) return
+    if (this.#synced === this.#changes || !this.#flushable || !set.hasQuorum(this.#good)) return
     const synced = this.syncing()
     // GlusterFS's bricks cannot make all their files durable with one request.
     if (batched && set.areAshlar(this.members)) {
       const flushed = await set.postOps.flush(this.members)
-      if (set.hasQuorum(this.good) && (this.members & ~flushed) === NO_CHILDREN) return synced()
+      if (set.hasQuorum(this.#good) && (this.members & ~flushed) === NO_CHILDREN) return synced()
     }
     const fd = set.self.anonymousFd(inode, inode.type === S_IFREG ? OpenFlag.RDWR : 0)
     const args = { fd, datasync: false, xdata: batched ? BATCHED : OWN_FLUSH }
@@ -451,8 +483,10 @@ export class InodeLock {
 
   /** If `batched`, the unlock shares its messages with those of other inodes, and can take longer. */
   async release(batched = false): Promise<void> {
+    assert(!this.#isReleased, 'a lock is released once')
+    this.#isReleased = true
     if (this.#changes > 0) await this.#syncAndRecord()
-    if (this.#recordedNumber > 0 && !this.#set.hasQuorum(this.good))
+    if (this.#recordedNumber > 0 && !this.#set.hasQuorum(this.#good))
       this.#set.unsynced.abandon(this.inode.gfid, {
         firstVersion: this.initial.version[0],
         lastVersion: this.#version[0],
@@ -472,7 +506,7 @@ export class InodeLock {
 
   /** A brick that goes down meanwhile may keep the session. */
   async #endingSession(request: Promise<void>): Promise<void> {
-    const { good } = this
+    const good = this.#good
     const ended = this.#set.unsynced.endingSession(this.inode.gfid)
     await request
     if ((good & ~this.#set.up) === NO_CHILDREN) ended()
@@ -508,7 +542,7 @@ export class InodeLock {
   }
 
   get #cleanable(): boolean {
-    return this.good === this.#set.all && !this.#keepDirty
+    return this.#good === this.#set.all && !this.#keepDirty
   }
 
   get #versionKey(): string {
@@ -516,7 +550,7 @@ export class InodeLock {
   }
 
   get #mustOutdate(): boolean {
-    return this.good !== this.#set.all && this.#versioned !== this.#versionKey
+    return this.#good !== this.#set.all && this.#versioned !== this.#versionKey
   }
 
   async #replaceSession(dirty: Pair, appends: boolean): Promise<void> {
@@ -529,7 +563,7 @@ export class InodeLock {
   }
 
   #began(appendsFrom: number | undefined): void {
-    this.appending.began(appendsFrom, (this.undo.appending & this.good) !== NO_CHILDREN)
+    this.appending.began(appendsFrom, (this.undo.appending & this.#good) !== NO_CHILDREN)
   }
 
   #skew(index: number): { version: Pair; size: number } {
@@ -544,17 +578,17 @@ export class InodeLock {
   async #store(changed: boolean): Promise<Failure | undefined> {
     const set = this.#set
     for (;;) {
-      if (!set.hasQuorum(this.good)) {
+      if (!set.hasQuorum(this.#good)) {
         this.interrupted()
         return set.noQuorum
       }
       const [data, metadata] = this.#mark
       // Version 0 means "never changed": self-heal creates missing inodes with it.
       const isNew = this.#version[0] < data || this.#version[1] < metadata
-      const size = this.size - this.#storedSize
+      const size = this.#size - this.#storedSize
       let step = changed && isNew ? 1 : 0
       const outdates = this.#mustOutdate
-      if (outdates) step = versionStep(this.#version, this.good)
+      if (outdates) step = versionStep(this.#version, this.#good)
       const exposes = metadata === 1 && !this.#cleanable && !this.#exposed
       if (step === 0 && size === 0 && !exposes) break
       this.#exposed ||= exposes
@@ -572,7 +606,7 @@ export class InodeLock {
       if (outdates && this.#changes > 0) this.#changes += 1
       if (this.members === members) break
     }
-    return set.hasWriteQuorum(this.good) ? undefined : set.noQuorum
+    return set.hasWriteQuorum(this.#good) ? undefined : set.noQuorum
   }
 
   async #add(

@@ -21,6 +21,7 @@ import { decodeVerified } from './code/verify.ts'
 import { vote } from './combine.ts'
 import type { DisperseSet } from './disperse-set.ts'
 import type { InodeLock, WriteFragment } from './inode-lock.ts'
+import { isTorn } from './undo/damage.ts'
 
 export interface StripeRequest {
   readonly ctx: Ctx
@@ -61,7 +62,7 @@ export async function readStripes(
   // A brick that disconnected has lost the lock, and another client may have written to it since.
   const fragments = replies.map((reply, index) =>
     reply?.ok === true && has(lock.good, index)
-      ? (lock.overlay?.(index, args.offset, reply.data) ?? reply.data)
+      ? (lock.damage.overlay?.(index, args.offset, reply.data) ?? reply.data)
       : undefined,
   )
   if (fragments.filter(Boolean).length < dataCount) {
@@ -71,9 +72,10 @@ export async function readStripes(
     return reply.ok || agreeing === NO_CHILDREN ? set.noQuorum : reply
   }
   const end = offset + data.length
-  const isTorn = lock.isTorn(offset, end)
+  const { damage } = lock
   const unverifiable =
-    (isTorn || end > (lock.lostFrom ?? end)) && fragments.filter(Boolean).length === dataCount
+    (isTorn(damage, dataCount, offset, end) || end > (damage.lostFrom ?? end)) &&
+    fragments.filter(Boolean).length === dataCount
   const outliers = unverifiable
     ? undefined
     : (decodeVerified(codec, fragments, data) ?? decodeMarked(set, lock, fragments, data))

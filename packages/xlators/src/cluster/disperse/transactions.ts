@@ -148,7 +148,7 @@ export class Transactions {
         if (lock.isRemoved) eager.retire()
         if (lock.recoverable || lock.isRemoved) return undefined
         if (isZeroPair(change)) return await body(lock)
-        if (lock.awaitsRecovery) {
+        if (lock.damage.awaitsRecovery) {
           // The next lock tries the recovery again.
           eager.retire()
           return unsent(set.noQuorum)

@@ -51,6 +51,7 @@ import {
 } from './outcome.ts'
 import { recordedNames } from './recorded-names.ts'
 import { type Survey, survey } from './survey.ts'
+import { isTorn } from '../undo/damage.ts'
 
 export type Outcome =
   | { readonly kind: 'gone' | 'clean' | 'busy' | 'healed' }
@@ -188,7 +189,7 @@ class InodeHeal {
       // The heal's own changes would spoil the logs, from which an absent brick lets the file be recovered.
       if (lock.undo.inherited === 'preserve' && lock.present !== set.all)
         return this.#incomplete(lock.present)
-      if (lock.awaitsRecovery && lock.isTorn(0, lock.size))
+      if (lock.damage.awaitsRecovery && isTorn(lock.damage, set.dataCount, 0, lock.size))
         return unhealed(Errno.EIO, 'an interrupted write cannot be recovered yet')
       if (inode.isDirectory && !this.#thorough) recorded = await recordedNames(set, lock)
       await lock.level()

@@ -33,6 +33,7 @@ import { failuresIn } from '../../shared/replies.ts'
 import type { DisperseSet } from '../disperse-set.ts'
 import { Change, InodeLock } from '../inode-lock.ts'
 import { StripeChooser } from './choose.ts'
+import { type Damage, NO_DAMAGE } from './damage.ts'
 import { History, readLog } from './history.ts'
 import { validSize } from './lost-appends.ts'
 import { overlayOf, type Repair } from './overlay.ts'
@@ -61,25 +62,38 @@ export async function takeLock(
     // With other bricks, a recovery that has failed may succeed.
     if (failed?.bricks === lock.good || recoveries === RECOVERIES_MAX) {
       lock.undo.inherited = 'preserve'
-      lock.torn = failed?.doubtful ?? lock.torn
-      lock.halfZeroed = failed?.intents ?? []
-      lock.awaitsRecovery = (lock.undo.interrupted & lock.good) !== NO_CHILDREN
-      const hasRecords = (lock.undo.withRecords & lock.good) !== NO_CHILDREN
-      lock.isUninspected = lock.awaitsRecovery && hasRecords && failed?.isInspected !== true
-      const lost = lock.undo.lost & lock.good
-      if (lost !== NO_CHILDREN) lock.lostFrom = set.stripeCeiling(lock.undo.syncedSize(lost))
+      lock.recovered(unrepaired(set, lock, failed))
       return lock
     }
     const recovery = new Recovery(set, lock)
     const outcome = await recovery.run()
-    if (outcome === 'unchanged') return lock
+    if (typeof outcome !== 'string') {
+      lock.recovered(outcome)
+      return lock
+    }
     if (outcome === 'failed') failed = recovery
     // The lock's record of versions and dirty marks is outdated.
     await lock.release()
   }
 }
 
-type Outcome = 'unchanged' | 'recovered' | 'failed'
+/** The damage of a file whose recovery is given up. */
+function unrepaired(set: DisperseSet, { undo, good }: InodeLock, failed?: Recovery): Damage {
+  const awaitsRecovery = (undo.interrupted & good) !== NO_CHILDREN
+  const hasRecords = (undo.withRecords & good) !== NO_CHILDREN
+  const lost = undo.lost & good
+  return {
+    torn: failed?.doubtful ?? NO_DAMAGE.torn,
+    isUninspected: awaitsRecovery && hasRecords && failed?.isInspected !== true,
+    halfZeroed: failed?.intents ?? NO_DAMAGE.halfZeroed,
+    awaitsRecovery,
+    lostFrom: lost === NO_CHILDREN ? undefined : set.stripeCeiling(undo.syncedSize(lost)),
+    overlay: undefined,
+  }
+}
+
+/** A recovery that returns `Damage` has changed no fragment, so its lock stays valid. */
+type Outcome = Damage | 'recovered' | 'failed'
 
 class Recovery {
   /** The file offsets of the stripes that need a repair. */
@@ -140,21 +154,19 @@ class Recovery {
       isAnyTorn: this.torn.size > 0,
       hasDropped: lock.good !== lock.initial.good,
     })
-    if (action === 'overlay') lock.overlay = overlayOf(this.#repairs, history.intents)
+    if (action === 'overlay')
+      return { ...NO_DAMAGE, overlay: overlayOf(this.#repairs, history.intents) }
     return action === 'repair' ? this.#recover(history, fileSize) : this.#leave(action)
   }
 
   /** Ends without a change of the fragments. */
   #leave(action: RecoveryAction): Outcome {
-    const lock = this.#lock
-    if (action === 'discard') lock.undo.inherited = 'discard'
-    if (action === 'defer') {
-      lock.undo.inherited = 'preserve'
-      lock.torn = this.doubtful
-      lock.halfZeroed = this.intents
-      lock.awaitsRecovery = true
-    }
-    return action === 'retry' ? 'failed' : 'unchanged'
+    const { undo } = this.#lock
+    if (action === 'retry') return 'failed'
+    if (action === 'discard') undo.inherited = 'discard'
+    if (action !== 'defer') return NO_DAMAGE
+    undo.inherited = 'preserve'
+    return { ...NO_DAMAGE, torn: this.doubtful, halfZeroed: this.intents, awaitsRecovery: true }
   }
 
   async #recover(history: History, fileSize: number): Promise<Outcome> {
@@ -168,7 +180,7 @@ class Recovery {
     let failed = (await this.#tellWriter(fileSize)) ?? (await lock.prepare(Change.DATA))
     if (failed === undefined) {
       lock.changed()
-      lock.size = fileSize
+      lock.resize(fileSize)
       failed = (await this.#repair(history)) ?? (await lock.record())
     }
     const gfid = gfidText(lock.inode.gfid)

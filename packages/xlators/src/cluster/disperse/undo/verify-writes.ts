@@ -25,7 +25,7 @@ export function verifyWrites(
 ): Promise<Verification | Failure> {
   return set.withInode(gfid, S_IFREG, inode =>
     transactions.run<Verification>(ROOT_CTX, inode, Change.NONE, NO_BYTES, async lock => {
-      if (lock.awaitsRecovery) return set.noQuorum
+      if (lock.damage.awaitsRecovery) return set.noQuorum
       const fd = set.self.anonymousFd(inode, OpenFlag.RDONLY)
       const xdata = new Dict().setUint(UNDONE_KEY, 0)
       const replies = await set.onAll(lock.good, child => child.fstat(lock.ctx, { fd, xdata }))
