@@ -383,7 +383,7 @@ export class EntryFops {
     for (const { parent, pargfid, name } of entries) {
       const gfid = parent?.gfid ?? pargfid
       if (gfid === NULL_GFID) return Promise.resolve(failure(Errno.EINVAL))
-      names.set(gfid, [...(names.get(gfid) ?? []), name])
+      names.getOrInsert(gfid, []).push(name)
     }
     const order = [...names.keys()]
     if (victim !== undefined && !names.has(victim)) order.push(victim)

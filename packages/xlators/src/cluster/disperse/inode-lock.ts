@@ -504,6 +504,10 @@ export class InodeLock {
     await (xdata === undefined ? unlocking : this.#endingSession(unlocking))
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release()
+  }
+
   /** A brick that goes down meanwhile may keep the session. */
   async #endingSession(request: Promise<void>): Promise<void> {
     const good = this.#good

@@ -503,12 +503,8 @@ class Replicate implements HealingXlator {
       if (gfid === tried) return reply
       if (left === 0) return failure(Errno.EBUSY)
       tried = gfid
-      const inode = inodes.ref(inodes.link(fresh.inode, { gfid, type: S_IFDIR }))
-      try {
-        reply = await this.#rmdir(ctx, { ...args, loc: { ...fresh, gfid, inode } })
-      } finally {
-        inodes.unref(inode)
-      }
+      using inode = inodes.ref(inodes.link(fresh.inode, { gfid, type: S_IFDIR }))
+      reply = await this.#rmdir(ctx, { ...args, loc: { ...fresh, gfid, inode } })
     }
     return reply
   }
@@ -673,12 +669,8 @@ class Replicate implements HealingXlator {
   ): Promise<Reply<F>> {
     if (inode.linked || gfid === NULL_GFID) return this.#change<F>(ctx, inode, step, once)
     const { inodes } = this.#set.self
-    const held = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
-    try {
-      return await this.#change<F>(ctx, held, step, once)
-    } finally {
-      inodes.unref(held)
-    }
+    using held = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
+    return await this.#change<F>(ctx, held, step, once)
   }
 
   /** Handles the virtual xattrs, and rejects those that only replicate may write. */

@@ -24,19 +24,15 @@ export interface SplitKinds {
 
 /** Inspects all bricks that are up. ENOTCONN if none replies, ESTALE if none has the file. */
 export async function splitKinds(set: ReplicaSet, inode: Inode): Promise<SplitKinds | Failure> {
-  const job = new HealJob(set, inode.gfid, inode.type)
-  try {
-    const replicas = await lookupReplicas(job)
-    const [one] = replicas.filter(isReplica)
-    if (one === undefined) return failure(replicas.some(isAbsent) ? Errno.ESTALE : Errno.ENOTCONN)
-    const split = (kind: ChangeKind): boolean => directionOf(set, replicas, kind).splitBrain
-    return {
-      data: !one.stat.isDirectory && split(ChangeKind.DATA),
-      metadata: split(ChangeKind.METADATA),
-      bricks: indices(present(replicas)).map(index => set.child(index).name),
-    }
-  } finally {
-    job.end()
+  using job = new HealJob(set, inode.gfid, inode.type)
+  const replicas = await lookupReplicas(job)
+  const [one] = replicas.filter(isReplica)
+  if (one === undefined) return failure(replicas.some(isAbsent) ? Errno.ESTALE : Errno.ENOTCONN)
+  const split = (kind: ChangeKind): boolean => directionOf(set, replicas, kind).splitBrain
+  return {
+    data: !one.stat.isDirectory && split(ChangeKind.DATA),
+    metadata: split(ChangeKind.METADATA),
+    bricks: indices(present(replicas)).map(index => set.child(index).name),
   }
 }
 

@@ -108,10 +108,7 @@ export class EagerInodeLock<T extends LockTenure> {
   }
 
   #begin(ctx: Ctx): Holding<T> {
-    let onReleased = (): void => {}
-    const released = new Promise<void>(resolve => {
-      onReleased = resolve
-    })
+    const { promise: released, resolve: onReleased } = Promise.withResolvers<void>()
     this.#self.inodes.ref(this.#inode)
     return {
       tenure: this.#newTenure(ctx),

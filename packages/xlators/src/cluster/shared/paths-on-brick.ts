@@ -101,15 +101,11 @@ async function recordedNames(
     const gfid = parseGfid(record?.latin1Slice(0, GFID_LENGTH) ?? '')
     if (record === undefined || gfid === undefined) continue
     const name = decodeName(record.subarray(GFID_LENGTH + 1))
-    const parent = table.ref(table.link(table.create(), { gfid, type: S_IFDIR }))
-    try {
-      const there = await child.lookup(ctx, { loc: entryLoc(parent, name, table.create()) })
-      if (!there.ok || there.stat.gfid !== file.gfid) continue
-      const names = await namesOn(child, ctx, parent)
-      if (names !== undefined) return [...names, name]
-    } finally {
-      table.unref(parent)
-    }
+    using parent = table.ref(table.link(table.create(), { gfid, type: S_IFDIR }))
+    const there = await child.lookup(ctx, { loc: entryLoc(parent, name, table.create()) })
+    if (!there.ok || there.stat.gfid !== file.gfid) continue
+    const names = await namesOn(child, ctx, parent)
+    if (names !== undefined) return [...names, name]
   }
   return undefined
 }

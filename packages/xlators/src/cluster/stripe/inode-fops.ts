@@ -136,20 +136,16 @@ async function secureNewEnd(
   { prestat, poststat }: ChangeReply,
 ): Promise<Failure | undefined> {
   const { set, ctx, loc, pieces } = file
-  const fd = set.self.anonymousFd(loc.inode, OpenFlag.RDONLY)
-  try {
-    const whole = await statFile(file, fd)
-    if (!('ok' in whole) && whole.size <= size) return undefined
-    const failed = await set.self.graph.lostWrites.syncInternally(fd, () =>
-      (pieces.children[last] as Subvolume).fsync(ctx, { fd, datasync: true }),
-    )
-    // A deleted file may be reachable only through its open fds.
-    if (failed !== undefined && !isAbsent(failed)) return failed
-    if (prestat.size < poststat.size) await delay(set.self.env.clock, RUNNING_READS_MS)
-    return undefined
-  } finally {
-    fd.unref()
-  }
+  using fd = set.self.anonymousFd(loc.inode, OpenFlag.RDONLY)
+  const whole = await statFile(file, fd)
+  if (!('ok' in whole) && whole.size <= size) return undefined
+  const failed = await set.self.graph.lostWrites.syncInternally(fd, () =>
+    (pieces.children[last] as Subvolume).fsync(ctx, { fd, datasync: true }),
+  )
+  // A deleted file may be reachable only through its open fds.
+  if (failed !== undefined && !isAbsent(failed)) return failed
+  if (prestat.size < poststat.size) await delay(set.self.env.clock, RUNNING_READS_MS)
+  return undefined
 }
 
 /** For O_TRUNC. */

@@ -21,8 +21,7 @@ export class Allocation {
     call: () => Promise<R | Failure>,
     report: (sectors: number) => void,
   ): Promise<R | Failure> {
-    const burst = this.#bursts.get(block) ?? { running: 0, least: Infinity, most: 0 }
-    this.#bursts.set(block, burst)
+    const burst = this.#bursts.getOrInsert(block, { running: 0, least: Infinity, most: 0 })
     burst.running += 1
     const reply = await call()
     burst.running -= 1

@@ -268,7 +268,7 @@ export class Blocks {
     this.#evict(key)
     this.#cached.set(key, block)
     this.#byGfid.set(inode.gfid, block)
-    this.#indicesByBase.set(base, (this.#indicesByBase.get(base) ?? new Set<number>()).add(index))
+    this.#indicesByBase.getOrInsert(base, new Set()).add(index)
     for (const oldest of this.#cached.keys()) {
       if (this.#cached.size <= self.options['shard-lru-limit']) break
       this.#evict(oldest)

@@ -78,10 +78,7 @@ function create(self: XlatorSelf<typeof options>): Xlator {
   /** GlusterFS's daemon gives out ordinary gfids, so its inodes are marked. */
   const marked = self.contextKey<true>()
   let timer: Timer | undefined
-  let endWait: () => void = () => {}
-  const firstConnection = new Promise<void>(resolve => {
-    endWait = resolve
-  })
+  const { promise: firstConnection, resolve: endWait } = Promise.withResolvers<void>()
 
   const isVirtual = (inode: Inode): boolean =>
     isSnapshotGfid(inode.gfid) || marked.get(inode) === true

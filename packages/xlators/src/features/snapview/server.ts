@@ -445,12 +445,8 @@ class SnapviewServer implements Xlator {
       fd.inode,
       () => failure(Errno.EISDIR),
       async (view, { inode }, tree) => {
-        const own = view.graph.anonymousFd(inode, OpenFlag.RDONLY).bind()
-        try {
-          return await use({ view, tree, fd: own, listing: new Listing() })
-        } finally {
-          own.unref()
-        }
+        using own = view.graph.anonymousFd(inode, OpenFlag.RDONLY).bind()
+        return await use({ view, tree, fd: own, listing: new Listing() })
       },
     )
   }

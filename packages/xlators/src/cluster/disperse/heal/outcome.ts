@@ -61,9 +61,6 @@ export async function locked<R>(
     const tooFew = `fewer than ${set.dataCount} bricks have matching fragments`
     return unhealed(lock.errno, lock.errno === Errno.EIO ? tooFew : errnoText(lock.errno))
   }
-  try {
-    return await action(lock)
-  } finally {
-    await lock.release()
-  }
+  await using held = lock
+  return await action(held)
 }

@@ -111,8 +111,7 @@ export class History {
       const stored = record.previous.subarray(at, at + CHUNK_BYTES)
       let previous = stored.length === 0 ? ZERO_CHUNK : stored
       if (previous.length < CHUNK_BYTES) previous = Buffer.concat([stored], CHUNK_BYTES)
-      const byBrick = this.#writes.get(offset + at) ?? []
-      this.#writes.set(offset + at, byBrick)
+      const byBrick = this.#writes.getOrInsert(offset + at, [])
       ;(byBrick[index] ??= []).push({ number, intact, previous })
     }
   }

@@ -18,24 +18,20 @@ import { removeTree } from './tree-removal.ts'
 
 /** Returns true if an inode that belongs elsewhere had to stay. */
 export async function cleanAnonymousInodes(set: ReplicaSet): Promise<boolean> {
-  const anonymous = AnonymousInodeDirectory.of(set, HEAL_CTX)
+  await using anonymous = AnonymousInodeDirectory.of(set, HEAL_CTX)
   if (anonymous === undefined) return false
   let stays = false
-  try {
-    for (const index of indices(set.up)) {
-      await readDirectory(
-        { set, child: set.child(index), ctx: HEAL_CTX, directory: anonymous.directory },
-        async entries => {
-          for (const entry of entries)
-            stays = !(await cleanEntry(set, anonymous, index, entry.name)) || stays
-          return true
-        },
-      )
-    }
-    return stays
-  } finally {
-    await anonymous.end()
+  for (const index of indices(set.up)) {
+    await readDirectory(
+      { set, child: set.child(index), ctx: HEAL_CTX, directory: anonymous.directory },
+      async entries => {
+        for (const entry of entries)
+          stays = !(await cleanEntry(set, anonymous, index, entry.name)) || stays
+        return true
+      },
+    )
   }
+  return stays
 }
 
 async function cleanEntry(
@@ -47,28 +43,24 @@ async function cleanEntry(
   const gfid = parseGfid(name)
   if (gfid === undefined) return true
   const { inodes } = set.self
-  const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
-  try {
-    const loc = inodeLoc(inode)
-    const child = set.child(index)
-    const removal = { set, ctx: HEAL_CTX, anonymous, members: set.all, on: index }
-    const own = await child.lookup(HEAL_CTX, { loc })
-    const parked = { parent: anonymous.directory.gfid, name }
-    // A full disk has had no room for its new handle, and a heal has created the directory again.
-    if (own.ok && own.stat.isDirectory && (await isDuplicate(removal, inode, parked)) === true)
-      return (await removeDuplicate(removal, anonymous.directory, name, gfid)) === undefined
-    const lives = await set.onAll(set.all & ~only(index), other =>
-      isWanted(set, anonymous, other, loc),
-    )
-    // A brick that is down cannot confirm the deletion, so the last link stays until it returns.
-    if (lives.includes(true) && !(await hasOtherName(child, loc)))
-      return (await healMissingReplica(set, gfid)).kind === 'healed'
-    if (!(await anonymous.remove(child, name)))
-      await removeTree(removal, anonymous.directory, name, gfid)
-    return true
-  } finally {
-    inodes.unref(inode)
-  }
+  using inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
+  const loc = inodeLoc(inode)
+  const child = set.child(index)
+  const removal = { set, ctx: HEAL_CTX, anonymous, members: set.all, on: index }
+  const own = await child.lookup(HEAL_CTX, { loc })
+  const parked = { parent: anonymous.directory.gfid, name }
+  // A full disk has had no room for its new handle, and a heal has created the directory again.
+  if (own.ok && own.stat.isDirectory && (await isDuplicate(removal, inode, parked)) === true)
+    return (await removeDuplicate(removal, anonymous.directory, name, gfid)) === undefined
+  const lives = await set.onAll(set.all & ~only(index), other =>
+    isWanted(set, anonymous, other, loc),
+  )
+  // A brick that is down cannot confirm the deletion, so the last link stays until it returns.
+  if (lives.includes(true) && !(await hasOtherName(child, loc)))
+    return (await healMissingReplica(set, gfid)).kind === 'healed'
+  if (!(await anonymous.remove(child, name)))
+    await removeTree(removal, anonymous.directory, name, gfid)
+  return true
 }
 
 /**

@@ -63,7 +63,7 @@ export class AnonymousInodeDirectory {
     return this.#directory
   }
 
-  async end(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     // If an unlink fails, `cleanAnonymousInodes` deletes the file later.
     await Promise.all(this.#discarded.map(({ child, name }) => this.remove(child, name)))
     this.#set.self.inodes.unref(this.#directory)
@@ -95,7 +95,7 @@ export class AnonymousInodeDirectory {
   }
 
   /**
-   * Moves a file's entry here, to be unlinked by `end` after the locks have been released. This
+   * Moves a file's entry here, to be unlinked at disposal, after the locks have been released. This
    * avoids a deadlock: a GlusterFS brick blocks an unlink while a client has locked the file
    * (`pl_unlink`, features/locks), and that client may be waiting for the heal's locks.
    */

@@ -25,29 +25,25 @@ const PREFIX = 'trusted.afr.'
 
 /** Returns false if the entries must stay, because a brick that this graph lacks needs a heal. */
 export async function clearIndex(set: ReplicaSet, gfid: Gfid): Promise<boolean> {
-  const job = new HealJob(set, gfid)
-  try {
-    const asked = new Dict().setInt(`${PREFIX}*`, 0)
-    const left = await set.onAll(set.up, async child => {
-      const steps = [touchCounters(set, job.inode, asked)]
-      const reply = await child.compound(job.ctx, { steps })
-      const answer = reply.ok ? reply.replies[0] : undefined
-      return foreignCounters(set, answer?.ok === true ? answer.xdata : undefined)
-    })
-    const keys = left.flatMap(counters => [...(counters?.keys() ?? [])])
-    if (keys.length === 0) return true
-    // A key that was read before glusterd's reply, and matches no brick in it, belongs to a removed
-    // brick.
-    const members = await membersNow(set)
-    if (members === undefined || keys.some(key => members.has(key))) return false
-    await set.onAll(set.up, (child, index) => {
-      const steps = [subtractStep(job, left[index] ?? new Dict()), touchCounters(set, job.inode)]
-      return child.compound(job.ctx, { steps })
-    })
-    return true
-  } finally {
-    job.end()
-  }
+  using job = new HealJob(set, gfid)
+  const asked = new Dict().setInt(`${PREFIX}*`, 0)
+  const left = await set.onAll(set.up, async child => {
+    const steps = [touchCounters(set, job.inode, asked)]
+    const reply = await child.compound(job.ctx, { steps })
+    const answer = reply.ok ? reply.replies[0] : undefined
+    return foreignCounters(set, answer?.ok === true ? answer.xdata : undefined)
+  })
+  const keys = left.flatMap(counters => [...(counters?.keys() ?? [])])
+  if (keys.length === 0) return true
+  // A key that was read before glusterd's reply, and matches no brick in it, belongs to a removed
+  // brick.
+  const members = await membersNow(set)
+  if (members === undefined || keys.some(key => members.has(key))) return false
+  await set.onAll(set.up, (child, index) => {
+    const steps = [subtractStep(job, left[index] ?? new Dict()), touchCounters(set, job.inode)]
+    return child.compound(job.ctx, { steps })
+  })
+  return true
 }
 
 /** Sets all counters of an inode to zero without a heal. It is idempotent, and so needs no lock. */

@@ -62,12 +62,8 @@ import { blameAbsent, blameStep, undoStep } from './undo.ts'
 export const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
 
 export async function healData(job: HealJob, resolution?: Resolution): Promise<Outcome> {
-  const heal = new DataHeal(job)
-  try {
-    return await heal.run(resolution)
-  } finally {
-    await heal.end()
-  }
+  await using heal = new DataHeal(job)
+  return await heal.run(resolution)
 }
 
 /** The outcome of a heal that could not get its locks. */
@@ -106,7 +102,7 @@ class DataHeal {
     this.#whole = [0n, METADATA_START].map(start => rangeLock(job, job.domain, start, 0n))
   }
 
-  async end(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     this.#copy?.close()
     await this.#locks.release()
   }

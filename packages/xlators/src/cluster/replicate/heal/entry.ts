@@ -50,12 +50,8 @@ const PURGE = 'glusterfs.xattrop-purge-index'
 
 export async function healEntries(job: HealJob): Promise<Outcome> {
   job.inode.type ||= S_IFDIR
-  const heal = new EntryHeal(job)
-  try {
-    return await heal.run()
-  } finally {
-    await heal.end()
-  }
+  await using heal = new EntryHeal(job)
+  return await heal.run()
 }
 
 class EntryHeal {
@@ -80,7 +76,7 @@ class EntryHeal {
     this.#worker = new NameWorker(job)
   }
 
-  async end(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     await this.#locks.release()
     await this.#worker.end()
   }

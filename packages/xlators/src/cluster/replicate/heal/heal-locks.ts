@@ -141,6 +141,10 @@ export class HealLocks {
     await this.#set.onAll(this.#job.members, (child, index) => this.#releaseOn(child, index, locks))
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release()
+  }
+
   async #releaseOn(child: Subvolume, index: number, locks?: readonly Lock[]): Promise<void> {
     const held = this.#held[index] as Set<Lock>
     const given = [...held].filter(lock => locks === undefined || locks.includes(lock)).reverse()

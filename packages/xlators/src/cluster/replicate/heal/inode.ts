@@ -52,15 +52,11 @@ export async function healInode(
   } = {},
 ): Promise<InodeOutcome> {
   if (!canHealAmong(set, set.up)) return waitsForAbsent(set, set.up)
-  const job = new HealJob(set, gfid, 0, set.up)
-  try {
-    const seen = thorough
-      ? await lookupReplicas(job, requestXattrs(requestLockCounts(job)))
-      : prefetched
-    return await healJob(job, wanted, seen)
-  } finally {
-    job.end()
-  }
+  using job = new HealJob(set, gfid, 0, set.up)
+  const seen = thorough
+    ? await lookupReplicas(job, requestXattrs(requestLockCounts(job)))
+    : prefetched
+  return await healJob(job, wanted, seen)
 }
 
 /** `prefetched`: the result of an earlier lookup, which may be stale. */
@@ -121,11 +117,7 @@ async function runAll(heals: readonly (() => Promise<Outcome>)[]): Promise<Outco
 
 /** True if all bricks are up and none has the inode. */
 export async function isGoneEverywhere(set: ReplicaSet, gfid: Gfid): Promise<boolean> {
-  const job = new HealJob(set, gfid)
-  try {
-    const replicas = await lookupReplicas(job)
-    return set.up === set.all && replicas.every(isAbsent)
-  } finally {
-    job.end()
-  }
+  using job = new HealJob(set, gfid)
+  const replicas = await lookupReplicas(job)
+  return set.up === set.all && replicas.every(isAbsent)
 }

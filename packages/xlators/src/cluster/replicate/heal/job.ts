@@ -71,6 +71,10 @@ export class HealJob {
     this.set.self.inodes.unref(this.inode)
   }
 
+  [Symbol.dispose](): void {
+    this.end()
+  }
+
   get isPartial(): boolean {
     return this.members !== this.set.all
   }

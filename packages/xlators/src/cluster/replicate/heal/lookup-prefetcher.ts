@@ -48,11 +48,7 @@ export class LookupPrefetcher {
   }
 
   #prefetch(group: number): Promise<Prefetch> {
-    const known = this.#groups.get(group)
-    if (known !== undefined) return known
-    const prefetch = this.#take(group * PREFETCH_BATCH)
-    this.#groups.set(group, prefetch)
-    return prefetch
+    return this.#groups.getOrInsertComputed(group, () => this.#take(group * PREFETCH_BATCH))
   }
 
   async #take(from: number): Promise<Prefetch> {

@@ -20,16 +20,12 @@ export async function markEmpty(set: ReplicaSet, brick: string): Promise<Failure
   if (index < 0) return failure(Errno.EINVAL)
   const others = set.up & ~only(index)
   if (size(others) === 0) return failure(Errno.ENOTCONN)
-  const job = new HealJob(set, ROOT_GFID, S_IFDIR)
-  try {
-    const steps = [blameStep(set, job.inode, only(index), EVERYTHING)]
-    const replies = await set.onAll(others, child => child.compound(job.ctx, { steps }))
-    for (const reply of replies) {
-      const last = reply?.ok === true ? reply.replies.at(-1) : reply
-      if (last !== undefined && !last.ok) return last
-    }
-    return failuresIn(await syncBricks(set, others, job.inode))[0]
-  } finally {
-    job.end()
+  using job = new HealJob(set, ROOT_GFID, S_IFDIR)
+  const steps = [blameStep(set, job.inode, only(index), EVERYTHING)]
+  const replies = await set.onAll(others, child => child.compound(job.ctx, { steps }))
+  for (const reply of replies) {
+    const last = reply?.ok === true ? reply.replies.at(-1) : reply
+    if (last !== undefined && !last.ok) return last
   }
+  return failuresIn(await syncBricks(set, others, job.inode))[0]
 }

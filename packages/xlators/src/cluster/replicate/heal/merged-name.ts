@@ -160,18 +160,14 @@ export async function mayDeleteEntries(
 /** False also if the brick cannot list the directory. */
 async function isEmpty({ set, ctx }: HealJob, gfid: Gfid, on: number): Promise<boolean> {
   const { inodes } = set.self
-  const directory = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFDIR }))
+  using directory = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFDIR }))
   let entries = 0
-  try {
-    const reading = { set, ctx, child: set.child(on), directory, plus: false }
-    const failed = await readDirectory(reading, async page => {
-      entries += page.length
-      return false
-    })
-    return failed === undefined && entries === 0
-  } finally {
-    inodes.unref(directory)
-  }
+  const reading = { set, ctx, child: set.child(on), directory, plus: false }
+  const failed = await readDirectory(reading, async page => {
+    entries += page.length
+    return false
+  })
+  return failed === undefined && entries === 0
 }
 
 /** Chooses one of a directory's two names, with the same result from either side. */
@@ -190,15 +186,11 @@ async function unparked(
   gfid: Gfid,
   holders: ChildMask,
 ): Promise<ChildMask | undefined> {
-  const anonymous = AnonymousInodeDirectory.of(set, ctx)
+  await using anonymous = AnonymousInodeDirectory.of(set, ctx)
   if (anonymous === undefined) return holders
-  try {
-    const parked = await set.onAll(holders, child => anonymous.has(child, gfid))
-    if (indices(holders).some(index => parked[index] === undefined)) return undefined
-    return where(parked.length, index => parked[index] === false)
-  } finally {
-    await anonymous.end()
-  }
+  const parked = await set.onAll(holders, child => anonymous.has(child, gfid))
+  if (indices(holders).some(index => parked[index] === undefined)) return undefined
+  return where(parked.length, index => parked[index] === false)
 }
 
 /** The bricks of `asked` that have the gfid. `named` excludes those on which a crash has left only its handle. */
@@ -208,23 +200,19 @@ export async function holdersOf(
   asked: ChildMask,
 ): Promise<{ readonly members: ChildMask; readonly named: ChildMask } | Unhealed> {
   const { inodes } = set.self
-  const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
-  try {
-    const replies = await set.onAll(asked, child => child.lookup(ctx, { loc: inodeLoc(inode) }))
-    const replicas = replies.map(reply =>
-      reply === undefined ? undefined : parseReplica(set, reply),
-    )
-    const silent = replicas.find(
-      replica => replica !== undefined && !isReplica(replica) && !isAbsent(replica),
-    )
-    if (silent !== undefined && !isReplica(silent))
-      return unhealed(silent.errno, 'a brick failed the lookup')
-    const links = replicas.map(replica => (isReplica(replica) ? replica.stat.nlink : undefined))
-    return {
-      members: where(links.length, index => links[index] !== undefined),
-      named: where(links.length, index => (links[index] ?? 0) > 0),
-    }
-  } finally {
-    inodes.unref(inode)
+  using inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
+  const replies = await set.onAll(asked, child => child.lookup(ctx, { loc: inodeLoc(inode) }))
+  const replicas = replies.map(reply =>
+    reply === undefined ? undefined : parseReplica(set, reply),
+  )
+  const silent = replicas.find(
+    replica => replica !== undefined && !isReplica(replica) && !isAbsent(replica),
+  )
+  if (silent !== undefined && !isReplica(silent))
+    return unhealed(silent.errno, 'a brick failed the lookup')
+  const links = replicas.map(replica => (isReplica(replica) ? replica.stat.nlink : undefined))
+  return {
+    members: where(links.length, index => links[index] !== undefined),
+    named: where(links.length, index => (links[index] ?? 0) > 0),
   }
 }

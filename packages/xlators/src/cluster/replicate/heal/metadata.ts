@@ -68,12 +68,8 @@ export interface MetadataOptions {
 }
 
 export async function healMetadata(job: HealJob, options: MetadataOptions = {}): Promise<Outcome> {
-  const locks = new HealLocks(job)
-  try {
-    return await heal(job, locks, options)
-  } finally {
-    await locks.release()
-  }
+  await using locks = new HealLocks(job)
+  return await heal(job, locks, options)
 }
 
 async function heal(job: HealJob, locks: HealLocks, options: MetadataOptions): Promise<Outcome> {
@@ -120,9 +116,8 @@ async function lacksLinks(
     if (!linksDiffer([wanted, stat])) return false
     // A GlusterFS brick would make the unlink wait for this heal's own lock.
     if (stat.nlink !== wanted.nlink + 1 || !job.set.isAshlar(index)) return true
-    const anonymous = AnonymousInodeDirectory.of(job.set, job.ctx)
+    await using anonymous = AnonymousInodeDirectory.of(job.set, job.ctx)
     const isRemoved = await anonymous?.remove(child, gfidText(stat.gfid))
-    await anonymous?.end()
     return isRemoved !== true
   })
   return differing.includes(true)

@@ -57,18 +57,14 @@ export function namelessRules(set: ReplicaSet): NamelessRules {
 
 /** Returns `clean` if all bricks already have every name of the path. */
 export async function healMissingReplica(set: ReplicaSet, gfid: Gfid): Promise<Outcome> {
-  const job = new HealJob(set, gfid)
-  try {
-    for (const index of indices(present(await lookupReplicas(job)))) {
-      const names = (await pathOf(job, only(index)))?.split('/').slice(1) ?? []
-      // An inode in the anonymous directory may be missing elsewhere because it was deleted.
-      const isNamed = names.length > 0 && names[0]?.startsWith(ANONYMOUS_INODE_PREFIX) !== true
-      if (isNamed) return await healNames(set, names)
-    }
-    return unhealed(Errno.ENOENT, 'no brick reports a path for it')
-  } finally {
-    job.end()
+  using job = new HealJob(set, gfid)
+  for (const index of indices(present(await lookupReplicas(job)))) {
+    const names = (await pathOf(job, only(index)))?.split('/').slice(1) ?? []
+    // An inode in the anonymous directory may be missing elsewhere because it was deleted.
+    const isNamed = names.length > 0 && names[0]?.startsWith(ANONYMOUS_INODE_PREFIX) !== true
+    if (isNamed) return await healNames(set, names)
   }
+  return unhealed(Errno.ENOENT, 'no brick reports a path for it')
 }
 
 export function replicasOf(set: ReplicaSet, gfid: Gfid): Promise<Replicas> {
@@ -136,10 +132,6 @@ function differ(replicas: Replicas): boolean {
 
 /** The replies of the bricks that are up, in no particular order. */
 async function lookupEntry(set: ReplicaSet, parent: Gfid, name: string): Promise<Replicas> {
-  const job = new HealJob(set, parent, S_IFDIR, set.up)
-  try {
-    return (await lookupName(job, name)).filter(replica => replica !== undefined)
-  } finally {
-    job.end()
-  }
+  using job = new HealJob(set, parent, S_IFDIR, set.up)
+  return (await lookupName(job, name)).filter(replica => replica !== undefined)
 }

@@ -18,17 +18,12 @@ export async function moveHere(
   const old = await placeByNames(child, job.ctx, inode, await namesOn(child, job.ctx, inode))
   if ('errno' in old) return old
   if (old.parent === job.inode.gfid) return rename(job, child, job.inode, old.name, name)
-  const other = new HealJob(job.set, old.parent, S_IFDIR, job.members)
-  const locks = new HealLocks(other)
-  try {
-    // Lock the old name, so that no operation in the old parent races with the rename.
-    const lock = nameLock(other.inode, job.domain, old.name)
-    const taken = await locks.take([{ lock, nested: true }])
-    return 'ok' in taken ? taken : await rename(job, child, other.inode, old.name, name)
-  } finally {
-    await locks.release()
-    other.end()
-  }
+  using other = new HealJob(job.set, old.parent, S_IFDIR, job.members)
+  await using locks = new HealLocks(other)
+  // Lock the old name, so that no operation in the old parent races with the rename.
+  const lock = nameLock(other.inode, job.domain, old.name)
+  const taken = await locks.take([{ lock, nested: true }])
+  return 'ok' in taken ? taken : await rename(job, child, other.inode, old.name, name)
 }
 
 async function rename(

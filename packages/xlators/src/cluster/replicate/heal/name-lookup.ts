@@ -168,18 +168,14 @@ async function blameUnfinished(
   holders: ChildMask,
   { index, stat }: { readonly index: number; readonly stat: Iatt },
 ): Promise<Failure | undefined> {
-  const inode = set.self.inodes.ref(object)
+  using inode = set.self.inodes.ref(object)
   inode.type ||= stat.type
-  try {
-    const isEmptyFile = stat.isRegular && stat.size === 0
-    const steps = [blameStep(set, inode, only(index), [Number(isEmptyFile), 1, 0])]
-    const replies = await set.onAll(holders, child => child.compound(ctx, { steps }))
-    const [failed] = failuresIn(
-      replies.map(reply => (reply?.ok === true ? reply.replies.at(-1) : reply)),
-    )
-    if (failed !== undefined || !(stat.isRegular || stat.isDirectory)) return failed
-    return failuresIn(await syncInode(set, holders, inode))[0]
-  } finally {
-    set.self.inodes.unref(inode)
-  }
+  const isEmptyFile = stat.isRegular && stat.size === 0
+  const steps = [blameStep(set, inode, only(index), [Number(isEmptyFile), 1, 0])]
+  const replies = await set.onAll(holders, child => child.compound(ctx, { steps }))
+  const [failed] = failuresIn(
+    replies.map(reply => (reply?.ok === true ? reply.replies.at(-1) : reply)),
+  )
+  if (failed !== undefined || !(stat.isRegular || stat.isDirectory)) return failed
+  return failuresIn(await syncInode(set, holders, inode))[0]
 }

@@ -90,7 +90,7 @@ export class NameWorker {
 
   /** Call after the directory's locks have been released. */
   async end(): Promise<void> {
-    await this.#anonymous?.end()
+    await this.#anonymous?.[Symbol.asyncDispose]()
   }
 
   async perform(
@@ -115,12 +115,8 @@ export class NameWorker {
   /** Holds a reference to the inode of `stat` while `action` runs. */
   async #holding<R>(stat: Iatt, action: (inode: Inode) => Promise<R>): Promise<R> {
     const { inodes } = this.#job.set.self
-    const inode = inodes.ref(inodes.link(inodes.create(), { gfid: stat.gfid, type: stat.type }))
-    try {
-      return await action(inode)
-    } finally {
-      inodes.unref(inode)
-    }
+    using inode = inodes.ref(inodes.link(inodes.create(), { gfid: stat.gfid, type: stat.type }))
+    return await action(inode)
   }
 
   // Removing entries.

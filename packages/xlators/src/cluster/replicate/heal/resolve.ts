@@ -109,24 +109,20 @@ async function resolveGfid(
     if (index < 0) return { file, outcome: 'failed', reason: Refusal.NO_SUCH_BRICK }
     if (!set.isUp(index)) return resultOf(file, failure(Errno.ENOTCONN))
   }
-  const job = new HealJob(set, gfid)
-  try {
-    const replicas = await lookupReplicas(job)
-    const [one] = replicas.filter(isReplica)
-    if (one === undefined) {
-      const errno = replicas.every(isAbsent) ? Errno.ENOENT : Errno.ENOTCONN
-      return resultOf(file, failure(errno), 'lookup')
-    }
-    job.inode.type ||= one.stat.type
-    if (!one.stat.isDirectory)
-      return resultOf(file, await resolveFile(job, replicas, resolution, isNamed))
-    if (resolution.policy === 'bigger-file')
-      return resultOf(file, unhealed(Errno.EINVAL, NOT_FOR_DIRECTORIES), 'refused')
-    const resolved = resultOf(file, await resolveDirectory(job, replicas, resolution))
-    return resolution.policy === 'source-brick' ? { ...resolved, merged: true } : resolved
-  } finally {
-    job.end()
+  using job = new HealJob(set, gfid)
+  const replicas = await lookupReplicas(job)
+  const [one] = replicas.filter(isReplica)
+  if (one === undefined) {
+    const errno = replicas.every(isAbsent) ? Errno.ENOENT : Errno.ENOTCONN
+    return resultOf(file, failure(errno), 'lookup')
   }
+  job.inode.type ||= one.stat.type
+  if (!one.stat.isDirectory)
+    return resultOf(file, await resolveFile(job, replicas, resolution, isNamed))
+  if (resolution.policy === 'bigger-file')
+    return resultOf(file, unhealed(Errno.EINVAL, NOT_FOR_DIRECTORIES), 'refused')
+  const resolved = resultOf(file, await resolveDirectory(job, replicas, resolution))
+  return resolution.policy === 'source-brick' ? { ...resolved, merged: true } : resolved
 }
 
 type Heal = () => Promise<Outcome>

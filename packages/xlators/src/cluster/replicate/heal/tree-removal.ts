@@ -72,18 +72,14 @@ export async function copiesElsewhere(
   besides: ChildMask = NO_CHILDREN,
 ): Promise<Replicas> {
   const { inodes } = set.self
-  const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
-  try {
-    const others = members & ~only(on) & ~besides
-    const args = { loc: inodeLoc(inode), xdata: set.requestChangelog() }
-    const replies = await set.onAll(others, child => child.lookup(ctx, args))
-    return replies
-      .filter((_, index) => has(others, index))
-      .map(reply => parseReplica(set, reply))
-      .filter(replica => !isAbsent(replica))
-  } finally {
-    inodes.unref(inode)
-  }
+  using inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
+  const others = members & ~only(on) & ~besides
+  const args = { loc: inodeLoc(inode), xdata: set.requestChangelog() }
+  const replies = await set.onAll(others, child => child.lookup(ctx, args))
+  return replies
+    .filter((_, index) => has(others, index))
+    .map(reply => parseReplica(set, reply))
+    .filter(replica => !isAbsent(replica))
 }
 
 async function preserveRenamed(removal: Removal, gfid: Gfid): Promise<Failure | undefined> {
@@ -91,35 +87,28 @@ async function preserveRenamed(removal: Removal, gfid: Gfid): Promise<Failure | 
   if (anonymous === undefined || gfid === NULL_GFID) return undefined
   const { inodes } = set.self
   const child = set.child(on)
-  const directory = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFDIR }))
+  using directory = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFDIR }))
   let failed: Failure | undefined
-  try {
-    const unread = await readDirectory(
-      { set, child, ctx, directory, plus: true },
-      async entries => {
-        for (let i = 0; i < entries.length && failed === undefined; i += LOOKUPS_MAX) {
-          const some = entries.slice(i, i + LOOKUPS_MAX)
-          const problems = await Promise.all(
-            some.map(async ({ name, stat }) => {
-              if (stat === undefined || stat.gfid === NULL_GFID) return undefined
-              const lives = (await copiesElsewhere(removal, stat.gfid)).length > 0
-              if (!lives && !stat.isDirectory) return undefined
-              const problem = lives
-                ? await anonymous.put(child, directory, name, stat.gfid)
-                : await preserveRenamed(removal, stat.gfid)
-              if (problem?.errno !== Errno.ENOENT) return problem
-              // Another heal may have moved it into place.
-              const left = await confirmAbsent({ set, ctx, child }, directory, name)
-              return isAbsent(parseReplica(set, left)) ? undefined : failure(Errno.EAGAIN)
-            }),
-          )
-          failed = problems.find(problem => problem !== undefined)
-        }
-        return failed === undefined
-      },
-    )
-    return failed ?? unread
-  } finally {
-    inodes.unref(directory)
-  }
+  const unread = await readDirectory({ set, child, ctx, directory, plus: true }, async entries => {
+    for (let i = 0; i < entries.length && failed === undefined; i += LOOKUPS_MAX) {
+      const some = entries.slice(i, i + LOOKUPS_MAX)
+      const problems = await Promise.all(
+        some.map(async ({ name, stat }) => {
+          if (stat === undefined || stat.gfid === NULL_GFID) return undefined
+          const lives = (await copiesElsewhere(removal, stat.gfid)).length > 0
+          if (!lives && !stat.isDirectory) return undefined
+          const problem = lives
+            ? await anonymous.put(child, directory, name, stat.gfid)
+            : await preserveRenamed(removal, stat.gfid)
+          if (problem?.errno !== Errno.ENOENT) return problem
+          // Another heal may have moved it into place.
+          const left = await confirmAbsent({ set, ctx, child }, directory, name)
+          return isAbsent(parseReplica(set, left)) ? undefined : failure(Errno.EAGAIN)
+        }),
+      )
+      failed = problems.find(problem => problem !== undefined)
+    }
+    return failed === undefined
+  })
+  return failed ?? unread
 }

@@ -200,10 +200,8 @@ export class EagerLock {
   ): Promise<R | Failure> {
     assert(this.#phase === 'free', 'only a free eager lock is acquired')
     assert(this.#held.locked === NO_CHILDREN, 'a free eager lock is held on no brick')
-    let phaseChanged: () => void = () => {}
-    this.#phaseChange = new Promise<void>(resolve => {
-      phaseChanged = resolve
-    })
+    const { promise, resolve: phaseChanged } = Promise.withResolvers<void>()
+    this.#phaseChange = promise
     this.#phase = 'acquiring'
     this.#users = 1
     this.#set.self.inodes.ref(this.#inode)

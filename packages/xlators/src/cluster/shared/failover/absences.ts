@@ -57,8 +57,7 @@ export class Absences {
     this.#set = set
     this.#timeoutMs = timeoutMs
     const { process } = set.self.graph
-    this.#ofProcess = (running.get(process) ?? new Set()).add(this)
-    running.set(process, this.#ofProcess)
+    this.#ofProcess = running.getOrInsert(process, new Set()).add(this)
     this.#absences = set.children.map(() => ({
       drops: 0,
       droppedAt: 0,

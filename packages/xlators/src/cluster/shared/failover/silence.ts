@@ -41,9 +41,8 @@ export class SilenceWatch {
     this.#events = events
     this.#silentMs = set.children.map(() => 0)
     this.#aloneMs = set.children.map(() => 0)
-    const watches = watchesOf.get(set.self.graph) ?? []
+    const watches = watchesOf.getOrInsert(set.self.graph, [])
     watches.push(this)
-    watchesOf.set(set.self.graph, watches)
     this.#others = watches
   }
 

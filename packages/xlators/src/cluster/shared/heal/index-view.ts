@@ -222,14 +222,10 @@ export class IndexView {
     action: (directory: Inode) => Promise<Failure | undefined>,
   ): Promise<Failure | undefined> {
     const { inodes } = this.#set.self
-    const directory = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFDIR }))
-    try {
-      // A GlusterFS brick needs a lookup of the directory before any other fop.
-      const found = await this.#child.lookup(this.#ctx, { loc: inodeLoc(directory) })
-      return found.ok ? await action(directory) : found
-    } finally {
-      inodes.unref(directory)
-    }
+    using directory = inodes.ref(inodes.link(inodes.create(), { gfid, type: S_IFDIR }))
+    // A GlusterFS brick needs a lookup of the directory before any other fop.
+    const found = await this.#child.lookup(this.#ctx, { loc: inodeLoc(directory) })
+    return found.ok ? await action(directory) : found
   }
 }
 

@@ -53,12 +53,8 @@ async function syncOn(
   inode: Inode,
   xdata?: Dict,
 ): Promise<Synced> {
-  const fd = set.self.anonymousFd(inode, OpenFlag.RDONLY)
-  try {
-    return await (inode.isDirectory
-      ? child.fsyncdir(HEAL_CTX, { fd, datasync: false, xdata })
-      : child.fsync(HEAL_CTX, { fd, datasync: false, xdata: BATCHED }))
-  } finally {
-    fd.unref()
-  }
+  using fd = set.self.anonymousFd(inode, OpenFlag.RDONLY)
+  return await (inode.isDirectory
+    ? child.fsyncdir(HEAL_CTX, { fd, datasync: false, xdata })
+    : child.fsync(HEAL_CTX, { fd, datasync: false, xdata: BATCHED }))
 }

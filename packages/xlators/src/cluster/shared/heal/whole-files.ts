@@ -74,8 +74,7 @@ export function offersBatches(set: ChildSet): boolean {
 
 /** Runs `action` when the set has room for a batch of `files`. Call it before locking the directory. */
 export function withRoomFor<R>(set: ChildSet, files: number, action: () => Promise<R>): Promise<R> {
-  const budget = budgets.get(set) ?? new Semaphore(FILES_IN_FLIGHT)
-  budgets.set(set, budget)
+  const budget = budgets.getOrInsertComputed(set, () => new Semaphore(FILES_IN_FLIGHT))
   return budget.run(action, files)
 }
 

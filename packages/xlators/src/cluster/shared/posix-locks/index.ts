@@ -157,8 +157,7 @@ export class PosixLocks {
   }
 
   async #using<R>(inode: Inode, task: (file: LockedFile) => Promise<R>): Promise<R> {
-    const file = this.#files.get(inode) ?? new LockedFile(this.#bricks)
-    this.#files.set(inode, file)
+    const file = this.#files.getOrInsertComputed(inode, () => new LockedFile(this.#bricks))
     file.users += 1
     try {
       return await task(file)
