@@ -37,14 +37,15 @@ export class Metadata {
     )
   }
 
-  /** chmod or chown. */
+  /** chmod, chown or utimes. */
   async change(
     call: SystemCall,
     on: Target,
-    stat: Pick<Iatt, 'mode'> | Pick<Iatt, 'uid' | 'gid'>,
+    stat: Pick<Iatt, 'mode'> | Pick<Iatt, 'uid' | 'gid'> | Pick<Iatt, 'mtime'>,
   ): Promise<void> {
     const inode = inodeOf(on)
-    const valid = 'mode' in stat ? SetAttr.MODE : SetAttr.UID | SetAttr.GID
+    const valid =
+      'mode' in stat ? SetAttr.MODE : 'mtime' in stat ? SetAttr.MTIME : SetAttr.UID | SetAttr.GID
     using _ = await call.lock(inode)
     await call.step({ fop: 'setattr', on, args: { stat, valid } }, () =>
       this.#setattr(call, inode, encode(SETATTR_IN, { valid, ...stat })),

@@ -175,6 +175,11 @@ export class Task {
     return this.#at('chown', place, (call, on) => this.#metadata.change(call, on, { uid, gid }))
   }
 
+  /** Sets the mtime, in seconds. */
+  utimes(place: Place, mtime: number): Promise<void> {
+    return this.#at('utimes', place, (call, on) => this.#metadata.change(call, on, { mtime }))
+  }
+
   truncate(place: Place, size: number): Promise<void> {
     return this.#at('truncate', place, (call, on) => this.#metadata.truncate(call, on, size))
   }

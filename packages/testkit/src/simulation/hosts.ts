@@ -40,6 +40,8 @@ export class SimulatedHosts {
   /** The limits that a process has crossed. */
   readonly crossed = new Set<LimitName>()
   readonly heals: HealCounts = {}
+  /** Called before a host handles an event. */
+  onEnter: ((host: Host) => void) | undefined
   readonly #limits: Limits
   readonly #hosts = new Map<string, Host>()
   readonly #trace: (text: string) => void
@@ -139,6 +141,7 @@ export class SimulatedHosts {
 
   #enter(host: Host | undefined): void {
     this.#running = host
+    if (host !== undefined) this.onEnter?.(host)
     host?.disk?.enter()
   }
 
