@@ -3,6 +3,7 @@
  * flavour is not an error; it decodes with the fields of `NULL_CREDENTIAL`.
  */
 
+import { longOf, setLong } from '@ashlar/core'
 import { WireError } from './error.ts'
 import type { Reader } from './reader.ts'
 import type { Writer } from './writer.ts'
@@ -35,6 +36,9 @@ const BODY_BYTES_MAX = 400
 /** Limit on groups plus lock owner bytes (auth-glusterfs.c, `GF_AUTH_GLUSTERFS_MAX_*`). */
 const V2_MEMBERS_MAX = 95
 const V3_MEMBERS_MAX = 91
+/** The fields that precede the groups: pid, uid and gid, and in version 3 also flags and time. */
+const V2_FIXED_BYTES = 12
+const V3_FIXED_BYTES = 28
 const V1_GROUPS = 16
 const LK_OWNER_BYTES_MAX = 90
 
@@ -61,47 +65,44 @@ export const MANAGEMENT_CREDENTIAL: Credential = {
 
 /** Flavour, length and body. Groups beyond what fits are left out, as the real client does. */
 export function encodeCredential(w: Writer, credential: Credential): void {
-  const { flavor, lkOwner } = credential
+  const { flavor, groups, lkOwner } = credential
   if (lkOwner.length > LK_OWNER_BYTES_MAX) {
     throw new WireError(`a lock owner of ${lkOwner.length} bytes`)
   }
-  w.u32(flavor)
-  const start = w.position
-  w.u32(0)
-  if (flavor === AuthFlavor.GLUSTERFS_V3) {
-    w.u32(credential.pid)
-    w.u32(credential.uid)
-    w.u32(credential.gid)
-    w.u32(credential.flags)
-    w.u32(credential.nsec)
-    w.u64(credential.sec)
-    writeGroups(w, credential.groups, V3_MEMBERS_MAX - lkOwner.length)
-    w.latin1(lkOwner)
-  } else if (flavor === AuthFlavor.GLUSTERFS_V2) {
-    w.u32(credential.pid)
-    w.u32(credential.uid)
-    w.u32(credential.gid)
-    writeGroups(w, credential.groups, V2_MEMBERS_MAX - lkOwner.length)
-    w.latin1(lkOwner)
-  } else if (flavor !== AuthFlavor.NULL) {
+  // The flavour and the length are both 0.
+  if (flavor === AuthFlavor.NULL) return w.u64(0)
+  const isV3 = flavor === AuthFlavor.GLUSTERFS_V3
+  if (!isV3 && flavor !== AuthFlavor.GLUSTERFS_V2)
     throw new WireError(`credentials of flavour ${flavor} are never sent`)
+  const count = Math.min(groups.length, (isV3 ? V3_MEMBERS_MAX : V2_MEMBERS_MAX) - lkOwner.length)
+  const fixedBytes = isV3 ? V3_FIXED_BYTES : V2_FIXED_BYTES
+  const bytesBeforeOwner = fixedBytes + 4 + 4 * count
+  const at = w.reserve(8 + bytesBeforeOwner) + 8
+  const { view } = w
+  view.setUint32(at - 8, flavor)
+  view.setUint32(at - 4, bytesBeforeOwner + 4 + ((lkOwner.length + 3) & ~3))
+  view.setUint32(at, credential.pid)
+  view.setUint32(at + 4, credential.uid)
+  view.setUint32(at + 8, credential.gid)
+  if (isV3) {
+    view.setUint32(at + 12, credential.flags)
+    view.setUint32(at + 16, credential.nsec)
+    setLong(view, at + 20, credential.sec)
   }
-  w.patch(start, w.position - start - 4)
-}
-
-function writeGroups(w: Writer, groups: readonly number[], most: number): void {
-  const count = Math.min(groups.length, Math.max(0, most))
-  w.u32(count)
-  for (let i = 0; i < count; i++) w.u32(groups[i] as number)
+  view.setUint32(at + fixedBytes, count)
+  for (let i = 0; i < count; i++) view.setUint32(at + fixedBytes + 4 + 4 * i, groups[i] as number)
+  w.latin1(lkOwner)
 }
 
 /** Throws WireError when the body does not fit its flavour. */
 export function decodeCredential(r: Reader): Credential {
-  const flavor = r.u32()
-  const length = r.u32()
+  const at = r.skip(8)
+  const flavor = r.view.getUint32(at)
+  const length = r.view.getUint32(at + 4)
   if (length > BODY_BYTES_MAX) throw new WireError(`a credential of ${length} bytes`)
-  if (length > r.remaining) throw new WireError('a credential is cut')
-  const end = r.remaining - ((length + 3) & ~3)
+  const { remaining } = r
+  if (length > remaining) throw new WireError('a credential is cut')
+  const end = remaining - ((length + 3) & ~3)
   const credential = decodeBody(r, flavor)
   const left = r.remaining - end
   if (left < 0) throw new WireError('a credential is longer than its length says')
@@ -112,14 +113,19 @@ export function decodeCredential(r: Reader): Credential {
 function decodeBody(r: Reader, flavor: number): Credential {
   switch (flavor) {
     case AuthFlavor.GLUSTERFS_V3: {
-      const pid = r.i32()
-      const uid = r.u32()
-      const gid = r.u32()
-      const flags = r.u32()
-      const nsec = r.u32()
-      const sec = r.u64()
-      const groups = readGroups(r)
-      return { flavor, pid, uid, gid, groups, lkOwner: readOwner(r), flags, sec, nsec }
+      const at = r.skip(V3_FIXED_BYTES)
+      const { view } = r
+      return {
+        flavor,
+        pid: view.getInt32(at),
+        uid: view.getUint32(at + 4),
+        gid: view.getUint32(at + 8),
+        groups: readGroups(r),
+        lkOwner: readOwner(r),
+        flags: view.getUint32(at + 12),
+        sec: longOf(view.getUint32(at + 20), view.getUint32(at + 24)),
+        nsec: view.getUint32(at + 16),
+      }
     }
     case AuthFlavor.GLUSTERFS_V2: {
       const pid = r.i32()

@@ -25,6 +25,8 @@ const DictType = {
   MDATA: 9,
 } as const
 
+/** The length of the pairs, their count, and their count again as that of an XDR array. */
+const HEAD_BYTES = 12
 /** Shortest pair: a key's length, a type and an empty value. */
 const PAIR_BYTES_MIN = 12
 
@@ -33,26 +35,22 @@ const keys = new KeyTable()
 /** undefined is the NULL dict of C (count −1), which means the same as an empty one. */
 export const dict4: Codec<Dict | undefined> = {
   encode(w, dict) {
-    if (dict === undefined) {
-      w.u32(0)
-      w.u32(0xffff_ffff)
-      w.u32(0)
-      return
-    }
+    const count = dict?.size
+    const head = w.reserve(HEAD_BYTES)
+    w.view.setUint32(head, 0)
+    w.view.setInt32(head + 4, count ?? -1)
+    w.view.setUint32(head + 8, count ?? 0)
+    if (dict === undefined) return
     const start = w.position
-    w.u32(0)
-    w.u32(dict.size)
-    w.u32(dict.size)
-    for (const key of dict.keys()) {
+    for (const [key, value] of dict) {
       w.string(key, 1)
-      encodeValue(w, dict.get(key) as DictValue)
+      encodeValue(w, value)
     }
     // Receivers find a payload behind the dict by this word alone (`GF_CONTENT_KEY`).
-    w.patch(start, w.position - start - 12)
+    w.patch(start - HEAD_BYTES, w.position - start)
   },
   decode(r) {
-    r.u32()
-    const count = r.i32()
+    const count = r.view.getInt32(r.skip(8) + 4)
     const pairs = r.count(PAIR_BYTES_MIN)
     if (count < 0 && pairs === 0) return undefined
     const dict = new Dict()

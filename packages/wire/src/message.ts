@@ -48,8 +48,9 @@ export interface ReplyHeader {
 
 /** The first two words of every message. Throws WireError when it is neither call nor reply. */
 export function decodeMessageStart(r: Reader): { readonly xid: number; readonly type: number } {
-  const xid = r.u32()
-  const type = r.u32()
+  const at = r.skip(8)
+  const xid = r.view.getUint32(at)
+  const type = r.view.getUint32(at + 4)
   if (type > 1) throw new WireError(`a message of type ${type}`)
   return { xid, type }
 }
@@ -63,35 +64,42 @@ export function encodeCallHead(
   procedure: number,
   credential: Credential,
 ): void {
-  w.u32(xid)
-  w.u32(MessageType.CALL)
-  w.u32(RPC_VERSION)
-  w.u32(program)
-  w.u32(version)
-  w.u32(procedure)
+  const at = w.reserve(24)
+  const { view } = w
+  view.setUint32(at, xid)
+  view.setUint32(at + 4, MessageType.CALL)
+  view.setUint32(at + 8, RPC_VERSION)
+  view.setUint32(at + 12, program)
+  view.setUint32(at + 16, version)
+  view.setUint32(at + 20, procedure)
   encodeCredential(w, credential)
-  w.u32(0)
-  w.u32(0)
+  // The verifier has the flavour AUTH_NONE and the length 0.
+  w.u64(0)
 }
 
 /** What follows `decodeMessageStart` in a call, up to its arguments. */
 export function decodeCall(r: Reader, xid: number): CallHeader {
-  const rpcVersion = r.u32()
-  const program = r.u32()
-  const version = r.u32()
-  const procedure = r.u32()
+  const at = r.skip(16)
+  const { view } = r
+  const rpcVersion = view.getUint32(at)
+  const program = view.getUint32(at + 4)
+  const version = view.getUint32(at + 8)
+  const procedure = view.getUint32(at + 12)
   const credential = decodeCredential(r)
   skipVerifier(r)
   return { xid, rpcVersion, program, version, procedure, credential }
 }
 
 export function encodeReply(w: Writer, xid: number, status: number): void {
-  w.u32(xid)
-  w.u32(MessageType.REPLY)
-  w.u32(MSG_ACCEPTED)
-  w.u32(0)
-  w.u32(0)
-  w.u32(status)
+  const at = w.reserve(24)
+  const { view } = w
+  view.setUint32(at, xid)
+  view.setUint32(at + 4, MessageType.REPLY)
+  view.setUint32(at + 8, MSG_ACCEPTED)
+  // The verifier has the flavour AUTH_NONE and the length 0.
+  view.setUint32(at + 12, 0)
+  view.setUint32(at + 16, 0)
+  view.setUint32(at + 20, status)
 }
 
 /** A program is known, but not in that version. */
@@ -128,8 +136,7 @@ export function decodeReply(r: Reader, xid: number): ReplyHeader {
 }
 
 function skipVerifier(r: Reader): void {
-  r.u32()
-  const length = r.u32()
+  const length = r.view.getUint32(r.skip(8) + 4)
   if (length > VERIFIER_BYTES_MAX) throw new WireError(`a verifier of ${length} bytes`)
   if (length > 0) r.skip((length + 3) & ~3)
 }

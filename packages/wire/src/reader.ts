@@ -3,7 +3,14 @@
  * points into a buffer that the stream will reuse.
  */
 
-import { copyPayload, decodeName, type Gfid, longOf, readLatin1 } from '@ashlar/core'
+import {
+  copyPayload,
+  decodeName,
+  type Gfid,
+  longOf,
+  readLatin1,
+  SHORT_TEXT_BYTES,
+} from '@ashlar/core'
 import { WireError } from './error.ts'
 import { RecentGfids } from './recent-gfids.ts'
 
@@ -11,8 +18,9 @@ const EMPTY = Buffer.alloc(0)
 const gfids = new RecentGfids()
 
 export class Reader {
+  /** Shows the record's buffer. `skip` returns offsets in it. */
+  view: DataView = new DataView(EMPTY.buffer, 0, 0)
   #buffer: Buffer = EMPTY
-  #view: DataView = new DataView(EMPTY.buffer, 0, 0)
   #at = 0
   #end = 0
   #owned = false
@@ -27,7 +35,7 @@ export class Reader {
   reset(buffer: Buffer, start: number, end: number, owned: boolean): this {
     if (buffer !== this.#buffer) {
       this.#buffer = buffer
-      this.#view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
+      this.view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
     }
     this.#at = start
     this.#end = end
@@ -60,96 +68,94 @@ export class Reader {
   }
 
   u32(): number {
-    const at = this.#advance(4)
-    return this.#view.getUint32(at)
+    return this.view.getUint32(this.skip(4))
   }
 
   i32(): number {
-    const at = this.#advance(4)
-    return this.#view.getInt32(at)
+    return this.view.getInt32(this.skip(4))
   }
 
   /** Unsigned 64 bits; above 2^53 rounded. */
   u64(): number {
-    const at = this.#advance(8)
-    return longOf(this.#view.getUint32(at), this.#view.getUint32(at + 4))
+    const at = this.skip(8)
+    return longOf(this.view.getUint32(at), this.view.getUint32(at + 4))
   }
 
   i64(): number {
-    const at = this.#advance(8)
-    return longOf(this.#view.getInt32(at), this.#view.getUint32(at + 4))
+    const at = this.skip(8)
+    return longOf(this.view.getInt32(at), this.view.getUint32(at + 4))
   }
 
   big64(): bigint {
-    const at = this.#advance(8)
-    return this.#view.getBigUint64(at)
+    return this.view.getBigUint64(this.skip(8))
   }
 
   /** A number while it is exact, else a bigint. */
   u64OrBig(): number | bigint {
-    const at = this.#advance(8)
-    const high = this.#view.getUint32(at)
-    if (high >= 0x20_0000) return this.#view.getBigUint64(at)
-    return longOf(high, this.#view.getUint32(at + 4))
+    const at = this.skip(8)
+    const high = this.view.getUint32(at)
+    if (high >= 0x20_0000) return this.view.getBigUint64(at)
+    return longOf(high, this.view.getUint32(at + 4))
   }
 
   i64OrBig(): number | bigint {
-    const at = this.#advance(8)
-    const high = this.#view.getInt32(at)
-    if (high >= 0x20_0000 || high < -0x20_0000) return this.#view.getBigInt64(at)
-    return longOf(high, this.#view.getUint32(at + 4))
+    const at = this.skip(8)
+    const high = this.view.getInt32(at)
+    if (high >= 0x20_0000 || high < -0x20_0000) return this.view.getBigInt64(at)
+    return longOf(high, this.view.getUint32(at + 4))
   }
 
   double(): number {
-    const at = this.#advance(8)
-    return this.#view.getFloat64(at)
+    return this.view.getFloat64(this.skip(8))
   }
 
   gfid(): Gfid {
-    return gfids.read(this.#buffer, this.#view, this.#advance(16))
+    return gfids.read(this.#buffer, this.view, this.skip(16))
   }
 
   /** An inode number; undefined when it is that of the gfid which ended `gap` bytes before it. */
   inodeNumber(gap: number): bigint | undefined {
-    const at = this.#advance(8)
+    const at = this.skip(8)
     const gfid = at - gap - 8
     if (
-      this.#view.getInt32(at) === this.#view.getInt32(gfid) &&
-      this.#view.getInt32(at + 4) === this.#view.getInt32(gfid + 4)
+      this.view.getInt32(at) === this.view.getInt32(gfid) &&
+      this.view.getInt32(at + 4) === this.view.getInt32(gfid + 4)
     ) {
       return undefined
     }
-    return this.#view.getBigUint64(at)
+    return this.view.getBigUint64(at)
   }
 
   /** Length, bytes, padding: a copy. */
   opaque(): Buffer {
     const length = this.#length()
-    const at = this.#padded(length)
+    const at = this.skip((length + 3) & ~3)
     if (length === 0) return EMPTY
     const copy = Buffer.allocUnsafe(length)
-    this.#buffer.copy(copy, 0, at, at + length)
+    // Node's copy checks its arguments, which takes longer than a loop over a lock owner.
+    if (length > SHORT_TEXT_BYTES) this.#buffer.copy(copy, 0, at, at + length)
+    else for (let i = 0; i < length; i++) copy[i] = this.#buffer[at + i] as number
     return copy
   }
 
   latin1(): string {
     const length = this.#length()
     this.spend(length)
-    const at = this.#padded(length)
+    const at = this.skip((length + 3) & ~3)
     return readLatin1(this.#buffer, at, at + length)
   }
 
   /** Throws WireError for one with a NUL, at which system calls would stop reading. */
   string(): string {
     const length = this.#length()
-    return length === 0 ? '' : this.#text(this.#padded(length), length)
+    return length === 0 ? '' : this.#text(this.skip((length + 3) & ~3), length)
   }
 
   /** A string whose length includes a final NUL. It is truncated at the first NUL. */
   terminated(): string {
     const length = this.#length()
     if (length === 0) return ''
-    const at = this.#padded(length)
+    const at = this.skip((length + 3) & ~3)
     this.spend(length)
     let end = at
     while (end < at + length && this.#buffer[end] !== 0) end += 1
@@ -158,7 +164,7 @@ export class Reader {
 
   /** A string of `length` bytes, without padding. */
   name(length: number): string {
-    return this.#text(this.#advance(length), length)
+    return this.#text(this.skip(length), length)
   }
 
   #text(at: number, length: number): string {
@@ -169,17 +175,8 @@ export class Reader {
   }
 
   fixed(length: number): Buffer {
-    const at = this.#advance(length)
+    const at = this.skip(length)
     return Buffer.from(this.#buffer.subarray(at, at + length))
-  }
-
-  /** Skips `length` bytes and returns their offset in `view`, for bulk decoding. */
-  skip(length: number): number {
-    return this.#advance(length)
-  }
-
-  get view(): DataView {
-    return this.#view
   }
 
   /** All that is left: file data behind a message. Not copied when the memory may be kept. */
@@ -194,7 +191,8 @@ export class Reader {
 
   /** A count of things that take at least `bytes` each. */
   count(bytes: number): number {
-    const count = this.u32()
+    const count = this.view.getUint32(this.skip(4))
+    if (count === 0) return 0
     if (count * bytes > this.#end - this.#at) {
       throw new WireError(`${count} elements announced in ${this.#end - this.#at} bytes`)
     }
@@ -206,26 +204,24 @@ export class Reader {
   intern(find: (buffer: Buffer, start: number, length: number) => string | undefined): string {
     const length = this.#length()
     if (length === 0) return ''
-    const at = this.#padded(length)
+    const at = this.skip((length + 3) & ~3)
     this.spend(length)
     let end = at
     while (end < at + length && this.#buffer[end] !== 0) end += 1
     return find(this.#buffer, at, end - at) ?? decodeName(this.#buffer, at, end)
   }
 
+  /** Reads a length, and checks that as many bytes follow. */
   #length(): number {
-    const length = this.u32()
+    const length = this.view.getUint32(this.skip(4))
     if (length > this.#end - this.#at) {
       throw new WireError(`${length} bytes announced, ${this.#end - this.#at} left`)
     }
     return length
   }
 
-  #padded(length: number): number {
-    return this.#advance((length + 3) & ~3)
-  }
-
-  #advance(count: number): number {
+  /** Skips `count` bytes and returns their offset in `view`. Several fields then need one check. */
+  skip(count: number): number {
     const at = this.#at
     if (at + count > this.#end) throw new WireError(`${at + count - this.#end} bytes are missing`)
     this.#at = at + count

@@ -3,7 +3,7 @@
  * call and no allocation. Large payloads are not copied; `take` returns them as separate chunks.
  */
 
-import { assert, encodeName, type Gfid, highWord } from '@ashlar/core'
+import { assert, encodeName, type Gfid, setLong } from '@ashlar/core'
 import { LAST_FRAGMENT, RECORD_BYTES_MAX } from './record.ts'
 import { WireError } from './error.ts'
 
@@ -21,8 +21,9 @@ interface Insert {
 }
 
 export class Writer {
+  /** Shows the slab until more is written. `reserve` returns offsets in it. */
+  view: DataView
   #slab: Buffer
-  #view: DataView
   /** First byte that has not been taken. */
   #start = 0
   #at = 0
@@ -34,7 +35,7 @@ export class Writer {
 
   constructor(bytes = SLAB_BYTES) {
     this.#slab = Buffer.allocUnsafeSlow(bytes)
-    this.#view = new DataView(this.#slab.buffer)
+    this.view = new DataView(this.#slab.buffer)
   }
 
   /** Bytes written, with payloads, that have not been taken. */
@@ -48,7 +49,7 @@ export class Writer {
   }
 
   patch(position: number, value: number): void {
-    this.#view.setUint32(this.#start + position, value)
+    this.view.setUint32(this.#start + position, value)
   }
 
   /** Reserves `length` bytes and returns their offset in `view`, for bulk encoding. */
@@ -58,34 +59,28 @@ export class Writer {
     return this.#at - length
   }
 
-  /** Valid until more is written. */
-  get view(): DataView {
-    return this.#view
-  }
-
   u32(value: number): void {
     if (this.#at + 4 > this.#slab.length) this.#grow(4)
-    this.#view.setUint32(this.#at, value)
+    this.view.setUint32(this.#at, value)
     this.#at += 4
   }
 
   /** A 64-bit integer, signed or not, from a number that is exact. */
   u64(value: number): void {
     if (this.#at + 8 > this.#slab.length) this.#grow(8)
-    this.#view.setInt32(this.#at, highWord(value))
-    this.#view.setInt32(this.#at + 4, value)
+    setLong(this.view, this.#at, value)
     this.#at += 8
   }
 
   big64(value: bigint): void {
     if (this.#at + 8 > this.#slab.length) this.#grow(8)
-    this.#view.setBigUint64(this.#at, BigInt.asUintN(64, value))
+    this.view.setBigUint64(this.#at, BigInt.asUintN(64, value))
     this.#at += 8
   }
 
   double(value: number): void {
     if (this.#at + 8 > this.#slab.length) this.#grow(8)
-    this.#view.setFloat64(this.#at, value)
+    this.view.setFloat64(this.#at, value)
     this.#at += 8
   }
 
@@ -121,7 +116,7 @@ export class Writer {
   latin1(text: string): void {
     const length = text.length
     if (this.#at + length + 8 > this.#slab.length) this.#grow(length + 8)
-    this.#view.setUint32(this.#at, length)
+    this.view.setUint32(this.#at, length)
     const slab = this.#slab
     let at = this.#at + 4
     for (let i = 0; i < length; i++) slab[at++] = text.charCodeAt(i)
@@ -150,7 +145,7 @@ export class Writer {
     }
     if (terminator === 1) slab[at++] = 0
     const bytes = at - start
-    this.#view.setUint32(this.#at, bytes)
+    this.view.setUint32(this.#at, bytes)
     this.#at = at
     this.pad(bytes)
   }
@@ -188,19 +183,19 @@ export class Writer {
 
   beginRecord(): void {
     assert(this.#record === -1, 'a record inside a record')
-    this.#record = this.position
     this.#recordPayload = this.#payloadBytes
-    this.u32(0)
+    this.#record = this.reserve(4) - this.#start
   }
 
   endRecord(): void {
     assert(this.#record !== -1, 'no record to end')
-    const length = this.position - this.#record - 4 + this.#payloadBytes - this.#recordPayload
+    const mark = this.#start + this.#record
+    const length = this.#at - mark - 4 + this.#payloadBytes - this.#recordPayload
     if (length >= RECORD_BYTES_MAX) {
       this.abortRecord()
       throw new WireError(`a record of ${length} bytes is too long to send`)
     }
-    this.patch(this.#record, LAST_FRAGMENT + length)
+    this.view.setUint32(mark, LAST_FRAGMENT + length)
     this.#record = -1
   }
 
@@ -259,7 +254,7 @@ export class Writer {
     const slab = Buffer.allocUnsafeSlow(size)
     this.#slab.copy(slab, 0, this.#start, this.#at)
     this.#slab = slab
-    this.#view = new DataView(slab.buffer)
+    this.view = new DataView(slab.buffer)
     this.#at = used
     this.#start = 0
   }

@@ -15,3 +15,9 @@ export function longOf(high: number, low: number): number {
 export function highWord(value: number): number {
   return value >>> 0 === value ? 0 : Math.floor(value / 0x1_0000_0000)
 }
+
+/** Stores an integer, signed or not, in big-endian order. */
+export function setLong(view: DataView, at: number, value: number): void {
+  view.setUint32(at, value >>> 0 === value ? 0 : highWord(value))
+  view.setUint32(at + 4, value)
+}

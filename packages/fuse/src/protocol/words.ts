@@ -3,12 +3,12 @@
 import { highWord, longOf } from '@ashlar/core'
 
 export function readI32(buffer: Buffer, at: number): number {
-  const low = (buffer[at] as number) | ((buffer[at + 1] as number) << 8)
-  return low | ((buffer[at + 2] as number) << 16) | ((buffer[at + 3] as number) << 24)
+  return readU32(buffer, at) | 0
 }
 
 export function readU32(buffer: Buffer, at: number): number {
-  return readI32(buffer, at) >>> 0
+  const low = (buffer[at] as number) | ((buffer[at + 1] as number) << 8)
+  return (low | ((buffer[at + 2] as number) << 16) | ((buffer[at + 3] as number) << 24)) >>> 0
 }
 
 /** Rounded above 2^53. */
