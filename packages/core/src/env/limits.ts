@@ -164,8 +164,10 @@ export function limitOf({ limits }: Limited, name: LimitName, amount = 0): numbe
   return limit
 }
 
-export function exceeds(env: Limited, name: LimitName, amount: number): boolean {
-  return amount > limitOf(env, name, amount)
+export function exceeds({ limits }: Limited, name: LimitName, amount: number): boolean {
+  const isExceeded = amount > (limits?.values ?? LIMITS)[name]
+  if (isExceeded) limits?.crossed(name)
+  return isExceeded
 }
 
 /** True if a table with `count` items has no room for another. */

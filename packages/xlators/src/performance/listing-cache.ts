@@ -134,9 +134,10 @@ export class ListingCache {
         for (const listener of this.onChange) listener(change, outcome, sent)
         this.#record(change)
         // A create or a rename may have acted on a file whose gfid the caller did not know.
-        if (outcome.ok && outcome.stat !== undefined) {
-          parts.push(...gate.partsOf(change, outcome.stat.gfid))
-          this.#outdate(outcome.stat.gfid)
+        const reached = outcome.ok ? outcome.stat?.gfid : undefined
+        if (reached !== undefined && ('loc' in change || reached !== parts[0]?.gfid)) {
+          parts.push(...gate.partsOf(change, reached))
+          this.#outdate(reached)
         }
         for (const { part, gfid } of parts) part.changed(gfid)
       }

@@ -27,14 +27,19 @@ export interface Sent {
   readonly behind: Gfid
 }
 
+/** Numbers the changes of all parts. */
+interface Counter {
+  serial: number
+}
+
 /** The changes of one part of all objects. Those that it has forgotten count for every gfid. */
 export class Part {
   readonly #pending = new Map<Gfid, number>()
   readonly #ended = new ChangeRecord()
-  readonly #nextSerial: () => number
+  readonly #counter: Counter
 
-  constructor(nextSerial: () => number) {
-    this.#nextSerial = nextSerial
+  constructor(counter: Counter) {
+    this.#counter = counter
   }
 
   admits(gfid: Gfid, { serial }: Sent): boolean {
@@ -58,11 +63,11 @@ export class Part {
   }
 
   changed(gfid: Gfid): void {
-    this.#ended.add(gfid, this.#nextSerial())
+    this.#ended.add(gfid, this.#counter.serial++)
   }
 
   allChanged(): void {
-    this.#ended.addAll(this.#nextSerial())
+    this.#ended.addAll(this.#counter.serial++)
   }
 }
 
@@ -74,24 +79,23 @@ export interface ObjectPart {
 /** The parts are separate so that writes leave a file's xattrs cached, and creates their directory's name. */
 export class ReplyGate {
   readonly #clock: Clock
-  #serial = 0
-  readonly #nextSerial = (): number => this.#serial++
-  readonly attributes = new Part(this.#nextSerial)
-  readonly content = new Part(this.#nextSerial)
-  readonly xattrs = new Part(this.#nextSerial)
+  readonly #counter: Counter = { serial: 0 }
+  readonly attributes = new Part(this.#counter)
+  readonly content = new Part(this.#counter)
+  readonly xattrs = new Part(this.#counter)
   /** The dentries that lead to the object. */
-  readonly names = new Part(this.#nextSerial)
+  readonly names = new Part(this.#counter)
   /** The entries of a directory, and with them its times. */
-  readonly entries = new Part(this.#nextSerial)
+  readonly entries = new Part(this.#counter)
   /** Pending while write-behind has writes of the file, which it may have acknowledged. */
-  readonly queued = new Part(this.#nextSerial)
+  readonly queued = new Part(this.#counter)
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
   send(behind = NULL_GFID): Sent {
-    return { serial: this.#serial, at: this.#clock.monotonic(), behind }
+    return { serial: this.#counter.serial, at: this.#clock.monotonic(), behind }
   }
 
   /** For a changing fop. A write and a create do not wait for queued writes. */
@@ -116,7 +120,7 @@ export class ReplyGate {
     for (const part of [this.attributes, this.content, this.xattrs, this.names]) part.allChanged()
   }
 
-  /** The parts that a fop changes, if it acts on the object `gfid`. */
+  /** The parts that a fop changes, if it acts on the object `gfid`. The object's attributes come first. */
   partsOf(change: Change, gfid = subjectOf(change)): ObjectPart[] {
     const parts: ObjectPart[] = [{ part: this.attributes, gfid }]
     if (changesContent(change)) parts.push({ part: this.content, gfid })

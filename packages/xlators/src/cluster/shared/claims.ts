@@ -28,7 +28,7 @@ export class Claims<T> {
 
   /** Grants the claim if it need not wait. The caller must `release` it. */
   tryClaim(what: T): Claim<T> | undefined {
-    if (this.#claims.some(earlier => this.#conflict(earlier.what, what))) return undefined
+    for (const earlier of this.#claims) if (this.#conflict(earlier.what, what)) return undefined
     const claim: Claim<T> = { what, go: undefined }
     this.#claims.push(claim)
     return claim

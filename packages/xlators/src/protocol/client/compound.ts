@@ -52,6 +52,8 @@ export class Collected {
   readonly #link: Link
   readonly #caller: Ctx
   #fds: Map<Fd, number> | undefined
+  /** The procedure of the step that has file data. A record has at most one. */
+  #withData: CompoundStep['row'] | undefined
 
   constructor(link: Link, caller: Ctx) {
     this.#link = link
@@ -61,16 +63,15 @@ export class Collected {
   /** True if the step fits in this record, which file data normally ends. */
   takes(step: Step): boolean {
     if (this.steps.length === COMPOUND_STEPS_MAX) return false
-    const withData = this.steps.find(({ row }) => row.payload !== undefined)
-    if (withData === undefined) return true
-    if (withData.row !== WRITE || this.#fds !== undefined) return false
+    if (this.#withData === undefined) return true
+    if (this.#withData !== WRITE || this.#fds !== undefined) return false
     const waits = step.fop === 'inodelk' && step.args.command === LockCommand.SETLKW
     return AFTER_WRITE.has(step.fop) && !waits
   }
 
   get program(): typeof compoundProgram {
-    const write = this.steps.findIndex(({ row }) => row === WRITE)
-    return write === -1 || write === this.steps.length - 1 ? compoundProgram : compoundProgram2
+    const isPlain = this.#withData !== WRITE || this.steps.at(-1)?.row === WRITE
+    return isPlain ? compoundProgram : compoundProgram2
   }
 
   /** Collects a request from `Link.call`. `answer` is not called if an earlier step fails. */
@@ -78,6 +79,7 @@ export class Collected {
     const credential = ctx === this.#caller ? undefined : this.#link.credential(ctx)
     this.steps.push({ row, credential, args })
     this.answer.push(answer)
+    if (row.payload !== undefined) this.#withData = row
   }
 
   /** The step that was added last opens `fd`. */

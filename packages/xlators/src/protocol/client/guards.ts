@@ -123,8 +123,8 @@ export class Guards {
     const lock = ownHandle(ctx)
     if (lock === undefined) return undefined
     const hold = this.#holdOf(lock)
-    if (isUnlock(args)) hold?.released(args)
-    if (isUnlock(args) || !isSent) return undefined
+    if (isUnlock(args)) return void hold?.released(args)
+    if (!isSent) return undefined
     // An owner that has released all its locks begins again on the current connection.
     return hold === undefined || (hold.isLost && !hold.isGranted) ? this.#begin(lock) : hold
   }

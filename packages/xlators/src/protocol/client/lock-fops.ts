@@ -24,7 +24,7 @@ const P = fopProgram.procedures
 type LockFops = Pick<Fops, 'lk' | 'inodelk' | 'finodelk' | 'entrylk' | 'fentrylk'>
 
 /** Waits for `request`. If the caller cancels, returns EINTR and runs `undo` on a late grant. */
-async function interruptible<R extends object>(
+function interruptible<R extends object>(
   link: Link,
   ctx: Ctx,
   waits: boolean,

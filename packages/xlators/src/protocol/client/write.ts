@@ -22,17 +22,31 @@ const P = fopProgram.procedures
 
 type Write = FopArgs['writev']
 
-export async function writev(link: Link, ctx: Ctx, args: Write): Promise<Reply<'writev'>> {
-  const { fd } = args
+export function writev(link: Link, ctx: Ctx, args: Write): Promise<Reply<'writev'>> {
   // A compound opens its fds before it collects the steps.
-  if (link.collecting === undefined && appendsUnopened(link, args)) {
-    const refused = await openLate(link, fd)
-    if (refused !== 0) return failure(refused)
-  }
-  const number = link.writableNumber(fd)
-  if (typeof number !== 'number') return number
+  if (link.collecting !== undefined || !appendsUnopened(link, args))
+    return writeOpened(link, ctx, args)
+  return openLate(link, args.fd).then(refused =>
+    refused === 0 ? writeOpened(link, ctx, args) : failure(refused),
+  )
+}
+
+function writeOpened(link: Link, ctx: Ctx, args: Write): Promise<Reply<'writev'>> {
+  const number = link.writableNumber(args.fd)
+  if (typeof number !== 'number') return Promise.resolve(number)
   // On an Ashlar brick a write's own flags decide whether it appends, and not those of its fd.
-  if (link.peer.capabilities.isAshlar) return send(link, ctx, args, number, args.flags)
+  return link.peer.capabilities.isAshlar
+    ? send(link, ctx, args, number, args.flags)
+    : writeToGlusterfs(link, ctx, args, number)
+}
+
+async function writeToGlusterfs(
+  link: Link,
+  ctx: Ctx,
+  args: Write,
+  number: number,
+): Promise<Reply<'writev'>> {
+  const { fd } = args
   const flags = args.flags & ~WRITE_IN_PLACE
   const appends = isAppend(args)
   if (appends === ((fd.flags & OpenFlag.APPEND) !== 0)) return send(link, ctx, args, number, flags)
