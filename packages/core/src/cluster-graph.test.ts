@@ -47,3 +47,39 @@ it('inherits capabilities from an only child, but not from several', () => {
   expect(build({}, 'a').top.capabilities()).toEqual(ALL_CAPABILITIES)
   expect(build({ declines: FOP_NAMES }).top.capabilities()).toEqual(NO_CAPABILITIES)
 })
+
+it("gives a set its brick's links through translators with one child, and tells the brick", () => {
+  const inSet: Record<string, boolean> = {}
+  const seen: unknown[] = []
+  const brick = defineXlator({
+    type: 'testing/brick',
+    options: {},
+    create: self => ((inSet[self.name] = self.isInSet), { lockLink: self.name as never }),
+  })
+  const filter = defineXlator({ type: 'testing/filter', options: {}, create: () => ({}) })
+  const many = { ...filter, type: 'testing/many', defaultsToFirstChild: true }
+  const set = defineXlator({
+    ...many,
+    type: 'testing/set',
+    isSet: true,
+    create: self => (seen.push(...self.children.map(child => child.lockLink)), {}),
+  })
+  const node = (name: string, type: string, children = ''): string =>
+    `volume ${name}\ntype testing/${type}\n${children && `subvolumes ${children}\n`}end-volume\n`
+  const text = [
+    ...['direct', 'filtered', 'left', 'right', 'alone'].map(name => node(name, 'brick')),
+    node('filter', 'filter', 'filtered'),
+    node('pair', 'many', 'left right'),
+    node('set', 'set', 'direct filter pair'),
+    node('top', 'many', 'set alone'),
+  ].join('')
+  const definitions = new Map([brick, filter, many, set].map(each => [each.type, each]))
+  void new Graph({
+    volfile: parseVolfile(text),
+    definitions,
+    env: { log: silentLog } as never,
+    process: {} as never,
+  })
+  expect(inSet).toEqual({ direct: true, filtered: true, left: false, right: false, alone: false })
+  expect(seen).toEqual(['direct', 'filtered', undefined])
+})

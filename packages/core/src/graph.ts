@@ -258,6 +258,7 @@ export class Graph {
   #build(options: GraphOptions): Node[] {
     const byName = new Map<string, Node>()
     const nodes: Node[] = []
+    const inSets = namesInSets(options)
     let slots = 0
     for (const source of options.volfile.nodes) {
       const definition = definitionOf(options, source)
@@ -287,6 +288,7 @@ export class Graph {
         options: values as XlatorSelf['options'],
         texts,
         children: edges,
+        isInSet: inSets.has(source.name),
         inodes: this.inodes,
         graph: this.info,
         contextKey: <T>() => new ContextKey<T>(slots++),
@@ -327,6 +329,23 @@ function definitionOf(
   const definition = definitions.get(type)
   if (definition !== undefined) return definition
   throw new VolfileError(0, `no translator of type '${type}' (volume '${name}')`)
+}
+
+/** The names of the translators that have `XlatorSelf.isInSet`. */
+function namesInSets(options: GraphOptions): Set<string> {
+  const names = new Set<string>()
+  for (const source of options.volfile.nodes.toReversed()) {
+    const isBetween = names.has(source.name) && source.subvolumes.length === 1
+    if (isBetween || definitionOf(options, source).isSet === true)
+      for (const name of source.subvolumes) names.add(name)
+  }
+  return names
+}
+
+/** The translator that a set above `node` has as its member. */
+function memberOf(node: Node): Node {
+  const isBetween = node.children.length === 1 && node.definition.isSet !== true
+  return isBetween ? memberOf(node.children[0] as Node) : node
 }
 
 /**
@@ -381,8 +400,8 @@ function makeEdge(child: Node, index: number): Subvolume {
     leaves: leafNames(child),
     capabilities: bindCapabilities(child),
     brickLink: child.xlator.brickLink,
-    lockLink: child.xlator.lockLink,
-    cacheLink: child.xlator.cacheLink,
+    lockLink: memberOf(child).xlator.lockLink,
+    cacheLink: memberOf(child).xlator.cacheLink,
     fdLink: child.xlator.fdLink,
     batches: child.xlator.batches,
   }

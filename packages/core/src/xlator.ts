@@ -122,10 +122,11 @@ export interface Subvolume extends Fops {
   capabilities(): Capabilities
   /** Set if the child is a protocol/client. */
   readonly brickLink?: BrickLink | undefined
-  readonly lockLink?: LockLink | undefined
-  readonly cacheLink?: CacheLink | undefined
   readonly fdLink?: FdLink | undefined
   readonly batches?: BatchLink | undefined
+  /** These two are also set if translators with one child are in between. */
+  readonly lockLink?: LockLink | undefined
+  readonly cacheLink?: CacheLink | undefined
 }
 
 /** A translator instance. Every member is optional; an absent fop passes through. */
@@ -181,6 +182,8 @@ export interface XlatorSelf<S extends OptionSchema = OptionSchema> {
   readonly children: readonly Subvolume[]
   /** The first child, for translators that have only one. */
   readonly child: Subvolume
+  /** A set is above this translator, and each translator in between has one child. */
+  readonly isInSet: boolean
   readonly inodes: InodeTable
   readonly graph: GraphInfo
   /** A context slot of this translator on inodes and fds. */
@@ -276,6 +279,11 @@ export interface XlatorDefinition<S extends OptionSchema = OptionSchema, T = voi
    * must implement or decline every fop: an omitted one would act on one replica or fragment.
    */
   readonly defaultsToFirstChild?: boolean
+  /**
+   * The translator keeps the POSIX locks and the unsynced writes of its children's bricks, as
+   * replicate and disperse do. Any other brick is a set of one.
+   */
+  readonly isSet?: boolean
   /** A graph creates one instance of this class, for all of its translators that name it. */
   readonly services?: new (
     env: Env,

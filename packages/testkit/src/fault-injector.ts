@@ -52,8 +52,6 @@ function create(self: XlatorSelf): Xlator {
   }
   const xlator: Xlator = {
     ...(fops as Partial<Xlator>),
-    // Otherwise the connection would keep its own record of locks, and reclaim those that the set has released.
-    ...(self.child.lockLink && { lockLink: self.child.lockLink }),
     compound(ctx, args) {
       if (interference !== undefined)
         return runSteps(fops as unknown as Parameters<typeof runSteps>[0], ctx, args.steps)

@@ -14,8 +14,6 @@ export interface LockLink {
   readonly knowsAbsence: boolean
   /** `strict-locks`. */
   readonly isStrict: boolean
-  /** A set keeps the locks from now on. Otherwise the link keeps them itself, as a set of one. */
-  attach(): void
   /** Lets the brick release what earlier connections have left. */
   recovered(): void
 }

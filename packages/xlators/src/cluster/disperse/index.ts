@@ -395,6 +395,7 @@ function removed({
 export const disperse = defineXlator({
   type: 'cluster/disperse',
   options: disperseOptions,
+  isSet: true,
   // For copy_file_range, callers fall back to reads and writes. A checksum of a fragment means
   // nothing.
   declines: ['copy_file_range', 'rchecksum', 'lease', 'getactivelk', 'setactivelk'],

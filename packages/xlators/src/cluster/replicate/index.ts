@@ -775,6 +775,7 @@ type ChangingFop =
 export const replicate = defineXlator({
   type: 'cluster/replicate',
   options: replicateOptions,
+  isSet: true,
   // Leases and lock migration are not replicated.
   declines: ['lease', 'getactivelk', 'setactivelk'],
   create: self => new Replicate(self).top,

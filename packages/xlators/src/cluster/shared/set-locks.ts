@@ -34,7 +34,6 @@ export class SetLocks {
       hasQuorum: members => set.hasQuorum(members),
       connectionOf: index => (set.isUp(index) ? set.losses[index] : undefined),
     })
-    for (const { lockLink } of set.children) lockLink?.attach()
   }
 
   /** Call after each child-up and child-down. */

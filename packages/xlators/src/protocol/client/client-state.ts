@@ -18,8 +18,6 @@ const tokens = new WeakMap<GraphInfo, string>()
 export class ClientState implements LockLink {
   connection: number | undefined
   keepsState = false
-  /** A set keeps the locks of this brick. */
-  isAttached = false
   readonly #self: XlatorSelf<ClientOptions>
   readonly #send: (dict: Dict) => void
   #connections = 0
@@ -50,10 +48,6 @@ export class ClientState implements LockLink {
 
   get isStrict(): boolean {
     return this.#self.options['strict-locks']
-  }
-
-  attach(): void {
-    this.isAttached = true
   }
 
   recovered(): void {

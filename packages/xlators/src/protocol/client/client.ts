@@ -62,7 +62,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
       link.fds.lose()
     },
     up: behind => {
-      if (!peer.state.isAttached) locks.bricksChanged()
+      locks?.bricksChanged()
       if (registration !== undefined) sendIpc(registration)
       if (self.graph.process.watchesChanges === true && peer.capabilities.isAshlar)
         subscription.start()
@@ -70,7 +70,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     },
     down: () => {
       subscription.stop()
-      if (!peer.state.isAttached) locks.bricksChanged()
+      locks?.bricksChanged()
       self.notify({ kind: 'child-down' })
     },
     refused: reason => self.notify({ kind: 'auth-failed', reason }),
@@ -115,10 +115,14 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
   }
 
   const plain = { ...entryFops(link), ...inodeFops(link), ...fdFops(link), ...lockFops(link) }
-  const fops = withLoneWrites(self, peer, { ...plain, ...beforeRelease(link, plain) })
-  const locks = loneLocks(self, peer.state, fops)
+  const releasing = { ...plain, ...beforeRelease(link, plain) }
+  const observed = { ...releasing, ...peer.cache.observe(releasing) }
+  // A brick that is in no set is a set of one, and keeps its unsynced writes and its locks itself.
+  const fops = self.isInSet ? observed : withLoneWrites(self, peer.cache, observed)
+  const locks = self.isInSet ? undefined : loneLocks(self, peer.state, fops)
+  const all = { ...fops, ...compoundFop(link, fops) }
   return {
-    ...withLoneLocks({ ...fops, ...compoundFop(link, fops) }, peer.state, locks),
+    ...(locks === undefined ? all : withLoneLocks(all, locks)),
     brickLink: peer.liveness,
     lockLink: peer.state,
     cacheLink: peer.cache,
@@ -143,7 +147,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
 
     stop(): void {
       subscription.stop()
-      locks.stop()
+      locks?.stop()
       peer.state.closing({ forGood: true })
       peer.rpc.stop()
     },
@@ -153,7 +157,7 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     },
 
     release(fd): void {
-      locks.release(fd)
+      locks?.release(fd)
       releaseRemote(link, fd)
     },
 

@@ -1,20 +1,10 @@
 /** A brick without redundancy is a set of one, whose protocol/client keeps the POSIX locks itself. */
 
-import {
-  type Ctx,
-  type Fops,
-  layered,
-  LOCK_INFO,
-  runSteps,
-  type Step,
-  type XlatorSelf,
-} from '@ashlar/core'
+import { type Fops, layered, LOCK_INFO, runSteps, type Step, type XlatorSelf } from '@ashlar/core'
 import { LOCK_FREEZE, NO_CHILDREN } from '@ashlar/formats'
 import { guardingWrites } from '../../cluster/shared/posix-locks/guarded-writes.ts'
 import { PosixLocks } from '../../cluster/shared/posix-locks/index.ts'
 import type { ClientState } from './client-state.ts'
-
-type AnyFop = (ctx: Ctx, args: never) => Promise<unknown>
 
 export function loneLocks(
   self: Pick<XlatorSelf, 'env' | 'graph'>,
@@ -29,8 +19,8 @@ export function loneLocks(
   })
 }
 
-/** Returns fops that use `locks`, unless a set has attached itself. */
-export function withLoneLocks(plain: Fops, state: ClientState, locks: PosixLocks): Fops {
+/** Returns fops that use `locks`. */
+export function withLoneLocks(plain: Fops, locks: PosixLocks): Fops {
   const changesLocks = ({ fop, args }: Step): boolean =>
     fop === 'lk' || (fop === 'flush' && locks.hasLocks(args.fd))
   const locking: Fops = {
@@ -45,11 +35,6 @@ export function withLoneLocks(plain: Fops, state: ClientState, locks: PosixLocks
     compound: (ctx, args) =>
       args.steps.some(changesLocks) ? runSteps(fops, ctx, args.steps) : plain.compound(ctx, args),
   }
-  const fops = layered(locking, guardingWrites)
-  const chosen = Object.entries(fops).map(([name, lone]: [string, AnyFop]) => {
-    const inSet = plain[name as keyof Fops] as AnyFop
-    const either: AnyFop = (ctx, args) => (state.isAttached ? inSet : lone)(ctx, args)
-    return [name, lone === inSet ? inSet : either]
-  })
-  return Object.fromEntries(chosen) as Fops
+  const fops: Fops = layered(locking, guardingWrites)
+  return fops
 }

@@ -12,21 +12,21 @@ import {
 } from '@ashlar/core'
 import { type ChildMask, NO_CHILDREN, only } from '@ashlar/formats'
 import { UnsyncedWrites } from '../../cluster/shared/unsynced-writes.ts'
+import type { BrickCache } from './brick-cache.ts'
 import { gfidOf } from './link.ts'
-import type { Peer } from './peer.ts'
 
 type PlainFops = Pick<Fops, PlainFop>
 type Fop<F extends PlainFop> = (ctx: Ctx, args: FopArgs[F]) => Promise<Reply<F>>
 
 const BRICK = only(0)
 
-/** Returns fops that record their writes and judge their syncs, unless a set has attached itself. */
+/** Returns fops that record their writes and judge their syncs. */
 export function withLoneWrites(
   self: Pick<XlatorSelf, 'name' | 'env' | 'graph' | 'inodes' | 'anonymousFd'>,
-  { cache, state }: Peer,
+  cache: BrickCache,
   plain: PlainFops,
 ): PlainFops {
-  const { fsync, fsyncdir } = cache.observe(plain)
+  const { fsync, fsyncdir } = plain
   const isAny = (members: ChildMask): boolean => members !== NO_CHILDREN
   const unsynced = new UnsyncedWrites({
     self,
@@ -44,7 +44,7 @@ export function withLoneWrites(
   ): Fop<F> {
     const call = plain[fop] as Fop<F>
     return (ctx, args) => {
-      if (state.isAttached || !cache.reportsLoss) return call(ctx, args)
+      if (!cache.reportsLoss) return call(ctx, args)
       return call(ctx, args).then(reply => {
         const gfid = reply.ok ? changed(args, reply as Reply<F> & { ok: true }) : undefined
         if (gfid === undefined) return reply
@@ -73,9 +73,7 @@ export function withLoneWrites(
     ),
     setxattr: recorded('setxattr', ({ loc }) => gfidOf(loc), true),
     fsetxattr: recorded('fsetxattr', ofFd, true),
-    fsync: (ctx, args) =>
-      state.isAttached ? fsync(ctx, args) : unsynced.fsync(args.fd, () => fsync(ctx, args)),
-    fsyncdir: (ctx, args) =>
-      state.isAttached ? fsyncdir(ctx, args) : unsynced.fsyncdir(args, () => fsyncdir(ctx, args)),
+    fsync: (ctx, args) => unsynced.fsync(args.fd, () => fsync(ctx, args)),
+    fsyncdir: (ctx, args) => unsynced.fsyncdir(args, () => fsyncdir(ctx, args)),
   }
 }
