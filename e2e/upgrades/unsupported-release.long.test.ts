@@ -38,7 +38,7 @@ describe.skipIf(reason !== undefined)('release 0.4.0', { timeout: 600_000 }, () 
     programs = await buildReleasePrograms(RELEASE)
   }, BUILD_MS_MAX)
 
-  test('is refused as a client, and in a probe from either side', async () => {
+  test('is refused as a client, as a brick, and in a probe from either side', async () => {
     await using pool = await TestPool.create()
     const [current, old] = [pool.server(1), pool.server(2, { programs })]
     await Promise.all([current.boot(), old.boot()])
@@ -54,6 +54,9 @@ describe.skipIf(reason !== undefined)('release 0.4.0', { timeout: 600_000 }, () 
 
     await expect(old.sh('mount.glusterfs server1:/gv0 /mnt')).rejects.toThrow(
       'Upgrade the client to 0.5.0 or later',
+    )
+    await expect(current.sh('mount.glusterfs server2:/gv0 /mnt')).rejects.toThrow(
+      'Upgrade its server to 0.5.0 or later',
     )
   })
 

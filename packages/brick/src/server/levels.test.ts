@@ -47,7 +47,9 @@ test.each([
 ] as const)('a %s of 0.4.0 is refused', async (side, reason) => {
   pretend(side, dict => {
     dict.delete(LEVEL)
-    dict.delete(NAMES)
+    // A client of 0.4.0 sends no names, and a brick a shorter list.
+    if (side === 'client') dict.delete(NAMES)
+    else dict.set(NAMES, { kind: 'str', value: 'compounds,stepsAfterWrite,inspection' })
   })
   const { events } = await brick.connect()
   await until('the refusal', WAIT_MS, () => events.some(({ kind }) => kind === 'auth-failed'))

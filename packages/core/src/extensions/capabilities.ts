@@ -56,8 +56,10 @@ export function setCapabilities(children: readonly Capabilities[]): Capabilities
 
 /** In SETVOLUME and its reply: the sender's `Level`. */
 const LEVEL_KEY = 'ashlar-level'
-/** Release 0.5.0 sends and reads a list of names instead of a level. No earlier release has the key. */
+/** Release 0.5.0 sends and reads a list of names instead of a level. */
 const NAMES_KEY = 'ashlar-capabilities'
+/** Bricks of 0.4.0 send a list too, but only the clients and bricks of 0.5.0 have this name in it. */
+const NAME_OF_0_5 = 'inodeStates'
 /** The names that 0.5.0 must find in that list. */
 const NAMES = [
   'compounds,stepsAfterWrite,implicitPreOp,reportsEntryContention,syncsWholeBrick',
@@ -78,6 +80,7 @@ export function announceLevel(dict: Dict): Dict {
  * Returns undefined if that process is older than 0.5.0, and must be refused.
  */
 export function sharedLevel(dict: Dict | undefined): number | undefined {
-  const level = dict?.getNumber(LEVEL_KEY) ?? (dict?.has(NAMES_KEY) ? Level.RELEASE_0_5 : 0)
+  const names = dict?.getString(NAMES_KEY)?.split(',') ?? []
+  const level = dict?.getNumber(LEVEL_KEY) ?? (names.includes(NAME_OF_0_5) ? Level.RELEASE_0_5 : 0)
   return level >= Level.RELEASE_0_5 ? Math.min(level, Level.CURRENT) : undefined
 }
