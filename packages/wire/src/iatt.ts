@@ -15,6 +15,14 @@ function setDevice(view: DataView, at: number, dev: number): void {
   view.setUint32(at + 4, dev === 0 ? 0 : minorOf(dev))
 }
 
+/** The inode number at `at`; undefined if it equals the last 8 bytes of the gfid that ends at `gfidEnd`. */
+function inodeNumberAt(view: DataView, at: number, gfidEnd: number): bigint | undefined {
+  const isOfGfid =
+    view.getInt32(at) === view.getInt32(gfidEnd - 8) &&
+    view.getInt32(at + 4) === view.getInt32(gfidEnd - 4)
+  return isOfGfid ? undefined : view.getBigUint64(at)
+}
+
 export const iattx: Codec<Iatt> = {
   encode(w, v) {
     w.gfid(v.gfid)
@@ -45,10 +53,11 @@ export const iattx: Codec<Iatt> = {
   decode(r) {
     const v = new Iatt()
     v.gfid = r.gfid()
-    v.flags = r.u64()
-    v.ino = r.inodeNumber(8)
-    const at = r.skip(NUMBERS_BYTES)
+    const head = r.skip(16 + NUMBERS_BYTES)
+    const at = head + 16
     const { view } = r
+    v.flags = longOf(view.getUint32(head), view.getUint32(head + 4))
+    v.ino = inodeNumberAt(view, head + 8, head)
     v.dev = longOf(view.getUint32(at), view.getUint32(at + 4))
     v.rdev = makedev(view.getUint32(at + 8), view.getUint32(at + 12))
     v.size = longOf(view.getUint32(at + 16), view.getUint32(at + 20))
@@ -98,7 +107,8 @@ export const iattOld: Codec<Iatt> = {
   decode(r) {
     const v = new Iatt()
     v.gfid = r.gfid()
-    v.ino = r.inodeNumber(0)
+    const at = r.skip(8)
+    v.ino = inodeNumberAt(r.view, at, at)
     v.dev = r.u64()
     v.mode = r.u32()
     v.nlink = r.u32()

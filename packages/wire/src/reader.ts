@@ -113,19 +113,6 @@ export class Reader {
     return gfids.read(this.#buffer, this.view, this.skip(16))
   }
 
-  /** An inode number; undefined when it is that of the gfid which ended `gap` bytes before it. */
-  inodeNumber(gap: number): bigint | undefined {
-    const at = this.skip(8)
-    const gfid = at - gap - 8
-    if (
-      this.view.getInt32(at) === this.view.getInt32(gfid) &&
-      this.view.getInt32(at + 4) === this.view.getInt32(gfid + 4)
-    ) {
-      return undefined
-    }
-    return this.view.getBigUint64(at)
-  }
-
   /** Length, bytes, padding: a copy. */
   opaque(): Buffer {
     const length = this.#length()

@@ -276,7 +276,7 @@ export class Brick extends Tree {
   /**
    * Builds a client's attributes from `stat`. The mdata is read from `subject` unless it is cached.
    */
-  iatt(inode: Inode, subject: Subject, stat: sys.Stat = this.stat): Iatt {
+  iatt(inode: Inode, subject?: Subject, stat: sys.Stat = this.stat): Iatt {
     return buildIatt(stat, inode.gfid, this.mdata(inode, subject))
   }
 
@@ -287,11 +287,14 @@ export class Brick extends Tree {
     return buildIatt(stat, gfid, this.#readMdata(subject) ?? null)
   }
 
-  /** The stored times of an inode, cached once the disk has returned them. */
-  mdata(inode: Inode, subject: Subject): Mdata | null {
+  /**
+   * The stored times of an inode, cached once the disk has returned them. Without `subject`, they
+   * are read from the file's handle, whose path is then built only if they are not cached.
+   */
+  mdata(inode: Inode, subject?: Subject): Mdata | null {
     if (!this.self.options.ctime) return null
     const state = this.state(inode)
-    if (state.mdata === undefined) state.mdata = this.#readMdata(subject)
+    if (state.mdata === undefined) state.mdata = this.#readMdata(subject ?? this.filePath(inode))
     return state.mdata ?? null
   }
 

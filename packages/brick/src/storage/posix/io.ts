@@ -328,7 +328,7 @@ export class DataPath {
   #iatt(inode: Inode): Iatt {
     const brick = this.#brick
     const state = brick.state(inode)
-    const iatt = brick.iatt(inode, state.directory === true ? brick.root : brick.filePath(inode))
+    const iatt = brick.iatt(inode, state.directory === true ? brick.root : undefined)
     if (state.unlinked) iatt.nlink = 0
     return iatt
   }

@@ -5,11 +5,11 @@
  */
 
 /** Hash of `bytes`, whose length is a multiple of four; in [0, 2^32). */
-export function superFastHash(bytes: Buffer): number {
-  let hash = bytes.length
-  for (let at = 0; at + 4 <= bytes.length; at += 4) {
-    hash = (hash + halfAt(bytes, at)) | 0
-    const mixed = (halfAt(bytes, at + 2) << 11) ^ hash
+export function superFastHash(bytes: DataView): number {
+  let hash = bytes.byteLength
+  for (let at = 0; at + 4 <= bytes.byteLength; at += 4) {
+    hash = (hash + bytes.getUint16(at, true)) | 0
+    const mixed = (bytes.getUint16(at + 2, true) << 11) ^ hash
     hash = (hash << 16) ^ mixed
     hash = (hash + (hash >>> 11)) | 0
   }
@@ -20,9 +20,4 @@ export function superFastHash(bytes: Buffer): number {
   hash ^= hash << 25
   hash = (hash + (hash >>> 6)) | 0
   return hash >>> 0
-}
-
-/** Like `readUInt16LE`, without its argument checks: every read and write hashes its gfid. */
-function halfAt(bytes: Buffer, at: number): number {
-  return (bytes[at] as number) | ((bytes[at + 1] as number) << 8)
 }

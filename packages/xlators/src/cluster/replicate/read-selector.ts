@@ -81,6 +81,7 @@ const REMOVAL_PAUSES_MS = [1, 10, 100]
 const NO_GOOD_REPLICA = failure(Errno.EIO)
 /** Scratch buffer for the gfid that read-hash-mode hashes. */
 const HASHED = Buffer.alloc(GFID_BYTES)
+const HASHED_VIEW = new DataView(HASHED.buffer, HASHED.byteOffset, HASHED.length)
 
 /** The inputs of the read policy; both Inode and Iatt provide them. */
 interface Identified {
@@ -481,11 +482,11 @@ export class ReadSelector {
     switch (options['read-hash-mode']) {
       case 1:
         writeGfid(gfid, HASHED, 0)
-        return superFastHash(HASHED) % count
+        return superFastHash(HASHED_VIEW) % count
       case 2:
         writeGfid(gfid, HASHED, 0)
         if (!isDirectory) HASHED.writeInt32LE(HASHED.readInt32LE(0) ^ ctx.pid, 0)
-        return superFastHash(HASHED) % count
+        return superFastHash(HASHED_VIEW) % count
       case 3:
         return this.#leastBusy(members)
       case 4:
