@@ -35,24 +35,20 @@ export type Page = readonly (Dirent & Partial<DirentPlus>)[]
 /** Yields the entries without `.` and `..`, and never an empty page. A failure is the last value. */
 export async function* listDirectory(listing: Listing): AsyncGenerator<Page | Failure, void> {
   const { self, child, ctx, loc, plus = false, xdata } = listing
-  const fd = self.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: ctx.pid })
-  try {
-    const opened = await child.opendir(ctx, { loc, fd })
-    if (!opened.ok) return yield opened
-    fd.bind()
-    for (let offset = 0n, pages = 0; pages < PAGES_MAX; pages++) {
-      const args = { fd, size: PAGE_BYTES, offset, xdata }
-      const reply = plus ? await child.readdirp(ctx, args) : await child.readdir(ctx, args)
-      // A directory that is deleted while it is open has no further entries.
-      if (!reply.ok) return reply.errno === Errno.ENOENT ? undefined : yield reply
-      const page = reply.entries.filter(({ name }) => name !== '.' && name !== '..')
-      if (page.length > 0) yield page
-      const last = reply.entries.at(-1)
-      if (last === undefined || reply.eof) return
-      offset = last.offset
-    }
-    yield failure(Errno.ELOOP)
-  } finally {
-    fd.unref()
+  using fd = self.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: ctx.pid })
+  const opened = await child.opendir(ctx, { loc, fd })
+  if (!opened.ok) return yield opened
+  fd.bind()
+  for (let offset = 0n, pages = 0; pages < PAGES_MAX; pages++) {
+    const args = { fd, size: PAGE_BYTES, offset, xdata }
+    const reply = plus ? await child.readdirp(ctx, args) : await child.readdir(ctx, args)
+    // A directory that is deleted while it is open has no further entries.
+    if (!reply.ok) return reply.errno === Errno.ENOENT ? undefined : yield reply
+    const page = reply.entries.filter(({ name }) => name !== '.' && name !== '..')
+    if (page.length > 0) yield page
+    const last = reply.entries.at(-1)
+    if (last === undefined || reply.eof) return
+    offset = last.offset
   }
+  yield failure(Errno.ELOOP)
 }

@@ -7,16 +7,13 @@ import { open } from 'node:fs/promises'
 export async function tailOf(path: string, bytesMax: number): Promise<string> {
   // Opening a FIFO must not wait for a writer.
   const flags = constants.O_RDONLY | constants.O_NONBLOCK
-  const file = await open(path, flags).catch((error: NodeJS.ErrnoException) => {
+  await using file = await open(path, flags).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error
+    return undefined
   })
   if (file === undefined) return ''
-  try {
-    const { size } = await file.stat()
-    const length = Math.min(size, bytesMax)
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, size - length)
-    return buffer.toString('utf8', 0, bytesRead)
-  } finally {
-    await file.close()
-  }
+  const { size } = await file.stat()
+  const length = Math.min(size, bytesMax)
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, size - length)
+  return buffer.toString('utf8', 0, bytesRead)
 }

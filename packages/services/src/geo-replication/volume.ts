@@ -111,12 +111,8 @@ export class GfidVolume {
 
   async find(gfid: Gfid, xdata?: Dict): Promise<Found | undefined> {
     const { inodes } = this.graph
-    const inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
-    try {
-      return await this.#lookup(inodeLoc(inode), xdata)
-    } finally {
-      inodes.unref(inode)
-    }
+    using inode = inodes.ref(inodes.link(inodes.create(), { gfid, type: 0 }))
+    return await this.#lookup(inodeLoc(inode), xdata)
   }
 
   async exists(gfid: Gfid): Promise<boolean> {
@@ -195,12 +191,8 @@ export class GfidVolume {
   }
 
   async withFd<T>({ inode }: Found, flags: number, work: (fd: Fd) => Promise<T>): Promise<T> {
-    const fd = this.graph.anonymousFd(inode, flags)
-    try {
-      return await work(fd)
-    } finally {
-      fd.unref()
-    }
+    using fd = this.graph.anonymousFd(inode, flags)
+    return await work(fd)
   }
 
   /** Returns less than `length` only at the end of the file. */

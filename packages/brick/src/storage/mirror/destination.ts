@@ -2,6 +2,7 @@
 
 import { Errno, type Gfid, isBrickEntry, type Random } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import { LinkDirectory } from '../../features/index/link-directory.ts'
 import {
   checkName,
@@ -103,18 +104,15 @@ export class Destination {
     const path = fdPath(cached)
     const open = (): number => sys.openat(sys.AT_FDCWD, path, sys.O.RDONLY | sys.O.CLOEXEC)
     const fd = must<number>(withAccess(this.#tree, path, open), 'open a directory')
-    try {
-      must(sys.seekDirectory(fd, this.#listedTo), 'list a directory')
-      for (;;) {
-        const entries = must(this.#reader.read(fd), 'list a directory')
-        this.#listedTo = entries.at(-1)?.offset ?? this.#listedTo
-        const names = entries
-          .map(({ name }) => name)
-          .filter(name => name !== '.' && name !== '..' && !isBrickEntry(directory, name))
-        if (names.length > 0 || entries.length === 0) return names
-      }
-    } finally {
-      sys.close(fd)
+    using _fd = closing(fd)
+    must(sys.seekDirectory(fd, this.#listedTo), 'list a directory')
+    for (;;) {
+      const entries = must(this.#reader.read(fd), 'list a directory')
+      this.#listedTo = entries.at(-1)?.offset ?? this.#listedTo
+      const names = entries
+        .map(({ name }) => name)
+        .filter(name => name !== '.' && name !== '..' && !isBrickEntry(directory, name))
+      if (names.length > 0 || entries.length === 0) return names
     }
   }
 
@@ -153,11 +151,8 @@ export class Destination {
 
   #withFile<T>(object: Located, action: (fd: number) => T): T {
     const fd = this.#open(object)
-    try {
-      return action(fd)
-    } finally {
-      sys.close(fd)
-    }
+    using _fd = closing(fd)
+    return action(fd)
   }
 
   #clearIndices(): 'undoLog' {

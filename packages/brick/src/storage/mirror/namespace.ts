@@ -15,6 +15,7 @@ import {
   S_IFMT,
 } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import type { Entry as Place } from '../posix/brick.ts'
 import type { Tree } from '../posix/tree.ts'
 import {
@@ -223,11 +224,8 @@ export class Namespace {
   #inDirectory<T>(cached: number | undefined, action: (fd: number) => T): T | null {
     if (cached === undefined) return null
     const fd = must<number>(sys.dup(cached), 'open a directory')
-    try {
-      return withAccess(this.#tree, fdPath(fd), () => action(fd))
-    } finally {
-      sys.close(fd)
-    }
+    using _fd = closing(fd)
+    return withAccess(this.#tree, fdPath(fd), () => action(fd))
   }
 
   #staged(id: Gfid): Place {

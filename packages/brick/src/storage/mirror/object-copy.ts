@@ -2,6 +2,7 @@
 
 import { type ByteRange, extentsOf, type Gfid, gfidText, type Seeker } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import type { Throttle } from '../../throttle.ts'
 import { seekIn } from '../posix/allocate.ts'
 import { isRegular } from '../posix/brick.ts'
@@ -42,38 +43,35 @@ export async function copyObject(tree: Tree, send: Send, copy: ObjectCopy): Prom
   if (ranges.length === 0) return void (await send('update', { gfid, unlinked, size, attributes }))
 
   const fd = openFile(tree, object.path, sys.O.RDONLY)
+  using _fd = closing(fd)
   const file: Seeker = args => seekIn(fd, args)
   async function* changedExtents(): ReturnType<typeof extentsOf> {
     for (const [start, end] of ranges)
       yield* extentsOf({ files: [file], stat, start, end, maxBytes: CHUNK_BYTES })
   }
-  try {
-    // The last chunk travels with the attributes, so a small file takes one round trip.
-    let holes: ByteRange[] = []
-    let reserved: ByteRange[] = []
-    let chunk: { offset: number; data: Buffer } | undefined
-    for await (const { kind, offset, length } of changedExtents()) {
-      if (chunk !== undefined || holes.length + reserved.length === RANGES_PER_COMMAND) {
-        const update = { gfid, unlinked, size, holes, reserved, offset: chunk?.offset }
-        if ((await send('update', update, chunk?.data)) === null) return
-        ;[holes, reserved, chunk] = [[], [], undefined]
-      }
-      if (kind === 'reserved') reserved.push([offset, length])
-      else copy.progress?.(length)
-      if (kind === 'hole') holes.push([offset, length])
-      if (kind !== 'data') continue
-      await copy.throttle?.turn(length)
-      const buffer = Buffer.allocUnsafe(length)
-      const count = must<number>(await sys.preadFully(fd, buffer, offset), `read ${object.path}`)
-      const data = buffer.subarray(0, count)
-      const same =
-        copy.compare === true &&
-        (await send('checksum', { gfid, offset, length: count })) === checksumOf(data)
-      if (!same) chunk = { offset, data }
+  // The last chunk travels with the attributes, so a small file takes one round trip.
+  let holes: ByteRange[] = []
+  let reserved: ByteRange[] = []
+  let chunk: { offset: number; data: Buffer } | undefined
+  for await (const { kind, offset, length } of changedExtents()) {
+    if (chunk !== undefined || holes.length + reserved.length === RANGES_PER_COMMAND) {
+      const update = { gfid, unlinked, size, holes, reserved, offset: chunk?.offset }
+      if ((await send('update', update, chunk?.data)) === null) return
+      ;[holes, reserved, chunk] = [[], [], undefined]
     }
-    const last = { gfid, unlinked, size, holes, reserved, offset: chunk?.offset, attributes }
-    await send('update', last, chunk?.data)
-  } finally {
-    sys.close(fd)
+    if (kind === 'reserved') reserved.push([offset, length])
+    else copy.progress?.(length)
+    if (kind === 'hole') holes.push([offset, length])
+    if (kind !== 'data') continue
+    await copy.throttle?.turn(length)
+    const buffer = Buffer.allocUnsafe(length)
+    const count = must<number>(await sys.preadFully(fd, buffer, offset), `read ${object.path}`)
+    const data = buffer.subarray(0, count)
+    const same =
+      copy.compare === true &&
+      (await send('checksum', { gfid, offset, length: count })) === checksumOf(data)
+    if (!same) chunk = { offset, data }
   }
+  const last = { gfid, unlinked, size, holes, reserved, offset: chunk?.offset, attributes }
+  await send('update', last, chunk?.data)
 }

@@ -16,6 +16,7 @@ import {
 } from '@ashlar/core'
 import { AFR_PREFIX, SNAPSHOT_DATA_KEY, type SnapshotRead, snapshotReadCall } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import { readSigning, type Signing } from '../bitrot/format.ts'
 import {
   checksumOf,
@@ -198,16 +199,13 @@ async function read(
 ): Promise<ReadResults['read']> {
   if (!isRegular(stat.mode)) throw new Error('the object is not a regular file')
   const fd = openFile(tree, path, sys.O.RDONLY)
-  try {
-    const next = sys.lseek(fd, offset, sys.SEEK_DATA)
-    const holeEnd =
-      next === -Errno.ENXIO ? stat.size : next - (must<number>(next, 'seek') % CHUNK_BYTES)
-    if (holeEnd > offset) return { holeEnd }
-    const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, stat.size))
-    const data = buffer.subarray(0, must(await sys.preadFully(fd, buffer, offset), 'read the file'))
-    if (unless === undefined || checksumOf(data) !== unless) reply.setBytes(SNAPSHOT_DATA_KEY, data)
-    return { holeEnd: offset }
-  } finally {
-    sys.close(fd)
-  }
+  using _fd = closing(fd)
+  const next = sys.lseek(fd, offset, sys.SEEK_DATA)
+  const holeEnd =
+    next === -Errno.ENXIO ? stat.size : next - (must<number>(next, 'seek') % CHUNK_BYTES)
+  if (holeEnd > offset) return { holeEnd }
+  const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, stat.size))
+  const data = buffer.subarray(0, must(await sys.preadFully(fd, buffer, offset), 'read the file'))
+  if (unless === undefined || checksumOf(data) !== unless) reply.setBytes(SNAPSHOT_DATA_KEY, data)
+  return { holeEnd: offset }
 }

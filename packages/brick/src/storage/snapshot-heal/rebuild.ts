@@ -23,6 +23,7 @@ import {
   ZERO_PAIR,
 } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import {
   BAD_FILE_KEY,
   encodeSignature,
@@ -304,25 +305,22 @@ class Rebuild {
   ): Promise<string | undefined> {
     const [source] = fresh
     const fd = openFile(this.#target, path, sys.O.RDWR)
-    try {
-      const fill = { heal: this.#heal, gfid: gfidText(gfid), fd, step: this.#step }
-      const fillData = async (): Promise<string | undefined> =>
-        (await this.#log.fill(fill, fresh)) ? undefined : fillFile(fill, fresh)
-      if (stat.size > 0) return await fillData()
-      const neighbour = this.#neighbour
-      const object = neighbour && locate(neighbour.tree, gfid)
-      const other = neighbour && object && describe(neighbour.tree, object)
-      const seeded = await seedFile(fill, other ? neighbour.tree : this.#live, gfid, source.size)
-      const unchanged =
-        seeded &&
-        other &&
-        source.mtime < neighbour.restedBefore &&
-        timesShowChanges(neighbour.restedBefore, source.timesLostAt ?? UNKNOWN_LOSS) &&
-        isSameVersion(source, other)
-      return unchanged && !fresh.some(mayBeInFlight) ? other.signed : await fillData()
-    } finally {
-      sys.close(fd)
-    }
+    using _fd = closing(fd)
+    const fill = { heal: this.#heal, gfid: gfidText(gfid), fd, step: this.#step }
+    const fillData = async (): Promise<string | undefined> =>
+      (await this.#log.fill(fill, fresh)) ? undefined : fillFile(fill, fresh)
+    if (stat.size > 0) return await fillData()
+    const neighbour = this.#neighbour
+    const object = neighbour && locate(neighbour.tree, gfid)
+    const other = neighbour && object && describe(neighbour.tree, object)
+    const seeded = await seedFile(fill, other ? neighbour.tree : this.#live, gfid, source.size)
+    const unchanged =
+      seeded &&
+      other &&
+      source.mtime < neighbour.restedBefore &&
+      timesShowChanges(neighbour.restedBefore, source.timesLostAt ?? UNKNOWN_LOSS) &&
+      isSameVersion(source, other)
+    return unchanged && !fresh.some(mayBeInFlight) ? other.signed : await fillData()
   }
 
   /** `content`: the source of the data or the entries, which also has the times and a sharded file's size. */

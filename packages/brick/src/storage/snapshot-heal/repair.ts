@@ -3,6 +3,7 @@
 import { type Gfid, gfidText } from '@ashlar/core'
 import { ChangeKind } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import { closing } from '../../closing.ts'
 import { BAD_FILE_KEY, SIGNATURE_KEY } from '../bitrot/format.ts'
 import { damagedFiles, markDamaged, unlistDamaged } from '../bitrot/marks.ts'
 import { hashOf } from '../bitrot/signatures.ts'
@@ -82,14 +83,11 @@ async function repairFile(staged: FileFill, tree: Tree, gfid: Gfid): Promise<voi
   // No client may read a suspect while it is rewritten.
   markDamaged(tree, gfid, heal.env.random)
   const target = openFile(tree, object.path, sys.O.RDWR)
-  try {
-    // A write to a part of the last block would have to read it, and it may be unreadable.
-    must(sys.ftruncate(target, stat.size - (stat.size % ALIGN_BYTES)), 'set the size of a file')
-    must(sys.ftruncate(target, stat.size), 'set the size of a file')
-    await copyRange({ source: staged.fd, target, step }, [0, stat.size])
-    writeAttributes(tree, object, own, BAD_FILE_KEY)
-    must(await sys.fsyncAsync(target), 'sync a file')
-  } finally {
-    sys.close(target)
-  }
+  using _target = closing(target)
+  // A write to a part of the last block would have to read it, and it may be unreadable.
+  must(sys.ftruncate(target, stat.size - (stat.size % ALIGN_BYTES)), 'set the size of a file')
+  must(sys.ftruncate(target, stat.size), 'set the size of a file')
+  await copyRange({ source: staged.fd, target, step }, [0, stat.size])
+  writeAttributes(tree, object, own, BAD_FILE_KEY)
+  must(await sys.fsyncAsync(target), 'sync a file')
 }

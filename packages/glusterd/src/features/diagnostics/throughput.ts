@@ -28,15 +28,11 @@ export async function measureThroughput(
     }
     return Math.max(clock.monotonic() - start, 0.001) / 1000
   }
-  const file = await open(path, 'wx+', 0o600)
-  try {
-    await unlink(path)
-    let seconds = await timed(async at => (await file.write(block, 0, blockSize, at)).bytesWritten)
-    if (direction === 'read') {
-      seconds = await timed(async at => (await file.read(block, 0, blockSize, at)).bytesRead)
-    }
-    return { megabytesPerSecond: bytes / seconds / 1e6, seconds }
-  } finally {
-    await file.close()
+  await using file = await open(path, 'wx+', 0o600)
+  await unlink(path)
+  let seconds = await timed(async at => (await file.write(block, 0, blockSize, at)).bytesWritten)
+  if (direction === 'read') {
+    seconds = await timed(async at => (await file.read(block, 0, blockSize, at)).bytesRead)
   }
+  return { megabytesPerSecond: bytes / seconds / 1e6, seconds }
 }

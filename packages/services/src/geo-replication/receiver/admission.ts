@@ -268,13 +268,9 @@ export class Admission implements Commands {
     const { graph, top } = this.#volume
     using directory = await this.#volume.find(gfid)
     if (directory === undefined) return
-    const fd = graph.openFd(directory.inode, { flags: OpenFlag.DIRECTORY, pid: GEO_CTX.pid })
-    try {
-      succeeded(await top.opendir(GEO_CTX, { loc: directory.loc, fd }), 'open a directory')
-      succeeded(await top.fsyncdir(GEO_CTX, { fd: fd.bind(), datasync: false }), 'sync a directory')
-    } finally {
-      fd.unref()
-    }
+    using fd = graph.openFd(directory.inode, { flags: OpenFlag.DIRECTORY, pid: GEO_CTX.pid })
+    succeeded(await top.opendir(GEO_CTX, { loc: directory.loc, fd }), 'open a directory')
+    succeeded(await top.fsyncdir(GEO_CTX, { fd: fd.bind(), datasync: false }), 'sync a directory')
   }
 
   async #find(gfid: Gfid): Promise<Found | undefined> {

@@ -111,33 +111,29 @@ export class Transfer {
   async *#chunks(ranges: readonly Range[]): AsyncGenerator<Chunk, void> {
     const { graph, top } = this.#volume
     const { stat, inode } = this.#file
-    const fd = graph.anonymousFd(inode, OpenFlag.RDONLY)
-    try {
-      let chunk: Extent[] = []
-      for (const [start, end] of ranges) {
-        // A seek costs as much as reading a short range, whose holes are found in its data.
-        const extents: AsyncIterable<Extent> | Extent[] =
-          end - start <= COARSE_BYTES_MIN
-            ? [{ kind: 'data', offset: start, length: end - start }]
-            : extentsOf({
-                files: [seekerOf(top, GEO_CTX, fd)],
-                stat,
-                start,
-                end,
-                maxBytes: CHUNK_BYTES,
-              })
-        for await (const extent of extents) {
-          if (chunk.length >= CHUNK_EXTENTS_MAX || bytesOf([...chunk, extent]) > CHUNK_BYTES) {
-            yield chunk
-            chunk = []
-          }
-          chunk.push(extent)
+    using fd = graph.anonymousFd(inode, OpenFlag.RDONLY)
+    let chunk: Extent[] = []
+    for (const [start, end] of ranges) {
+      // A seek costs as much as reading a short range, whose holes are found in its data.
+      const extents: AsyncIterable<Extent> | Extent[] =
+        end - start <= COARSE_BYTES_MIN
+          ? [{ kind: 'data', offset: start, length: end - start }]
+          : extentsOf({
+              files: [seekerOf(top, GEO_CTX, fd)],
+              stat,
+              start,
+              end,
+              maxBytes: CHUNK_BYTES,
+            })
+      for await (const extent of extents) {
+        if (chunk.length >= CHUNK_EXTENTS_MAX || bytesOf([...chunk, extent]) > CHUNK_BYTES) {
+          yield chunk
+          chunk = []
         }
+        chunk.push(extent)
       }
-      if (chunk.length > 0) yield chunk
-    } finally {
-      fd.unref()
     }
+    if (chunk.length > 0) yield chunk
   }
 
   async #read(chunk: Chunk): Promise<Piece[]> {

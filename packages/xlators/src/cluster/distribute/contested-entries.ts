@@ -118,21 +118,18 @@ async function lockAndRepair(
   // The file may have outlived the directory.
   const locks = isGone(both) ? await acquire(volume, ctx, [file], { wait }) : both
   if (!locks.ok) return isGone(locks) ? undefined : locks
-  try {
-    const root = locks.guard(internalCtx(ctx))
-    const xdata = lookupXdata(volume, fenceXdata(ReadFence.OWN_READS))
-    const found = await entry.on.lookup(root, { loc: file.loc, xdata })
-    if (!found.ok) return isGone(found) ? undefined : found
-    // The rename may have ended since the caller has read its mark, and another may have been interrupted.
-    const stored = contestedEntry(volume, entry.on, found.stat, found.xdata)
-    const isMarked =
-      stored !== undefined && isSameName(stored, entry) && stored.hashed === entry.hashed
-    if (!isMarked && entry.modified !== undefined) return undefined
-    const current = isMarked ? stored : entry
-    return (await repair(volume, root, current)) ?? (await removeMark(root, current))
-  } finally {
-    locks.release()
-  }
+  using _held = locks
+  const root = locks.guard(internalCtx(ctx))
+  const xdata = lookupXdata(volume, fenceXdata(ReadFence.OWN_READS))
+  const found = await entry.on.lookup(root, { loc: file.loc, xdata })
+  if (!found.ok) return isGone(found) ? undefined : found
+  // The rename may have ended since the caller has read its mark, and another may have been interrupted.
+  const stored = contestedEntry(volume, entry.on, found.stat, found.xdata)
+  const isMarked =
+    stored !== undefined && isSameName(stored, entry) && stored.hashed === entry.hashed
+  if (!isMarked && entry.modified !== undefined) return undefined
+  const current = isMarked ? stored : entry
+  return (await repair(volume, root, current)) ?? (await removeMark(root, current))
 }
 
 async function repair(

@@ -70,17 +70,14 @@ export async function dropStaleLinks(
   const name = namespaceLocks(hashed, inodeLoc(loc.parent), loc.name)
   const locks = await acquire(volume, ctx, name, { wait })
   if (!locks.ok) return
-  try {
-    if (await mayLayoutBeStale(volume, ctx, loc, hashed)) return
-    await Promise.all(
-      unused.map(async ({ child }) => {
-        if (await isStale(volume, ctx, loc, { child, hashed }))
-          await removeStaleLinkto(ctx, loc, child)
-      }),
-    )
-  } finally {
-    locks.release()
-  }
+  using _held = locks
+  if (await mayLayoutBeStale(volume, ctx, loc, hashed)) return
+  await Promise.all(
+    unused.map(async ({ child }) => {
+      if (await isStale(volume, ctx, loc, { child, hashed }))
+        await removeStaleLinkto(ctx, loc, child)
+    }),
+  )
 }
 
 /** After a fix-layout, a repair by the cached layout would remove the linkto file that is needed. */
@@ -172,30 +169,27 @@ export async function repairLinkto(
   if (hashed === file.child || valid !== undefined || volume.childUp[hashed.index] !== true) return
   const name = namespaceLocks(hashed, inodeLoc(loc.parent), loc.name)
   // A migration to the hashed subvolume would use the new linkto file as its destination.
-  const inode = volume.self.inodes.ref(volume.self.inodes.link(volume.self.inodes.create(), stat))
+  using inode = volume.self.inodes.ref(volume.self.inodes.link(volume.self.inodes.create(), stat))
   const migration = wrong === undefined ? [] : [migrateLock(file.child, inodeLoc(inode))]
   const locks = await acquire(volume, ctx, [...migration, ...name], { wait: false })
-  try {
-    if (!locks.ok || (await mayLayoutBeStale(volume, ctx, loc, hashed))) return
-    const args = { loc: newInodeLoc(loc), xdata: lookupXdata(volume, undefined) }
-    const [there, still] = await Promise.all([
-      hashed.lookup(internalCtx(ctx), args),
-      file.child.lookup(internalCtx(ctx), args),
-    ])
-    if (!still.ok || still.stat.gfid !== stat.gfid) return
-    const request = { loc, gfid: stat.gfid, on: hashed, to: file.child, owner: stat }
-    if (!there.ok) {
-      if (there.errno === Errno.ENOENT) await makeLinkto(volume, ctx, request)
-    } else if (
-      wrong !== undefined &&
-      isUnused(there) &&
-      (await isStale(volume, ctx, loc, { child: hashed, hashed }))
-    )
-      await replaceLinkto(volume, locks.guard(ctx), request, there.stat.gfid)
-  } finally {
-    if (locks.ok) locks.release()
-    volume.self.inodes.unref(inode)
-  }
+  if (!locks.ok) return
+  using _held = locks
+  if (await mayLayoutBeStale(volume, ctx, loc, hashed)) return
+  const args = { loc: newInodeLoc(loc), xdata: lookupXdata(volume, undefined) }
+  const [there, still] = await Promise.all([
+    hashed.lookup(internalCtx(ctx), args),
+    file.child.lookup(internalCtx(ctx), args),
+  ])
+  if (!still.ok || still.stat.gfid !== stat.gfid) return
+  const request = { loc, gfid: stat.gfid, on: hashed, to: file.child, owner: stat }
+  if (!there.ok) {
+    if (there.errno === Errno.ENOENT) await makeLinkto(volume, ctx, request)
+  } else if (
+    wrong !== undefined &&
+    isUnused(there) &&
+    (await isStale(volume, ctx, loc, { child: hashed, hashed }))
+  )
+    await replaceLinkto(volume, locks.guard(ctx), request, there.stat.gfid)
 }
 
 function isUnused({ xdata }: LookupReply): boolean {

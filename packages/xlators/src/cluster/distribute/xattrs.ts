@@ -79,13 +79,10 @@ async function change(
   // Without the lock, two changes could reach the subvolumes in different orders.
   const locks = await acquire(volume, internalCtx(ctx), [xattrLock(leader, loc)])
   if (!locks.ok) return locks
-  try {
-    return await (state.mds === undefined
-      ? changeWithoutMds(volume, ctx, loc, call)
-      : changeThroughMds(volume, ctx, loc, state.mds, call))
-  } finally {
-    locks.release()
-  }
+  using _held = locks
+  return await (state.mds === undefined
+    ? changeWithoutMds(volume, ctx, loc, call)
+    : changeThroughMds(volume, ctx, loc, state.mds, call))
 }
 
 async function onAllSubvolumes(volume: Distribution, call: Change): Promise<Reply<'setxattr'>> {

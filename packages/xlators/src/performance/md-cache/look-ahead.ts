@@ -372,31 +372,27 @@ export class LookAhead implements Prefetcher {
     // List with the caller's credentials, because the reply may include file contents.
     const caller: Ctx = { ...ROOT_CTX, uid, gid, groups }
     // Opened as root. The kernel checks the search permission that lookups require.
-    const fd = this.#deps.openFd(listing.inode)
-    try {
-      if (!(await this.#open(listing, fd)).ok) return
-      if (listing.lease === undefined && !attributes) return
-      let offset = 0n
-      while (!listing.dropped) {
-        const asked = clock.monotonic()
-        const xdata = this.#deps.lookupXdata() ?? new Dict()
-        const xattrs = xdata.size
-        // Under a lease the listing must also include hidden entries.
-        if (listing.lease !== undefined) xdata.setString(NAMES_LEASE, listing.lease)
-        const reply = await child.readdirp(caller, { fd, size: PIECE_BYTES, offset, xdata })
-        if (!reply.ok || listing.dropped) return
-        const at = reply.askedAt ?? asked
-        for (const entry of reply.entries) this.#take(listing, entry, at, xattrs)
-        const last = reply.entries.at(-1)
-        if (reply.eof || last === undefined) {
-          listing.complete = listing.lease !== undefined
-          return
-        }
-        if (!(await this.#extended(listing))) return
-        offset = last.offset
+    using fd = this.#deps.openFd(listing.inode)
+    if (!(await this.#open(listing, fd)).ok) return
+    if (listing.lease === undefined && !attributes) return
+    let offset = 0n
+    while (!listing.dropped) {
+      const asked = clock.monotonic()
+      const xdata = this.#deps.lookupXdata() ?? new Dict()
+      const xattrs = xdata.size
+      // Under a lease the listing must also include hidden entries.
+      if (listing.lease !== undefined) xdata.setString(NAMES_LEASE, listing.lease)
+      const reply = await child.readdirp(caller, { fd, size: PIECE_BYTES, offset, xdata })
+      if (!reply.ok || listing.dropped) return
+      const at = reply.askedAt ?? asked
+      for (const entry of reply.entries) this.#take(listing, entry, at, xattrs)
+      const last = reply.entries.at(-1)
+      if (reply.eof || last === undefined) {
+        listing.complete = listing.lease !== undefined
+        return
       }
-    } finally {
-      fd.unref()
+      if (!(await this.#extended(listing))) return
+      offset = last.offset
     }
   }
 

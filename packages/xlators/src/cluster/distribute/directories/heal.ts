@@ -221,37 +221,34 @@ async function makeMissing(
   const parentLoc = { ...loc, gfid: parent.gfid, inode: parent, name: '', parent: undefined }
   const locks = await acquireForHeal(volume, ctx, namespaceLocks(hashed, parentLoc, loc.name))
   if (!locks.ok) return view
-  try {
-    if ((await placementOn(volume, ctx, loc, hashed)) !== 'current') {
-      // The next lookup reads the parent's layout, and heals the directory under the right lock.
-      volume.states.set(parent, undefined)
-      return view
-    }
-    const fresh = await lookupAgain(volume, ctx, loc, view)
-    if (fresh === undefined) return view
-    const leading = healSourceStat(volume, fresh)
-    const creator = { ...ctx, time: ownTimesOnly(volume) }
-    // Assigned first, so that a new directory without xattrs cannot become the MDS.
-    if (fresh.mds === undefined) await electMds(volume, ctx, loc, fresh)
-    await Promise.all(
-      volume.children.map(async (child, index) => {
-        if ((fresh.layout.ranges[index] as Range).state !== Errno.ENOENT) return
-        const reply = await createDirectoryOn(creator, child, { ...loc, gfid: fresh.gfid }, leading)
-        if (!reply.ok && reply.errno !== Errno.EEXIST) {
-          volume.self.env.log.warning('cannot create a missing directory', {
-            path: loc.path,
-            subvolume: child.name,
-            errno: reply.errno,
-          })
-        }
-      }),
-    )
-    const healed = (await lookupAgain(volume, ctx, loc, view)) ?? view
-    if (attributesDiffer(healed)) await healOwnerAndMode(volume, ctx, loc, healed)
-    return healed
-  } finally {
-    locks.release()
+  using _held = locks
+  if ((await placementOn(volume, ctx, loc, hashed)) !== 'current') {
+    // The next lookup reads the parent's layout, and heals the directory under the right lock.
+    volume.states.set(parent, undefined)
+    return view
   }
+  const fresh = await lookupAgain(volume, ctx, loc, view)
+  if (fresh === undefined) return view
+  const leading = healSourceStat(volume, fresh)
+  const creator = { ...ctx, time: ownTimesOnly(volume) }
+  // Assigned first, so that a new directory without xattrs cannot become the MDS.
+  if (fresh.mds === undefined) await electMds(volume, ctx, loc, fresh)
+  await Promise.all(
+    volume.children.map(async (child, index) => {
+      if ((fresh.layout.ranges[index] as Range).state !== Errno.ENOENT) return
+      const reply = await createDirectoryOn(creator, child, { ...loc, gfid: fresh.gfid }, leading)
+      if (!reply.ok && reply.errno !== Errno.EEXIST) {
+        volume.self.env.log.warning('cannot create a missing directory', {
+          path: loc.path,
+          subvolume: child.name,
+          errno: reply.errno,
+        })
+      }
+    }),
+  )
+  const healed = (await lookupAgain(volume, ctx, loc, view)) ?? view
+  if (attributesDiffer(healed)) await healOwnerAndMode(volume, ctx, loc, healed)
+  return healed
 }
 
 async function healLayout(
@@ -264,33 +261,30 @@ async function healLayout(
   const target = namelessLoc(loc, view.gfid)
   const locks = await acquireForHeal(volume, ctx, layoutWriteLocks(volume.children, target))
   if (!locks.ok) return view
-  try {
-    const fresh = await lookupAgain(volume, ctx, loc, view)
-    if (fresh === undefined) return view
-    const anomalies = fresh.layout.anomalies()
-    const whole = anomalies.holes === 0 && anomalies.overlaps === 0
-    const audit = wantsAudit(volume, loc.inode, fresh.layout)
-    if (whole && !audit) return fresh
-    let layout = whole
-      ? fresh.layout
-      : (restoredLayout(volume, loc, fresh.layout) ??
-        newLayout(volume, loc, {
-          gfid: view.gfid,
-          present: fresh.stats.map(stat => stat !== undefined),
-          commitHash: COMMIT_HASH_INVALID,
-        }))
-    if (layout === undefined) return fresh
-    if (audit) {
-      volume.rootAudited = true
-      if (await allInPlace(volume, ctx, target, layout))
-        layout = layout.withCommitHash(volume.volumeCommitHash)
-      else if (whole) return fresh
-    }
-    const written = await writeLayout(volume, ctx, target, layout)
-    return written ? { ...fresh, layout } : fresh
-  } finally {
-    locks.release()
+  using _held = locks
+  const fresh = await lookupAgain(volume, ctx, loc, view)
+  if (fresh === undefined) return view
+  const anomalies = fresh.layout.anomalies()
+  const whole = anomalies.holes === 0 && anomalies.overlaps === 0
+  const audit = wantsAudit(volume, loc.inode, fresh.layout)
+  if (whole && !audit) return fresh
+  let layout = whole
+    ? fresh.layout
+    : (restoredLayout(volume, loc, fresh.layout) ??
+      newLayout(volume, loc, {
+        gfid: view.gfid,
+        present: fresh.stats.map(stat => stat !== undefined),
+        commitHash: COMMIT_HASH_INVALID,
+      }))
+  if (layout === undefined) return fresh
+  if (audit) {
+    volume.rootAudited = true
+    if (await allInPlace(volume, ctx, target, layout))
+      layout = layout.withCommitHash(volume.volumeCommitHash)
+    else if (whole) return fresh
   }
+  const written = await writeLayout(volume, ctx, target, layout)
+  return written ? { ...fresh, layout } : fresh
 }
 
 /**

@@ -25,19 +25,16 @@ export async function electMds(
   const target = namelessLoc(loc, view.gfid)
   const locks = await acquire(volume, ctx, electionLocks(holdersOf(volume, view), target))
   if (!locks.ok) return view
-  try {
-    // A lookup by name would miss an MDS that has already renamed the directory.
-    const fresh = await lookupAgain(volume, ctx, target, view)
-    if (fresh === undefined) return view
-    const guarded = locks.guard(ctx)
-    const { mds, counted, rivals } =
-      fresh.mds === undefined
-        ? await assignMds(volume, guarded, target, fresh, preferred)
-        : await removeRivals(volume, guarded, target, fresh)
-    return { ...view, mds, counted, rivals }
-  } finally {
-    locks.release()
-  }
+  using _held = locks
+  // A lookup by name would miss an MDS that has already renamed the directory.
+  const fresh = await lookupAgain(volume, ctx, target, view)
+  if (fresh === undefined) return view
+  const guarded = locks.guard(ctx)
+  const { mds, counted, rivals } =
+    fresh.mds === undefined
+      ? await assignMds(volume, guarded, target, fresh, preferred)
+      : await removeRivals(volume, guarded, target, fresh)
+  return { ...view, mds, counted, rivals }
 }
 
 function holdersOf({ children }: Distribution, { stats }: DirectoryView): Subvolume[] {

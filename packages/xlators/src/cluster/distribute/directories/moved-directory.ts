@@ -29,23 +29,19 @@ export async function moveDirectoryOn(
   loc: Loc,
 ): Promise<Reply<'rename'> | undefined> {
   const { table } = loc.inode
-  const directory = table.ref(table.link(table.create(), { gfid: loc.gfid, type: S_IFDIR }))
-  try {
-    const copy = await on.lookup(ctx, { loc: namelessLoc(loc, loc.gfid) })
-    if (!copy.ok) return isGone(copy) ? undefined : copy
-    const names = await directoryNames(on, ctx, directory)
-    const old = await placeByNames(on, ctx, directory, names)
-    if ('errno' in old) return old
-    const target = loc.parent === undefined ? undefined : await directoryNames(on, ctx, loc.parent)
-    // A GlusterFS brick loses the gfid handle of a directory that it is asked to move into itself.
-    if (target === undefined || names?.every((name, depth) => target[depth] === name) !== false)
-      return failure(Errno.EIO)
-    const parent = table.obtain(old.parent)
-    return await on.rename(ctx, {
-      oldloc: entryLoc(parent, old.name, directory),
-      newloc: newInodeLoc(loc),
-    })
-  } finally {
-    table.unref(directory)
-  }
+  using directory = table.ref(table.link(table.create(), { gfid: loc.gfid, type: S_IFDIR }))
+  const copy = await on.lookup(ctx, { loc: namelessLoc(loc, loc.gfid) })
+  if (!copy.ok) return isGone(copy) ? undefined : copy
+  const names = await directoryNames(on, ctx, directory)
+  const old = await placeByNames(on, ctx, directory, names)
+  if ('errno' in old) return old
+  const target = loc.parent === undefined ? undefined : await directoryNames(on, ctx, loc.parent)
+  // A GlusterFS brick loses the gfid handle of a directory that it is asked to move into itself.
+  if (target === undefined || names?.every((name, depth) => target[depth] === name) !== false)
+    return failure(Errno.EIO)
+  const parent = table.obtain(old.parent)
+  return await on.rename(ctx, {
+    oldloc: entryLoc(parent, old.name, directory),
+    newloc: newInodeLoc(loc),
+  })
 }

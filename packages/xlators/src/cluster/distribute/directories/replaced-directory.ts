@@ -94,17 +94,13 @@ async function undoRename(
 ): Promise<boolean> {
   const { table } = loc.inode
   const { gfid } = loc
-  const inode = table.ref(table.link(table.create(), { gfid, type: S_IFDIR }))
-  try {
-    const former = await placeByNames(hashed, ctx, inode, await directoryNames(hashed, ctx, inode))
-    if ('errno' in former) return false
-    const newloc = entryLoc(table.obtain(former.parent), former.name, table.create())
-    const args = renameOnly({ oldloc: { ...loc, inode }, newloc, xdata: exclusiveXdata() }, gfid)
-    const replies = await Promise.all(renamed.map(child => child.rename(ctx, args)))
-    return replies.every(reply => reply.ok)
-  } finally {
-    table.unref(inode)
-  }
+  using inode = table.ref(table.link(table.create(), { gfid, type: S_IFDIR }))
+  const former = await placeByNames(hashed, ctx, inode, await directoryNames(hashed, ctx, inode))
+  if ('errno' in former) return false
+  const newloc = entryLoc(table.obtain(former.parent), former.name, table.create())
+  const args = renameOnly({ oldloc: { ...loc, inode }, newloc, xdata: exclusiveXdata() }, gfid)
+  const replies = await Promise.all(renamed.map(child => child.rename(ctx, args)))
+  return replies.every(reply => reply.ok)
 }
 
 /** Either may be the old one. Keeps one that has entries on any subvolume, or else the later. Undefined if a listing fails. */

@@ -36,7 +36,7 @@ export interface Work {
   readonly step: Step
 }
 
-/** The locks of one operation. The caller must call `release`. */
+/** The locks of one operation. The caller must call `release`, or declare them with `using`. */
 export class HeldLocks {
   readonly ok = true
   readonly #env: Env
@@ -98,6 +98,10 @@ export class HeldLocks {
     for (const [on, requests] of bySubvolume(held)) {
       this.#unlock(on, requests).catch(onBug(this.#env, 'an unlock'))
     }
+  }
+
+  [Symbol.dispose](): void {
+    this.release()
   }
 
   async #unlock(on: Subvolume, requests: readonly LockRequest[]): Promise<void> {

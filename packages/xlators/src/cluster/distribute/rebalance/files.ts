@@ -232,35 +232,31 @@ export class FileMover {
         throw error
       }
     }
-    const inode = inodes.ref(inodes.link(inodes.create(), last.stat))
-    try {
-      let size = await attempt(listed, last.stat)
-      for (let queries = 0; size === undefined; queries++) {
-        const args = {
-          loc: namelessLoc(inodeLoc(inode), inode.gfid),
-          xdata: lookupXdata(volume, undefined),
-        }
-        const found = await unlessGone('lookup', last.source.lookup(ctx, args))
-        if (
-          found === undefined ||
-          found.stat.nlink === 0 ||
-          isLinkto(volume, found.stat, found.xdata)
-        )
-          break
-        if (queries === LINK_QUERIES_MAX) throw new MissingLinksError()
-        const paths = await recordedPaths(ctx, last.source, inode)
-        if (paths.length < found.stat.nlink) continue
-        size = await withLinksAt(volume, ctx, paths, links =>
-          attempt(
-            links.map(link => ({ ...last, ...link })),
-            found.stat,
-          ),
-        )
+    using inode = inodes.ref(inodes.link(inodes.create(), last.stat))
+    let size = await attempt(listed, last.stat)
+    for (let queries = 0; size === undefined; queries++) {
+      const args = {
+        loc: namelessLoc(inodeLoc(inode), inode.gfid),
+        xdata: lookupXdata(volume, undefined),
       }
-      return size
-    } finally {
-      inodes.unref(inode)
+      const found = await unlessGone('lookup', last.source.lookup(ctx, args))
+      if (
+        found === undefined ||
+        found.stat.nlink === 0 ||
+        isLinkto(volume, found.stat, found.xdata)
+      )
+        break
+      if (queries === LINK_QUERIES_MAX) throw new MissingLinksError()
+      const paths = await recordedPaths(ctx, last.source, inode)
+      if (paths.length < found.stat.nlink) continue
+      size = await withLinksAt(volume, ctx, paths, links =>
+        attempt(
+          links.map(link => ({ ...last, ...link })),
+          found.stat,
+        ),
+      )
     }
+    return size
   }
 
   async #attempt(

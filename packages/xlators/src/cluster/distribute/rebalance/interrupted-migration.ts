@@ -19,22 +19,18 @@ export async function endInterruptedMigration(
   source: Subvolume,
 ): Promise<void> {
   const { inodes } = volume.self
-  const inode = inodes.ref(inodes.link(inodes.create(), stat))
+  using inode = inodes.ref(inodes.link(inodes.create(), stat))
   const loc = entryLoc(directory, name, inode)
-  try {
-    const moved = await migrate(volume, ctx, {
-      inode,
-      source,
-      hashed: volume.hashedChild(directory, name) ?? source,
-      names: [loc],
-      signal,
-      // No data is copied.
-      destinationFor: () => source,
-      requireStable: () => {},
-      copied: () => {},
-    })
-    if (moved !== undefined) await unlessGone('lookup', repairName(volume, ctx, newInodeLoc(loc)))
-  } finally {
-    inodes.unref(inode)
-  }
+  const moved = await migrate(volume, ctx, {
+    inode,
+    source,
+    hashed: volume.hashedChild(directory, name) ?? source,
+    names: [loc],
+    signal,
+    // No data is copied.
+    destinationFor: () => source,
+    requireStable: () => {},
+    copied: () => {},
+  })
+  if (moved !== undefined) await unlessGone('lookup', repairName(volume, ctx, newInodeLoc(loc)))
 }

@@ -222,19 +222,15 @@ async function underLayoutLock<T>(
   work: (current: Layout) => Promise<T>,
 ): Promise<T | undefined> {
   const loc = inodeLoc(directory)
-  const locks = await unlessGone('locking', acquire(volume, ctx, layoutWriteLocks(on, loc)))
+  using locks = await unlessGone('locking', acquire(volume, ctx, layoutWriteLocks(on, loc)))
   if (locks === undefined) return undefined
-  try {
-    const view = await lookupAgain(volume, ctx, loc, directory)
-    if (view === undefined || view.stats.includes(undefined)) {
-      const replies = await together(volume.children.map(child => child.lookup(ctx, { loc })))
-      if (replies.every(isGone)) return undefined
-      throw new MigrationError('retry', 'the directory is not on all subvolumes')
-    }
-    return await work(view.layout)
-  } finally {
-    locks.release()
+  const view = await lookupAgain(volume, ctx, loc, directory)
+  if (view === undefined || view.stats.includes(undefined)) {
+    const replies = await together(volume.children.map(child => child.lookup(ctx, { loc })))
+    if (replies.every(isGone)) return undefined
+    throw new MigrationError('retry', 'the directory is not on all subvolumes')
   }
+  return await work(view.layout)
 }
 
 async function write(

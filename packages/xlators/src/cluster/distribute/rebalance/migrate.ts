@@ -77,16 +77,13 @@ async function finishArrival(
   const loc = inodeLoc(inode)
   const lock = await acquire(volume, ctx, [migrateLock(source, loc)])
   if (!lock.ok) return
-  try {
-    const found = await source.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
-    if (!found.ok || markedPhase(found.stat) !== 'copying') return
-    const move = { ...request, volume, ctx: lock.guard(ctx), source, destination }
-    const finished = await finishAbandoned(volume, move.ctx, move, found)
-    if (finished === undefined && linktoTarget(volume, found.xdata) === destination)
-      await recoverRegular(move, names)
-  } finally {
-    lock.release()
-  }
+  using _held = lock
+  const found = await source.lookup(ctx, { loc, xdata: lookupXdata(volume, undefined) })
+  if (!found.ok || markedPhase(found.stat) !== 'copying') return
+  const move = { ...request, volume, ctx: lock.guard(ctx), source, destination }
+  const finished = await finishAbandoned(volume, move.ctx, move, found)
+  if (finished === undefined && linktoTarget(volume, found.xdata) === destination)
+    await recoverRegular(move, names)
 }
 
 async function lockAndMigrate(
@@ -98,7 +95,7 @@ async function lockAndMigrate(
   const [name] = names
   const ctx = { ...caller, lkOwner: volume.transactionOwner() }
   if (inode.type === S_IFREG) await awaitGrace({ volume, ctx, source, inode })
-  const locks = await unlessGone(
+  using locks = await unlessGone(
     'locking',
     acquire(volume, ctx, [
       migrateLock(source, inodeLoc(inode)),
@@ -106,27 +103,23 @@ async function lockAndMigrate(
     ]),
   )
   if (locks === undefined) return undefined
-  try {
-    const found = await lookupName(volume, ctx, source, name, inode)
-    if (found === undefined) return undefined
-    const contested = contestedEntry(volume, source, found.stat, found.xdata)
-    if (contested !== undefined) {
-      // A migration would drop the mark, and could bring a replaced file back.
-      locks.release()
-      const failed = await settleEntry(volume, caller, contested, { wait: true })
-      if (failed !== undefined) throw stepError('repairing an interrupted rename', failed)
-      throw new MigrationError('retry', 'a rename of the file was interrupted')
-    }
-    const to = (destination: Subvolume): Move => ({
-      ...request,
-      volume,
-      ctx: locks.guard(ctx),
-      destination,
-    })
-    return await migrateLocked(request, found, to)
-  } finally {
+  const found = await lookupName(volume, ctx, source, name, inode)
+  if (found === undefined) return undefined
+  const contested = contestedEntry(volume, source, found.stat, found.xdata)
+  if (contested !== undefined) {
+    // A migration would drop the mark, and could bring a replaced file back.
     locks.release()
+    const failed = await settleEntry(volume, caller, contested, { wait: true })
+    if (failed !== undefined) throw stepError('repairing an interrupted rename', failed)
+    throw new MigrationError('retry', 'a rename of the file was interrupted')
   }
+  const to = (destination: Subvolume): Move => ({
+    ...request,
+    volume,
+    ctx: locks.guard(ctx),
+    destination,
+  })
+  return await migrateLocked(request, found, to)
 }
 
 async function migrateLocked(

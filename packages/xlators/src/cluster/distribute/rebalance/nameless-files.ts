@@ -81,14 +81,10 @@ async function isOpenable({
   inode,
 }: Pick<Move, 'volume' | 'ctx' | 'source' | 'inode'>): Promise<boolean> {
   const flags = OpenFlag.RDWR
-  const fd = volume.self.openFd(inode, { flags, pid: ctx.pid })
-  try {
-    const opened = await unlessGone('open', source.open(ctx, { loc: inodeLoc(inode), fd, flags }))
-    if (opened !== undefined) fd.bind()
-    return opened !== undefined
-  } finally {
-    fd.unref()
-  }
+  using fd = volume.self.openFd(inode, { flags, pid: ctx.pid })
+  const opened = await unlessGone('open', source.open(ctx, { loc: inodeLoc(inode), fd, flags }))
+  if (opened !== undefined) fd.bind()
+  return opened !== undefined
 }
 
 async function migrateNameless(
@@ -111,7 +107,7 @@ async function migrateNameless(
   const named = await together(others.map(child => hasNamedCopy({ volume, ctx, inode }, child)))
   if (named.includes(true) || !(await isOpenable({ volume, ctx, source, inode }))) return
   await awaitGrace({ volume, ctx, source, inode })
-  const locks = await must('locking', acquire(volume, ctx, [migrateLock(source, loc)]))
+  using locks = await must('locking', acquire(volume, ctx, [migrateLock(source, loc)]))
   const to = (destination: Subvolume): Move => ({
     ...file,
     volume,
@@ -120,18 +116,14 @@ async function migrateNameless(
     destination,
     copied: () => {},
   })
-  try {
-    const former = linktoTarget(volume, (await find())?.xdata)
-    if (former !== undefined && former !== source && (await recoverRegular(to(former), []))) return
-    const stat = (await find())?.stat
-    if (stat === undefined) return
-    const { children, decommissioned, space } = volume
-    const destination = children.find(
-      child => !decommissioned.has(child.name) && space.hasRoom(child, stat.blocks * 512),
-    )
-    if (destination === undefined) throw new MigrationError('failed', 'no subvolume has room')
-    await migrateRegular(to(destination), [], stat)
-  } finally {
-    locks.release()
-  }
+  const former = linktoTarget(volume, (await find())?.xdata)
+  if (former !== undefined && former !== source && (await recoverRegular(to(former), []))) return
+  const stat = (await find())?.stat
+  if (stat === undefined) return
+  const { children, decommissioned, space } = volume
+  const destination = children.find(
+    child => !decommissioned.has(child.name) && space.hasRoom(child, stat.blocks * 512),
+  )
+  if (destination === undefined) throw new MigrationError('failed', 'no subvolume has room')
+  await migrateRegular(to(destination), [], stat)
 }

@@ -136,26 +136,22 @@ export class NewSubvolumes {
     if (first?.reply.ok !== true || !first.reply.stat.isDirectory) return
     const { gfid } = first.reply.stat
     const view = viewDirectory(volume, answers, gfid)
-    const directory = inodes.ref(inodes.link(args.loc.inode, first.reply.stat, parent, name))
-    try {
-      const { mds: source } =
-        view.mds === undefined
-          ? await electMds(volume, CTX, inodeLoc(directory), view, first.child)
-          : view
-      if (source === undefined) throw new MigrationError('retry', 'no MDS could be elected')
-      const stat = view.stats[source.index] ?? first.reply.stat
-      // The count makes a later lookup heal the xattrs again.
-      await must('xattrop', count(volume, CTX, inodeLoc(directory), source, -1))
-      const creator = { ...CTX, time: ownTimesOnly(volume) }
-      for (const child of this.#added) {
-        const reply = await createDirectoryOn(creator, child, { ...args.loc, gfid }, stat)
-        if (!reply.ok && reply.errno !== Errno.EEXIST) throw stepError('mkdir', reply)
-      }
-      await healXattrs(volume, CTX, inodeLoc(directory), source, 0, [...this.#added])
-      await this.#createPath(directory, rest)
-    } finally {
-      inodes.unref(directory)
+    using directory = inodes.ref(inodes.link(args.loc.inode, first.reply.stat, parent, name))
+    const { mds: source } =
+      view.mds === undefined
+        ? await electMds(volume, CTX, inodeLoc(directory), view, first.child)
+        : view
+    if (source === undefined) throw new MigrationError('retry', 'no MDS could be elected')
+    const stat = view.stats[source.index] ?? first.reply.stat
+    // The count makes a later lookup heal the xattrs again.
+    await must('xattrop', count(volume, CTX, inodeLoc(directory), source, -1))
+    const creator = { ...CTX, time: ownTimesOnly(volume) }
+    for (const child of this.#added) {
+      const reply = await createDirectoryOn(creator, child, { ...args.loc, gfid }, stat)
+      if (!reply.ok && reply.errno !== Errno.EEXIST) throw stepError('mkdir', reply)
     }
+    await healXattrs(volume, CTX, inodeLoc(directory), source, 0, [...this.#added])
+    await this.#createPath(directory, rest)
   }
 
   async #visit(open: Open, path: LazyPath): Promise<Visit<Open> | undefined> {

@@ -374,16 +374,11 @@ export class Rebalancer {
 
   async #moveFiles(directory: Inode, tally: Tally): Promise<MigrationError | void> {
     const shares = this.#division.sharesOf(directory.gfid)
-    const { inodes } = this.#volume.self
-    inodes.ref(directory)
-    try {
-      return await this.#retrier.run(requireStable => {
-        Object.assign(tally, emptyTally())
-        return this.#mover.move(directory, shares, tally, requireStable)
-      })
-    } finally {
-      inodes.unref(directory)
-    }
+    using _directory = this.#volume.self.inodes.ref(directory)
+    return await this.#retrier.run(requireStable => {
+      Object.assign(tally, emptyTally())
+      return this.#mover.move(directory, shares, tally, requireStable)
+    })
   }
 
   /** Starts the work on a directory, with a tally of its own until the checkpoint passes it. */

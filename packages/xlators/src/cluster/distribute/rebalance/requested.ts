@@ -119,11 +119,8 @@ export class RequestedMigrations {
     const result = await retrier.run(async requireStable => {
       const name = await resolve(volume, file)
       if (name === undefined) return failure(Errno.ESTALE)
-      try {
-        return await this.#attempt(volume, name, force, requireStable)
-      } finally {
-        graph.inodes.unref(name.inode)
-      }
+      using _inode = name.inode
+      return await this.#attempt(volume, name, force, requireStable)
     })
     if (result instanceof MigrationError) throw result
     return result

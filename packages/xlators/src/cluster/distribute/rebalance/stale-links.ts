@@ -33,10 +33,6 @@ async function withEntry(
   const loc = entryLoc(directory, name, inodes.create())
   const found = await unlessGone('lookup', move.destination.lookup(move.ctx, { loc }))
   if (found?.stat.isDirectory !== true) return
-  const child = inodes.ref(inodes.link(loc.inode, found.stat, directory, name))
-  try {
-    await withEntry(move, child, rest, use)
-  } finally {
-    inodes.unref(child)
-  }
+  using child = inodes.ref(inodes.link(loc.inode, found.stat, directory, name))
+  await withEntry(move, child, rest, use)
 }

@@ -87,14 +87,10 @@ export async function syncBricks(
   loc: Loc,
   xdata = new Dict(),
 ): Promise<void> {
-  const fd = volume.self.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: ctx.pid })
+  using fd = volume.self.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: ctx.pid })
   xdata.setInt(SYNC_WHOLE_BRICK, 1)
-  try {
-    await must('opendir', on.opendir(ctx, { loc, fd }))
-    await must('fsyncdir', on.fsyncdir(ctx, { fd: fd.bind(), datasync: false, xdata }))
-  } finally {
-    fd.unref()
-  }
+  await must('opendir', on.opendir(ctx, { loc, fd }))
+  await must('fsyncdir', on.fsyncdir(ctx, { fd: fd.bind(), datasync: false, xdata }))
 }
 
 export function throwIfStopped({ signal }: Pick<Move, 'signal'>): void {

@@ -110,15 +110,12 @@ async function renameEarly(
   }
   const locks = await acquire(volume, ctx, requests, { work: [renaming] })
   if (!locks.ok) return locks
-  try {
-    const first = locks.reply(renaming, 'rename') ?? failure(Errno.ENOTCONN)
-    if (!first.ok) return first
-    const copies = new DirectoryRename(ctx, args, sourceHashed, [targetHashed, first])
-    const refused = await copies.rename(volume.children.filter(child => child !== targetHashed))
-    return refused ?? (await copies.finish(targetHashed))
-  } finally {
-    locks.release()
-  }
+  using _held = locks
+  const first = locks.reply(renaming, 'rename') ?? failure(Errno.ENOTCONN)
+  if (!first.ok) return first
+  const copies = new DirectoryRename(ctx, args, sourceHashed, [targetHashed, first])
+  const refused = await copies.rename(volume.children.filter(child => child !== targetHashed))
+  return refused ?? (await copies.finish(targetHashed))
 }
 
 async function renameChecked(

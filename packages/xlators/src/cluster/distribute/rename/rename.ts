@@ -174,13 +174,9 @@ async function renameFile(
   const { targetCached } = settled
   const { gfid } = settled.target as Iatt
   const { table } = newloc.inode
-  const inode = table.ref(table.link(table.create(), { gfid, type: 0 }))
-  try {
-    const again = { ...args, newloc: { ...newloc, gfid, inode } }
-    return await renameFile(volume, ctx, again, { ...places, targetCached }, attempt + 1)
-  } finally {
-    table.unref(inode)
-  }
+  using inode = table.ref(table.link(table.create(), { gfid, type: 0 }))
+  const again = { ...args, newloc: { ...newloc, gfid, inode } }
+  return await renameFile(volume, ctx, again, { ...places, targetCached }, attempt + 1)
 }
 
 async function renameExclusive(
