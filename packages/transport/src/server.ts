@@ -491,11 +491,8 @@ export class RpcServer {
     this.#options = options
     this.#untrustedQueue = new UntrustedQueue(options.env.clock)
     const dump: ServedProgram = { program: dumpProgram, handle: call => this.#dump(call) }
-    for (const served of [...options.programs, dump]) {
-      const versions = this.#programs.get(served.program.number) ?? []
-      versions.push(served)
-      this.#programs.set(served.program.number, versions)
-    }
+    for (const served of [...options.programs, dump])
+      this.#programs.getOrInsert(served.program.number, []).push(served)
   }
 
   /** Rejects with a Node-style error. Resolves with the address that was bound. */

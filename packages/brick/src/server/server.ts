@@ -162,11 +162,10 @@ export class Server implements Xlator {
     const limit = self.options['rpc.outstanding-rpc-limit']
     const descriptors = openFilesMax()
     const { network } = self.env
-    const shares = filesShares.get(network) ?? {
+    const shares = filesShares.getOrInsertComputed(network, () => ({
       open: new FilesShare(Math.floor(descriptors * FILES_PART)),
       retained: new FilesShare(Math.floor(descriptors * RETAINED_PART)),
-    }
-    filesShares.set(network, shares)
+    }))
     this.#files = shares.open
     hooks.provide('protocol/server', {
       hasOldClients: () => this.#fence.hasOldClients,

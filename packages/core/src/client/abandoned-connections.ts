@@ -22,10 +22,8 @@ export class AbandonedConnections {
 
   /** The graphs of a process share one for each brick. */
   static of(process: ProcessInfo, brick: string): AbandonedConnections {
-    const bricks = ofProcesses.get(process) ?? new Map<string, AbandonedConnections>()
-    const shared = bricks.get(brick) ?? new AbandonedConnections()
-    ofProcesses.set(process, bricks.set(brick, shared))
-    return shared
+    const bricks = ofProcesses.getOrInsertComputed(process, () => new Map())
+    return bricks.getOrInsertComputed(brick, () => new AbandonedConnections())
   }
 
   static save(process: ProcessInfo): SavedConnections {

@@ -53,8 +53,7 @@ export class NextGraph {
   /** Resolves to true when `graph` has been replaced or is current again, and to false at its deadline. */
   async after(graph: Graph): Promise<boolean> {
     const { clock, log } = this.#env
-    const deadline = this.#deadlines.get(graph) ?? clock.monotonic() + WAIT_MS_MAX
-    this.#deadlines.set(graph, deadline)
+    const deadline = this.#deadlines.getOrInsert(graph, clock.monotonic() + WAIT_MS_MAX)
     let wake = (): void => {}
     const switched = new Promise<void>(resolve => (wake = resolve))
     this.#waiters.add(wake)

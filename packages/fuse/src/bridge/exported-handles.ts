@@ -84,8 +84,7 @@ async function patiently({ env, device }: BridgeState, find: () => Promise<Found
 }
 
 async function findNode(state: BridgeState, nodeid: number): Promise<Found> {
-  const gfids = remembered.get(state) ?? new Map<number, Gfid>()
-  remembered.set(state, gfids)
+  const gfids = remembered.getOrInsertComputed(state, () => new Map())
   const known = state.nodes.get(nodeid)?.gfid ?? gfids.get(nodeid)
   const found = await (known === undefined ? search(state, nodeid) : lookupGfid(state, known))
   gfids.delete(nodeid)

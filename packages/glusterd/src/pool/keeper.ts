@@ -164,8 +164,7 @@ export class Keeper {
     if (joining.length === 0) this.#joiningSince.clear()
     const now = env.clock.monotonic()
     for (const { uuid, joined } of joining) {
-      const since = this.#joiningSince.get(joined) ?? now
-      this.#joiningSince.set(joined, since)
+      const since = this.#joiningSince.getOrInsert(joined, now)
       if (now - since < JOIN_MS_MAX) continue
       await store.update(definition => {
         const peer = definition.peers.get(uuid)

@@ -168,18 +168,15 @@ function formatOf(records: SerializedDefinition['records']): number {
 }
 
 function volumeText(volume: Volume): string {
-  let text = volumeTexts.get(volume)
-  if (text === undefined) {
-    text = JSON.stringify({
+  return volumeTexts.getOrInsertComputed(volume, () =>
+    JSON.stringify({
       info: volumeLines(volume),
       bricks: volume.bricks.map(brick => brickLines({ ...brick, port: 0, fsid: '0' })),
       offline: volume.bricks.filter(brick => brick.offline === true).map(brick => brick.id),
       healGeneration: volume.healGeneration,
       quota: volume.quota,
-    })
-    volumeTexts.set(volume, text)
-  }
-  return text
+    }),
+  )
 }
 
 function parseVolume(name: string, text: string): Volume {

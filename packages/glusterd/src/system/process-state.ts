@@ -178,9 +178,7 @@ function fdsIn(answer: Answer): Map<string, FdView[]> {
     if (match === null) continue
     const [, table, number] = match as unknown as [string, string, string]
     const entry = `${table}.fdentry${number}`
-    const fds = tables.get(table) ?? []
-    tables.set(table, fds)
-    fds.push({
+    tables.getOrInsert(table, []).push({
       number: Number(number),
       pid: answer.number(`${entry}.pid`),
       references: answer.number(`${entry}.refcount`),

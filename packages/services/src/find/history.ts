@@ -91,8 +91,7 @@ export class History {
   }
 
   #entry(parent: Gfid, name: string): EntryRecords {
-    const names = this.#entries.get(parent) ?? new Map<string, EntryRecords>()
-    this.#entries.set(parent, names)
+    const names = this.#entries.getOrInsertComputed(parent, () => new Map())
     let entry = names.get(name)
     if (entry === undefined) {
       entry = { first: [], seen: [], byClient: false, certain: true }

@@ -137,9 +137,9 @@ export class Places {
   #directory(names: readonly string[]): Promise<Gfid | undefined> {
     if (names.length === 0) return Promise.resolve(ROOT_GFID)
     const key = names.join('/')
-    const known = this.#directories.get(key) ?? this.#resolve(names).then(stat => stat?.gfid)
-    this.#directories.set(key, known)
-    return known
+    return this.#directories.getOrInsertComputed(key, () =>
+      this.#resolve(names).then(stat => stat?.gfid),
+    )
   }
 
   #add(gfid: Gfid, place: Place): void {

@@ -49,9 +49,7 @@ export class Replay {
         candidates.length > 0 || (now?.isDirectory === true && entry.recordedBy !== 'all')
       const slot: Slot = { ...entry, outdated, progress: 'waiting' }
       this.#slots.set(keyOf(entry), slot)
-      const siblings = this.#slotsIn.get(slot.parent) ?? []
-      siblings.push(slot)
-      this.#slotsIn.set(slot.parent, siblings)
+      this.#slotsIn.getOrInsert(slot.parent, []).push(slot)
     }
     this.#pairRenames()
   }
@@ -79,7 +77,7 @@ export class Replay {
       const [old] = slot.candidates
       if (old === undefined || !slot.certain) continue
       this.#moved.set(old, slot)
-      sources.set(old, [...(sources.get(old) ?? []), slot])
+      sources.getOrInsert(old, []).push(slot)
     }
     for (const slot of slots) {
       const source = slot.now && sources.get(slot.now.gfid)?.pop()

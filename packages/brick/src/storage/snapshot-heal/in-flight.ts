@@ -97,7 +97,7 @@ export function largestInStep<S extends { readonly inFlight?: InFlight }>(
       .map(({ number, offset }) => `${session} ${number} ${offset}`)
       .sort()
       .join()
-    groups.set(key, [...(groups.get(key) ?? []), source])
+    groups.getOrInsert(key, []).push(source)
   }
   return [...groups.values()].sort((a, b) => b.length - a.length)[0] ?? []
 }

@@ -66,8 +66,7 @@ export class NameLog {
         const directory = half.body.readDoubleLE(at)
         const start = at + PREFIX_BYTES
         at = start + half.body.readUInt16LE(at + 8)
-        const known = names.get(directory) ?? new Set<string>()
-        names.set(directory, known.add(decodeName(half.body, start, at)))
+        names.getOrInsertComputed(directory, () => new Set()).add(decodeName(half.body, start, at))
       }
     }
     return Array.from(names, ([directory, set]) => [directory, [...set]])

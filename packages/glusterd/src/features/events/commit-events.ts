@@ -83,7 +83,7 @@ function* brickEvents(old: Volume, volume: Volume, before: Definition): Generato
   const { name } = volume
   const groups = new Map<EventName, Brick[]>()
   const group = (event: EventName, brick: Brick): void =>
-    void groups.set(event, [...(groups.get(event) ?? []), brick])
+    void groups.getOrInsert(event, []).push(brick)
   const remaining = new Map(old.bricks.map(brick => [brick.id, brick]))
   for (const brick of volume.bricks) {
     const source = remaining.get(brick.id)

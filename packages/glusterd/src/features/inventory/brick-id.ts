@@ -8,13 +8,10 @@ const ids = new WeakMap<Brick, string>()
 
 /** A UUID of version 8 (RFC 9562). A replacement inherits `brick.id`, so the place is hashed too. */
 export function brickId(volume: Volume, brick: Brick): string {
-  let id = ids.get(brick)
-  if (id === undefined) {
+  return ids.getOrInsertComputed(brick, () => {
     const hash = createHash('sha256').update(
       [volume.id, brick.id, brick.peer, brick.path].join('\0'),
     )
-    id = hash.digest('hex').replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, '$1-$2-8$3-8$4-$5')
-    ids.set(brick, id)
-  }
-  return id
+    return hash.digest('hex').replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, '$1-$2-8$3-8$4-$5')
+  })
 }

@@ -43,11 +43,9 @@ export class BrickMeters {
 
   /** A hung brick gets one request at a time, however often it is scraped. */
   #refresh(volume: Volume, brick: Brick): Promise<void> {
-    const query =
-      this.#inFlight.get(brick.path) ??
-      this.#query(volume, brick).finally(() => this.#inFlight.delete(brick.path))
-    this.#inFlight.set(brick.path, query)
-    return query
+    return this.#inFlight.getOrInsertComputed(brick.path, () =>
+      this.#query(volume, brick).finally(() => this.#inFlight.delete(brick.path)),
+    )
   }
 
   async #query(volume: Volume, brick: Brick): Promise<void> {

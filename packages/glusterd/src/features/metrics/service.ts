@@ -150,9 +150,7 @@ export class MetricService {
 
   #ratesOf(server: string): History {
     if (server === this.#context.pool.state.serverId) return this.#rateHistory
-    const copy = this.#copies.get(server) ?? new History(RATE_COUNT)
-    this.#copies.set(server, copy)
-    return copy
+    return this.#copies.getOrInsertComputed(server, () => new History(RATE_COUNT))
   }
 
   /** Each copy overlaps the previous one, so that one failure leaves no gap. */

@@ -41,9 +41,8 @@ export function sumReports(volume: Volume, reports: Reports): Map<string, Summed
   const byGfid = new Map<string, (UsageReport | undefined)[]>()
   for (const [index, { id }] of volume.bricks.entries()) {
     for (const report of reports.get(id) ?? []) {
-      const row = byGfid.get(report.gfid) ?? volume.bricks.map(() => undefined)
+      const row = byGfid.getOrInsertComputed(report.gfid, () => volume.bricks.map(() => undefined))
       row[index] = report
-      byGfid.set(report.gfid, row)
     }
   }
   return new Map([...byGfid].map(([gfid, row]) => [gfid, sumOne(volume, row)]))

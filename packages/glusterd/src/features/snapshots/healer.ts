@@ -201,10 +201,9 @@ export class Healer {
       .filter(({ options }) => isOn(options, 'features.bitrot'))
       .flatMap(origin =>
         state.localBricks(origin).map(brick => {
-          const search =
-            this.#searches.get(brick.path) ??
-            this.#damagedOn(origin, brick).finally(() => this.#searches.delete(brick.path))
-          this.#searches.set(brick.path, search)
+          const search = this.#searches.getOrInsertComputed(brick.path, () =>
+            this.#damagedOn(origin, brick).finally(() => this.#searches.delete(brick.path)),
+          )
           return withTimeLimit(
             env.clock,
             DISK_MS_MAX,

@@ -6,11 +6,7 @@ import type { OptionRow } from './row.ts'
 import { OPTION_TABLE } from './table.ts'
 
 const BY_KEY = new Map<string, OptionRow[]>()
-for (const row of OPTION_TABLE) {
-  const rows = BY_KEY.get(row.key)
-  if (rows === undefined) BY_KEY.set(row.key, [row])
-  else rows.push(row)
-}
+for (const row of OPTION_TABLE) BY_KEY.getOrInsert(row.key, []).push(row)
 
 /** Rows of an exact key; empty when there is none. */
 export function rowsOf(key: string): readonly OptionRow[] {

@@ -52,8 +52,7 @@ export class Portmap {
 
   /** Calls `arrived` at the next sign-in of the brick; returns how to stop waiting. */
   onSignIn(path: string, arrived: () => void): () => void {
-    const waiting = this.#waiting.get(path) ?? new Set()
-    this.#waiting.set(path, waiting)
+    const waiting = this.#waiting.getOrInsertComputed(path, () => new Set())
     waiting.add(arrived)
     return () => {
       waiting.delete(arrived)

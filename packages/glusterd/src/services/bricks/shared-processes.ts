@@ -46,8 +46,7 @@ export class SharedProcesses {
 
   /** Resolves when the brick serves, and rejects if it cannot. Within a group, bricks start one at a time. */
   attach(brick: BrickSpec, group: ProcessGroup): Promise<void> {
-    const mutex = this.#mutexes.get(group.name) ?? new Mutex()
-    this.#mutexes.set(group.name, mutex)
+    const mutex = this.#mutexes.getOrInsertComputed(group.name, () => new Mutex())
     return mutex.run(async () => {
       for (const shared of this.#usable(group)) {
         // A hung process could execute the request long after another has taken the brick.

@@ -31,18 +31,14 @@ export class Changes {
   }
 
   entry(directory: Gfid, name: string, previous: Gfid, repeated: boolean): void {
-    const names = this.entries.get(directory) ?? new Map<string, EntryChange>()
-    this.entries.set(directory, names)
-    const change = names.get(name) ?? { previous, repeated }
-    names.set(name, change)
+    const names = this.entries.getOrInsertComputed(directory, () => new Map())
+    const change = names.getOrInsert(name, { previous, repeated })
     change.repeated ||= repeated
     this.object(directory)
     if (previous !== NULL_GFID) this.object(previous)
   }
 
   object(gfid: Gfid): ObjectChange {
-    const change = this.objects.get(gfid) ?? new ObjectChange()
-    this.objects.set(gfid, change)
-    return change
+    return this.objects.getOrInsertComputed(gfid, () => new ObjectChange())
   }
 }

@@ -19,8 +19,7 @@ export async function traceBlocks(
   volume: GfidVolume,
   gfids: readonly Gfid[],
 ): Promise<(Block | FopError)[]> {
-  const known = remembered.get(volume.graph) ?? new Map<Gfid, Block>()
-  remembered.set(volume.graph, known)
+  const known = remembered.getOrInsertComputed(volume.graph, () => new Map())
   if (known.size > REMEMBERED_MAX) known.clear()
   const sought = new Set(gfids.filter(gfid => !known.has(gfid)))
   let failure: FopError | undefined
