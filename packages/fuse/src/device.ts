@@ -60,8 +60,9 @@ export type Device = Omit<FuseDevice, 'trace'>
 export class FuseDevice {
   readonly fd: number
   readonly mountpoint: string
+  readonly #done = Promise.withResolvers<void>()
   /** Resolves when the kernel has closed the connection: the file system is unmounted. */
-  readonly closed: Promise<void>
+  readonly closed: Promise<void> = this.#done.promise
   readonly #log: Log
   readonly #connection: string | undefined
   /**
@@ -77,7 +78,6 @@ export class FuseDevice {
   #open = true
   #paused = false
   #trace = false
-  #markClosed: () => void = () => {}
   #notifications: Promise<unknown> = Promise.resolve()
 
   constructor(fd: number, mountpoint: string, log: Log) {
@@ -85,9 +85,6 @@ export class FuseDevice {
     this.mountpoint = mountpoint
     this.#log = log
     this.#connection = connectionAt(mountpoint)
-    this.closed = new Promise(resolve => {
-      this.#markClosed = resolve
-    })
   }
 
   /** Prints every request and reply to the log at level trace. */
@@ -283,7 +280,7 @@ export class FuseDevice {
     // The descriptor belongs to the socket's handle and is closed with it.
     if (this.#socket === undefined) sys.close(this.fd)
     else this.#socket.destroy()
-    this.#markClosed()
+    this.#done.resolve()
   }
 }
 

@@ -61,16 +61,13 @@ export class BrickProcess {
   #sealTimer: Timer | undefined
   /** Releases the lock on the brick's directory. */
   #unlockDirectory: () => void = () => {}
-  #onStopped: () => void = () => {}
+  readonly #done = Promise.withResolvers<void>()
   /** Resolves when the brick has stopped. */
-  readonly stopped: Promise<void>
+  readonly stopped: Promise<void> = this.#done.promise
 
   constructor(options: BrickProcessOptions) {
     this.#options = options
     const { env } = options
-    this.stopped = new Promise(resolve => {
-      this.#onStopped = resolve
-    })
     const glusterdUuid = options.xlatorOptions
       .map(setting => /^[^.]+\.glusterd-uuid=(.*)$/.exec(setting)?.[1])
       .find(uuid => uuid !== undefined)
@@ -150,7 +147,7 @@ export class BrickProcess {
     if (this.#claimed && this.#options.controlSocket !== undefined)
       rmSync(this.#options.controlSocket, { force: true })
     this.#unlockDirectory()
-    this.#onStopped()
+    this.#done.resolve()
   }
 
   /** Fetches the volfile. True if it is then in effect. */

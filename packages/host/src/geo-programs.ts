@@ -70,8 +70,7 @@ export const geoReceiver: JobProgram = {
   name: GEO_RECEIVER_PROCESS,
   worker(graph, { socket, worm }: GeoReceiverJob, _checkpoint, { env }) {
     const receiver = new GeoReceiver(env, graph, worm)
-    let stop = (): void => {}
-    const stopped = new Promise<void>(resolve => (stop = resolve))
+    const { promise: stopped, resolve: stop } = Promise.withResolvers<void>()
     return {
       progress: ENDLESS,
       checkpoint: undefined,

@@ -53,15 +53,12 @@ export class HealProcess {
   readonly #rejected = new Map<string, string>()
   readonly #control: RpcServer
   #stopped: Promise<void> | undefined
-  #onStopped: () => void = () => {}
+  readonly #done = Promise.withResolvers<void>()
   /** Resolves when the daemon has stopped, on request or because no volume is left. */
-  readonly stopped: Promise<void>
+  readonly stopped: Promise<void> = this.#done.promise
 
   constructor(options: HealProcessOptions) {
     this.#options = options
-    this.stopped = new Promise(resolve => {
-      this.#onStopped = resolve
-    })
     this.#control = new RpcServer({
       env: options.env,
       programs: [{ program: brickProgram, handle: call => this.#operate(call as Call) }],
@@ -94,7 +91,7 @@ export class HealProcess {
     await this.#control.close()
     const { controlSocket } = this.#options
     if (controlSocket !== undefined) rmSync(controlSocket, { force: true })
-    this.#onStopped()
+    this.#done.resolve()
   }
 
   async #attach(volfileId: string, pidFile: string | undefined): Promise<void> {

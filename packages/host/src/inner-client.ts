@@ -15,11 +15,7 @@ export async function openInnerClient(
   servers: readonly TcpAddress[],
   volfileId: string,
 ): Promise<OpenedClient> {
-  let up: (graph: Graph) => void = () => {}
-  let fail: (error: Error) => void = () => {}
-  const connected = new Promise<Graph>((resolve, reject) => {
-    ;[up, fail] = [resolve, reject]
-  })
+  const { promise: connected, resolve: up, reject: fail } = Promise.withResolvers<Graph>()
   const host = new GraphHost({
     env,
     process: processInfo(env, { name: 'snapd', volfileId }),

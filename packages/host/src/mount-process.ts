@@ -63,20 +63,13 @@ export class MountProcess {
   #control: MountControl | undefined
   /** The mount is this process's to unmount. */
   #owned = false
-  #up: Promise<void>
-  #settleUp: { resolve: () => void; reject: (error: Error) => void } = {
-    resolve: () => {},
-    reject: () => {},
-  }
+  readonly #up = Promise.withResolvers<void>()
   readonly #nextUp = new Map<Graph, () => void>()
 
   constructor(options: MountProcessOptions) {
     this.#options = options
     const { env } = options
-    this.#up = new Promise((resolve, reject) => {
-      this.#settleUp = { resolve, reject }
-    })
-    this.#up.catch(() => undefined)
+    this.#up.promise.catch(() => undefined)
     this.#host = new GraphHost({
       env,
       process: processInfo(env, {
@@ -116,7 +109,7 @@ export class MountProcess {
     const { env, takeover, connectMs = CONNECT_MS_DEFAULT } = this.#options
     let met = ''
     const timer = env.clock.after(connectMs, () =>
-      this.#settleUp.reject(
+      this.#up.reject(
         new MountError(`no answer from the volume within ${connectMs / 1000} seconds${met}`),
       ),
     )
@@ -124,15 +117,15 @@ export class MountProcess {
     try {
       this.#source.start({
         volfile: text => {
-          this.#host.apply(text).catch((error: Error) => this.#settleUp.reject(error))
+          this.#host.apply(text).catch((error: Error) => this.#up.reject(error))
         },
         failed: (reason, final) => {
           env.log.warning('no volfile', { reason })
           met = ` (${reason})`
-          if (final) this.#settleUp.reject(new MountError(reason))
+          if (final) this.#up.reject(new MountError(reason))
         },
       })
-      await this.#up
+      await this.#up.promise
       const handover = takeover !== undefined && takeover.previous.crashed !== true
       if (handover) await takeover.awaitBricks(() => this.#graph())
       else await awaitQuorum(env, this.#graph())
@@ -244,10 +237,10 @@ export class MountProcess {
 
   #event(event: GraphEvent, graph: Graph): void {
     if (event.kind === 'child-up') {
-      this.#settleUp.resolve()
+      this.#up.resolve()
       this.#nextUp.get(graph)?.()
     } else if (event.kind === 'auth-failed') {
-      this.#settleUp.reject(new MountError(`the volume rejected this client: ${event.reason}`))
+      this.#up.reject(new MountError(`the volume rejected this client: ${event.reason}`))
     } else if (
       event.kind === 'child-down' &&
       this.#bridge === undefined &&

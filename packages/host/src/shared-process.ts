@@ -75,15 +75,12 @@ export class SharedProcess {
   readonly #control: RpcServer
   #exitTimer: Timer | undefined
   #ending: Promise<void> | undefined
-  #onStopped: () => void = () => {}
+  readonly #done = Promise.withResolvers<void>()
   /** Resolves when the process has stopped, on request or because no brick is left. */
-  readonly stopped: Promise<void>
+  readonly stopped: Promise<void> = this.#done.promise
 
   constructor(options: SharedProcessOptions) {
     this.#options = options
-    this.stopped = new Promise(resolve => {
-      this.#onStopped = resolve
-    })
     this.#control = new RpcServer({
       env: options.env,
       programs: [{ program: brickProgram, handle: call => this.#operate(call as Call) }],
@@ -174,7 +171,7 @@ export class SharedProcess {
     await Promise.all(this.bricks.map(brick => brick.stop()))
     this.#exitTimer?.cancel()
     await this.#control.close()
-    this.#onStopped()
+    this.#done.resolve()
   }
 
   #operate(call: Call): void {

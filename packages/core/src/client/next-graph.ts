@@ -54,8 +54,7 @@ export class NextGraph {
   async after(graph: Graph): Promise<boolean> {
     const { clock, log } = this.#env
     const deadline = this.#deadlines.getOrInsert(graph, clock.monotonic() + WAIT_MS_MAX)
-    let wake = (): void => {}
-    const switched = new Promise<void>(resolve => (wake = resolve))
+    const { promise: switched, resolve: wake } = Promise.withResolvers<void>()
     this.#waiters.add(wake)
     const isOutgrown = (): boolean =>
       this.#current() === graph && graph.info.outgrownLeaves.size > 0

@@ -27,10 +27,7 @@ export async function healSubdirectory(
   path: string,
   build: (onEvent: (event: GraphEvent) => void) => WholeVolume,
 ): Promise<boolean> {
-  let settle = (_up: boolean): void => {}
-  const connected = new Promise<boolean>(resolve => {
-    settle = resolve
-  })
+  const { promise: connected, resolve: settle } = Promise.withResolvers<boolean>()
   const graph = build(({ kind }) => {
     if (kind === 'child-up' || kind === 'auth-failed') settle(kind === 'child-up')
   })

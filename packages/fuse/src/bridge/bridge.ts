@@ -79,9 +79,9 @@ export class FuseBridge {
   readonly #carried = new Map<number, GraphUse>()
   /** Requests that came during a graph switch; undefined outside of one. */
   #held: Buffer[] | undefined
+  readonly #ready = Promise.withResolvers<void>()
   /** Resolves when INIT has been negotiated and the mount is usable. */
-  readonly ready: Promise<void>
-  #markReady: () => void = () => {}
+  readonly ready: Promise<void> = this.#ready.promise
 
   /** Starts serving immediately, unless it `inherits` the mount from another process; see `arrive`. */
   constructor(options: {
@@ -106,9 +106,6 @@ export class FuseBridge {
     this.#state.virtualLookup = (request, name) => this.#virtual.lookupInRoot(request, name)
     this.#current = { graph, running: 0, whenIdle: undefined }
     this.#nextGraph = new NextGraph(this.#state.env, () => this.#current.graph)
-    this.ready = new Promise(resolve => {
-      this.#markReady = resolve
-    })
     this.#linger = new Linger(env.clock, () => device.poll())
     this.#adopt(graph)
     this.#state.nodes.ledger = this.#state.files.ledger = options.ledger
@@ -171,7 +168,7 @@ export class FuseBridge {
     for (const message of messages) this.#receive(message, message.length, true, true)
     this.#listen()
     this.#guard()
-    this.#markReady()
+    this.#ready.resolve()
   }
 
   /** The ledger, if it has to record the requests. */
@@ -423,7 +420,7 @@ export class FuseBridge {
     env.log.info('FUSE session started', { minor, syncfs: (flags2 & Init2.HAS_SYNCFS) !== 0 })
     raiseReadAhead(device.mountpoint, options.readAheadKib)
     this.#guard()
-    this.#markReady()
+    this.#ready.resolve()
   }
 
   #useSession(session: Session): void {

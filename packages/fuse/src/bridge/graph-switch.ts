@@ -44,14 +44,12 @@ const REOPEN_RETRY_MAX_MS = 5000
  * old graph, which it releases once the requests that use them are done.
  */
 export async function moveToGraph(state: BridgeState, next: Graph): Promise<Fd[]> {
-  let moved = (): void => {}
-  state.moved = new Promise(resolve => {
-    moved = resolve
-  })
+  const moved = Promise.withResolvers<void>()
+  state.moved = moved.promise
   try {
     return await moveFiles(state, next)
   } finally {
-    moved()
+    moved.resolve()
   }
 }
 

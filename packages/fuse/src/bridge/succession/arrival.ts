@@ -36,14 +36,12 @@ const EMPTY_CLAIM = Buffer.alloc(4)
 export class Arrival {
   readonly saved: SavedMount
   readonly #state: BridgeState
-  #decide: (serving: boolean) => void = () => {}
+  readonly #isServing = Promise.withResolvers<boolean>()
 
   constructor(state: BridgeState, saved: SavedMount) {
     this.saved = saved
     this.#state = state
-    state.handover = new Promise(resolve => {
-      this.#decide = resolve
-    })
+    state.handover = this.#isServing.promise
     state.switched = true
     // As after a graph switch, each node has an inode of another table until it is used.
     const previous = new InodeTable({ name: 'previous', lruLimit: 0 })
@@ -149,7 +147,7 @@ export class Arrival {
     state.cache.revokeInherited(new Map(this.saved.names))
     this.#evictSurplus()
     state.handover = undefined
-    this.#decide(true)
+    this.#isServing.resolve(true)
     void reopenDisconnected(state, state.graph)
   }
 

@@ -45,7 +45,7 @@ export class Departure {
   readonly #virtual: VirtualNodes
   /** Files whose locks the successor may have claimed. */
   readonly #released: OpenFile[] = []
-  #decide: (serving: boolean) => void = () => {}
+  readonly #isServing = Promise.withResolvers<boolean>()
   #ended = false
 
   /** Stops reading requests. */
@@ -53,9 +53,7 @@ export class Departure {
     this.#state = state
     this.#virtual = virtual
     state.device.pause()
-    state.handover = new Promise(resolve => {
-      this.#decide = resolve
-    })
+    state.handover = this.#isServing.promise
   }
 
   /** Call it when no request is running on the graph. */
@@ -138,7 +136,7 @@ export class Departure {
       fd.unref()
     }
     state.handover = undefined
-    this.#decide(true)
+    this.#isServing.resolve(true)
     state.device.resume()
     return lost.map(({ node }) => node.inode.path())
   }
@@ -149,7 +147,7 @@ export class Departure {
     this.#ended = true
     const { nodes, files, waiting } = this.#state
     nodes.ledger = files.ledger = undefined
-    this.#decide(false)
+    this.#isServing.resolve(false)
     for (const each of waiting.values()) {
       each.reason = 'interrupted'
       each.controller.abort()

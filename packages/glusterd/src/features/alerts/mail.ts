@@ -55,8 +55,7 @@ export async function sendMail(
   const content = await compose(from, to, message)
   // With a socket of our own, names resolve as everywhere else, and the session can be aborted.
   const socket = connect({ host, port: portOf(settings) })
-  let fail: (error: Error) => void = () => {}
-  const failed = new Promise<never>((_, reject) => (fail = reject))
+  const { promise: failed, reject: fail } = Promise.withResolvers<never>()
   const step = <T>(work: Promise<T>): Promise<T> => Promise.race([work, failed])
   const abort = (): void => fail(new Error('aborted'))
   let timer: Timer | undefined

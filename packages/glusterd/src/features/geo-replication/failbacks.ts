@@ -10,7 +10,6 @@ import {
   ManagementError,
   type PoolJob,
 } from '@ashlar/contract'
-import type { Timer } from '@ashlar/core'
 import type { Definition } from '../../model/definition/definition.ts'
 import { type Failback, GEO_FAILBACKS } from '../../model/definition/geo-replication.ts'
 import { MOVEMENTS } from '../../model/definition/job.ts'
@@ -80,16 +79,14 @@ export class Failbacks implements JobSource {
   /** Cancels the snapshot and rejects when its time is up. */
   withinDeadline<T>(take: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const abort = new AbortController()
-    let timer: Timer | undefined
-    const late = new Promise<never>((_, reject) => {
-      const message = `it has taken more than ${SNAPSHOT_MS_MAX / 60_000} minutes`
-      timer = this.#context.pool.env.clock.after(SNAPSHOT_MS_MAX, () => {
-        const error = new ManagementError('SNAPSHOT_FAILED', message)
-        abort.abort(error)
-        reject(error)
-      })
+    const { promise: late, reject } = Promise.withResolvers<never>()
+    const message = `it has taken more than ${SNAPSHOT_MS_MAX / 60_000} minutes`
+    const timer = this.#context.pool.env.clock.after(SNAPSHOT_MS_MAX, () => {
+      const error = new ManagementError('SNAPSHOT_FAILED', message)
+      abort.abort(error)
+      reject(error)
     })
-    return Promise.race([take(abort.signal), late]).finally(() => timer?.cancel())
+    return Promise.race([take(abort.signal), late]).finally(() => timer.cancel())
   }
 
   /** For the commit that makes the old primary a secondary. Throws if its hold has been undone. */

@@ -57,18 +57,16 @@ export class Link {
     this.#env = env
     this.#settings = settings
     this.signal = this.#closed.signal
-    let connected = (): void => {}
-    this.opened = new Promise((resolve, reject) => {
-      connected = resolve
-      this.signal.addEventListener('abort', () => reject(this.signal.reason as LinkError))
-    })
+    const opened = Promise.withResolvers<void>()
+    this.opened = opened.promise
+    this.signal.addEventListener('abort', () => opened.reject(this.signal.reason))
     this.#rpc = new RpcClient({
       env,
       name: 'secondary',
       address: () => address,
       connected: () => {
         this.#beat()
-        connected()
+        opened.resolve()
       },
       disconnected: reason => this.close(new LinkError('link', reason)),
       pingTimeoutMs: SILENCE_MS_MAX,

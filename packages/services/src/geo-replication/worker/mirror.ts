@@ -275,10 +275,9 @@ export class Mirror {
     })
     if (own === undefined) return undefined
     const names = [...own.keys()].filter(name => own.get(name)?.isDirectory)
-    let announce = (_outcomes: ReadonlyMap<string, number> | undefined): void => {}
-    const outcomes = new Promise<ReadonlyMap<string, number> | undefined>(
-      resolve => (announce = resolve),
-    )
+    const { promise: outcomes, resolve: announce } = Promise.withResolvers<
+      ReadonlyMap<string, number> | undefined
+    >()
     const work = done
       ? announce(new Map())
       : failures
