@@ -16,9 +16,12 @@ export type Altered = Range | undefined
 
 export class ChangedRanges {
   readonly bytes: Buffer
+  /** Each write reads the header, and Buffer's own methods would check their arguments. */
+  readonly #header: DataView
 
   private constructor(bytes: Buffer) {
     this.bytes = bytes
+    this.#header = new DataView(bytes.buffer, bytes.byteOffset, BITS_AT)
   }
 
   /** The record of a clean file of `size` bytes. */
@@ -42,17 +45,17 @@ export class ChangedRanges {
   }
 
   get rangeBytes(): number {
-    return this.bytes.readDoubleBE(RANGE_BYTES_AT)
+    return this.#header.getFloat64(RANGE_BYTES_AT)
   }
 
   /** The data version of disperse at which the file was clean; 0 for a replica. */
   get version(): number {
-    return this.bytes.readDoubleBE(VERSION_AT)
+    return this.#header.getFloat64(VERSION_AT)
   }
 
   /** The smallest size that the file has had. Everything beyond counts as changed, so an append needs no update. */
   get tail(): number {
-    return this.bytes.readDoubleBE(TAIL_AT)
+    return this.#header.getFloat64(TAIL_AT)
   }
 
   /** A heal has changed the file, and has not ended. */

@@ -275,13 +275,15 @@ export class ServerConnection {
 
   /** Pauses reading if too much output is queued. */
   pauseIfBacklogged(): void {
-    if (!this.#paused && this.#rpc.queued > this.#queuedMax) this.#pause()
+    const { queued } = this.#rpc
+    if (!this.#paused && queued > this.#queuedMax(queued)) this.#pause()
   }
 
   /** Resumes reading once output and calls in flight are down to half their limits. */
   resumeIfDrained(): void {
     if (!this.#paused || !this.#open || this.#yielding) return
-    if (this.#inFlight > this.#inFlightMax / 2 || this.#rpc.queued > this.#queuedMax / 2) return
+    const { queued } = this.#rpc
+    if (this.#inFlight > this.#inFlightMax / 2 || queued > this.#queuedMax(queued) / 2) return
     this.#paused = false
     this.#rpc.stream?.resume()
   }
@@ -312,9 +314,9 @@ export class ServerConnection {
     this.#rpc.recordBytesMax = this.#recordBytesMax
   }
 
-  get #queuedMax(): number {
+  #queuedMax(queued: number): number {
     return this.#trusted
-      ? limitOf(this.#env, 'queuedReplyBytes', this.#rpc.queued)
+      ? limitOf(this.#env, 'queuedReplyBytes', queued)
       : UNTRUSTED_QUEUED_BYTES_MAX
   }
 
@@ -456,12 +458,14 @@ class HeldMemory {
   readonly #held = new Map<ServerConnection, number>()
   #bytes = 0
 
-  set(connection: ServerConnection, bytes: number): void {
+  /** Returns true if the connection holds more than before. */
+  set(connection: ServerConnection, bytes: number): boolean {
     const before = this.#held.get(connection) ?? 0
-    if (bytes === before) return
+    if (bytes === before) return false
     this.#bytes += bytes - before
     if (bytes === 0) this.#held.delete(connection)
     else this.#held.set(connection, bytes)
+    return bytes > before
   }
 
   /** The connection to evict if the total exceeds `max`. */
@@ -597,8 +601,9 @@ export class RpcServer {
   /** Updates a connection's memory accounting, and evicts connections while over a limit. */
   #account(connection: ServerConnection): void {
     const { open, isTrusted, rpc } = connection
-    this.#untrustedHeld.set(connection, open && !isTrusted ? rpc.held : 0)
-    this.#unfinished.set(connection, open && isTrusted ? rpc.unfinished : 0)
+    const holdsMore = this.#untrustedHeld.set(connection, open && !isTrusted ? rpc.held : 0)
+    const buffersMore = this.#unfinished.set(connection, open && isTrusted ? rpc.unfinished : 0)
+    if (!holdsMore && !buffersMore) return
     const { untrustedBytesMax, unfinishedBytesMax } = this.#options
     for (;;) {
       const oldest =

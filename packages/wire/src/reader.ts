@@ -68,11 +68,13 @@ export class Reader {
   }
 
   u32(): number {
-    return this.view.getUint32(this.skip(4))
+    if (this.#at + 4 > this.#end) this.#endsEarly(4)
+    return this.view.getUint32((this.#at += 4) - 4)
   }
 
   i32(): number {
-    return this.view.getInt32(this.skip(4))
+    if (this.#at + 4 > this.#end) this.#endsEarly(4)
+    return this.view.getInt32((this.#at += 4) - 4)
   }
 
   /** Unsigned 64 bits; above 2^53 rounded. */
@@ -178,7 +180,7 @@ export class Reader {
 
   /** A count of things that take at least `bytes` each. */
   count(bytes: number): number {
-    const count = this.view.getUint32(this.skip(4))
+    const count = this.u32()
     if (count === 0) return 0
     if (count * bytes > this.#end - this.#at) {
       throw new WireError(`${count} elements announced in ${this.#end - this.#at} bytes`)
@@ -200,7 +202,7 @@ export class Reader {
 
   /** Reads a length, and checks that as many bytes follow. */
   #length(): number {
-    const length = this.view.getUint32(this.skip(4))
+    const length = this.u32()
     if (length > this.#end - this.#at) {
       throw new WireError(`${length} bytes announced, ${this.#end - this.#at} left`)
     }
@@ -210,8 +212,12 @@ export class Reader {
   /** Skips `count` bytes and returns their offset in `view`. Several fields then need one check. */
   skip(count: number): number {
     const at = this.#at
-    if (at + count > this.#end) throw new WireError(`${at + count - this.#end} bytes are missing`)
+    if (at + count > this.#end) this.#endsEarly(count)
     this.#at = at + count
     return at
+  }
+
+  #endsEarly(count: number): never {
+    throw new WireError(`${this.#at + count - this.#end} bytes are missing`)
   }
 }

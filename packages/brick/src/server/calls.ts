@@ -168,7 +168,7 @@ export class Calls {
       this.#liveness.running(session, call.row, call.args, call.credential)
       return handler({ brick, session, ctx, args: call.args as never })
     }
-    if (session.priorityOf(call.credential) !== 'client' && THROTTLED.has(call.row)) {
+    if (THROTTLED.has(call.row) && session.priorityOf(call.credential) !== 'client') {
       const { size, length = size } = call.args as { size: number; length?: number }
       this.#run(call, session, false, ctx => this.#throttle.turn(length).then(() => run(ctx)))
     } else if (call.row === P.IPC) {

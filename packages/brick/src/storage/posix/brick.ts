@@ -336,7 +336,13 @@ export class Brick extends Tree {
   }
 
   /** Updates the times of an inode whose attributes are in `stat`. Storing them is deferred. */
-  touch(ctx: Ctx, inode: Inode, subject: Subject, implied: number, parent = false): void {
+  touch(
+    ctx: Ctx,
+    inode: Inode,
+    subject: Subject | undefined,
+    implied: number,
+    parent = false,
+  ): void {
     if (!this.self.options.ctime) return
     const touch = touchOf(this.self.env.clock, ctx, implied, parent)
     if (touch === undefined) return
@@ -344,7 +350,10 @@ export class Brick extends Tree {
     // GlusterFS's client sends no time with a discard. If each brick used its exact clock, the
     // fragments' times would differ, and clients would report different mtimes.
     const coarse =
-      touch.mtime && !hasTime(ctx) && stored !== null && this.#isFragment(subject) === true
+      touch.mtime &&
+      !hasTime(ctx) &&
+      stored !== null &&
+      this.#isFragment(subject ?? this.filePath(inode)) === true
     this.#touchTimes(inode, stored, coarse ? coarsened(stored, touch) : touch)
   }
 

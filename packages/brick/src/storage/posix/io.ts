@@ -212,7 +212,7 @@ export class DataPath {
       } else if (typeof writing !== 'number') brick.writebacks.wrote(inode, ctx.client)
       result = sys.fstat(borrowed.fd, brick.stat)
       if (result < 0) return failure(-result)
-      brick.touch(ctx, inode, brick.filePath(inode), WRITE_TOUCH)
+      brick.touch(ctx, inode, undefined, WRITE_TOUCH)
       return {
         ok: true,
         written,
