@@ -9,7 +9,10 @@ import { readdirSync } from 'node:fs'
 const SIMULATION_SECONDS = 10
 
 const SIMULATOR = 'packages/testkit/src/simulation'
-const SIMULATIONS = readdirSync(new URL(`../${SIMULATOR}`, import.meta.url), { recursive: true })
+const SIMULATIONS = readdirSync(new URL(`../${SIMULATOR}`, import.meta.url), {
+  recursive: true,
+  encoding: 'utf8',
+})
   .filter(name => name.endsWith('.long.test.ts'))
   .map(name => `${SIMULATOR}/${name}`)
 

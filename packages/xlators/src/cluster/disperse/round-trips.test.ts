@@ -2,7 +2,6 @@
 
 import { upcall } from '@ashlar/brick'
 import {
-  ALL_CAPABILITIES,
   type Clock,
   Dict,
   Errno,

@@ -1,21 +1,11 @@
 /** A write and a setattr in one compound, under both locks, on real bricks. */
 
 import { readFileSync, statSync } from 'node:fs'
-import {
-  ALL_CAPABILITIES,
-  Errno,
-  failure,
-  Iatt,
-  LockCommand,
-  LockType,
-  SetAttr,
-  stepsOf,
-} from '@ashlar/core'
+import { Errno, failure, Iatt, LockCommand, LockType, SetAttr, stepsOf } from '@ashlar/core'
 import { METADATA_START } from '@ashlar/formats'
 import { BrickSet, countedNetwork, errnoOf, good, until } from '@ashlar/testkit'
 import { tcpNetwork } from '@ashlar/transport'
 import { afterEach, expect, test, vi } from 'vitest'
-import { Peer } from '../../protocol/client/peer.ts'
 import { replicate } from './index.ts'
 
 const DONE = ['text', 0o640, 7, 5]
