@@ -32,10 +32,7 @@ test.each([
   expect([changed, output.includes('old')]).toEqual([changes, deletes.length > 0])
 })
 
-test.each([
-  [404, true],
-  [503, false],
-])('a preview that fails with %i', async (status, changes) => {
+test.each([404, 503])('a preview that fails with %i leaves the schedule as it is', async status => {
   vi.mocked(canAnswer).mockResolvedValue(true)
   let changed = false
   const call = async (id, { body }) => {
@@ -50,5 +47,5 @@ test.each([
     terminal: { out() {}, err() {} },
     api: { call },
   }
-  expect([await snapshotSchedule(input as never), changed]).toEqual([Number(!changes), changes])
+  expect([await snapshotSchedule(input as never), changed]).toEqual([1, false])
 })
