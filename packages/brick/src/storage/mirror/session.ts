@@ -201,7 +201,7 @@ export class Session {
     await this.#send('seal', { clients: [...clients.present], timesLostAt, behind })
   }
 
-  /** Replaces the destination's heal indices. Returns true if it can take an undo log. */
+  /** Replaces the destination's heal indices. */
   async copyIndices(): Promise<void> {
     await this.#send('clearIndices', {})
     for (const kind of INDEX_KINDS) await this.#copyIndex(kind, '')

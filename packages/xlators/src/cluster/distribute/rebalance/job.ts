@@ -112,8 +112,7 @@ export interface Checkpoint {
   /** The crawler's checkpoint. */
   readonly after: readonly string[] | null
   readonly tally: Tally
-  /** Release 0.4.0 saved none of these three. */
-  readonly team?: Team | undefined
+  /** Release 0.4.0 saved neither of these two. */
   readonly planning?: Planning | undefined
   readonly scope?: Scope
   readonly files: number

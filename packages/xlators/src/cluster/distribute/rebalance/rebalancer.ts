@@ -150,11 +150,11 @@ export class Rebalancer {
 
   get checkpoint(): Checkpoint {
     const { files, bytes } = this.#mover
-    const { commitHash, team } = this.#job
+    const { commitHash } = this.#job
     const position = { pass: this.#pass, after: this.#crawler.checkpoint, tally: this.#tally }
     const planning = this.#pass === 0 ? (this.#planner?.state ?? this.#savedPlanning) : undefined
     const { scope } = this.#division
-    return { commitHash, ...position, team, planning, scope, files, bytes, seconds: this.#seconds }
+    return { commitHash, ...position, planning, scope, files, bytes, seconds: this.#seconds }
   }
 
   get progress(): RebalanceProgress {
