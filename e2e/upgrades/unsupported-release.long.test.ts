@@ -80,6 +80,23 @@ describe.skipIf(reason !== undefined)('release 0.4.0', { timeout: 600_000 }, () 
     expect(await one.gluster('peer status')).not.toContain('refused')
   })
 
+  test('is named by health as a brick under an upgraded glusterd, with a remedy that works', async () => {
+    await using pool = await TestPool.create({ programs })
+    const server = pool.server(1)
+    await server.boot()
+    await server.sh(`gluster volume create gv0 replica 3 server1:/data/{a,b,c} force
+      gluster volume start gv0`)
+    await upgradeGlusterd(server)
+    const health = async () => (await server.attempt('pool health')).out
+    await expect.poll(health, { timeout: WAIT_MS }).toContain('run Ashlar 0.4.0 or earlier')
+    expect(await health()).toContain('gluster volume stop gv0; gluster volume start gv0')
+
+    await server.gluster('volume stop gv0')
+    await server.gluster('volume start gv0')
+    await server.mount('gv0')
+    await expect.poll(health, { timeout: WAIT_MS }).not.toContain('0.4.0')
+  })
+
   test('leaves a stopped pool that starts, and gets format 7 while a server is down', async () => {
     await using pool = await TestPool.create({ programs })
     const servers = await pool.form(3)

@@ -136,7 +136,15 @@ export function outdatedProblems(
     const reason = `glusterd of ${host} runs other code than is installed.`
     return [{ ...common, reason, remedy: `ssh ${quoted(host)} systemctl restart glusterd` }]
   }
-  const { others } = outdated
+  const { others, refusedVolumes = [] } = outdated
+  // `pool restart` would give these bricks a self-heal daemon that refuses them.
+  if (refusedVolumes.length > 0) {
+    const reason = `On ${host}, bricks of ${listOf(refusedVolumes)} run Ashlar 0.4.0 or earlier. Upgraded clients and self-heal daemons refuse those bricks, so each such volume must be stopped and started.`
+    const remedy = refusedVolumes
+      .map(name => `gluster volume stop ${quoted(name)}; gluster volume start ${quoted(name)}`)
+      .join('; ')
+    return [{ ...common, severity: 'critical', reason, remedy }]
+  }
   if (others.length === 0) return []
   const more =
     others.length > NAMED_PROCESSES_MAX ? `, and ${others.length - NAMED_PROCESSES_MAX} more` : ''

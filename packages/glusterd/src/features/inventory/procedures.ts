@@ -78,7 +78,12 @@ const serverReport = z.object({
     )
     .optional(),
   /** The processes that run other code than is installed. */
-  outdated: z.object({ glusterd: z.boolean(), others: z.array(z.string()) }),
+  outdated: z.object({
+    glusterd: z.boolean(),
+    others: z.array(z.string()),
+    /** The volumes with a brick of 0.4.0 or earlier. A server of 0.5.0 omits this member. */
+    refusedVolumes: z.array(z.string()).optional(),
+  }),
   rejectedVolfiles: z.array(rejectedVolfile),
   serverQuorumLost: z.boolean(),
   /** glusterd has started with `secure-access`. */

@@ -9,7 +9,8 @@ import type { Definition } from '../../model/definition/definition.ts'
 import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { hasServerQuorum } from '../../pool/server-quorum.ts'
-import { callBrick } from '../../system/brick-call.ts'
+import type { WantedBrick } from '../../services/bricks/service.ts'
+import { type BrickReply, callBrick } from '../../system/brick-call.ts'
 import { countPendingHeals, isBehind } from '../../system/heal-index.ts'
 import { Latest } from '../../system/latest.ts'
 import { crawlsOf } from '../heal/crawls.ts'
@@ -23,6 +24,8 @@ import { storageOf } from './storage-records.ts'
 
 const DISKS_WAIT_MS_MAX = 1_000
 const HEAL_DAEMON_MS_MAX = 500
+/** The reply of a brick to a control call that its release lacks. */
+const UNKNOWN_REQUEST = 'the brick does not know this request'
 
 export type Disks = Pick<ServerReport, 'filesystems' | 'directories'>
 type Heals = Pick<BrickReport, 'pendingHeals' | 'healBytesLeft' | 'splitBrains'>
@@ -92,14 +95,7 @@ export class Surveyor {
       faults,
       problems: this.#context.features.flatMap(feature => feature.problems?.() ?? []),
       figures: this.#context.features.flatMap(feature => feature.figures?.() ?? []),
-      outdated: {
-        glusterd: installedBuild() !== RUNNING_BUILD,
-        others: supervisor
-          .outdated()
-          .map(({ service, instance }) =>
-            service === bricks ? `brick ${instance.id}` : `the ${service.title}`,
-          ),
-      },
+      outdated: await this.#outdated(),
       rejectedVolfiles: supervisor.rejectedVolfiles(),
       selfHealDown: faults.some(({ daemon }) => daemon === 'selfHeal'),
       serverQuorumLost: !pool.state.frozen && !hasServerQuorum(pool),
@@ -107,6 +103,28 @@ export class Surveyor {
       snapshotHolds: this.#snapshotHolds(this.#lastDisks),
       ...this.#lastDisks,
       bricks: Object.fromEntries(await Promise.all(reports)),
+    }
+  }
+
+  async #outdated(): Promise<ServerReport['outdated']> {
+    const { bricks, supervisor } = this.#context
+    const processes = supervisor.outdated()
+    const refused = await Promise.all(
+      processes
+        .filter(({ service }) => service === bricks)
+        .map(async ({ instance }) => {
+          const { volume, brick } = instance as WantedBrick
+          // Release 0.5.0 has added this request.
+          const reply = await this.#askHealBytes(volume, brick)
+          return !reply.ok && reply.message === UNKNOWN_REQUEST ? [volume.name] : []
+        }),
+    )
+    return {
+      glusterd: installedBuild() !== RUNNING_BUILD,
+      others: processes.map(({ service, instance }) =>
+        service === bricks ? `brick ${instance.id}` : `the ${service.title}`,
+      ),
+      refusedVolumes: [...new Set(refused.flat())],
     }
   }
 
@@ -201,10 +219,14 @@ export class Surveyor {
 
   /** Undefined if the brick is down, belongs to GlusterFS, or has too many heals to count. */
   async #healBytes(volume: Volume, brick: Brick): Promise<number | undefined> {
+    const reply = await this.#askHealBytes(volume, brick)
+    return reply.ok ? (reply.result ?? undefined) : undefined
+  }
+
+  #askHealBytes(volume: Volume, brick: Brick): Promise<BrickReply<number | null>> {
     const { pool, bricks } = this.#context
     const spec = bricks.spec(volume, brick)
-    const reply = await callBrick(pool.env, spec, { kind: 'heal-bytes' }, HEAL_DAEMON_MS_MAX)
-    return reply.ok ? (reply.result ?? undefined) : undefined
+    return callBrick(pool.env, spec, { kind: 'heal-bytes' }, HEAL_DAEMON_MS_MAX)
   }
 
   /** From the self-heal daemon's statistics of its last complete sweep. */
