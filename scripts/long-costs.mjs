@@ -78,7 +78,7 @@ export const LONG_COSTS = {
   'e2e/security/secure.long.test.ts': 130,
   'e2e/pool/server-identity.long.test.ts': 110,
   'e2e/costs/shapes.long.test.ts': 25,
-  'e2e/upgrades/short-upgrade.long.test.ts': 120,
+  'e2e/upgrades/short-upgrade.long.test.ts': 90,
   'e2e/snapshots/snapshot-crashes.long.test.ts': { 'during (create|delete)$': 180, 'during (restore|clone)': 160, rest: 90 },
   'e2e/snapshots/snapshot-directory.long.test.ts': 70,
   'e2e/snapshots/snapshot-heal.long.test.ts': { 'outlive all': 200, 'being written': 70, rest: 150 },

@@ -21,7 +21,7 @@ function brickWith(listing: Listing) {
 
 async function compare(...children: object[]) {
   const set = {
-    self: { openFd: () => ({ bind() {}, unref() {} }) },
+    self: { openFd: () => ({ bind() {}, [Symbol.dispose]() {} }) },
     env: { random: systemRandom() },
     child: (index: number) => children[index],
   }
