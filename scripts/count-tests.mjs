@@ -82,7 +82,9 @@ async function runQuickTests() {
   const listed = candidates.length === 0 ? [] : await quickTestsOf(candidates)
   if (listed === undefined) fail('list of the tests that a bare machine skips')
   const files = listed === undefined ? candidates : incompleteFiles(report, listed)
-  if (files.length > 0) await run('quick tests that need programs', [VITEST, 'run', ...files])
+  const env = { ASHLAR_COMPILED: '1' }
+  if (files.length > 0)
+    await run('quick tests that need programs', [VITEST, 'run', ...files], { env })
 }
 
 // The listing needs one core, and so does CI's first script.
