@@ -55,4 +55,6 @@ test.each([
   await until('the refusal', WAIT_MS, () => events.some(({ kind }) => kind === 'auth-failed'))
   expect(events).toContainEqual({ kind: 'auth-failed', reason: expect.stringMatching(reason) })
   expect(events).not.toContainEqual({ kind: 'child-up' })
+  // A mount would otherwise race with the set, which comes up without the brick.
+  if (side === 'brick') expect(events[0]?.kind).toBe('auth-failed')
 })

@@ -88,7 +88,7 @@ const CLEARTEXT_REFUSAL =
   "require-tls is set, but the volume is not encrypted. Run 'gluster volume secure VOLUME on'"
 
 const OLD_BRICK =
-  'runs Ashlar 0.4 or earlier, which cannot serve this client. Upgrade its server to 0.5.0 or later'
+  'runs Ashlar 0.4 or earlier, which cannot serve this client. Upgrade its server to 0.5.0 or later, and restart the brick'
 
 /** True if the brick has listed the program in its reply to DUMP. */
 type Serves = (program: { readonly number: number; readonly version: number }) => boolean
@@ -412,8 +412,9 @@ export class Peer {
   /** This client does not use the brick. A pending mount fails; an established one keeps retrying. */
   #refuse(reason: string): void {
     this.#self.env.log.warning(reason, { brick: this.#brick })
-    this.#later(reason)
+    // The refusal comes first, because a set may come up as soon as this brick counts as down.
     this.#events.refused(reason)
+    this.#later(reason)
   }
 
   async #queryPortmap(current: () => boolean, serves: Serves): Promise<void> {
