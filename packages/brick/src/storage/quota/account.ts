@@ -22,6 +22,8 @@ export class Account {
   scan: Scan | undefined
   /** The tree may share inodes with other trees, so its usage cannot simply be added to theirs. */
   hasLinks = true
+  /** The deleted files of the tree that are still open. Scans and the checkpoint leave them out. */
+  readonly deleted: Usage = noUsage()
   /** Growth of the running fops. */
   readonly reserved: Usage = noUsage()
   /** The usage that other bricks hold, as of the last totals. */
@@ -35,8 +37,15 @@ export class Account {
     this.gfid = gfid
   }
 
-  get usage(): Usage {
+  /** The usage of the objects that have an entry. */
+  get treeUsage(): Usage {
     return largerUsage(this.counted, this.scan?.usage ?? noUsage())
+  }
+
+  get usage(): Usage {
+    const usage = { ...this.treeUsage }
+    addUsage(usage, this.deleted)
+    return usage
   }
 
   /** Records a change of one inode's share. Undefined: the inode is not in the tree. */

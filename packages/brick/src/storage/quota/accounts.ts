@@ -4,6 +4,7 @@ import { type Gfid, gfidText, haltOnAssertion, isInternalEntry, ROOT_GFID } from
 import { LRUCache } from 'lru-cache'
 import type { Brick } from '../posix/brick.ts'
 import { Account } from './account.ts'
+import { DeletedFiles } from './deleted-files.ts'
 import { addUsage } from './protocol.ts'
 import { Scan, type UsageOf } from './scan.ts'
 
@@ -15,6 +16,7 @@ const SCANS_MAX = 4
 const NONE: readonly Account[] = []
 
 export class Accounts {
+  readonly deleted: DeletedFiles
   readonly #brick: Brick
   readonly #usageOf: UsageOf
   readonly #accounts = new Map<Gfid, Account>()
@@ -31,6 +33,7 @@ export class Accounts {
   constructor(brick: Brick, usageOf: UsageOf) {
     this.#brick = brick
     this.#usageOf = usageOf
+    this.deleted = new DeletedFiles(brick, parents => this.containing(parents))
   }
 
   get(gfid: Gfid): Account | undefined {
@@ -45,7 +48,7 @@ export class Accounts {
   open(gfid: Gfid): Account {
     const account = new Account(gfid)
     this.#accounts.set(gfid, account)
-    this.#above.clear()
+    this.#regroup()
     return account
   }
 
@@ -103,7 +106,8 @@ export class Accounts {
 
   /** A subdirectory of `parent` was deleted with its contents, which may have had limits. */
   discardTree(parent: Gfid): void {
-    this.#above.clear()
+    this.#regroup()
+    this.deleted.bequeath(parent)
     const { handles } = this.#brick
     for (const account of this.all())
       if (this.above(parent).includes(account) || handles.directory(account.gfid) < 0)
@@ -111,7 +115,7 @@ export class Accounts {
   }
 
   moveDirectory(gfid: Gfid, ino: number | bigint, from: Gfid, to: Gfid): void {
-    if (from !== to) this.#above.clear()
+    if (from !== to) this.#regroup()
     const [left, entered] = [this.above(from), this.above(to)]
     const moved = this.get(gfid)
     for (const account of new Set([...left, ...entered])) {
@@ -120,7 +124,7 @@ export class Accounts {
         account.scan?.include(ino, gfid)
         continue
       }
-      if (moved !== undefined) addUsage(account.counted, moved.usage, sign)
+      if (moved !== undefined) addUsage(account.counted, moved.treeUsage, sign)
       if (moved?.exact !== true || moved.hasLinks || !account.exact) this.recount(account)
     }
   }
@@ -150,6 +154,12 @@ export class Accounts {
       const timer = this.#brick.self.env.clock.after(ms, finish)
       this.#listeners.add(listener)
     })
+  }
+
+  /** The accounts above some directories have changed. */
+  #regroup(): void {
+    this.#above.clear()
+    this.deleted.regroup()
   }
 
   #cancel(account: Account): void {

@@ -9,7 +9,7 @@ import { type Checkpoint, readCheckpoint, removeCheckpoint, writeCheckpoint } fr
 import { Enforcer } from './enforcer.ts'
 import { decodeLimit, decodeUsage, encodeLimit, LIMIT_KEYS, SIZE_KEY, storedKey } from './format.ts'
 import { directoryPath, HandBack } from './hand-back.ts'
-import { Ledger, type TrackedFile } from './ledger.ts'
+import { Ledger } from './ledger.ts'
 import type { Self } from './options.ts'
 import {
   type Demand,
@@ -23,6 +23,7 @@ import {
   type UsageReport,
 } from './protocol.ts'
 import { Totals } from './totals.ts'
+import type { TrackedFile } from './tracked.ts'
 import { WriteOrder } from './write-order.ts'
 
 const CHECKPOINT_MS = 30_000
@@ -238,10 +239,10 @@ export class BrickQuota {
     const checkpoint: Checkpoint = {
       settings: this.enforcer.settings,
       countsReserved: true,
-      accounts: limited.map(({ gfid, limits, usage, elsewhere, exact, unreadable }) => ({
+      accounts: limited.map(({ gfid, limits, treeUsage, elsewhere, exact, unreadable }) => ({
         gfid: gfidText(gfid),
         limits: [...limits.values()],
-        usage,
+        usage: treeUsage,
         elsewhere,
         exact: clean && exact && unreadable === 0,
       })),

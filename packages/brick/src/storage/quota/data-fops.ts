@@ -4,8 +4,9 @@ import { type Ctx, Errno, failure, type Failure, type Iatt, type Inode } from '@
 import * as sys from '@ashlar/sys'
 import type { BrickQuota } from './brick-quota.ts'
 import { isCharged } from './enforcer.ts'
-import { type TrackedFile, wholeBlocks } from './ledger.ts'
+import { wholeBlocks } from './ledger.ts'
 import { bytesWithin, reservedRanges } from './reserved.ts'
+import type { TrackedFile } from './tracked.ts'
 
 export const OVER_QUOTA = failure(Errno.EDQUOT)
 /** The offset of an append. */
@@ -24,14 +25,14 @@ export async function changeData<R extends DataReply>(
   isWrite = false,
 ): Promise<R | Failure> {
   const { ledger, enforcer, handBack } = quota
-  const file = ledger.file(inode)
+  const file = ledger.opened(inode)
   if (file === undefined) return call()
   for (const parent of file.parents) handBack.flag(parent)
   const accounts = quota.accounts.containing(file.parents)
   const charged = length > 0 && isCharged(ctx) && accounts.length > 0
   const start = offset === AT_END ? file.size : offset
   const growth = {
-    bytes: charged ? growthOf(quota, file, start, length) : 0,
+    bytes: charged ? growthOf(quota.brick.filePath(inode), file, start, length) : 0,
     files: 0,
     directories: 0,
   }
@@ -40,7 +41,10 @@ export async function changeData<R extends DataReply>(
   const admitted =
     growth.bytes === 0 ||
     (ordered ? quota.writeOrder.decide(file, ctx.client, offset, admit) : admit())
-  if (admitted !== true && !(await admitted)) return OVER_QUOTA
+  if (admitted !== true && !(await admitted)) {
+    ledger.closed(inode)
+    return OVER_QUOTA
+  }
   try {
     const reply = await call()
     const stat = reply.ok ? reply.poststat : undefined
@@ -50,17 +54,17 @@ export async function changeData<R extends DataReply>(
     return reply
   } finally {
     enforcer.release(accounts, growth)
+    ledger.closed(inode)
   }
 }
 
 /** An upper bound of the bytes that a write to the range allocates. */
-function growthOf(quota: BrickQuota, file: TrackedFile, offset: number, length: number): number {
+function growthOf(path: string, file: TrackedFile, offset: number, length: number): number {
   const end = wholeBlocks(offset + length)
   const start = Math.max(0, wholeBlocks(offset + 1) - wholeBlocks(1))
   const size = wholeBlocks(file.size)
   // The holes of a sparse file hide its reserved space from the block count.
-  if (file.usage.bytes < size)
-    file.reserved ??= reservedRanges(quota.brick.handles.path(file.gfid), size, 0)
+  if (file.usage.bytes < size) file.reserved ??= reservedRanges(path, size, 0)
   const from = Math.max(start, size)
   const beyond = Math.max(0, end - from) - bytesWithin(file.reserved, from, end)
   const holes = Math.min(
@@ -68,15 +72,13 @@ function growthOf(quota: BrickQuota, file: TrackedFile, offset: number, length: 
     Math.min(end, size) - start,
   )
   if (holes <= 0) return beyond
-  return nextHole(quota, file, offset) >= Math.min(offset + length, file.size)
-    ? beyond
-    : beyond + holes
+  return nextHole(path, offset) >= Math.min(offset + length, file.size) ? beyond : beyond + holes
 }
 
 /** The offset of the first hole from `offset` on, or −errno. */
-function nextHole({ brick }: BrickQuota, { gfid }: TrackedFile, offset: number): number {
+function nextHole(path: string, offset: number): number {
   const flags = sys.O.RDONLY | sys.O.NOFOLLOW | sys.O.NONBLOCK | sys.O.CLOEXEC
-  const fd = sys.openat(sys.AT_FDCWD, brick.handles.path(gfid), flags)
+  const fd = sys.openat(sys.AT_FDCWD, path, flags)
   if (fd < 0) return fd
   const hole = sys.lseek(fd, offset, sys.SEEK_HOLE)
   sys.close(fd)

@@ -16,7 +16,7 @@ import {
 } from '@ashlar/core'
 import type { Account } from './account.ts'
 import type { Accounts } from './accounts.ts'
-import type { Tracked } from './ledger.ts'
+import type { Tracked } from './tracked.ts'
 import type { Self } from './options.ts'
 import {
   addUsage,

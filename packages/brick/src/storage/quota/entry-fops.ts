@@ -16,7 +16,7 @@ import { DIRECTORY_HEAL_KEY } from '../posix/rename.ts'
 import type { BrickQuota } from './brick-quota.ts'
 import { OVER_QUOTA } from './data-fops.ts'
 import { isCharged } from './enforcer.ts'
-import type { Tracked } from './ledger.ts'
+import type { Tracked } from './tracked.ts'
 import type { Usage } from './protocol.ts'
 import { ONE_DIRECTORY } from './scan.ts'
 

@@ -15,6 +15,8 @@ export const LIMIT_KEYS: Readonly<Record<LimitKind, string>> = {
 /** GlusterFS sums a directory with this flag again at its next lookup. The key has no version. */
 export const DIRTY_KEY = `${QUOTA_PREFIX}dirty`
 export const DIRTY = Buffer.from('1\0')
+/** Ashlar's own, on a deleted open file whose directory was removed: the gfid that is charged. */
+export const HEIR_KEY = `${QUOTA_PREFIX}heir`
 /** Lookup xdata of GlusterFS's quotad. */
 export const ANCESTRY_PATH = 'glusterfs.ancestry.path'
 

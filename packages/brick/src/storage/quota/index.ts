@@ -26,7 +26,7 @@ import { QuotaControl } from './control.ts'
 import { AT_END, changeData } from './data-fops.ts'
 import { createFile, link, mkdir, remove, rename } from './entry-fops.ts'
 import { QUOTA_PREFIX, SIZE_KEY } from './format.ts'
-import type { TrackedFile } from './ledger.ts'
+import type { TrackedFile } from './tracked.ts'
 import { quotaOptions, type Self } from './options.ts'
 import { deemedStatfs, quotaXattr, withQuotaXattrs } from './queries.ts'
 
@@ -74,6 +74,19 @@ function create(self: Self, { storage }: BrickServices): Xlator {
   function readXattr(inode: Inode, name: string): Promise<Reply<'getxattr'>> | undefined {
     const value = quota && quotaXattr(quota, inode.gfid, name)
     return value && Promise.resolve({ ok: true, dict: new Dict().setBytes(name, value) })
+  }
+
+  async function open(
+    enabled: BrickQuota,
+    ctx: Ctx,
+    args: FopArgs['open'],
+  ): Promise<Reply<'open'>> {
+    const { inode } = args.loc
+    const call = (): Promise<Reply<'open'>> => child.open(ctx, args)
+    const reply = await (args.flags & OpenFlag.TRUNC ? booked(enabled, ctx, inode, call) : call())
+    // Clients reopen their deleted files after a restart of the brick.
+    if (reply.ok && enabled.brick.state(inode).unlinked) enabled.ledger.opened(inode)
+    return reply
   }
 
   async function statfs(
@@ -179,10 +192,7 @@ function create(self: Self, { storage }: BrickServices): Xlator {
       quota
         ? booked(quota, ctx, args.fd.inode, () => child.ftruncate(ctx, args))
         : child.ftruncate(ctx, args),
-    open: (ctx, args) =>
-      quota && args.flags & OpenFlag.TRUNC
-        ? booked(quota, ctx, args.loc.inode, () => child.open(ctx, args))
-        : child.open(ctx, args),
+    open: (ctx, args) => (quota ? open(quota, ctx, args) : child.open(ctx, args)),
     // A migration ends with a change of mode, which turns a linkto file into a file or the reverse.
     setattr: (ctx, args) =>
       quota && args.valid & SetAttr.MODE
@@ -192,6 +202,7 @@ function create(self: Self, { storage }: BrickServices): Xlator {
       quota && args.valid & SetAttr.MODE
         ? booked(quota, ctx, args.fd.inode, () => child.fsetattr(ctx, args))
         : child.fsetattr(ctx, args),
+    release: fd => quota?.ledger.closed(fd.inode),
     forget: inode => quota?.ledger.forget(inode),
     start: reconfigure,
     reconfigure,
@@ -207,7 +218,9 @@ function copied(
   { ledger }: BrickQuota,
   { source, sourceOffset, length }: FopArgs['copy_file_range'],
 ): number {
-  const size = ledger.file(source.inode)?.size ?? Number.POSITIVE_INFINITY
+  const size =
+    (ledger.accounts.deleted.get(source.inode.gfid) ?? ledger.file(source.inode))?.size ??
+    Number.POSITIVE_INFINITY
   return Math.max(0, Math.min(length, size - sourceOffset))
 }
 

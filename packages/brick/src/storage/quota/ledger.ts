@@ -5,7 +5,6 @@
  */
 
 import {
-  type ByteRange,
   type ContextKey,
   type Gfid,
   hasLinktoMode,
@@ -22,34 +21,16 @@ import { gfidFrom, isDirectory, placesOf } from '../disk.ts'
 import type { Brick } from '../posix/brick.ts'
 import type { Place } from '../posix/xattr-space.ts'
 import { Accounts } from './accounts.ts'
+import { isOpen } from './deleted-files.ts'
 import type { HandBack } from './hand-back.ts'
 import { noUsage, type Usage } from './protocol.ts'
 import { bytesWithin, reservedRanges } from './reserved.ts'
 import { ONE_DIRECTORY } from './scan.ts'
+import type { Tracked, TrackedFile } from './tracked.ts'
 
 const BLOCK_BYTES = 4096
 const PARENT_PREFIX = 'trusted.pgfid.'
 
-export interface TrackedFile {
-  readonly kind: 'file'
-  readonly gfid: Gfid
-  readonly ino: number | bigint
-  /** One for each hard link; none once the file is deleted. */
-  parents: readonly Gfid[]
-  size: number
-  usage: Usage
-  /** Preallocated beyond the size. Undefined until it is needed, and after any change but a write. */
-  reserved: readonly ByteRange[] | undefined
-}
-
-export interface TrackedDirectory {
-  readonly kind: 'directory'
-  readonly gfid: Gfid
-  readonly ino: number | bigint
-  readonly parent: Gfid
-}
-
-export type Tracked = TrackedFile | TrackedDirectory
 type Attributes = Pick<sys.Stat, 'mode' | 'size' | 'blocks'>
 
 export function wholeBlocks(bytes: number): number {
@@ -86,6 +67,26 @@ export class Ledger {
     return this.#track(inode, stat, this.#parentsOf(object.path, stat.nlink - 1))
   }
 
+  /** Like `file`, but also begins to charge a deleted file. The caller ends with `closed`. */
+  opened(inode: Inode): TrackedFile | undefined {
+    const { deleted } = this.accounts
+    const { gfid } = inode
+    const known = deleted.get(gfid) ?? this.file(inode)
+    if (known !== undefined || !this.#brick.state(inode).unlinked) return known
+    const path = this.#brick.handles.unlinkedPath(gfid)
+    const stat = this.#stat
+    if (sys.statat(sys.AT_FDCWD, path, stat) < 0) return undefined
+    const file = this.#read(gfid, path, stat, [deleted.directoryOf(gfid, this.#parentsOf(path, 1))])
+    deleted.charge(file)
+    return file
+  }
+
+  /** Stops charging a deleted file, unless a client has it open. */
+  closed(inode: Inode): void {
+    const { deleted } = this.accounts
+    if (deleted.get(inode.gfid) !== undefined && !isOpen(inode)) deleted.drop(inode.gfid)
+  }
+
   /** The object behind an entry. The caller holds a reference on a file's inode during the fop. */
   entry(loc: Loc): Tracked | undefined {
     const brick = this.#brick
@@ -120,6 +121,8 @@ export class Ledger {
   created(loc: Loc): void {
     const made = this.entry(loc)
     if (made === undefined) return
+    // A heal or a migration can give a deleted file an entry again.
+    this.accounts.deleted.drop(made.gfid)
     const usage = made.kind === 'file' ? made.usage : ONE_DIRECTORY
     if (made.kind === 'directory') this.accounts.forgetDirectory(made.gfid)
     for (const account of this.accounts.above(made.kind === 'file' ? loc.pargfid : made.gfid))
@@ -128,11 +131,17 @@ export class Ledger {
 
   /** Books a change of a file's data or mode. Without `attributes` the disk is read. */
   changed(file: TrackedFile, attributes?: Attributes): void {
-    if (attributes === undefined && !this.#restat(file)) return
+    const { handles } = this.#brick
+    const { deleted } = this.accounts
+    const isDeleted = deleted.get(file.gfid) === file
+    const path = isDeleted ? handles.unlinkedPath(file.gfid) : handles.path(file.gfid)
+    if (attributes === undefined && sys.statat(sys.AT_FDCWD, path, this.#stat) < 0) return
     if (attributes === undefined) file.reserved = undefined
     const stat = attributes ?? this.#stat
     file.size = stat.size
-    this.#book(file, file.parents, this.#usageOf(this.#brick.handles.path(file.gfid), stat, file))
+    const usage = this.#usageOf(path, stat, file)
+    if (isDeleted) deleted.charge(Object.assign(file, { usage }))
+    else this.#book(file, file.parents, usage)
   }
 
   /** Books a file's new entry in `to`, and the removal of its entry in `from`. */
@@ -148,6 +157,10 @@ export class Ledger {
       this.#handBack.leave(file.gfid, from)
     this.#book(file, parents, file.usage)
     if (links === 0 && this.#files.get(file.ino) === file) this.#files.delete(file.ino)
+    if (links === 0 && from !== undefined && isOpen(this.#brick.self.inodes.find(file.gfid))) {
+      file.parents = [from]
+      this.accounts.deleted.charge(file)
+    }
     for (const account of links > 1 ? this.accounts.containing(parents) : []) {
       account.hasLinks = true
       if (account.scan !== undefined) account.scan.hasLinks = true
@@ -161,6 +174,7 @@ export class Ledger {
     for (const account of [...(own === undefined ? [] : [own]), ...this.accounts.above(parent)])
       account.change(object.ino, ONE_DIRECTORY, undefined)
     this.accounts.forgetDirectory(object.gfid)
+    this.accounts.deleted.bequeath(parent, directory => directory === object.gfid)
     this.#handBack.forget(object.gfid)
   }
 
@@ -186,7 +200,13 @@ export class Ledger {
   }
 
   #track(inode: Inode, stat: sys.Stat, parents: readonly Gfid[]): TrackedFile {
-    const { gfid } = inode
+    const file = this.#read(inode.gfid, this.#brick.handles.path(inode.gfid), stat, parents)
+    this.#key.set(inode, file)
+    this.#files.set(file.ino, file)
+    return file
+  }
+
+  #read(gfid: Gfid, path: string, stat: sys.Stat, parents: readonly Gfid[]): TrackedFile {
     const { ino, size } = stat
     const file: TrackedFile = {
       kind: 'file',
@@ -197,9 +217,7 @@ export class Ledger {
       usage: noUsage(),
       reserved: undefined,
     }
-    file.usage = this.#usageOf(this.#brick.handles.path(gfid), stat, file)
-    this.#key.set(inode, file)
-    this.#files.set(ino, file)
+    file.usage = this.#usageOf(path, stat, file)
     return file
   }
 

@@ -5,8 +5,10 @@ import {
   decodeName,
   Dict,
   Errno,
+  type Fd,
   gfidText,
   IGNORE_DEEM_STATFS,
+  inodeLoc,
   KEEP_SIZE,
   LINKTO_KEY,
   OpenFlag,
@@ -270,6 +272,66 @@ describe('counting', () => {
     await report({ recount: limits.map(({ gfid }) => gfid) })
     expect((await usage('/a'))?.bytes).toBe(4 * KIB)
   })
+})
+
+describe('a deleted open file', () => {
+  const write = async (fd: Fd, kib: number, offsetKib = 0): Promise<number> =>
+    errnoOf(await brick.writeFd(fd, 'x'.repeat(kib * KIB), offsetKib * KIB))
+  const bytes = async (path: string) => (await usage(path))?.bytes
+
+  test.each([
+    ['unlink', () => brick.unlink('/a/sub/f')],
+    ['rename', () => brick.rename('/a/empty', '/a/sub/f')],
+  ])('counts from its %s until its last close', async (_, remove) => {
+    await limit('/a', 64 * KIB)
+    await put('/a/empty', 0)
+    const { fd } = await brick.create('/a/sub/f')
+    const reader = await brick.open('/a/sub/f', OpenFlag.RDONLY)
+    await write(fd, 32)
+    good(await remove())
+    expect(await bytes('/a')).toBe(32 * KIB)
+    expect([await write(fd, 32, 32), await write(fd, 32, 64)]).toEqual([0, Errno.EDQUOT])
+    fd.unref()
+    await report({ recount: limits.map(({ gfid }) => gfid) })
+    expect(await put('/a/other', 4)).toBe(Errno.EDQUOT)
+    reader.unref()
+    expect(await usage('/a')).toEqual(onDisk('/a'))
+  })
+
+  test('follows its directory, and passes to the parent of a removed one', async () => {
+    const { fd } = await brick.create('/a/sub/f')
+    await write(fd, 8)
+    good(await brick.unlink('/a/sub/f'))
+    for (const path of ['/a', '/b']) await limit(path, 64 * KIB)
+    expect([await bytes('/a'), await bytes('/b')]).toEqual([8 * KIB, 0])
+    good(await brick.rename('/a/sub', '/b/sub'))
+    expect([await bytes('/a'), await bytes('/b')]).toEqual([0, 8 * KIB])
+    good(await brick.rmdir('/b/sub'))
+    expect([await write(fd, 56, 8), await write(fd, 8, 64)]).toEqual([0, Errno.EDQUOT])
+    fd.unref()
+    expect([await usage('/a'), await usage('/b')]).toEqual([onDisk('/a'), onDisk('/b')])
+  })
+
+  test.each([false, true])(
+    'counts once after a restart; its directory is removed: %s',
+    async removes => {
+      await limit('/a', 64 * KIB)
+      const { fd: first } = await brick.create('/a/sub/f')
+      const { gfid } = first.inode
+      await write(first, 32)
+      good(await brick.unlink('/a/sub/f'))
+      if (removes) good(await brick.rmdir('/a/sub'))
+      await stop()
+      await start()
+      const inode = brick.graph.inodes.obtain(gfid)
+      const fd = brick.graph.openFd(inode, { flags: OpenFlag.RDWR, pid: 0 })
+      good(await brick.top.open(brick.ctx, { loc: inodeLoc(inode), fd, flags: OpenFlag.RDWR }))
+      expect(await bytes('/a')).toBe(32 * KIB)
+      expect([await write(fd, 32, 32), await write(fd, 32, 64)]).toEqual([0, Errno.EDQUOT])
+      fd.unref()
+      expect(await bytes('/a')).toBe(0)
+    },
+  )
 })
 
 describe('a limit', () => {

@@ -5,7 +5,7 @@
  */
 
 import type { Clock } from '@ashlar/core'
-import type { TrackedFile } from './ledger.ts'
+import type { TrackedFile } from './tracked.ts'
 
 /** Outlasts the writes that were on their way. A retry of the refused write ends it sooner. */
 const REFUSAL_MS = 5000
