@@ -12,6 +12,7 @@ import {
   Errno,
   entryLoc,
   type Failure,
+  failure,
   type Fd,
   Graph,
   type GraphEvent,
@@ -297,23 +298,33 @@ export class TestVolume {
 
   /** Everything in a directory, in pieces of `size` bytes. */
   async list(place: Place, size = LIST_BYTES): Promise<DirentPlus[]> {
+    const { entries, errno } = await this.listUntilError(place, size)
+    if (errno !== 0) good(failure(errno))
+    return entries
+  }
+
+  /** The entries that a listing returns, and the errno with which it ends, or 0. */
+  async listUntilError(
+    place: Place,
+    size = LIST_BYTES,
+  ): Promise<{ entries: DirentPlus[]; errno: number }> {
     const loc = typeof place === 'string' ? await this.loc(place) : place
-    const fd = this.graph.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: 1 })
+    using fd = this.graph.openFd(loc.inode, { flags: OpenFlag.DIRECTORY, pid: 1 })
     good(await this.top.opendir(this.ctx, { loc, fd }))
     fd.bind()
     const entries: DirentPlus[] = []
     let offset = 0n
     for (let calls = 0; ; calls++) {
       if (calls === LIST_CALLS_MAX) throw new Error('a listing does not end')
-      const reply = good(await this.top.readdirp(this.ctx, { fd, size, offset }))
+      const reply = await this.top.readdirp(this.ctx, { fd, size, offset })
+      if (!reply.ok) return { entries, errno: reply.errno }
       entries.push(...reply.entries)
       const last = reply.entries.at(-1)
       if (last === undefined) break
       offset = last.offset
       if (reply.eof) break
     }
-    fd.unref()
-    return entries
+    return { entries, errno: 0 }
   }
 
   /** Names in a directory, sorted, without `.` and `..`. */

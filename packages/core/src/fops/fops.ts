@@ -262,10 +262,11 @@ export interface ReaddirReply extends Ok {
   readonly entries: readonly Dirent[]
   /** Nothing follows the last entry. */
   readonly eof: boolean
+  /** The listing has skipped a subvolume that is down, and will end with ENOTCONN. */
+  readonly isPartial?: boolean
 }
-export interface ReaddirpReply extends Ok {
+export interface ReaddirpReply extends ReaddirReply {
   readonly entries: readonly DirentPlus[]
-  readonly eof: boolean
   /** Monotonic time of the request to the brick, if the entries were prefetched. */
   readonly askedAt?: number | undefined
 }

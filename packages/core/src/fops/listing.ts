@@ -12,7 +12,7 @@ const PAGE_BYTES = 128 * 1024
 const PAGES_MAX = 1_000_000
 
 /**
- * In readdirp xdata: distribute fails the listing instead of skipping a subvolume that is down, and
+ * In readdirp xdata: distribute fails as soon as the listing reaches a subvolume that is down, and
  * lists a subdirectory once for each subvolume that has it.
  */
 export const WHOLE_LISTING = extensionKey(

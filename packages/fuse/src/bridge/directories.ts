@@ -114,6 +114,7 @@ async function list(state: BridgeState, request: Request, plus: boolean): Promis
     changes: state.changes,
   }
   const batch = await stream.at(source, offset)
+  if ('ok' in batch || batch.isPartial) state.cache.dropListing(file.node)
   if ('ok' in batch) {
     state.failInode(request, batch)
     return

@@ -30,6 +30,8 @@ export interface Batch {
   readonly from: bigint
   /** Nothing follows the last entry. */
   readonly eof: boolean
+  /** See `ReaddirReply.isPartial`. */
+  readonly isPartial: boolean
   readonly fetchedAt: number
   /** The mount's change counter when the batch was requested. */
   readonly changes: number
@@ -66,6 +68,11 @@ export class DirectoryStream {
   /** Index of the first entry of the batch not yet returned to the kernel. */
   get index(): number {
     return this.#index
+  }
+
+  /** The listing has skipped a subvolume. No other graph knows that, so none may continue it. */
+  get isPartial(): boolean {
+    return this.#batch?.isPartial === true
   }
 
   /** Records that the entries before `index`, ending at `cookie`, were returned. */
@@ -105,6 +112,7 @@ async function fetchBatch(
   const reply = plus ? await graph.top.readdirp(ctx, args) : await graph.top.readdir(ctx, args)
   fd.unref()
   if (!reply.ok) return reply
-  const { entries } = reply
-  return { entries, plus, from, eof: reply.eof || entries.length === 0, fetchedAt: now, changes }
+  const { entries, isPartial = false } = reply
+  const eof = reply.eof || entries.length === 0
+  return { entries, plus, from, eof, isPartial, fetchedAt: now, changes }
 }

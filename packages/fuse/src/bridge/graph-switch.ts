@@ -69,6 +69,7 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
   for (const file of state.files) {
     if (file.reopenState === 'lost') continue
     const before = file.fd
+    if (file.stream?.isPartial === true) file.listedOn = []
     file.stream = undefined
     if (file.node.inode.isDirectory) file.listedOn ??= leaves
     state.files.record(file)

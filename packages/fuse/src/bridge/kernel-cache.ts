@@ -138,6 +138,15 @@ export class KernelCache {
     return Fopen.CACHE_DIR
   }
 
+  /**
+   * The kernel keeps the entries of a listing that has failed. If a later listing ends at the same
+   * offset, the kernel mistakes those entries for the whole directory.
+   */
+  dropListing(node: Node): void {
+    node.cache.listingUntil = 0
+    this.#invalidations.data(node.inode)
+  }
+
   /** Returns true if these attributes prove the kernel's pages current. Otherwise the caller must drop them. */
   confirmPages(cache: NodeCache, stat: Iatt): boolean {
     const isSame = cache.stat?.hasVersionOf(stat) === true

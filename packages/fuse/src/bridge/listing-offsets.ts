@@ -5,7 +5,10 @@
 
 import { decodeDirectoryOffset, encodeDirectoryOffset, type Graph } from '@ashlar/core'
 
-/** A graph's leaves in order, each with the subvolume of distribute that it belongs to. Empty if a crash has lost it. */
+/**
+ * A graph's leaves in order, each with the subvolume of distribute that it belongs to. Empty if the
+ * listing cannot continue: a crash has lost the order, or the listing has skipped a subvolume.
+ */
 export type LeafOrder = readonly (readonly [leaf: string, set: string])[]
 
 export function leafOrder({ info, volfile }: Graph): LeafOrder {

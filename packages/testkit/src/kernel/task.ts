@@ -4,6 +4,7 @@ import { assert, Errno, type Flock, type Iatt, OpenFlag } from '@ashlar/core'
 import type { Allocation, CopiedRange } from './files.ts'
 import type { KernelFile } from './inode.ts'
 import type { Kernel } from './kernel.ts'
+import type { ListedEntry } from './inode.ts'
 import type { Metadata, Target } from './metadata.ts'
 import { errnoOf, fail, type Process, SystemCall, type Tracer } from './process.ts'
 
@@ -105,16 +106,19 @@ export class Task {
     )
   }
 
+  getdents(fd: number, offset: bigint): Promise<readonly ListedEntry[]> {
+    return this.#onFile('getdents', fd, (call, file) =>
+      this.#kernel.contents.list(call, file, offset),
+    )
+  }
+
   /** Opens, lists and closes a directory. */
   async readdir(path: string): Promise<string[]> {
     const fd = await this.open(path, OpenFlag.RDONLY | OpenFlag.DIRECTORY)
     const names: string[] = []
     try {
       for (let next: bigint | undefined = 0n; next !== undefined;) {
-        const offset: bigint = next
-        const entries = await this.#onFile('getdents', fd, (call, file) =>
-          this.#kernel.contents.list(call, file, offset),
-        )
+        const entries: readonly ListedEntry[] = await this.getdents(fd, next)
         names.push(...entries.map(({ name }) => name))
         next = entries.at(-1)?.offset
       }

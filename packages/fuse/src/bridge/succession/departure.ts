@@ -174,7 +174,7 @@ function saveFile(file: OpenFile): SavedFile {
     reopenState,
     damaged,
     writeError: pendingError(file),
-    listedOn: file.listedOn,
+    listedOn: file.stream?.isPartial === true ? [] : file.listedOn,
     directoryKey: directoryKeyOf(file),
     locks: locks.map(lock => ({ ...lock, start: String(lock.start), len: String(lock.len) })),
   }

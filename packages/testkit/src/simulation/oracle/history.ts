@@ -115,7 +115,7 @@ export interface Extent {
 export interface Disturbance extends Extent {
   /**
    * - `fault`: the volume must go on working.
-   * - `outage`: calls may fail or wait, and listings may lack the entries of a subvolume.
+   * - `outage`: calls may fail or wait.
    * - `old-graph`: as an outage, and the client cannot find the entries of new subvolumes either.
    * - `dead-holder`: a client has vanished, and may hold a lock that only its connection's end releases.
    * - `paused-holder`: a client is paused, and may hold such a lock until it resumes.

@@ -140,7 +140,7 @@ class Oracle {
     const isListing = claim.absence === 'listing'
     const hiding = [
       ...(claim.absence === undefined ? [] : this.#meeting(call, 'old-graph')),
-      ...(isListing ? this.#meeting(call, 'outage') : []),
+      ...(isListing && call.errno !== 0 ? this.#meeting(call, 'outage') : []),
       ...(isListing && call.errno === 0 ? this.#meeting(call, 'migration') : []),
     ]
     // The claim of a failure does not say which object is missing.

@@ -388,7 +388,11 @@ export const SEMANTICS: { readonly [F in keyof FopArgs]?: Meaning<F> } = {
         claims.push({ ...hasOnly(directory, listed), absence: 'listing' })
       return claims
     },
-    failure: ({ call }, _, errno) => stale(errno, view => isDeleted(view, call.gfid as string)),
+    failure({ call }, _, errno) {
+      // The last call of a listing reports a subvolume that an earlier one has skipped.
+      if (errno === Errno.ENOTCONN) call.since = call.open?.at ?? call.since
+      return stale(errno, view => isDeleted(view, call.gfid as string))
+    },
   },
 
   lk: {

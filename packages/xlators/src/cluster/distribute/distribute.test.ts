@@ -807,8 +807,10 @@ describe.each([
       expect(await lookupByGfid(volume.env.random.uuid())).toBe(Errno.ESTALE)
     })
 
-    it('listings hold the rest, and every directory', async () => {
-      const listed = await volume.names('/d')
+    it('listings hold the rest and every directory, and end with ENOTCONN', async () => {
+      const { entries, errno } = await volume.listUntilError('/d')
+      expect(errno).toBe(Errno.ENOTCONN)
+      const listed = entries.flatMap(({ name }) => (name.startsWith('.') ? [] : name)).toSorted()
       const there = names.filter((_, i) => onBrick[i]?.[0] !== '1').map(name => name.slice(3))
       const directories = Array.from({ length: 6 }, (_, i) => `sub${i}`)
       expect(listed).toEqual([...there, ...directories].toSorted())
@@ -989,7 +991,7 @@ describe.each([
     it('no layout is changed to exclude it', async () => {
       const before = [0, 2].map(i => xattr(brick(i, '/d'), LAYOUT_KEY))
       await volume.lookup('/d')
-      await volume.list('/d')
+      await volume.listUntilError('/d')
       expect([0, 2].map(i => xattr(brick(i, '/d'), LAYOUT_KEY))).toEqual(before)
       link(1).reconnect()
       for (const name of names) expect(await volume.read(name)).toBe(name)

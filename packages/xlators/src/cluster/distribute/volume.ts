@@ -31,6 +31,7 @@ import { ListingPrefetch } from './listing/listing-prefetch.ts'
 import type { Layout } from './layout.ts'
 import { OpenFiles } from './migration/open-files.ts'
 import type { distributeOptions } from './options.ts'
+import { PartialListings } from './listing/partial-listings.ts'
 import { Placements } from './listing/placements.ts'
 import { UpperLocks } from './locks/upper-locks.ts'
 
@@ -80,6 +81,7 @@ export class Distribution {
   readonly #unanswered = new Map<string, symbol>()
   /** By fd. */
   readonly listings: ContextKey<ListingState>
+  readonly partialListings: PartialListings
   names: NameHash
   /** Subvolumes that are being removed. */
   decommissioned: ReadonlySet<string> = new Set()
@@ -113,6 +115,7 @@ export class Distribution {
     this.listed = new Placements(self.env.clock)
     this.absent = new AbsentNames(self.env.clock)
     this.listings = self.contextKey()
+    this.partialListings = new PartialListings(this.childUp)
     this.names = this.#nameHash()
     this.reconfigure()
   }

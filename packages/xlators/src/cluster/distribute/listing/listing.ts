@@ -1,7 +1,8 @@
 /**
  * readdir and readdirp: lists a directory's subvolumes sequentially. A subdirectory is listed from
  * its hashed subvolume only, so that it appears once. Linkto files are hidden, and so is the copy of a migration
- * while its source is authoritative.
+ * while its source is authoritative. A listing that has skipped a subvolume that is down returns
+ * the entries of the others, and then ENOTCONN instead of its end.
  *
  * A reader with an entry lease (core/names-lease.ts) also receives the hidden entries, without
  * attributes: a name that exists on one subvolume only, or is moving between two, must not be
@@ -16,10 +17,8 @@ import {
   type DirentPlus,
   EMPTY_IATT,
   Errno,
-  type Failure,
   failure,
   type FopArgs,
-  isGone,
   NAMES_LEASE,
   type ReaddirpReply,
   type Reply,
@@ -38,12 +37,12 @@ import { keepsFile, sourceOfListed } from '../migration/unfinished-copy.ts'
 import type { Distribution } from '../volume.ts'
 
 const DT_DIR = 4
-const SKIPPED: ReadonlySet<number> = new Set([
-  Errno.ENOTCONN,
-  Errno.ENOENT,
-  Errno.ESTALE,
-  Errno.ENOTDIR,
-])
+/**
+ * The subvolume lacks the directory. A GlusterFS brick returns ENOTDIR after a lookup has raced
+ * with a rename of the directory: its gfid handle then has the old name.
+ */
+const LACKING: ReadonlySet<number> = new Set([Errno.ENOENT, Errno.ESTALE, Errno.ENOTDIR])
+const DOWN = failure(Errno.ENOTCONN)
 /** Following subvolumes whose first page is requested in parallel with a subvolume's own. */
 const SUBVOLUMES_AHEAD = 8
 const NAME_ONLY = { stat: EMPTY_IATT, dict: undefined }
@@ -68,6 +67,7 @@ export async function readdirp(
   if (!volume.single) xdata.setUint(CONTESTED_KEY, 0)
   if (args.offset === 0n) {
     volume.beginListing(args.fd)
+    volume.partialListings.begin(args.fd)
     volume.ahead.rewind(args.fd)
   }
   const first = childOf(volume, args.offset)
@@ -77,28 +77,29 @@ export async function readdirp(
   let child: Subvolume = first
   let offset = args.offset
   let answered = false
+  let isPartial = args.offset !== 0n && volume.partialListings.has(args.fd, first.index)
   for (;;) {
-    if (!volume.single && volume.childUp[child.index] !== true) {
-      if (complete) return failure(Errno.ENOTCONN)
-      const next: Subvolume | undefined = volume.children[child.index + 1]
-      if (next === undefined) return { ok: true, entries: [], eof: true }
-      child = next
-      offset = 0n
-      continue
-    }
+    const next: Subvolume | undefined = volume.children[child.index + 1]
     const asked = volume.self.env.clock.monotonic()
-    const page: Promise<Reply<'readdirp'>> =
-      volume.ahead.take(args.fd, child, { offset, size: args.size }) ?? ask(child, offset)
-    if (offset === 0n) prefetchFirstPages(volume, args, child, ask)
-    const reply: Reply<'readdirp'> = await page
+    let reply: Reply<'readdirp'> = DOWN
+    if (volume.single || volume.childUp[child.index] === true) {
+      const page: Promise<Reply<'readdirp'>> =
+        volume.ahead.take(args.fd, child, { offset, size: args.size }) ?? ask(child, offset)
+      if (offset === 0n) prefetchFirstPages(volume, args, child, ask)
+      reply = await page
+    }
     if (!reply.ok) {
-      if (complete && reply.errno === Errno.ENOTCONN) return reply
-      const skipped: Subvolume | undefined = skipAfter(volume, child, reply)
-      if (skipped === undefined) {
-        const lacksIt = reply.errno === Errno.ENOTDIR || (answered && isGone(reply))
+      if (reply.errno === Errno.ENOTCONN) {
+        if (complete || next === undefined) return reply
+        volume.partialListings.add(args.fd)
+        isPartial = true
+      } else if (!LACKING.has(reply.errno)) return reply
+      if (next === undefined) {
+        if (isPartial) return DOWN
+        const lacksIt = reply.errno === Errno.ENOTDIR || answered
         return lacksIt ? { ok: true, entries: [], eof: true } : reply
       }
-      child = skipped
+      child = next
       offset = 0n
       continue
     }
@@ -131,16 +132,16 @@ export async function readdirp(
         entries.push(shown(volume, child, entry))
       else if (leased) entries.push({ ...entry, stat: EMPTY_IATT, dict: undefined })
     }
-    const next: Subvolume | undefined = volume.children[child.index + 1]
     prefetch(volume, args, { child, offset, reply, ended }, ask)
     const lastShown = entries.at(-1)
-    if (ended && next !== undefined && lastShown !== undefined)
+    if (ended && (next !== undefined || isPartial) && lastShown !== undefined)
       volume.ahead.ended(args.fd, child, { offset: lastShown.offset, size: args.size })
     if (lastShown !== undefined)
       return {
         ok: true,
         entries,
-        eof: ended && next === undefined,
+        eof: ended && next === undefined && !isPartial,
+        isPartial,
         xdata: reply.xdata,
         askedAt: reply.askedAt,
       }
@@ -150,7 +151,7 @@ export async function readdirp(
       if (last === offset) return failure(Errno.EIO)
       offset = last
     } else if (next === undefined) {
-      return { ok: true, entries: [], eof: true, xdata: reply.xdata }
+      return isPartial ? DOWN : { ok: true, entries: [], eof: true, xdata: reply.xdata }
     } else {
       child = next
       offset = 0n
@@ -184,15 +185,6 @@ function prefetch(
   if (at.offset === 0n && next !== undefined && volume.childUp[next.index] === true) {
     volume.ahead.ask(args.fd, next, { offset: 0n, size: args.size }, ask)
   }
-}
-
-/**
- * A subvolume that goes down during a listing, or lacks the directory, is skipped. A GlusterFS
- * brick returns ENOTDIR after a lookup has raced with a rename of the directory: its gfid handle
- * then has the old name.
- */
-function skipAfter(volume: Distribution, child: Subvolume, reply: Failure): Subvolume | undefined {
-  return SKIPPED.has(reply.errno) ? volume.children[child.index + 1] : undefined
 }
 
 /** True for a subdirectory, which every subvolume lists. */
