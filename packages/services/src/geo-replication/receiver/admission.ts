@@ -97,7 +97,8 @@ export class Admission implements Commands {
     succeeded(locked, 'lock the volume')
     await this.#namespace.open(this.#root)
     for await (const page of listDirectory({ self: graph, child: top, ctx: GEO_CTX, loc })) {
-      for (const { name } of 'ok' in page ? [] : page.filter(each => isInternalEntry(each.name))) {
+      const entries = 'ok' in page ? succeeded<never>(page, 'list the root') : page
+      for (const { name } of entries.filter(each => isInternalEntry(each.name))) {
         using found = await this.#volume.child(this.#root, name)
         if (found !== undefined) this.#internal.add(found.gfid)
       }
