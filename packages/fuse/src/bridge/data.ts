@@ -48,6 +48,7 @@ import { dropPrivileges } from './attributes.ts'
 import { isWritable, type OpenFile } from './files.ts'
 import { addLateFile, onCurrentGraph } from './graph-switch.ts'
 import { unlockAll } from './locks.ts'
+import { mountLockOf } from './mount-lock.ts'
 import type { Node } from './nodes.ts'
 import { graphOpenFlags, graphWriteFlags, kernelOpenFlags } from './open-flags.ts'
 import type { Request } from './request.ts'
@@ -247,6 +248,7 @@ async function flushOnGraph(state: BridgeState, ctx: Ctx, file: OpenFile): Promi
   file.flushing -= 1
   // A request of another thread may have been granted just before the flush.
   state.files.closed(file.node, lockOwner)
+  if (file.node.isSharedMemory) await mountLockOf(state, file.node).settle(ctx)
   if (file.syncing !== undefined) await file.syncing
   if (reply.ok) state.files.markFlushed(file, acknowledged)
   return reply
@@ -296,6 +298,8 @@ export async function release(state: BridgeState, request: Request): Promise<voi
   if (file !== undefined && file.flushing > 0) await file.lastFlush
   if (file !== undefined && (releaseFlags & RELEASE_FLOCK_UNLOCK) !== 0)
     await unlockAll(state, request, file, lockOwner)
+  if (file?.node.isSharedMemory === true)
+    await mountLockOf(state, file.node).settle(state.callers.ctx(request), file)
   if (file !== undefined && file.acknowledged > file.flushed)
     await flushMapped(state, request, file)
   // The ledger must keep the error for the next descriptor, in case this process crashes.

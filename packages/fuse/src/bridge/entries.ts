@@ -388,7 +388,10 @@ async function moveTo(
     }
     // A renamed file is usually just replaced by the next rename, so it needs no forced lookup.
     const node = state.nodes.find(oldloc.inode.gfid)
-    if (node !== undefined) state.setCreated(node, oldloc.inode.isDirectory)
+    if (node !== undefined) {
+      state.setCreated(node, oldloc.inode.isDirectory)
+      state.nodes.named(node, newloc.name)
+    }
     state.ok(request)
   } else {
     // The kernel may never repeat its lookup, and the graph's entry must not pass for the one that it has cached.

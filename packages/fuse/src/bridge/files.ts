@@ -180,8 +180,13 @@ export class FileTable {
     this.#change(node, locks => locks.granted(locks === file.locks ? flock : unlock))
   }
 
+  /** The open files through which the mount holds locks on a node. */
+  lockersOf(node: Node): OpenFile[] {
+    return [...(this.#locking.get(node) ?? [])]
+  }
+
   locksOn(node: Node): Flock[] {
-    return [...(this.#locking.get(node) ?? [])].flatMap(({ locks }) => locks.locks())
+    return this.lockersOf(node).flatMap(({ locks }) => locks.locks())
   }
 
   /** Closing any fd of a node releases all of the owner's locks on it. */
@@ -203,7 +208,7 @@ export class FileTable {
     if (!node.locked) return []
     for (const other of fd.inode.fds) if (other.lockLost) return undefined
     for (const other of this.#lostLocks) if (other.node === node) return undefined
-    return [...(this.#locking.get(node) ?? [])]
+    return this.lockersOf(node)
   }
 
   /** The file has no locks any more. */

@@ -1,34 +1,29 @@
 /** POSIX locks and flock, including blocking requests and their cancellation. */
 
 import {
-  type Ctx,
   delay,
   Errno,
   failure,
-  type Fd,
   type Flock,
-  type FopArgs,
-  type Graph,
   LockCommand,
   LockType,
   type Reply,
-  syncLockedPath,
   undoOfGrant,
 } from '@ashlar/core'
 import { LK_FLOCK, OUT_HEADER_BYTES } from '../protocol/constants.ts'
 import { INTERRUPT_IN, LK_IN, LK_OUT } from '../protocol/table.ts'
+import { lockDatabase, opensDatabase } from './busy-database.ts'
 import type { OpenFile } from './files.ts'
 import { onCurrentGraph } from './graph-switch.ts'
 import type { RunningRequest } from './late-grants.ts'
+import { requestLock, setLock } from './lock-requests.ts'
+import { belowMountLock, mountLockOf, queryUnderMountLock, underMountLock } from './mount-lock.ts'
 import { foldGfid, type Node } from './nodes.ts'
 import type { Request } from './request.ts'
 import type { BridgeState, Waiting } from './state.ts'
 
 /** The kernel's end of a range without end (OFFSET_MAX). */
 const OFFSET_MAX = 0x7fff_ffff_ffff_ffffn
-
-/** A hung brick must not stall the locks of other bricks' files. The sync goes on after this wait. */
-const PATH_SYNC_MS_MAX = 1000
 
 /** Sets let a blocked request outlast an outage of this length, but a new graph does not know that it has blocked. */
 const RESUMED_OUTAGE_MS_MAX = 600_000
@@ -46,18 +41,18 @@ function takeLock(state: BridgeState, request: Request): LockRequest | undefined
   if (file === undefined) return undefined
   // A flock is a lock on the whole file; GlusterFS makes no other difference between the two.
   const whole = (lkFlags & LK_FLOCK) !== 0
-  return {
-    file,
-    isFlock: whole,
-    flock: {
-      type,
-      whence: 0,
-      start: whole ? 0n : start,
-      len: whole || end >= OFFSET_MAX ? 0n : end - start + 1n,
-      pid,
-      lkOwner: owner,
-    },
+  const asked: Flock = {
+    type,
+    whence: 0,
+    start: whole ? 0n : start,
+    len: whole || end >= OFFSET_MAX ? 0n : end - start + 1n,
+    pid,
+    lkOwner: owner,
   }
+  const flock = file.node.isSharedMemory ? belowMountLock(asked) : asked
+  if (flock !== undefined) return { file, isFlock: whole, flock }
+  state.fail(request, failure(Errno.EINVAL))
+  return undefined
 }
 
 export async function getlk(state: BridgeState, request: Request): Promise<void> {
@@ -65,9 +60,13 @@ export async function getlk(state: BridgeState, request: Request): Promise<void>
   if (wanted === undefined) return
   const { file, flock } = wanted
   const ctx = state.callers.ctx(request, flock.lkOwner)
-  const reply = await onCurrentGraph(state, file, ({ top }, fd) =>
-    top.lk(ctx, { fd, command: LockCommand.GETLK, flock }),
-  )
+  const query = (range: Flock): Promise<Reply<'lk'>> =>
+    onCurrentGraph(state, file, ({ top }, fd) =>
+      top.lk(ctx, { fd, command: LockCommand.GETLK, flock: range }),
+    )
+  const reply = await (file.node.isSharedMemory
+    ? queryUnderMountLock(state, wanted, query)
+    : query(flock))
   if (!reply.ok) {
     state.failInode(request, reply)
     return
@@ -97,48 +96,13 @@ async function setNonBlocking(
   const unlocks = flock.type === LockType.UNLCK
   if (!unlocks) file.node.locked = true
   const ctx = state.callers.ctx(request, flock.lkOwner)
-  const command = LockCommand.SETLK
-  const send = async (graph: Graph, fd: Fd): Promise<Reply<'lk'>> => {
-    const running = state.lateGrants.begin(fd.inode, flock)
-    if (running.turn !== undefined) await running.turn
-    // An unlock holds even if it reaches no brick, and no later graph may request the lock again.
-    if (unlocks) state.files.granted(file, flock)
-    const reply = await requestLock(state, graph, ctx, { fd, command, flock })
-    if (reply.ok && graph === state.graph) state.files.granted(file, flock)
-    running.end()
-    return reply
-  }
-  // To the bricks, the previous graph is a rival.
-  const sending = onCurrentGraph(state, file, send, ({ top }, fd, { ok }) =>
-    ok && !unlocks
-      ? top.lk(ctx, { fd, command, flock: { ...flock, type: LockType.UNLCK } })
-      : undefined,
-  )
+  const send = (): Promise<Reply<'lk'>> =>
+    (opensDatabase(file, flock) ? lockDatabase : setLock)(state, ctx, file, flock)
+  const sending = file.node.isSharedMemory ? underMountLock(state, ctx, wanted, send) : send()
   const reply = await (unlocks ? state.outlasting(request, ctx, sending) : sending)
   if (reply === undefined) return
   if (!reply.ok) return state.failInode(request, reply)
   await replyGranted(state, request, wanted)
-}
-
-/** The lock holds even if its path cannot be synced on another subvolume. The next request tries that again. */
-async function requestLock(
-  state: BridgeState,
-  graph: Graph,
-  ctx: Ctx,
-  args: FopArgs['lk'],
-): Promise<Reply<'lk'>> {
-  const reply = await graph.top.lk(ctx, args)
-  const { inode } = args.fd
-  const { clock, log } = state.env
-  const syncing = (reply.ok ? syncLockedPath(graph, inode, reply.xdata) : undefined)?.then(
-    failed => {
-      if (failed === undefined) return
-      const facts = { path: inode.path(), errno: failed.errno }
-      log.error('the directories of a locked file cannot be synced', facts)
-    },
-  )
-  if (syncing !== undefined) await Promise.race([syncing, delay(clock, PATH_SYNC_MS_MAX)])
-  return reply
 }
 
 /**
@@ -160,6 +124,7 @@ async function replyGranted(
     // They stay shared, so the next lock needs no search.
     file.directoryKey = 0
     await state.invalidations.dataNow(file.node)
+    if (file.node.isSharedMemory) await mountLockOf(state, file.node).dropStalePages()
     state.invalidating -= 1
   }
   state.ok(request)
@@ -193,6 +158,55 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
     message: request.message(),
   }
   state.waiting.set(request.unique, waiting)
+  const mountLock = file.node.isSharedMemory ? mountLockOf(state, file.node) : undefined
+  const leave = mountLock?.join(file)
+  const refused = mountLock && (await awaitMountLock(state, request, wanted, waiting))
+  const outcome = refused ?? (await block(state, request, wanted, waiting))
+  state.waiting.delete(request.unique)
+  if (outcome === 'left') return
+  if (leave !== undefined) await leave(state.callers.ctx(request))
+  if (outcome === 'interrupted') state.device.replyError(request.unique, Errno.EINTR)
+  else if (outcome === undefined) await replyGranted(state, request, wanted)
+  else state.failInode(request, failure(outcome))
+}
+
+/** An errno, or undefined for a grant. `left`: a successor runs the request again. */
+type Outcome = number | 'interrupted' | 'left' | undefined
+
+/** Polls, because all programs of the mount share the lock's owner, and one may be interrupted. */
+async function awaitMountLock(
+  state: BridgeState,
+  request: Request,
+  { file, flock }: LockRequest,
+  waiting: Waiting,
+): Promise<Outcome> {
+  const { clock } = state.env
+  const ctx = state.callers.ctx(request)
+  for (let blockedAt = request.isInherited ? request.receivedAt : Number.NEGATIVE_INFINITY; ;) {
+    const refused = await mountLockOf(state, file.node).take(ctx, file, flock.pid)
+    const isTaken = refused?.errno === Errno.EAGAIN
+    if (isTaken) blockedAt = clock.monotonic()
+    const isOutage =
+      refused?.errno === Errno.ENOTCONN && clock.monotonic() - blockedAt < RESUMED_OUTAGE_MS_MAX
+    if (isTaken || isOutage) await delay(clock, RESUMED_POLL_MS)
+    if ((await state.handover) === false || !state.device.isOpen) return 'left'
+    await state.moved
+    if (waiting.reason === 'interrupted') return 'interrupted'
+    if (isTaken || isOutage) continue
+    if (refused !== undefined) return refused.errno
+    waiting.reason = undefined
+    waiting.controller = new AbortController()
+    return file.reopenState === 'open' ? undefined : state.files.errorOf(file.handle)
+  }
+}
+
+async function block(
+  state: BridgeState,
+  request: Request,
+  wanted: LockRequest,
+  waiting: Waiting,
+): Promise<Outcome> {
+  const { file, flock } = wanted
   let running = state.lateGrants.begin(file.fd.inode, flock)
   let outcome = await waitForLock(state, request, wanted, waiting, running)
   const { clock } = state.env
@@ -221,14 +235,10 @@ export async function setlkw(state: BridgeState, request: Request): Promise<void
   }
   // A successor runs the request again. A lock granted meanwhile moves to it, or ends with this process.
   const serving = state.handover === undefined || (await state.handover)
-  state.waiting.delete(request.unique)
   if (outcome === undefined && file.reopenState === 'lost') outcome = Errno.EBADF
   if (serving && outcome === undefined) state.files.granted(file, flock)
   running.end()
-  if (!serving) return
-  if (outcome === 'interrupted') state.device.replyError(request.unique, Errno.EINTR)
-  else if (outcome === undefined) await replyGranted(state, request, wanted)
-  else state.failInode(request, failure(outcome))
+  return serving ? outcome : 'left'
 }
 
 /** Returns undefined if the lock was granted, otherwise the errno or the reason for cancelling. */

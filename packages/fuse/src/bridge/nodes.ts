@@ -24,6 +24,9 @@ import { NodeCache } from './node-cache.ts'
 /** With `export`, a nodeid is this plus the prefix of the gfid. The virtual nodes come after those. */
 export const FIRST_LASTING_NODEID = GFID_PREFIXES
 
+/** SQLite's name for the index of a write-ahead log. See mount-lock.ts. */
+export const SHARED_MEMORY_SUFFIX = '-shm'
+
 export interface Node {
   readonly id: number
   readonly gfid: Gfid
@@ -41,6 +44,8 @@ export interface Node {
   directIo: boolean
   /** A lock has been requested through this mount, so every close must send a flush. */
   locked: boolean
+  /** The file has had a name with `SHARED_MEMORY_SUFFIX`. A new graph would not know that. */
+  isSharedMemory: boolean
   /** A directory that contains a locked file. The kernel must not cache its dentries. */
   shared: boolean
   /**
@@ -137,6 +142,13 @@ export class NodeTable {
     this.record(node)
   }
 
+  /** The kernel learns of a name of the node. */
+  named(node: Node, name: string): void {
+    if (node.isSharedMemory || !name.endsWith(SHARED_MEMORY_SUFFIX)) return
+    node.isSharedMemory = true
+    this.record(node)
+  }
+
   /** Call it after a change of a field of `SavedNode`, and before the reply. */
   record(node: Node): void {
     if (this.ledger !== undefined && this.#byId.has(node.id)) this.ledger.putNode(this.save(node))
@@ -147,6 +159,7 @@ export class NodeTable {
     const marks =
       (this.#aliases.get(gfid) === node ? NodeMark.ALIAS : 0) |
       (node.locked ? NodeMark.LOCKED : 0) |
+      (node.isSharedMemory ? NodeMark.SHARED_MEMORY : 0) |
       (node.shared ? NodeMark.SHARED : 0) |
       (node.lostWrites ? NodeMark.LOST_WRITES : 0)
     return { id, gfid, lookups, mode, uid, gid, marks }
@@ -159,6 +172,7 @@ export class NodeTable {
     const node = this.#byId.get(id) ?? this.#add(id, gfid, inode, index)
     node.lookups = saved.lookups
     node.locked = (marks & NodeMark.LOCKED) !== 0
+    node.isSharedMemory = (marks & NodeMark.SHARED_MEMORY) !== 0
     node.shared = (marks & NodeMark.SHARED) !== 0
     node.lostWrites = (marks & NodeMark.LOST_WRITES) !== 0
     this.setOwner(node, saved)
@@ -223,6 +237,7 @@ export class NodeTable {
       opened: 0,
       directIo: false,
       locked: false,
+      isSharedMemory: false,
       shared: false,
       createdUntil: 0,
       creator: 0,

@@ -364,6 +364,7 @@ export class BridgeState {
     request: Request,
     { name, node, stat }: { name: string; node: Node; stat: Iatt },
   ): void {
+    this.nodes.named(node, name)
     const parent = this.nodes.get(request.nodeid)
     let entry = this.entryTimeout
     // Both are long or both are short: md-cache prefetches for lookups, but not for GETATTR.

@@ -14,7 +14,13 @@ import type { Session } from '../session.ts'
 export type ReopenState = 'open' | 'disconnected' | 'lost'
 
 /** The flags of `Node`. `ALIAS`: a directory's second node, below `/.gfid`. */
-export const NodeMark = { ALIAS: 1, LOCKED: 2, SHARED: 4, LOST_WRITES: 8 } as const
+export const NodeMark = {
+  ALIAS: 1,
+  LOCKED: 2,
+  SHARED: 4,
+  LOST_WRITES: 8,
+  SHARED_MEMORY: 16,
+} as const
 
 export interface SavedNode {
   readonly id: number
