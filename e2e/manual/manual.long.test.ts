@@ -32,6 +32,7 @@ stop 2
 mv /data/brick2/pair /data/brick2/unplugged
 # This starts the first brick, and fails because the second one stays down.
 gluster volume start pair force && exit 1
+gluster --mode=script volume serve-alone pair server1:/data/brick1/pair
 write 'written to the first brick'
 mv /data/brick2/unplugged /data/brick2/pair
 gluster volume start pair force

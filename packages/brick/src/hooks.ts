@@ -5,6 +5,21 @@ import { assert, type Gfid } from '@ashlar/core'
 /** The most urgent request that a client's locks block. `background`: of a heal or a rebalance. */
 export type LockWaiter = 'none' | 'background' | 'client'
 
+/**
+ * What a brick of a pair offers its clients. `beside-partner`: a client may use the brick only
+ * together with the other one. `waiting`: the brick admits no client.
+ */
+export type Service = 'independent' | 'beside-partner' | 'waiting'
+
+export interface PairHooks {
+  /** A brick without a partner is always `independent`. */
+  readonly service: () => Service
+  /** Call before each request. */
+  readonly checkPause: () => void
+  /** Call before the brick closes its port. */
+  readonly beginStop: () => void
+}
+
 /** Parks new disperse locks, and finds the granted ones that have changes under them. */
 export interface LockDrain {
   /** Starts to tell unused locks from used ones. A lock that was requested earlier counts as used. */
@@ -34,6 +49,7 @@ interface Provided {
     /** Returns false if no client holds an inodelk or entrylk that a move would lose. */
     recallInternalLocks(): boolean
   }
+  'features/index': PairHooks
   'features/upcall': {
     /** Call when clients can change the brick's files elsewhere, unseen by this process. */
     endCaching(): void
@@ -49,11 +65,20 @@ interface Provided {
     isFollowed(gfid: Gfid): boolean
     /** True if a connected client has a lower brick generation than another. */
     hasOldClients(): boolean
+    /** Call when the `service` of features/index has changed. */
+    serviceChanged(): void
   }
 }
 
 const no = (): boolean => false
 const nothing = (): void => {}
+
+/** The hooks of an index that cannot have a partner, as in a snapshot. */
+export const UNPAIRED: PairHooks = {
+  service: () => 'independent',
+  checkPause: nothing,
+  beginStop: nothing,
+}
 
 /** A volfile may omit each translator. The brick then has no locks, watches, signatures or clients. */
 const OMITTED: Provided = {
@@ -72,9 +97,10 @@ const OMITTED: Provided = {
     hasPosixLocks: no,
     recallInternalLocks: no,
   },
+  'features/index': UNPAIRED,
   'features/upcall': { endCaching: nothing },
   'features/bitrot-stub': { verify: () => Promise.resolve(), isSigned: no },
-  'protocol/server': { isFollowed: no, hasOldClients: no },
+  'protocol/server': { isFollowed: no, hasOldClients: no, serviceChanged: nothing },
 }
 
 export class Hooks {

@@ -37,6 +37,7 @@ export const brickXlators: readonly AnyXlatorDefinition[] = [
 
 export { accessControl } from './features/access-control/index.ts'
 export type { IndexControl } from './features/index/changed/index.ts'
+export type { PairControl } from './features/index/pair/index.ts'
 export { arbiter } from './features/arbiter/index.ts'
 export { locks } from './features/locks/index.ts'
 export { upcall } from './features/upcall/index.ts'

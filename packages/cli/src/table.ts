@@ -9,6 +9,7 @@ import { poolRecover, poolStatus } from './commands/pool.ts'
 import { removeBrick } from './commands/remove-brick.ts'
 import { getVolfile, getWorkDirectory, uuidGet } from './commands/system.ts'
 import { addBrick, rebalanceBrick, replaceBrick, resetBrick } from './commands/volume-bricks.ts'
+import { serveAlone } from './commands/serve-alone.ts'
 import { volumeHeal } from './commands/volume-heal.ts'
 import { volumeInfo, volumeList } from './commands/volume-info.ts'
 import {
@@ -144,6 +145,13 @@ const AVAILABLE: readonly GrammarRow[] = [
     helpClass: 'volume',
     timeoutSeconds: HEAL_SECONDS_MAX,
     run: volumeHeal,
+  },
+  {
+    words: 'volume serve-alone',
+    pattern: 'volume serve-alone <VOLNAME> <BRICK>',
+    help: 'let a brick of replica 2 stop waiting for the other one, although it may be stale',
+    helpClass: 'volume',
+    run: serveAlone,
   },
   {
     words: 'volume add-brick',

@@ -132,6 +132,9 @@ export type ResolvedFileView = z.infer<typeof resolvedFile>
 export const splitBrainAnswer = z.object({ files: z.array(resolvedFile) })
 export type SplitBrainAnswer = z.infer<typeof splitBrainAnswer>
 
+/** `brick` is `HOST:/PATH`. */
+export const serveAloneRequest = z.object({ brick: z.string().max(4096) })
+
 export const HEAL_OPERATIONS = tagged('healing', {
   getHealInfo: {
     method: 'GET',
@@ -177,5 +180,12 @@ export const HEAL_OPERATIONS = tagged('healing', {
     summary: 'Resolves split-brains by a policy.',
     body: splitBrainRequest,
     reply: splitBrainAnswer,
+  },
+  serveAlone: {
+    method: 'POST',
+    path: '/v1/volumes/:name/heal/serve-alone',
+    summary: 'Lets a brick of replica 2 serve without its partner, although it may be stale.',
+    body: serveAloneRequest,
+    reply: serveAloneRequest,
   },
 })

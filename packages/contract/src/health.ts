@@ -20,6 +20,7 @@ export const problemCode = z.enum([
   'BRICK_DOWN',
   'BRICK_UNREACHABLE',
   'BRICK_UNSTABLE',
+  'BRICK_AWAITS_PARTNER',
   'SHARE_DOWN',
   'BRICK_FILLING',
   'BRICK_FULL',

@@ -37,6 +37,8 @@ export const CONTROL_TARGETS: Readonly<Record<ControlKind, keyof XlatorControls 
   meter: 'debug/io-stats',
   'retain-consumers': 'features/changelog',
   'heal-bytes': 'features/index',
+  'pair-status': 'features/index',
+  'serve-alone': 'features/index',
   'quota-report': 'features/quota',
   'quota-totals': 'features/quota',
   'quota-locate': 'features/quota',

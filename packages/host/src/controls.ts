@@ -4,6 +4,7 @@ import type {
   BitrotControl,
   ChangelogControl,
   IndexControl,
+  PairControl,
   PosixControl,
   QuotaControl,
   ServerControl,
@@ -15,7 +16,7 @@ export interface XlatorControls {
   'debug/io-stats': IoStatsControl
   'features/bitrot-stub': BitrotControl
   'features/changelog': ChangelogControl
-  'features/index': IndexControl
+  'features/index': IndexControl & PairControl
   'features/quota': QuotaControl
   'protocol/server': ServerControl
   'storage/posix': PosixControl

@@ -133,14 +133,15 @@ export async function admit(
     announcedFingerprint: asked.getString('credentials-fingerprint'),
     version: asked.getString('client-version') ?? '',
     opVersion: asked.getNumber('opversion') ?? 0,
-    isAshlar: level > Level.GLUSTERFS,
+    level,
     trusted,
     outsider: !trusted && settings.texts.has(`auth.login.${name}.allow`),
     files: settings.files,
   })
   session.readOnly = isReadOnly(certificate, settings.options)
   session.token = token
-  session.brickGeneration = asked.getNumber(ANNOUNCED_GENERATION)
+  // A partner writes no files, so its volfile may be outdated.
+  if (!session.isPartner) session.brickGeneration = asked.getNumber(ANNOUNCED_GENERATION)
   const fenced = settings.fence.refusal(session)
   return fenced === undefined ? { session, brick } : refuse(Errno.EAGAIN, fenced)
 }

@@ -78,6 +78,8 @@ export interface CallsDeps {
   /** Undefined for a snapshot. */
   readonly batches: Batches | undefined
   readonly throttle: Throttle
+  /** Can disconnect all clients. */
+  readonly checkPause: () => void
   readonly clients: () => Iterable<Client>
 }
 
@@ -90,6 +92,7 @@ export class Calls {
   readonly #diskQueue: DiskQueue | undefined
   readonly #batches: Batches | undefined
   readonly #throttle: Throttle
+  readonly #checkPause: () => void
   readonly #clients: () => Iterable<Client>
   #announcedSyncs = 0
 
@@ -101,6 +104,7 @@ export class Calls {
     diskQueue,
     batches,
     throttle,
+    checkPause,
     clients,
   }: CallsDeps) {
     this.activity = new Activity(self.env.clock)
@@ -111,6 +115,7 @@ export class Calls {
     this.#diskQueue = diskQueue
     this.#batches = batches
     this.#throttle = throttle
+    this.#checkPause = checkPause
     this.#clients = clients
   }
 
@@ -248,6 +253,7 @@ export class Calls {
     run: (ctx: Ctx) => Promise<object>,
   ): void {
     if (session.priorityOf(call.credential) === 'client') this.#throttle.clientSeen = true
+    this.#checkPause()
     if (session.rejects(call.row, call.args))
       return call.reply(structureOf(call.row, NOT_CONNECTED))
     if (waits) {

@@ -35,9 +35,9 @@ export class Exclusion {
     this.#deps = deps
   }
 
-  /** glfsheal runs the check. */
-  covers({ processName }: Session): boolean {
-    return this.#isInForce && processName !== 'glfsheal'
+  /** glfsheal runs the check. A partner must go on forwarding its blame, in case the brick stays. */
+  covers({ processName, isPartner }: Session): boolean {
+    return this.#isInForce && processName !== 'glfsheal' && !isPartner
   }
 
   /** Resolves when no fop of an excluded client is running. */

@@ -22,6 +22,7 @@ import {
 } from '@ashlar/core'
 import {
   inspectionCall,
+  isPairCall,
   journalCall,
   mustReopen,
   needsFullAccess,
@@ -556,6 +557,7 @@ on(P.COPY_FILE_RANGE, ({ brick, session, ctx, args }) =>
 on(P.IPC, async ({ brick, session, ctx, args: { op, xdata } }) =>
   ((op === inspectionCall.op || op === journalCall.op || op === snapshotReadCall.op) &&
     session.outsider) ||
+  (isPairCall(op) && !session.isPartner) ||
   (needsFullAccess(op) && (session.readOnly || session.rootGfid !== undefined))
     ? failure(Errno.EPERM)
     : replies.common(await brick.child.ipc(ctx, { op, xdata })),

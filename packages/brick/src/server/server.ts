@@ -20,6 +20,7 @@ import {
   ABANDONED_CONNECTION,
   ANNOUNCED_GENERATION,
   ANNOUNCED_GROWTH,
+  AWAITS_PARTNER,
   BEHIND,
   BRICK_GENERATION,
   CLIENT_NOTICE,
@@ -61,6 +62,7 @@ import { HostMatcher } from './host-matcher.ts'
 import type { DropoutQuery } from './liveness/dropouts.ts'
 import { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
+import { PairService } from './pair-service.ts'
 import { hasLeftForGood, Retention, type Shares } from './retention.ts'
 import { certificateRefusal, isReadOnly, watchCertificate } from './secure-volume.ts'
 import {
@@ -109,6 +111,7 @@ export class Server implements Xlator {
   readonly #callers: Callers
   readonly #fence: Fence
   readonly #exclusion: Exclusion
+  readonly #pair: PairService
   /** As the clients know it. */
   #growth: number
   readonly #liveness: Liveness
@@ -137,15 +140,26 @@ export class Server implements Xlator {
     if (storage !== undefined) storage.growth = () => this.#growth
     const sessions = (): Session[] => Array.from(this.#clients.values(), ({ session }) => session)
     this.#fence = new Fence(self.env.clock, () => self.options[BRICK_GENERATION], sessions)
-    this.#exclusion = new Exclusion({
-      clock: self.env.clock,
-      sessions,
-      announce: () => this.#liveness.announceStop(),
-      disconnect: ({ connection }) => {
+    const disconnectFor =
+      (reason: string) =>
+      ({ connection }: Session): void => {
         // The requests that wait for the disk must not run either.
         if (connection.session !== undefined) this.#cleanUp(connection.session as Client)
-        connection.close(EXCLUDED)
-      },
+        connection.close(reason)
+      }
+    const { clock } = self.env
+    const index = hooks.of('features/index')
+    this.#pair = new PairService({
+      clock,
+      index,
+      sessions,
+      disconnect: disconnectFor(AWAITS_PARTNER),
+    })
+    this.#exclusion = new Exclusion({
+      clock,
+      sessions,
+      announce: () => this.#liveness.announceStop(),
+      disconnect: disconnectFor(EXCLUDED),
     })
     this.#calls = new Calls({
       self,
@@ -156,6 +170,7 @@ export class Server implements Xlator {
       batches: storage && new Batches(storage),
       clients: () => this.#clients.values(),
       throttle,
+      checkPause: index.checkPause,
     })
     this.#defaultLruLimit = self.inodes.lruLimit
     this.#applyLruLimit()
@@ -169,6 +184,7 @@ export class Server implements Xlator {
     this.#files = shares.open
     hooks.provide('protocol/server', {
       hasOldClients: () => this.#fence.hasOldClients,
+      serviceChanged: () => this.#pair.changed(),
       isFollowed: gfid => this.#openersOf(gfid).every(each => each.isAshlar),
     })
     this.#retention = new Retention(
@@ -206,6 +222,7 @@ export class Server implements Xlator {
   }
 
   async stop(): Promise<void> {
+    this.#pair.stop()
     await this.#liveness.announceStop()
     this.#fence.stop()
     this.#records.stop()
@@ -347,7 +364,8 @@ export class Server implements Xlator {
   }
 
   *servedClients(): IterableIterator<ServedClient> {
-    for (const { session } of this.#clients.values()) yield servedClient(session)
+    for (const { session } of this.#clients.values())
+      if (!session.isPartner) yield servedClient(session)
   }
 
   dropouts(query: DropoutQuery): Dropout[] {
@@ -446,6 +464,7 @@ export class Server implements Xlator {
     const version = this.#rulesVersion
     const result = await admit(connection, dict, this.#settings())
     if ('errno' in result) return this.#refuse(call, result)
+    if (this.#pair.covers(result.session)) await this.#pair.briefly()
     const { client, token } = result.session
     // A client's id is no secret, and would make this connection the owner of that client's locks.
     const isImpostor = (): boolean => (this.#records.tokenOf(client) ?? token) !== token
@@ -464,6 +483,8 @@ export class Server implements Xlator {
     }
     if (this.#exclusion.covers(result.session))
       return this.#refuse(call, { errno: Errno.EAGAIN, reason: EXCLUDED })
+    if (this.#pair.covers(result.session))
+      return this.#refuse(call, { errno: Errno.EAGAIN, reason: AWAITS_PARTNER })
     assert(
       !this.#clients.has(client),
       "a client's earlier session has ended before its next begins",
@@ -483,6 +504,7 @@ export class Server implements Xlator {
     if (token !== undefined && this.#growth > 0) reply.setUint(ANNOUNCED_GROWTH, this.#growth)
     if (this.#custody !== undefined) reply.setString(LAST_CACHE_LOSS, this.#custody.announcedLoss)
     if (token !== undefined) reply.setInt(KEEPS_STATE, Math.ceil(this.#retention.timeoutMs / 1000))
+    this.#pair.admitted(result.session)
     call.reply({ ret: 0, errno: 0, dict: reply })
     if (version === this.#rulesVersion) return
     this.#fence.enforce()

@@ -9,12 +9,13 @@ import {
   type Fd,
   type Gfid,
   type Iatt,
+  Level,
   type OpTime,
   type Priority,
   ROOT_GFID,
   type Timer,
 } from '@ashlar/core'
-import { type ClientNotice, type Identity, passesFence } from '@ashlar/formats'
+import { type ClientNotice, type Identity, PARTNER_PROCESS, passesFence } from '@ashlar/formats'
 import type { ServerConnection } from '@ashlar/transport'
 import type { AnyProcedure, Credential } from '@ashlar/wire'
 import { priorityOf } from '../throttle.ts'
@@ -43,8 +44,12 @@ export class Session {
   readonly #priority: Priority | undefined
   readonly version: string
   readonly opVersion: number
+  /** The protocol level that the client shares with this brick. */
+  readonly level: number
   /** False for GlusterFS's clients. */
   readonly isAshlar: boolean
+  /** The client is the other brick of a pair. */
+  readonly isPartner: boolean
   /** The client presented the volume's user name and password. */
   readonly trusted: boolean
   /** The volume has a password, and the client lacks it. */
@@ -93,7 +98,7 @@ export class Session {
     announcedFingerprint: string | undefined
     version: string
     opVersion: number
-    isAshlar: boolean
+    level: number
     trusted: boolean
     outsider: boolean
     files: FilesShare
@@ -109,7 +114,9 @@ export class Session {
     this.announcedFingerprint = options.announcedFingerprint
     this.version = options.version
     this.opVersion = options.opVersion
-    this.isAshlar = options.isAshlar
+    this.level = options.level
+    this.isAshlar = options.level > Level.GLUSTERFS
+    this.isPartner = options.processName === PARTNER_PROCESS && options.trusted
     this.trusted = options.trusted
     this.outsider = options.outsider
     this.fds = new FdTable(options.files)

@@ -53,6 +53,7 @@ export const STATE_ENTRIES: Readonly<Record<string, Fates>> = {
   changed: DROPPED,
   running: DROPPED,
   behind: DROPPED,
+  solo: DROPPED,
   'last-loss': DROPPED,
   origin: DROPPED,
   'times-lost': { ...DROPPED, snapshot: 'new', restore: 'kept', clone: 'new', move: 'new' },

@@ -40,6 +40,8 @@ export interface BrickLink {
   readonly latencyMs: number
   /** The brick has admitted the client, which is reopening its files. */
   readonly isReopening: boolean
+  /** The brick is one of a pair, and may be stale without knowing. The client must not use it alone. */
+  readonly needsPartner: boolean
   /** Calls `failed` once, when the next attempt to connect has failed; immediately if none is due. Replaces an earlier call. */
   onFailedAttempt(failed: () => void): void
   /** Without this call the link sends no probes, and the brick never fences it. */

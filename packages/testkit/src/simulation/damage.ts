@@ -26,7 +26,6 @@ export class Damage {
   #powerFailures: { readonly brick: SimulatedBrick; readonly at: number }[] = []
   /** The faults that have not been repaired. */
   #active = 0
-  #hasNewBrick = false
   /** The first fault since the volume was healed. */
   #struckAt: number | undefined
   /** End the disturbances that last until the clients have reconnected, and until the volume is healed. */
@@ -43,12 +42,6 @@ export class Damage {
     this.#ends.fault.push(this.#stage.history.disturb('fault'))
   }
 
-  /** An empty brick takes another's place. */
-  replace(): void {
-    this.#hasNewBrick = true
-    this.disturb()
-  }
-
   /** Call `repaired` when the fault has ended. */
   strike(brick: SimulatedBrick, { effect, errnos = [], cutsOff = false }: Fault): void {
     const { history, cluster } = this.#stage
@@ -63,7 +56,7 @@ export class Damage {
     if (effect === 'power') this.#powerFailures.push({ brick, at: history.now() })
     const set = cluster.sets.find(each => each.includes(brick)) ?? [brick]
     const struck = set.filter(each => this.#struck.has(each))
-    const splits = this.#lacksQuorumRule && (struck.length > 1 || effect === 'partial')
+    const splits = effect === 'split'
     if (splits) this.#split()
     if (!splits && struck.length <= this.#toleranceOf(set)) return
     const placement = watchPlacement(cluster)
@@ -86,8 +79,6 @@ export class Damage {
     const { history, cluster } = this.#stage
     this.#active += 1
     this.disturb()
-    // The replica that has not been healed may start first.
-    if (this.#lacksQuorumRule && (this.#struck.size > 0 || this.#hasNewBrick)) this.#split()
     for (const brick of cluster.bricks) this.#struck.add(brick)
     this.#ends.outage.push(history.disturb('outage', undefined, { keepsLocks: true }))
     if (power) history.losePower(history.now())
@@ -110,7 +101,6 @@ export class Damage {
   healed(): void {
     this.#struck.clear()
     this.#struckAt = undefined
-    this.#hasNewBrick = false
     this.#cutOff.clear()
     this.#powerFailures = []
     for (const end of this.#ends.fault.splice(0)) end()
@@ -120,11 +110,6 @@ export class Damage {
     const stage = this.#stage
     stage.splitAt ??= stage.history.now()
     stage.staleSince ??= this.#struckAt ?? stage.splitAt
-  }
-
-  get #lacksQuorumRule(): boolean {
-    const { setSize, options } = this.#stage.cluster.plan
-    return setSize === 2 && !('quorum-type' in options)
   }
 
   /** The bricks that a set can do without. Half of a replica set has quorum only with its first brick. */

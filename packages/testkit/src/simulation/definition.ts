@@ -36,6 +36,7 @@ export function defineVolume(name: string, plan: Plan, bricks: Brick[], env: Env
       'cluster.stripe-block-size': String(blockBytes / 2),
       'cluster.stripe-coalesce': stripe.coalesce ? 'on' : 'off',
     }),
+    ...('quorum-type' in plan.options && { 'cluster.quorum-type': plan.options['quorum-type'] }),
     ...plan.volumeOptions,
   })
   return plan.quota ? withRootLimit(volume, QUOTA_BYTES) : volume
@@ -55,6 +56,7 @@ export function xlatorOptionsOf(plan: Plan): string[] {
     `*-server.listen-port=${PORT}`,
     `*-posix.glusterd-uuid=${SERVER}`,
     ...on('*-client-*', { 'remote-port': String(PORT), ...timeouts }),
+    ...on('*-index.partner', { 'remote-port': String(PORT), ...timeouts }),
     ...on('*-replicate-*', options),
     ...on('*-disperse-*', options),
   ]

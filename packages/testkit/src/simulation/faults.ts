@@ -35,9 +35,10 @@ export interface Fault {
    * - `process`: the brick stops for all clients alike.
    * - `power`: the same, and it loses what it has not stored.
    * - `partial`: the brick fails for some clients or some calls only.
+   * - `split`: the two servers of a set are cut off from each other.
    * - `other`: it strikes a client or daemon.
    */
-  readonly effect: 'process' | 'power' | 'partial' | 'other'
+  readonly effect: 'process' | 'power' | 'partial' | 'split' | 'other'
   /** Those with which the brick may fail calls. */
   readonly errnos?: readonly Errno[]
   /** It can keep a client from a brick that is running. */
@@ -83,6 +84,23 @@ export const FAULTS: Readonly<Record<FaultName, Fault>> = {
     effect: 'partial',
     cutsOff: true,
     strike: strike => breakLinks(strike, 'silent', true),
+  },
+  /** Each client and daemon stays on one side. */
+  split: {
+    effect: 'split',
+    cutsOff: true,
+    strike({ stage, brick }) {
+      const { cluster, rng } = stage
+      const set = cluster.sets.find(each => each.includes(brick)) ?? []
+      const hosts = [...stage.liveClients, ...liveDaemons(stage)]
+      const links = [
+        ...set.filter(other => other !== brick).map(other => [other.name, brick.name] as const),
+        ...hosts.map(({ name }) => [name, rng.pick(set).name] as const),
+      ]
+      const state = rng.pick(['cut', 'silent'] as const)
+      for (const [one, other] of links) cluster.network.set(one, other, state)
+      return () => links.forEach(([one, other]) => cluster.network.set(one, other, 'good'))
+    },
   },
   pause: { effect: 'partial', strike: strike => pause(strike, strike.brick) },
 

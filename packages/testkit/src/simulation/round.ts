@@ -227,7 +227,7 @@ export class Round {
   }
 
   async #replace(victim: SimulatedBrick): Promise<void> {
-    this.#damage.replace()
+    this.#damage.disturb()
     await COMMANDS['replace-brick'](this.#stage, victim)
   }
 
@@ -297,14 +297,6 @@ export class Round {
 
   /** Without a synced undo log disperse has a write hole, which a power failure opens if it takes the writer too. */
   #permitted(name: FaultName): FaultName {
-    const { setSize, options } = this.#stage.scenario.plan
-    // A client that returns to one brick first would use it alone.
-    if (
-      (name === 'isolation' || name === 'partition') &&
-      setSize === 2 &&
-      !('quorum-type' in options)
-    )
-      return 'client-crash'
     const hasWriteHole = this.#stage.scenario.plan.disperse?.undoLog === 'on'
     const isAlone =
       name === 'power' &&

@@ -51,6 +51,7 @@ export interface ShapeRow {
   }
 }
 
+const PAIR = { setSize: 2 }
 const REPLICA_3 = { setSize: 3 }
 const ARBITER = { setSize: 3, arbiter: true }
 const THREE = [REPLICA_3, REPLICA_3, ARBITER]
@@ -75,7 +76,7 @@ export const SHAPES = {
   distribute: { weight: 4, layouts: DISTRIBUTE },
   stripe: { weight: 2, layouts: STRIPES },
   'distributed-stripe': { weight: 1, layouts: twice(STRIPES) },
-  'replica-2': { weight: 1, layouts: [{ setSize: 2 }] },
+  'replica-2': { weight: 1, layouts: [PAIR] },
   'replica-2-quorum': { weight: 1, layouts: [{ setSize: 2, quorum: true }] },
   'replica-3': { weight: 10, layouts: [REPLICA_3] },
   arbiter: { weight: 4, layouts: [ARBITER] },
@@ -129,6 +130,8 @@ export const SHAPES = {
   young: { weight: 0, share: 0.02, layouts: [...DISTRIBUTE, { setSize: 1, subvolumes: 5 }, ...twice([REPLICA_3])], courses: ['blackout'], faults: ['power'], commands: [], operations: ['write', 'write', 'create', 'unlink'], habits: ['narrow', 'syncing'], volumeOptions: SHARDED, traits: { isYoung: true, isSettled: true, isSpread: false } },
   'replaced-early': { weight: 0, share: 0.01, layouts: [REPLICA_3, ARBITER, DISPERSE_3], courses: ['hasty-replacement'], faults: ['kill'], commands: [], healsLate: true },
   burnout: { weight: 0, share: 0.02, layouts: [REPLICA_3, ARBITER, ...DISPERSE.map(set => ({ ...set, undoLog: 'sync' as const }))], courses: ['burnout'], faults: ['power'], commands: [] },
+  'pair-in-turn': { weight: 0, share: 0.02, layouts: [PAIR, PAIR, ...twice([PAIR])], courses: ['rolling', 'rolling', 'overlapping', 'reboots', 'mid-heal'], faults: ['kill', 'stop', 'power', 'pause', 'cut', 'full'], commands: [] },
+  'pair-split': { weight: 0, share: 0.005, layouts: [PAIR], courses: ['one-brick'], faults: ['split'], commands: [], clients: 2 },
   'dispersed-relapse': { weight: 0, onRequest: true, layouts: [{ ...DISPERSE_3, undoLog: 'sync' }], courses: ['aftershock', 'rolling', 'rolling'], faults: ['power'], commands: [] },
   wide: { weight: 0, onRequest: true, layouts: [{ setSize: 1, subvolumes: 100 }], courses: ['calm', 'one-brick'], faults: ['kill', 'daemon-crash'], commands: ['add-brick', 'remove-brick'], clients: 1 },
   // Only seeds with mounts choose these; see `mountShapeOf`.

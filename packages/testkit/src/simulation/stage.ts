@@ -29,7 +29,7 @@ export class Stage {
   readonly rng: SeededRandom
   /** Files that rebalance has moved. */
   migrated = 0
-  /** Since when replica 2 without quorum has let two clients use different bricks. */
+  /** When the two servers of replica 2 without quorum were first cut off from each other. */
   splitAt: number | undefined
   /** Since when a brick of that split has missed changes. */
   staleSince: number | undefined

@@ -46,7 +46,8 @@ export const FAULT_NAMES = [
   'bad-sectors', 'failed-sync', 'client-crash', 'client-pause', 'daemon-crash', 'daemon-pause',
   'bad-inodes', 'isolation', 'partition', 'late-message', 'late-return',
 ] as const
-export type FaultName = (typeof FAULT_NAMES)[number]
+/** Only a shape chooses `split`. */
+export type FaultName = (typeof FAULT_NAMES)[number] | 'split'
 
 /** commands.ts */
 // biome-ignore format: a list of names

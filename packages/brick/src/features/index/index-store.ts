@@ -112,6 +112,12 @@ export class IndexStore {
     return gfidList(this.dirty).all()
   }
 
+  /** The inodes that may have a pending counter. `isComplete` is false if a full disk has hidden some. */
+  pendingGfids(): { gfids: Gfid[]; isComplete: boolean } {
+    const gfids = [...gfidList(this.pending).all(), ...this.#refused.keys()]
+    return { gfids, isComplete: this.#forgotten === 0 }
+  }
+
   get pendingCount(): number {
     return this.#pendingCount
   }

@@ -47,6 +47,7 @@ import {
   UNINDEXED_COUNT,
 } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
+import { UNPAIRED } from '../../hooks.ts'
 import { BrickServices, type LocalStorage } from '../../services.ts'
 import { CHANGED_KEPT_MS, RecentChanges, UNSYNCED_KEPT_MS } from './recent-changes.ts'
 import { parseClearLocks } from '../locks/clear-locks.ts'
@@ -58,6 +59,7 @@ import type { DirtyList } from './dirty-list.ts'
 import { entryWatches } from './entry-watches.ts'
 import { countersIn, HeldMarks } from './held-marks.ts'
 import { HistoryDirectory } from './history-directory.ts'
+import { pairLayer, pairOptions } from './pair/index.ts'
 import { powerSafety, type PowerSafetyDeps } from './power-safety.ts'
 import { type Indexed, IndexStore } from './index-store.ts'
 import { TornFiles } from './torn-files.ts'
@@ -85,6 +87,7 @@ const options = defineOptions({
     default: '',
     doc: 'As the pending ones, of counters of 64 bits.',
   },
+  ...pairOptions,
 })
 
 type Brick = LocalStorage['brick']
@@ -209,6 +212,12 @@ class Index implements Xlator {
       inner => powerSafety(inner, deps),
       inner => entryWatches(this.#child, inner),
       inner => records.layer(inner),
+      pairLayer({
+        self: this.#self,
+        brick,
+        hooks: this.#hooks,
+        pending: () => this.#store.pendingGfids(),
+      }),
     )
     return this.#top
   }
@@ -666,6 +675,7 @@ export const index = defineXlator({
   services: BrickServices,
   create: (self: Self, services): Xlator => {
     const base = self.options['index-base']
+    services.hooks.provide('features/index', UNPAIRED)
     // A graph without a local brick has no index.
     return base === undefined ? {} : new Index(self, base.replace(/\/+$/, ''), services).assembled()
   },

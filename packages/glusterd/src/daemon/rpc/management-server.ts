@@ -31,7 +31,7 @@ import { findSnapshotVolfile } from '../../store/snapshot-volfiles.ts'
 import { findVolfile, type FoundVolfile, isTooLong } from '../../store/volfile-id.ts'
 import { isLocalAddress } from '../../system/addresses.ts'
 import { PortWatches } from './port-watches.ts'
-import { withRemotePorts } from './relocated.ts'
+import { withPartnerPort, withRemotePorts } from './relocated.ts'
 import { VolfileUsers } from './volfile-users.ts'
 import { handleVolumeQuery } from './volume-queries.ts'
 import { unsupportedReason } from '../../model/support/unsupported.ts'
@@ -189,12 +189,13 @@ export class ManagementServer {
     if (!spec.internal && (oldest > needed || newest < needed)) return refuse(Errno.EOPNOTSUPP)
     // A client tries `remote-port` in cleartext first, so glusterfind would find a brick with TLS down.
     const usesPortmap = spec.origin !== undefined || call.args.key.startsWith('+uncached/')
-    const text =
-      this.#port !== GLUSTERD_PORT && !spec.brick
-        ? withRemotePorts(spec.text, spec.volume, brick =>
+    const relocated = (): string =>
+      spec.brick
+        ? withPartnerPort(spec.text, this.#port)
+        : withRemotePorts(spec.text, spec.volume, brick =>
             brick !== undefined && !usesPortmap ? this.#remotePort(brick) : this.#port,
           )
-        : spec.text
+    const text = this.#port === GLUSTERD_PORT ? spec.text : relocated()
     // Bricks and daemons belong to this glusterd and must not fall back to another.
     const servers = spec.internal ? undefined : this.#otherServers()
     call.reply({ ret: Buffer.byteLength(text), errno: 0, spec: text, xdata: servers })

@@ -5,6 +5,7 @@
  */
 
 import { isSnapdClient, parseVolfile, printVolfile } from '@ashlar/core'
+import { PARTNER_OPTION_PREFIX } from '@ashlar/formats'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 
 /** `text` with `remote-port` in every protocol/client. The snapshot daemon's has no brick. */
@@ -21,5 +22,17 @@ export function withRemotePorts(
       const port = String(portOf(brick))
       return { ...node, options: new Map([...node.options, ['remote-port', port]]) }
     }),
+  })
+}
+
+/** A brick's volfile, with the port of the glusterd that names the port of its partner. */
+export function withPartnerPort(text: string, port: number): string {
+  const option = [`${PARTNER_OPTION_PREFIX}remote-port`, String(port)] as const
+  const { nodes } = parseVolfile(text)
+  if (!nodes.some(({ options }) => options.has('pair'))) return text
+  return printVolfile({
+    nodes: nodes.map(node =>
+      node.options.has('pair') ? { ...node, options: new Map([...node.options, option]) } : node,
+    ),
   })
 }

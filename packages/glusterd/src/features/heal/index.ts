@@ -10,6 +10,7 @@ import { HealCommands } from './commands.ts'
 import { crawlsOf } from './crawls.ts'
 import { HEAL, HEAL_REPLY_MS_MAX } from './procedures.ts'
 import { healRequest } from './request.ts'
+import { serveAlone, serveAloneHandler } from './serve-alone.ts'
 import { HealService } from './service.ts'
 
 /** The daemon replies as soon as a sweep has begun. */
@@ -51,8 +52,12 @@ export function healFeature(
       },
       setHealSettings: ({ name, body }) => commands.change(name, body),
       resolveSplitBrain: ({ name, body }) => commands.resolve(name, body),
+      serveAlone: async ({ name, body }) => {
+        await serveAlone(context, name, body.brick)
+        return body
+      },
     },
-    procedures: [handle(HEAL, request => askDaemon(context, healer, request))],
+    procedures: [handle(HEAL, request => askDaemon(context, healer, request)), serveAloneHandler(context)],
     services: [healer],
     isSelfSufficient: () => reachesLocalBricks(context, healer),
     applied: async request => {

@@ -294,6 +294,33 @@ export function brickWithoutQuorum(volume: Volume, brick: Brick): HealthProblem 
   }
 }
 
+/** It has no action: `serve-alone` can hide changes, so an operator must confirm it. */
+export function awaitsPartner(
+  volume: Volume,
+  brick: Brick,
+  other: { readonly partner: Brick; readonly runs: boolean; readonly isReachable: boolean },
+): HealthProblem {
+  const { partner, runs, isReachable } = other
+  const name = quoted(volume.name)
+  const waits = `Brick ${brickName(brick)} of volume ${volume.name} may be stale, and admits no client until it reaches ${brickName(partner)}.`
+  const start = isReachable ? startCommand(volume) : onServer(partner.hostname, START_GLUSTERD)
+  return {
+    code: 'BRICK_AWAITS_PARTNER',
+    severity: 'critical',
+    reason: runs
+      ? `${waits} That brick runs, so check that each of the two servers can connect to the other's ports.`
+      : waits,
+    remedy: runs ? `gluster volume status ${name}` : start,
+    alternatives: [
+      {
+        condition: 'If that brick is lost, and to do without the changes that only it has',
+        remedy: `gluster volume serve-alone ${name} ${quoted(brickName(brick))}`,
+      },
+    ],
+    ...subject(volume, brick),
+  }
+}
+
 export function brickUnreachable(volume: Volume, brick: Brick): HealthProblem {
   return {
     code: 'BRICK_UNREACHABLE',

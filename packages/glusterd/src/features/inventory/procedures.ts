@@ -26,6 +26,8 @@ const brickReport = z.object({
   /** It runs, but does not reply. */
   hung: z.boolean(),
   refill: refillProgress.optional(),
+  /** For so long the brick has admitted no client, because it cannot reach its partner. */
+  partnerWaitMs: z.number().optional(),
   /** Why it has stopped itself. */
   diskFailure: z.object({ disk: z.string(), error: z.string() }).optional(),
 })

@@ -7,6 +7,7 @@ import { HealOperation, installedBuild, readDiskFailure, RUNNING_BUILD } from '@
 import { VERSION } from '@ashlar/core'
 import type { Definition } from '../../model/definition/definition.ts'
 import { canHeal } from '../../model/volume/healing.ts'
+import { partnerOf } from '../../model/volume/topology.ts'
 import { type Brick, setWidth, type Volume } from '../../model/volume/volume.ts'
 import { hasServerQuorum } from '../../pool/server-quorum.ts'
 import type { WantedBrick } from '../../services/bricks/service.ts'
@@ -83,6 +84,7 @@ export class Surveyor {
         port: online ? port : null,
         startFailure: online ? undefined : supervisor.startFailure(volume.name, brick.path),
         refill: this.#refillOf(brick.path),
+        partnerWaitMs: online && !hung ? await this.#partnerWaitMs(volume, brick) : undefined,
       }
       return [brick.path, { ...process, ...(measured?.heals.get(brick.path) ?? NO_HEALS) }]
     }
@@ -104,6 +106,15 @@ export class Surveyor {
       ...this.#lastDisks,
       bricks: Object.fromEntries(await Promise.all(reports)),
     }
+  }
+
+  async #partnerWaitMs(volume: Volume, brick: Brick): Promise<number | undefined> {
+    if (partnerOf(volume, brick) === undefined) return undefined
+    const { pool, bricks } = this.#context
+    const spec = bricks.spec(volume, brick)
+    const reply = await callBrick(pool.env, spec, { kind: 'pair-status' }, HEAL_DAEMON_MS_MAX)
+    const status = reply.ok ? reply.result : null
+    return status?.service === 'waiting' && !status.isCopying ? status.sinceMs : undefined
   }
 
   async #outdated(): Promise<ServerReport['outdated']> {

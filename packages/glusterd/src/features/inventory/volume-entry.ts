@@ -8,7 +8,7 @@ import type {
   ProblemCode,
 } from '@ashlar/contract'
 import { retentionOf } from '../../model/support/retention.ts'
-import { inSets, isAvailable, scaled, typeOf } from '../../model/volume/topology.ts'
+import { inSets, isAvailable, partnerOf, scaled, typeOf } from '../../model/volume/topology.ts'
 import {
   type Brick,
   brickName,
@@ -30,11 +30,15 @@ import * as problem from './problems.ts'
 import { withProgress } from './heal-progress.ts'
 
 const OUTAGES: ReadonlySet<ProblemCode> = new Set([
+  'BRICK_AWAITS_PARTNER',
   'BRICK_DOWN',
   'BRICK_UNREACHABLE',
   'PROCESS_HUNG',
   'SERVER_MAINTENANCE',
 ])
+
+/** A brick tries to connect to its partner at least every 3 s. */
+const PARTNER_CONNECT_MS_MAX = 10_000
 
 export function volumeEntry(
   volume: Volume,
@@ -133,6 +137,10 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
   } else if (!process.online) {
     state = 'offline'
     problems.unshift(offlineProblem(volume, brick, survey, report))
+  } else if (process.partnerWaitMs !== undefined) {
+    const wait = partnerWait(volume, brick, survey, process.partnerWaitMs)
+    if (wait.length > 0) state = 'offline'
+    problems.unshift(...wait)
   }
   return {
     ...place,
@@ -150,6 +158,16 @@ function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey)
     ...(process?.refill !== undefined && { refill: process.refill }),
     health: problem.healthOf(problems),
   }
+}
+
+/** None while two bricks that run may still be connecting to each other. */
+function partnerWait(volume: Volume, brick: Brick, survey: Survey, ms: number): HealthProblem[] {
+  const partner = partnerOf(volume, brick)
+  if (partner === undefined) return []
+  const server = survey.get(partner.peer)
+  const runs = server?.current === true && server.report?.bricks[partner.path]?.online === true
+  if (runs && ms < PARTNER_CONNECT_MS_MAX) return []
+  return [problem.awaitsPartner(volume, brick, { partner, runs, isReachable: server?.connected === true })]
 }
 
 /** The bricks of one server reject a volfile for the same reason, which is reported once. */

@@ -7,6 +7,8 @@ import { brickGeneration, growth } from '../volume/brick-versions.ts'
 import { isArbiter, type Brick, translatorPrefix, type Volume } from '../volume/volume.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setBrickLogFile, setIoStats } from './io-stats.ts'
+import { setHealGeneration, setLogin } from './logins.ts'
+import { setPartner } from './partner.ts'
 import { isOn } from './switches.ts'
 import { setClients, setTls } from './tls.ts'
 
@@ -66,7 +68,9 @@ export function brickVolfile(volume: Volume, index: number, place: BrickPlace): 
     .set('timestamp-file', `${place.workDirectory}/vols/${name}/marker.tstamp`)
     .set('quota-version', volume.quotaVersion)
   graph.over('features/barrier', `${name}-barrier`)
-  setWatchlists(graph.over('features/index', `${name}-index`), volume, brick)
+  const healIndex = graph.over('features/index', `${name}-index`)
+  setWatchlists(healIndex, volume, brick)
+  setPartner(healIndex, volume, brick)
   graph
     .over('features/quota', `${name}-quota`)
     .set('volume-uuid', name)
@@ -121,15 +125,4 @@ export function setServer(server: NodeDraft, volume: Volume, path: string): void
   server.set(`auth.addr.${path}.allow`, options.get('auth.allow') ?? '*')
   const reject = options.get('auth.reject')
   if (reject !== undefined) server.set(`auth.addr.${path}.reject`, reject)
-}
-
-export function setHealGeneration(node: NodeDraft, { healGeneration }: Volume): void {
-  if (healGeneration !== undefined) node.set('heal-generation', healGeneration)
-}
-
-/** The volume's own credentials, by which trusted clients are known. */
-export function setLogin(server: NodeDraft, volume: Volume, path: string): void {
-  server.set(`auth.login.${path}.allow`, volume.username)
-  server.set(`auth.login.${volume.username}.password`, volume.password)
-  server.set('auth-path', path)
 }

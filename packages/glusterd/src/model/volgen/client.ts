@@ -13,9 +13,9 @@ import {
   translatorPrefix,
   type Volume,
 } from '../volume/volume.ts'
-import { setHealGeneration, setLogin } from './brick.ts'
 import { GraphDraft, type NodeDraft } from './draft.ts'
 import { setIoStats } from './io-stats.ts'
+import { setHealGeneration, setLogin } from './logins.ts'
 import { isOn } from './switches.ts'
 import { setTls } from './tls.ts'
 

@@ -23,6 +23,11 @@ export class NodeDraft {
     this.options.set(key, String(value))
     return this
   }
+
+  /** The options that go into the volfile. */
+  get served(): [option: string, value: string][] {
+    return [...this.options].filter(([option, value]) => isServed(this.type, option, value))
+  }
 }
 
 export class GraphDraft {
@@ -58,11 +63,7 @@ export class GraphDraft {
       nodes: this.nodes.map(node => ({
         name: node.name,
         type: node.type,
-        options: new Map(
-          [...node.options]
-            .filter(([option, value]) => isServed(node.type, option, value))
-            .reverse(),
-        ),
+        options: new Map(node.served.reverse()),
         subvolumes: node.subvolumes,
       })),
     })

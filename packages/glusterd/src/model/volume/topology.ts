@@ -1,7 +1,14 @@
 /** What follows from a volume's counts: its type, its usable space, and when a set is available. */
 
 import type { Capacity, VolumeType } from '@ashlar/contract'
-import { distributeCount, isReplicated, setWidth, stripeWidth, type Volume } from './volume.ts'
+import {
+  type Brick,
+  distributeCount,
+  isReplicated,
+  setWidth,
+  stripeWidth,
+  type Volume,
+} from './volume.ts'
 
 const TYPES: Readonly<Record<Volume['kind'], readonly [single: VolumeType, several: VolumeType]>> =
   {
@@ -38,6 +45,13 @@ export function isAvailable(volume: Volume, up: readonly boolean[]): boolean {
   }
   const fixed = type === 'fixed' ? Number(volume.options.get('cluster.quorum-count') ?? 1) : 1
   return count >= Math.max(1, fixed)
+}
+
+/** The other brick of a pair: a replica set of two, in which either brick can serve alone. */
+export function partnerOf(volume: Volume, brick: Brick): Brick | undefined {
+  if (!isReplicated(volume) || setWidth(volume) !== 2 || !isAvailable(volume, [false, true]))
+    return undefined
+  return volume.bricks[volume.bricks.findIndex(({ id }) => id === brick.id) ^ 1]
 }
 
 /** Of parts that fill at the same rate, as the bricks of a set do: the smallest is the limit. */

@@ -42,7 +42,7 @@ const UNAVAILABLE = new Set<number>([Errno.ENOTCONN, Errno.EIO, ...LOST_FILE])
 /** What the volume's type adds to the guarantees, or takes from them. */
 export interface Terms {
   readonly redundancy: 'none' | 'replicas' | 'fragments'
-  /** False for replica 2 without quorum, once clients have seen different bricks: any value written since is valid. */
+  /** False for replica 2 without quorum, once its servers have been cut off from each other: any value written since is valid. */
   readonly hasQuorum: boolean
   /** When that began. */
   readonly splitAt?: number | undefined

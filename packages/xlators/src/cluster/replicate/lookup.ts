@@ -136,6 +136,7 @@ async function lookupReplicas(
     }
     const orphaned = await checkParent(deps, ctx, asking, round)
     if (orphaned !== undefined) return orphaned
+    if (await isStaleAlone(deps, ctx, asking, round)) return failure(Errno.EIO)
     if (isAgreed(round) || loc.name === '') {
       if (await isAbsenceUnproven(deps, ctx, asking, round)) return failure(Errno.EIO)
       return staleIfReplaced(args, conclude(deps, ctx, asking, round))
@@ -361,6 +362,25 @@ async function isAbsenceUnproven(
   const state = await selector.state(ctx, directory)
   if ('ok' in state) return isCritical || !(isGone(state) || set.hasQuorum(lacking))
   return judgeExistence(set, entrySighting(NO_CHILDREN, lacking, state)) !== 'gone'
+}
+
+/**
+ * True if the bricks that have found the entry know that they are stale for it, or for the attributes
+ * of a directory, and the others could have changed those alone, as the other brick of a pair can.
+ */
+async function isStaleAlone(
+  { set, selector }: LookupDeps,
+  ctx: Ctx,
+  { loc }: FopArgs['lookup'],
+  { asked, replies }: Round,
+): Promise<boolean> {
+  const there = succeeded(replies)
+  const silent = without(set.all, whose(replies, asked, reply => !isUnread(reply)))
+  if (there === NO_CHILDREN || !set.hasQuorum(silent)) return false
+  if (selector.interpret(replies).metadata === NO_CHILDREN) return true
+  if (loc.name === '') return false
+  const parent = await selector.state(ctx, parentLoc(set, loc).inode, 'read')
+  return 'ok' in parent ? !isGone(parent) : without(there, parent.accused) === NO_CHILDREN
 }
 
 /** Settles a mismatch by a name heal, or else by the good replicas of the parent. */

@@ -7,6 +7,7 @@ import {
   CHANGELOG_BYTES,
   type Changelogs,
   type ChildMask,
+  first,
   has,
   judgeReplicas,
   majority,
@@ -84,11 +85,17 @@ export class ReplicaSet extends ChildSet<Self> {
   /** True if `members` meet client quorum. Without a quorum, one brick is enough. */
   hasQuorum(members: ChildMask): boolean {
     const present = size(members)
-    if (present === 0) return false
+    if (present === 0 || (present === 1 && this.#lacksPartner(members))) return false
     const needed = this.quorum
     if (needed === 0 || present >= needed) return true
     // Half of an even set is enough when the first brick is in it.
     return this.quorumType === 'auto' && present * 2 === this.count && has(members, 0)
+  }
+
+  /** While both bricks of a pair are up, each counts as a quorum: the partner has been alone at other times. */
+  #lacksPartner(brick: ChildMask): boolean {
+    const isAlone = without(this.up, brick) === NO_CHILDREN
+    return isAlone && this.child(first(brick)).brickLink?.needsPartner === true
   }
 
   canRestore(holders: ChildMask): boolean {

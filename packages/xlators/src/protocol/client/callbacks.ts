@@ -4,12 +4,12 @@
 
 import type { GraphEvent } from '@ashlar/core'
 import { decodeName, NAMES_LEASE, NULL_GFID, parseGfid, WATCH_KEY } from '@ashlar/core'
-import { ANNOUNCED_GROWTH, SYNC_BEGUN, SYNC_DONE } from '@ashlar/formats'
+import { ANNOUNCED_GROWTH, NEEDS_PARTNER, SYNC_BEGUN, SYNC_DONE } from '@ashlar/formats'
 import { callbackProgram, type Reader } from '@ashlar/wire'
 
 const C = callbackProgram.procedures
 
-const ANNOUNCED = [ANNOUNCED_GROWTH, SYNC_BEGUN, SYNC_DONE] as const
+const ANNOUNCED = [ANNOUNCED_GROWTH, NEEDS_PARTNER, SYNC_BEGUN, SYNC_DONE] as const
 
 /** A number that concerns the whole brick. It ends in protocol/client. */
 export interface Announcement {

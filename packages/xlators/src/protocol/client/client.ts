@@ -18,7 +18,7 @@ import {
   type Xlator,
   type XlatorSelf,
 } from '@ashlar/core'
-import { ANNOUNCED_GROWTH, SYNC_BEGUN, SYNC_DONE } from '@ashlar/formats'
+import { ANNOUNCED_GROWTH, NEEDS_PARTNER, SYNC_BEGUN, SYNC_DONE } from '@ashlar/formats'
 import { callbackProgram, type Reader } from '@ashlar/wire'
 import { batchLink } from './batches.ts'
 import { eventOf } from './callbacks.ts'
@@ -90,6 +90,9 @@ export function makeClient(self: XlatorSelf<ClientOptions>): Xlator {
     switch (event.kind) {
       case ANNOUNCED_GROWTH:
         return peer.hasGrowth(event.value)
+      case NEEDS_PARTNER:
+        peer.liveness.needsPartner = event.value !== 0
+        return
       case SYNC_BEGUN:
         return peer.cache.syncBegun(event.value)
       case SYNC_DONE:

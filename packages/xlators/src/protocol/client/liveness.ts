@@ -51,6 +51,7 @@ export class Liveness implements BrickLink {
   /** How often it has done so. */
   fences = 0
   isReopening = false
+  needsPartner = false
   readonly #self: XlatorSelf<ClientOptions>
   readonly #rpc: RpcClient
   readonly #peer: LivenessEvents

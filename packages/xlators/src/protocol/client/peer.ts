@@ -350,6 +350,7 @@ export class Peer {
     this.state.closed()
     this.cache.isConnected = false
     this.liveness.end()
+    this.liveness.needsPartner = false
     this.#events.lost()
     this.#reportDown()
   }

@@ -62,10 +62,18 @@ export function catchUpRules(set: ReplicaSet): CatchUpRules {
           ])) ??
           (await raise(set, inode, only(brick), [set.dirtyKey], dirtOf(set, replicas, doubt)))
         if (failed !== undefined) return failed
+        // A brick of a pair would copy this blame itself, but only after the heal has begun.
+        if (set.count === 2 && accusers !== NO_CHILDREN && set.hasQuorum(only(brick)))
+          await raise(set, inode, only(brick), keysOf(only(brick)), selfBlameOf(blame))
       }
       return undefined
     },
   }
+}
+
+/** The data counter of a directory is no blame, but requests a full heal. */
+function selfBlameOf([data, metadata, entries]: Counters): Counters {
+  return [entries === 0 ? data : 0, metadata, entries]
 }
 
 /** Call when a brick is up again. No heal notifies the others of that if it has missed only syncs. */

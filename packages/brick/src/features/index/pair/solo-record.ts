@@ -1,0 +1,49 @@
+/**
+ * The solo record, `.glusterfs/solo`: the brick may serve without its partner after a restart. A
+ * brick that cannot store the record only loses that right, so no change waits for the record.
+ */
+
+import * as sys from '@ashlar/sys'
+import type { LocalStorage } from '../../../services.ts'
+import { attempt, syncDirectory } from '../../../storage/posix/custody.ts'
+
+type Brick = Pick<LocalStorage['brick'], 'root' | 'syncAll'>
+
+export class SoloRecord {
+  readonly #brick: Brick
+  readonly #home: string
+  readonly #path: string
+
+  constructor(brick: Brick) {
+    this.#brick = brick
+    this.#home = `${brick.root}/.glusterfs`
+    this.#path = `${this.#home}/solo`
+  }
+
+  get exists(): boolean {
+    return sys.existsSync(this.#path)
+  }
+
+  /**
+   * Returns false if the record may not be on the disk. The brick is synced first: after a power
+   * failure, the record must not exist without the changes and the blame that came before it.
+   */
+  async write(): Promise<boolean> {
+    if ((await this.#brick.syncAll()) < 0) return false
+    return this.#durably(() => sys.writeFileSync(this.#path, '', { flush: true }))
+  }
+
+  /** Returns false if the record may still be on the disk. */
+  remove(): boolean {
+    return this.#durably(() => sys.rmSync(this.#path, { force: true }))
+  }
+
+  #durably(change: () => void): boolean {
+    const isDone = attempt(() => {
+      change()
+      syncDirectory(this.#home)
+      return true
+    })
+    return isDone === true
+  }
+}
