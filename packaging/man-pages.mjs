@@ -16,6 +16,7 @@ const PROGRAMS = {
   glusterfs: ['FUSE client and self-heal daemon', 'mounting'],
   glusterfsd: ['brick process, started by glusterd', 'concepts'],
   'mount.glusterfs': ['mount a volume', 'mounting'],
+  'umount.fuse.glusterfs': ['sync and unmount a volume', 'mounting'],
 }
 
 function roff(text) {

@@ -44,8 +44,9 @@ export function stage(root, nodeOptions = {}) {
   for (const [name, path] of Object.entries(MANIFEST.bin)) {
     const script = fs.readFileSync(join(CHECKOUT, path), 'utf8')
     write(join(PREFIX, path), script.replace(/^(#!.* |exec )node\b/m, `$1${PREFIX}/node`))
-    // mount(8) searches /sbin for helpers.
-    const directory = { ashlar: '/usr/bin', 'mount.glusterfs': '/sbin' }[name] ?? '/usr/sbin'
+    // mount(8) and umount(8) search /sbin for helpers.
+    const isHelper = /^u?mount\./.test(name)
+    const directory = isHelper ? '/sbin' : name === 'ashlar' ? '/usr/bin' : '/usr/sbin'
     link(join(PREFIX, path), join(directory, name))
   }
 

@@ -27,6 +27,7 @@ const PROGRAMS = [
   'gf-attach/main',
   'glusterfs/main',
   'glusterfs/mount-helper',
+  'glusterfs/umount-helper',
 ]
 const MODULES = {
   library: join(PACKAGES, 'client/dist/index.js'),

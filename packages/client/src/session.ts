@@ -20,6 +20,7 @@ import {
   needsNextGraph,
   NextGraph,
   UnopenedFiles,
+  syncForExit,
 } from '@ashlar/core'
 import { FsError } from './errors.ts'
 
@@ -138,11 +139,13 @@ export class Session {
     await this.#unopened.keep(old.graph)
   }
 
-  /** Closes what is open; calls fail from now on. */
-  async close(): Promise<void> {
-    if (this.#closed) return
+  /** Closes what is open, and syncs; calls fail from now on. Returns false if some writes may be lost. */
+  async close(): Promise<boolean> {
+    if (this.#closed) return true
     await Promise.allSettled([...this.files].map(file => file.close()))
     this.#closed = true
+    const { graph } = this.#current
+    return this.#halted || !graph.info.lostWrites.hasUnsynced || syncForExit(graph)
   }
 
   /** Fails all later calls with ENOTCONN, including those that the graph's caches could serve. */

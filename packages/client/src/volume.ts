@@ -621,12 +621,13 @@ export class Volume implements AsyncDisposable {
     return options?.bigint === true ? withBigInts(statFs(reply.statfs)) : statFs(reply.statfs)
   }
 
-  /** Closes what is open and ends the connection. */
+  /** Closes what is open, syncs, and ends the connection. Rejects with EIO if some writes may be lost. */
   async unmount(): Promise<void> {
     if (this.#session.closed) return
     await Promise.all([...this.#watchers.active].map(watcher => watcher.close()))
-    await this.#session.close()
+    const isSynced = await this.#session.close()
     await this.#disconnect()
+    if (!isSynced) throw new FsError(Errno.EIO, { syscall: 'umount' })
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

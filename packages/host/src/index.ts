@@ -25,7 +25,7 @@ export * from './job-programs.ts'
 export * from './log-file.ts'
 export * from './mount-process.ts'
 export type { CallChannel } from './mount/channel.ts'
-export { findWorker, type MountWorker, workerAt } from './mount/client.ts'
+export { findWorker, type MountWorker, syncMountAt, workerAt } from './mount/client.ts'
 export {
   listed,
   MountControl,

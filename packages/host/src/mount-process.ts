@@ -11,6 +11,7 @@ import { brickOverlapping } from './local-bricks.ts'
 import { MountControl, type Served, type Succession } from './mount/control.ts'
 import type { MountStatus } from './mount/protocol.ts'
 import type { Takeover } from './mount/takeover.ts'
+import { recordForUmount } from './mount/umount-record.ts'
 import { keepProcessAlive, processInfo, WORK_DIRECTORY } from './process-environment.ts'
 import { dumpText } from './statedump.ts'
 import { StatisticsDump } from './statistics-dump.ts'
@@ -63,6 +64,7 @@ export class MountProcess {
   #control: MountControl | undefined
   /** The mount is this process's to unmount. */
   #owned = false
+  #finished: Promise<void> | undefined
   readonly #up = Promise.withResolvers<void>()
   readonly #nextUp = new Map<Graph, () => void>()
 
@@ -157,9 +159,18 @@ export class MountProcess {
     return this.#control?.ending === 'replaced' ? this.#control.status() : undefined
   }
 
-  /** Cleans up after an external unmount, or a handover. */
-  async finish(): Promise<void> {
+  /** Syncs and cleans up after an external unmount, or a handover. */
+  finish(): Promise<void> {
+    return (this.#finished ??= this.#finish())
+  }
+
+  async #finish(): Promise<void> {
+    const { env, readOnly } = this.#options
+    const hasChanges = this.#owned && this.handedOver === undefined && readOnly !== true
+    // The machine may be about to lose power, so this comes first.
+    const synced = hasChanges ? this.#bridge?.sync() : undefined
     await this.#control?.close()
+    if ((await synced) === false) env.log.error("some writes have not reached the bricks' disks")
     this.#source.stop()
     await this.#host.stop()
   }
@@ -199,6 +210,7 @@ export class MountProcess {
         reason: error.message,
       })
     })
+    await recordForUmount(env.log, source, device.mountpoint)
   }
 
   /** It must not touch the mount point: no process may be serving it. */

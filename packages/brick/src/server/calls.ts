@@ -4,13 +4,15 @@ import {
   assert,
   BrickRules,
   type Ctx,
-  type Dict,
+  Dict,
   Errno,
   failure,
   type Failure,
   type Inode,
   onBug,
+  OpenFlag,
   OWES_ERRORS,
+  ROOT_CTX,
   SYNC_ANNOUNCED,
   SYNC_WHOLE_BRICK,
   WATCH_RULES_KEY,
@@ -36,14 +38,17 @@ import type { Callers } from './callers.ts'
 import { mayWait, runCompound } from './compound.ts'
 import type { DiskQueue } from './disk-queue.ts'
 import type { Fence } from './fence.ts'
+import { Flusher } from './flusher.ts'
 import { handlerOf } from './fops.ts'
 import type { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
+import { onlyReads } from './read-only-client.ts'
 import { isFailure, structureOf } from './replies.ts'
 import type { Session } from './session.ts'
 import { announce } from './upcalls.ts'
 
 const P = fopProgram.procedures
+const FOPS: ReadonlySet<unknown> = new Set(Object.values(P))
 /**
  * Calls that may block on another lock holder. They do not count as in flight, or the connection
  * could stop being read before the unlock arrives (deadlock).
@@ -78,6 +83,8 @@ export interface CallsDeps {
   /** Undefined for a snapshot. */
   readonly batches: Batches | undefined
   readonly throttle: Throttle
+  /** See `FlusherDeps`. Undefined for a snapshot. */
+  readonly lastSyncAt: (() => number) | undefined
   /** Can disconnect all clients. */
   readonly checkPause: () => void
   readonly clients: () => Iterable<Client>
@@ -94,6 +101,7 @@ export class Calls {
   readonly #throttle: Throttle
   readonly #checkPause: () => void
   readonly #clients: () => Iterable<Client>
+  readonly #flusher: Flusher | undefined
   #announcedSyncs = 0
 
   constructor({
@@ -104,6 +112,7 @@ export class Calls {
     diskQueue,
     batches,
     throttle,
+    lastSyncAt,
     checkPause,
     clients,
   }: CallsDeps) {
@@ -117,6 +126,18 @@ export class Calls {
     this.#throttle = throttle
     this.#checkPause = checkPause
     this.#clients = clients
+    this.#flusher =
+      lastSyncAt &&
+      new Flusher({
+        env: self.env,
+        intervalMs: () => 1000 * self.options['flush-interval'],
+        lastSyncAt,
+        sync: sessions => this.#flush(sessions),
+      })
+  }
+
+  stop(): void {
+    this.#flusher?.stop()
   }
 
   programs(): ServedProgram[] {
@@ -179,22 +200,33 @@ export class Calls {
     } else if (call.row === P.IPC) {
       this.#run(call, session, false, ctx => run(ctx).then(reply => this.#withRules(reply)))
     } else if (call.row === P.FSYNCDIR && isAnnounced(call)) {
-      this.#run(call, session, false, ctx => this.#announcing(brick, () => run(ctx)))
+      const sessions = (): Session[] =>
+        [...this.#clients()].filter(each => each.brick === brick).map(each => each.session)
+      this.#run(call, session, false, ctx => this.#announcing(sessions(), () => run(ctx)))
     } else this.#run(call, session, BLOCKING.has(call.row), run)
   }
 
   /** The sync covers the writes that were acknowledged before the first callback. */
-  async #announcing(brick: Brick, sync: () => Promise<{ xdata?: Dict }>): Promise<object> {
+  async #announcing(
+    sessions: readonly Session[],
+    sync: () => Promise<{ xdata?: Dict | undefined }>,
+  ): Promise<object> {
     const number = ++this.#announcedSyncs
     const tell = (key: string): void => {
-      for (const client of this.#clients())
-        if (client.brick === brick) announce(client.session, key, number)
+      for (const session of sessions) if (!session.closed) announce(session, key, number)
     }
     tell(SYNC_BEGUN)
     const reply = await sync()
     const echo = reply.xdata?.getNumber(SYNC_WHOLE_BRICK)
     if (!isFailure(reply) && echo !== OWES_ERRORS) tell(SYNC_DONE)
     return reply
+  }
+
+  async #flush(sessions: readonly Session[]): Promise<void> {
+    const self = this.#self
+    using fd = self.anonymousFd(self.inodes.root, OpenFlag.DIRECTORY)
+    const args = { fd, datasync: false, xdata: new Dict().setInt(SYNC_WHOLE_BRICK, 1) }
+    await this.#announcing(sessions, () => self.child.fsyncdir(ROOT_CTX, args))
   }
 
   /** Adds this translator's rule to the reply to a subscription (core/change-watch.ts). */
@@ -274,6 +306,7 @@ export class Calls {
       result => {
         if (waits) this.#waited(call, session, result)
         else session.ended()
+        if (this.#flusher?.lacks(session) === true && isChange(call)) this.#flusher.changed(session)
         // A fence fails blocked locks with EAGAIN, which the client would take for contention.
         call.reply(
           structureOf(
@@ -327,6 +360,12 @@ export class Calls {
     onBug(this.#self.env, `the fop ${call.row.name}`)(bug)
     call.reply(structureOf(call.row, failure(Errno.EIO)))
   }
+}
+
+/** A batch syncs its own changes. */
+function isChange({ row, args }: IncomingCall): boolean {
+  const steps = Array.isArray(args) ? (args as CompoundStep[]) : [{ row, args }]
+  return steps.some(step => FOPS.has(step.row) && !onlyReads(step.row, step.args as object))
 }
 
 function isAnnounced({ args }: IncomingCall): boolean {

@@ -24,6 +24,14 @@ export const serverOptions = defineOptions({
   ...healGenerationOptions,
   ...brickGenerationOptions,
   ...growthOptions,
+  'flush-interval': {
+    kind: 'time',
+    default: '1',
+    min: 0,
+    max: 3600,
+    doc: "Seconds after a client's change at which a brick syncs its file system.",
+    details: '0 leaves that to the kernel, which takes about 30 s. `sync` does not reach a mount.',
+  },
   'read-write-clients': {
     kind: 'string',
     doc: 'Fingerprints of the certificates that may use a secure volume, separated by commas.',

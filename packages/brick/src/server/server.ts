@@ -170,6 +170,7 @@ export class Server implements Xlator {
       batches: storage && new Batches(storage),
       clients: () => this.#clients.values(),
       throttle,
+      lastSyncAt: storage && (() => storage.syncs.wholeAt),
       checkPause: index.checkPause,
     })
     this.#defaultLruLimit = self.inodes.lruLimit
@@ -224,6 +225,7 @@ export class Server implements Xlator {
   async stop(): Promise<void> {
     this.#pair.stop()
     await this.#liveness.announceStop()
+    this.#calls.stop()
     this.#fence.stop()
     this.#records.stop()
     this.#retention.stop()

@@ -63,15 +63,16 @@ export type PartFate = 'deleted' | 'missing'
 export interface WriteKeeper {
   readonly graph: number
   readonly leaves: readonly string[]
-  hasUnsynced(gfid: Gfid): boolean
+  /** Without `gfid`: of any file. */
+  hasUnsynced(gfid?: Gfid): boolean
   /** Syncs its bricks, and records the loss of the file's writes that this does not cover. */
   settle(gfid: Gfid): Promise<void>
   /** Records the loss of the writes to the file's parts, up to a monotonic time, that are still in doubt. */
   loseDoubtedParts(file: Gfid, before: number): void
   /** Drops the writes to a part that has been deleted, unless a power failure may have removed it. */
   dropPart(part: Gfid, fate: PartFate): void
-  /** Records the loss of the writes for which its connected bricks cannot vouch. */
-  loseUnreachable(): void
+  /** Records the loss of all its writes. */
+  loseUnsynced(): void
   /** Settles all writes, but leaves those that it cannot decide to `heir`, the same set in the next graph. */
   retire(heir: WriteKeeper | undefined): Promise<void>
 }
@@ -184,9 +185,19 @@ export class LostWrites {
     return reply.ok || reply === fd.writeError || reply === WRITES_LOST ? undefined : reply
   }
 
-  /** The next process would not notice that an absent brick has lost its cache, so its writes count as lost. */
+  /** True if a power failure could still undo some write. */
+  get hasUnsynced(): boolean {
+    return this.#keepers.values().some(keeper => keeper.hasUnsynced())
+  }
+
+  /** Call when this process could not sync its writes, and will not learn what becomes of them. */
+  loseUnsynced(): void {
+    for (const keeper of this.#keepers) keeper.loseUnsynced()
+  }
+
+  /** Call after `syncBricks`. The next process would not notice the loss of a write that is still unsynced. */
   save(): SavedLosses {
-    for (const keeper of this.#keepers) keeper.loseUnreachable()
+    this.loseUnsynced()
     return { undone: this.#undone.save(), failed: this.#failed.save() }
   }
 

@@ -4,7 +4,13 @@ import { rmSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { delay, type Env, forEachConcurrently, KeyedMutex } from '@ashlar/core'
 import { volumeAt } from '@ashlar/fuse'
-import { findWorker, type MountStatus, socketDirectory, workerSockets } from '@ashlar/host'
+import {
+  findWorker,
+  type MountStatus,
+  socketDirectory,
+  syncMountAt,
+  workerSockets,
+} from '@ashlar/host'
 import { CsiError, quoted } from '../grpc/status.ts'
 import {
   bind,
@@ -70,6 +76,10 @@ export class NodeVolumes {
     return this.#mutex.run(id, async () => {
       if (this.#records.get(id)?.mountpoint !== mountpoint) return
       await unbind(this.#records.path(id, 'bind'))
+      // The node may be about to shut down, or the volume to move to another node.
+      const problem = await syncMountAt(mountpoint)
+      if (problem !== undefined)
+        this.#env.log.error("a volume's last changes may be lost", { volume: id, problem })
       await unmount(mountpoint, { lazy: false })
       this.#records.remove(id)
     })

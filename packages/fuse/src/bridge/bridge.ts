@@ -41,6 +41,7 @@ import { Request } from './request.ts'
 import { canResend, negotiate, type Session } from './session.ts'
 import { needsPathLookup } from './stale-paths.ts'
 import { BridgeState } from './state.ts'
+import { syncForUnmount } from './syncfs.ts'
 import { FIRST_VIRTUAL_NODEID, VirtualNodes } from './virtual-nodes.ts'
 
 /** How long a graph switch waits for running requests, and its polling interval. */
@@ -124,6 +125,11 @@ export class FuseBridge {
         throw new MountError('calls wait for a brick that is down; start it, and try again')
       await delay(this.#state.env.clock, BRICK_WAIT_TICK_MS)
     }
+  }
+
+  /** Makes the mount's changes durable, also after it has ended. Returns false if some writes may be lost. */
+  sync(): Promise<boolean> {
+    return syncForUnmount(this.#state)
   }
 
   /** Stops reading requests, for a handover. Throws MountError during a graph switch or another handover. */

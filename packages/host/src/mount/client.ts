@@ -1,4 +1,4 @@
-/** Finds the worker of a mount, for `ashlar remount` and `ashlar doctor`. */
+/** Finds the worker of a mount, for `ashlar remount`, `ashlar doctor` and an unmount. */
 
 import { type MountedVolume, volumeAt } from '@ashlar/fuse'
 import type { Channel } from './channel.ts'
@@ -6,6 +6,8 @@ import type { MountStatus } from './protocol.ts'
 import { connectTo, socketDirectory, workerSockets } from './sockets.ts'
 import { STATUS_MS_MAX } from './takeover.ts'
 
+/** Shorter than the 90 s that systemd gives an unmount. */
+const SYNC_MS_MAX = 80_000
 const REPLIES_BYTES_MAX = 16 * 1024 * 1024
 
 export interface MountWorker extends Disposable {
@@ -37,4 +39,20 @@ export async function workerAt(mountpoint: string): Promise<MountWorker> {
   const worker = mount && (await findWorker(mount))
   if (worker === undefined) throw new Error(`no process serves ${mountpoint}`)
   return worker
+}
+
+/**
+ * Call before an unmount. Returns the reason if changes may be lost. A mount of GlusterFS, and one
+ * whose process has died, have no worker, and nothing that could still be synced.
+ */
+export async function syncMountAt(mountpoint: string): Promise<string | undefined> {
+  try {
+    const mount = volumeAt(mountpoint)
+    using worker = mount && (await findWorker(mount))
+    if (worker?.status.syncs !== true) return undefined
+    const isSynced = await worker.channel.call('sync', {}, SYNC_MS_MAX)
+    return isSynced ? undefined : "some writes have not reached the bricks' disks"
+  } catch (error) {
+    return (error as Error).message
+  }
 }

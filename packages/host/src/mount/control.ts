@@ -118,6 +118,7 @@ export class MountControl {
       program: succession.program,
       recovery: served.ledger === undefined ? 'off' : held,
       locatesRoot: true,
+      syncs: true,
     }
   }
 
@@ -135,6 +136,7 @@ export class MountControl {
     return channel.serve({
       status: () => this.status(),
       root: () => this.#root(),
+      sync: () => this.#deps.served.bridge.sync(),
       descriptor: name => this.#descriptor(name),
       watch: () => this.ending ?? new Promise(resolve => this.#watchers.set(channel, resolve)),
       remount: ({ program }) => {

@@ -26,6 +26,8 @@ export interface MountStatus {
   readonly recovery: 'off' | 'on' | 'unheld'
   /** Only a glusterd of 0.5.0 reads this member, and probes no share's mount without it. */
   readonly locatesRoot?: true
+  /** The worker serves the call `sync`, which one of 0.5.0 does not. */
+  readonly syncs?: true
   /** Set by a holder, which reports the last status of the dead worker. */
   readonly crashed?: true
 }
@@ -44,6 +46,8 @@ export interface Calls {
   status: [Nothing, MountStatus]
   /** Reads from a brick where the mounted directory is in the volume now. */
   root: [Nothing, { readonly path: string } | { readonly errno: Errno }]
+  /** Makes the mount's changes durable. False if some writes may be lost. */
+  sync: [Nothing, boolean]
   /** Replies when the worker is about to exit. */
   watch: [Nothing, 'replaced' | 'unmounted']
   /** Starts a successor, and replies when it serves. */

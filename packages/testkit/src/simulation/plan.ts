@@ -46,9 +46,12 @@ export const CACHES = [
   'performance.stat-prefetch',
 ] as const
 
+/** Changes stay unsynced until the kernel writes them back, as they would beside a very slow flush. */
+export const UNFLUSHED: Options = { 'storage.flush-interval': '0' }
+
 /**
- * A volume for a directed test: it has no caches, so that each call reaches the bricks, and no
- * optional feature. scenario.ts adds those.
+ * A volume for a directed test: it has no caches, so that each call reaches the bricks, no flush, so
+ * that the test decides what a power failure loses, and no optional feature. scenario.ts adds those.
  */
 export function makePlan(seed: number, wishes: { readonly shape?: Shape | undefined } = {}): Plan {
   const shape = wishes.shape ?? shapeOf(seed)
@@ -67,7 +70,7 @@ export function makePlan(seed: number, wishes: { readonly shape?: Shape | undefi
     disperse: redundancy ? { redundancy, undoLog } : undefined,
     fileSystem: rng.pick(FILE_SYSTEMS),
     blockBytes: 2048,
-    volumeOptions: Object.fromEntries(CACHES.map(key => [key, 'off'])),
+    volumeOptions: { ...Object.fromEntries(CACHES.map(key => [key, 'off'])), ...UNFLUSHED },
     // Short, so that histories are.
     timeouts: { 'ping-timeout': '5', 'failover-timeout': rng.pick(['1', '3']) },
     options: {

@@ -13,7 +13,7 @@ import {
   viaOf,
 } from './mount/habits.ts'
 import { XATTR } from './oracle/claims.ts'
-import { makePlan, type Plan, planText, someOf } from './plan.ts'
+import { makePlan, type Plan, planText, someOf, UNFLUSHED } from './plan.ts'
 import { mountShapeOf, type Shape, type ShapeRow, SHAPES } from './shapes.ts'
 import { shrinkLimits } from './shrunk-limits.ts'
 import {
@@ -146,6 +146,7 @@ export function scenarioOf(seed: number, shape?: Shape, via: Via = viaOf(seed)):
       volumeOptions: {
         ...(rng.chance(0.25) && bare.volumeOptions),
         ...someOf(rng, FEATURES),
+        ...(new SeededRandom(seed, 'flush').chance(0.5) && UNFLUSHED),
         ...row.volumeOptions,
       },
       notifications: rng.chance(0.6),

@@ -43,6 +43,8 @@ export function syncfsReportsErrors(kernel: string = sys.kernelRelease()): boole
 export class BatchSync {
   /** If false, only a file's own fsync shows whether the disk has stored its data. */
   readonly reportsErrors: boolean
+  /** When the last syncfs began (monotonic). */
+  wholeAt = Number.NEGATIVE_INFINITY
   readonly #clock: Clock
   readonly #syncfs: Flush
   #waiting: Waiting[] = []
@@ -80,6 +82,7 @@ export class BatchSync {
 
   async #syncAll(): Promise<number> {
     const clock = this.#clock
+    this.wholeAt = clock.monotonic()
     if ((await this.#syncfs().catch(() => -Errno.EIO)) < 0)
       this.#distrustUntil = clock.monotonic() + DISTRUST_MS
     return clock.monotonic() < this.#distrustUntil ? -Errno.EIO : 0

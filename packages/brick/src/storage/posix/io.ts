@@ -301,7 +301,10 @@ export class DataPath {
   }
 
   async fsyncdir(_ctx: Ctx, args: FopArgs['fsyncdir']): Promise<Reply<'fsyncdir'>> {
-    if (args.xdata?.has(SYNC_WHOLE_BRICK) === true) return this.#syncBrick()
+    if (args.xdata?.has(SYNC_WHOLE_BRICK) === true) {
+      if (!this.#brick.disk.mayBeFrozen) this.#brick.storeAllTimes()
+      return this.#syncBrick()
+    }
     const borrowed = this.#brick.borrow(args.fd, sys.O.RDONLY | sys.O.DIRECTORY)
     if (typeof borrowed === 'number') return failure(-borrowed)
     try {

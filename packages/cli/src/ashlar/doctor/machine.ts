@@ -48,13 +48,20 @@ export function checkFuseTimeouts(directory = '/proc/sys/fs/fuse'): Finding[] {
   })
 }
 
+const HELPERS = [
+  ['mount.glusterfs', "'mount -t glusterfs' and fstab entries need"],
+  ['umount.fuse.glusterfs', "To wait until a mount's changes are on the disks, 'umount' needs"],
+] as const
+
 export function checkMountHelper(): Finding {
-  if (canAccess('/sbin/mount.glusterfs', constants.X_OK))
-    return ok('mount helper', '/sbin/mount.glusterfs exists')
+  const missing = HELPERS.find(([name]) => !canAccess(`/sbin/${name}`, constants.X_OK))
+  if (missing === undefined)
+    return ok('mount helper', '/sbin/mount.glusterfs and /sbin/umount.fuse.glusterfs exist')
+  const [name, need] = missing
   return warning(
     'mount helper',
-    "'mount -t glusterfs' and fstab entries need /sbin/mount.glusterfs.",
-    'As root: ln -s "$(command -v mount.glusterfs)" /sbin/mount.glusterfs',
+    `${need} /sbin/${name}.`,
+    `As root: ln -s "$(command -v ${name})" /sbin/${name}`,
   )
 }
 

@@ -1,6 +1,13 @@
 /** Departure: the predecessor's side of one handover. It ends with `cancel` or `commit`. */
 
-import { AbandonedConnections, Errno, failure, forEachConcurrently, ROOT_CTX } from '@ashlar/core'
+import {
+  AbandonedConnections,
+  Errno,
+  failure,
+  forEachConcurrently,
+  ROOT_CTX,
+  syncBricks,
+} from '@ashlar/core'
 import { directoryKeyOf, type OpenFile, pendingError } from '../files.ts'
 import {
   dependsOnLocks,
@@ -19,15 +26,17 @@ import type { LockClaims, SavedFile, SavedMount } from './saved-mount.ts'
 /** Files that are flushed or reopened at a time. */
 export const FILES_AT_ONCE = 32
 
-function flushFiles(state: BridgeState): Promise<void> {
+/** Leaves no write unsynced, because only this process could report its loss. */
+async function flushFiles(state: BridgeState): Promise<void> {
   const { files, graph } = state
-  return forEachConcurrently([...files], FILES_AT_ONCE, async file => {
+  await forEachConcurrently([...files], FILES_AT_ONCE, async file => {
     if (state.graph === graph && files.get(file.handle) === file)
       await flushWrites(state, graph, file)
   })
+  if (state.graph === graph && graph.info.lostWrites.hasUnsynced) await syncBricks(graph)
 }
 
-/** Syncs the open files while the mount serves. It waits for each absent brick that a reopen would need. */
+/** Syncs the writes while the mount serves. It waits for each absent brick that a reopen would need. */
 export async function prepareFiles(state: BridgeState): Promise<void> {
   const { files, graph } = state
   await flushFiles(state)

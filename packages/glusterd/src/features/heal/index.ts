@@ -57,7 +57,10 @@ export function healFeature(
         return body
       },
     },
-    procedures: [handle(HEAL, request => askDaemon(context, healer, request)), serveAloneHandler(context)],
+    procedures: [
+      handle(HEAL, request => askDaemon(context, healer, request)),
+      serveAloneHandler(context),
+    ],
     services: [healer],
     isSelfSufficient: () => reachesLocalBricks(context, healer),
     applied: async request => {

@@ -167,7 +167,13 @@ function partnerWait(volume: Volume, brick: Brick, survey: Survey, ms: number): 
   const server = survey.get(partner.peer)
   const runs = server?.current === true && server.report?.bricks[partner.path]?.online === true
   if (runs && ms < PARTNER_CONNECT_MS_MAX) return []
-  return [problem.awaitsPartner(volume, brick, { partner, runs, isReachable: server?.connected === true })]
+  return [
+    problem.awaitsPartner(volume, brick, {
+      partner,
+      runs,
+      isReachable: server?.connected === true,
+    }),
+  ]
 }
 
 /** The bricks of one server reject a volfile for the same reason, which is reported once. */

@@ -409,6 +409,7 @@ const ROWS: readonly DeclaredRow[] = [
   { key: 'cluster.stripe-block-size', xlator: 'cluster/stripe', option: 'block-size', opVersion: 1, client: true, unlisted: true, rule: 'stripe-block-size' },
   { key: 'cluster.stripe-coalesce', xlator: 'cluster/stripe', option: 'coalesce', opVersion: 1, client: true, unlisted: true, rule: 'stripe' },
   { key: 'cluster.readdir-failover', xlator: 'cluster/replicate', option: 'readdir-failover', opVersion: 2, client: true, unlisted: true },
+  { key: 'storage.flush-interval', xlator: 'protocol/server', option: 'flush-interval', opVersion: 1, unlisted: true },
   { key: 'network.failover-timeout', xlator: 'protocol/client', option: 'failover-timeout', opVersion: 1, unlisted: true, client: true },
   { key: 'cluster.absent-brick-timeout', xlator: 'cluster/replicate', option: 'absent-brick-timeout', opVersion: 1, unlisted: true, client: true },
   { key: 'cluster.absent-brick-timeout', xlator: 'cluster/disperse', option: 'absent-brick-timeout', opVersion: 1, unlisted: true, client: true },

@@ -734,6 +734,7 @@ class Replicate implements HealingXlator {
     const set = this.#set
     const before = set.up
     set.gained(from.index)
+    if (set.up === set.all) set.unsyncedBlame.allUp()
     this.#reopener.brickUp()
     if (!set.hasQuorum(before) && set.hasQuorum(set.up)) set.env.log.info('quorum is met')
     this.healer.brickUp(from.index)
@@ -749,6 +750,7 @@ class Replicate implements HealingXlator {
     this.#failover.brickDown(from.index)
     const before = set.up
     set.lost(from.index)
+    if (before !== set.up) set.unsyncedBlame.brickDown()
     this.#reopener.brickDown()
     if (set.hasQuorum(before) && !set.hasQuorum(set.up)) set.env.log.warning('quorum is not met')
     // Blame the brick for unsynced writes before it can reconnect without them.

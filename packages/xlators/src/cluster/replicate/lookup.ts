@@ -375,7 +375,10 @@ async function isStaleAlone(
   { asked, replies }: Round,
 ): Promise<boolean> {
   const there = succeeded(replies)
-  const silent = without(set.all, whose(replies, asked, reply => !isUnread(reply)))
+  const silent = without(
+    set.all,
+    whose(replies, asked, reply => !isUnread(reply)),
+  )
   if (there === NO_CHILDREN || !set.hasQuorum(silent)) return false
   if (selector.interpret(replies).metadata === NO_CHILDREN) return true
   if (loc.name === '') return false

@@ -237,6 +237,7 @@ export class ReadSelector {
   blame(inode: Inode, members: ChildMask, what: ReadKind | 'both'): void {
     if (members === NO_CHILDREN) return
     this.inSync.blamed()
+    this.#set.unsyncedBlame.add(inode.gfid, members)
     const state = this.#states.get(inode)
     if (state === undefined) return
     this.#states.set(inode, {

@@ -24,6 +24,7 @@ import { PostOpBatch } from '../shared/post-op-batch.ts'
 import { UnsyncedWrites } from '../shared/unsynced-writes.ts'
 import { Latencies } from './latencies.ts'
 import type { ReplicateOptions } from './options.ts'
+import { UnsyncedBlame } from './unsynced-blame.ts'
 
 export type Self = XlatorSelf<ReplicateOptions>
 
@@ -39,6 +40,7 @@ export class ReplicaSet extends ChildSet<Self> {
   /** Files whose post-op and unlock are queued. */
   readonly postOps = new PostOpBatch(this)
   readonly unsynced: UnsyncedWrites = new UnsyncedWrites(this)
+  readonly unsyncedBlame = new UnsyncedBlame(this.env.clock)
   readonly needsBlame = true
 
   constructor(self: Self) {

@@ -260,7 +260,8 @@ export class UnsyncedWrites implements WriteKeeper {
     return unverified ?? (this.#lost.reportToMount() ? WRITES_LOST : reply)
   }
 
-  hasUnsynced(gfid: Gfid): boolean {
+  hasUnsynced(gfid?: Gfid): boolean {
+    if (gfid === undefined) return this.#files.size > 0 || !this.abandoned.isEmpty
     return this.#files.has(gfid) || this.abandoned.has(gfid)
   }
 
@@ -284,11 +285,10 @@ export class UnsyncedWrites implements WriteKeeper {
           this.#apply(writes, { kind: 'partSkipped', connected: this.#connected })
   }
 
-  loseUnreachable(): void {
-    const connected = this.#connected
-    if (!this.#set.hasQuorum(connected)) this.abandoned.lose()
+  loseUnsynced(): void {
+    this.abandoned.lose()
     this.#dropWrittenBack()
-    this.#applyToAll({ kind: 'handedOver', connected })
+    for (const all of this.#files.values()) for (const writes of all) this.#lose(writes)
   }
 
   dropPart(part: Gfid, fate: PartFate): void {

@@ -95,8 +95,6 @@ interface Events {
   leftSet: unknown
   /** The same set in the next graph has taken the record over. */
   inherited: unknown
-  /** The mount's next process would not notice that an absent brick has lost its cache. */
-  handedOver: Connected
   /** The file is a shard, and this client has deleted it. */
   partDeleted: unknown
   /** A lookup has not found the shard: another client or a power failure has removed it. */
@@ -189,11 +187,6 @@ export function nextRecord(record: WriteRecord, event: WriteEvent, set: SetRules
       // The writes precede every sync of the new graph, including one in flight.
       const flushableFrom = record.flushableFrom === NOT_YET ? NOT_YET : 0
       return { ...record, serial: 0, postOp: 0, flushableFrom }
-    }
-    case 'handedOver': {
-      const { connected } = event
-      const isReachable = set.hasQuorum(connected) && set.canRestore(record.holders & connected)
-      return isReachable && !isDoubted(record, set) ? record : { ...record, fate: 'lost' }
     }
     case 'partDeleted':
       return isDoubted(record, set) ? record : { ...record, fate: 'obsolete' }

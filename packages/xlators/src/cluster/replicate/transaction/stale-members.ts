@@ -12,6 +12,7 @@ import {
   type Failure,
   failure,
   type Fd,
+  type Inode,
   isGone,
   ROOT_CTX,
   Xattrop,
@@ -38,22 +39,32 @@ import { internalCtx } from '../../shared/child-set.ts'
 import { failuresIn, NO_QUORUM, whose } from '../../shared/replies.ts'
 import type { ReadSelector } from '../read-selector.ts'
 import type { ReplicaSet } from '../replica-set.ts'
+import { gfidLoc } from './lock-calls.ts'
 import { isRefusal } from './refusal.ts'
+
+/** Without `fd`, this client has changed the inode. */
+interface Subject {
+  readonly inode: Inode
+  readonly fd?: Fd
+}
 
 /** Call before `members` sync. Fails with ENOTCONN if none of them has the current entries of a directory. */
 export async function markStaleMembers(
   set: ReplicaSet,
   selector: ReadSelector,
-  fd: Fd,
+  { inode, fd }: Subject,
   members: ChildMask,
 ): Promise<Failure | undefined> {
-  const { isDirectory } = fd.inode
   const ctx = internalCtx(ROOT_CTX, set.nextOwner())
-  const state = await selector.state(ctx, fd.inode)
+  const state = await selector.state(ctx, inode)
   if (!('ok' in state) && ((state.accused | state.accusedMetadata) & members) === NO_CHILDREN)
     return undefined
   const xdata = set.requestChangelog()
-  const stats = await set.onAll(members, child => child.fstat(ctx, { fd, xdata }))
+  const loc = gfidLoc(inode)
+  const stats = await set.onAll(members, child =>
+    fd === undefined ? child.stat(ctx, { loc, xdata }) : child.fstat(ctx, { fd, xdata }),
+  )
+  const isDirectory = stats.some(reply => reply?.ok === true && reply.stat.isDirectory)
   const logs = stats.map(reply => (reply?.ok === true ? set.changelog(reply.xdata) : undefined))
   if (!set.hasQuorum(reporters(logs))) return failuresIn(stats).find(each => !isGone(each))
   if (isDirectory && set.lacksGoodReplica(ChangeKind.ENTRY, logs)) return NO_QUORUM
@@ -64,12 +75,17 @@ export async function markStaleMembers(
       if (!isZero(counters))
         dict.setBytes(set.pendingKeys[accused] as string, encodeCounters(counters))
     }
-    return dict.size === 0 ? undefined : child.fxattrop(ctx, { fd, op: Xattrop.ADD_ARRAY, dict })
+    if (dict.size === 0) return undefined
+    const args = { op: Xattrop.ADD_ARRAY, dict }
+    return fd === undefined
+      ? child.xattrop(ctx, { loc, ...args })
+      : child.fxattrop(ctx, { fd, ...args })
   })
   const failed = failuresIn(marks).find(each => !isGone(each))
   if (failed === undefined || !isRefusal(failed)) return failed
   // Programs take EROFS from fsync for a file that needs no sync.
-  return (await mayOnlyRead(set, ctx, fd, reporters(logs))) ? undefined : failure(Errno.EIO)
+  const isReader = fd !== undefined && (await mayOnlyRead(set, ctx, fd, reporters(logs)))
+  return isReader ? undefined : failure(Errno.EIO)
 }
 
 /** Such a client has changed nothing. A disk that has become read-only returns EROFS too, but on one member alone. */

@@ -133,19 +133,19 @@ export class Syncs {
     return files.length === 0 ? { ok: true } : this.#fsyncdir(ctx, args, done, true)
   }
 
-  /** A sync of whole bricks marks the files that this client has written. */
+  /** A sync of whole bricks marks the inodes that this client has changed. */
   async #markStale(
     { fd, xdata }: FopArgs['fsync'],
     members: ChildMask,
   ): Promise<Failure | undefined> {
     const set = this.#set
     if (xdata?.has(SYNC_WHOLE_BRICK) !== true)
-      return markStaleMembers(set, this.#selector, fd, members)
-    for (const gfid of set.unsynced.filesAtRiskOn(without(set.all, members))) {
-      const failed = await set.withInode(gfid, S_IFREG, inode => {
-        const file = set.self.anonymousFd(inode, 0)
-        return markStaleMembers(set, this.#selector, file, members).finally(() => file.unref())
-      })
+      return markStaleMembers(set, this.#selector, { inode: fd.inode, fd }, members)
+    const written = set.unsynced.filesAtRiskOn(without(set.all, members))
+    for (const gfid of new Set([...written, ...set.unsyncedBlame.atRiskOn(members)])) {
+      const failed = await set.withInode(gfid, 0, inode =>
+        markStaleMembers(set, this.#selector, { inode }, members),
+      )
       if (failed !== undefined) return failed
     }
     return undefined
