@@ -63,12 +63,13 @@ done`)
 /** Where GlusterFS only says that it failed, ours may say why. */
 const UNEXPLAINED = /operation failed\n/i
 
-/** Identities are the volume's own, and only Ashlar records when the volume last grew. */
+/** Identities are the volume's own, and only Ashlar records when the volume last grew, and a brick's partner. */
 function plain(text: string): string {
   return text
     .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, 'UUID')
     .replace(/^brick-fsid=.*$/gm, 'brick-fsid')
     .replace(/^(?:ashlar-| +option )(?:growth|brick-generation)[= ]\d+\n/gm, '')
+    .replace(/^ +option (?:pair |partner\.).*\n/gm, '')
 }
 
 describe.skipIf(obstacle !== undefined)('the same commands', () => {

@@ -11,9 +11,10 @@ import { Journal } from './storage/journal/journal.ts'
 import { LockedNames } from './storage/locked-names.ts'
 import type { Brick } from './storage/posix/brick.ts'
 import { ClientFiles } from './storage/posix/client-files.ts'
+import { SoloRecord } from './storage/solo-record.ts'
 import { Throttle } from './throttle.ts'
 
-export type { Gate, LockedNames }
+export type { Gate, LockedNames, SoloRecord }
 
 /** features/index calls it when an entry of a heal index is added or removed. */
 export type IndexObserver = (kind: string, folder: string, name: string) => void
@@ -23,6 +24,7 @@ export interface LocalStorage {
   readonly brick: Brick
   readonly journal: Journal
   readonly gate: Gate
+  readonly soloRecord: SoloRecord
   readonly hooks: Hooks
   readonly indexObservers: Set<IndexObserver>
   readonly clients: ClientRecords
@@ -64,6 +66,7 @@ export class BrickServices {
       brick,
       journal,
       gate: new Gate(brick, journal),
+      soloRecord: new SoloRecord(brick),
       hooks: this.hooks,
       indexObservers: this.indexObservers,
       clients: this.clients,

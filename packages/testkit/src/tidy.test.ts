@@ -291,7 +291,7 @@ describe('tidy', () => {
     const used = new Set(sources.flatMap(importedFiles))
     // Programs that bin/ loads by name, a thread's, and the entries for the simulator.
     const programs =
-      /^packages\/(cli\/src\/(.*\/)?(main|gluster|glusterd|glfsheal|mount-helper)|sys\/src\/(warm-worker|model\/index)|glusterd\/src\/volumes|console\/src\/main)\.tsx?$/
+      /^packages\/(cli\/src\/(.*\/)?(main|gluster|glusterd|glfsheal|u?mount-helper)|sys\/src\/(warm-worker|model\/index)|glusterd\/src\/volumes|console\/src\/main)\.tsx?$/
     const findings = shipped
       .filter(
         source =>

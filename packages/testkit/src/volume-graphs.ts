@@ -9,6 +9,7 @@ import {
   type XlatorDefinition,
   type XlatorSelf,
 } from '@ashlar/core'
+import { PARTNER_OPTION_PREFIX } from '@ashlar/formats'
 import { geteuid, lsetxattr, socketCalls, XATTR_CREATE } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 import { isPassive, passThrough } from '@ashlar/xlators'
@@ -61,29 +62,40 @@ export class VolumeGraphs {
   /** Starts the bricks, or reconfigures them if they run. */
   async serve(volumeId: string, volfileOf: (index: number) => string): Promise<void> {
     const id = Buffer.from(volumeId.replaceAll('-', ''), 'hex')
-    for (const [index, { path }] of this.bricks.entries()) {
-      const volfile = volfileOf(index).replace(
+    const volfileAt = (index: number): string =>
+      this.#withPorts(volfileOf(index)).replace(
         'type protocol/server\n',
         '$&option transport.socket.bind-address 127.0.0.1\n',
       )
-      const running = this.brickGraphs[index]
-      if (running === undefined) {
-        mkdirSync(path, { recursive: true })
-        lsetxattr(path, `${this.xattrPrefix}trusted.glusterfs.volume-id`, id, XATTR_CREATE)
-        this.brickGraphs.push(await this.#start(volfile, true))
-      } else running.graph.reconfigure(parseVolfile(volfile))
+    for (const [index, { path }] of this.bricks.entries()) {
+      if (this.brickGraphs[index] !== undefined) continue
+      mkdirSync(path, { recursive: true })
+      lsetxattr(path, `${this.xattrPrefix}trusted.glusterfs.volume-id`, id, XATTR_CREATE)
+      this.brickGraphs.push(await this.#start(volfileAt(index), true))
     }
+    // The first brick of a pair learns the port of its partner only now.
+    for (const [index, { graph }] of this.brickGraphs.entries())
+      graph.reconfigure(parseVolfile(volfileAt(index)))
+  }
+
+  /** No glusterd names the bricks' ports. Port 1 stands for that of a brick which has yet to start. */
+  #withPorts(text: string): string {
+    let volfile = text
+    for (const [index, { path }] of this.bricks.entries()) {
+      const server = this.brickGraphs[index]?.graph.xlator('gv0-server')
+      const port = (server as { address?: { port: number } } | undefined)?.address?.port ?? 1
+      for (const prefix of ['', PARTNER_OPTION_PREFIX])
+        volfile = volfile.replace(
+          `option ${prefix}remote-subvolume ${path}\n`,
+          `$&option ${prefix}remote-port ${port}\n`,
+        )
+    }
+    return volfile
   }
 
   /** Starts a client's or a daemon's graph, and waits until it has reached all bricks. */
   async connect(text: string, clientPid?: number): Promise<TestVolume> {
-    let volfile = text
-    for (const [index, { path }] of this.bricks.entries()) {
-      const server = this.brickGraphs[index]?.graph.xlator('gv0-server')
-      const { port } = (server as unknown as { address: { port: number } }).address
-      volfile = volfile.replace(`remote-subvolume ${path}\n`, `$&option remote-port ${port}\n`)
-    }
-    const client = await this.#start(volfile, false, clientPid)
+    const client = await this.#start(this.#withPorts(text), false, clientPid)
     this.#clients.push(client)
     await until('all bricks are up', UP_MS, () =>
       this.bricks.every(({ id }) => client.graph.xlator(id)?.dump?.()['ready'] === true),

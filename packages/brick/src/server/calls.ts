@@ -363,9 +363,10 @@ export class Calls {
 }
 
 /** A batch syncs its own changes. */
-function isChange({ row, args }: IncomingCall): boolean {
-  const steps = Array.isArray(args) ? (args as CompoundStep[]) : [{ row, args }]
-  return steps.some(step => FOPS.has(step.row) && !onlyReads(step.row, step.args as object))
+function isChange({ row, args }: { readonly row: AnyProcedure; readonly args: unknown }): boolean {
+  if (Array.isArray(args)) return (args as CompoundStep[]).some(isChange)
+  if (row === P.OPEN) return ((args as { flags: number }).flags & OpenFlag.TRUNC) !== 0
+  return FOPS.has(row) && !onlyReads(row, args as object)
 }
 
 function isAnnounced({ args }: IncomingCall): boolean {

@@ -184,9 +184,9 @@ class Index implements Xlator {
   }
 
   /** Adds the history and the syncs. A snapshot, which never changes, needs neither. */
-  assembled(): Xlator {
-    const brick = this.#brick
-    if (brick === undefined) return this
+  assembled(storage: LocalStorage | undefined): Xlator {
+    if (storage === undefined) return this
+    const { brick } = storage
     const deps: PowerSafetyDeps = {
       self: this.#self,
       medium: new HistoryDirectory(brick.root),
@@ -212,12 +212,7 @@ class Index implements Xlator {
       inner => powerSafety(inner, deps),
       inner => entryWatches(this.#child, inner),
       inner => records.layer(inner),
-      pairLayer({
-        self: this.#self,
-        brick,
-        hooks: this.#hooks,
-        pending: () => this.#store.pendingGfids(),
-      }),
+      pairLayer({ self: this.#self, storage, pending: () => this.#store.pendingGfids() }),
     )
     return this.#top
   }
@@ -677,6 +672,8 @@ export const index = defineXlator({
     const base = self.options['index-base']
     services.hooks.provide('features/index', UNPAIRED)
     // A graph without a local brick has no index.
-    return base === undefined ? {} : new Index(self, base.replace(/\/+$/, ''), services).assembled()
+    return base === undefined
+      ? {}
+      : new Index(self, base.replace(/\/+$/, ''), services).assembled(services.storage)
   },
 })

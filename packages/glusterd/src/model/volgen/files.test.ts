@@ -9,6 +9,7 @@ import { infoChecksum } from '../../store/checksum.ts'
 import { parseKeyFile, printKeyFile } from '../../store/key-file.ts'
 import { brickFileName, brickLines, volumeFromLines, volumeLines } from '../../store/volume-file.ts'
 import type { Volume } from '../volume/volume.ts'
+import { brickVolfile } from './brick.ts'
 import { volumeVolfiles } from './files.ts'
 
 interface Recording {
@@ -34,6 +35,26 @@ function volumeOf(recording: Recording): Volume {
     parseKeyFile(file(`bricks/${brick}`)),
   )
 }
+
+/** Ashlar's addition to a brick of replica 2. GlusterFS's bricks ignore these options. */
+const PAIR_OPTIONS = /^ *option (pair |partner\.).*\n/gm
+
+it.each([
+  [undefined, true],
+  ['none', true],
+  ['auto', false],
+])('with quorum-type %s, the bricks of replica 2 are pairs: %s', (type, arePairs) => {
+  const stored = volumeOf(recordings['dist-replicate-2x2'])
+  const options = new Map([...stored.options, ...(type ? [['cluster.quorum-type', type]] : [])])
+  const { bricks } = stored
+  const place = { workDirectory: '/var/lib/glusterd', peer: bricks[0].peer }
+  const added = brickVolfile({ ...stored, options }, 2, place).match(PAIR_OPTIONS) ?? []
+  const expected = [
+    `pair ${bricks[2].id},${bricks[3].id}`,
+    `partner.remote-subvolume ${bricks[3].path}`,
+  ]
+  for (const option of expected) expect(added.includes(`    option ${option}\n`)).toBe(arePairs)
+})
 
 describe.each(Object.entries(recordings))('%s', (name, recording) => {
   const volume = volumeOf(recording)
@@ -61,7 +82,8 @@ describe.each(Object.entries(recordings))('%s', (name, recording) => {
   it.runIf(recorded.length > 0)('has the same volfiles', () => {
     const ours = volumeVolfiles(volume, place)
     for (const file of recorded) {
-      expect(`${file}\n${ours.get(file)?.()}`).toBe(`${file}\n${recording.files[file]}`)
+      const text = ours.get(file)?.().replace(PAIR_OPTIONS, '')
+      expect(`${file}\n${text}`).toBe(`${file}\n${recording.files[file]}`)
     }
     expect([...ours.keys()].sort()).toEqual(recorded.sort())
   })

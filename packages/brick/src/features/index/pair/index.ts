@@ -33,11 +33,9 @@ import {
   pairIndexCall,
   pairReportCall,
 } from '@ashlar/formats'
-import type { Hooks } from '../../../hooks.ts'
 import type { LocalStorage } from '../../../services.ts'
 import { type BlamesDeps, METADATA_KIND, PairBlames } from './blames.ts'
 import { Pair, type PairStatus } from './pair.ts'
-import { SoloRecord } from './solo-record.ts'
 
 export const pairOptions = {
   pair: {
@@ -63,8 +61,7 @@ export interface PairControl {
 
 export interface PairLayerDeps extends Pick<BlamesDeps, 'pending'> {
   readonly self: XlatorSelf<typeof pairOptions>
-  readonly brick: LocalStorage['brick']
-  readonly hooks: Hooks
+  readonly storage: LocalStorage
 }
 
 type CounterArgs = FopArgs['xattrop' | 'fxattrop']
@@ -72,12 +69,12 @@ type CounterArgs = FopArgs['xattrop' | 'fxattrop']
 /** To a client, a brick that refuses a blame is one without which the change has no quorum. */
 const REFUSED: Failure = Object.freeze(failure(Errno.ENOTCONN))
 
-export function pairLayer({ self, brick, hooks, pending }: PairLayerDeps): Layer {
+export function pairLayer({ self, storage, pending }: PairLayerDeps): Layer {
+  const { brick, hooks, soloRecord: record } = storage
   return (inner): Xlator => {
     const below: Fops = { ...self.child, ...inner }
     const names = (): [string, string] => self.options.pair as [string, string]
     const blames = new PairBlames({ inodes: self.inodes, below, names, pending })
-    const record = new SoloRecord(brick)
     const serviceChanged = (): void => hooks.of('protocol/server').serviceChanged()
     let pair: Pair | undefined
     let partnerClient: string | undefined

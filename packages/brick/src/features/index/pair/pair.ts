@@ -12,6 +12,7 @@ import {
   pairReportCall,
 } from '@ashlar/formats'
 import type { Service } from '../../../hooks.ts'
+import type { SoloRecord } from '../../../services.ts'
 import type { PairBlames } from './blames.ts'
 import { PartnerLink } from './link.ts'
 import {
@@ -24,7 +25,6 @@ import {
   reportOf,
   serviceOf,
 } from './rules.ts'
-import type { SoloRecord } from './solo-record.ts'
 
 /** The partner counts as dead after `network.ping-timeout`, and at the latest after this time. */
 const TIMEOUT_SECONDS_MAX = 42

@@ -1,13 +1,12 @@
 /**
- * The solo record, `.glusterfs/solo`: the brick may serve without its partner after a restart. A
- * brick that cannot store the record only loses that right, so no change waits for the record.
+ * The solo record, `.glusterfs/solo`: a brick of a pair may serve without its partner after a
+ * restart (features/index/pair). A brick that cannot store the record only loses that right, so no
+ * change waits for the record.
  */
 
 import * as sys from '@ashlar/sys'
-import type { LocalStorage } from '../../../services.ts'
-import { attempt, syncDirectory } from '../../../storage/posix/custody.ts'
-
-type Brick = Pick<LocalStorage['brick'], 'root' | 'syncAll'>
+import type { Brick } from './posix/brick.ts'
+import { attempt, syncDirectory } from './posix/custody.ts'
 
 export class SoloRecord {
   readonly #brick: Brick
