@@ -15,7 +15,7 @@ import {
 } from '@ashlar/formats'
 import type { ChildSet } from '../child-set.ts'
 import type { FailoverRules } from '../failover/index.ts'
-import { type Lookups, succeeded } from '../replies.ts'
+import { type Lookups, succeeded, whose } from '../replies.ts'
 import { HEAL_CTX } from './context.ts'
 import type { SoleSources } from './healer.ts'
 import { IndexKind, IndexView } from './index-view.ts'
@@ -66,7 +66,16 @@ export async function countLosses(
       const reply = replies[index]
       return reply === undefined || reply.ok || !isGone(reply)
     })
-    return mayHaveIt && (!rules.areSources(replies, rest) || losesDeletedFile(set, replies, rest))
+    // A brick of a pair blames itself for a file that its partner has changed, and then deleted.
+    const isObsolete =
+      set.count === 2 &&
+      whose(replies, rest, reply => !reply.ok && isGone(reply)) === rest &&
+      without(searched, rules.blamed(replies)) === NO_CHILDREN
+    return (
+      mayHaveIt &&
+      !isObsolete &&
+      (!rules.areSources(replies, rest) || losesDeletedFile(set, replies, rest))
+    )
   })
   const { needed, isComplete } = await search(set, searched, isNeeded, limitMs, RECHECK_PAUSES_MS)
   const query = { loc: inodeLoc(set.self.inodes.root), name: UNINDEXED_COUNT }
