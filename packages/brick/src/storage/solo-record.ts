@@ -6,7 +6,7 @@
 
 import * as sys from '@ashlar/sys'
 import type { Brick } from './posix/brick.ts'
-import { attempt, syncDirectory } from './posix/custody.ts'
+import { attempt, readText, syncDirectory } from './posix/custody.ts'
 
 export class SoloRecord {
   readonly #brick: Brick
@@ -19,8 +19,10 @@ export class SoloRecord {
     this.#path = `${this.#home}/solo`
   }
 
+  /** False if GlusterFS has served the brick since, because GlusterFS does not remove the record. */
   get exists(): boolean {
-    return sys.existsSync(this.#path)
+    const { id } = this.#brick.custody
+    return id !== undefined && readText(this.#path) === id
   }
 
   /**
@@ -29,7 +31,9 @@ export class SoloRecord {
    */
   async write(): Promise<boolean> {
     if ((await this.#brick.syncAll()) < 0) return false
-    return this.#durably(() => sys.writeFileSync(this.#path, '', { flush: true }))
+    return this.#durably(() =>
+      sys.writeFileSync(this.#path, this.#brick.custody.claim(), { flush: true }),
+    )
   }
 
   /** Returns false if the record may still be on the disk. */

@@ -15,7 +15,7 @@ export interface PairState {
   readonly partner: PairReport | 'unpaired' | undefined
   /** The partner's epoch, if this brick blames itself for all that the partner blames it for. */
   readonly copied: string | undefined
-  /** The brick has read the partner's index on the present connection, even if it could not store all of it. */
+  /** The brick has read the partner's index on the present connection, perhaps without storing all of it, or has not had to. */
   readonly hasRead: boolean
   /** The brick knows which files it lacks, and its partner accepts no change without telling it. */
   readonly isInformed: boolean
@@ -105,7 +105,7 @@ export function nextState(state: PairState, event: PairEvent): PairState {
  */
 function rejoined(state: PairState): PairState {
   const partner = reportIn(state)
-  if (partner === undefined) return { ...state, isInformed: false, isAlone: false }
+  if (partner === undefined) return { ...state, hasRead: true, isInformed: false, isAlone: false }
   return {
     ...state,
     isInformed: !partner.isSolo && (state.isInformed || isInStep(state)),

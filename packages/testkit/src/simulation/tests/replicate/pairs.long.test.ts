@@ -1,9 +1,12 @@
 /** Replica 2 with default options serves no stale data, and fails over in both directions. */
 
 import { Errno, errnoName, SetAttr } from '@ashlar/core'
+import { brickVolfile } from '@ashlar/glusterd/volumes'
 import { controlOf } from '@ashlar/host'
+import * as sys from '@ashlar/sys/model'
 import { describe, expect, it } from 'vitest'
 import { errnoOf, good } from '../../../test-volume.ts'
+import { withOptions } from '../../definition.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from '../../directed.ts'
 import { patientPlan } from '../../lost-locks.ts'
 import { differences } from '../../stored.ts'
@@ -171,6 +174,33 @@ it('gives no two bricks that stop together the right to serve alone', async () =
     await stop(index)
   }
   expect(services).toContain('waiting')
+})
+
+it('distrusts its solo record after GlusterFS has served it', async () => {
+  const { cluster, stop, restart, control } = await start()
+  await stop(1)
+  await stop(0)
+  // GlusterFS empties this directory when it starts a brick.
+  const { disk, path } = cluster.brick(0)
+  disk.startProcess()
+  sys.rmSync(`${path}/.glusterfs/unlink/.custody`)
+  disk.killProcess()
+  await restart(0)
+  expect(control(0)['pair-status']().service).toBe('waiting')
+})
+
+it('keeps its clients when the set becomes a pair', async () => {
+  const { rig, cluster } = await start({ 'cluster.quorum-type': 'auto' })
+  const definition = withOptions(cluster.definition, { 'cluster.quorum-type': 'none' })
+  const connections = () =>
+    cluster.brick(0).process.graph.xlator('gv0-server').control.servedClients()
+  const before = [...connections()].map(({ hostname }) => hostname)
+  const place = { workDirectory: '/brick-0/glusterd', peer: 'brick-0' }
+  await rig.finish(cluster.brick(0).process.apply(brickVolfile(definition, 0, place)))
+  await rig.pass(3000)
+  cluster.publish(definition)
+  await rig.pass(3000)
+  expect([...connections()].map(({ hostname }) => hostname)).toEqual(before)
 })
 
 it('serves the only survivor of a blackout when an operator says so, also after a restart', async () => {
