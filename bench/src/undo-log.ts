@@ -1,7 +1,8 @@
 /**
  * `npm run bench:undo-log`: the cost of `disperse.undo-log sync` beside `on`, on the machine's disk and
  * on a slow one. Needs root, etcd, nbdkit and nbdfuse. With `--busy 4,32,128`: only the rate at which so many
- * files are overwritten concurrently, which fills the log. `ASHLAR_PROGRAMS` selects another build.
+ * files are overwritten concurrently, which fills the log. With `--flush`: the cost of
+ * `storage.flush-interval 1` beside 0, on one brick. `ASHLAR_PROGRAMS` selects another build.
  */
 
 import { randomBytes, randomInt } from 'node:crypto'
@@ -19,7 +20,23 @@ import { parseArgs } from 'node:util'
 import { SlowDisk, TestPool, type TestServer } from '@ashlar/testkit'
 import { writeSmallFile } from './workloads.ts'
 
-const MODES = ['on', 'sync'] as const
+/** An option, its value without and with a safeguard, and the words that create a volume in `directory`. */
+interface Comparison {
+  readonly key: string
+  readonly modes: readonly [string, string]
+  readonly bricks: (directory: string) => string
+}
+
+const UNDO_LOG: Comparison = {
+  key: 'disperse.undo-log',
+  modes: ['on', 'sync'],
+  bricks: directory => `disperse 3 redundancy 1 ${directory}/b{1,2,3}`,
+}
+const FLUSH: Comparison = {
+  key: 'storage.flush-interval',
+  modes: ['0', '1'],
+  bricks: directory => `${directory}/b`,
+}
 const WRITE_DELAY_MS = 8
 const KIB = 1024
 const BLOCK = randomBytes(KIB * KIB)
@@ -93,16 +110,16 @@ function median(values: readonly number[]): number {
 
 /** Both modes share the volume's processes, and alternate, so that they are equally warm. */
 async function compare(server: TestServer, disk: string, rows: string[], rounds: number) {
-  const bricks = `server1:/data/${disk}/b{1,2,3}`
-  await server.gluster(`volume create ${disk} disperse 3 redundancy 1 ${bricks} force`)
+  const { key, modes, bricks } = comparison
+  await server.gluster(`volume create ${disk} ${bricks(`server1:/data/${disk}`)} force`)
   await server.gluster(`volume start ${disk}`)
   const root = await server.mount(disk, { at: `/mnt/${disk}` })
   for (const [index, row] of rows.entries())
     measure(ROWS[row] as Work, `${root}/warm-${index}`, ms / 2)
-  const rates = MODES.map(() => rows.map((): number[] => []))
+  const rates = modes.map(() => rows.map((): number[] => []))
   for (let round = 0; round < rounds; round++) {
-    for (const [position, mode] of MODES.entries()) {
-      await server.gluster(`volume set ${disk} disperse.undo-log ${mode}`)
+    for (const [position, mode] of modes.entries()) {
+      await server.gluster(`volume set ${disk} ${key} ${mode}`)
       for (const [index, row] of rows.entries()) {
         const directory = `${root}/${mode}-${round}-${index}`
         rates[position]?.[index]?.push(measure(ROWS[row] as Work, directory, ms))
@@ -149,24 +166,26 @@ async function fillLog(server: TestServer, counts: readonly number[], rounds: nu
 
 async function compareModes(server: TestServer, rounds: number) {
   process.stdout.write(
-    '| Disk | Operations a second | `on` | `sync` | Ratio |\n| --- | --- | ---: | ---: | ---: |\n',
+    `| Disk | Operations a second | ${comparison.modes.join(' | ')} | Ratio |\n| --- | --- | ---: | ---: | ---: |\n`,
   )
   await server.sh('mkdir /data/fast')
   await compare(server, 'fast', Object.keys(ROWS), rounds)
   const slow = await SlowDisk.create(server)
   await slow.delayWrites(WRITE_DELAY_MS)
-  const overwrites = Object.keys(ROWS).filter(row => row.startsWith('overwrite'))
-  await compare(server, 'slow', overwrites, 1)
+  const rows = Object.keys(ROWS).filter(row => values.flush || row.startsWith('overwrite'))
+  await compare(server, 'slow', rows, values.flush ? rounds : 1)
   await slow.unmount()
 }
 
 const { values } = parseArgs({
   options: {
     busy: { type: 'string' },
+    flush: { type: 'boolean', default: false },
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '1.5' },
   },
 })
+const comparison = values.flush ? FLUSH : UNDO_LOG
 const ms = Number(values.seconds) * 1000
 await using pool = await TestPool.create()
 const server = pool.server(1)
