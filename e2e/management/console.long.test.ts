@@ -71,8 +71,13 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await killBrick(volume, 1)
     await fs.writeFile(join(before.path, MARKUP), 'first')
     await before.unmount()
-    await start()
     await killBrick(volume, 0)
+    // Without its directory the first brick stays down.
+    await fs.rename(bricks[0].path, `${bricks[0].path}.unplugged`)
+    await start().catch(() => {})
+    await fs.rename(`${bricks[0].path}.unplugged`, bricks[0].path)
+    const brick = `${bricks[1].host}:${bricks[1].path}`
+    await pool.call('POST', `/v1/volumes/${volume}/heal/serve-alone`, { brick })
     const mount = await pool.first.mount(volume)
     await fs.writeFile(join(mount.path, MARKUP), 'second')
     await start()

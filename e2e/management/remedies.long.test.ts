@@ -122,8 +122,11 @@ describe.skipIf(diskPoolSkipReason() !== undefined)(
       await one.sh('echo base > /run/pair/file; sync /run/pair/file')
       await signalBrick('KILL', two, 'pair')
       await one.sh('echo first >> /run/pair/file; sync /run/pair/file; umount /run/pair')
-      await one.gluster('volume start pair force')
       await signalBrick('KILL', one, 'pair')
+      // Without its directory the first brick stays down.
+      await one.sh(`mv /data/pair /data/unplugged; gluster volume start pair force || :
+      mv /data/unplugged /data/pair`)
+      await one.gluster('volume serve-alone pair server2:/data/pair')
       await one.mount('pair', { at: '/run/pair' })
       await one.sh('echo second >> /run/pair/file; sync /run/pair/file; umount /run/pair')
       await one.sh('gluster volume start pair force; gluster volume heal pair enable')

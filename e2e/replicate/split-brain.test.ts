@@ -54,8 +54,14 @@ longOnly(describe.skipIf(obstacle !== undefined || lacksPrograms('setfattr')))(
       await fs.writeFile(`${before.path}/p/file`, 'first')
       await fs.mkdir(`${before.path}/p/type`)
       await before.unmount()
-      await cluster.command('volume', 'start', 'gv0', 'force')
       await kill(1)
+      // Without its directory the first brick stays down.
+      const first = cluster.brickPath('gv0', 1)
+      await fs.rename(first, `${first}.unplugged`)
+      await cluster.gluster('volume', 'start', 'gv0', 'force')
+      await fs.rename(`${first}.unplugged`, first)
+      const second = `${cluster.host}:${cluster.brickPath('gv0', 2)}`
+      await cluster.command('volume', 'serve-alone', 'gv0', second)
       mount = await cluster.mount('gv0')
       await fs.chmod(at('owned'), 0o640)
       await fs.writeFile(at('apart'), 'another')

@@ -4,6 +4,7 @@ import { Dict, Iatt, inodeLoc, LIMITS, OpenFlag, SetAttr, SpecialPid, Xattrop } 
 import { encodeCounters, SIGNATURE_KEY } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { fopProgram } from '@ashlar/wire'
+import { controlOf } from '@ashlar/host'
 import { describe, expect, it } from 'vitest'
 import { good } from '../../../test-volume.ts'
 import { DirectedVolume } from '../../directed.ts'
@@ -335,6 +336,8 @@ it.each(['a GlusterFS client', 'an administrator'])(
     await stop(0)
     cluster.stopClient(rig.client(0), true)
     await cluster.startBrick(1)
+    await rig.pass(1000)
+    await rig.finish(controlOf(cluster.brick(1).process.graph, 'features/index')['serve-alone']())
     const { volume } = await cluster.addClient()
     await rig.pass(15_000)
     const fd = await rig.finish(volume.open('/f'))
