@@ -34,6 +34,7 @@ import {
   WireError,
 } from '@ashlar/wire'
 import { type ConnectionEvents, type Recyclable, RpcConnection } from './connection.ts'
+import { isPortTaken, PRIVILEGED_PORT_ATTEMPTS, randomPrivilegedPort } from './privileged-ports.ts'
 
 /** Number of large reply buffers kept for reuse. */
 const SPARE_RECORDS_MAX = 4
@@ -60,12 +61,6 @@ const PING_AFTER_TICKS = 4
 const PING_SILENT_TICKS = PING_TICKS - 2
 /** Interval of the frame-timeout check when pings are off. */
 const SWEEP_MS = 10_000
-
-/** Privileged source ports: the range that the kernel's NFS client uses, clear of common services. */
-const PRIVILEGED_PORT_MIN = 665
-const PRIVILEGED_PORT_END = 1024
-/** Privileged ports tried for one connection attempt before it counts as failed. */
-const PRIVILEGED_PORT_ATTEMPTS = 32
 
 /** Maximum delay of a lazy call, which waits to be batched with another. */
 export const LAZY_MS = 1
@@ -109,6 +104,8 @@ export interface RpcClientOptions {
   readonly keepalive?: () => KeepaliveOptions
   /** True: connect from a port below 1024. A process without that privilege uses any port. */
   readonly privilegedPort?: () => boolean
+  /** If the privileged ports are taken, any port is used. Otherwise the attempt fails. */
+  readonly fallsBackToAnyPort?: boolean
   /** Called for each connection attempt, after `address`. With settings, TCP is used with TLS. */
   readonly tls?: () => TlsSettings | undefined
 }
@@ -380,7 +377,8 @@ export class RpcClient {
         if (this.#connection !== connection) return
         const binding = portAttempts > 0 && !this.#open
         const denied = binding && reason.includes('EACCES')
-        const taken = binding && portAttempts > 1 && /EADDRINUSE|EADDRNOTAVAIL/.test(reason)
+        const hasOther = portAttempts > 1 || this.#options.fallsBackToAnyPort === true
+        const taken = binding && hasOther && isPortTaken(reason)
         if (!denied && !taken) return this.#lost(reason)
         this.#drop(reason)
         this.#connectTo(address, denied ? 0 : portAttempts - 1)
@@ -388,8 +386,7 @@ export class RpcClient {
     }
     const { clock, network, random } = this.#options.env
     const connection: RpcConnection = new RpcConnection(events, { clock, pool: this.#pool })
-    const ports = PRIVILEGED_PORT_END - PRIVILEGED_PORT_MIN
-    const localPort = portAttempts > 0 ? PRIVILEGED_PORT_MIN + random.integer(ports) : undefined
+    const localPort = portAttempts > 0 ? randomPrivilegedPort(random) : undefined
     return connection.attach(network.connect(address, connection, { localPort, tls }))
   }
 

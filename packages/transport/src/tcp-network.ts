@@ -45,7 +45,7 @@ const LISTEN_BACKLOG = 1024
 
 /** The undocumented handle behind a Node socket. */
 interface HandleOwner {
-  _handle: { readonly fd?: number } | null
+  _handle: { readonly fd?: number; reading: boolean; readStop(): void } | null
 }
 
 /** System calls on the descriptor of a socket, as the package `sys` has them. */
@@ -315,12 +315,7 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
     const open = new Set<Socket>()
     const handshakes = new TlsAcceptor()
 
-    /** For a socket that Node's streams have read already. Without a certificate it is cleartext. */
-    function adoptStream(
-      socket: Socket,
-      certificate: PeerCertificate | undefined,
-      ends: Ends,
-    ): void {
+    function adoptTls(socket: Socket, certificate: PeerCertificate, ends: Ends): void {
       let handler: StreamHandler | undefined
       open.add(socket)
       const relay = relayTo(
@@ -337,7 +332,6 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
       deliver(socket.resume(), handler)
     }
 
-    /** Accepted sockets cannot have `onread`, so a new Socket takes over the handle. */
     function adopt(incoming: Socket): void {
       // A connection that was already reset has no address and would pass for a unix socket peer,
       // which is trusted, while its data can still be read. Drop it.
@@ -350,14 +344,32 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
       const tls = 'path' in address ? undefined : options?.tls?.()
       const pool = 'path' in address ? undefined : options?.poolTls?.()
       const events: AcceptEvents = {
-        verified: (socket, certificate) => adoptStream(socket, certificate, { remote, local }),
+        verified: (socket, certificate) => adoptTls(socket, certificate, { remote, local }),
         refused: reason => options?.refused?.(remote, reason),
       }
       if (pool !== undefined) {
-        const cleartext = (): void => adoptStream(incoming, undefined, { remote, local })
+        // The handle must not change its owner during the callback of its read.
+        const cleartext = (): void => void setImmediate(adoptPeeked, incoming, { remote, local })
         return handshakes.acceptEither(incoming, pool, tls, { cleartext, ...events })
       }
       if (tls !== undefined) return handshakes.accept(incoming, tls, events)
+      adoptCleartext(incoming, { remote, local })
+    }
+
+    /** For a socket whose first bytes Node's streams have read. */
+    function adoptPeeked(incoming: Socket, ends: Ends): void {
+      const { _handle: handle } = incoming as unknown as HandleOwner
+      if (handle === null || !server.listening || incoming.writableEnded)
+        return void incoming.destroy()
+      const head: Buffer[] = []
+      while (incoming.readableLength > 0) head.push(incoming.read() as Buffer)
+      handle.readStop()
+      handle.reading = false
+      adoptCleartext(incoming, ends, Buffer.concat(head))
+    }
+
+    /** Accepted sockets cannot have `onread`, so a new Socket takes over the handle. */
+    function adoptCleartext(incoming: Socket, ends: Ends, head?: Buffer): void {
       let handler: StreamHandler | undefined
       const { _handle: handle } = incoming as unknown as HandleOwner
       const socket = new Socket({
@@ -376,9 +388,10 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
           handler?.closed(reason)
         },
       )
-      const stream = new SocketStream(socket, relay, { remote, local }, calls)
+      const stream = new SocketStream(socket, relay, ends, calls)
       stream.setKeepalive(DEFAULT_KEEPALIVE)
       handler = accept(stream)
+      if (head !== undefined && !socket.destroyed) handler.received(head, head.length)
       if (!socket.destroyed && !socket.isPaused()) socket.resume()
     }
 

@@ -102,7 +102,7 @@ export class TlsAcceptor {
 
   /**
    * Accepts TLS of the pool's authority beside the port's usual way: TLS with `usual`, or else
-   * cleartext. For cleartext, `tcp` is handed on paused, with all its data unread.
+   * cleartext. For cleartext, `tcp` is handed on paused, with its data so far in its buffer.
    */
   acceptEither(
     tcp: Socket,
