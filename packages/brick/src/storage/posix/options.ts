@@ -23,7 +23,7 @@ export const posixOptions = defineOptions({
   'shared-brick-count': { kind: 'int', default: '1', doc: 'Bricks that share this file system.' },
   'max-hardlinks': {
     kind: 'int',
-    default: '100',
+    default: '0',
     min: 0,
     max: 0xffffffff,
     since: 40000,
