@@ -179,14 +179,14 @@ longOnly(describe.skipIf(obstacle !== undefined || lacksPrograms('setfattr')))(
       })
 
       test('a user namespace does not lift an ACL that only the bricks check', async () => {
-        const withAcls = await cluster.mount('caps', { words: ['--acl'] })
+        const withoutAcls = (await cluster.mount('caps', { words: ['--no-acl'] })).path
         // Mode 666, and no permission for USER.
         const acl =
           '0x0200000001000600ffffffff02000000b80b000004000600ffffffff10000600ffffffff20000600ffffffff'
         const script = `touch barred; setfattr -n system.posix_acl_access -v ${acl} barred`
-        expect(await sh(0, withAcls.path, script)).toEqual(OK)
-        expect(await inContainer(path, 'echo a >>barred')).toEqual(DENIED)
-        expect(await sh(USER, path, 'echo a >>barred', ALL_CAPABILITIES)).toEqual(OK)
+        expect(await sh(0, path, script)).toEqual(OK)
+        expect(await inContainer(withoutAcls, 'echo a >>barred')).toEqual(DENIED)
+        expect(await sh(USER, withoutAcls, 'echo a >>barred', ALL_CAPABILITIES)).toEqual(OK)
       })
 
       test('they change no file that WORM retains', async () => {

@@ -8,6 +8,7 @@ export type OptionParser = (options: readonly string[]) => readonly string[]
 /** The others name a file of the node, lead out of the directory, evade the quota, or are the driver's. */
 const ALLOWED_FLAGS = new Set([
   'acl',
+  'noacl',
   'attribute-timeout',
   'auto-invalidation',
   'background-qlen',

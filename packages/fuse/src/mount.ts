@@ -18,8 +18,6 @@ export interface MountOptions {
   readonly readOnly?: boolean
   /** Other users than the one that mounts see it too. As root the default is yes, else no. */
   readonly allowOther?: boolean
-  /** The kernel checks modes itself (and ACLs, when they are negotiated). Default yes. */
-  readonly defaultPermissions?: boolean
   /** Bytes of the largest read; a multiple of the page size. */
   readonly maxRead: number
   /** MS_* besides NOSUID and NODEV, which a mount without root always has. */
@@ -59,10 +57,8 @@ function errnoOf(error: unknown): number | undefined {
 }
 
 function mountData(options: MountOptions): string[] {
-  const data: string[] = []
-  if (options.defaultPermissions !== false) data.push('default_permissions')
-  data.push(`max_read=${options.maxRead}`, ...(options.extra ?? []))
-  return data
+  // The kernel checks modes itself, and ACLs when they are negotiated.
+  return ['default_permissions', `max_read=${options.maxRead}`, ...(options.extra ?? [])]
 }
 
 function mountAsRoot(options: MountOptions): number {

@@ -51,6 +51,8 @@ export interface MountProcessOptions {
 const CONNECT_MS_DEFAULT = 60_000
 /** A lookup on one replica can be stale by a second, which `entry-timeout=0` does not allow. */
 const LOOKUP_ALL_BRICKS = '*-replicate-*.lookup-all-bricks=on'
+/** The kernel requests an object's ACL again whenever it has refreshed the attributes. */
+const CACHE_ACLS = '*-md-cache.cache-posix-acl=on'
 
 export class MountError extends Error {
   override name = 'MountError'
@@ -87,6 +89,7 @@ export class MountProcess {
         ...(options.subdirectory === undefined ? {} : { subdirectory: options.subdirectory }),
       }),
       xlatorOptions: [
+        ...(options.bridge.acl === false ? [] : [CACHE_ACLS]),
         ...(options.bridge.entryTimeout === 0 ? [LOOKUP_ALL_BRICKS] : []),
         ...options.xlatorOptions,
       ],
@@ -199,7 +202,6 @@ export class MountProcess {
       log: env.log,
       ...(readOnly === undefined ? {} : { readOnly }),
       ...(mountFlags === undefined ? {} : { flags: mountFlags }),
-      defaultPermissions: bridge.acl !== true,
     })
     this.#owned = true
     this.#bridge = new FuseBridge({ device, graph: this.#graph(), env, options: bridge, ledger })

@@ -106,6 +106,7 @@ const OPTIONS = {
   'recover-limit': TEXT,
   'recover-resend': TEXT,
   acl: FLAG,
+  'no-acl': FLAG,
   selinux: FLAG,
   export: FLAG,
   capability: FLAG,
@@ -279,7 +280,8 @@ function normalise(words: readonly string[]): string[] {
     if (match === null) return [word]
     const option = (OPTIONS as Record<string, { type: string } | undefined>)[match[1] as string]
     if (option?.type !== 'boolean') return [word]
-    return isOn(match[2] as string) ? [`--${match[1]}`] : []
+    if (isOn(match[2] as string)) return [`--${match[1]}`]
+    return match[1] === 'acl' ? ['--no-acl'] : []
   })
 }
 
@@ -343,11 +345,10 @@ function bridgeOptions(values: Values): BridgeOptions {
     kernelWritebackCache: optional(values['kernel-writeback-cache']),
     useReaddirp: optional(values['use-readdirp']),
     resend: values.recover && switchOf('recover-resend', values['recover-resend']) !== 'off',
-    acl: values.acl,
+    acl: values['no-acl'] === true ? false : undefined,
     auxGfidMount: values['aux-gfid-mount'],
     selinux: values.selinux,
     export: values.export,
-    capability: values.capability,
     gidTimeout: numberOf('gid-timeout', values['gid-timeout']),
     backgroundQueueLength: numberOf('background-qlen', values['background-qlen']),
     congestionThreshold: numberOf('congestion-threshold', values['congestion-threshold']),

@@ -24,6 +24,7 @@ describe('mount options', () => {
     ['volfile-max-fetch-attempts=2', ['--volfile-max-fetch-attempts=2']],
     ['server-port=24008', ['--volfile-server-port=24008']],
     ['volfile-server-port=24008', ['--volfile-server-port=24008']],
+    ['noacl', ['--no-acl']],
     ['ro,acl', ['--acl', '--fuse-mountopts=ro']],
     ['noatime,strictatime', ['--fuse-mountopts=noatime,strictatime']],
     ['defaults,_netdev,nofail,x-systemd.automount,X-mount.mkdir,user=ann,comment=a', []],

@@ -136,6 +136,7 @@ export function parseMountWords(words: readonly string[]): MountRequest {
     if (isKernelOption(option)) kernel.push(option)
     else if (key === 'fuse-mountopts') kernel.push(...fuseOptions(value ?? ''))
     else if (key === 'backup-volfile-servers') servers.push(...backupServers(value ?? ''))
+    else if (option === 'noacl') flags.push('--no-acl')
     else if (key === 'root-squash') flags.push(`--no-root-squash=${isOff(value) ? 'on' : 'off'}`)
     else if (key === 'log-level' && parseLogLevel(value ?? '') === undefined)
       warnings.push(`the log level '${value ?? ''}' is not known: INFO is used`)

@@ -7,6 +7,12 @@ import { NULL_GFID, type Gfid } from './gfid.ts'
 
 /** The `IATT_*` bits (iatt.h) that a brick's stat sets: everything that struct stat has, the inode number and the gfid. */
 export const IATT_FLAGS_STAT = 0x17ff
+/**
+ * Ashlar's own bits of `flags`: whether the object has an ACL or a file capability. Only a lookup, a
+ * stat, a listing, a create and a mkdir set one. If merged attributes have both, `PRESENT` counts.
+ * GlusterFS ignores them.
+ */
+export const KernelXattrs = { ABSENT: 1 << 28, PRESENT: 1 << 29 } as const
 
 /** File type bits of `mode` (st_mode). */
 export const S_IFMT = 0o170000

@@ -46,6 +46,13 @@ const UNKNOWN: XattrRules = { ...ORDINARY, healed: false }
 
 export const ACL_ACCESS_KEY = 'system.posix_acl_access'
 export const ACL_DEFAULT_KEY = 'system.posix_acl_default'
+export const CAPABILITY_KEY = 'security.capability'
+/** The xattrs that a mount's kernel requests by itself. See `KernelXattrs`. */
+export const KERNEL_XATTR_KEYS: readonly string[] = [
+  ACL_ACCESS_KEY,
+  ACL_DEFAULT_KEY,
+  CAPABILITY_KEY,
+]
 /** On the root of a secondary: the progress of geo-replication. */
 export const GEO_STATE_KEY = 'trusted.ashlar.geo-replication'
 /** On a file of a WORM secondary: geo-replication may still change it. Its removal seals the file. */

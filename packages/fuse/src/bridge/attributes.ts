@@ -24,6 +24,7 @@ import type { BridgeState } from './state.ts'
 
 const S_ISUID = 0o4000
 const S_ISGID = 0o2000
+const SPECIAL_BITS = 0o7000
 const S_IXGRP = 0o010
 const TARGET_BYTES_MAX = 4096
 
@@ -180,6 +181,34 @@ export async function dropGroupPrivilege(
   // An ACL has just replaced the permission bits of `node.mode`.
   const reply = await currentAttributes(state, inode, ctx)
   return reply.ok ? await setMode(state, node, reply.stat.mode & ~S_ISGID) : reply
+}
+
+/** A chmod that keeps the set-id and sticky bits. */
+export async function setPermissions(
+  state: BridgeState,
+  ctx: Ctx,
+  node: Node,
+  inode: Inode,
+  { permissions, dropsGroup }: { permissions: number; dropsGroup: boolean },
+): Promise<Failure | undefined> {
+  let { mode } = node
+  if ((mode & SPECIAL_BITS) !== 0) {
+    // Another client may have cleared one of them.
+    const current = await currentAttributes(state, inode, ctx)
+    if (!current.ok) return current
+    mode = current.stat.mode
+  }
+  const stat = new Iatt()
+  stat.mode = (mode & (S_IFMT | SPECIAL_BITS) & ~(dropsGroup ? S_ISGID : 0)) | permissions
+  const creator = state.files.get(node.creator)
+  // Its close must reach write-behind, which may still hold this change.
+  if (creator !== undefined) creator.dirty = true
+  const reply = await setAttributes(state, inode, stat, SetAttr.MODE, ctx, creator?.fd)
+  if (!reply.ok) return reply
+  if (creator !== undefined) state.files.acknowledge(creator)
+  node.mode = stat.mode
+  state.nodes.record(node)
+  return undefined
 }
 
 /** Sets attributes by inode, falling back to an open fd if the file has been unlinked. */

@@ -312,7 +312,7 @@ describe.skipIf(obstacle !== undefined)('a mounted bridge', () => {
       ["sys.lgetxattr(path, 'user.k')", -Errno.ENODATA],
       ["sys.lsetxattr(path, 'trusted.gfid', Buffer.from('x'))", -Errno.EPERM],
       ["sys.lgetxattr(path, 'security.capability')", -Errno.ENODATA],
-      ["sys.lgetxattr(path, 'system.posix_acl_access')", -Errno.EOPNOTSUPP],
+      ["sys.lgetxattr(path, 'system.posix_acl_access')", -Errno.ENODATA],
     ] as const
     const results = await evaluate(at('x'), `[${steps.map(([call]) => call).join()}]`)
     expect(results).toEqual(steps.map(([, result]) => result))

@@ -204,7 +204,9 @@ export class FuseBridge {
     if (event.kind === 'cache-invalidation') {
       const { change } = event
       if (change.watched !== undefined) return cache.notified(change, change.watched.name)
-      cache.changedHere(nodes.find(change.gfid))
+      const node = nodes.find(change.gfid)
+      cache.changedHere(node)
+      node?.cache.absent.forget()
     }
     invalidations.event(event)
   }

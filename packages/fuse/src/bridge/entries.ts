@@ -170,6 +170,7 @@ export async function create(state: BridgeState, request: Request): Promise<void
   const openFlags = graphOpenFlags(state, flags)
   const fd = graph.openFd(loc.inode, { flags: openFlags, pid: request.pid })
   const xdata = identity(state)
+  const gfid = xdata.getGfid('gfid-req')
   const reply = await graph.top.create(ctx, { loc, fd, flags: openFlags, mode, umask, xdata })
   if (!reply.ok) {
     fd.unref()
@@ -187,6 +188,8 @@ export async function create(state: BridgeState, request: Request): Promise<void
       ? state.files.add(node, fd.moveTo(node.inode).bind(), ctx)
       : await addLateFile(state, node, fd, ctx)
   node.creator = file.handle
+  // Without O_EXCL, the bricks may have opened a file that another client has created.
+  if (reply.stat.gfid === gfid) state.cache.createdFile(node)
   const { scratch } = state.device
   state.writeEntry(scratch, OUT_HEADER_BYTES, request, { name, node, stat: reply.stat })
   OPEN_OUT.encode(scratch, OUT_HEADER_BYTES + ENTRY_OUT.size, {

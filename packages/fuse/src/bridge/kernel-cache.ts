@@ -13,6 +13,7 @@
 import {
   BrickRules,
   type CacheInvalidation,
+  CAPABILITY_KEY,
   ChangeRecord,
   type Clock,
   type Gfid,
@@ -21,6 +22,8 @@ import {
   isAtLimit,
   isSnapshotGfid,
   isWatched,
+  KERNEL_XATTR_KEYS,
+  KernelXattrs,
   type Limited,
   limitOf,
   provesContents,
@@ -53,6 +56,9 @@ export class KernelCache {
   readonly #invalidations: Invalidations
   /** The kernel drops a file's pages when it sees another mtime or size. */
   readonly #validatesPages: boolean
+  readonly #attributeMs: number
+  /** When notifications may last have been missed. */
+  #resetAt = Number.NEGATIVE_INFINITY
   /** Notified changes: of objects by gfid, of entries by `entryKey`. */
   readonly #recent: ChangeRecord
   /** The kernel and the mount's options allow long timeouts. */
@@ -74,7 +80,10 @@ export class KernelCache {
     nodes: NodeTable
     invalidations: Invalidations
     validatesPages: boolean
+    /** The short timeout of attributes. */
+    attributeMs: number
   }) {
+    this.#attributeMs = deps.attributeMs
     this.#validatesPages = deps.validatesPages
     this.#clock = deps.clock
     this.#env = deps.env
@@ -85,6 +94,7 @@ export class KernelCache {
 
   /** Revokes everything. Granting resumes after `QUIET_MS` if all sets of `graph` are watched. */
   reset({ info }: Graph): void {
+    this.#resetAt = this.#clock.monotonic()
     const watched = this.enabled && isWatched(info)
     this.#activeFrom = watched ? this.#clock.monotonic() + QUIET_MS : Number.POSITIVE_INFINITY
     const unchecked = BrickRules.IDENTITY | (this.checksAcls ? 0 : BrickRules.ACL)
@@ -109,7 +119,33 @@ export class KernelCache {
     cache.confirmed(request.receivedAt)
     cache.setAttributes(stat, long ? now + WATCHED_CACHE_MS : 0)
     if (long) this.#noteGrant(cache, now)
+    if ((stat.flags & KernelXattrs.PRESENT) !== 0) cache.absent.forget()
+    else if ((stat.flags & KernelXattrs.ABSENT) !== 0) this.#foundAbsent(request, node, now)
     return long
+  }
+
+  /** True if the node is known to lack this xattr. */
+  lacks({ cache: { absent } }: Node, name: string): boolean {
+    if (!KERNEL_XATTR_KEYS.includes(name) || absent.learnedAt < this.#resetAt) return false
+    const until = name === CAPABILITY_KEY ? absent.capabilityUntil : absent.aclsUntil
+    return this.#clock.monotonic() < until
+  }
+
+  /** A new file has no capability, even if its bricks do not report that. Its first write requests it. */
+  createdFile({ cache: { absent } }: Node): void {
+    const now = this.#clock.monotonic()
+    absent.learnedAt = now
+    absent.capabilityUntil = Math.max(absent.capabilityUntil, now + this.#attributeMs)
+  }
+
+  /** Unlike a long timeout, the record survives this mount's writes, because they create no xattr. */
+  #foundAbsent(request: Request, { cache: { absent }, gfid }: Node, now: number): void {
+    // The reply can be older than the change.
+    if (now - absent.setAt < QUIET_MS || isSlow(request, now)) return
+    const isWatchedNow = now >= this.#activeFrom && !this.#isRecent(gfid, now)
+    absent.learnedAt = now
+    absent.capabilityUntil = now + (isWatchedNow ? WATCHED_CACHE_MS : this.#attributeMs)
+    absent.aclsUntil = absent.capabilityUntil
   }
 
   /** Call before the reply to a GETATTR, whose read would overtake a later invalidation. True: drop the pages first. */
@@ -208,6 +244,8 @@ export class KernelCache {
     const node = this.#nodes.find(gfid)
     if (node === undefined) return
     const { cache, inode } = node
+    // A change of an entry leaves its directory's xattrs, and its watch, as they are.
+    if (name === '') cache.absent.forget()
     let names: string[] = []
     if (name !== '') {
       if (cache.names?.delete(name) === true || inode.children.has(name)) names = [name]

@@ -1,6 +1,7 @@
 /** NodeCache: what the kernel caches of one node. Times are monotonic; see kernel-cache.ts. */
 
 import type { Iatt } from '@ashlar/core'
+import { AbsentXattrs } from './absent-xattrs.ts'
 import { KernelSize } from './kernel-size.ts'
 
 /** As in quick-read. A larger file is opened on the bricks at once, so that it survives an unlink. */
@@ -11,6 +12,7 @@ export class NodeCache {
   /** The attributes last reported to the kernel. */
   stat: Iatt | undefined
   readonly size = new KernelSize()
+  readonly absent = new AbsentXattrs()
   /** Resolves when the running truncate has had its reply. */
   truncating: Promise<void> | undefined
   /** The end of the long timeouts; 0 if there is none. */

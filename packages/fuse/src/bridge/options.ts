@@ -17,14 +17,13 @@ export interface BridgeOptions {
   readonly kernelWritebackCache?: boolean
   /** Use READDIRPLUS. */
   readonly useReaddirp?: boolean
-  /** POSIX access control lists. */
+  /** POSIX access control lists, which the kernel then checks. */
   readonly acl?: boolean
   /** `/.gfid/GFID` names the file or directory with that gfid. */
   readonly auxGfidMount?: boolean
   /** File handles outlast the kernel's cache and the mount, for an NFS server. */
   readonly export?: boolean
   readonly selinux?: boolean
-  readonly capability?: boolean
   /** Seconds for which the groups of a process are remembered; 0: never. */
   readonly gidTimeout?: number
   /** Maximum number of background requests that the kernel has in flight. */
@@ -58,11 +57,10 @@ const DEFAULTS: FullBridgeOptions = {
   autoInvalidation: true,
   kernelWritebackCache: false,
   useReaddirp: true,
-  acl: false,
+  acl: true,
   auxGfidMount: false,
   export: false,
   selinux: false,
-  capability: false,
   gidTimeout: 300,
   backgroundQueueLength: 64,
   congestionThreshold: 48,

@@ -151,6 +151,7 @@ export class BridgeState {
       clock: options.env.clock,
       nodes: this.nodes,
       invalidations: this.invalidations,
+      attributeMs: this.options.attributeTimeout * 1000,
       validatesPages: this.options.autoInvalidation && !this.options.kernelWritebackCache,
     })
     this.entryTimeout = timeout(this.options.entryTimeout)

@@ -109,7 +109,7 @@ export class VirtualNodes {
       ATTR_OUT.encode(state.device.scratch, OUT_HEADER_BYTES, { ...NO_TIMEOUT, attr })
       return void state.device.reply(request.unique, ATTR_OUT.size)
     }
-    // With `acl` the kernel checks no modes, and a gfid bypasses the directories above its file.
+    // A gfid bypasses the directories above its file.
     if (request.uid !== 0 && request.uid !== process.getuid?.()) return fail(Errno.EACCES)
     switch (request.opcode) {
       case Opcode.LOOKUP:

@@ -145,13 +145,13 @@ function initRequest(minor: number, flags: number): Request {
 }
 
 test('INIT requests nothing that the kernel does not offer', () => {
-  const options = completeOptions({ acl: true })
+  const options = completeOptions({})
   const old = negotiate(initRequest(26, Init.BIG_WRITES | Init.ASYNC_READ), options)
   expect(old?.session).toEqual({ minor: 26, flags: Init.BIG_WRITES | Init.ASYNC_READ, flags2: 0 })
   const reply = Buffer.alloc(INIT_OUT.size)
   old?.reply(reply, 0)
   expect(INIT_OUT.decode(reply, 0)).toMatchObject({ major: 7, minor: 26, maxWrite: 131_072 })
-  const present = negotiate(initRequest(99, -1), completeOptions({}))
+  const present = negotiate(initRequest(99, -1), completeOptions({ acl: false }))
   expect(present?.session.minor).toBe(45)
   expect((present?.session.flags ?? 0) & Init.POSIX_ACL).toBe(0)
   present?.reply(reply, 0)

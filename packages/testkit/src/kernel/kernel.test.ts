@@ -226,7 +226,6 @@ async function realKernel() {
     source: 'here:/memory',
     mountpoint,
     log: silentLog,
-    defaultPermissions: true,
   })
   onTestFinished(async () => {
     await device.unmount({ lazy: true })

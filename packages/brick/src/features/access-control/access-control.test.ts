@@ -10,6 +10,7 @@ import {
   entryLoc,
   Errno,
   inodeLoc,
+  KernelXattrs,
   OpenFlag,
   Privilege,
   SetAttr,
@@ -421,6 +422,20 @@ end-volume`,
       const remove = () => volume.rmdir('/mine/e')
       for (let i = 0; i < 2; i++) expect(await asked(1001, remove)).toBe(Errno.EPERM)
       expect(await asked(1000, remove)).toBe(0)
+    })
+
+    it('reports a new directory without ACLs only while it has no default ACL', async () => {
+      const flagsOf = async (name: string) => {
+        const loc = await volume.entry(`/mine/${name}`)
+        const args = { loc, mode: 0o777, umask: 0, xdata: volume.fresh() }
+        const made = good(await volume.top.mkdir(volume.ctx, args))
+        const found = good(await volume.top.lookup(volume.ctx, { loc }))
+        const both = KernelXattrs.ABSENT | KernelXattrs.PRESENT
+        return [made.stat.flags & both, found.stat.flags & both]
+      }
+      expect(await flagsOf('a')).toEqual([KernelXattrs.ABSENT, KernelXattrs.ABSENT])
+      good(await volume.setxattr('/mine', { [ACL_DEFAULT_KEY]: acl(1001, 6) }))
+      expect(await flagsOf('b')).toEqual([0, KernelXattrs.PRESENT])
     })
 
     it('applies the umask only while it has no default ACL', async () => {

@@ -9,6 +9,7 @@ import {
   ACL_ACCESS_KEY,
   ACL_DEFAULT_KEY,
   BrickRules,
+  CAPABILITY_KEY,
   type ChangeReply,
   type Ctx,
   type ContextKey,
@@ -24,6 +25,8 @@ import {
   type Inode,
   type InodeTable,
   inodeLoc,
+  KERNEL_XATTR_KEYS,
+  KernelXattrs,
   type Loc,
   OpenFlag,
   Privilege,
@@ -61,7 +64,6 @@ const WRITE = 2
 const EXECUTE = 1
 const S_ISVTX = 0o1000
 const S_ISGID = 0o2000
-const CAPABILITY_KEY = 'security.capability'
 const NOT_PERMITTED = Promise.resolve(failure(Errno.EPERM))
 /** Open flag of execve (FMODE_EXEC). */
 const FOR_EXECUTION = 0o40
@@ -131,9 +133,11 @@ class AccessControl implements Xlator {
 
   mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
     const mode = this.#knownMode(ctx, args)
-    return mode === undefined
-      ? this.#mkdir(ctx, args)
-      : this.#child.mkdir(ctx, { ...args, mode, umask: 0 })
+    const made =
+      mode === undefined
+        ? this.#mkdir(ctx, args)
+        : this.#child.mkdir(ctx, { ...args, mode, umask: 0 })
+    return made.then(reply => this.#markNew(args, reply))
   }
 
   async #mkdir(ctx: Ctx, args: FopArgs['mkdir']): Promise<Reply<'mkdir'>> {
@@ -149,9 +153,21 @@ class AccessControl implements Xlator {
   create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
     if (setsCapability(ctx, args.xdata)) return NOT_PERMITTED
     const mode = mustBeNew(args) || isRoot(ctx) ? this.#knownMode(ctx, args) : undefined
-    return mode === undefined
-      ? this.#create(ctx, args)
-      : this.#child.create(ctx, { ...args, mode, umask: 0 })
+    const made =
+      mode === undefined
+        ? this.#create(ctx, args)
+        : this.#child.create(ctx, { ...args, mode, umask: 0 })
+    return made.then(reply => this.#markNew(args, reply))
+  }
+
+  /** Reports that a new object has inherited no ACL, which takes no system call here. See `KernelXattrs`. */
+  #markNew<R extends Reply<'mkdir' | 'create'>>({ loc, xdata }: FopArgs['mkdir'], reply: R): R {
+    if (!reply.ok || loc.parent === undefined || xdata === undefined) return reply
+    const isNew = reply.stat.gfid === xdata.getGfid('gfid-req')
+    const isGiven = KERNEL_XATTR_KEYS.some(key => xdata.has(key))
+    if (isNew && !isGiven && this.#known.get(loc.parent)?.hasDefaultAcl === false)
+      reply.stat.flags |= KernelXattrs.ABSENT
+    return reply
   }
 
   async #create(ctx: Ctx, args: FopArgs['create']): Promise<Reply<'create'>> {
@@ -386,14 +402,14 @@ class AccessControl implements Xlator {
   /** Fast path of `#maskedMode`; undefined unless cached permissions allow the create. */
   #knownMode(ctx: Ctx, { loc: { parent }, mode, umask }: FopArgs['mkdir']): number | undefined {
     if (parent === undefined || !this.#knownToAllow(ctx, parent, WRITE | EXECUTE)) return undefined
-    const unmasked = umask === 0 || this.#known.get(parent)?.hasDefaultAcl
+    const unmasked = this.#known.get(parent)?.hasDefaultAcl
     if (unmasked === undefined) return undefined
     return unmasked ? mode : mode & ~umask
   }
 
   /** The mode of a new inode. The umask applies unless the parent has a default ACL. */
   async #maskedMode(loc: Loc, args: { mode: number; umask: number }): Promise<number> {
-    if (args.umask === 0 || loc.parent === undefined) return args.mode
+    if (loc.parent === undefined) return args.mode
     return (await this.#hasDefaultAcl(loc.parent)) ? args.mode : args.mode & ~args.umask
   }
 
@@ -405,7 +421,9 @@ class AccessControl implements Xlator {
       loc: inodeLoc(directory),
       name: ACL_DEFAULT_KEY,
     })
-    known.hasDefaultAcl = reply.ok
+    // After a disk error the directory may well have one.
+    if (reply.ok || reply.errno === Errno.ENODATA || reply.errno === Errno.EOPNOTSUPP)
+      known.hasDefaultAcl = reply.ok
     return reply.ok
   }
 
@@ -557,6 +575,7 @@ class AccessControl implements Xlator {
   }
 
   async #forget<R>(inode: Inode, change: Promise<R>): Promise<R> {
+    this.#known.set(inode, undefined)
     const reply = await change
     this.#known.set(inode, undefined)
     return reply

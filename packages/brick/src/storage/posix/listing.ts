@@ -24,7 +24,7 @@ import * as sys from '@ashlar/sys'
 import { type Brick, buildIatt, type FdState, returning } from './brick.ts'
 import { CONTENT_BYTES_MAX, isListed, TURN_MS, withContents } from './content.ts'
 import { repairFileHandle } from './file-handle.ts'
-import { answer } from './requested.ts'
+import { answerAndMark } from './requested.ts'
 
 const DT_DIR = 4
 /** The bytes that an entry counts against the requested size, besides its name. */
@@ -248,7 +248,7 @@ export class Listing {
     const inode = brick.self.inodes.find(gfid)
     // GlusterFS's features/shard cannot read a file whose entry came without a dict.
     const dict =
-      answer(brick, args.xdata, { inode, gfid, subject: place, stat }) ??
+      answerAndMark(brick, args.xdata, { inode, gfid, subject: place, stat }) ??
       (hasDataXattr(args.xdata) ? new Dict() : undefined)
     if (typeof dict === 'number') return { stat: EMPTY_IATT, ...entry }
     return {

@@ -30,7 +30,7 @@ import type { Brick, Entry } from './brick.ts'
 import { removeUnfinished } from './changing-name.ts'
 import { withContent } from './content.ts'
 import { repairFileHandle } from './file-handle.ts'
-import { answer } from './requested.ts'
+import { answer, answerAndMark } from './requested.ts'
 import { unreadable } from './xattr-space.ts'
 
 /** A file younger than this may still be in the middle of its create. */
@@ -76,7 +76,7 @@ function lookupName(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
   const stat =
     gfid === NULL_GFID ? brick.iattOf(gfid, entry) : attributes(brick, gfid, entry, directory)
   const inode = gfid === NULL_GFID ? undefined : brick.self.inodes.find(gfid)
-  const xdata = answer(brick, args.xdata, { inode, gfid, subject: entry, stat })
+  const xdata = answerAndMark(brick, args.xdata, { inode, gfid, subject: entry, stat })
   if (typeof xdata === 'number') return failure(-xdata)
   return { ok: true, stat, postparent: brick.directoryIatt(entry.parent), xdata }
 }
@@ -126,7 +126,12 @@ function lookupGfid(brick: Brick, args: FopArgs['lookup']): Reply<'lookup'> {
     return stale(brick, args)
   const stat = brick.iatt(inode, object.path)
   if (state.unlinked) stat.nlink = 0
-  const xdata = answer(brick, args.xdata, { inode, gfid: inode.gfid, subject: object.path, stat })
+  const xdata = answerAndMark(brick, args.xdata, {
+    inode,
+    gfid: inode.gfid,
+    subject: object.path,
+    stat,
+  })
   if (typeof xdata === 'number') return failure(-xdata)
   const postparent = inode.gfid === ROOT_GFID ? stat.clone() : new Iatt()
   return { ok: true, stat, postparent, xdata }
@@ -143,7 +148,7 @@ export function stat(brick: Brick, _ctx: Ctx, args: FopArgs['stat']): Reply<'sta
   if (typeof object === 'number') return failure(-object)
   const iatt = brick.iatt(inode, object.path)
   if (brick.state(inode).unlinked) iatt.nlink = 0
-  const xdata = answer(brick, args.xdata, {
+  const xdata = answerAndMark(brick, args.xdata, {
     inode,
     gfid: inode.gfid,
     subject: object.path,

@@ -11,6 +11,8 @@ import {
   type Inode,
   INTERNAL_FOP,
   KEEP_MARKS,
+  KERNEL_XATTR_KEYS,
+  KernelXattrs,
   LISTED_CONTENT,
   xattrRules,
 } from '@ashlar/core'
@@ -67,10 +69,11 @@ export function answer(
   brick: Brick,
   xdata: Dict | undefined,
   asked: Asked,
+  listed?: ReadonlySet<string> | number,
 ): Dict | undefined | number {
   if (xdata === undefined || xdata.size === 0) return undefined
   const reply = new Dict()
-  let names: ReadonlySet<string> | number | undefined
+  let names = listed
   let patterns = 0
   for (const key of xdata.keys()) {
     if (IGNORED.has(key) || key.startsWith('glusterfs.inodelk-dom-prefix:')) continue
@@ -99,6 +102,23 @@ export function answer(
     if (result < 0) return result
   }
   return reply.size === 0 ? undefined : reply
+}
+
+/**
+ * As `answer`, and marks in the attributes whether the object has an ACL or a file capability. A mount's
+ * kernel requests these xattrs for most objects, and the mark spares the mount a round trip for each.
+ */
+export function answerAndMark(
+  brick: Brick,
+  xdata: Dict | undefined,
+  asked: Asked,
+): Dict | undefined | number {
+  const names = xattrNames(brick, asked.subject)
+  if (typeof names !== 'number' && names !== UNLISTED) {
+    const isPresent = KERNEL_XATTR_KEYS.some(key => names.has(key))
+    asked.stat.flags |= isPresent ? KernelXattrs.PRESENT : KernelXattrs.ABSENT
+  }
+  return answer(brick, xdata, asked, names)
 }
 
 /** For a fop that has already changed the object, and so must not fail. */

@@ -239,7 +239,6 @@ export class ShareService implements Service<WantedShare> {
     const words = volfileArguments(settings, ownHost(settings), volume.name)
     // A thread of a gateway acts for many users, so its groups must not be cached for long.
     words.push('--acl', '--gid-timeout=2', '--fuse-mountopts=nosuid,nodev')
-    words.push('--xlator-option=*-md-cache.cache-posix-acl=on')
     words.push(...this.files[share.protocol].gateway.mountFlags)
     // Not a path below the mount: a client could replace it with a link to the server's own files.
     if (share.directory !== '/') words.push(`--subdir-mount=${share.directory}`)

@@ -26,6 +26,8 @@ export function mergeDirectoryStats(stats: readonly Iatt[], leading?: Iatt): Iat
   }
   for (const stat of stats) {
     const counts = current === undefined || !isPostdated(stat)
+    // A subvolume that still lacks the directory's ACL must not hide it.
+    merged.flags |= stat.flags
     if (stat.nlink > merged.nlink) merged.nlink = stat.nlink
     if (later(stat.atime, stat.atimeNsec, merged.atime, merged.atimeNsec)) {
       merged.atime = stat.atime
