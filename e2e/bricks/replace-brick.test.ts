@@ -1,10 +1,12 @@
 /** Moves bricks between two servers under a running writer, and renames a volume. */
 
 import { existsSync, readdirSync, statSync } from 'node:fs'
-import { longOnly, poolSkipReason, TestPool, type TestServer } from '@ashlar/testkit'
+import { defaultAccess, longOnly, poolSkipReason, TestPool, type TestServer } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { blocksOf } from '../support/manual.ts'
 import { startChurn } from '../support/churn.ts'
+
+beforeAll(defaultAccess)
 
 longOnly(describe.skipIf(poolSkipReason() !== undefined))('replace-brick in stages', () => {
   let pool: TestPool

@@ -1,9 +1,18 @@
 /** Geo-replication between two volumes of one server, through its API's port. */
 
 import * as fs from 'node:fs/promises'
-import { Cluster, GeoSessionFixture, reservePortBlock, until, WAIT_MS } from '@ashlar/testkit'
-import { expect, test } from 'vitest'
+import {
+  Cluster,
+  defaultAccess,
+  GeoSessionFixture,
+  reservePortBlock,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
+import { beforeAll, expect, test } from 'vitest'
 import { obstacle } from '../support/mounted.ts'
+
+beforeAll(defaultAccess)
 
 test.skipIf(obstacle !== undefined)(
   'a session copies a volume until its secondary is promoted',

@@ -5,6 +5,7 @@ import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
 import {
   CsiDriver,
+  defaultAccess,
   isAlive,
   READ_WRITE_MANY,
   rootSkipReason,
@@ -13,6 +14,8 @@ import {
   WAIT_MS,
 } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+
+beforeAll(defaultAccess)
 
 const MIB = 1024 ** 2
 

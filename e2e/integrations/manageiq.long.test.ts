@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import {
+  defaultAccess,
   poolSkipReason,
   programObstacle,
   skipReason,
@@ -10,8 +11,10 @@ import {
   until,
   WAIT_MS,
 } from '@ashlar/testkit'
-import { describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { EVENT_NAMES, occurrence } from '../../packages/glusterd/src/features/events/catalog.ts'
+
+beforeAll(defaultAccess)
 
 const GEM = fileURLToPath(new URL('../../integrations/manageiq', import.meta.url))
 const PASSED = /\b[1-9]\d* runs, \d+ assertions, 0 failures, 0 errors, 0 skips/

@@ -6,6 +6,7 @@ import type { InventoryBrick, InventoryVolume } from '@ashlar/contract'
 import {
   ApiPool,
   BEFORE_FALLBACK_MS,
+  defaultAccess,
   isAlive,
   longOnly,
   programObstacle,
@@ -19,6 +20,8 @@ import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { accessibilityFindings, launchChromium, openPage } from '../support/browser.ts'
 import { obstacle } from '../support/mounted.ts'
+
+beforeAll(defaultAccess)
 
 const MARKUP = '<img src=x onerror=alert(1)>'
 const SETUP_MS_MAX = 180_000
@@ -126,11 +129,20 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await page.getByText('Servers that may fail1 of 3').waitFor()
     await checkAccessibility()
     await page.locator('button[type=submit]:enabled').press('Enter')
+    await page.getByLabel('Client hosts').fill('10.1.0.0/24, app1')
     await page.getByLabel('Protect it').press('Space')
     await button('Create volume').press('Enter')
     await heading('photos').waitFor()
     await page.getByText('Bricks online3 of 3').waitFor()
     expect(await pool.first.command('volume', 'info', 'photos')).toMatch(/Started[^]*1 x 3 = 3/)
+  })
+
+  test('lists the admitted hosts, and admits another', async () => {
+    await button('Admit hosts').click()
+    await page.getByRole('dialog').getByLabel('Hosts').fill('10.2.0.7')
+    await page.keyboard.press('Enter')
+    await page.getByText('servers, 127.0.0.1, 10.1.0.0/24, app1, 10.2.0.7').waitFor()
+    await page.getByRole('dialog').waitFor({ state: 'hidden' })
   })
 
   test('says what a growth would move before it starts', async () => {

@@ -1,8 +1,17 @@
 // Follows the manual as a new user would: installs, then runs the `console` examples page by page on one
 // machine and compares their output. In an example, `…` stands for any text.
-import { Machine, machineObstacle, skipReason, until, WAIT_MS } from '@ashlar/testkit'
+import {
+  defaultAccess,
+  Machine,
+  machineObstacle,
+  skipReason,
+  until,
+  WAIT_MS,
+} from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { blocksOf } from '../support/manual.ts'
+
+beforeAll(defaultAccess)
 
 const PAGES = [
   'installing',

@@ -1,7 +1,9 @@
 /** Every command of GlusterFS's classic overview, as typed there, on a pool of two. */
 
-import { poolSkipReason, TestPool, type TestServer } from '@ashlar/testkit'
+import { defaultAccess, poolSkipReason, TestPool, type TestServer } from '@ashlar/testkit'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+
+beforeAll(defaultAccess)
 
 const brick = (server: number, disk: number) => `server${server}:/data/brick${disk}/gv0`
 

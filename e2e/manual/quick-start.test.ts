@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import {
+  defaultAccess,
   DROP_INHERITED_MOUNTS,
   etcdSkipReason,
   isMounted,
@@ -23,9 +24,11 @@ import {
   until,
   WAIT_MS,
 } from '@ashlar/testkit'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { obstacle } from '../support/mounted.ts'
 import { VOLUME_TYPES } from '../support/volume-types.ts'
+
+beforeAll(defaultAccess)
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
 const NOBODY = 65_534

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import {
   BIN,
+  defaultAccess,
   longOnly,
   Machine,
   machineObstacle,
@@ -12,7 +13,9 @@ import {
   skipReason,
   TestPool,
 } from '@ashlar/testkit'
-import { describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
+
+beforeAll(defaultAccess)
 
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url)).replace(/\/$/, '')
 const README = readFileSync(join(CHECKOUT, 'README.md'), 'utf8')

@@ -1,9 +1,11 @@
 // The life of one snapshot, with real processes. Types, pools and crashes are in snapshots.long.test.ts.
 import { existsSync, readdirSync } from 'node:fs'
 import { open, readFile, rm, writeFile } from 'node:fs/promises'
-import { Cluster, longOnly } from '@ashlar/testkit'
-import { expect, test } from 'vitest'
+import { Cluster, defaultAccess, longOnly } from '@ashlar/testkit'
+import { beforeAll, expect, test } from 'vitest'
 import { obstacle } from '../support/mounted.ts'
+
+beforeAll(defaultAccess)
 
 longOnly(test.skipIf(obstacle !== undefined))(
   'a snapshot brings deleted files back',

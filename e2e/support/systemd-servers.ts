@@ -1,6 +1,6 @@
 /** Servers of a TestPool that are Debian roots with the .deb, under their own systemd. */
 
-import { copyFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import {
@@ -8,6 +8,7 @@ import {
   Container,
   createDebianRoot,
   machineObstacle,
+  NEW_VOLUME_ALLOW,
   programObstacle,
   succeed,
   type TestServer,
@@ -44,6 +45,11 @@ export async function containerOf(host: TestServer, image: string, home = dirnam
   await succeed('cp', ['-a', image, root], SLOW)
   copyFileSync(host.machine.path('/etc/hosts'), join(root, 'etc/hosts'))
   writeFileSync(join(root, 'etc/hostname'), `${host.name}\n`)
+  // systemd passes on nothing of the test's environment.
+  const dropIns = join(root, 'etc/systemd/system/glusterd.service.d')
+  const variable = `${NEW_VOLUME_ALLOW}=${process.env[NEW_VOLUME_ALLOW] ?? ''}`
+  mkdirSync(dropIns, { recursive: true })
+  writeFileSync(join(dropIns, 'access.conf'), `[Service]\nEnvironment=${variable}\n`)
   // ifupdown takes the network down during a shutdown.
   await host.sh('ip addr flush dev eth0')
   writeFileSync(

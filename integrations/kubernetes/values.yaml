@@ -10,7 +10,7 @@ stores: {}
 #    servers: [server1, server2]   # required
 #    volume: gv0                   # required
 #    tokenSecret: ashlar-token     # required: a Secret with the keys `token` and `ca.crt`
-#    credentialsSecret: ''         # for a secure volume: a Secret with the key `credentials`
+#    credentialsSecret: ashlar-credentials   # a Secret with the key `credentials`; only an open volume needs none
 #    directory: /kubernetes
 #    port: 24007
 #    apiPort: 24080

@@ -252,6 +252,13 @@ function withUndoLog(info: string): string {
     )
 }
 
+/** Ashlar does not limit hard links by default. The text pads the value's column. */
+function withoutLinkLimit(options: string): string {
+  return options
+    .replace(/(?<=^storage\.max-hardlinks +)100 \(DEFAULT\)/m, '0 (DEFAULT)  ')
+    .replace(/(?<=storage\.max-hardlinks<\/Option>\s*<Value>)100/, '0')
+}
+
 /** What differs from run to run: identities, times, ports, pids; and other servers' daemons. */
 function normalise(text: string): string {
   let removed = 0
@@ -317,6 +324,8 @@ describe('recorded sessions', () => {
         apiSocket: socket,
         hostnames: ['server1', 'server2', '10.99.0.3'],
         rootPath: scratch,
+        // GlusterFS's volumes are open, and this value must make Ashlar's the same.
+        newVolumeAllow: '*',
       },
       {},
       '/nonexistent',
@@ -366,7 +375,7 @@ describe('recorded sessions', () => {
       expect({ ...ours, stdout: normalise(ours.stdout) }).toEqual({
         exit: recorded.exit,
         // Ashlar also serves GlusterFS 11's op-version.
-        stdout: normalise(withUndoLog(translate(recorded.stdout))).replace(
+        stdout: normalise(withUndoLog(withoutLinkLimit(translate(recorded.stdout)))).replace(
           /(?<=max-op-version\D+)100000/,
           '110000',
         ),

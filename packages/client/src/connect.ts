@@ -43,7 +43,7 @@ export interface ConnectOptions {
   readonly groups?: readonly number[]
   /** Default: the umask of this process. */
   readonly umask?: number
-  /** The file from `gluster client create`. A secure volume needs it. */
+  /** The file from `gluster client create`. A program without root needs it, and so does a secure volume. */
   readonly credentials?: string
   /** Use no brick in cleartext: `connect` fails with EACCES, and later calls with ENOTCONN. */
   readonly requireTls?: boolean

@@ -22,3 +22,8 @@ export function parsePlaces(text: string): BrickPlaceView[] {
     .filter(line => line.trim() !== '')
     .map(parsePlace)
 }
+
+/** The entries of a typed list of addresses, subnets and host names. */
+export function parseHosts(text: string): string[] {
+  return text.split(/[\s,]+/).filter(host => host !== '')
+}

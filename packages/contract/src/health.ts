@@ -49,6 +49,9 @@ export const problemCode = z.enum([
   'VOLFILE_REJECTED',
   'VOLUME_UNSUPPORTED',
   'ALERTS_FAILING',
+  'VOLUME_OPEN',
+  'CLIENT_REFUSED',
+  'ACCESS_RULES_OUTDATED',
 ])
 export type ProblemCode = z.infer<typeof problemCode>
 

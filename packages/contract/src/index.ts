@@ -6,6 +6,7 @@
 
 export * from './access.ts'
 export * from './activity.ts'
+export * from './admission.ts'
 export * from './alerts.ts'
 export * from './bricks.ts'
 export * from './causes.ts'

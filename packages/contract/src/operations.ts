@@ -6,6 +6,7 @@
 import * as z from 'zod'
 import { ACCESS_OPERATIONS } from './access.ts'
 import { ACTIVITY_OPERATIONS } from './activity.ts'
+import { ADMISSION_OPERATIONS } from './admission.ts'
 import { ALERT_OPERATIONS } from './alerts.ts'
 import { BRICK_OPERATIONS } from './bricks.ts'
 import { CLIENT_OPERATIONS } from './clients.ts'
@@ -54,6 +55,7 @@ export const OPERATIONS = {
   ...ACTIVITY_OPERATIONS,
   ...REPORT_OPERATIONS,
   ...ACCESS_OPERATIONS,
+  ...ADMISSION_OPERATIONS,
   ...CLIENT_OPERATIONS,
   ...INVENTORY_OPERATIONS,
   ...PROVISIONING_OPERATIONS,

@@ -105,8 +105,15 @@ export type GraphEvent =
   | { readonly kind: 'attributes-changed'; readonly gfid: Gfid }
   /** From storage/posix to its process: the disk has failed two health checks in a row. */
   | { readonly kind: 'disk-failed'; readonly error: string }
+  /** From protocol/server to its process: the access rules have not admitted a client. */
+  | ({ readonly kind: 'client-refused' } & RefusedClient)
   /** Another client has changed the file; the kernel must drop its cached data. */
   | { readonly kind: 'inode-invalidate'; readonly inode: Inode }
+
+export interface RefusedClient {
+  readonly host: string
+  readonly lacks: 'listed address' | 'privileged port'
+}
 
 /**
  * A child as its parent sees it: each fop is bound to the nearest translator that implements it.

@@ -25,6 +25,7 @@ import { GraphHost } from './graph-host.ts'
 import { openInnerClient } from './inner-client.ts'
 import { processInfo } from './process-environment.ts'
 import { StatisticsDump } from './statistics-dump.ts'
+import { RefusalReports } from './refusal-reports.ts'
 import { addRejection } from './rejections.ts'
 import { statusOperation } from './status-operations.ts'
 import { FileVolfileSource, ServerVolfileSource, type VolfileSource } from './volfile-source.ts'
@@ -71,6 +72,7 @@ export class BrickProcess {
     const glusterdUuid = options.xlatorOptions
       .map(setting => /^[^.]+\.glusterd-uuid=(.*)$/.exec(setting)?.[1])
       .find(uuid => uuid !== undefined)
+    const refusals = new RefusalReports(env.clock)
     this.#host = new GraphHost({
       env,
       process: processInfo(env, {
@@ -84,6 +86,9 @@ export class BrickProcess {
       statistics: new StatisticsDump(env, 'glusterfsd'),
       onEvent: event => {
         if (event.kind === 'disk-failed') this.#diskFailed(event.error)
+        else if (event.kind === 'client-refused' && refusals.take(event)) {
+          if (this.#source instanceof ServerVolfileSource) this.#source.reportRefusal(event)
+        }
       },
     })
     this.#source =

@@ -16,18 +16,26 @@ import {
   extensionKey,
   haltOnAssertion,
   OF_MANAGEMENT,
+  type RefusedClient,
   type TcpAddress,
   TLS_FAILURE,
   TLS_FAILURES_MAX,
   type UnixAddress,
 } from '@ashlar/core'
 import { isFailure, RpcClient } from '@ashlar/transport'
-import { callbackProgram, handshakeProgram, portmapProgram } from '@ashlar/wire'
+import {
+  callbackProgram,
+  handshakeProgram,
+  MANAGEMENT_CREDENTIAL,
+  portmapProgram,
+} from '@ashlar/wire'
 import { VolfileServers } from './volfile-servers.ts'
 
 /** The supported op-versions: GlusterFS 3.x to 11.x. */
 const OP_VERSION_MIN = 1
 const OP_VERSION_MAX = 110_000
+/** An operation of EVENT_NOTIFY that GlusterFS does not have, and that its glusterd rejects. */
+const OWN_EVENT = 1000
 const SECURE_ACCESS_HINT =
   'If the server has /var/lib/glusterd/secure-access, this client needs it too'
 /** A server that accepts the connection and stays silent for this long is left for the next one. */
@@ -39,6 +47,9 @@ const NEXT_SERVER_MS = 3000
 export const SERVER_PROCESS_KEY = extensionKey('server-process', OF_MANAGEMENT)
 /** In the xdata of a failed GETSPEC. */
 export const REFUSAL_KEY = extensionKey('refusal', OF_MANAGEMENT)
+/** In a brick's EVENT_NOTIFY: the address of a client that it has refused, and what that client lacks. */
+export const REFUSED_HOST_KEY = extensionKey('refused-host', OF_MANAGEMENT)
+export const REFUSED_LACKS_KEY = extensionKey('refused-lacks', OF_MANAGEMENT)
 
 export interface VolfileListener {
   /** The volfile, at first and whenever its text has changed. */
@@ -128,6 +139,9 @@ export class ServerVolfileSource implements VolfileSource {
       name: 'glusterd',
       address: () => this.#nextServer(),
       tls: () => options.env.network.secureAccess?.(),
+      // The glusterd of another server can recognize root only by this port.
+      privilegedPort: () => true,
+      fallsBackToAnyPort: true,
       pingTimeoutMs: PING_TIMEOUT_MS,
       // The connection is idle: only keepalive probes detect a server that lost power.
       keepalive: () => DEFAULT_KEEPALIVE,
@@ -201,6 +215,21 @@ export class ServerVolfileSource implements VolfileSource {
       port,
       rdmaPort: 0,
     })
+  }
+
+  /** For health. A glusterd of an earlier release ignores the report. */
+  reportRefusal({ host, lacks }: RefusedClient): void {
+    const dict = new Dict()
+      .setString('volfile-key', this.#options.volfileId)
+      .setString(REFUSED_HOST_KEY, host)
+      .setString(REFUSED_LACKS_KEY, lacks)
+    const { EVENT_NOTIFY } = handshakeProgram.procedures
+    this.#client.cast(
+      handshakeProgram,
+      EVENT_NOTIFY,
+      { op: OWN_EVENT, dict },
+      MANAGEMENT_CREDENTIAL,
+    )
   }
 
   /** A server that delivered a volfile is tried once more before the next one. */

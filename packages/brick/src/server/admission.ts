@@ -13,6 +13,7 @@ import {
   Level,
   type OptionValues,
   parseGfid,
+  type RefusedClient,
   ROOT_CTX,
   ROOT_GFID,
   sharedLevel,
@@ -33,6 +34,7 @@ import { EntryLoc, InodeLoc } from './brick-loc.ts'
 import type { FilesShare } from './fd-table.ts'
 import type { Fence } from './fence.ts'
 import type { ServerOptions } from './options.ts'
+import { refusalAdvice } from './refusal-advice.ts'
 import { certificateRefusal, isReadOnly } from './secure-volume.ts'
 import { Session } from './session.ts'
 import type { ServerConnection } from '@ashlar/transport'
@@ -58,6 +60,8 @@ export interface AdmissionSettings extends AuthSettings {
 export interface Refused {
   readonly errno: Errno
   readonly reason: string
+  /** Set if the operator may want to admit the client. */
+  readonly client?: RefusedClient
 }
 
 export interface Admitted {
@@ -105,14 +109,21 @@ export async function admit(
   const applicant = {
     address: connection.remote,
     tlsName: certificate?.name,
-    poolClient: certificate?.poolRole === 'client',
+    poolRole: certificate?.poolRole,
     username,
     password,
     subdirectory,
     healGeneration,
   }
   const why = await refusal(name, applicant, settings)
-  if (why !== undefined) return refuse(Errno.EACCES, why)
+  if (why !== undefined) {
+    const { remote } = connection
+    if (why.lacks === undefined || 'path' in remote) return refuse(Errno.EACCES, why.reason)
+    const refused = { host: remote.host, lacks: why.lacks }
+    const byCredentials = settings.options['admit-by-credentials']
+    const advice = refusalAdvice(refused, asked.getString('volfile-key'), byCredentials)
+    return { errno: Errno.EACCES, reason: `${why.reason}. ${advice}`, client: refused }
+  }
   const level = asked.has('ashlar-client') ? sharedLevel(asked) : Level.GLUSTERFS
   // An old client shows the reason to its user only with EACCES.
   if (level === undefined) return refuse(Errno.EACCES, OLD_CLIENT)

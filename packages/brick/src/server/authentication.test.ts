@@ -187,3 +187,24 @@ describe('rules fail closed', () => {
     expect(await admitted(rejecting('/(client1)'), member)).toBe(false)
   })
 })
+
+describe('credentials', () => {
+  const holder = { ...applicant, tlsName: 'app', poolRole: 'client' } as const
+  const closed = { 'auth.addr./b.allow': '127.0.0.1' }
+  const verdict = (options: Record<string, string>, byCredentials: boolean) => {
+    const texts = new Map(Object.entries(options))
+    const rules = { allowInsecure: false, strict: false, byCredentials }
+    return refusal(brick, holder, { texts, hosts, ...rules })
+  }
+
+  test('replace the rules on addresses and ports only with auth.credentials', async () => {
+    expect(await verdict(closed, true)).toBeUndefined()
+    expect(await verdict(closed, false)).toMatchObject({ lacks: 'privileged port' })
+  })
+
+  test('do not overrule auth.reject, whose refusal comes without advice', async () => {
+    expect(await verdict({ ...closed, 'auth.addr./b.reject': '192.168.*' }, true)).toEqual({
+      reason: 'Authentication failed: Permission denied',
+    })
+  })
+})

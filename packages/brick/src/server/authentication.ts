@@ -4,7 +4,15 @@
  * least one accepts it (xlators/protocol/auth; xlators/protocol/server/src/authenticate.c).
  */
 
-import { type Address, errnoText, Errno, globRegExp } from '@ashlar/core'
+import {
+  type Address,
+  errnoText,
+  Errno,
+  globRegExp,
+  type PeerCertificate,
+  type RefusedClient,
+} from '@ashlar/core'
+import { isPrivilegedPort } from '@ashlar/transport'
 import { patternsFor, type Scope } from './address-list.ts'
 import type { HostMatcher } from './host-matcher.ts'
 
@@ -14,8 +22,8 @@ export interface Applicant {
   readonly address: Address
   /** The common name in the verified certificate. It comes from the connection, never from SETVOLUME. */
   readonly tlsName?: string | undefined
-  /** The certificate is that of a client of the pool. Then only the address rules apply here. */
-  readonly poolClient?: boolean | undefined
+  /** Set if the pool has issued the certificate. */
+  readonly poolRole?: PeerCertificate['poolRole']
   readonly username: string | undefined
   readonly password: string | undefined
   /** The subdirectory to mount; '' for the whole volume. */
@@ -28,26 +36,40 @@ export interface AuthSettings {
   /** The options of protocol/server as written. */
   readonly texts: ReadonlyMap<string, string>
   readonly allowInsecure: boolean
+  /** A certificate of the pool replaces `auth.allow` and the rule on ports. */
+  readonly byCredentials?: boolean
   readonly strict: boolean
   readonly hosts: HostMatcher
 }
 
-const PRIVILEGED_PORTS = 1024
+export interface Refusal {
+  readonly reason: string
+  /** Set unless the operator has excluded this client on purpose, or its password is wrong. */
+  readonly lacks?: RefusedClient['lacks']
+}
 
 /** Undefined when the applicant is admitted to `brick`, else the reason for the refusal. */
 export async function refusal(
   brick: string,
   applicant: Applicant,
   settings: AuthSettings,
-): Promise<string | undefined> {
-  const identity = certificate(brick, applicant, settings) ?? login(brick, applicant, settings)
-  const verdicts = [identity, await address(brick, applicant, settings)]
-  if (!verdicts.includes('reject') && verdicts.includes('accept')) return undefined
-  const unlisted = certificate(brick, applicant, settings) === 'reject'
-  const cause = unlisted
-    ? `${JSON.stringify(applicant.tlsName)} is not in auth.ssl-allow`
-    : errnoText(Errno.EACCES)
-  return `Authentication failed: ${cause}`
+): Promise<Refusal | undefined> {
+  const hasCredentials = settings.byCredentials === true && applicant.poolRole !== undefined
+  const named = hasCredentials ? 'accept' : certificate(brick, applicant, settings)
+  if (named === 'reject') {
+    const name = JSON.stringify(applicant.tlsName)
+    return { reason: `Authentication failed: ${name} is not in auth.ssl-allow` }
+  }
+  const verdicts = [
+    named ?? login(brick, applicant, settings),
+    await address(brick, applicant, settings),
+  ]
+  const reason = `Authentication failed: ${errnoText(Errno.EACCES)}`
+  if (verdicts.includes('reject')) return { reason }
+  const peer = applicant.address
+  if (!hasCredentials && !settings.allowInsecure && 'port' in peer && !isPrivilegedPort(peer.port))
+    return { reason, lacks: 'privileged port' }
+  return verdicts.includes('accept') ? undefined : { reason, lacks: 'listed address' }
 }
 
 /** True if the applicant presented the volume's password, which only members of the pool have. */
@@ -69,7 +91,7 @@ function certificate(
 
 function login(brick: string, applicant: Applicant, settings: AuthSettings): Verdict {
   // A client on a server can read the volume's password. It must not gain an exemption by that.
-  if (applicant.poolClient === true) return 'no opinion'
+  if (applicant.poolRole === 'client') return 'no opinion'
   const { username, password } = applicant
   const allowed = settings.texts.get(`auth.login.${brick}.allow`)
   if (username === undefined) return settings.strict ? 'reject' : 'no opinion'
@@ -87,7 +109,6 @@ async function address(
 ): Promise<Verdict> {
   const peer = applicant.address
   if ('path' in peer) return 'accept' // the mode of the socket file decides
-  if (!settings.allowInsecure && peer.port >= PRIVILEGED_PORTS) return 'reject'
   const listed = (list: string, scope: Scope): Promise<boolean | undefined> => {
     const text = settings.texts.get(`auth.addr.${brick}.${list}`) ?? ''
     return settings.hosts.matches(patternsFor(text, applicant.subdirectory, scope), peer.host)

@@ -32,9 +32,19 @@ export const serverOptions = defineOptions({
     doc: "Seconds after a client's change at which a brick syncs its file system.",
     details: '0 leaves that to the kernel, which takes about 30 s. `sync` does not reach a mount.',
   },
+  'admit-by-credentials': {
+    kind: 'bool',
+    default: 'off',
+    doc: 'Admit a client with credentials from any address and port, and encrypt its connections.',
+    details: 'New volumes have it on. auth.reject still applies.',
+  },
+  'credentials-file': {
+    kind: 'path',
+    doc: 'The server’s credentials, with which a volume that is not secure accepts those of clients.',
+  },
   'read-write-clients': {
     kind: 'string',
-    doc: 'Fingerprints of the certificates that may use a secure volume, separated by commas.',
+    doc: 'Fingerprints of the certificates that may use the volume, separated by commas.',
   },
   'read-only-clients': { kind: 'string', doc: 'The same for clients that may only read.' },
   'read-only': { kind: 'bool', default: 'off', doc: 'Let every client only read.' },

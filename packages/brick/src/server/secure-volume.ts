@@ -1,4 +1,4 @@
-/** Which certificates a secure volume admits: those of the pool's servers, and of its listed clients. */
+/** Which credentials a volume accepts: those of the pool's servers, and of its listed clients. */
 
 import {
   type Clock,
@@ -7,7 +7,7 @@ import {
   type Timer,
   type TlsSettings,
 } from '@ashlar/core'
-import type { ServerConnection } from '@ashlar/transport'
+import { credentialsTls, type ServerConnection } from '@ashlar/transport'
 import type { ServerOptions } from './options.ts'
 
 type Options = OptionValues<ServerOptions>
@@ -15,12 +15,26 @@ type Options = OptionValues<ServerOptions>
 /** Certificates are polled, because the wall clock can be stepped and files can be replaced. */
 export const EXPIRY_CHECK_MS = 10_000
 
+/** The TLS that a volume which is not secure accepts beside its usual connections. */
+export function acceptedTls({ 'credentials-file': file }: Options): TlsSettings | undefined {
+  return file === undefined ? undefined : credentialsTls(file)
+}
+
+/** True if credentials that pass `certificateRefusal` admit their holder from any address and port. */
+export function admitsByCredentials(options: Options): boolean {
+  const isChecked =
+    options['transport.socket.ssl-pool-authority'] || options['credentials-file'] !== undefined
+  return isChecked && options['admit-by-credentials']
+}
+
 /** Undefined if the certificate gives no reason to refuse the connection. */
 export function certificateRefusal(
   certificate: PeerCertificate | undefined,
   options: Options,
 ): string | undefined {
-  if (!options['transport.socket.ssl-pool-authority']) {
+  const isAccepted =
+    options['credentials-file'] !== undefined && certificate?.poolRole !== undefined
+  if (!options['transport.socket.ssl-pool-authority'] && !isAccepted) {
     // The connection predates `secure off`, so the volume's own authorities have not verified it.
     const stale = options['transport.socket.ssl-enabled'] && certificate?.poolRole !== undefined
     return stale ? 'the volume no longer accepts the credentials of the pool' : undefined

@@ -64,7 +64,13 @@ import { Liveness } from './liveness/index.ts'
 import type { ServerOptions } from './options.ts'
 import { PairService } from './pair-service.ts'
 import { hasLeftForGood, Retention, type Shares } from './retention.ts'
-import { certificateRefusal, isReadOnly, watchCertificate } from './secure-volume.ts'
+import {
+  acceptedTls,
+  admitsByCredentials,
+  certificateRefusal,
+  isReadOnly,
+  watchCertificate,
+} from './secure-volume.ts'
 import {
   type PendingCall,
   pendingCall,
@@ -205,6 +211,7 @@ export class Server implements Xlator {
       disconnected: connection => this.#disconnected(connection),
       keepalive: () => keepaliveOf(self.options),
       tls: () => tlsOf(self.options, self.env.network),
+      poolTls: () => acceptedTls(self.options),
       inFlightMax: limit === 0 ? IN_FLIGHT_DEFAULT : limit,
       untrustedRecordBytesMax: UNTRUSTED_RECORD_BYTES_MAX,
       connectionsMax: Math.min(CONNECTIONS_MAX, Math.floor(descriptors * CONNECTIONS_PART)),
@@ -494,9 +501,11 @@ export class Server implements Xlator {
     connection.session = result
     connection.trusted()
     result.session.healSerial = this.#liveness.heals.publish()
-    result.session.expiry = watchCertificate(connection, env.clock, () =>
-      tlsOf(this.#self.options, env.network),
-    )
+    result.session.expiry = watchCertificate(connection, env.clock, () => {
+      const { options } = this.#self
+      const accepted = connection.certificate?.poolRole && acceptedTls(options)
+      return accepted ?? tlsOf(options, env.network)
+    })
     this.#clients.set(client, result)
     if (token !== undefined) this.#records.admitted(client, token)
     env.log.info('a client is admitted', { client, brick: result.brick.child.name })
@@ -515,9 +524,10 @@ export class Server implements Xlator {
     this.#authenticateAgain(result)
   }
 
-  #refuse(call: IncomingCall, { errno, reason }: Refused): void {
+  #refuse(call: IncomingCall, { errno, reason, client }: Refused): void {
     const { env, graph } = this.#self
     env.log.info('a client is refused', { reason, errno })
+    if (client !== undefined) this.#self.notify({ kind: 'client-refused', ...client })
     const reply = setvolumeReply(graph.process.uuid, graph.volumeId).setString('ERROR', reason)
     call.reply({ ret: -1, errno, dict: reply.setInt('child_up', 0) })
   }
@@ -559,6 +569,7 @@ export class Server implements Xlator {
       texts,
       options,
       allowInsecure: options['rpc-auth-allow-insecure'],
+      byCredentials: admitsByCredentials(options),
       strict: options['strict-auth-accept'],
       hosts: this.#hosts,
       bricks: this.#bricks,

@@ -40,6 +40,7 @@ export const STATE_ENTRIES: Readonly<Record<string, Fates>> = {
   'old-files': OTHER_DATA,
   'set-aside': { ...OTHER_DATA, reset: 'dropped' },
   'place.json': { ...DROPPED, restore: 'kept', clone: 'new', move: 'new', reset: 'new' },
+  'access-rules.json': { ...DROPPED, restore: 'kept' },
   'quota.json': { ...DROPPED, restore: 'doubted' },
   bitrot: { ...DROPPED, restore: 'doubted' },
   'snapshot.json': { ...DROPPED, snapshot: 'new' },

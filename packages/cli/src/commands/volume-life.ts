@@ -2,7 +2,7 @@
  * `volume create`, `start`, `stop`, `rename`, `delete`.
  */
 
-import type { VolumeView } from '@ashlar/contract'
+import { admissionAdvice, type VolumeView } from '@ashlar/contract'
 import { type Command, type CommandInput, sure, UsageError } from '../command.ts'
 import { reporting, show, SUCCESS } from '../failure.ts'
 import { cliOutput, element } from '../xml.ts'
@@ -34,7 +34,12 @@ function step(input: CommandInput, { verb, name, call, tail, errno }: LifeStep):
     return show(input, {
       json: { volume },
       xml: () => cliOutput(SUCCESS, [element(ELEMENTS[verb], [element('volume', identity)])]),
-      text: () => input.terminal.out(`volume ${verb}: ${name}: success${tail ?? ''}`),
+      text: () => {
+        input.terminal.out(`volume ${verb}: ${name}: success${tail ?? ''}`)
+        // Standard output stays as GlusterFS has it, for scripts.
+        const advice = verb === 'create' ? admissionAdvice(volume) : undefined
+        if (advice !== undefined) input.terminal.err(advice)
+      },
     })
   })
 }

@@ -1,10 +1,19 @@
-/** `gluster volume secure` and `gluster client`. */
+/** `gluster volume allow`, `gluster volume secure` and `gluster client`. */
 
-import { type ClientAuthority, readDuration } from '@ashlar/contract'
+import { allowedHostsOf, type ClientAuthority, readDuration } from '@ashlar/contract'
 import { type Command, UsageError } from '../command.ts'
 import type { GrammarRow } from '../grammar.ts'
 import { report, table } from './output.ts'
 import { countOf, keywords } from './words.ts'
+
+const allow: Command = input => {
+  const [name, list, ...rest] = input.words
+  if (name === undefined || list === undefined || rest.length > 0) throw new UsageError('')
+  const request = input.api.call('allowHosts', { name, body: { hosts: list.split(',') } })
+  return report(input, { title: 'volume allow', key: 'volume' }, request, volume => [
+    `volume allow: ${name}: success: auth.allow is ${allowedHostsOf(volume)}`,
+  ])
+}
 
 const secure: Command = input => {
   const [name = '', state, ...rest] = input.words
@@ -109,6 +118,15 @@ function row(words: string, rest: string, help: string, run: Command): GrammarRo
 }
 
 export const CLIENT_ROWS: readonly GrammarRow[] = [
+  {
+    ...row(
+      'volume allow',
+      '<VOLNAME> <HOST>[,<HOST>...]',
+      'let root on these hosts or subnets mount a volume, by adding them to auth.allow',
+      allow,
+    ),
+    helpClass: 'volume',
+  },
   {
     ...row(
       'volume secure',

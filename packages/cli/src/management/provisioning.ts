@@ -1,6 +1,12 @@
 /** `gluster storage`, `volume provision` and `volume grow`: volumes by size. */
 
-import type { GrowthPlan, PlanRequest, StorageView, VolumePlan } from '@ashlar/contract'
+import {
+  admissionAdvice,
+  type GrowthPlan,
+  type PlanRequest,
+  type StorageView,
+  type VolumePlan,
+} from '@ashlar/contract'
 import { RefusedError } from '../api-client.ts'
 import { parseBricks } from '../brick-words.ts'
 import { type Command, type CommandInput, UsageError } from '../command.ts'
@@ -79,6 +85,7 @@ const provision: Command = input => {
   return report(input, { title, key: 'result' }, request, ({ volume }) => [
     `${title}: success. ${meaning}`,
     ...volume.bricks.map(({ host, path }, index) => `Brick${index + 1}: ${host}:${path}`),
+    ...[admissionAdvice(volume)].filter(advice => advice !== undefined),
   ])
 }
 

@@ -55,8 +55,9 @@ export function ProblemsPanel({ problems, total: given, partial = false }: Probl
 }
 
 /** The reason may contain a changing count, so it identifies only problems without an action. */
-function identity({ code, volume, serverId, brickId, reason, action }: ProblemCause): string {
-  return [code, volume, brickId ?? serverId, action === undefined && reason].join(' ')
+function identity(cause: ProblemCause): string {
+  const { code, volume, serverId, brickId, subject, reason, action } = cause
+  return [code, volume, brickId ?? serverId, subject, action === undefined && reason].join(' ')
 }
 
 function Problem({ group, partial }: { group: ProblemGroup; partial: boolean }) {

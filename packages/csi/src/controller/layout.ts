@@ -39,7 +39,9 @@ export async function openStore(store: Store, subdirectory?: string): Promise<Vo
     })
   } catch (error) {
     const status = codeOf(error) === 'EACCES' ? 'PERMISSION_DENIED' : 'UNAVAILABLE'
-    throw new CsiError(status, `store ${store.name}: ${(error as Error).message}`)
+    const lacksCredentials = status === 'PERMISSION_DENIED' && credentials === undefined
+    const hint = lacksCredentials ? '. The store has no credentialsSecret' : ''
+    throw new CsiError(status, `store ${store.name}: ${(error as Error).message}${hint}`)
   }
 }
 

@@ -18,8 +18,11 @@ import {
 import { delay, type Address, addressText, type Env } from '@ashlar/core'
 import type { FastifyInstance } from 'fastify'
 import { socketGate } from '../features/access/gate.ts'
+import { RefusedClients } from '../features/access/hosts/refused-clients.ts'
+import { RollbackGuard } from '../features/access/hosts/rollback-guard.ts'
 import { CommandContext } from '../features/shared/command-context.ts'
 import type { Feature } from '../features/shared/feature.ts'
+import { checkNewVolumeAllow } from '../model/changes/options.ts'
 import { SERVED_KINDS, type VolumeKind } from '../model/volume/volume.ts'
 import { Pool } from '../pool/pool.ts'
 import { Claims } from '../services/bricks/claims.ts'
@@ -90,6 +93,7 @@ export class Glusterd {
   static async start(options: GlusterdOptions): Promise<Glusterd> {
     const { env } = options
     const settings = await withResolvedBindAddress(options.settings)
+    if (settings.newVolumeAllow !== undefined) checkNewVolumeAllow(settings.newVolumeAllow)
     const tls = managementTls(settings.workDirectory, env.network)
     createDirectory(settings.workDirectory)
     mkdirSync(settings.runDirectory, { recursive: true })
@@ -99,7 +103,13 @@ export class Glusterd {
     const claims = new Claims(state, settings, env)
     const pool = new Pool(env, settings, state)
     const portmap = new Portmap()
-    const server = new ManagementServer({ env, state, links: pool.links, portmap, tls })
+    const refused = new RefusedClients(env.clock, state)
+    const guard = new RollbackGuard(pool)
+    // A running brick would apply older rules as soon as it has fetched its volfile.
+    await guard.check()
+    const { links } = pool
+    const server = new ManagementServer({ env, state, links, portmap, tls, refused, guard })
+    guard.onRelease = () => server.volfilesChanged()
     const address = await server.listen({ host: settings.bindAddress ?? '::', port: settings.port })
     env.log.info('listening', { address: addressText(address) })
     const socket = volfileSocket(settings)
@@ -117,7 +127,7 @@ export class Glusterd {
       servedKinds: options.servedKinds ?? SERVED_KINDS,
     })
     const hooks = new Hooks(settings, env)
-    const features = createFeatures(context, { claims, hooks }, options.onAlarm)
+    const features = createFeatures(context, { claims, hooks, refused, guard }, options.onAlarm)
     context.features.push(...features)
     for (const feature of features) {
       for (const service of feature.services ?? []) supervisor.add(service)

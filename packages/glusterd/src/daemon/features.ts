@@ -2,6 +2,7 @@
 
 import type { PoolEvent } from '@ashlar/contract'
 import { clientsFeature } from '../features/access/clients/index.ts'
+import { hostsFeature } from '../features/access/hosts/index.ts'
 import { accessFeature } from '../features/access/index.ts'
 import { alertsFeature } from '../features/alerts/index.ts'
 import { bricksFeature } from '../features/bricks/index.ts'
@@ -58,6 +59,7 @@ export function createFeatures(
       buildApi(context.pool.env, context.features, gate, https),
     ),
     clientsFeature(context),
+    hostsFeature(context, local),
     peersFeature(context),
     volumesFeature(context),
     bricksFeature(context),

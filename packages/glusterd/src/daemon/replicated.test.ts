@@ -340,7 +340,8 @@ describe('self-heal options', () => {
     await expect(
       daemon.call('setHealSettings', { name: 'one', body: { granular: true } }),
     ).rejects.toThrow('one: Not able to fetch volfile from glusterd')
-    expect((await daemon.call('getVolume', { name: 'one' })).options.slice(0, 2)).toEqual([
+    const { options } = await daemon.call('getVolume', { name: 'one' })
+    expect(options.filter(({ key }) => key.startsWith('cluster.'))).toEqual([
       { key: 'cluster.self-heal-daemon', value: 'disable' },
       { key: 'cluster.granular-entry-heal', value: 'disable' },
     ])

@@ -11,6 +11,7 @@ import { MAX_OP_VERSION } from '../model/changes/options.ts'
 import { transportTls, usesTls } from '../model/volgen/tls.ts'
 import { handle } from '../pool/transport/procedure.ts'
 import { Claims } from '../services/bricks/claims.ts'
+import type { HostsParts } from '../features/access/hosts/index.ts'
 import { requirePlace } from '../services/bricks/place.ts'
 import { findVolfile } from '../store/volfile-id.ts'
 import { syncBrick, verifyBrick } from '../system/brick-directory.ts'
@@ -18,7 +19,7 @@ import { realPathOf } from '../system/brick-location.ts'
 import { Hooks } from '../system/hooks.ts'
 import { unsupportedReason } from '../model/support/unsupported.ts'
 
-export interface LocalParts {
+export interface LocalParts extends HostsParts {
   readonly claims: Claims
   readonly hooks: Hooks
 }

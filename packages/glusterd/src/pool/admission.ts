@@ -14,6 +14,7 @@ import type { PoolContext } from './context.ts'
 import type { CopySync } from './copy-sync.ts'
 import { findEtcd } from './etcd/program.ts'
 import { releaseRefusal } from './format.ts'
+import { tokenlessProbeRefusal } from './probe-rule.ts'
 import { HELLO, JOIN, PING } from './procedures.ts'
 import {
   type Caller,
@@ -90,6 +91,12 @@ export class Admission {
     if (!verify(token, 'caller', exchange, request.proof)) {
       env.log.warning('refused a probe with a wrong join token', { from: caller.address })
       return { uuid, verdict: 'wrong-token', callerName: caller.address }
+    }
+    const isRoot = process.getuid?.() === 0
+    const refusal = token === undefined && tokenlessProbeRefusal(caller, settings, isRoot)
+    if (typeof refusal === 'string') {
+      env.log.warning('refused a probe without a join token', { from: caller.address })
+      throw new ManagementError('PEER_REFUSED', refusal)
     }
     const callerName = await hosts.nameOf(caller.address)
     const proof = token === undefined ? undefined : prove(token, 'callee', exchange)

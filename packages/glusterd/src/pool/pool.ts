@@ -61,6 +61,7 @@ export class Pool implements PoolContext {
     this.hosts = new Hosts({ clock, state, ownNames: settings.hostnames, bindAddress })
     this.identity = new ServerIdentity(state.copyFile.directory, state, clock)
     this.client = new PoolClient({
+      random: env.random,
       clock,
       identity: this.identity,
       port: poolPorts(settings).api,

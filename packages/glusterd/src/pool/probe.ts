@@ -224,7 +224,10 @@ async function greet(pool: PoolContext, host: string, renew = false): Promise<Gr
       renew,
       proof: token === undefined ? undefined : prove(token, 'caller', exchange),
     }
-    const reply = await client.call(target, HELLO, request, { timeoutMs: HELLO_MS_MAX })
+    const reply = await client.call(target, HELLO, request, {
+      timeoutMs: HELLO_MS_MAX,
+      privilegedPort: true,
+    })
     const proved = verify(token, 'callee', exchange, reply.proof)
     return { target, reply: proved ? reply : { ...reply, verdict: 'wrong-token' } }
   } catch (error) {

@@ -29,6 +29,8 @@ export interface ProcessState {
 export class Supervisor {
   /** Run in every pass, before any process starts. They must not reject. */
   readonly providers: (() => Promise<void>)[] = []
+  /** While one returns a reason, no process is started, stopped or reconfigured. */
+  readonly objections: (() => string | undefined)[] = []
   /** Run in every pass, after the bricks and beside the other services. They must not reject. */
   readonly followers: (() => Promise<void>)[] = []
   readonly #pool: Pool
@@ -105,6 +107,7 @@ export class Supervisor {
 
   /** Why the last start of a local brick has failed, if it has. */
   startFailure(volume: string, path: string): string | undefined {
+    if (this.#objection !== undefined) return `Its server starts no brick: ${this.#objection}.`
     return this.brickFailures(volume).find(
       each => each.path === path && each.code === 'BRICK_START_FAILED',
     )?.message
@@ -152,9 +155,14 @@ export class Supervisor {
     await this.#mutex.idle()
   }
 
+  get #objection(): string | undefined {
+    return this.objections.map(objection => objection()).find(reason => reason !== undefined)
+  }
+
   async #pass(retry: string | undefined): Promise<void> {
     if (this.#stopped) return
     await Promise.all(this.providers.map(provide => provide()))
+    if (this.#objection !== undefined) return
     await this.#bricks.follow(retry)
     await Promise.all([
       ...this.#others.map(runner => runner.follow()),

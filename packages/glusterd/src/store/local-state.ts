@@ -26,6 +26,7 @@ import { commitAt, isFork } from '../model/definition/lineage.ts'
 import { pendingVolume } from '../model/definition/move.ts'
 import { sampleVolfiles, volumeVolfiles } from '../model/volgen/files.ts'
 import { withSecurity } from '../model/volgen/tls.ts'
+import { admitsByCredentials } from '../model/volume/access.ts'
 import type { Brick, Security, Volume } from '../model/volume/volume.ts'
 import { filesystemId } from '../system/brick-directory.ts'
 import { StoreError } from '../system/files.ts'
@@ -39,7 +40,7 @@ const SLICE_MS = 10
 
 interface Rendered extends RenderedVolume {
   readonly source: Volume
-  readonly security: Security | undefined
+  readonly access: readonly [required: Security | undefined, accepted: Security | undefined]
   /** Differs if any volfile does, and costs little at any number of bricks. */
   readonly essence: unknown
 }
@@ -164,9 +165,25 @@ export class LocalState extends EventEmitter<Events> {
 
   /** Undefined unless the volume is secure. */
   securityOf(volume: Volume): Security | undefined {
+    return isSecure(this.clientAccess, volume) ? this.#credentialsOf(volume) : undefined
+  }
+
+  /** Undefined unless the volume's bricks accept credentials without requiring them. */
+  acceptedCredentialsOf(volume: Volume): Security | undefined {
     const access = this.clientAccess
-    if (!isSecure(access, volume)) return undefined
-    const clients = clientsOf(access, volume).flatMap(client =>
+    if (access.authority === undefined || isSecure(access, volume)) return undefined
+    return admitsByCredentials(volume.options) ? this.#credentialsOf(volume) : undefined
+  }
+
+  /** The volume as its volfiles describe it. A snapshot has the access rules of its `origin`. */
+  served(volume: Volume, origin = volume): Volume {
+    const acceptedCredentials = this.acceptedCredentialsOf(origin)
+    if (acceptedCredentials !== undefined) return { ...volume, acceptedCredentials }
+    return withSecurity(volume, this.securityOf(origin))
+  }
+
+  #credentialsOf(volume: Volume): Security {
+    const clients = clientsOf(this.clientAccess, volume).flatMap(client =>
       fingerprintsOf(client).map(fingerprint => ({ ...client, fingerprint })),
     )
     return { credentialsFile: this.credentialsFile, clients }
@@ -320,8 +337,8 @@ export class LocalState extends EventEmitter<Events> {
     const changed: string[] = []
     for (const [name, source] of volumes) {
       const before = this.#rendered.get(name)
-      const security = this.securityOf(source)
-      const same = before?.source === source && isDeepStrictEqual(before.security, security)
+      const access = this.#accessOf(source)
+      const same = before?.source === source && isDeepStrictEqual(before.access, access)
       if (same && name !== forced) continue
       const after = this.#renderVolume(source)
       this.#rendered.set(name, after)
@@ -339,10 +356,14 @@ export class LocalState extends EventEmitter<Events> {
     )
     const volume = { ...source, bricks }
     const place = { workDirectory: this.#directory, peer: this.serverId }
-    const security = this.securityOf(volume)
-    const served = withSecurity(volume, security)
+    const access = this.#accessOf(volume)
+    const served = this.served(volume)
     const essence = [sampleVolfiles(served, place), bricks.map(brick => ({ ...brick, port: 0 }))]
-    return { volume, volfiles: volumeVolfiles(served, place), source, security, essence }
+    return { volume, volfiles: volumeVolfiles(served, place), source, access, essence }
+  }
+
+  #accessOf(volume: Volume): Rendered['access'] {
+    return [this.securityOf(volume), this.acceptedCredentialsOf(volume)]
   }
 
   /** True if GlusterFS's layout cannot express the state, so that the copy file must stay. */

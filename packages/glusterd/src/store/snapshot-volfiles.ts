@@ -14,7 +14,6 @@ import {
   snapshotClientVolfile,
   snapshotHealVolfile,
 } from '../model/volgen/snapshot.ts'
-import { withSecurity } from '../model/volgen/tls.ts'
 import type { Volume } from '../model/volume/volume.ts'
 import type { LocalState } from './local-state.ts'
 import type { FoundVolfile } from './volfile-id.ts'
@@ -60,7 +59,7 @@ export function findSnapshotVolfile(
   if (snapshot === undefined || origin === undefined) return undefined
   if (use === 'mount' && volumeName !== origin.name) return undefined
   const volume = snapshotVolume(origin, snapshot)
-  const served = withSecurity(volume, state.securityOf(origin))
+  const served = state.served(volume, origin)
   const text = render(served, servingOf(snapshot), use, Number(index), trusted)
   if (text === undefined) return undefined
   return { volume, origin, text, internal: use !== 'mount', brick: index !== undefined }
@@ -70,7 +69,7 @@ function findSnapdVolfile(state: LocalState, key: string): FoundVolfile | undefi
   const [, name = '', live] = SNAPD_ID.exec(key) ?? []
   const volume = state.volume(name)
   if (volume === undefined) return undefined
-  const served = withSecurity(volume, state.securityOf(volume))
+  const served = state.served(volume)
   if (live !== undefined)
     return {
       volume,

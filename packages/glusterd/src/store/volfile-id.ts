@@ -3,8 +3,13 @@
  */
 
 import { pendingVolume } from '../model/definition/move.ts'
-import { checkGraph, uncachedGraph } from '../model/volgen/client.ts'
-import { forSnapshot } from '../model/volgen/snapshot.ts'
+import {
+  checkGraph,
+  clientVolfile as renderClient,
+  type Trust,
+  uncachedGraph,
+} from '../model/volgen/client.ts'
+import { forSnapshot, snapshotClientVolfile } from '../model/volgen/snapshot.ts'
 import { withSecurity } from '../model/volgen/tls.ts'
 import type { LocalState } from './local-state.ts'
 import { findSnapshotVolfile, isSnapshotVolfileId } from './snapshot-volfiles.ts'
@@ -79,12 +84,20 @@ export function findVolfile(
   )
 }
 
+/** A mount's volfile with TLS, for a holder of credentials on a volume that does not require them. */
+export function forCredentials(state: LocalState, mount: FoundVolfile, trust: Trust): FoundVolfile {
+  const accepted = state.acceptedCredentialsOf(mount.origin ?? mount.volume)
+  if (accepted === undefined || mount.internal) return mount
+  const render = mount.origin === undefined ? renderClient : snapshotClientVolfile
+  return { ...mount, text: render(withSecurity(mount.volume, accepted), trust) }
+}
+
 /** Rendered on request: `vols/` holds only the files that GlusterFS writes. */
 function serviceVolfile(state: LocalState, key: string): FoundVolfile | undefined {
   const [, kind, mountId = ''] = SERVICE_ID.exec(key) ?? []
   const mount = findVolfile(state, mountId, false)
   if (mount === undefined) return undefined
-  const volume = withSecurity(mount.volume, state.securityOf(mount.origin ?? mount.volume))
+  const volume = state.served(mount.volume, mount.origin)
   const graph = kind === 'check' ? checkGraph(volume) : uncachedGraph(volume)
   const text = (mount.origin === undefined ? graph : forSnapshot(graph)).print()
   return { ...mount, text, internal: true }

@@ -37,6 +37,7 @@ const READERS: Readonly<Record<string, Reader>> = {
     throw new Error(`${key}: '${value}' is neither inet nor inet6`)
   },
   'join-token-file': joinTokenFile => ({ joinTokenFile }),
+  'new-volume-allow': newVolumeAllow => ({ newVolumeAllow }),
   'etcd-program': etcdProgram => ({ etcdProgram }),
   'etcd-endpoints': value => ({ etcdEndpoints: value.split(',') }),
   'etcd-ca-file': etcdCaFile => ({ etcdCaFile }),

@@ -39,6 +39,8 @@ export interface Settings {
   readonly rootPath: string
   /** If this file exists, a probe succeeds only between servers that have the same token in it. */
   readonly joinTokenFile: string
+  /** The `auth.allow` of new volumes. Undefined: only the pool's servers. `*`: GlusterFS's rules. */
+  readonly newVolumeAllow: string | undefined
   /** A path, or a name to search for in PATH. */
   readonly etcdProgram: string
   /** URLs of an external etcd; empty if the pool runs its own. */
@@ -119,6 +121,7 @@ export function resolveSettings(
     hostnames: given('hostnames') ?? [],
     rootPath: given('rootPath') ?? '/',
     joinTokenFile: path(given('joinTokenFile')) ?? join(workDirectory, 'join-token'),
+    newVolumeAllow: given('newVolumeAllow')?.trim(),
     etcdProgram: program(given('etcdProgram')) ?? 'etcd',
     etcdEndpoints: (given('etcdEndpoints') ?? []).map(etcdEndpoint),
     etcdCaFile: path(given('etcdCaFile')),
@@ -166,6 +169,7 @@ function fromEnvironment(environment: Environment): SettingsInput {
     clientProgram: environment['ASHLAR_CLIENT_PROGRAM'],
     healProgram: environment['ASHLAR_HEAL_PROGRAM'],
     hostnames: environment['ASHLAR_HOSTNAMES']?.split(','),
+    newVolumeAllow: environment['ASHLAR_NEW_VOLUME_ALLOW'] || undefined,
   }
 }
 

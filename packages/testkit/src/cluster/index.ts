@@ -1,5 +1,6 @@
 /** Runners of real processes, for end-to-end and interop tests. */
 
+export * from './access.ts'
 export * from './api-pool.ts'
 export * from './cluster.ts'
 export * from './csi-driver.ts'

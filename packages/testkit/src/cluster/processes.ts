@@ -2,6 +2,8 @@
 
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
+// Every runner of processes loads this file, and its daemons inherit the variable.
+import './access.ts'
 import { until } from './until.ts'
 
 export interface Outcome {

@@ -40,6 +40,7 @@ Mount it a second time, and unmount that:
   ${unmount} ~/${volume}
 
 Mount it on another machine, with ${client}, as root:
+  gluster volume allow ${volume} ADDRESS   # here, with the address of that machine
   mount -t glusterfs ${source} /mnt
 
 Ctrl-C ends it. The data stays in ${home.path}.`

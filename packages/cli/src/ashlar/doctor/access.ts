@@ -1,6 +1,8 @@
 /** Checks which hosts a volume admits. */
 
 import {
+  admitsAnyHost,
+  allowedHostsOf,
   isProtectedShare,
   type ShareAccess,
   shareAccessText,
@@ -8,9 +10,6 @@ import {
 } from '@ashlar/contract'
 import { parseBoolean } from '@ashlar/core'
 import { type Finding, ok, warning } from './finding.ts'
-
-/** An entry of `auth.allow` that matches every address of a family. */
-const ANY_HOST = /(^|[\s,(|])(\*(\.\*)*|[\d.:]+\/0)($|[\s,)|])/
 
 export function checkAccess(volume: VolumeView, shares: readonly ShareAccess[] = []): Finding {
   const mounts = checkMounts(volume)
@@ -36,8 +35,8 @@ function checkMounts(volume: VolumeView): Finding {
   if (secure === true) return ok('access', `volume ${name} admits only clients with credentials`)
   if (isEncrypted(volume))
     return ok('access', `volume ${name} admits only clients with a trusted certificate`)
-  const allowed = optionOf(volume, 'auth.allow') ?? '*'
-  if (!ANY_HOST.test(allowed)) return ok('access', `volume ${name} admits only ${allowed}`)
+  const allowed = allowedHostsOf(volume)
+  if (!admitsAnyHost(allowed)) return ok('access', `volume ${name} admits only ${allowed}`)
   return warning(
     'access',
     `Volume ${name} admits any host that can reach its ports, as root.`,

@@ -46,7 +46,7 @@ export function ClientsPanel() {
     <Panel
       flush
       title="Clients"
-      description="A secure volume admits only the clients that were created for it."
+      description="Credentials admit a client from any host, and encrypt its traffic. A secure volume admits no other clients."
       actions={
         <DialogButton size="xs" dialog={<CreateDialog />}>
           Create client
@@ -125,7 +125,7 @@ function RevokeDialog({ name }: { name: string }) {
       run={() => call('revokeClient', { name })}
       done={`${name} is revoked.`}
     >
-      <Text>Secure volumes disconnect the mounts that use these credentials.</Text>
+      <Text>The volumes disconnect the mounts that use these credentials.</Text>
     </ChangeDialog>
   )
 }

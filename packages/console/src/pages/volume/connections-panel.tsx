@@ -75,7 +75,7 @@ function OpenDialog({ name }: { name: string }) {
       run={() => call('secureVolume', { name, body: { secure: false } })}
       done={`${name} no longer requires credentials.`}
     >
-      <Text>Only the volume’s options then restrict access. By default they admit any host.</Text>
+      <Text>The hosts in the volume’s auth.allow can then mount it without credentials.</Text>
     </ChangeDialog>
   )
 }

@@ -13,6 +13,7 @@ import { Stat, Stats } from '../../ui/stat.tsx'
 import { hasRedundancy } from '../../volume-types.ts'
 import { JobRow, isOpen } from '../jobs/job-row.tsx'
 import { ProtectionPanel } from '../protection/protection-panel.tsx'
+import { AdmittedHostsPanel } from './admitted-hosts-panel.tsx'
 import { BricksPanel } from './bricks-panel.tsx'
 import { ClientsInUse } from './clients-in-use.tsx'
 import { RetentionPanel } from './retention-panel.tsx'
@@ -43,9 +44,10 @@ export function Summary({ volume }: { volume: InventoryVolume }) {
           </Stack>
         </Panel>
       )}
+      <AdmittedHostsPanel name={name} />
       <Panel
         title="Mounting"
-        description={`As root, on a client${secure ? ' that has credentials for this secure volume' : ''}.`}
+        description={`As root, on ${secure ? 'a client that has credentials for this secure volume' : 'an admitted host'}.`}
       >
         <Command text={`mount -t glusterfs ${options}${host}:/${name} /mnt`} />
       </Panel>

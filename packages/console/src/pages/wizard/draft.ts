@@ -3,7 +3,7 @@
 import type { PlanRequest, Topology, VolumePlan, VolumeType } from '@ashlar/contract'
 import { call } from '../../api/client.ts'
 import { warningsOf } from '../../api/use-change.ts'
-import { parsePlaces } from '../../places.ts'
+import { parseHosts, parsePlaces } from '../../places.ts'
 import { type Size, sizeBytes } from '../../ui/fields.tsx'
 import { VOLUME_TYPES } from '../../volume-types.ts'
 
@@ -27,6 +27,8 @@ export interface Draft {
   /** `volume protect`, which needs a started volume. */
   readonly protect: boolean
   readonly secure: boolean
+  /** The clients to admit beside the pool's servers, separated by commas. */
+  readonly hosts: string
 }
 
 export interface StepProps {
@@ -50,6 +52,7 @@ export const NEW_DRAFT: Draft = {
   start: true,
   protect: true,
   secure: false,
+  hosts: '',
 }
 
 /** Only the counts that apply to the type: glusterd rejects the others. */
@@ -85,15 +88,25 @@ export function planRequest(draft: Draft): PlanRequest {
 export async function createVolume(draft: Draft, plan: VolumePlan): Promise<unknown> {
   const { name, start, protect, secure } = draft
   const created = await createAndStart(draft, plan)
-  if (!start || !protect) return created
+  const warnings = [...warningsOf(created), ...(await admitHosts(draft))]
+  if (!start || !protect) return { warnings }
   const notices = await call('protectVolume', { name, body: { secure } }).then(
-    ({ steps, warnings = [] }) => [
-      ...warnings,
+    ({ steps, warnings: remarks = [] }) => [
+      ...remarks,
       ...steps.filter(({ action }) => action === 'omit').map(({ summary }) => summary),
     ],
     (error: Error) => [`${name} is not ${secure ? 'secured and ' : ''}protected: ${error.message}`],
   )
-  return { warnings: warningsOf(created), notices }
+  return { warnings, notices }
+}
+
+/** Returns the warnings. The volume exists now, so a failure must not leave the wizard open. */
+async function admitHosts({ name, ...draft }: Draft): Promise<readonly string[]> {
+  const hosts = parseHosts(draft.hosts)
+  if (hosts.length === 0) return []
+  return call('allowHosts', { name, body: { hosts } }).then(warningsOf, (error: Error) => [
+    `${name} does not admit the hosts: ${error.message}`,
+  ])
 }
 
 async function createAndStart(draft: Draft, plan: VolumePlan): Promise<unknown> {

@@ -29,7 +29,8 @@ export function usePlan(draft: Draft): Preview {
   return { plan, error: error ?? undefined, current }
 }
 
-/** The review's checkboxes do not affect the plan. A new request would disable its button just before the click. */
+/** The review's fields do not affect the plan. A new request would disable its button just before the click. */
 function planKey(draft: Draft): string {
-  return JSON.stringify({ ...draft, start: undefined, protect: undefined, secure: undefined })
+  const review = { start: undefined, protect: undefined, secure: undefined, hosts: undefined }
+  return JSON.stringify({ ...draft, ...review })
 }

@@ -1,6 +1,6 @@
 /** Creates a volume in three steps: its type, its name and bricks, and a review. */
 
-import { Button, Checkbox, Grid, Group, Stack, Stepper } from '@mantine/core'
+import { Button, Checkbox, Grid, Group, Stack, Stepper, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import { Link, useLocation } from 'wouter'
 import { useChange } from '../../api/use-change.ts'
@@ -61,6 +61,15 @@ export function WizardPage() {
             </Stepper.Step>
             <Stepper.Step label="Review">
               <PlanPreview title={`Review ${draft.name}`} preview={preview} />
+              <TextInput
+                mt="lg"
+                maw={640}
+                label="Client hosts"
+                description="Addresses, subnets or host names, separated by commas. The pool’s servers and clients with credentials need no entry."
+                placeholder="10.0.0.0/24"
+                value={draft.hosts}
+                onChange={event => update({ hosts: event.target.value })}
+              />
               <Checkbox
                 mt="lg"
                 label="Start the volume, so that clients can mount it"

@@ -4,9 +4,9 @@
  */
 
 import { chmodSync, rmSync } from 'node:fs'
-import { isIPv6 } from 'node:net'
+import { isIP, isIPv6 } from 'node:net'
 import { type Address, Dict, type Env, Errno, GLUSTERD_PORT, type TlsSettings } from '@ashlar/core'
-import { REFUSAL_KEY, SERVER_PROCESS_KEY } from '@ashlar/host'
+import { REFUSAL_KEY, REFUSED_HOST_KEY, REFUSED_LACKS_KEY, SERVER_PROCESS_KEY } from '@ashlar/host'
 import { openFilesMax } from '@ashlar/sys'
 import {
   credentialsTls,
@@ -22,14 +22,23 @@ import {
   portmapProgram,
   portWatchProgram,
 } from '@ashlar/wire'
+import type { RefusedClients } from '../../features/access/hosts/refused-clients.ts'
+import type { RollbackGuard } from '../../features/access/hosts/rollback-guard.ts'
 import { fingerprintsOf, isSecure } from '../../model/definition/client-access.ts'
+import { requiresPrivilegedPort } from '../../model/volume/access.ts'
 import type { Brick, Volume } from '../../model/volume/volume.ts'
 import type { PeerLinks } from '../../pool/peer-links.ts'
 import type { Portmap } from '../../services/bricks/portmap.ts'
 import type { LocalState } from '../../store/local-state.ts'
 import { findSnapshotVolfile } from '../../store/snapshot-volfiles.ts'
-import { findVolfile, type FoundVolfile, isTooLong } from '../../store/volfile-id.ts'
-import { isLocalAddress } from '../../system/addresses.ts'
+import {
+  findVolfile,
+  forCredentials,
+  type FoundVolfile,
+  isTooLong,
+} from '../../store/volfile-id.ts'
+import { plainAddress } from '../../system/addresses.ts'
+import { Callers, isPoolClient } from './callers.ts'
 import { PortWatches } from './port-watches.ts'
 import { withPartnerPort, withRemotePorts } from './relocated.ts'
 import { VolfileUsers } from './volfile-users.ts'
@@ -47,6 +56,8 @@ export interface ManagementServerDeps {
   readonly portmap: Portmap
   /** Set if clients must use TLS (`secure-access`). */
   readonly tls?: TlsSettings | undefined
+  readonly refused?: Pick<RefusedClients, 'add'>
+  readonly guard?: Pick<RollbackGuard, 'objection'>
   /** Absent: as many as descriptors allow. */
   readonly connectionsMax?: number
 }
@@ -62,10 +73,12 @@ export class ManagementServer {
   readonly #deps: ManagementServerDeps
   readonly #server: RpcServer
   readonly #users = new VolfileUsers()
+  readonly #callers: Callers
   #port = GLUSTERD_PORT
 
   constructor(deps: ManagementServerDeps) {
     this.#deps = deps
+    this.#callers = new Callers(deps.links)
     const connectionsMax =
       deps.connectionsMax ?? Math.min(CONNECTIONS_MAX, Math.floor(openFilesMax() / 2))
     // Watches must leave room for the connections on which clients learn of new volfiles.
@@ -139,6 +152,7 @@ export class ManagementServer {
       case GETSPEC:
         return this.#getspec(call as IncomingCall<GetspecArgs>)
       case EVENT_NOTIFY:
+        this.#noteRefusal(call as IncomingCall<{ dict: Dict | undefined }>)
         // Rebalance progress is ignored: glusterd reads it from the job's state file.
         return call.reply({ ret: 0, errno: 0, dict: undefined })
       case GET_VOLUME_INFO:
@@ -161,6 +175,16 @@ export class ManagementServer {
     }
   }
 
+  #noteRefusal({ connection, args: { dict } }: IncomingCall<{ dict: Dict | undefined }>): void {
+    // The address becomes part of a command that health suggests.
+    const host = plainAddress(dict?.getString(REFUSED_HOST_KEY) ?? '')
+    const lacks = dict?.getString(REFUSED_LACKS_KEY)
+    if (isIP(host) === 0 || (lacks !== 'listed address' && lacks !== 'privileged port')) return
+    if (!this.#callers.isLocalOperator(connection)) return
+    const spec = findVolfile(this.#deps.state, dict?.getString('volfile-key') ?? '', true)
+    if (spec !== undefined) this.#deps.refused?.add(spec.origin ?? spec.volume, { host, lacks })
+  }
+
   #getspec(call: IncomingCall<GetspecArgs>): void {
     const { key, xdata } = call.args
     const refuse = (errno: number): void =>
@@ -174,7 +198,9 @@ export class ManagementServer {
       return refuse(Errno.ENOENT)
     }
     // Bricks are still served, for GlusterFS's clients that have mounted before the takeover.
+    const objection = this.#deps.guard?.objection
     const refusal =
+      (objection && `the server does not serve: ${objection}`) ??
       this.#clientRefusal(call.connection, spec.origin ?? spec.volume) ??
       (spec.brick ? undefined : unsupportedReason(spec.volume))
     if (refusal !== undefined) {
@@ -201,21 +227,27 @@ export class ManagementServer {
     call.reply({ ret: Buffer.byteLength(text), errno: 0, spec: text, xdata: servers })
   }
 
-  /** On a secure volume a mount needs credentials also on a server, and gets the plain volfile. */
   #volfileFor({ connection, args }: IncomingCall<GetspecArgs>): FoundVolfile | undefined {
-    const { state, links } = this.#deps
-    const { remote, certificate } = connection
-    const member = isLocal(connection) || ('host' in remote && links.isMemberAddress(remote.host))
-    const spec = findVolfile(state, args.key, member && !isPoolClient(connection))
-    if (
-      spec === undefined ||
-      spec.internal ||
-      !isSecure(state.clientAccess, spec.origin ?? spec.volume)
+    const { state } = this.#deps
+    const full = this.#callers.isOnServer(connection) && findVolfile(state, args.key, true)
+    const trusted = full && this.#mayHavePassword(connection, args, full) ? full : undefined
+    const spec = trusted ?? findVolfile(state, args.key, false)
+    if (spec === undefined || connection.certificate?.poolRole === undefined) return spec
+    return forCredentials(state, spec, trusted === undefined ? 'plain' : 'trusted')
+  }
+
+  /**
+   * For a caller on a server. Any user there gets the password of a volume that admits unprivileged
+   * ports, as in GlusterFS. A mount of a secure volume needs credentials on a server too.
+   */
+  #mayHavePassword(connection: ServerConnection, args: GetspecArgs, spec: FoundVolfile): boolean {
+    const volume = spec.origin ?? spec.volume
+    if (requiresPrivilegedPort(volume.options) && !this.#callers.isOperator(connection))
+      return false
+    if (spec.internal || !isSecure(this.#deps.state.clientAccess, volume)) return true
+    return (
+      connection.certificate?.poolRole === 'server' || args.xdata?.has(SERVER_PROCESS_KEY) === true
     )
-      return spec
-    const asServer =
-      certificate?.poolRole === 'server' || args.xdata?.has(SERVER_PROCESS_KEY) === true
-    return asServer ? spec : findVolfile(state, args.key, false)
   }
 
   /** Why the connection's credentials are not valid for the volume. The bricks check that too. */
@@ -287,7 +319,8 @@ export class ManagementServer {
       }
       case SIGNIN: {
         const { brick, port, pid } = call.args as { brick: string; port: number; pid: number }
-        if (!isLocal(call.connection)) return call.reply({ ret: -1, errno: Errno.EPERM })
+        if (!this.#callers.isLocalOperator(call.connection))
+          return call.reply({ ret: -1, errno: Errno.EPERM })
         call.connection.known()
         this.#deps.env.log.info('brick signed in', { brick, port, pid })
         const moved = portmap.port(brick) !== port
@@ -297,21 +330,11 @@ export class ManagementServer {
       }
       case SIGNOUT: {
         const { brick } = call.args as { brick: string }
-        if (isLocal(call.connection)) portmap.signOut(brick)
+        if (this.#callers.isLocalOperator(call.connection)) portmap.signOut(brick)
         return call.reply({ ret: 0, errno: 0 })
       }
       default:
         return call.refuse(AcceptStatus.PROC_UNAVAIL)
     }
   }
-}
-
-function isPoolClient({ certificate }: ServerConnection): boolean {
-  return certificate?.poolRole === 'client'
-}
-
-/** Only a process on this machine may sign a brick in or out. */
-function isLocal(connection: ServerConnection): boolean {
-  if (isPoolClient(connection)) return false
-  return 'path' in connection.remote || isLocalAddress(connection.remote.host)
 }

@@ -7,6 +7,7 @@ import { type JobProgress, ManagementError } from '@ashlar/contract'
 import type { MoveReport, MoveRequest } from '@ashlar/brick'
 import { type Move, moveOf, movesOf } from '../../model/definition/move.ts'
 import { serverTls } from '../../model/volgen/tls.ts'
+import { requiresPrivilegedPort } from '../../model/volume/access.ts'
 import { brickGeneration } from '../../model/volume/brick-versions.ts'
 import { brickName, setWidth } from '../../model/volume/volume.ts'
 import type { BrickSpec } from '../../services/bricks/spec.ts'
@@ -147,6 +148,7 @@ export class MoveDirector {
         'remote-port': String(settings.port),
         'remote-subvolume': destination.path,
         'brick-generation': String(brickGeneration(volume)),
+        'client-bind-insecure': requiresPrivilegedPort(volume.options) ? 'off' : 'on',
         username: volume.username,
         password: volume.password,
         ...serverTls(volume, state.securityOf(volume)),

@@ -17,6 +17,7 @@ import { withOptions } from '../../model/changes/with-options.ts'
 import type { Definition } from '../../model/definition/definition.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../../model/options/lookup.ts'
 import { storedSetting } from '../../model/options/typed.ts'
+import { ALLOW, allowedHosts, requiresPrivilegedPort } from '../../model/volume/access.ts'
 import { ADDRESS_FAMILY, type Volume } from '../../model/volume/volume.ts'
 import { QUORUM_RATIO, QUORUM_TYPE } from '../../pool/server-quorum.ts'
 import type { LocalState } from '../../store/local-state.ts'
@@ -24,6 +25,9 @@ import { CommandContext } from '../shared/command-context.ts'
 import type { HookCall } from '../shared/procedures.ts'
 import { changedTls } from '../shared/tls.ts'
 import { allOptionViews, optionView, poolOptionViews } from '../shared/view.ts'
+
+const ANY_USER =
+  'server.allow-insecure is on: every user of a server, or of a host in auth.allow, can act as root on the volume.'
 
 interface ResetReply {
   message: string
@@ -41,10 +45,32 @@ export class OptionCommands {
 
   set(name: string, typed: readonly OptionSetting[]): Promise<VolumeView> {
     const settings = typed.map(storedSetting)
-    const context = this.#context
+    const readings = typed.flatMap(({ value }) => readingWarning(value) ?? [])
     const keys = settings.map(({ key }) => key)
+    return this.#set(name, keys, () => settings, readings)
+  }
+
+  /** The list is read within the commit, so that concurrent commands keep each other's hosts. */
+  allow(name: string, hosts: readonly string[]): Promise<VolumeView> {
+    return this.#set(name, [ALLOW], ({ options }) => {
+      const listed = allowedHosts(options).split(',')
+      const value = [...new Set([...listed, ...hosts])].join(',')
+      return [{ key: ALLOW, value }]
+    })
+  }
+
+  #set(
+    name: string,
+    keys: readonly string[],
+    settingsFor: (volume: Volume) => readonly OptionSetting[],
+    notices: readonly string[] = [],
+  ): Promise<VolumeView> {
+    const context = this.#context
     return context.change(async () => {
-      const plan = (volume: Volume): Volume => withOptions(volume, changedOptions(volume, settings))
+      const plan = (volume: Volume): Volume =>
+        withOptions(volume, changedOptions(volume, settingsFor(volume)))
+      const before = context.find(name)
+      const settings = settingsFor(before)
       const { options } = plan(context.find(name))
       const tls = changedTls(context.find(name), options)
       const words = settings.map(({ key, value }) => `${completeKey(key) ?? key}=${value}`)
@@ -59,23 +85,26 @@ export class OptionCommands {
         return next
       })
       const { warnings } = await context.apply({ hook })
-      const readings = typed.flatMap(({ value }) => readingWarning(value) ?? [])
-      return context.view(volume, { warnings: [...readings, ...warnings] })
+      const opened = requiresPrivilegedPort(before.options) && !requiresPrivilegedPort(options)
+      return context.view(volume, {
+        warnings: [...notices, ...(opened ? [ANY_USER] : []), ...warnings],
+      })
     }, quorumRule(keys))
   }
 
   reset(name: string, key: string | undefined, force: boolean): Promise<ResetReply> {
     const context = this.#context
+    const access = context.newVolumeAccess()
     return context.change(
       async () => {
-        const { message, options: planned } = resetOptions(context.find(name), key, force)
+        const { message, options: planned } = resetOptions(context.find(name), key, force, access)
         const tls = changedTls(context.find(name), planned)
         const words = ['--version=1', '--volume-op=reset']
         const hook: HookCall = { operation: 'reset', volume: name, words }
         await context.checkOptions(name, planned)
         await context.prepare({ tls, hook })
         await context.updateVolume(name, volume => {
-          const { options } = resetOptions(volume, key, force)
+          const { options } = resetOptions(volume, key, force, access)
           changedTls(volume, options)
           context.vetoOptions(volume, options)
           // The default of this option is the server's own setting.

@@ -23,6 +23,7 @@ export function optionsFeature(context: CommandContext): Feature {
         ...(await commands.set(name, body.options)),
         notices: noticesFor(body.options),
       }),
+      allowHosts: ({ name, body }) => commands.allow(name, body.hosts),
       resetVolumeOptions: ({ name, query }) => commands.reset(name, undefined, query.force),
       resetVolumeOption: ({ name, key, query }) => commands.reset(name, key, query.force),
       listPoolOptions: () => commands.poolOptions(),

@@ -12,6 +12,7 @@ test('resets and changes of the pool name the servers that are down', async () =
     },
     find: () => ({ name: 'gv0', bricks: [], options: new Map([['user.a', 'b']]) }),
     change: (work: () => unknown) => work(),
+    newVolumeAccess: () => new Map(),
     checkOptions: done,
     prepare: done,
     updateVolume: done,

@@ -1,6 +1,7 @@
 /** Judges a volume's protection from measured facts. It does no I/O. */
 
 import {
+  admitsAnyHost,
   type AlertDestination,
   type GeoSession,
   type InventoryVolume,
@@ -32,8 +33,6 @@ import type { PROTECTION_FACTS } from './procedures.ts'
 const SCRAPE_AGE_SECONDS_MAX = 600
 /** A scrub is overdue when the last one ended this many periods ago. */
 const SCRUB_PERIODS_MAX = 2
-/** An entry of `auth.allow` that matches every address, for the volume or for a directory. */
-const ANY_HOST = /(^|[,(|])(\*[*.:]*|[^,(|]+\/0)($|[,)|])/
 
 export interface PoolFacts extends Pick<Snapshot, 'definition' | 'survey'> {
   readonly nowSeconds: number
@@ -288,7 +287,7 @@ function mountAccess(facts: Facts): Verdict {
     return ok('Mounts are encrypted, and need a trusted certificate.')
   const allowed = volume.options.get('auth.allow') ?? '*'
   const rejected = volume.options.get('auth.reject')
-  const hosts = ANY_HOST.test(allowed) ? 'Any host' : `Hosts that match ${allowed}`
+  const hosts = admitsAnyHost(allowed) ? 'Any host' : `Hosts that match ${allowed}`
   const except = rejected === undefined ? '' : `, except ${rejected},`
   return gap(
     `${hosts}${except} can mount it, in cleartext.`,

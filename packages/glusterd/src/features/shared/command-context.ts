@@ -9,6 +9,7 @@ import { Mutex } from '@ashlar/core'
 import { isSecure } from '../../model/definition/client-access.ts'
 import { type Definition, PeerState, withVolume } from '../../model/definition/definition.ts'
 import type { Position } from '../../model/definition/epoch.ts'
+import { newVolumeAccess } from '../../model/volume/access.ts'
 import { snapshotsOf } from '../../model/definition/snapshot.ts'
 import type { Brick, Volume, VolumeKind } from '../../model/volume/volume.ts'
 import type { Pool } from '../../pool/pool.ts'
@@ -87,6 +88,11 @@ export class CommandContext implements CommandDeps {
     const volume = this.pool.state.volume(name)
     if (volume === undefined) throw new ManagementError('VOLUME_NOT_FOUND', message)
     return volume
+  }
+
+  /** The access options of a volume that this server creates. */
+  newVolumeAccess(): Map<string, string> {
+    return newVolumeAccess(this.pool.settings.newVolumeAllow, process.getuid?.() === 0)
   }
 
   view(volume: Volume, applied?: Pick<Applied, 'warnings'>): VolumeView {

@@ -6,7 +6,7 @@
 import { ManagementError, type VolumeView } from '@ashlar/contract'
 import { gfidText } from '@ashlar/core'
 import { updateOpVersions } from '../../model/changes/op-version.ts'
-import { CLIENT_ACCESS, isSecure } from '../../model/definition/client-access.ts'
+import { CLIENT_ACCESS, clientsOf, isSecure } from '../../model/definition/client-access.ts'
 import { type Definition, withoutOperation, withVolume } from '../../model/definition/definition.ts'
 import { snapshotVolume } from '../../model/definition/snapshot.ts'
 import { unsupportedReason } from '../../model/support/unsupported.ts'
@@ -123,13 +123,15 @@ async function clonedVolume(
   return clone
 }
 
-/** The clone of a secure volume is secure from its first moment, and admits the same clients. */
+/** A clone admits the same clients. That of a secure volume is secure from its first moment. */
 function withAccessOf(definition: Definition, origin: Volume, clone: Volume): Definition {
   const access = CLIENT_ACCESS.read(definition)
-  if (!isSecure(access, origin)) return definition
+  const secure = isSecure(access, origin)
+  if (!secure && clientsOf(access, origin).length === 0) return definition
+  const record = { volume: clone.id, id: clone.id.replaceAll('-', '') }
   return CLIENT_ACCESS.write(definition, {
     ...access,
-    secured: [...access.secured, { volume: clone.id, id: clone.id.replaceAll('-', '') }],
+    secured: secure ? [...access.secured, record] : access.secured,
     clients: access.clients.map(client =>
       client.volumes.includes(origin.id)
         ? { ...client, volumes: [...client.volumes, clone.id] }

@@ -55,6 +55,7 @@ export function createVolume(
     }
     const pending = newVolume(request, bricks, pool.env)
     pending.options.set(ADDRESS_FAMILY, pool.settings.addressFamily)
+    for (const [key, value] of context.newVolumeAccess()) pending.options.set(key, value)
     const hook: HookCall = { operation: 'create', volume: name, words: [] }
     const { volume, applied } = await runOperation(context, {
       current: undefined,

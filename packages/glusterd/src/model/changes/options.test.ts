@@ -4,7 +4,8 @@ import { describe, expect, it } from 'vitest'
 import { parseKeyFile } from '../../store/key-file.ts'
 import { volumeFromLines } from '../../store/volume-file.ts'
 import type { Volume } from '../volume/volume.ts'
-import { changedOptions } from './options.ts'
+import { newVolumeAccess } from '../volume/access.ts'
+import { changedOptions, resetOptions } from './options.ts'
 
 const BRICK = `hostname=server1
 path=/bricks/b1
@@ -113,4 +114,21 @@ describe('settings', () => {
       )
     },
   )
+})
+
+describe('a reset', () => {
+  const access = newVolumeAccess(undefined, true)
+  const allowAfter = (options: Map<string, string>, word?: string) =>
+    resetOptions({ ...volume(), options }, word, true, access).options.get('auth.allow')
+
+  it('does not open a volume that was created closed', () => {
+    const options = new Map(access).set('auth.allow', '10.0.0.7')
+    expect(allowAfter(options)).toBe('10.0.0.7')
+    expect(allowAfter(options, 'auth.allow')).toBe('127.0.0.1')
+  })
+
+  it('removes the auth.allow of an earlier volume, as in GlusterFS', () => {
+    const options = new Map([['auth.allow', '10.0.0.7']])
+    expect([allowAfter(options), allowAfter(options, 'auth.allow')]).toEqual([undefined, undefined])
+  })
 })

@@ -6,6 +6,7 @@
 import { ManagementError, type OptionSetting } from '@ashlar/contract'
 import { optionProblem, parseBoolean } from '@ashlar/core'
 import { sampleVolfiles } from '../volgen/files.ts'
+import { ACCESS_KEYS, ALLOW, CREDENTIALS } from '../volume/access.ts'
 import { isReplicated, type Volume } from '../volume/volume.ts'
 import { completeKey, isUserKey, rowsOf, suggestion } from '../options/lookup.ts'
 import { type OptionRow, schemaOf } from '../options/row.ts'
@@ -193,12 +194,17 @@ export interface ResetOutcome {
   readonly message: string
 }
 
-/** `volume reset V [KEY] [force]`. The creation defaults are restored. */
+/**
+ * `volume reset V [KEY] [force]`. The creation defaults are restored. A reset does not open a volume
+ * that was created closed: a named option gets its value in `newAccess`, and the others are kept.
+ */
 export function resetOptions(
   volume: Volume,
   word: string | undefined,
   force: boolean,
+  newAccess: ReadonlyMap<string, string> = new Map(),
 ): ResetOutcome {
+  const closedKeys = volume.options.has(CREDENTIALS) ? ACCESS_KEYS : []
   const options = new Map(volume.options)
   let message = 'reset volume successful'
   if (word !== undefined && word !== 'all') {
@@ -207,9 +213,12 @@ export function resetOptions(
     if (options.has(key) && isProtected(key, force)) {
       throw new ManagementError('OPTION_REFUSED', `'${key}' is protected. To reset use 'force'.`)
     }
-    options.delete(key)
+    const initial = closedKeys.includes(key) ? newAccess.get(key) : undefined
+    if (initial === undefined) options.delete(key)
+    else options.set(key, initial)
   } else {
     for (const key of volume.options.keys()) {
+      if (closedKeys.includes(key)) continue
       // New volumes have it, and a reset must not open their write hole.
       if (key === UNDO_LOG && options.get(key) === 'sync') continue
       if (!isProtected(key, force)) options.delete(key)
@@ -249,6 +258,16 @@ export function creationOptions(kind: Volume['kind']): Map<string, string> {
     ...(replicated ? ([['cluster.granular-entry-heal', 'on']] as const) : []),
     ...(kind === 'disperse' ? ([[UNDO_LOG, 'sync']] as const) : []),
   ])
+}
+
+/** Throws unless `hosts` is a valid `auth.allow`. */
+export function checkNewVolumeAllow(hosts: string): void {
+  const [row] = rowsOf(ALLOW)
+  if (hosts !== '' && !/\p{Cc}/u.test(hosts) && row && valueProblem(row, hosts) === undefined)
+    return
+  throw new Error(
+    `new-volume-allow: ${JSON.stringify(hosts)} is neither '*' nor a list of addresses, subnets and host names`,
+  )
 }
 
 /** A check of one pool-wide setting; returns the key in full. */

@@ -413,6 +413,7 @@ const ROWS: readonly DeclaredRow[] = [
   { key: 'network.failover-timeout', xlator: 'protocol/client', option: 'failover-timeout', opVersion: 1, unlisted: true, client: true },
   { key: 'cluster.absent-brick-timeout', xlator: 'cluster/replicate', option: 'absent-brick-timeout', opVersion: 1, unlisted: true, client: true },
   { key: 'cluster.absent-brick-timeout', xlator: 'cluster/disperse', option: 'absent-brick-timeout', opVersion: 1, unlisted: true, client: true },
+  { key: 'auth.credentials', xlator: 'protocol/server', option: 'admit-by-credentials', opVersion: 1, unlisted: true },
   { key: 'disperse.undo-log', xlator: 'storage/posix', option: 'undo-log', opVersion: 1, unlisted: true, rule: 'disperse' },
 ]
 

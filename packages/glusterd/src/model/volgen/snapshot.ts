@@ -22,12 +22,13 @@ const NOT_FOR_SETTLING = [
   'storage.owner-gid',
   'auth.ssl-allow',
   'auth.reject',
+  'auth.credentials',
   'cluster.self-heal-daemon',
   'cluster.disperse-self-heal-daemon',
 ]
 
 function forSettling(volume: Volume): Volume {
-  const { healGeneration: _, ...rest } = volume
+  const { healGeneration: _, acceptedCredentials: __, ...rest } = volume
   const options = new Map([...volume.options].filter(([key]) => !NOT_FOR_SETTLING.includes(key)))
   return { ...rest, options }
 }

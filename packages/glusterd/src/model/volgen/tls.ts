@@ -36,9 +36,11 @@ export function setTls(node: NodeDraft, { options, security }: Volume, onServer:
   if (security !== undefined) node.set(POOL_AUTHORITY, 'on')
 }
 
-/** The clients that the bricks of a secure volume admit. */
-export function setClients(server: NodeDraft, { security }: Volume): void {
-  for (const { fingerprint, readOnly } of security?.clients ?? []) {
+/** The clients whose credentials the bricks accept. */
+export function setClients(server: NodeDraft, { security, acceptedCredentials }: Volume): void {
+  if (acceptedCredentials !== undefined)
+    server.set('credentials-file', acceptedCredentials.credentialsFile)
+  for (const { fingerprint, readOnly } of (security ?? acceptedCredentials)?.clients ?? []) {
     const option = readOnly ? 'read-only-clients' : 'read-write-clients'
     const earlier = server.options.get(option)
     server.set(option, earlier === undefined ? fingerprint : `${earlier},${fingerprint}`)

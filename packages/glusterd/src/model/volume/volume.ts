@@ -78,6 +78,8 @@ export interface Volume {
   healGeneration?: number
   /** Not stored here: LocalState adds it to a secure volume when it renders the volfiles. */
   security?: Security | undefined
+  /** Likewise for a volume that is not secure, and whose bricks accept credentials too. */
+  acceptedCredentials?: Security | undefined
 }
 
 export interface VolumeQuota {

@@ -7,7 +7,8 @@ import { Agent } from 'node:https'
 import type { Duplex } from 'node:stream'
 import { connect, type TLSSocket } from 'node:tls'
 import { errorBody, ManagementError } from '@ashlar/contract'
-import type { Clock } from '@ashlar/core'
+import type { Clock, Random } from '@ashlar/core'
+import { isPortTaken, PRIVILEGED_PORT_ATTEMPTS, randomPrivilegedPort } from '@ashlar/transport'
 import { fingerprintOf } from './certificates.ts'
 import { httpsUrl, type JsonReply, postJson } from './https-json.ts'
 import type { Credentials, ServerIdentity } from './identity.ts'
@@ -29,14 +30,22 @@ export interface Target {
 export interface CallOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
+  /** Connect from a port below 1024, if this process may bind one. */
+  readonly privilegedPort?: boolean
 }
 
 export interface PoolClientDeps {
   readonly clock: Clock
+  readonly random: Random
   readonly identity: ServerIdentity
   readonly port: number
   /** Source address of all connections; undefined lets the kernel choose. */
   readonly localAddress: string | undefined
+}
+
+interface Connection {
+  readonly socket: TLSSocket
+  readonly fingerprint: string
 }
 
 export class PoolClient {
@@ -64,13 +73,19 @@ export class PoolClient {
     options: CallOptions,
   ): Promise<ReplyOf<P>> {
     const { clock, port } = this.#deps
-    const agent = this.#agent(target, await this.#currentCredentials())
+    const credentials = await this.#currentCredentials()
+    const privileged = options.privilegedPort === true
+    const agent = privileged
+      ? pinnedTo(target, () => this.#connectAsRoot(target.host, credentials))
+      : this.#agent(target, credentials)
     const url = `${httpsUrl(target.host, port)}/v1/${procedure.name}`
     let reply: JsonReply
     try {
       reply = await postJson({ clock, url, agent, body: request, ...options })
     } catch (error) {
       throw new UnreachableError(`${target.host}: ${(error as Error).message}`, { cause: error })
+    } finally {
+      if (privileged) agent.destroy()
     }
     if (reply.status === 200) return procedure.reply.parse(reply.body) as ReplyOf<P>
     const { code, message } = errorBody.parse(reply.body)
@@ -95,29 +110,34 @@ export class PoolClient {
     return credentials
   }
 
-  #agent({ host, fingerprint }: Target, credentials: Credentials): Agent {
-    const key = `${host} ${fingerprint}`
-    const agent =
-      this.#agents.get(key) ??
-      new PinnedAgent(async () => {
-        const connection = await this.#connect(host, credentials)
-        if (connection.fingerprint === fingerprint) return connection.socket
-        connection.socket.destroy()
-        throw new Error('it presents a different key than the server that joined the pool')
-      })
-    this.#agents.set(key, agent)
-    return agent
+  #agent(target: Target, credentials: Credentials): Agent {
+    const { host, fingerprint } = target
+    return this.#agents.getOrInsertComputed(`${host} ${fingerprint}`, () =>
+      pinnedTo(target, () => this.#connect(host, credentials)),
+    )
   }
 
-  #connect(
-    host: string,
-    { cert, key }: Credentials,
-  ): Promise<{ socket: TLSSocket; fingerprint: string }> {
+  async #connectAsRoot(host: string, credentials: Credentials): Promise<Connection> {
+    for (let attempts = PRIVILEGED_PORT_ATTEMPTS; ; attempts--) {
+      try {
+        return await this.#connect(host, credentials, randomPrivilegedPort(this.#deps.random))
+      } catch (error) {
+        const { message } = error as Error
+        if (message === 'EACCES') return this.#connect(host, credentials)
+        if (attempts === 1 || !isPortTaken(message)) throw error
+      }
+    }
+  }
+
+  #connect(host: string, { cert, key }: Credentials, localPort?: number): Promise<Connection> {
     const { clock, port, localAddress } = this.#deps
     return new Promise((resolve, reject) => {
       // Certificates are self-signed; the caller compares the fingerprint instead of a chain.
       const tls = { cert, key, rejectUnauthorized: false, minVersion: 'TLSv1.3' } as const
-      const source = localAddress === undefined ? {} : { localAddress }
+      const source = {
+        ...(localAddress !== undefined && { localAddress }),
+        ...(localPort !== undefined && { localPort }),
+      }
       const socket = connect({ host, port, ...tls, ...source }).setNoDelay(true)
       const fail = (reason: string): void => {
         timer.cancel()
@@ -134,6 +154,15 @@ export class PoolClient {
       })
     })
   }
+}
+
+function pinnedTo({ fingerprint }: Target, open: () => Promise<Connection>): Agent {
+  return new PinnedAgent(async () => {
+    const connection = await open()
+    if (connection.fingerprint === fingerprint) return connection.socket
+    connection.socket.destroy()
+    throw new Error('it presents a different key than the server that joined the pool')
+  })
 }
 
 /** Keeps connections alive, and hands one to a request only after `open` has verified it. */

@@ -21,6 +21,8 @@ export interface Caller {
   /** Of the key that the TLS handshake has proved. */
   readonly fingerprint: string
   readonly address: string
+  /** The source port. A call within one server has none. */
+  readonly port?: number | undefined
   /** Set if the key is that of a server in the definition. */
   readonly uuid: string | undefined
 }

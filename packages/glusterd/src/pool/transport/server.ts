@@ -157,7 +157,12 @@ export class PoolServer {
       this.#fingerprints.set(socket, fingerprint)
     }
     const address = plainAddress(socket.remoteAddress ?? '')
-    return { fingerprint, address, uuid: this.#deps.authenticate(fingerprint) }
+    return {
+      fingerprint,
+      address,
+      port: socket.remotePort,
+      uuid: this.#deps.authenticate(fingerprint),
+    }
   }
 }
 

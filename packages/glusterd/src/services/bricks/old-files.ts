@@ -10,14 +10,16 @@ import { mkdir, open, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { LOST_AND_FOUND } from '@ashlar/core'
 import { lgetxattr, llistxattr, lremovexattr, lsetxattr } from '@ashlar/sys'
-import { entryFates, placeFile, TALLY_FILE, xattrFates } from '@ashlar/brick'
+import { accessRulesFile, entryFates, placeFile, TALLY_FILE, xattrFates } from '@ashlar/brick'
 import { OLD_FILES, own } from '../../system/brick-directory.ts'
 import { errnoText } from '../../system/errno-text.ts'
 
 const HANDLES = '.glusterfs'
 const PLACE_FILE = basename(placeFile.name)
+/** glusterd writes these, whether or not a brick has served the directory. */
+const RECORDS = [PLACE_FILE, basename(accessRulesFile.name)]
 /** The entries that glusterd creates before a brick's first start. */
-const PREPARED = [PLACE_FILE, 'indices', basename(TALLY_FILE.name)]
+const PREPARED = [...RECORDS, 'indices', basename(TALLY_FILE.name)]
 /** Suffix of the destination while files are moved in or out. */
 const PARTIAL = '.partial'
 
@@ -77,7 +79,7 @@ export function hasEntries(path: string): boolean {
   })
 }
 
-function hasHandles(path: string, ignored: readonly string[] = [PLACE_FILE]): boolean {
+function hasHandles(path: string, ignored: readonly string[] = RECORDS): boolean {
   const handles = join(path, HANDLES)
   return (
     existsSync(handles) &&

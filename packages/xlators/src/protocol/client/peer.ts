@@ -169,7 +169,8 @@ export class Peer {
       pingTimeoutMs: self.options['ping-timeout'] * 1000,
       frameTimeoutMs: self.options['frame-timeout'] * 1000,
       keepalive: () => (this.#isWatching ? WATCH_KEEPALIVE : keepaliveOf(self.options)),
-      privilegedPort: () => this.#refusedOnce || !self.options['client-bind-insecure'],
+      // A host has 359 privileged ports for each destination, and all bricks share a glusterd.
+      privilegedPort: () => this.#atBrickPort && this.#wantsPrivilegedPort,
       ...(self.graph.process.clientPid === SpecialPid.SELF_HEALD
         ? { retryMaxMs: HEALER_RETRY_MAX_MS }
         : {}),
@@ -260,6 +261,10 @@ export class Peer {
       options['transport.socket.ssl-enabled'] &&
       options['transport.socket.connect-path'] === undefined
     )
+  }
+
+  get #wantsPrivilegedPort(): boolean {
+    return this.#refusedOnce || !this.#self.options['client-bind-insecure']
   }
 
   /** The current connection must not carry the volume's data. */
@@ -391,6 +396,13 @@ export class Peer {
       if (this.#atBrickPort || this.#brickPort === undefined)
         return this.#later('it has not been reached with TLS')
       // The brick is not down. Reporting that would let the graph come up without it.
+      this.#connections += 1
+      return this.rpc.reconnect('now')
+    }
+    const { 'remote-port': ownPort } = this.#self.options
+    if (this.#wantsPrivilegedPort && !this.#atBrickPort && ownPort !== undefined) {
+      // `remote-port` is the brick's own port, and was reached from an unprivileged one.
+      this.#brickPort = ownPort
       this.#connections += 1
       return this.rpc.reconnect('now')
     }

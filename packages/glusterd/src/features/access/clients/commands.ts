@@ -26,6 +26,7 @@ import { type Session, sessionsOf } from '../../../model/definition/geo-replicat
 import { moveOf } from '../../../model/definition/move.ts'
 import { withTombstones } from '../../../model/definition/tombstones.ts'
 import { transportTls, usesTls } from '../../../model/volgen/tls.ts'
+import { admitsByCredentials } from '../../../model/volume/access.ts'
 import type { Volume } from '../../../model/volume/volume.ts'
 import { updateSection } from '../../../pool/sections.ts'
 import { issueCredentials } from '../../../pool/transport/certificates.ts'
@@ -165,7 +166,7 @@ export function createClient(
       return withClient(before, record)
     })
     const notices = volumes
-      .filter(volume => !isSecure(access, volume))
+      .filter(volume => !isSecure(access, volume) && !admitsByCredentials(volume.options))
       .map(
         volume =>
           `Volume ${volume.name} is not secure: it needs no credentials, and enforces none. ` +
@@ -251,7 +252,11 @@ export async function revokeClient(context: CommandContext, name: string): Promi
   const notices = state
     .volumes()
     .filter(volume => record.volumes.includes(volume.id) && !isSecure(state.clientAccess, volume))
-    .map(volume => `Volume ${volume.name} is not secure, so the client can still use it.`)
+    .map(({ name: volume, options }) =>
+      admitsByCredentials(options)
+        ? `Volume ${volume} is not secure, so the hosts in its auth.allow need no credentials.`
+        : `Volume ${volume} is not secure, so the client can still use it.`,
+    )
   const warnings = [...uncommitted, ...notices, ...(await enforce(context, record.volumes))]
   return { ...viewOf(state.definition, record), warnings }
 }
