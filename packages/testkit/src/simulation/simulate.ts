@@ -5,8 +5,7 @@ import { type Gfid, type LimitName, parseGfid, QUIET_MS } from '@ashlar/core'
 import { healInfo } from './heal-info.ts'
 import type { HealCounts } from './heal-counts.ts'
 import type { Via } from './mount/habits.ts'
-import { aftermathOf, causeOfDifference, type DifferingCell } from './oracle/aftermath.ts'
-import { EMPTY } from './oracle/cells.ts'
+import { aftermathOf, causeOfDifference } from './oracle/aftermath.ts'
 import { idOf } from './oracle/claims.ts'
 import { type Call, type Finding, type History, UNANSWERED } from './oracle/history.ts'
 import { judge, lostFiles } from './oracle/index.ts'
@@ -16,7 +15,7 @@ import { scenarioOf, scenarioText } from './scenario.ts'
 import type { Shape } from './shapes.ts'
 import { keepSpareTree } from './snapshot.ts'
 import { Stage } from './stage.ts'
-import { differences, differingData, heldLocks, strayNames } from './stored.ts'
+import { differences, heldLocks, strayNames } from './stored.ts'
 import { readPath, readTree } from './workload.ts'
 
 /** Of simulated time. */
@@ -224,20 +223,9 @@ class Run {
           (isOfEntry && each.path !== undefined && path.startsWith(each.path.replace(/\/?$/, '/'))),
       )
       if (isListed) continue
-      const known = causeOfDifference(history, text, cluster.plan, this.#differingCells(path))
+      const known = causeOfDifference(history, text, cluster.plan)
       this.#report('convergence', text, known)
     }
-  }
-
-  #differingCells(path: string): DifferingCell[] {
-    const { cluster, cells } = this.#stage
-    return differingData(cluster, path).flatMap(contents => {
-      const [one = [], other = []] = contents.map(data => cells.decode(data))
-      return Array.from(
-        { length: Math.max(one.length, other.length) },
-        (_, n): DifferingCell => [one[n] ?? EMPTY, other[n] ?? EMPTY],
-      ).filter(([left, right]) => left !== right)
-    })
   }
 
   #report(guarantee: Finding['guarantee'], text: string, known?: string): void {

@@ -77,19 +77,6 @@ export function differences(cluster: SimulatedCluster): string[] {
   })
 }
 
-/** For each replica that differs from the first of its set in a file's data, both contents. */
-export function differingData(cluster: SimulatedCluster, path: string): [Buffer, Buffer][] {
-  return cluster.sets.flatMap(set => {
-    const [first, ...others] = (cluster.plan.arbiter ? set.slice(0, -1) : set).flatMap(brick => {
-      const inode = treeOf(brick).get(path)
-      return inode !== undefined && holdsData(inode) ? [inode.content.cached.bytes()] : []
-    })
-    return others.flatMap(other =>
-      first?.equals(other) === false ? [[first, other] as [Buffer, Buffer]] : [],
-    )
-  })
-}
-
 /** The names whose gfid handle leads to another inode. A write by gfid would miss them. */
 export function strayNames({ bricks }: SimulatedCluster): string[] {
   return bricks.flatMap(brick =>

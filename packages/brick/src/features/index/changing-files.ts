@@ -72,7 +72,8 @@ export class ChangingFiles {
 
   /**
    * At start: raises the counter of files that were locked when the brick was killed, and so are
-   * `listed` without one.
+   * `listed` without one. After a reboot, `listed` also has the files whose index entries the
+   * disk may have lost while it kept their changes.
    */
   async recover(listed: Iterable<Gfid>, child: Subvolume): Promise<void> {
     const key = this.#list.key()

@@ -42,12 +42,19 @@ export class ChangingNames {
     this.#lists = lists
   }
 
-  /** At start: marks as dirty the inodes that were being changed when the brick was killed. */
-  async recover(changed: Iterable<Gfid>, child: Subvolume): Promise<void> {
-    for (const gfid of changed) {
+  /**
+   * At start: marks as dirty the inodes that were being changed when the brick was killed, and the
+   * directories among `unsynced`.
+   */
+  async recover(
+    changed: ReadonlySet<Gfid>,
+    unsynced: readonly Gfid[],
+    child: Subvolume,
+  ): Promise<void> {
+    for (const gfid of new Set([...changed, ...unsynced])) {
       const inode = this.#list.inodes.obtain(gfid)
       const found = await child.lookup(ROOT_CTX, { loc: inodeLoc(inode) })
-      if (!found.ok) continue
+      if (!found.ok || !(found.stat.isDirectory || changed.has(gfid))) continue
       await addDirty(this.#list, inode, ATTRIBUTES)
       if (found.stat.isDirectory) await addDirty(this.#list, inode, NAMES)
     }

@@ -66,7 +66,7 @@ export interface EvidenceDeps {
   readonly blaming: BlamingDirectories | undefined
 }
 
-/** How long overwritten data can be in the cache while the file's dirty mark is not on the disk. */
+/** How long an overwritten fragment can be in the cache while its dirty mark is not on the disk. */
 const MARK_UNSYNCED_MS = 100
 
 export class Evidence {
@@ -82,6 +82,8 @@ export class Evidence {
   readonly #syncing = new Mutex()
   readonly #overwritten = new Set<Inode>()
   #timer: Timer | undefined
+  /** Disperse has marked an inode. Replicas need no background sync (overwrites.ts). */
+  #hasFragments = false
 
   constructor(deps: EvidenceDeps) {
     this.#deps = deps
@@ -124,6 +126,7 @@ export class Evidence {
       if (role === 'dirty' || role === 'mark') this.#marked.set(inode, true)
       else this.#counters.obtain(inode, () => new Progress()).changes += 1
       if (role === undefined) continue
+      this.#hasFragments ||= role === 'mark'
       if (!healer) this.#history.add(inode.gfid)
       if (role === 'dirty') continue
       const amounts = role === 'mark' ? countersIn(added, key) : decodeCounters(added.getBytes(key))
@@ -141,7 +144,7 @@ export class Evidence {
 
   writev(ctx: Ctx, args: FopArgs['writev']): Promise<Reply<'writev'>> {
     const { fd } = args
-    const marked = this.#writing(ctx, fd.inode)
+    const marked = this.#writing(ctx, fd.inode) && this.#hasFragments
     const synchronous = ((args.flags | fd.flags) & OpenFlag.DSYNC) !== 0
     if (!synchronous || this.#counters.get(fd.inode)?.isSynced !== false) {
       const written = this.#child.writev(ctx, args)
@@ -154,11 +157,9 @@ export class Evidence {
   }
 
   /** Replicate sends no copy to a synchronous fd. */
-  async copy(ctx: Ctx, args: FopArgs['copy_file_range']): Promise<Reply<'copy_file_range'>> {
-    const { inode } = args.target
-    const marked = this.#writing(ctx, inode)
-    const reply = await this.#child.copy_file_range(ctx, args)
-    return marked ? this.#written(inode, args.targetOffset, reply) : reply
+  copy(ctx: Ctx, args: FopArgs['copy_file_range']): Promise<Reply<'copy_file_range'>> {
+    this.#writing(ctx, args.target.inode)
+    return this.#child.copy_file_range(ctx, args)
   }
 
   fsync(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
@@ -183,7 +184,8 @@ export class Evidence {
 
   /**
    * The kernel can write overwritten blocks back before it commits the dirty mark, and a blackout
-   * would then leave replicas that differ unnoticed. Appended blocks count only with that commit.
+   * would then leave fragments that differ unnoticed. This covers the writes for which no synced
+   * session of the undo log has flushed the mark.
    */
   #written<R extends ChangeReply>(inode: Inode, offset: number, reply: R | Failure): R | Failure {
     if (!reply.ok || offset >= reply.prestat.size) return reply
@@ -262,6 +264,6 @@ function isHealer({ pid }: Ctx): boolean {
 }
 
 /** Disperse's locks do not count: it takes them for reads too. */
-function isTransaction(ctx: Ctx, domain: string): boolean {
+export function isTransaction(ctx: Ctx, domain: string): boolean {
   return !isHealer(ctx) && isReplicateDomain(domain)
 }

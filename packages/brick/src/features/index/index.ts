@@ -59,6 +59,7 @@ import type { DirtyList } from './dirty-list.ts'
 import { entryWatches } from './entry-watches.ts'
 import { countersIn, HeldMarks } from './held-marks.ts'
 import { HistoryDirectory } from './history-directory.ts'
+import { listingOverwrites } from './overwrites.ts'
 import { pairLayer, pairOptions } from './pair/index.ts'
 import { powerSafety, type PowerSafetyDeps } from './power-safety.ts'
 import { type Indexed, IndexStore } from './index-store.ts'
@@ -127,7 +128,7 @@ class Index implements Xlator {
   readonly #names: ChangingNames
   /** Inodes whose entries or metadata are being changed, or were a moment ago. */
   readonly #recent: RecentChanges
-  /** Directories with changes that may not be on the disk yet. */
+  /** Directories with changes, and files with overwrites, that may not be on the disk yet. */
   readonly #unsynced: RecentChanges
   readonly #isOnBtrfs: boolean
   #watch: WatchList
@@ -210,6 +211,13 @@ class Index implements Xlator {
     this.#top = layered<Xlator>(
       this,
       inner => powerSafety(inner, deps),
+      listingOverwrites({
+        self: this.#self,
+        list: this.#unsynced,
+        syncList: deps.syncNames,
+        sizeOf: inode =>
+          typeof brick.object(inode) === 'number' ? Number.POSITIVE_INFINITY : brick.stat.size,
+      }),
       inner => entryWatches(this.#child, inner),
       inner => records.layer(inner),
       pairLayer({ self: this.#self, storage, pending: () => this.#store.pendingGfids() }),
@@ -220,15 +228,16 @@ class Index implements Xlator {
   async start(): Promise<void> {
     // Volumes without redundancy have nothing to heal.
     if (this.#watch.isEmpty) return
-    await this.#listReplayed()
+    const replayed = await this.#listReplayed()
     const unsynced = this.#unsynced.takeOver()
     const boot = parseGfid(sys.bootId()) ?? NULL_GFID
     const rebooted = !unsynced.includes(boot) || this.#brick?.custody.lastStop === 'power-failure'
     const dirty = new Set(this.#store.dirtyGfids())
     this.#torn.recover(dirty, rebooted)
-    await this.#changing.recover(dirty, this.#child)
-    const changed = new Set([...this.#recent.takeOver(), ...(rebooted ? unsynced : [])])
-    await this.#names.recover(changed, this.#child)
+    const written = rebooted ? new Set([...dirty, ...unsynced, ...replayed]) : dirty
+    await this.#changing.recover(written, this.#child)
+    const changed = new Set(this.#recent.takeOver())
+    await this.#names.recover(changed, rebooted ? unsynced : [], this.#child)
     if (rebooted && this.#isOnBtrfs) for (const gfid of unsynced) await this.#markDispersed(gfid)
     // The boot id is stored in the list as a change that never ends, to detect the next reboot.
     this.#unsynced.begin(boot)
@@ -434,12 +443,13 @@ class Index implements Xlator {
   }
 
   /** btrfs stores an inode's counters with a sync of the inode, but not its index entries. */
-  async #listReplayed(): Promise<void> {
+  async #listReplayed(): Promise<Gfid[]> {
     const replayed = this.#brick?.replayed.splice(0) ?? []
     for (const gfid of replayed) await this.#relist(gfid)
     const result = replayed.length === 0 ? 0 : await this.#store.sync()
     if (result < 0)
       this.#self.env.log.warning('the heal index cannot be synced', { errno: -result })
+    return replayed
   }
 
   /** Bypasses the records of changes, so that the heal lists the directory. */

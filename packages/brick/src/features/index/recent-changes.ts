@@ -1,5 +1,5 @@
 /**
- * RecentChanges: an on-disk list of directories whose entries, and inodes whose metadata, are being
+ * RecentChanges: an on-disk list of inodes whose entries, metadata or data are being
  * changed or were changed a moment ago. The brick reads it at its next start: if all bricks and
  * clients die at once, nothing else records where the replicas may differ.
  */
@@ -47,6 +47,10 @@ export class RecentChanges {
     for (const gfid of left) this.#uses.set(gfid, { changes: 0, ended: this.#clock.monotonic() })
     this.#arm()
     return left
+  }
+
+  has(gfid: Gfid): boolean {
+    return this.#uses.has(gfid)
   }
 
   /** Before the change. */

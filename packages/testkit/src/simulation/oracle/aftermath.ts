@@ -5,38 +5,20 @@
 
 import { Errno } from '@ashlar/core'
 import type { Plan } from '../plan.ts'
-import { EMPTY } from './cells.ts'
-import { Register, YES } from './claims.ts'
 import { type Call, DURABLE_AFTER_MS, type Finding, type History, UNANSWERED } from './history.ts'
 import { CACHE_MS } from './index.ts'
 import { KnownFault } from './known-faults.ts'
-import { Registers, View } from './registers.ts'
+import { Registers } from './registers.ts'
 
-/** A file's dirty mark is on the disk this long after an overwrite, also on a slow disk. */
-const MARKED_AFTER_MS = 1000
 /** An idle client has released a file's eager lock by then. */
 const EAGER_LOCK_MS = 3000
-
-/** The labels that two replicas have at the same place. */
-export type DifferingCell = readonly [string, string]
 
 /** Returns the open fault that explains what the heals have left, if there is one. */
 export function causeOfDifference(
   history: History,
   difference: string,
-  { arbiter, disperse }: Plan,
-  cells: readonly DifferingCell[] = [],
+  { arbiter }: Plan,
 ): string | undefined {
-  const registers = new Registers(history, false)
-  const isOfFile = ({ gfid }: Call): boolean => gfid !== undefined && difference.includes(gfid)
-  if (disperse !== undefined) return undefined
-  if (difference.includes(' differs in data')) {
-    const torn = history.powerFailures
-      .flatMap(at => registers.unsyncedChanges(at - MARKED_AFTER_MS, at))
-      .filter(isOfFile)
-    const isExplained = torn.length > 0 && cells.every(cell => isTorn(registers, torn, cell))
-    return isExplained ? KnownFault.BLACKOUT : undefined
-  }
   const gfid = /([\da-f]{8})(?: is in the heal index|\))$/.exec(difference)?.[1]
   const isBlame = / is in the heal index| has trusted\.afr\./.test(difference)
   return arbiter && isBlame && isLostTwice(history, gfid) ? KnownFault.LONE_ARBITER : undefined
@@ -55,22 +37,6 @@ function isLostTwice({ calls, deaths, powerFailures }: History, gfid: string | u
     onFile.some(({ client }) => deaths.has(client)) &&
     !onFile.some(isSync)
   )
-}
-
-/** One of the unsynced changes covers the cell, and neither replica has a value that a synced write has replaced. */
-function isTorn(registers: Registers, torn: readonly Call[], labels: DifferingCell): boolean {
-  const { history } = registers
-  const id = torn[0]?.gfid as string
-  const now = history.now()
-  const call = { ...(torn[0] as Call), observer: '', started: now, since: now, ended: now }
-  const view = new View(registers, { call, horizon: now, seesOwn: false, before: false })
-  const written = labels.filter(label => label !== EMPTY)
-  if (history.logs.has(id))
-    return written
-      .map(label => Register.record(id, label))
-      .every(record => view.mayBe(record, YES) && view.mayBe(record, EMPTY))
-  const cell = Register.cell(id, Number(written[0]?.split('@')[1]))
-  return torn.some(({ writes }) => writes.has(cell)) && labels.every(each => view.mayBe(cell, each))
 }
 
 /** A finding about a reply, with the calls before it. */

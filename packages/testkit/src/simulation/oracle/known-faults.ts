@@ -6,7 +6,6 @@
  */
 
 export const KnownFault = {
-  BLACKOUT: 'a blackout leaves replicas that differ in unsynced bytes',
   RETURNED_FILE: 'a power failure leaves an entry that its hashed subvolume lacks',
   REPLACED_DIRECTORY: 'a failed rename of a directory removes the empty one that it was to replace',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',

@@ -165,16 +165,6 @@ export class Registers {
     })
   }
 
-  /** The changes of data that may have reached the bricks in a period, and were not synced at its end. */
-  unsyncedChanges(from: number, to: number): Call[] {
-    return this.#fates
-      .filter(
-        ({ call, abandoned }) => DATA_FOPS.has(call.fop) && call.started < to && abandoned > from,
-      )
-      .filter(({ synced }) => synced > to)
-      .map(({ call }) => call)
-  }
-
   /** `followed`: the copies whose values the caller has already. Concurrent copies can form a cycle. */
   values(register: string, sight: Sight, followed = new Set<Write>()): Set<string> {
     const { writes, visible } = this.#seen(register, sight)

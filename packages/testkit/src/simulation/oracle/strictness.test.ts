@@ -2,7 +2,7 @@
 
 import { Errno, LockType, OpenFlag } from '@ashlar/core'
 import { beforeEach, expect, it } from 'vitest'
-import { aftermathOf, causeOfDifference } from './aftermath.ts'
+import { aftermathOf } from './aftermath.ts'
 import { hasData, is, Register } from './claims.ts'
 import { History, UNANSWERED } from './history.ts'
 import { judge, lostFiles } from './index.ts'
@@ -74,21 +74,6 @@ it('lets a rename without a reply excuse the loss of its own file only', () => {
   call('dead', 'rename', { writes: { [entry('a')]: '-', [entry('c')]: '*' } }, UNANSWERED)
   call('one', 'unlink', { writes: { [entry('c')]: '-' } })
   expect(lostFiles(history, new Set()).map(({ call }) => call.gfid)).toEqual([OTHER])
-})
-
-it('knows of replicas that differ only in the unsynced bytes of the last second', () => {
-  const cause = (...cells) =>
-    causeOfDifference(history, `/a differs in data: (${FILE})`, REPLICATED, cells)
-  write('first@0')
-  write('first@1', {}, 0, 1)
-  write('synced@0')
-  sync()
-  write('unsynced@0')
-  history.disturb('migration')
-  losePower()
-  expect(cause(['synced@0', 'unsynced@0'])).toBe(KnownFault.BLACKOUT)
-  expect(cause(['first@0', 'unsynced@0'])).toBeUndefined()
-  expect(cause(['synced@0', 'unsynced@0'], ['first@1', '-'])).toBeUndefined()
 })
 
 it('lets the first read after a heal settle a failed write, until the next power failure', () => {

@@ -45,8 +45,8 @@ async function start(type, volumeOptions = {}) {
   await rig.pass(10_000)
   cluster.stopBrick(1, false)
   const fd = await rig.finish(volume.open('/f'))
-  if ('features.bitrot' in volumeOptions) {
-    // The failing disk could not invalidate the signature.
+  if (type !== 'disperse' || 'features.bitrot' in volumeOptions) {
+    // The failing disk could neither list the overwritten replica nor invalidate a signature.
     good(await rig.finish(volume.writeFd(fd, 'old')))
     await rig.pass(100)
   }

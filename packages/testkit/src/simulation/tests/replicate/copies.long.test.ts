@@ -1,6 +1,7 @@
 /** A copy has equal replicas, even if a blackout follows it, or has left those of its source different. */
 
 import { Errno } from '@ashlar/core'
+import * as sys from '@ashlar/sys'
 import { expect, test } from 'vitest'
 import { errnoOf, good } from '../../../test-volume.ts'
 import { chooseLosses, DirectedVolume } from '../../directed.ts'
@@ -10,7 +11,6 @@ import { differences } from '../../stored.ts'
 const BYTES = 4096
 /** Longer than an eager lock, and than two polls of the self-heal daemon. */
 const SETTLE_MS = 15_000
-const SEEDS_MAX = 20
 
 function start(seed: number): Promise<DirectedVolume> {
   return DirectedVolume.start({
@@ -31,22 +31,22 @@ async function blackout(rig: DirectedVolume): Promise<void> {
   await rig.pass(SETTLE_MS)
 }
 
-/** Overwrites `/torn` just before a blackout. The disks decide at random which sectors they keep. */
+/** A blackout has left one replica of `/torn` different and unmarked, as it can under GlusterFS. */
 async function withTornFile(): Promise<DirectedVolume> {
-  for (let seed = 1; seed <= SEEDS_MAX; seed++) {
-    const rig = await start(seed)
-    const { cluster } = rig
-    const { volume } = rig.client(0)
-    await rig.finish(volume.write('/torn', 'o'.repeat(BYTES)))
-    await rig.pass(SETTLE_MS)
-    const fd = await rig.finish(volume.open('/torn'))
-    for (const { disk } of cluster.bricks) disk.files.syncAll()
-    for (let offset = 0; offset < BYTES; offset += 512)
-      good(await rig.finish(volume.writeFd(fd, 'n'.repeat(512), offset)))
-    await blackout(rig)
-    if (differences(cluster).length > 0) return rig
-  }
-  throw new Error('no blackout has left the replicas different')
+  const rig = await start(1)
+  const { cluster } = rig
+  await rig.finish(rig.client(0).volume.write('/torn', 'o'.repeat(BYTES)))
+  await rig.pass(SETTLE_MS)
+  for (const { disk } of cluster.bricks) disk.files.syncAll()
+  await blackout(rig)
+  cluster.stopBrick(1, false)
+  const { disk } = cluster.brick(1)
+  disk.startProcess()
+  sys.writeFileSync(`${cluster.definition.bricks[1].path}/torn`, 'n', { flag: 'r+' })
+  disk.killProcess()
+  await cluster.startBrick(1)
+  await rig.pass(SETTLE_MS)
+  return rig
 }
 
 test('the bricks copy only files that are newer than their last power failure', async () => {

@@ -65,41 +65,6 @@ async function start(plan: Plan) {
 }
 
 describe('known issue:', () => {
-  // A few seeds of `power-cut` in a hundred fail for this reason.
-  describe(KnownFault.BLACKOUT, () => {
-    /** The power fails `ms` after an overwrite, of which each disk keeps other sectors. */
-    async function differencesAfterBlackout(ms: number, seed: number) {
-      const { cluster, client, write, startBricks, differences } = await start({
-        ...REPLICATED,
-        seed,
-      })
-      for (let offset = 0; offset < NEW.length; offset += SECTOR_BYTES)
-        await write(NEW.slice(0, SECTOR_BYTES), offset)
-      await cluster.timeline.run(cluster.timeline.now + ms)
-      cluster.stopClient(client, false)
-      for (const index of BRICKS) cluster.stopBrick(index, true)
-      if (!differences().join().includes('/f differs')) return undefined
-      await startBricks(BRICKS)
-      return differences()
-    }
-    /** The disks decide at random what they keep. */
-    async function inSeveralTrials(ms: number, most: number) {
-      const trials = []
-      for (let seed = 1; seed <= most && !trials.some(each => each?.length > 0); seed++)
-        trials.push(await differencesAfterBlackout(ms, seed))
-      const torn = trials.filter(each => each !== undefined)
-      expect(torn).not.toEqual([])
-      return torn.flat()
-    }
-    let found: string[]
-    beforeAll(async () => {
-      found = await inSeveralTrials(0, 20)
-    })
-    test.fails('an overwrite just before it is healed', () => expect(found).toEqual([]))
-    test('an overwrite 100 ms before it is healed', async () =>
-      expect(await inSeveralTrials(100, 4)).toEqual([]))
-  })
-
   // Rare seeds with both `kill` and `power` fail for this reason.
   describe('three overlapping faults can lose an unsynced write on replica 3', () => {
     let read: string
@@ -292,7 +257,7 @@ knownFault(KnownFault.LONE_ARBITER, [], async () => {
     cluster.stopBrick(1, false)
     await rig.pass(100)
     const next = rig.client(1).volume
-    good(await rig.finish(next.writeFd(await rig.finish(next.open('/f')), NEW)))
+    good(await rig.finish(next.writeFd(await rig.finish(next.open('/f')), NEW, OLD.length)))
     cluster.stopBrick(0, true)
     for (const index of [1, 0]) await cluster.startBrick(index)
     await rig.pass(SETTLE_MS)
