@@ -128,19 +128,19 @@ describe.skipIf(skipped !== undefined)('protection', { timeout: 240_000 }, () =>
     )
   })
 
-  test('protect syncs the undo log, keeps settings, and can be repeated', async () => {
+  test('an unsynced undo log is a gap; protect keeps settings, and can be repeated', async () => {
     const bricks = [1, 2, 3].map(n => `${pool.first.host}:${xfs.path}/coded${n}`).join(' ')
     await gluster(`volume create coded disperse 3 ${bricks} force`)
     await gluster('volume set coded features.uss off')
     await gluster('volume start coded')
     expect(await item('coded', 'power')).toMatchObject({ state: 'ok' })
-    // As on a volume of an earlier release.
-    await gluster('volume reset coded disperse.undo-log')
+    await gluster('volume set coded disperse.undo-log on')
     await gluster('snapshot schedule coded weekly 2')
     expect(await item('coded', 'power')).toMatchObject({
       state: 'gap',
-      remedy: 'gluster volume protect coded',
+      remedy: 'gluster volume set coded disperse.undo-log sync',
     })
+    await gluster('volume reset coded disperse.undo-log')
     await until(
       'the first snapshot',
       WAIT_MS,

@@ -238,20 +238,6 @@ async function run(argv: readonly string[], stdin: string, socket: string): Prom
   return result
 }
 
-/** Ashlar gives a new dispersed volume one more option. */
-function withUndoLog(info: string): string {
-  return info
-    .replace(/^Type: .*Disperse\n(.+\n)*?Options Reconfigured:\n/gm, '$&disperse.undo-log: sync\n')
-    .replace(
-      /(Disperse<\/typeStr>[^]*?<optCount>)(\d+)(<\/optCount>\n( *)<options>\n)/g,
-      (_, head, count, tail, indent) =>
-        `${head}${Number(count) + 1}${tail}` +
-        ['<option>', '  <name>disperse.undo-log</name>', '  <value>sync</value>', '</option>']
-          .map(line => `${indent}  ${line}\n`)
-          .join(''),
-    )
-}
-
 /** Ashlar does not limit hard links by default. The text pads the value's column. */
 function withoutLinkLimit(options: string): string {
   return options
@@ -375,7 +361,7 @@ describe('recorded sessions', () => {
       expect({ ...ours, stdout: normalise(ours.stdout) }).toEqual({
         exit: recorded.exit,
         // Ashlar also serves GlusterFS 11's op-version.
-        stdout: normalise(withUndoLog(withoutLinkLimit(translate(recorded.stdout)))).replace(
+        stdout: normalise(withoutLinkLimit(translate(recorded.stdout))).replace(
           /(?<=max-op-version\D+)100000/,
           '110000',
         ),

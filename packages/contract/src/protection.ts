@@ -43,7 +43,7 @@ export const protectRequest = z.object({
 export type ProtectRequest = z.infer<typeof protectRequest>
 
 export const protectStep = z.object({
-  name: z.enum(['secure', 'scrub', 'undo-log', 'snapshot-directory', 'snapshot-schedule']),
+  name: z.enum(['secure', 'scrub', 'snapshot-directory', 'snapshot-schedule']),
   /** `keep`: the volume has a setting of its own. `omit`: the step does not suit the volume. */
   action: z.enum(['change', 'keep', 'omit']),
   summary: z.string(),
@@ -80,7 +80,7 @@ export const PROTECTION_OPERATIONS = tagged('volumes', {
     method: 'POST',
     path: '/v1/volumes/:name/protect',
     summary:
-      'Switches on scrubs, scheduled snapshots and the synced undo log. Keeps existing settings.',
+      'Switches on scrubs and scheduled snapshots. Keeps existing settings.',
     body: protectRequest,
     reply: protectPlan,
   },

@@ -90,7 +90,7 @@ export const PROTECTION_ROWS: readonly GrammarRow[] = [
   {
     words: 'volume protect',
     pattern: 'volume protect <VOLNAME> [secure [force]] [dry-run]',
-    help: 'switch on scrubs, scheduled snapshots and the synced undo log; secure adds encryption',
+    help: 'switch on scrubs and scheduled snapshots; secure adds encryption',
     helpClass: 'volume',
     spelledOut: true,
     run: protect,

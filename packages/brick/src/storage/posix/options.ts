@@ -93,11 +93,11 @@ export const posixOptions = defineOptions({
   },
   'undo-log': {
     kind: 'string',
-    default: 'on',
+    default: 'sync',
     values: ['on', 'sync', 'off'],
     doc: 'Save the previous content of a fragment before it is overwritten, to undo interrupted writes.',
     details:
-      '`on` covers crashes of clients and brick processes; `sync` also covers power failures, and is set on new volumes.',
+      '`on` covers crashes of clients and brick processes; `sync` also covers power failures.',
   },
   'brick-uid': {
     kind: 'int',

@@ -79,7 +79,7 @@ export function WizardPage() {
               <Checkbox
                 mt="sm"
                 label="Protect it with scrubs and hourly snapshots"
-                description="Scrubs read all files every two weeks. Snapshots keep deleted data for a week, and are left out where each would be a full copy. A dispersed volume also syncs its undo log, which slows writes."
+                description="Scrubs read all files every two weeks. Snapshots keep deleted data for a week, and are left out where each would be a full copy."
                 disabled={!draft.start}
                 checked={draft.start && draft.protect}
                 onChange={event => update({ protect: event.target.checked })}

@@ -160,8 +160,8 @@ function power(facts: Facts): Verdict {
         )
       : ok('The volume has no erasure-coded stripes that could tear.')
   }
-  if (options.get('disperse.undo-log') !== 'sync') {
-    const remedy = protectOr(facts, 'disperse.undo-log', `set ${name} disperse.undo-log sync`)
+  if ((options.get('disperse.undo-log') ?? 'sync') !== 'sync') {
+    const remedy = `gluster volume set ${name} disperse.undo-log sync`
     return gap('A power failure can tear a stripe that is being written.', remedy)
   }
   return (

@@ -58,13 +58,6 @@ export async function planProtection(
     `Sign files, and scrub them ${settingsOf(volume).frequency}.`,
     'The bricks read all files now and in each scrub, and a file again after it has changed.',
   )
-  if (volume.kind === 'disperse')
-    add(
-      'undo-log',
-      setting('disperse.undo-log'),
-      'Sync the undo log, so that a power failure tears no stripe.',
-      'A flush before a synced stripe is overwritten: slow random writes on rotating disks.',
-    )
   const scheduled = scheduleOf(state.definition, volume.id) !== undefined
   const obstacle = scheduled ? undefined : await snapshotObstacle(context, volume)
   if (obstacle !== undefined) {
@@ -131,7 +124,6 @@ export async function applyPlan(
   const commands: Record<ProtectStep['name'], () => Reply> = {
     secure: () => invoke('secureVolume', { name, body: { secure: true, force } }),
     scrub: () => invoke('setBitrot', { name, body: { enabled: true } }),
-    'undo-log': () => set('disperse.undo-log', 'sync'),
     'snapshot-directory': () => set('features.uss', 'on'),
     'snapshot-schedule': () => invoke('setSnapshotSchedule', { name, body: { keep: KEEP } }),
   }

@@ -186,8 +186,6 @@ function translatorsOf(volume: Volume): Set<string> {
   return types
 }
 
-const UNDO_LOG = 'disperse.undo-log'
-
 /** The options after `reset`, and the message to print. */
 export interface ResetOutcome {
   readonly options: Map<string, string>
@@ -219,8 +217,6 @@ export function resetOptions(
   } else {
     for (const key of volume.options.keys()) {
       if (closedKeys.includes(key)) continue
-      // New volumes have it, and a reset must not open their write hole.
-      if (key === UNDO_LOG && options.get(key) === 'sync') continue
       if (!isProtected(key, force)) options.delete(key)
       else if (!force) {
         message = "All unprotected fields were reset. To reset the protected fields, use 'force'."
@@ -256,7 +252,6 @@ export function creationOptions(kind: Volume['kind']): Map<string, string> {
     ...(replicated ? ([['performance.client-io-threads', 'off']] as const) : []),
     ...CREATION_DEFAULTS,
     ...(replicated ? ([['cluster.granular-entry-heal', 'on']] as const) : []),
-    ...(kind === 'disperse' ? ([[UNDO_LOG, 'sync']] as const) : []),
   ])
 }
 
