@@ -11,6 +11,8 @@ const OF_FRAGMENT = confined("it concerns one fragment's undo log")
 export const UNDO_KEY = extensionKey('undo', OF_FRAGMENT)
 /** In a reply with `UndoFlag.UNSYNCED`: the file's size when that session began. */
 export const SYNCED_SIZE_KEY = extensionKey('synced-size', OF_FRAGMENT)
+/** In the reply to a session's request: an id that changes if the brick may have lost its logs. */
+export const UNDO_LOG_ID_KEY = extensionKey('undo-log-id', OF_FRAGMENT)
 
 /** The session of changes that carry no numbers, such as those of GlusterFS's clients. */
 export const NO_SESSION = 0
@@ -50,14 +52,18 @@ export const UndoFlag = {
   FROZEN: 128,
   /** The requesting session is an appending one: its records are not synced. */
   APPENDING: 256,
-  /** Another appending session has left stripes that no sync has covered. */
+  /** Another appending session has left its synced size. */
   UNSYNCED: 512,
-  /** The brick has lost power since that session began. */
+  /** The brick has lost power since that session began, and before it had synced the stripes. */
   LOST: 1024,
   /** The abandoned log may lack a chunk's records after the first one since a sync. */
   GAPS: 2048,
   /** In the reply to a change: the client should hold back its overwrites until it has ended its sessions. */
   FULL: 4096,
+  /** With `UNSYNCED`: the bricks keep the synced size until that session ends. See `SessionRequest.keepsSize`. */
+  SIZE_KEPT: 8192,
+  /** The brick has no synced size for the file, although it would have kept one. */
+  NO_SIZE: 16_384,
 } as const
 
 /** Identifies a change. Numbers start at 1, and rise in the order in which changes are sent. */
@@ -68,11 +74,19 @@ export interface ChangeTag {
   readonly acknowledged: number
   /** All changes up to this one are also on the disks of those bricks. */
   readonly flushed: number
+  /**
+   * Until the bricks have stored it: by brick, the `UNDO_LOG_ID_KEY` with which it has confirmed the
+   * session's beginning, or 0. The numbers are encoded.
+   */
+  readonly members?: Buffer | undefined
 }
 
-export const RecordKind = { WRITE: 0, DISCARD: 1, ZEROFILL: 2, TRUNCATE: 3 } as const
+export const RecordKind = { WRITE: 0, DISCARD: 1, ZEROFILL: 2, TRUNCATE: 3, MEMBERS: 4 } as const
 
-/** A change of a fragment. Only a write has previous content; the others are intents. */
+/**
+ * A change of a fragment. Only a write has previous content; the others are intents. `MEMBERS` is no
+ * change: it has the number 0, and `ChangeTag.members` as its content.
+ */
 export interface UndoRecord {
   readonly kind: number
   /** 0 if the change had no tag. */
@@ -114,6 +128,9 @@ export interface RebuiltLog extends Omit<UndoPage, 'records'> {
 }
 
 const NUMBER_BYTES = 8
+const TAG_NUMBERS = 4
+/** A set has at most 16 data bricks and 15 further ones. */
+const MEMBERS_BYTES_MAX = 31 * NUMBER_BYTES
 const PAGE_NUMBERS = 2
 const RECORD_NUMBERS = 6
 /** The bytes of a page before its first record, and those of a record before its content. */
@@ -145,29 +162,42 @@ export interface SessionRequest {
   readonly action: number
   /** The session should be an appending one, if the log is synced and the file has this size. */
   readonly appendsFrom?: number | undefined
+  /**
+   * A sync leaves the appending session's synced size in place, because the client outdates each brick
+   * that misses the sync. Ashlar 0.5.0 does not promise that.
+   */
+  readonly keepsSize?: boolean
 }
 
 export function withAction(xdata: Dict | undefined, request: SessionRequest): Dict {
-  const { session, action, appendsFrom } = request
-  return withNumbers(xdata, [session, action, ...(appendsFrom === undefined ? [] : [appendsFrom])])
+  const { session, action, appendsFrom, keepsSize = false } = request
+  const appending = appendsFrom === undefined ? [] : [appendsFrom, Number(keepsSize)]
+  return withNumbers(xdata, [session, action, ...appending])
 }
 
 export function actionOf(xdata: Dict | undefined): SessionRequest | undefined {
   const bytes = xdata?.getBytes(UNDO_KEY)
-  const [session, action = 0, appendsFrom] =
-    decodeNumbers(bytes, 3) ?? decodeNumbers(bytes, 2) ?? []
-  return session === undefined ? undefined : { session, action, appendsFrom }
+  const [session, action = 0, appendsFrom, keeps] =
+    decodeNumbers(bytes, 4) ?? decodeNumbers(bytes, 3) ?? decodeNumbers(bytes, 2) ?? []
+  return session === undefined
+    ? undefined
+    : { session, action, appendsFrom, keepsSize: keeps === 1 }
 }
 
 export function withTag(xdata: Dict | undefined, tag: ChangeTag): Dict {
-  return withNumbers(xdata, [tag.session, tag.number, tag.acknowledged, tag.flushed])
+  const numbers = encodeNumbers([tag.session, tag.number, tag.acknowledged, tag.flushed])
+  const bytes = tag.members === undefined ? numbers : Buffer.concat([numbers, tag.members])
+  return (xdata?.clone() ?? new Dict()).setBytes(UNDO_KEY, bytes)
 }
 
 export function tagOf(xdata: Dict | undefined): ChangeTag | undefined {
+  const bytes = xdata?.getBytes(UNDO_KEY)
   const [session, number = 0, acknowledged = 0, flushed = 0] =
-    decodeNumbers(xdata?.getBytes(UNDO_KEY), 4) ?? []
-  const valid = session !== undefined && flushed <= acknowledged && acknowledged < number
-  return valid ? { session, number, acknowledged, flushed } : undefined
+    decodeNumbers(bytes, TAG_NUMBERS) ?? []
+  if (session === undefined || flushed > acknowledged || acknowledged >= number) return undefined
+  const rest = (bytes as Buffer).length - TAG_NUMBERS * NUMBER_BYTES
+  const members = rest > 0 && rest <= MEMBERS_BYTES_MAX ? bytes?.subarray(-rest) : undefined
+  return { session, number, acknowledged, flushed, members }
 }
 
 export function flagsOf(reply: { readonly xdata?: Dict | undefined } | undefined): number {

@@ -44,18 +44,20 @@ import {
   SYNCED_SIZE_KEY,
   tagOf,
   UNDO_KEY,
+  UNDO_LOG_ID_KEY,
   UndoFlag,
 } from '@ashlar/formats'
-import { type Change, type FileLog, type LoggedChange, Logs } from './logs.ts'
+import { type Change, type Effect, type FileLog, type LoggedChange, Logs } from './logs.ts'
 import type { FileMedium } from './medium.ts'
 import { checkWrites, NO_CHECKSUM, pageOf } from './pages.ts'
-import { type FragmentXattrs, SyncedSizes } from './synced-sizes.ts'
+import { type FragmentXattrs, type SyncedSize, SyncedSizes } from './synced-sizes.ts'
 
 const ZEROS = Buffer.alloc(LIMITS.undoRecordBytes)
 const EMPTY = Buffer.alloc(0)
 /** The logs of deleted files are looked for this often. No heal would end them. */
 const SWEEP_MS = 60_000
 const NO_SPACE: ReadonlySet<Errno> = new Set([Errno.ENOSPC, Errno.EDQUOT])
+const OF_INTENT: Effect = { synchronous: false, isExtending: false }
 
 export interface UndoLogDeps {
   readonly self: Pick<XlatorSelf, 'env' | 'inodes' | 'anonymousFd'>
@@ -207,10 +209,12 @@ class UndoLog {
     if (xdata?.has(SYNC_WHOLE_BRICK) === true) this.syncingBrick()
     if (!isCommitting(xdata)) return this.#below.fsync(ctx, args)
     const file = this.#logs.files.get(fd.inode.gfid)
+    const stored = this.#sizes.read(fd.inode)
+    if (stored?.ok === false) return Promise.resolve(stored)
     const synced =
-      this.#sizes.read(fd.inode) === undefined
+      stored === undefined || stored.isSynced
         ? this.#below.fsync(ctx, args)
-        : this.#syncAppends(ctx, args)
+        : this.#syncAppends(ctx, args, stored, file?.session === stored.session)
     if (file?.synced !== true) return synced
     file.saved = undefined
     return Promise.all([this.#logs.flush(file), synced]).then(([failed, reply]) => failed ?? reply)
@@ -232,7 +236,7 @@ class UndoLog {
     const file = this.#logs.files.get(inode.gfid)
     if (file === undefined) return run()
     const change = { kind, offset: args.offset, length: args.length ?? 0, checksum: 0 }
-    return this.#logged(file, ctx, args.xdata, [[change, EMPTY]], run)
+    return this.#logged(file, inode, ctx, args.xdata, [[change, EMPTY]], run, OF_INTENT)
   }
 
   async page({ fd, offset }: FopArgs['readv']): Promise<Reply<'readv'>> {
@@ -282,6 +286,12 @@ class UndoLog {
     const stored = continued && request !== undefined ? this.#sizes.read(inode) : undefined
     if (stored?.ok === false) return stored
     const left = stored?.session === session ? undefined : stored
+    const isTaking = action === SessionAction.QUERY || action === SessionAction.BEGIN
+    const hasNoSize =
+      isTaking &&
+      request !== undefined &&
+      stored === undefined &&
+      (!continued || this.#sizes.isAbsent(inode))
     const opens =
       wanted && (begins || added > 0) && !inode.isDirectory && !logs.files.has(inode.gfid)
     const mayAppend =
@@ -291,7 +301,7 @@ class UndoLog {
       mayAppend &&
       logs.slots.run !== 0 &&
       request?.appendsFrom === state.size &&
-      this.#sizes.store(inode, session, state.size)
+      this.#sizes.store(inode, session, state.size, request.keepsSize === true)
     if (!continued && !settles && !appends && (added !== 0 || state.healing)) {
       const failed = this.#sizes.remove(inode)
       if (failed !== undefined) return failed
@@ -301,9 +311,8 @@ class UndoLog {
       const logged = begins && left === undefined ? session : NO_SESSION
       const failed = await this.#begin(inode, logged, size, appends)
       this.#report('write', failed)
-      // The client must leave out a brick whose changes it could not undo. A full one must still allow a truncate.
-      if (failed !== undefined && logged !== NO_SESSION && !NO_SPACE.has(failed.errno))
-        return failed
+      // The client must leave out a brick whose changes it could not undo.
+      if (failed !== undefined && logged !== NO_SESSION) return failed
     }
     if (request === undefined || mode === 'off') return reply
 
@@ -313,7 +322,13 @@ class UndoLog {
     else flags |= abandonedFlags(file)
     if (appends) flags |= UndoFlag.APPENDING
     const xdata = reply.xdata ?? new Dict()
+    if (mode === 'sync' && hasNoSize) flags |= UndoFlag.NO_SIZE
+    // A deferred session has no anchor whose absence could prove its end.
+    const isDeferred = file?.session === session && file.anchor === undefined
+    const logId = isDeferred ? undefined : logs.slots.id(mode === 'sync')
+    if (logId !== undefined && action !== SessionAction.END) xdata.setInt(UNDO_LOG_ID_KEY, logId)
     if (left !== undefined) {
+      if (left.isKept) flags |= UndoFlag.SIZE_KEPT
       flags |= UndoFlag.ABANDONED | UndoFlag.INTERRUPTED | UndoFlag.UNSYNCED
       if (left.lost) flags |= UndoFlag.LOST
       xdata.setInt(SYNCED_SIZE_KEY, left.size)
@@ -342,35 +357,57 @@ class UndoLog {
     return stored?.ok === true && stored.session === session
   }
 
-  /** The data first: without its synced size, a fragment counts as complete. */
-  async #syncAppends(ctx: Ctx, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+  /** The data first: once its synced size has changed, a fragment counts as complete. */
+  async #syncAppends(
+    ctx: Ctx,
+    args: FopArgs['fsync'],
+    stored: SyncedSize,
+    isOwn: boolean,
+  ): Promise<Reply<'fsync'>> {
     const data = await this.#below.fsync(ctx, { ...args, datasync: true })
     if (!data.ok) return data
-    return this.#sizes.remove(args.fd.inode) ?? this.#below.fsync(ctx, { ...args, datasync: false })
+    return (
+      this.#sizes.synced(args.fd.inode, stored, isOwn) ??
+      this.#below.fsync(ctx, { ...args, datasync: false })
+    )
   }
 
+  /** A full disk must still allow a truncate. The session then begins with its first record. */
   async #begin(
     inode: Inode,
     session: number,
     size: number | undefined,
     appending: boolean,
+    deferred = false,
   ): Promise<Failure | undefined> {
-    const { self, mode } = this.#deps
-    const file = this.#logs.begin(inode.gfid, session, mode() === 'sync' && !appending)
-    if ('ok' in file) return file
-    file.knownSize = size
-    file.appending = appending
-    this.#armSweep()
-    if (!file.synced || session === NO_SESSION) return undefined
-    // Recovery falls back to the present content, and runs only if the dirty mark has survived.
-    const fd = self.anonymousFd(inode, OpenFlag.RDWR)
-    const [synced, unflushed] = await Promise.all([
-      this.#below.fsync(ROOT_CTX, { fd, datasync: false }),
-      this.#logs.flush(file),
-    ])
-    const failed = synced.ok ? unflushed : synced
-    if (failed !== undefined) await this.#logs.end(file)
-    return failed
+    const logs = this.#logs
+    const synced = this.#deps.mode() === 'sync' && !appending
+    const file = logs.begin(inode.gfid, session, synced, deferred)
+    let failed = 'ok' in file ? file : undefined
+    if (!('ok' in file)) {
+      file.knownSize = size
+      file.appending = appending
+      this.#armSweep()
+      if (!synced || file.anchor === undefined) return undefined
+      const flushes = await Promise.all([this.#flushMark(file, inode), logs.flush(file)])
+      failed = flushes[0] ?? flushes[1]
+      if (failed !== undefined) await logs.end(file)
+    }
+    if (failed === undefined || !NO_SPACE.has(failed.errno)) return failed
+    this.#report('write', failed)
+    if (logs.files.has(inode.gfid)) return failed
+    return this.#begin(inode, session, size, appending, true)
+  }
+
+  /** Recovery falls back to the present content, and runs only if the dirty mark has survived. */
+  #flushMark(file: FileLog, inode: Inode): Promise<Failure | undefined> {
+    return (file.markFlush ??= this.#below
+      .fsync(ROOT_CTX, { fd: this.#deps.self.anonymousFd(inode, OpenFlag.RDWR), datasync: false })
+      .then(reply => {
+        if (reply.ok) return undefined
+        file.markFlush = undefined
+        return reply
+      }))
   }
 
   async #write(ctx: Ctx, args: FopArgs['writev'], file: FileLog): Promise<Reply<'writev'>> {
@@ -384,16 +421,20 @@ class UndoLog {
     file.writtenEnd = Math.max(file.writtenEnd, offset + data.length)
     const changes: [Change, Buffer][] = []
     const releases: (() => void)[] = []
+    // A client without sessions can grow the file unnoticed, and so make `dataEnd` too small.
+    const mustRead = file.synced && file.session === NO_SESSION
+    let isExtending = mustRead
     const recordBytes = limitOf(this.#deps.self.env, 'undoRecordBytes', data.length)
     for (let at = 0; at < data.length; at += recordBytes) {
       const part = data.subarray(at, at + recordBytes)
       const { length } = part
-      const appends = offset + at >= dataEnd
+      const appends = offset + at >= dataEnd && !mustRead
       let previous: Buffer = EMPTY
       if (!appends) {
         const read = await this.#read(fd, offset + at, length)
         if (!read.ok) return read
         file.knownSize ??= read.stat.size
+        isExtending &&= read.data.length === 0
         if (read.data.compare(ZEROS, 0, read.data.length) !== 0) previous = read.data
         if (read.done !== undefined) releases.push(read.done)
       }
@@ -405,37 +446,49 @@ class UndoLog {
       for (const release of releases) release()
       return this.#below.writev(ctx, args)
     }
-    return this.#logged(file, ctx, args.xdata, changes, write, data.length, synchronous)
+    const effect = { synchronous, isExtending, bytes: data.length }
+    return this.#logged(file, fd.inode, ctx, args.xdata, changes, write, effect)
   }
 
   /** Runs a change once its records are stored. If they cannot be stored, the change fails. */
   async #logged<R extends ChangeReply & { readonly written?: number }>(
     file: FileLog,
+    inode: Inode,
     ctx: Ctx,
     xdata: Dict | undefined,
     changes: readonly (readonly [Change, previous: Buffer])[],
     run: () => Promise<R | Failure>,
-    bytes?: number,
-    synchronous = false,
+    effect: Effect & { readonly bytes?: number },
   ): Promise<R | Failure> {
     const logs = this.#logs
     const tag = tagOf(xdata)
     const author = { client: ctx.client ?? '', repairs: isInternal(ctx, xdata) }
     const records: LoggedChange[] = []
+    let failed: Failure | undefined
     for (const [change, previous] of changes) {
       const record = logs.append(file, tag, change, previous, author)
-      if (record !== undefined && 'ok' in record) return record
+      if (record !== undefined && 'ok' in record) {
+        failed = record
+        break
+      }
       if (record !== undefined) records.push(record)
     }
-    assert(
-      records.length === changes.length || !logs.isLive(file),
-      'a log has all of a change before it runs',
-    )
-    const committing = records[0] && logs.commit(file, records, synchronous)
-    const failed = committing && (await committing)
-    if (failed !== undefined) return failed
+    if (failed === undefined) {
+      assert(
+        records.length === changes.length || !logs.isLive(file),
+        'a log has all of a change before it runs',
+      )
+      const committing = records[0] && logs.commit(file, records, effect)
+      if (committing !== undefined) {
+        const flushes = await Promise.all([committing, this.#flushMark(file, inode)])
+        failed = flushes[0] ?? flushes[1]
+      }
+    }
+    // Recovery ignores a truncate's record, and a truncate must free the space of a full disk.
+    const isTruncate = changes[0]?.[0].kind === RecordKind.TRUNCATE
+    if (failed !== undefined && !(isTruncate && NO_SPACE.has(failed.errno))) return failed
     const reply = await run()
-    for (const record of records) record.intact = reply.ok && reply.written === bytes
+    for (const record of records) record.intact = reply.ok && reply.written === effect.bytes
     return tag === undefined ? reply : flagged(reply, logs.pressure(file))
   }
 

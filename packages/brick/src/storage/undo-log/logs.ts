@@ -56,6 +56,12 @@ export interface LoggedChange {
 
 export type Change = Pick<Entry, 'kind' | 'offset' | 'length' | 'checksum'>
 
+/** See `Logs.commit`. */
+export interface Effect {
+  readonly synchronous: boolean
+  readonly isExtending: boolean
+}
+
 /** The sender of a change. */
 export interface Author {
   readonly client: string
@@ -68,7 +74,7 @@ export class FileLog implements Occupant {
   readonly synced: boolean
   /** The session of which every change is logged. A change from elsewhere resets it. */
   session: number
-  /** Undefined until a log without a session gets its first record. */
+  /** Undefined until the first record, if the log has no session or the disk was full at its beginning. */
   anchor: Slot | undefined
   expired = 0
   /** Oldest first. */
@@ -81,6 +87,10 @@ export class FileLog implements Occupant {
   writtenEnd = 0
   /** The file has this session's xattr of `SyncedSizes`. */
   appending = false
+  /** The log has a record of `RecordKind.MEMBERS`. */
+  hasMembers = false
+  /** The flush of the file's dirty mark, without which no recovery would run. */
+  markFlush: Promise<Failure | undefined> | undefined
   /** The log is synced, and was read from the disk. See `UndoFlag.GAPS`. */
   gaps = false
   /** The chunks that have got a flushed record since the file's last sync, and since `savedAt`. */
@@ -171,8 +181,8 @@ export class Logs {
     return unwanted
   }
 
-  /** Starts the log of a file that has none. */
-  begin(gfid: Gfid, session: number, synced: boolean): FileLog | Failure {
+  /** Starts the log of a file that has none. If `deferred`, its first record stores the anchor. */
+  begin(gfid: Gfid, session: number, synced: boolean, deferred = false): FileLog | Failure {
     assert(!this.files.has(gfid), 'a file has one log')
     if (this.#unnumbered.size >= UNNUMBERED_FILES_MAX && session === NO_SESSION)
       this.#dropUnnumbered()
@@ -180,7 +190,7 @@ export class Logs {
     const file = new FileLog(gfid, session, synced)
     this.files.set(gfid, file)
     if (session === NO_SESSION) this.#unnumbered.add(file)
-    const failed = session === NO_SESSION ? undefined : this.#anchor(file)
+    const failed = session === NO_SESSION || deferred ? undefined : this.#anchor(file)
     if (failed !== undefined) this.files.delete(gfid)
     return failed ?? file
   }
@@ -215,6 +225,15 @@ export class Logs {
     const expired = Math.max(file.expired, (file.synced ? own?.flushed : own?.acknowledged) ?? 0)
     const session = own?.session ?? NO_SESSION
     const anchor = file.anchor?.serial ?? 0
+    if (own?.members !== undefined && !file.hasMembers) {
+      const { members } = own
+      const kind = RecordKind.MEMBERS
+      const fields = { anchor, session, expired: file.expired, number: 0, kind, ...NO_RANGE }
+      const slot = this.#add(file, { ...fields, length: members.length }, members)
+      if (slot === undefined || 'ok' in slot) return slot ?? this.#exhausted(Errno.ENOSPC)
+      file.changes.push({ slot, intact: true })
+      file.hasMembers = true
+    }
     const fields = { anchor, session, expired, number: own?.number ?? 0, ...change }
     const slot = this.#add(file, fields, previous) ?? this.#exhausted(Errno.ENOSPC)
     if ('ok' in slot) return slot
@@ -229,15 +248,16 @@ export class Logs {
   /**
    * Flushes the records of a change if the log requires it, and only then frees those that they
    * supersede. A synced log needs only the first record of each chunk after a sync on the disk: it has
-   * the synced content. A `synchronous` change is itself such a sync.
+   * the synced content. A `synchronous` change is itself such a sync. A change without a session that
+   * only extends the fragment replaces no synced content.
    */
   commit(
     file: FileLog,
     records: readonly LoggedChange[],
-    synchronous: boolean,
+    { synchronous, isExtending }: Effect,
   ): Promise<Failure | undefined> | undefined {
     const { kind, session, expired, offset } = (records[0] as LoggedChange).slot
-    if (!file.synced) {
+    if (!file.synced || (isExtending && session === NO_SESSION)) {
       this.#expire(file, expired)
       return undefined
     }

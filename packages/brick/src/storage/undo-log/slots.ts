@@ -7,6 +7,7 @@
  * rewrites the same few pages and little of the log ever reaches the disk.
  */
 
+import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import {
   Errno,
@@ -39,6 +40,7 @@ const FLUSHED = 'flushed'
 const RUNS_AT = BOOT_AT + BOOT_BYTES
 const LOST_RUNS_MAX = 32
 const RUN_ID_MAX = 2 ** 47
+const ID_BYTES = 6
 
 const CRC_AT = SECRET_BYTES
 const GFID_AT = CRC_AT + 4
@@ -111,6 +113,7 @@ export class Slots {
   /** No unit before this one is free. */
   #lowest = 1
   #serial = 0
+  readonly #ids = new Map<boolean, number>()
   /** The file is no longer than this number of units, unless it is preallocated. */
   #end = 0
 
@@ -141,6 +144,22 @@ export class Slots {
   /** The serial of the newest slot. */
   get serial(): number {
     return this.#serial
+  }
+
+  /**
+   * Differs after the log has been deleted or was unreadable, and without `isSynced` also after a
+   * reboot. Undefined until the log exists.
+   */
+  id(isSynced: boolean): number | undefined {
+    const secret = this.#secret
+    if (secret === undefined) return undefined
+    return this.#ids.getOrInsertComputed(isSynced, () =>
+      createHash('sha256')
+        .update(secret)
+        .update(isSynced ? '' : this.#medium.boot)
+        .digest()
+        .readUIntBE(0, ID_BYTES),
+    )
   }
 
   /** Gives `run` a value. `sync` flushes the log. */

@@ -219,7 +219,7 @@ const ROWS: Readonly<Record<string, readonly Row[]>> = {
     ['undo-record-is-not-flushed', 'if (file.failure === undefined && saved !== undefined && chunks.every(each => saved.has(each)))', 'if (true)'],
   ],
   'brick/src/storage/undo-log/index.ts': [
-    ['sync-keeps-the-synced-size', 'this.#sizes.read(fd.inode) === undefined', 'true'],
+    ['sync-keeps-the-synced-size', 'stored === undefined || stored.isSynced', 'true'],
     ['lost-appends-are-trusted', 'if (left.lost) flags |= UndoFlag.LOST', ''],
   ],
   'brick/src/storage/posix/custody.ts': [

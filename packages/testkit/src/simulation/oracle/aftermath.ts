@@ -69,7 +69,6 @@ export function aftermathOf(history: History, finding: Finding, plan: Plan): str
 const RULES: readonly (readonly [Finding['guarantee'], string, (each: Case) => boolean])[] = [
   ['entries', KnownFault.RETURNED_FILE, followsUndoneEntry],
   ['entries', KnownFault.REPLACED_DIRECTORY, followsFailedReplacement],
-  ['availability', KnownFault.UNDECIDED_STRIPE, followsDeadWriter],
   ['availability', KnownFault.TORN_RENAME, followsTornRename],
   ['availability', KnownFault.LONE_ARBITER, meetsLoneArbiter],
 ]
@@ -114,21 +113,6 @@ function followsFailedReplacement({ plan, finding, earlier, entry = '' }: Case):
     isDirectory(last?.writes.get(entry)) &&
     changes.some(hasLostTarget)
   )
-}
-
-/** The file's writer has died with its lock during these faults, or just before them. */
-function followsDeadWriter({ history, plan, call, earlier, faultyFrom }: Case): boolean {
-  if (plan.disperse === undefined || faultyFrom === undefined) return false
-  const diedWithLock = ({ fop, gfid, client, ended }: Call): boolean => {
-    const death = history.deaths.get(client) ?? Number.POSITIVE_INFINITY
-    return (
-      fop === 'writev' &&
-      gfid === call.gfid &&
-      death > faultyFrom - EAGER_LOCK_MS &&
-      death < Math.min(call.ended, ended + EAGER_LOCK_MS)
-    )
-  }
-  return call.fop === 'readv' && call.errno === Errno.EIO && earlier.some(diedWithLock)
 }
 
 function meetsLoneArbiter({ history, plan, call }: Case): boolean {

@@ -9,8 +9,6 @@ export const KnownFault = {
   RETURNED_FILE: 'a power failure leaves an entry that its hashed subvolume lacks',
   REPLACED_DIRECTORY: 'a failed rename of a directory removes the empty one that it was to replace',
   TORN_RENAME: 'a client crash during a rename makes the name fail while a replica is down',
-  UNDECIDED_STRIPE:
-    'a stripe fails while a brick is down, if its writer has died between two sessions',
   LONE_ARBITER:
     'a new file is never healed if its writer and both data bricks of an arbiter set fail before its sync',
 } as const

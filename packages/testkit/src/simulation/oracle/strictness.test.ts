@@ -171,8 +171,7 @@ it('lets an outage explain only its own errnos, and only on the files that it co
 })
 
 it.each([
-  ['writev', DISPERSED, 0, KnownFault.UNDECIDED_STRIPE],
-  ['writev', DISPERSED, 100_000, 'availability'],
+  ['writev', DISPERSED, 0, 'availability'],
   ['rename', REPLICATED, 0, KnownFault.TORN_RENAME],
   ['rename', REPLICATED, 100_000, 'availability'],
   ['rename', DISPERSED, 0, 'availability'],

@@ -280,7 +280,11 @@ export class DataFops {
     )
   }
 
-  #sync(caller: Ctx, lock: InodeLock, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+  async #sync(caller: Ctx, lock: InodeLock, args: FopArgs['fsync']): Promise<Reply<'fsync'>> {
+    // Recovery would cut the appends off if a brick that misses this sync passed for current.
+    const misses = lock.appending.active && lock.good !== this.#set.all
+    const failed = misses ? await lock.record() : undefined
+    if (failed !== undefined) return failed
     const ctx = lock.handle.guard(caller)
     return this.#flush(lock, child => {
       lock.appending.syncing()

@@ -340,7 +340,11 @@ export class InodeLock {
     return this.#updates.run(async () => {
       await this.level()
       const dirty: Pair = [change[0] & ~this.#mark[0], change[1] & ~this.#mark[1]]
-      if (begins()) await this.#replaceSession(dirty, this.#size === 0)
+      // An absent brick may have the only write of an interrupted session. If it stayed current while
+      // the others replaced their logs, a recovery would conclude that the session had ended.
+      const outdatesFirst =
+        begins() && this.undo.interrupted !== NO_CHILDREN && this.#good !== this.#set.all
+      if (begins() && !outdatesFirst) await this.#replaceSession(dirty, this.#size === 0)
       else if (!isZeroPair(dirty)) {
         // Without a request, the undo log takes the mark for that of a GlusterFS client.
         const isFile = !this.inode.isDirectory && dirty[0] === 1
@@ -348,6 +352,11 @@ export class InodeLock {
         await this.#add(this.members, () => ({ dirty }), xdata)
       }
       this.#mark = [this.#mark[0] | dirty[0], this.#mark[1] | dirty[1]]
+      if (outdatesFirst) {
+        const failed = await this.#outdateDurably()
+        if (failed !== undefined) return failed
+        await this.#replaceSession(ZERO_PAIR, this.#size === 0)
+      }
       return this.#store(false)
     })
   }
@@ -555,6 +564,14 @@ export class InodeLock {
 
   get #mustOutdate(): boolean {
     return this.#good !== this.#set.all && this.#versioned !== this.#versionKey
+  }
+
+  async #outdateDurably(): Promise<Failure | undefined> {
+    const failed = await this.#store(false)
+    if (failed !== undefined) return failed
+    this.changed()
+    await this.sync(false)
+    return this.#keepDirty ? this.#set.noQuorum : undefined
   }
 
   async #replaceSession(dirty: Pair, appends: boolean): Promise<void> {

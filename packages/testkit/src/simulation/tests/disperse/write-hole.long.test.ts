@@ -1,13 +1,14 @@
 /** Blackouts under a writer on a dispersed volume with default options, judged byte by byte. */
 
 import { Dict, Errno, type Fd, OpenFlag, SYNC_WHOLE_BRICK } from '@ashlar/core'
+import { UNDO_KEY } from '@ashlar/formats'
 import { fopProgram } from '@ashlar/wire'
-import { expect, it, vi } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { sized } from '../../../long-run.ts'
 import { SeededRandom } from '../../../seeded-random.ts'
 import { good, type TestVolume } from '../../../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from '../../directed.ts'
-import { makePlan, type Plan } from '../../plan.ts'
+import { makePlan, type Plan, UNFLUSHED } from '../../plan.ts'
 import { differences } from '../../stored.ts'
 
 const BYTES_MAX = 200_000
@@ -135,7 +136,7 @@ it.each(Array.from({ length: SEEDS }, (_, index) => index + 1))(
       .shuffled([...cluster.bricks.keys()])
       .slice(0, rng.integer(plan.disperse!.redundancy + 1))
     const early = await reread(rig, down)
-    if (early.ok || down.length === 0) expect(writer.fault(good(early).data)).toBeUndefined()
+    expect(writer.fault(good(early).data)).toBeUndefined()
     await cluster.startHealer()
     expect(writer.fault(good(await reread(rig)).data)).toBeUndefined()
     for (let polls = 0; polls < 60 && differences(cluster).length > 0; polls++) await rig.pass(2000)
@@ -211,6 +212,73 @@ it('flushes the log only for synced stripes, and once between two syncs', async 
   expect(await flushes(10, () => writer.append(1500))).toBe(0)
 })
 
+/** Sends the client's next messages only to the first `reached` bricks, and then cuts the power. */
+async function blackoutAfter(
+  rig: DirectedVolume,
+  { skipped, reached }: { skipped: number; reached: number },
+  call: () => Promise<unknown>,
+) {
+  const { cluster } = rig
+  const sent = new Map<string, number>()
+  let isCut = false
+  cluster.network.filter = (from, to) => {
+    if (from !== rig.client(0).name) return true
+    sent.set(to, (sent.get(to) ?? 0) + 1)
+    const index = cluster.bricks.findIndex(({ name }) => name === to)
+    const passes = sent.get(to)! <= skipped + Number(index < reached)
+    isCut ||= !passes
+    return passes
+  }
+  void call().catch(() => {})
+  await rig.pass(2900)
+  blackout(rig)
+  cluster.network.filter = () => true
+  return isCut
+}
+
+describe('on 4+2, of which four bricks return, the synced bytes are readable after a blackout', () => {
+  const append = async (writer: Writer, count: number) => {
+    for (let index = 0; index < count; index++) await writer.append(3001)
+  }
+  /** What comes before, and the calls that the blackout interrupts. */
+  const CASES: Record<
+    string,
+    [(writer: Writer) => Promise<void>, (writer: Writer) => Promise<void>]
+  > = {
+    'as appends begin': [writer => append(writer, 4), writer => append(writer, 1)],
+    'as appends end': [writer => append(writer, 6), writer => writer.write(0, 100)],
+    'during a sync of appends': [writer => append(writer, 6), writer => writer.sync()],
+    'as the lock of an overwrite ends': [writer => writer.write(0, 100), async () => {}],
+    'as the lock of appends ends': [writer => append(writer, 6), async () => {}],
+  }
+  it.each(Object.keys(CASES))('%s', async name => {
+    const [before, interrupted] = CASES[name]
+    const disperse = { redundancy: 2, undoLog: 'sync' } as const
+    for (let skipped = 0, isCut = true; isCut; skipped++) {
+      const { rig, writer } = await start({ ...PLAN, setSize: 6, disperse, options: {} })
+      await rig.finish(append(writer, 3))
+      await rig.finish(writer.sync())
+      await rig.finish(before(writer))
+      // The syncs of other files commit the sizes of the appends.
+      for (const { disk } of rig.cluster.bricks) disk.files.syncAll()
+      const { cluster } = rig
+      // The bricks that the last message has reached keep its effect.
+      for (const { disk } of cluster.bricks.slice(0, 2)) {
+        const losePower = disk.files.losePower.bind(disk.files)
+        disk.files.losePower = dice => {
+          disk.files.syncAll()
+          losePower(dice)
+        }
+      }
+      isCut = await blackoutAfter(rig, { skipped, reached: 2 }, () => interrupted(writer))
+      const read = await reread(rig, [4, 5])
+      expect(read.ok ? writer.fault(read.data) : read, `after ${skipped} messages`).toBeUndefined()
+      await cluster.startHealer()
+      expect(writer.fault(good(await reread(rig)).data)).toBeUndefined()
+    }
+  })
+})
+
 it.each([2, 7])(
   'keeps the synced bytes if a second brick fails during the recovery (seed %i)',
   async seed => {
@@ -264,4 +332,130 @@ it('tears no stripe if one brick is down and another cannot begin its log', asyn
   await rig.pass()
   expect([before, after]).toContain(await rig.finish(volume.read('/f')))
   expect(differences(cluster)).toEqual([])
+})
+
+describe('on 2+1 with default options', () => {
+  const OLD = 'o'.repeat(3000)
+  const NEW = 'n'.repeat(3000)
+
+  /** The first client has written and synced the file, and holds its lock. No daemon heals. */
+  async function withSyncedFile() {
+    const rig = await DirectedVolume.start({
+      ...PLAN,
+      ...{
+        clients: 3,
+        options: {},
+        volumeOptions: { ...UNFLUSHED, 'performance.write-behind': 'off' },
+      },
+    })
+    rig.cluster.stopClient(rig.cluster.healer, true)
+    const { volume } = rig.client(0)
+    const { fd } = await rig.finish(volume.create('/f'))
+    good(await rig.finish(volume.writeFd(fd, OLD)))
+    good(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false })))
+    return { rig, cluster: rig.cluster, volume, fd }
+  }
+
+  /** The client dies during `call`, after `skipped` messages to each brick and one more to `brick`. */
+  async function dieDuring(
+    rig: DirectedVolume,
+    { client, skipped, brick }: { client: number; skipped: number; brick: number },
+    call: () => Promise<unknown>,
+  ) {
+    const { cluster } = rig
+    const sent = new Map<string, number>()
+    cluster.network.filter = (from, to) => {
+      if (from !== rig.client(client).name) return true
+      sent.set(to, (sent.get(to) ?? 0) + 1)
+      return sent.get(to)! <= skipped + Number(to === `brick-${brick}`)
+    }
+    void call()
+    await rig.pass(200)
+    cluster.stopClient(rig.client(client), true)
+    cluster.network.filter = () => true
+    await rig.pass(4000)
+  }
+
+  it('a file is usable without a brick if its writer has died between two sessions', async () => {
+    const { rig, cluster, volume, fd } = await withSyncedFile()
+    await dieDuring(rig, { client: 0, skipped: 0, brick: 0 }, () => volume.writeFd(fd, NEW))
+    cluster.stopBrick(1, false)
+    const next = rig.client(1).volume
+    expect(await rig.finish(next.read('/f'))).toBe(OLD)
+    good(await rig.finish(next.writeFd(await rig.finish(next.open('/f')), NEW)))
+    expect(await rig.finish(rig.client(2).volume.read('/f'))).toBe(NEW)
+  })
+
+  it.each([0, 1, 2, 3, 4])(
+    'a session that a second writer replaces is not mistaken for ended (%i messages)',
+    async skipped => {
+      const { rig, cluster, volume, fd } = await withSyncedFile()
+      await rig.pass(5000)
+      const second = rig.client(1).volume
+      const secondFd = await rig.finish(second.open('/f'))
+      // The lock reaches every brick, and the write only the last.
+      await dieDuring(rig, { client: 0, skipped: 1, brick: 2 }, () => volume.writeFd(fd, NEW))
+      cluster.stopBrick(2, false)
+      await rig.pass(4000)
+      await dieDuring(rig, { client: 1, skipped, brick: 0 }, () => second.writeFd(secondFd, OLD))
+      cluster.stopBrick(1, false)
+      await cluster.startBrick(2)
+      await rig.pass(10_000)
+      const reading = rig
+        .client(2)
+        .volume.read('/f')
+        .catch(() => OLD)
+      await rig.pass(10_000)
+      await cluster.startBrick(1)
+      expect([OLD, NEW]).toContain(await rig.finish(reading))
+    },
+  )
+
+  it('a full disk refuses an overwrite that it cannot log', async () => {
+    const { rig, cluster, volume, fd } = await withSyncedFile()
+    await rig.pass(5000)
+    for (const { disk } of cluster.bricks)
+      disk.troubles.errors = { accesses: ['sync'], errno: Errno.ENOSPC, chance: 1 }
+    expect(await rig.finish(volume.writeFd(fd, NEW))).toMatchObject({ errno: Errno.ENOSPC })
+    for (const { disk } of cluster.bricks) disk.troubles.errors = undefined
+    expect(await rig.finish(volume.read('/f'))).toBe(OLD)
+  })
+
+  it("a write without a session, like a GlusterFS client's, is recovered after a blackout", async () => {
+    for (let seed = 1; seed <= 4; seed++) {
+      const { rig, writer } = await start({ ...PLAN, seed })
+      await rig.finish(writer.append(8192))
+      await rig.pass(130_000)
+      for (const { disk } of rig.cluster.bricks) disk.files.syncAll()
+      const setBytes = Reflect.get(Dict.prototype, 'setBytes')
+      const spy = vi.spyOn(Dict.prototype, 'setBytes').mockImplementation(function (key, value) {
+        return key === UNDO_KEY ? this : setBytes.call(this, key, value)
+      })
+      await rig.finish(writer.write(0, 8192)).finally(() => spy.mockRestore())
+      blackout(rig)
+      expect(writer.fault(good(await reread(rig)).data)).toBeUndefined()
+    }
+  })
+
+  it('a sync of appends outdates a brick that has just lost power', async () => {
+    const { rig, writer } = await start(PLAN)
+    const { cluster } = rig
+    cluster.stopClient(cluster.healer, true)
+    await rig.finish(writer.append(5000))
+    cluster.brick(2).disk.files.syncAll()
+    cluster.stopBrick(2, true)
+    await rig.pass(10)
+    await rig.finish(writer.sync())
+    cluster.stopClient(rig.client(0), false)
+    for (const index of [0, 1]) {
+      chooseLosses(cluster.brick(index).disk.files, LOSE_ALL)
+      cluster.stopBrick(index, true)
+    }
+    for (const index of [1, 2]) await cluster.startBrick(index)
+    const { volume } = await cluster.addClient()
+    await rig.pass(4000)
+    void volume.read('/f').catch(() => {})
+    await rig.pass(10_000)
+    expect(good(await reread(rig)).data).toEqual(writer.content)
+  })
 })

@@ -3,7 +3,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import { good } from '../../../test-volume.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from '../../directed.ts'
-import { makePlan, type Plan } from '../../plan.ts'
+import { makePlan, type Plan, UNFLUSHED } from '../../plan.ts'
 import { differences } from '../../stored.ts'
 
 const BYTES = 8192
@@ -13,7 +13,11 @@ const SEEDS = [1, 2, 3, 4]
 async function start(changes: Partial<Plan>) {
   const rig = await DirectedVolume.start({
     ...makePlan(1, { shape: 'replica-3' }),
-    ...{ clients: 1, options: {}, volumeOptions: { 'performance.write-behind': 'off' } },
+    ...{
+      clients: 1,
+      options: {},
+      volumeOptions: { ...UNFLUSHED, 'performance.write-behind': 'off' },
+    },
     ...changes,
   })
   const { volume } = rig.client(0)

@@ -223,24 +223,6 @@ test('self-heal completes a deletion on disperse that a crash interrupts while a
   expect(BRICKS.filter(hasFile)).toEqual([])
 })
 
-knownFault(KnownFault.UNDECIDED_STRIPE, OLD, async () => {
-  const disperse = { redundancy: 1, undoLog: 'sync' } as const
-  const rig = await DirectedVolume.start({ ...DISPERSED, disperse, clients: 2 })
-  const { cluster } = rig
-  const { volume, name } = rig.client(0)
-  const { fd } = await rig.finish(volume.create('/f'))
-  good(await rig.finish(volume.writeFd(fd, OLD)))
-  good(await rig.finish(volume.top.fsync(volume.ctx, { fd, datasync: false })))
-  // The overwrite needs a new session, which begins only on the first brick.
-  cluster.network.filter = (from, to) => from !== name || to === 'brick-0'
-  void volume.writeFd(fd, NEW)
-  await rig.pass(100)
-  cluster.stopClient(rig.client(0), true)
-  cluster.stopBrick(1, false)
-  await rig.pass(4000)
-  return rig.finish(rig.client(1).volume.read('/f').catch(String))
-})
-
 knownFault(KnownFault.LONE_ARBITER, [], async () => {
   const pending = []
   for (let seed = 1; seed <= 8 && pending.length === 0; seed++) {

@@ -1,7 +1,7 @@
 /** Decides where a file ends after a power failure has interrupted an appending session. */
 
 import { type Fd, limitOf } from '@ashlar/core'
-import { CHUNK_BYTES, fragmentBytes, has, NO_CHILDREN, only, size } from '@ashlar/formats'
+import { CHUNK_BYTES, fragmentBytes, has, indices, NO_CHILDREN, only, size } from '@ashlar/formats'
 import type { DisperseSet } from '../disperse-set.ts'
 import type { InodeLock } from '../inode-lock.ts'
 
@@ -23,8 +23,16 @@ export async function validSize(
     lock.drop(lost)
     return lock.size
   }
-  // A sync returns only after a quorum has removed the xattr, and every quorum has one of these bricks.
-  const neverSynced = size(undo.unsynced & lock.good) > set.redundancy
+  // A brick drops a kept size only when the session ends, and every good brick has then flushed the file.
+  const ended = undo.withoutSize & ~undo.withRecords & lock.good
+  const hasEnded = ended !== NO_CHILDREN && (lost & ~undo.keepingSize) === NO_CHILDREN
+  if (hasEnded && size(lock.good) <= set.dataCount) return lock.size
+  // A sync within the session would have covered or outdated the lost bricks. A later one returns
+  // only after a quorum has removed the xattr, and every quorum has one of these bricks.
+  const marked = indices(undo.unsynced & lock.good).filter(
+    index => undo.syncedSize(only(index)) === synced,
+  )
+  const neverSynced = marked.length > set.redundancy
   const agreed = await agreedSize(set, lock, fd, synced)
   const allRead = lock.present === set.all && lock.good === lock.initial.good
   return agreed === lock.size || neverSynced || allRead ? agreed : undefined

@@ -34,6 +34,7 @@ import type { DisperseSet } from '../disperse-set.ts'
 import { Change, InodeLock } from '../inode-lock.ts'
 import { StripeChooser } from './choose.ts'
 import { type Damage, NO_DAMAGE } from './damage.ts'
+import { withoutEnded } from './ended-sessions.ts'
 import { History, readLog } from './history.ts'
 import { validSize } from './lost-appends.ts'
 import { overlayOf, type Repair } from './overlay.ts'
@@ -227,7 +228,10 @@ class Recovery {
         return undefined
       }),
     )
-    return new History(logs, bytes, lock.undo.withGaps)
+    const { good, undo } = lock
+    // More fragments can be compared, which also confirms the session's end.
+    const needed = size(good) > set.dataCount ? logs : withoutEnded(logs, undo.logIds, good)
+    return new History(needed, bytes, undo.withGaps)
   }
 
   /** Decides the stripes of one run, and lists the chunks that differ from the decision. */

@@ -3,11 +3,14 @@
 import type { Dict, Random } from '@ashlar/core'
 import {
   type ChildMask,
+  encodeNumbers,
   flagsOf,
+  has,
   indices,
   NO_CHILDREN,
   SessionAction,
   SYNCED_SIZE_KEY,
+  UNDO_LOG_ID_KEY,
   UndoFlag,
   where,
   withAction,
@@ -27,13 +30,17 @@ export class UndoSession {
   logging: ChildMask = NO_CHILDREN
   /** The bricks that have begun it as an appending session. */
   appending: ChildMask = NO_CHILDREN
-  /** The bricks with a log that another session has left; see `UndoFlag` for all six. */
+  /** The bricks with a log that another session has left; see `UndoFlag` for all eight. */
   abandoned: ChildMask = NO_CHILDREN
   withRecords: ChildMask = NO_CHILDREN
   interrupted: ChildMask = NO_CHILDREN
   withGaps: ChildMask = NO_CHILDREN
   unsynced: ChildMask = NO_CHILDREN
   lost: ChildMask = NO_CHILDREN
+  keepingSize: ChildMask = NO_CHILDREN
+  withoutSize: ChildMask = NO_CHILDREN
+  /** By brick; see `UNDO_LOG_ID_KEY`. */
+  logIds: readonly (number | undefined)[] = []
   /** What becomes of an abandoned log. Undecided: it stays unless this session changes data. */
   inherited: 'preserve' | 'discard' | undefined
   /** A brick keeps its records until the file is flushed. */
@@ -57,6 +64,8 @@ export class UndoSession {
   /** The bricks that have been told to begin, and had no abandoned log that prevented it. */
   #asked: ChildMask = NO_CHILDREN
   #last = 0
+  /** See `ChangeTag.members`. */
+  #members: Buffer | undefined
   /** In ascending order. */
   readonly #inFlight = new Set<number>()
 
@@ -85,7 +94,7 @@ export class UndoSession {
 
   /** The xdata of an xattrop on the dirty mark. */
   request(action: SessionAction, xdata?: Dict, appendsFrom?: number): Dict {
-    return withAction(xdata, { session: this.#id, action, appendsFrom })
+    return withAction(xdata, { session: this.#id, action, appendsFrom, keepsSize: true })
   }
 
   /** Takes the replies to a `request`. */
@@ -99,8 +108,14 @@ export class UndoSession {
     this.withGaps = flagged(replies, UndoFlag.GAPS)
     this.unsynced = flagged(replies, UndoFlag.UNSYNCED)
     this.lost = flagged(replies, UndoFlag.LOST)
-    if (this.unsynced !== NO_CHILDREN)
+    if (this.unsynced !== NO_CHILDREN) {
       this.#syncedSizes = replies.map(reply => reply?.xdata?.getNumber(SYNCED_SIZE_KEY))
+      this.keepingSize = flagged(replies, UndoFlag.SIZE_KEPT)
+      this.withoutSize = flagged(replies, UndoFlag.NO_SIZE)
+    }
+    this.logIds = replies.map(reply => reply?.xdata?.getNumber(UNDO_LOG_ID_KEY))
+    const members = this.logIds.map((id = 0, index) => (has(this.logging, index) ? id : 0))
+    this.#members = members.some(Boolean) ? encodeNumbers(members) : undefined
     this.synced = flagged(replies, UndoFlag.SYNCED) !== NO_CHILDREN
     this.frozen = flagged(replies, UndoFlag.FROZEN) !== NO_CHILDREN
     if (action !== SessionAction.QUERY) this.#asked = this.#enabled & ~this.abandoned
@@ -127,7 +142,7 @@ export class UndoSession {
     const { acknowledged, flushed } = this
     this.#inFlight.add(number)
     const result = await change(
-      withTag(xdata, { session: this.#id, number, acknowledged, flushed }),
+      withTag(xdata, { session: this.#id, number, acknowledged, flushed, members: this.#members }),
     )
     this.#inFlight.delete(number)
     this.lastAnswered = Math.max(this.lastAnswered, number)
@@ -136,6 +151,7 @@ export class UndoSession {
 
   /** Takes the replies to a write. */
   written(replies: Replies): void {
+    if (replies.every(reply => reply?.ok !== false)) this.#members = undefined
     this.recalled ||= (flagged(replies, UndoFlag.RECALL) & this.logging) !== NO_CHILDREN
     this.full ||= flagged(replies, UndoFlag.FULL) !== NO_CHILDREN
   }
