@@ -79,8 +79,7 @@ export const PROTECTION_OPERATIONS = tagged('volumes', {
   protectVolume: {
     method: 'POST',
     path: '/v1/volumes/:name/protect',
-    summary:
-      'Switches on scrubs and scheduled snapshots. Keeps existing settings.',
+    summary: 'Switches on scrubs and scheduled snapshots. Keeps existing settings.',
     body: protectRequest,
     reply: protectPlan,
   },
