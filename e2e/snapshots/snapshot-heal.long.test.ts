@@ -220,7 +220,7 @@ describe.skipIf(unfit !== undefined)('snapshots', { timeout: 400_000 }, () => {
     expect(await fs.readFile(`${(await cluster.mount('gv0')).path}/busy`)).toEqual(data)
   })
 
-  test('do not count a disperse brick that was not healed at the cut, until it is rebuilt', async () => {
+  test('rebuild a disperse brick that was not healed at the cut', async () => {
     await using site = await startSite()
     const { cluster, run, brick } = site
     await cluster.volume('gv0', 3, {}, ['disperse', '3'])
@@ -303,7 +303,8 @@ describe.skipIf(unfit !== undefined)('snapshots', { timeout: 400_000 }, () => {
       for (const name of [`f${n}`, 'lost']) await overwrite(`${tree(n)}/${name}`, 'ROT')
     await run(`volume replace-brick gv0 ${brick(3)} ${brick(4)} commit force`)
     await site.reports(/SNAPSHOT_DEGRADED .*\/lost: it does not match its signature/)
-    await expect(fs.stat(tree(4))).rejects.toMatchObject({ code: 'ENOENT' })
+    expect((await fs.readFile(`${tree(4)}/f1`)).equals(LARGE)).toBe(true)
+    expect((await fs.stat(`${tree(4)}/lost`)).size).toBe(0)
     await fs.writeFile(`${tree(2)}/lost`, LARGE)
     await run('volume start gv0 force')
     await site.rebuilt(tree(4))

@@ -103,6 +103,7 @@ export {
   deleteSnapshot,
   dropSpare,
   listSnapshots,
+  publishRebuilt,
   purgeSnapshots,
   purgeSnapshotsDurably,
   writeRecord as writeSnapshotRecord,
@@ -118,6 +119,7 @@ export {
   type SnapshotUsage,
 } from './storage/snapshot/protocol.ts'
 export { cloneSnapshot, emptyBrick, restoreSnapshot } from './storage/snapshot/restore.ts'
+export type { SetMember } from './storage/snapshot/stale-copies.ts'
 export { findRetainedFile } from './storage/snapshot/retention.ts'
 export {
   checkRestore,
@@ -125,14 +127,18 @@ export {
   type SnapshotDamage,
 } from './storage/snapshot/restore-check.ts'
 export {
+  currentHolders,
   isServedBy,
-  staleAmong,
+  judgeCopies,
   type SnapshotSet,
+  type StaleCopy,
   type UnhealedObject,
   unhealedObjects,
+  type UnhealedPage,
   type Witness,
 } from './storage/snapshot-heal/freshness.ts'
-export { rebuildSnapshot } from './storage/snapshot-heal/rebuild.ts'
+export { markStaleCopies } from './storage/snapshot-heal/marking.ts'
+export { type RebuildOutcome, rebuildSnapshot } from './storage/snapshot-heal/rebuild.ts'
 export { repairSnapshot } from './storage/snapshot-heal/repair.ts'
 export type { SnapshotHeal } from './storage/snapshot-heal/sources.ts'
 export { entryFates, xattrFates } from './storage/state-table.ts'

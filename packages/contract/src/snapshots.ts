@@ -46,7 +46,7 @@ export const snapshotView = z.object({
       files: z.array(z.object({ path: z.string(), reason: z.string() })),
     })
     .optional(),
-  /** Some of its bricks lack it, so it has less redundancy than its volume. */
+  /** Some of its bricks lack it or files of it, so it has less redundancy than its volume. */
   degraded: z.boolean().optional(),
   /** Those that its bricks use. */
   methods: z.array(snapshotMethod),
@@ -80,6 +80,8 @@ export const snapshotBrickStatus = z.object({
   brick: z.string(),
   /** `missing`: the brick does not have the snapshot. `unknown`: its server does not reply. */
   state: z.enum(['present', 'missing', 'unknown']),
+  /** The brick lacks the current state of some files, and serves the others. */
+  stale: z.boolean().optional(),
   method: snapshotMethod.nullable(),
   running: z.boolean(),
   pid: z.number().int().nullable(),

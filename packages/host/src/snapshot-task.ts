@@ -15,16 +15,24 @@ import {
   measureSnapshot,
   type MirrorProgress,
   type Omitted,
+  publishRebuilt,
   purgeSnapshotsDurably,
   type RestoreNeeds,
   restoreSnapshot,
+  type SetMember,
   type SnapshotMethod,
   snapshotMethodOf,
   type SnapshotUsage,
-  type UnhealedObject,
   unhealedObjects,
+  type UnhealedPage,
 } from '@ashlar/brick'
-import { healSnapshot, type SnapshotHealResult, type SnapshotHealTask } from './snapshot-heal.ts'
+import {
+  healSnapshot,
+  markSnapshot,
+  type SnapshotHealResult,
+  type SnapshotHealTask,
+  type SnapshotMarkTask,
+} from './snapshot-heal.ts'
 
 /** The first argument of `glusterfs` for such a process. The second is its log file. */
 export const SNAPSHOT_TASK_FLAG = '--snapshot-task'
@@ -33,25 +41,37 @@ export const SNAPSHOT_TASK_FLAG = '--snapshot-task'
 export type SnapshotTask = { readonly brickPath: string } & Readonly<
   | { kind: 'measure'; id: string | null }
   | { kind: 'held'; ids: readonly string[]; budgetMs: number }
-  | { kind: 'unhealed'; gfids: readonly string[] | undefined }
+  | { kind: 'unhealed'; gfids: readonly string[] | undefined; after: string | undefined }
   | { kind: 'check'; id: string }
+  | SnapshotMarkTask
   | SnapshotHealTask
+  | { kind: 'publish'; id: string }
   | { kind: 'delete'; id: string; keepAsSpare: boolean }
   | { kind: 'drop-spare' }
+  | { kind: 'purge' }
   | { kind: 'method' }
   | { kind: 'retained'; autoCommitSeconds: number | undefined }
-  | { kind: 'restore'; id: string | null; blame: EmptyBricks | null; wasSole?: boolean }
+  | {
+      kind: 'restore'
+      id: string | null
+      blame: EmptyBricks | null
+      wasSole?: boolean
+      member?: SetMember | undefined
+    }
   | { kind: 'clone'; id: string; blame: EmptyBricks | null; target: string; volumeId: string }
 >
 
 interface Results {
   measure: SnapshotUsage | null
   held: HeldSpace
-  unhealed: UnhealedObject[]
+  unhealed: UnhealedPage
   check: RestoreNeeds
+  mark: boolean
   heal: SnapshotHealResult
+  publish: null
   delete: null
   'drop-spare': null
+  purge: null
   method: SnapshotMethod
   retained: string | null
   restore: Omitted | null
@@ -59,7 +79,7 @@ interface Results {
 }
 export type SnapshotTaskResult<T extends SnapshotTask> = Results[T['kind']]
 
-/** Every task can be repeated after an interruption. */
+/** Every task but `publish` can be repeated after an interruption. */
 export async function runSnapshotTask(
   env: Env,
   task: SnapshotTask,
@@ -79,19 +99,25 @@ export async function runSnapshotTask(
     case 'drop-spare':
       dropSpare(brickPath)
       return purgeSnapshotsDurably(brickPath)
+    case 'purge':
+      return purgeSnapshotsDurably(brickPath)
     case 'method':
       return snapshotMethodOf(brickPath)
     case 'unhealed':
-      return unhealedObjects(brickPath, task.gfids)
+      return unhealedObjects(brickPath, task)
     case 'check':
       return checkRestore(brickPath, task.id, onProgress)
+    case 'mark':
+      return markSnapshot(env, task, onProgress)
     case 'heal':
       return healSnapshot(env, task, onProgress)
+    case 'publish':
+      return publishRebuilt(brickPath, task.id)
     case 'restore': {
-      const { id, blame, wasSole } = task
+      const { id, blame, wasSole, member } = task
       const omitted = await (id === null
         ? emptyBrick(env, brickPath)
-        : restoreSnapshot({ env, brickPath, id, wasSole, onProgress }))
+        : restoreSnapshot({ env, brickPath, id, wasSole, member, onProgress }))
       if (blame !== null) await markForEmptyBricks(env, brickPath, blame)
       return omitted
     }

@@ -36,6 +36,7 @@ export const O = {
 
 /** renameat2 flags (linux/fs.h). */
 export const RENAME_NOREPLACE = 1
+export const RENAME_EXCHANGE = 2
 
 /** setxattr flags (linux/xattr.h). */
 export const XATTR_CREATE = 1

@@ -237,6 +237,7 @@ function statusElement({
       element('data_percentage', 'N/A'),
       element('lvSize', 'N/A'),
       element('state', brick.state),
+      brick.stale === true ? element('stale', 1) : undefined,
       element('method', brick.method ?? 'N/A'),
       element('heldBytes', brick.heldBytes ?? 'N/A'),
       brick.spareBytes === undefined ? undefined : element('spareBytes', brick.spareBytes),
@@ -263,17 +264,20 @@ function statusElement({
   ])
 }
 
-function methodText({ state, method }: SnapshotBrickStatus): string {
+function methodText({ state, stale, method }: SnapshotBrickStatus): string {
   if (state === 'missing') return 'none: the brick does not have the snapshot'
   const text = method === null ? 'N/A' : METHODS[method]
-  return state === 'unknown' ? `${text} (its server or disk does not reply)` : text
+  if (state === 'unknown') return `${text} (its server or disk does not reply)`
+  return stale === true ? `${text} (some files are stale until it is rebuilt)` : text
 }
 
 function remarkOf({ state, complete, degraded, omitted }: SnapshotView): string | undefined {
   if (state !== 'ready') return STATES[state]
   if (omitted !== undefined) return `Incomplete: ${omitted.count} files are not included in full`
   if (!complete) return 'Incomplete: bricks that had some of its files are gone'
-  return degraded === true ? 'Degraded: a brick lacks it until it is rebuilt' : undefined
+  return degraded === true
+    ? 'Degraded: a brick lacks it or some of its files until it is rebuilt'
+    : undefined
 }
 
 function remaining({ count, effectiveHardLimit }: SnapshotAllowance): number {

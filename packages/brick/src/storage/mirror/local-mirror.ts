@@ -65,6 +65,8 @@ export interface LocalMirrorDeps {
   defer?(change: FileChange): boolean
   /** Called after the copy of a regular file that was not deferred. */
   copied?(gfid: Gfid): Promise<void>
+  /** Called when a file's data cannot be copied. Returns true if the caller deals with the file. */
+  excuses?(gfid: Gfid): Promise<boolean>
 }
 
 export class LocalMirror {
@@ -205,6 +207,9 @@ export class LocalMirror {
         const slowed = size > THROTTLED_BYTES_MIN ? throttle : undefined
         await copyRange({ source: source as number, target, step, throttle: slowed }, range)
       }
+    } catch (error) {
+      if ((await deps.excuses?.(gfid)) === true) return
+      throw error
     } finally {
       if (source !== undefined) sys.close(source)
       sys.close(target)

@@ -1,6 +1,7 @@
 import { AFR_PREFIX, ChangeKind, encodeCounters, encodeDelta } from '@ashlar/formats'
 import { expect, test } from 'vitest'
-import { freshAmong, staleAmong } from './freshness.ts'
+import { WITHHELD } from '../snapshot/stale-copies.ts'
+import { freshAmong, judgeCopies } from './freshness.ts'
 
 const bricks = ['a', 'b', 'c']
 const BLAME = encodeCounters([1, 0, 0]).toString('base64')
@@ -16,13 +17,18 @@ const witnessesOf = (blames: string) =>
   }))
 
 test.each([
-  ['one blamed replica', ['ab cb'], undefined, ['b']],
-  ['two blamed replicas', ['ab', 'ac'], undefined, ['b', 'c']],
-  ['an arbiter', ['ab cb'], 'c', ['b']],
-  ['no data brick with every file', ['ab cb', 'ba ca'], 'c', []],
-  ['a split-brain', ['ab', 'ab ac ba'], undefined, []],
-])('a snapshot gives up only stale bricks that it can rebuild: %s', (_, files, arbiter, stale) => {
-  expect(staleAmong({ bricks, arbiter }, files.map(witnessesOf), bricks)).toEqual(stale)
+  ['one blamed replica', 'ab cb', undefined, false, { b: 1 }],
+  ['an arbiter that is current', 'ab cb', 'c', false, { b: 1 }],
+  ['a stale arbiter', 'ac bc', 'c', false, { c: 1 }],
+  ['only a current arbiter', 'ca cb', 'c', true, { a: 1, b: 1 }],
+  ['a split-brain', 'ab ac ba', undefined, true, { a: WITHHELD, b: WITHHELD, c: WITHHELD }],
+])('each stale replica of a file blames itself: %s', (_, blames, arbiter, isLost, counters) => {
+  const file = { gfid: 'f', witnesses: witnessesOf(blames) }
+  const verdict = judgeCopies({ bricks, arbiter }, file, bricks)
+  expect(verdict.isLost).toBe(isLost)
+  expect(Object.fromEntries(verdict.stale.map(each => [each.brick, each.counters[0]]))).toEqual(
+    counters,
+  )
 })
 
 test('a rebuild does not copy an unfilled replica whose accuser is lost', () => {

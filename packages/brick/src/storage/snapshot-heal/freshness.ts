@@ -1,25 +1,28 @@
 /** Which bricks of a set have the current state of an object. */
 
-import { Dict, type Gfid, parseGfid } from '@ashlar/core'
+import { Dict, type Gfid } from '@ashlar/core'
 import {
   AFR_PREFIX,
   ChangeKind,
   type ChildMask,
+  type Counters,
   decodeCounters,
   decodeState,
   indices,
+  isZero,
   judgeReplicas,
   NO_CHILDREN,
   resolveFragments,
   withDataOf,
 } from '@ashlar/formats'
-import { gfidFrom, locate, pagesOf, pathOf } from '../disk.ts'
+import { gfidFrom, locate, pathOf } from '../disk.ts'
 import { readAttributes } from '../mirror/attributes.ts'
 import type { Attributes } from '../mirror/commands.ts'
 import { openTree } from '../posix/setup.ts'
+import { pendingNamesOf, WITHHELD } from '../snapshot/stale-copies.ts'
 
-/** The entries of one heal index that `unhealedObjects` returns. */
-const INDEX_ENTRIES_MAX = 10_000
+/** The entries of a heal index that `unhealedObjects` returns at a time. */
+const PAGE_ENTRIES = 4000
 
 /** A replica or disperse set, as it was at the cut. */
 export interface SnapshotSet {
@@ -108,13 +111,29 @@ export interface UnhealedObject extends Pick<Attributes, 'xattrs'> {
   readonly path: string
 }
 
-/** The changelogs and versions of the objects in the tree's heal index, or of these `gfids`. */
-export function unhealedObjects(root: string, gfids?: readonly string[]): UnhealedObject[] {
+export interface UnhealedPage {
+  readonly objects: UnhealedObject[]
+  /** The gfid after which the next page begins. Null at the end. */
+  readonly last: string | null
+}
+
+/** The changelogs and versions of these `gfids`, or of the heal index's next objects `after` a gfid. */
+export function unhealedObjects(
+  root: string,
+  { gfids, after = '' }: { gfids?: readonly string[] | undefined; after?: string | undefined },
+  pageEntries: number = PAGE_ENTRIES,
+): UnhealedPage {
   using tree = openTree(root)
   const names = [...(gfids ?? [])]
-  for (const page of gfids === undefined ? pagesOf(tree, `${root}/.glusterfs/indices/xattrop`) : [])
-    if (names.push(...page.filter(name => parseGfid(name))) >= INDEX_ENTRIES_MAX) break
-  return names.flatMap(name => {
+  let last: string | null = null
+  for (const page of gfids === undefined ? pendingNamesOf(tree) : []) {
+    const bound = last
+    names.push(...page.filter(name => name > after && (bound === null || name < bound)))
+    if (names.length <= pageEntries) continue
+    names.sort().length = pageEntries
+    last = names.at(-1) as string
+  }
+  const objects = names.flatMap(name => {
     const gfid: Gfid = gfidFrom(name)
     const object = locate(tree, gfid)
     if (object === undefined) return []
@@ -123,6 +142,7 @@ export function unhealedObjects(root: string, gfids?: readonly string[]): Unheal
     )
     return { gfid: name, path: pathOf(tree, gfid) ?? `<gfid:${name}>`, xattrs }
   })
+  return { objects, last }
 }
 
 /** True if the `holders` among the witnesses can serve the object's current state. */
@@ -136,22 +156,44 @@ export function isServedBy(
   )
 }
 
-/** The holders that lack the current state of an object. None if the others could not replace them. */
-export function staleAmong(
+/** The ids of the bricks that have a file's current data. */
+export function currentHolders(set: SnapshotSet, witnesses: readonly Witness[]): string[] {
+  return freshAmong(set, witnesses, ChangeKind.DATA).map(({ brick }) => brick)
+}
+
+/** A brick's copy of an object that is not current. */
+export interface StaleCopy {
+  readonly brick: string
+  readonly gfid: string
+  /** The self-blame of a replica: 1 where another brick is current, and `WITHHELD` where none is. */
+  readonly counters: Counters
+  /** For a directory: the bricks whose entries are compared with this one's. */
+  readonly references: readonly string[]
+}
+
+/** Judges one object of a snapshot. `isLost`: it belongs to the snapshot, and no read can succeed. */
+export function judgeCopies(
   set: SnapshotSet,
-  objects: readonly (readonly Witness[])[],
+  { gfid, witnesses }: { readonly gfid: string; readonly witnesses: readonly Witness[] },
   holders: readonly string[],
-): string[] {
-  const served = objects.filter(witnesses => isServedBy(set, witnesses, holders))
+): { isLost: boolean; stale: StaleCopy[] } {
+  const isServed = isServedBy(set, witnesses, holders)
+  // Fewer fragments than a read needs are left over from a deletion or a failed creation.
+  if (set.fragments !== undefined && !isServed)
+    return { isLost: witnesses.length >= set.fragments, stale: [] }
   // An arbiter is no source of data, but that does not make it stale.
   const equals = { ...set, arbiter: undefined }
-  const stale = holders.filter(id => served.some(witnesses => !isServedBy(equals, witnesses, [id])))
-  const others = holders.filter(id => !stale.includes(id))
-  const canReplace = objects.every(witnesses => {
-    const left = witnesses.filter(({ brick }) => others.includes(brick))
-    // An object that is unreadable and that only stale bricks have was deleted without them.
-    if (!isServedBy(set, witnesses, holders)) return left.length === 0
-    return isServedBy(set, left, others)
+  const current = Object.values(ChangeKind).map(kind =>
+    freshAmong(equals, witnesses, kind).map(({ brick }) => brick),
+  )
+  const stale = holders.flatMap(brick => {
+    const [data = 0, metadata = 0, entry = 0] = current.map(bricks =>
+      bricks.includes(brick) ? 0 : bricks.length > 0 ? 1 : WITHHELD,
+    )
+    const counters = [data, metadata, entry] as const
+    const listers = entry === 1 ? (current[ChangeKind.ENTRY] as string[]) : holders
+    const references = entry === 0 ? [] : listers.filter(id => id !== brick)
+    return isZero(counters) ? [] : [{ brick, gfid, counters, references }]
   })
-  return canReplace ? stale : []
+  return { isLost: !isServed, stale }
 }

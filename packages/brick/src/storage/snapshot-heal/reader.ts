@@ -174,7 +174,7 @@ export function describe(tree: Tree, object: Located): Description {
 }
 
 /** Undefined for a file without a gfid, which no client of the snapshot can open. */
-function entryOf(tree: Tree, fd: number, name: string): ListedEntry | undefined {
+export function entryOf(tree: Tree, fd: number, name: string): ListedEntry | undefined {
   const stat = statOf(fd, name)
   if (stat === undefined) throw new Error('the snapshot is being deleted')
   const gfid = tree.storedGfid({ directoryFd: fd, name })

@@ -5,6 +5,7 @@ import {
   forEachConcurrently,
   type Gfid,
   gfidText,
+  isBrickEntry,
   ROOT_GFID,
   type Subdirectory,
   type Visit,
@@ -16,11 +17,9 @@ import {
   decodeCounters,
   EC_DIRTY_KEY,
   EC_VERSION_KEY,
-  encodeDelta,
   isZero,
   timesShowChanges,
   UNKNOWN_LOSS,
-  ZERO_PAIR,
 } from '@ashlar/formats'
 import * as sys from '@ashlar/sys'
 import { closing } from '../../closing.ts'
@@ -33,7 +32,7 @@ import {
   VERSION_KEY,
 } from '../bitrot/format.ts'
 import { storedStamp } from '../bitrot/state.ts'
-import { gfidFrom, isDirectory, locate, type Located, must, openFile } from '../disk.ts'
+import { gfidFrom, isDirectory, locate, type Located, must, openFile, pagesOf } from '../disk.ts'
 import { writeAttributes } from '../mirror/attributes.ts'
 import { Destination } from '../mirror/destination.ts'
 import { Omissions, type Omitted } from '../mirror/omissions.ts'
@@ -47,53 +46,61 @@ import {
   createHome,
   discard,
   listSnapshots,
-  moveTree,
+  publishRebuilt,
   readRecord,
   rebuildPath,
-  syncHome,
   writeRecord,
 } from '../snapshot/layout.ts'
 import type { SnapshotMethod } from '../snapshot/protocol.ts'
 import { writeReservations } from '../snapshot/reservations.ts'
 import { methodOf, NoSpaceError, requireSpace } from '../snapshot/space.ts'
+import { currentEntries, doubtfulEntries } from './entries.ts'
 import { fillFile, seedFile } from './file-fill.ts'
 import { fragmentStateOf, freshAmong, xattrOf } from './freshness.ts'
 import { LogFill } from './log-fill.ts'
-import {
-  describe,
-  type Description,
-  type ListedEntry,
-  mayBeInFlight,
-  type ReadResults,
-} from './reader.ts'
+import { describe, type Description, type ListedEntry, mayBeInFlight } from './reader.ts'
 import {
   callHolder,
   describeAll,
   healReserveOf,
+  NoSourceError,
   ObjectError,
   requireFresh,
   type SnapshotHeal,
   type Source,
   TornError,
 } from './sources.ts'
+import { standIn } from './stand-in.ts'
 
 const PARALLEL_FILES = 8
 const BATCH_ENTRIES = 128
 /** File times come from other clocks than the time of a cut. */
 const CLOCK_MARGIN_S = 2
 
-/** The rebuilt snapshot that is closest in time. */
+/** The brick's stale tree of the snapshot, or else the rebuilt snapshot that is closest in time. */
 interface Neighbour {
   readonly tree: Tree
   /** A file with an earlier mtime was not being written at either cut. */
   readonly restedBefore: number
 }
 
-/** `cut`: the second of the snapshot. The brick has the snapshot afterwards, unless objects have `failed`. */
-export async function rebuildSnapshot(
-  heal: SnapshotHeal,
-  cut: number,
-): Promise<{ method: SnapshotMethod; failed: Omitted; torn: Omitted }> {
+export interface RebuildOutcome {
+  readonly method: SnapshotMethod
+  /** The objects that the tree has only as placeholders or stale copies, until another attempt. */
+  readonly failed: Omitted
+  /** Likewise, but no brick of the set has them. */
+  readonly lost: Omitted
+  /** The number of holders that were down. */
+  readonly absent: number
+  /** A holder was down, and may still blame this brick for objects that are current now. */
+  readonly staysBlamed: boolean
+}
+
+/**
+ * `cut`: the second of the snapshot. The brick has the snapshot afterwards. If its stale tree is among
+ * the holders, the caller stops the readers of that tree, and then calls `publishRebuilt`.
+ */
+export async function rebuildSnapshot(heal: SnapshotHeal, cut: number): Promise<RebuildOutcome> {
   const { env, brickPath, id, brick } = heal
   const method = methodOf(brickPath) === 'copy' ? 'copy' : 'reflink'
   const [nearest] = listSnapshots(brickPath)
@@ -108,28 +115,23 @@ export async function rebuildSnapshot(
   using target = createTree(path)
   using log = new LogFill(path, env)
   using live = openTree(brickPath)
+  using own = heal.holders.has(brick) ? openTree(completePath(brickPath, id)) : undefined
   using tree = nearest && openTree(completePath(brickPath, nearest.id))
-  const neighbour = tree && {
-    tree,
-    restedBefore: Math.min(cut, nearest?.cut ?? 0) - CLOCK_MARGIN_S,
-  }
-  const { failed, torn } = await new Rebuild(heal, { target, log }, live, neighbour)
+  const restedBefore = Math.min(cut, nearest?.cut ?? 0) - CLOCK_MARGIN_S
+  const neighbour = own ? { tree: own, restedBefore: 0 } : tree && { tree, restedBefore }
+  const outcome = await new Rebuild(heal, { target, log }, { live, own }, neighbour)
     .run()
     .catch((error: unknown) => {
       // A tree that cannot be completed must not keep the brick full.
       if (error instanceof NoSpaceError) discard(brickPath, path)
       throw error
     })
-  if (failed.count > 0) return { method, failed, torn }
   log.seal()
   await markSynced(target, env.random)
   writeRecord(path, { method, since: 0, rebuilt: { brick, cut } })
   await syncTree(target)
-  // A tree that the pool does not count may be unsettled, or another brick's.
-  discard(brickPath, completePath(brickPath, id))
-  moveTree(path, completePath(brickPath, id))
-  await syncHome(brickPath)
-  return { method, failed, torn }
+  if (own === undefined) await publishRebuilt(brickPath, id)
+  return { method, absent: heal.absent, ...outcome }
 }
 
 class Rebuild {
@@ -137,11 +139,14 @@ class Rebuild {
   readonly #target: Tree
   readonly #log: LogFill
   readonly #live: Tree
+  /** The brick's stale tree of this snapshot. */
+  readonly #own: Tree | undefined
   readonly #neighbour: Neighbour | undefined
   readonly #destination: Destination
   readonly #failed = new Omissions()
-  /** The files that have a placeholder instead of a fragment. */
-  readonly #torn = new Omissions()
+  readonly #lost = new Omissions()
+  readonly #directories = new Set<string>()
+  #wasBlamed = false
   readonly #stamp: string
   #files = 0
   #bytes = 0
@@ -149,29 +154,29 @@ class Rebuild {
   constructor(
     heal: SnapshotHeal,
     { target, log }: { target: Tree; log: LogFill },
-    live: Tree,
+    { live, own }: { live: Tree; own: Tree | undefined },
     neighbour: Neighbour | undefined,
   ) {
     this.#heal = heal
     this.#target = target
     this.#log = log
     this.#live = live
+    this.#own = own
     this.#neighbour = neighbour
     this.#destination = new Destination(target, heal.env.random, () => this.#step(0))
     this.#stamp = storedStamp(live.root, heal.env.log) ?? ''
   }
 
-  async run(): Promise<{ failed: Omitted; torn: Omitted }> {
+  async run(): Promise<Omit<RebuildOutcome, 'method' | 'absent'>> {
     const { namespace, handlers } = this.#destination
     namespace.open()
     await handlers.clearIndices({}, undefined)
-    await new Crawler<Gfid>({
-      visit: gfid => this.#attempt(gfid, '', () => this.#visit(gfid)),
-    }).run(ROOT_GFID)
+    await new Crawler<Gfid>({ visit: gfid => this.#visit(gfid) }).run(ROOT_GFID)
     while (!namespace.purge());
     namespace.close()
     this.#step(0)
-    return { failed: this.#failed.report(), torn: this.#torn.report() }
+    const staysBlamed = this.#wasBlamed && this.#heal.absent > 0
+    return { failed: this.#failed.report(), lost: this.#lost.report(), staysBlamed }
   }
 
   readonly #step = (bytes: number): void => {
@@ -185,8 +190,9 @@ class Rebuild {
     } catch (error) {
       if (!(error instanceof ObjectError)) throw error
       const path = `${this.#target.handles.pathOf(parent)?.replace(/\/$/, '')}/${name}`
-      // A holder that is down may have the missing fragment.
-      const list = error instanceof TornError && this.#heal.absent === 0 ? this.#torn : this.#failed
+      // A holder that is down may have the object.
+      const isLost = error instanceof NoSourceError && this.#heal.absent === 0
+      const list = isLost ? this.#lost : this.#failed
       list.add({ parent, name, path, reason: error.message })
       this.#heal.env.log.warning('a file of a snapshot cannot be rebuilt', {
         path,
@@ -197,91 +203,84 @@ class Rebuild {
   }
 
   async #visit(gfid: Gfid): Promise<Visit<Gfid>> {
-    const all = await describeAll(this.#heal, gfidText(gfid))
-    const fresh = requireFresh(this.#heal, all, ChangeKind.ENTRY)
-    const entries = await this.#entriesOf(gfid, fresh)
-    const subdirectories: Subdirectory<Gfid>[] = []
-    for (let at = 0; at < entries.length; at += BATCH_ENTRIES) {
-      const batch = entries.slice(at, at + BATCH_ENTRIES)
-      this.#step(0)
-      const results = this.#destination.namespace.apply(gfid, batch)
-      if (results?.every(({ outcome }) => outcome !== 'retry') !== true)
-        throw new ObjectError('the bricks disagree on the place of a directory')
-      // Two hard links must not be filled concurrently.
-      const files = new Map<Gfid, string>()
-      for (const { name, object } of batch) {
-        if (isDirectory(object.mode)) subdirectories.push([name, gfidFrom(object.gfid)])
-        else files.set(gfidFrom(object.gfid), name)
-      }
-      const errors: unknown[] = []
-      await forEachConcurrently([...files], PARALLEL_FILES, async ([file, name]) => {
-        if (errors.length === 0)
-          await this.#attempt(gfid, name, () => this.#copyFile(file)).catch(error =>
-            errors.push(error),
-          )
-      })
-      if (errors.length > 0) throw errors[0]
-    }
-    await this.#finish(gfid, all, fresh[0], undefined)
+    const heal = this.#heal
+    const current = await this.#attempt(gfid, '', async () => {
+      const all = await describeAll(heal, gfidText(gfid))
+      const fresh = requireFresh(heal, all, ChangeKind.ENTRY)
+      return { all, content: fresh[0], entries: await currentEntries(heal, gfid, fresh) }
+    })
+    // A doubtful entry must not take a directory from its place below a current one.
+    const entries =
+      current?.entries ??
+      (await doubtfulEntries(heal, gfid)).filter(
+        ({ object }) => !this.#directories.has(object.gfid),
+      )
+    const { subdirectories, isComplete } = await this.#place(gfid, entries)
+    const finished =
+      current &&
+      (await this.#attempt(gfid, '', async () => {
+        if (!isComplete) throw new ObjectError('the bricks disagree on the place of a directory')
+        await this.#finish(gfid, current.all, current.content, undefined)
+        return true
+      }))
+    if (finished !== true) await this.#standIn(gfid, current === undefined && isComplete)
     return { subdirectories }
   }
 
-  /** An entry on fewer bricks than a read needs is the remnant of an interrupted change. */
-  async #entriesOf(gfid: Gfid, fresh: readonly Source[]): Promise<ListedEntry[]> {
-    const votes = new Map<string, { entry: ListedEntry; count: number }>()
-    for (const { brick } of fresh) {
-      for (let offset: number | null = 0; offset !== null;) {
-        const { value }: { value: ReadResults['list'] } = await callHolder(this.#heal, brick, {
-          action: 'list',
-          gfid: gfidText(gfid),
-          offset,
-        })
-        for (const entry of value.entries) {
-          const key = entry.object.gfid + entry.name
-          votes.set(key, { entry, count: (votes.get(key)?.count ?? 0) + 1 })
+  /** Gives a directory these entries, and copies their files. */
+  async #place(
+    gfid: Gfid,
+    entries: readonly ListedEntry[],
+  ): Promise<{ subdirectories: Subdirectory<Gfid>[]; isComplete: boolean }> {
+    const { namespace } = this.#destination
+    const wanted = new Set(entries.map(({ name }) => name))
+    // An interrupted attempt may have had other sources.
+    const surplus = [...pagesOf(this.#target, (locate(this.#target, gfid) as Located).path)]
+      .flat()
+      .filter(name => !wanted.has(name) && !isBrickEntry(gfid, name))
+    namespace.apply(
+      gfid,
+      surplus.map(name => ({ name })),
+    )
+    const subdirectories: Subdirectory<Gfid>[] = []
+    let isComplete = true
+    for (let at = 0; at < entries.length; at += BATCH_ENTRIES) {
+      const batch = entries.slice(at, at + BATCH_ENTRIES)
+      this.#step(0)
+      const results = namespace.apply(gfid, batch)
+      // Two hard links must not be filled concurrently.
+      const files = new Map<Gfid, string>()
+      for (const [n, { name, object }] of batch.entries()) {
+        if ((results?.[n]?.outcome ?? 'retry') === 'retry') isComplete = false
+        else if (!isDirectory(object.mode)) files.set(gfidFrom(object.gfid), name)
+        else {
+          this.#directories.add(object.gfid)
+          subdirectories.push([name, gfidFrom(object.gfid)])
         }
-        offset = value.next
       }
+      const errors: unknown[] = []
+      await forEachConcurrently([...files], PARALLEL_FILES, async ([file, name]) => {
+        if (errors.length === 0) await this.#copyFile(file, gfid, name).catch(e => errors.push(e))
+      })
+      if (errors.length > 0) throw errors[0]
     }
-    const {
-      absent,
-      set: { fragments = 1 },
-    } = this.#heal
-    if ([...votes.values()].some(({ count }) => count < fragments && count + absent >= fragments))
-      throw new ObjectError('an entry of it depends on a brick that is down')
-    const entries = [...votes.values()]
-      .filter(({ count }) => count >= fragments)
-      .map(({ entry }) => entry)
-    if (new Set(entries.map(({ name }) => name)).size < entries.length)
-      throw new ObjectError('an entry of it is in split-brain')
-    return entries
+    return { subdirectories, isComplete }
   }
 
-  async #copyFile(gfid: Gfid): Promise<void> {
-    const heal = this.#heal
-    const all = await describeAll(heal, gfidText(gfid))
-    const object = locate(this.#target, gfid) as Located
-    try {
-      await this.#copyObject(gfid, object, all)
-    } catch (error) {
-      if (error instanceof TornError) this.#leavePlaceholder(gfid, object, all[0] as Source)
-      throw error
-    }
+  async #copyFile(gfid: Gfid, parent: Gfid, name: string): Promise<void> {
+    const copied = await this.#attempt(parent, name, async () => {
+      const all = await describeAll(this.#heal, gfidText(gfid))
+      await this.#copyObject(gfid, locate(this.#target, gfid) as Located, all)
+      return true
+    })
+    if (copied !== true) await this.#standIn(gfid, true)
   }
 
-  /** An empty fragment with the healing bit. No client reads it, and self-heal fills it after a restore. */
-  #leavePlaceholder(gfid: Gfid, object: Located, source: Source): void {
-    const fd = openFile(this.#target, object.path, sys.O.RDWR)
-    const emptied = sys.ftruncate(fd, 0)
-    sys.close(fd)
-    must(emptied, 'empty a file')
-    const xattrs = new Map(source.xattrs)
-    for (const name of [BAD_FILE_KEY, SIGNATURE_KEY, VERSION_KEY]) xattrs.delete(name)
-    const state = encodeDelta({ version: ZERO_PAIR, healing: 1, size: 0 })
-    for (const name of state.keys())
-      xattrs.set(name, (state.getBytes(name) as Buffer).toString('base64'))
-    writeAttributes(this.#target, object, { ...source, xattrs: [...xattrs] })
-    must(this.#destination.index('xattrop').add(gfidText(gfid)), 'add to a heal index')
+  /** For an object without a usable source. `mayKeep`: the stale tree's copy is preferred. */
+  async #standIn(gfid: Gfid, mayKeep: boolean): Promise<void> {
+    const index = this.#destination.index('xattrop')
+    const own = mayKeep ? this.#own : undefined
+    await standIn({ heal: this.#heal, target: this.#target, own, index, step: this.#step }, gfid)
   }
 
   async #copyObject(gfid: Gfid, object: Located, all: readonly Source[]): Promise<void> {
@@ -317,6 +316,7 @@ class Rebuild {
     const unchanged =
       seeded &&
       other &&
+      isZero(decodeCounters(xattrOf(other, AFR_PREFIX + this.#heal.brick))) &&
       source.mtime < neighbour.restedBefore &&
       timesShowChanges(neighbour.restedBefore, source.timesLostAt ?? UNKNOWN_LOSS) &&
       isSameVersion(source, other)
@@ -357,13 +357,13 @@ class Rebuild {
     )
     if (isPending)
       must(this.#destination.index('xattrop').add(gfidText(gfid)), 'add to a heal index')
-    for (const source of all)
-      if (!isZero(decodeCounters(xattrOf(source, blame))))
-        await callHolder(heal, source.brick, {
-          action: 'absolve',
-          gfid: gfidText(gfid),
-          brick: heal.brick,
-        })
+    for (const source of all) {
+      // The stale tree is served until it is replaced, and needs its self-blame.
+      if (source.brick === heal.brick || isZero(decodeCounters(xattrOf(source, blame)))) continue
+      this.#wasBlamed = true
+      const request = { action: 'absolve', gfid: gfidText(gfid), brick: heal.brick } as const
+      await callHolder(heal, source.brick, request)
+    }
   }
 }
 

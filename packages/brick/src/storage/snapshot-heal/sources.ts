@@ -11,25 +11,29 @@ import {
 } from '@ashlar/formats'
 import type { MirrorProgress } from '../snapshot/protocol.ts'
 import { freshAmong, type SnapshotSet, type Witness } from './freshness.ts'
-import type { Description, ReadResults } from './reader.ts'
+import type { Description, ListedEntry, ReadResults } from './reader.ts'
 
-export interface SnapshotHeal {
+/** What a task on one brick's tree of a snapshot needs to read the other trees of the set. */
+export interface SnapshotAccess {
   readonly env: Env
   readonly ctx: Ctx
   readonly brickPath: string
   /** The ids of the snapshot, and of the brick that is healed. */
   readonly id: string
   readonly brick: string
-  readonly set: SnapshotSet
-  /** The other bricks that have the snapshot, by id. */
+  /** The running bricks that have the snapshot, by id. This brick is one if it has a stale tree. */
   readonly holders: ReadonlyMap<string, Pick<Fops, 'ipc'>>
-  /** For disperse: the number of further holders, which are down. */
+  onProgress(progress: MirrorProgress): void
+}
+
+export interface SnapshotHeal extends SnapshotAccess {
+  readonly set: SnapshotSet
+  /** The number of further holders, which are down. */
   readonly absent: number
   /** For disperse: computes this brick's fragment from others, which are in the order of the set. */
   recode(fragments: readonly (Buffer | undefined)[]): Buffer
   /** For disperse: computes this brick's share of the writes in flight. Undefined if a stripe is undecided. */
   rebuildLog(sources: LogSources): Promise<RebuiltLog | undefined>
-  onProgress(progress: MirrorProgress): void
 }
 
 /** A heal runs unattended, so it stops long before clients would get ENOSPC. */
@@ -52,15 +56,18 @@ export class ObjectError extends Error {
   }
 }
 
+/** The running holders lack an object's current state. A later attempt can only gain further holders. */
+export class NoSourceError extends ObjectError {}
+
 /** Too few fragments of a file have received the same writes. */
-export class TornError extends ObjectError {
+export class TornError extends NoSourceError {
   constructor() {
     super('a write to it was interrupted before the snapshot, so a fragment cannot be rebuilt')
   }
 }
 
 export async function callHolder<A extends keyof ReadResults>(
-  { holders, ctx, id }: SnapshotHeal,
+  { holders, ctx, id }: SnapshotAccess,
   brick: string,
   request: Omit<SnapshotRead, 'snapshot'> & { action: A },
 ): Promise<{ value: ReadResults[A]; data: Buffer | undefined }> {
@@ -71,6 +78,23 @@ export async function callHolder<A extends keyof ReadResults>(
   return {
     value: reply.result.value as ReadResults[A],
     data: reply.xdata.getBytes(SNAPSHOT_DATA_KEY),
+  }
+}
+
+/** The entries of a directory on one holder. */
+export async function* entriesOn(
+  access: SnapshotAccess,
+  brick: string,
+  gfid: string,
+): AsyncGenerator<ListedEntry> {
+  for (let offset: number | null = 0; offset !== null;) {
+    const { value }: { value: ReadResults['list'] } = await callHolder(access, brick, {
+      action: 'list',
+      gfid,
+      offset,
+    })
+    yield* value.entries
+    offset = value.next
   }
 }
 
@@ -89,6 +113,6 @@ export function requireFresh(
   kind: ChangeKind,
 ): [Source, ...Source[]] {
   const [first, ...others] = freshAmong(set, all, kind)
-  if (first === undefined) throw new ObjectError('too few bricks have its current state')
+  if (first === undefined) throw new NoSourceError('too few bricks have its current state')
   return [first, ...others]
 }

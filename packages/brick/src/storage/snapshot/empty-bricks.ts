@@ -2,11 +2,10 @@
 
 import { type Env, gfidText, ROOT_GFID } from '@ashlar/core'
 import { decodeCounters, EC_DIRTY_KEY, encodeCounters } from '@ashlar/formats'
-import * as sys from '@ashlar/sys'
-import { LinkDirectory } from '../../features/index/link-directory.ts'
 import { must } from '../disk.ts'
 import { openTree } from '../posix/setup.ts'
 import { syncTree } from './brick-state.ts'
+import { pendingIndexOf } from './stale-copies.ts'
 
 /** `children`: the names of the empty bricks' protocol/client translators, such as `gv0-client-2`. */
 export type EmptyBricks =
@@ -28,18 +27,7 @@ export async function markForEmptyBricks(
     const value = change(typeof stored === 'number' ? undefined : stored)
     must(tree.xattrs.set(brickPath, key, value, 0), `set ${key} on ${brickPath}`)
   }
-  const home = `${brickPath}/.glusterfs/indices`
-  const mode = tree.isRoot ? 0o600 : 0o700
-  const kind = 'xattrop'
-  sys.mkdirat(sys.AT_FDCWD, home, mode)
-  const index = new LinkDirectory({
-    path: `${home}/${kind}`,
-    kind,
-    start: random.uuid(),
-    random,
-    mode,
-  })
-  must(index.add(gfidText(ROOT_GFID)), 'add to a heal index')
+  must(pendingIndexOf(tree, random).add(gfidText(ROOT_GFID)), 'add to a heal index')
   if (empty.kind === 'disperse') {
     update(EC_DIRTY_KEY, (stored = Buffer.alloc(16)) => {
       if (stored.readBigUInt64BE(0) === 0n) stored.writeBigUInt64BE(1n, 0)

@@ -163,6 +163,15 @@ export function moveTree(from: string, to: string): void {
   must(sys.renameat2(sys.AT_FDCWD, from, sys.AT_FDCWD, to), `rename ${from}`)
 }
 
+/** Gives the rebuilt tree the snapshot's name, and deletes an earlier tree. A crash leaves one of the two. */
+export async function publishRebuilt(brickPath: string, id: string): Promise<void> {
+  const [rebuilt, path] = [rebuildPath(brickPath, id), completePath(brickPath, id)]
+  const flags = sys.existsSync(path) ? sys.RENAME_EXCHANGE : 0
+  must(sys.renameat2(sys.AT_FDCWD, rebuilt, sys.AT_FDCWD, path, flags), `rename ${rebuilt}`)
+  await syncHome(brickPath)
+  discard(brickPath, rebuilt)
+}
+
 /** Resolves when the entries of the brick's snapshots are durable. */
 export async function syncHome(brickPath: string): Promise<void> {
   const flags = sys.O.RDONLY | sys.O.DIRECTORY | sys.O.CLOEXEC

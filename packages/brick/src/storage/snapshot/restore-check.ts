@@ -18,15 +18,15 @@ import { heldBytes, methodOf, overheadOf } from './space.ts'
 const MARKED_FILES_MAX = 1000
 
 export interface SnapshotDamage {
-  /** The first files that have failed their signatures, and the number of all. */
+  /** The first files that have failed their signatures or are unreadable, and the number of all. */
   readonly marked: { gfid: string; path: string }[]
   readonly markedCount: number
-  /** A file that the restore must read, and the disk cannot. */
-  readonly unreadable: string | null
 }
 
 export interface RestoreNeeds {
   readonly damage: SnapshotDamage
+  /** The first file that the restore must read, and the disk cannot. */
+  readonly unreadable: string | null
   /** Beyond the space and the inodes that the restore frees before it copies. */
   readonly bytes: number
   readonly inodes: number
@@ -46,7 +46,7 @@ export async function checkRestore(
   // A restore on btrfs creates reflinks too.
   const method = methodOf(brickPath) === 'copy' ? 'copy' : 'reflink'
   let [bytes, created, dropped, files] = [0, 0, 0, 0]
-  let unreadable: string | null = null
+  const unreadable: string[] = []
   const nameOf = (gfid: Gfid): string => pathOf(snapshot, gfid) ?? `<gfid:${gfidText(gfid)}>`
   const step = (): void => onProgress({ files, bytes: 0 })
   const lacks = (tree: Tree, gfid: Gfid): boolean =>
@@ -58,8 +58,8 @@ export async function checkRestore(
     readAttributes(snapshot, object)
     if (isRegular(object.stat.mode) ? method === 'copy' : isNew)
       bytes += heldBytes('copy', object.path, object.stat)
-    if (method === 'copy' && unreadable === null && !(await isReadable(snapshot, gfid, step)))
-      unreadable = nameOf(gfid)
+    if (method === 'copy' && !(await isReadable(snapshot, gfid, step)))
+      unreadable.push(gfidText(gfid))
   }
   for await (const [gfid, { path, stat }] of objectsOf(live, step)) {
     if (!isRegular(stat.mode)) continue
@@ -70,12 +70,13 @@ export async function checkRestore(
   // The restore itself reports a damaged record.
   bytes += await reservedBytes(snapshot, silentLog, step)
   const space = must(sys.statvfs(brickPath), `read the free space of ${brickPath}`)
-  const names = markedNames(snapshot)
+  const names = [...new Set([...markedNames(snapshot), ...unreadable])]
   const marked = names
     .slice(0, MARKED_FILES_MAX)
     .map(gfid => ({ gfid, path: nameOf(gfidFrom(gfid)) }))
   return {
-    damage: { marked, markedCount: names.length, unreadable },
+    damage: { marked, markedCount: names.length },
+    unreadable: unreadable[0] === undefined ? null : nameOf(gfidFrom(unreadable[0])),
     bytes: Math.max(0, Math.ceil(bytes + overheadOf(method, created) + dropped * space.frsize)),
     inodes: created,
     freeBytes: space.bavail * space.frsize,
@@ -93,7 +94,8 @@ async function* objectsOf(tree: Tree, step: () => void): AsyncGenerator<[Gfid, L
   }
 }
 
-async function isReadable(tree: Tree, gfid: Gfid, step: () => void): Promise<boolean> {
+/** False if the disk fails to read the file's data. */
+export async function isReadable(tree: Tree, gfid: Gfid, step: () => void): Promise<boolean> {
   using reader = FileReader.open(tree, gfid, false)
   if (reader === undefined) return true
   for (let end = 0; ;) {

@@ -6,6 +6,7 @@
 import { dirname } from 'node:path'
 import {
   type Env,
+  type Gfid,
   GFID_BYTES,
   gfidFromBytes,
   gfidText,
@@ -18,7 +19,8 @@ import { copyMarkedList } from '../bitrot/marks.ts'
 import { verifyRestored } from '../bitrot/restored-files.ts'
 import { storedStamp } from '../bitrot/state.ts'
 import { claimBrickDirectory } from '../brick-claim.ts'
-import { must, pagesOf } from '../disk.ts'
+import { locate, type Located, must, pagesOf, pathOf } from '../disk.ts'
+import { readAttributes } from '../mirror/attributes.ts'
 import { LocalMirror } from '../mirror/local-mirror.ts'
 import type { Omitted } from '../mirror/omissions.ts'
 import { sendUndoLog } from '../mirror/undo-log.ts'
@@ -35,9 +37,12 @@ import { clearState, dropOtherFiles, markSynced, syncTree } from './brick-state.
 import { checkUuid, createBrickDirectory, requireSnapshot, setVolumeId } from './layout.ts'
 import type { MirrorProgress } from './protocol.ts'
 import { reserveAgain } from './reservations.ts'
+import { isReadable } from './restore-check.ts'
 import { estimateSnapshot, methodOf, requireSpace } from './space.ts'
+import { clearWithheld, leavePlaceholder, type SetMember } from './stale-copies.ts'
 
 const PROGRESS_INTERVAL_MS = 100
+const LEFT_TO_HEAL = 'the disk cannot read it in the snapshot, so it is left to self-heal'
 /** An unconfirmed commit hash, the hash type, and the first and the last hash. */
 const WHOLE_RING = Buffer.from('000000010000000000000000ffffffff', 'hex')
 
@@ -52,6 +57,8 @@ export interface MirrorJob {
 export interface RestoreJob extends MirrorJob {
   /** The snapshot has one subvolume, and the volume now has more. */
   readonly wasSole?: boolean | undefined
+  /** Set if the brick's set can heal a file that the disk cannot read. */
+  readonly member?: SetMember | undefined
 }
 
 export interface CloneJob extends MirrorJob {
@@ -67,7 +74,7 @@ export async function restoreSnapshot(job: RestoreJob): Promise<Omitted> {
   return withMarker(env, brickPath, async () => {
     const stamp = storedStamp(brickPath, env.log)
     await clearState(brickPath, 'restore', ['kept', 'doubted', 'mirrored'])
-    const omitted = await mirror(job, snapshot, brickPath, { requireRoom: () => {}, stamp })
+    const omitted = await mirror(job, snapshot, brickPath, { stamp, member: job.member })
     inheritLostTimes(brickPath, Math.max(inheritedLoss(brickPath), inheritedLoss(snapshot)))
     if (job.wasSole === true) {
       // Such a root has no layout. A client would spread a new one over the empty subvolumes too, and
@@ -110,7 +117,10 @@ export async function cloneSnapshot(job: CloneJob): Promise<Omitted | undefined>
           requireRoom: bytes => requireSpace(target, shares ? 0 : bytes),
         })
     inheritLostTimes(target, inheritedLoss(snapshot))
-    await withTree(openTree(target), async tree => setVolumeId(tree, volumeId))
+    await withTree(openTree(target), async tree => {
+      if (isSubvolumeClone) clearWithheld(tree, () => {})
+      setVolumeId(tree, volumeId)
+    })
     return omitted
   })
 }
@@ -186,11 +196,16 @@ async function withMarker<T>(env: Env, root: string, action: () => Promise<T>): 
   }
 }
 
+interface MirrorOptions extends Pick<RestoreJob, 'member'> {
+  readonly requireRoom?: (bytes: number) => void
+  readonly stamp?: string | undefined
+}
+
 async function mirror(
   job: MirrorJob,
   from: string,
   to: string,
-  { requireRoom, stamp }: { requireRoom: (bytes: number) => void; stamp?: string | undefined },
+  { requireRoom, stamp, member }: MirrorOptions,
 ): Promise<Omitted> {
   const { env } = job
   return withTree(openTree(from), source =>
@@ -202,12 +217,17 @@ async function mirror(
       }
       const step = (bytes: number): void => {
         const due = env.clock.monotonic() >= reportAt
-        if (due || bytes > 0) requireRoom(bytes)
+        if (due || bytes > 0) requireRoom?.(bytes)
         if (!due) return
         reportAt = env.clock.monotonic() + PROGRESS_INTERVAL_MS
         report()
       }
-      const local: LocalMirror = new LocalMirror({ env, source, target, step })
+      const unreadable = new Set<Gfid>()
+      const excuses = async (gfid: Gfid): Promise<boolean> => {
+        if (member && !(await isReadable(source, gfid, () => step(0)))) unreadable.add(gfid)
+        return unreadable.has(gfid)
+      }
+      const local: LocalMirror = new LocalMirror({ env, source, target, step, excuses })
       await local.session.count(() => (step(0), false))
       await local.purge()
       await dropOtherFiles(source, target, () => step(0), true)
@@ -218,6 +238,14 @@ async function mirror(
       await sendUndoLog(from, local.send)
       await local.finish()
       await reserveAgain(env, source, target, () => step(0))
+      clearWithheld(target, () => step(0))
+      const index = local.destination.index('xattrop')
+      for (const gfid of unreadable) {
+        const attributes = readAttributes(source, locate(source, gfid) as Located)
+        leavePlaceholder(target, index, member as SetMember, gfid, attributes)
+        const path = pathOf(source, gfid) ?? `<gfid:${gfidText(gfid)}>`
+        local.session.omissions.add({ parent: gfid, name: '', path, reason: LEFT_TO_HEAL })
+      }
       await verifyRestored({ env, tree: target, stamp, step: () => step(0) })
       await markSynced(target, env.random)
       report()

@@ -15,6 +15,7 @@ import { snapshotBrickVolfileId } from '../../store/snapshot-volfiles.ts'
 import { mountOf } from '../../system/filesystem.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { type AttachedInstance, AttachedService } from './attached-service.ts'
+import { swapOf } from './tree-swaps.ts'
 
 export interface SnapshotBrickInstance extends AttachedInstance {
   /** Its path is the snapshot's directory. */
@@ -50,6 +51,7 @@ export class SnapshotBricks extends AttachedService<SnapshotBrickInstance> {
   override wanted(): SnapshotBrickInstance[] {
     const failed = new Map<Brick, boolean>()
     return super.wanted().filter(({ origin, brick }) => {
+      if (swapOf(this.context, brick.path) !== undefined) return false
       const live = origin.bricks.find(({ id }) => id === brick.id)
       if (live === undefined) return true
       if (!failed.has(live)) failed.set(live, this.#hasFailedDisk(origin, live))

@@ -6,6 +6,7 @@ import { SnapshotBricks } from './bricks.ts'
 import { SnapshotDaemon } from './daemon.ts'
 
 export * from './state.ts'
+export * from './tree-swaps.ts'
 
 export function snapshotServiceFeature(context: CommandContext): Feature {
   return { routes: {}, services: [new SnapshotBricks(context), new SnapshotDaemon(context)] }

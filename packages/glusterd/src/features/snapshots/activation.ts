@@ -2,7 +2,7 @@
 
 import type { SnapshotView } from '@ashlar/contract'
 import { snapshotVolume, withSnapshot } from '../../model/definition/snapshot.ts'
-import { isComplete, snapshotRefused } from '../../model/definition/snapshot-loss.ts'
+import { isReadable, snapshotRefused } from '../../model/definition/snapshot-loss.ts'
 import { brickName } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { findReady, type RecordEvents, snapshotEvent, snapshotViewOf } from './lookup.ts'
@@ -24,7 +24,7 @@ export function activateSnapshot(
       ({ id }) => (directories.get(id)?.pid ?? null) === null,
     )
     const unserved = down.map(({ id }) => id)
-    if (!force && !isComplete(found.origin, found.snapshot, unserved)) {
+    if (!force && !isReadable(found.origin, found.snapshot, unserved)) {
       await setActive(context, name, false)
       throw snapshotRefused(
         `Some files of ${name} would be unavailable, because these bricks cannot be served: ` +

@@ -42,13 +42,14 @@ import {
   findVolume,
   type Found,
   foundById,
+  omissionsOf,
   omissionsText,
   type RecordEvents,
   snapshotEvent,
   snapshotViewOf,
 } from './lookup.ts'
 import { settle } from './settle.ts'
-import { bricksWithHeals, staleBricks } from './unhealed.ts'
+import { bricksWithHeals, judgeFiles } from './unhealed.ts'
 
 /** The name becomes a directory in `.snaps` and a part of volfile ids. */
 const SNAPSHOT_NAME = /^\w[\w-]*$/
@@ -228,7 +229,8 @@ export class Creator {
     const context = this.#context
     const { state } = context.pool
     const job = movementOf(state.definition, begun.origin.name)
-    const { warnings: notices, ...cut } = await cutVolume(context, begun, force, signal, share)
+    const taken = await cutVolume(context, begun, force, signal, share)
+    const { warnings: notices, unserved, uncopied, ...cut } = taken
     const warnings = [...notices]
     let found = await this.#advance(begun, ({ snapshot, origin }, definition) => {
       const { bricks } = snapshot.layout
@@ -246,16 +248,18 @@ export class Creator {
       )
       warnings.push(...(await settle(context, found)))
     }
-    const stale = await staleBricks(context, found, withHeals)
+    const stale = await judgeFiles(context, found, withHeals, unserved, signal)
+    for (const part of [unserved, ...uncopied]) share.omit(part)
+    const omitted = omissionsOf([unserved, ...uncopied])
     for (const brick of found.origin.bricks.filter(({ id }) => stale.includes(id)))
-      warnings.push(`Brick ${brickName(brick)} is not healed yet, and gets the snapshot later.`)
+      warnings.push(`Brick ${brickName(brick)} is not healed yet, and gets some files later.`)
     if (signal.reason instanceof ManagementError) throw signal.reason
-    found = await this.#advance(found, (latest, definition) => withReady(latest, stale, definition))
+    found = await this.#advance(found, ({ snapshot, origin }, definition) =>
+      withReady({ snapshot: { ...snapshot, omitted, stale, judged: true }, origin }, definition),
+    )
     this.#record([snapshotEvent('SNAPSHOT_CREATED', found)])
-    if (cut.omitted)
-      this.#record([
-        snapshotEvent('SNAPSHOT_INCOMPLETE', found, { error: omissionsText(cut.omitted) }),
-      ])
+    if (omitted)
+      this.#record([snapshotEvent('SNAPSHOT_INCOMPLETE', found, { error: omissionsText(omitted) })])
     // The snapshot exists, whatever happens to the older ones.
     warnings.push(...(await this.#keepSoftLimit(found).catch((error: Error) => [error.message])))
     return snapshotViewOf(found, [...warnings, ...(await context.apply()).warnings])
@@ -292,19 +296,12 @@ export class Creator {
 }
 
 /** A scheduled snapshot is activated where users can reach it in `.snaps`. */
-function withReady(
-  { snapshot, origin }: Found,
-  stale: readonly string[],
-  definition: Definition,
-): Definition {
+function withReady({ snapshot, origin }: Found, definition: Definition): Definition {
   const { due } = snapshot
   const active =
     settingsOf(definition).activateOnCreate ||
     (due !== undefined && isOn(origin.options, 'features.uss'))
-  const methods = Object.fromEntries(
-    Object.entries(snapshot.methods).filter(([id]) => !stale.includes(id)),
-  )
-  const ready = withSnapshot(definition, { ...snapshot, state: 'ready', active, methods })
+  const ready = withSnapshot(definition, { ...snapshot, state: 'ready', active })
   const schedule = scheduleOf(definition, origin.id)
   if (due === undefined || schedule === undefined) return ready
   return withSchedule(ready, origin.id, { ...schedule, last: due, failure: undefined })

@@ -1,7 +1,7 @@
 /** Has the bricks of a volume, on all servers, take one snapshot. */
 
 import { ManagementError } from '@ashlar/contract'
-import { type SnapshotBrick, type SnapshotReport, takeSnapshot } from '@ashlar/brick'
+import { type Omitted, type SnapshotBrick, type SnapshotReport, takeSnapshot } from '@ashlar/brick'
 import { snapshotRefused } from '../../model/definition/snapshot-loss.ts'
 import type { Snapshot } from '../../model/definition/snapshot.ts'
 import { inSets, isAvailable } from '../../model/volume/topology.ts'
@@ -13,12 +13,13 @@ import { type Found, omissionsText } from './lookup.ts'
 import { SNAPSHOT_CALL } from './procedures.ts'
 import { about } from './servers.ts'
 import { STALL_MS_MAX, STALLED } from './tasks.ts'
-import { unhealedFiles } from './unhealed.ts'
+import { unhealedFiles, type UnservedFiles } from './unhealed.ts'
 
-/** The omitted files that a snapshot's record names. */
-export const NAMED_FILES_MAX = 10
-
-export interface Cut extends Pick<Snapshot, 'methods' | 'created' | 'pauseMs' | 'omitted'> {
+export interface Cut extends Pick<Snapshot, 'methods' | 'created' | 'pauseMs'> {
+  /** The files that need a brick which was down. */
+  readonly unserved: UnservedFiles
+  /** The files that the bricks could not copy. */
+  readonly uncopied: readonly Omitted[]
   readonly warnings: readonly string[]
 }
 
@@ -100,16 +101,11 @@ export async function cutVolume(
     throw snapshotRefused(
       `A brick is down while heals are pending. ${omissionsText(unhealed)} Start the brick, or use force.`,
     )
-  const parts = [
-    unhealed,
-    ...reports.flatMap(([{ name }, { omitted }]) =>
-      omitted === undefined
-        ? []
-        : { ...omitted, files: omitted.files.map(file => ({ ...file, path: name + file.path })) },
-    ),
-  ]
-  for (const part of parts) share.omit(part)
-  const count = parts.reduce((sum, part) => sum + part.count, 0)
+  const uncopied = reports.flatMap(([{ name }, { omitted }]) =>
+    omitted === undefined
+      ? []
+      : { ...omitted, files: omitted.files.map(file => ({ ...file, path: name + file.path })) },
+  )
   const copies = [...outcome.taken].filter(([, method]) => method === 'copy')
   const warnings = [...outcome.dropped].map(
     ([{ name }, reason]) => `Brick ${name} does not have the snapshot: ${reason}`,
@@ -125,8 +121,7 @@ export async function cutVolume(
     created: new Date(outcome.cutAt).toISOString(),
     pauseMs: Math.round(outcome.pauseMs),
     warnings,
-    ...(count > 0 && {
-      omitted: { count, files: parts.flatMap(({ files }) => files).slice(0, NAMED_FILES_MAX) },
-    }),
+    unserved: unhealed,
+    uncopied,
   }
 }

@@ -1,49 +1,55 @@
 /** Decides what the damaged files of a snapshot mean for its restore. */
 
 import type { SnapshotDamage } from '@ashlar/brick'
-import { isComplete, setOf, snapshotRefused } from '../../model/definition/snapshot-loss.ts'
-import { type Brick, brickName } from '../../model/volume/volume.ts'
+import type { CommandContext } from '../shared/command-context.ts'
 import { type Found, omissionsText } from './lookup.ts'
+import { setsOf, sourcesOfFiles } from './unhealed.ts'
 
-const REASON = 'too few bricks have it intact, so it is unreadable after the restore'
+const REASON = 'too few bricks have it intact, so the restore loses it'
 
-/**
- * Returns the warnings, and the ids of the bricks that must be left to self-heal besides the
- * `missing` ones. Throws SNAPSHOT_REFUSED if their sets cannot heal them.
- */
-export function assessDamage(
-  { origin, snapshot }: Found,
-  missing: readonly string[],
-  reports: readonly (SnapshotDamage & { readonly brick: string })[],
-): { emptied: string[]; warnings: string[] } {
-  const emptied: string[] = []
-  const warnings: string[] = []
-  for (const { brick, unreadable } of reports) {
-    if (unreadable === null) continue
-    const name = brickName(origin.bricks.find(({ id }) => id === brick) as Brick)
-    const cause = `The disk of ${name} cannot read ${unreadable} in ${snapshot.name}`
-    emptied.push(brick)
-    if (!isComplete(origin, snapshot, [...missing, ...emptied]))
-      throw snapshotRefused(`${cause}, and too few other bricks can read the whole snapshot.`)
-    warnings.push(`${cause}, so the restore empties that brick and leaves it to self-heal.`)
+type Report = SnapshotDamage & { readonly brick: string }
+
+/** Returns the warnings. `lacking`: the ids of the bricks that do not have the snapshot. */
+export async function assessDamage(
+  context: CommandContext,
+  found: Found,
+  lacking: readonly string[],
+  reports: readonly Report[],
+): Promise<string[]> {
+  const damaged = reports.filter(({ markedCount }) => markedCount > 0)
+  const paths: string[] = []
+  for (const set of setsOf(
+    found,
+    damaged.map(({ brick }) => brick),
+  )) {
+    const ofSet = damaged.filter(({ brick }) => set.bricks.includes(brick))
+    const gfids = [...new Set(ofSet.flatMap(({ marked }) => marked.map(({ gfid }) => gfid)))]
+    const holders = set.bricks.filter(id => !lacking.includes(id))
+    const sources = await sourcesOfFiles(context, found, { set, holders }, gfids)
+    paths.push(...lostFiles(ofSet, sources, set.fragments ?? 1))
   }
+  if (paths.length === 0) return []
+  const files = paths.map(path => ({ path, reason: REASON }))
+  return [
+    `Snapshot ${found.snapshot.name} is damaged. ${omissionsText({ count: files.length, files })}`,
+  ]
+}
+
+/** The paths of one set's damaged files that have fewer intact `sources` than a read needs. */
+export function lostFiles(
+  reports: readonly Report[],
+  sources: ReadonlyMap<string, readonly string[]>,
+  needed: number,
+): string[] {
   const isIntact = (id: string, gfid: string): boolean => {
-    if (missing.includes(id) || emptied.includes(id)) return false
     const { marked = [], markedCount = 0 } = reports.find(({ brick }) => brick === id) ?? {}
     // A truncated list may lack the file.
     return marked.length === markedCount && marked.every(file => file.gfid !== gfid)
   }
-  const lost = new Map<string, string>()
-  for (const { brick, marked } of reports) {
-    const { bricks, arbiter, fragments = 1 } = setOf(origin, snapshot, brick)
-    for (const { gfid, path } of marked)
-      if (bricks.filter(id => id !== arbiter && isIntact(id, gfid)).length < fragments)
-        lost.set(gfid, path)
-  }
-  const files = [...lost.values()].map(path => ({ path, reason: REASON }))
-  if (files.length > 0)
-    warnings.push(
-      `Snapshot ${snapshot.name} is damaged. ${omissionsText({ count: files.length, files })}`,
+  const lost = reports
+    .flatMap(({ marked }) => marked)
+    .filter(
+      ({ gfid }) => (sources.get(gfid) ?? []).filter(id => isIntact(id, gfid)).length < needed,
     )
-  return { emptied, warnings }
+  return [...new Map(lost.map(({ gfid, path }) => [gfid, path])).values()]
 }

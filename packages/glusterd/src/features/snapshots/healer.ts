@@ -1,13 +1,19 @@
-/** Healer: rebuilds the snapshots that this server's bricks lack, and repairs those that a scrub has found damaged. */
+/** Healer: rebuilds the snapshots that this server's bricks lack in full or in part, and repairs damaged ones. */
 
 import { readdir } from 'node:fs/promises'
 import { type HealthProblem, quoted } from '@ashlar/contract'
 import { parseGfid } from '@ashlar/core'
-import { DAMAGE_LISTS, type Omitted, type SnapshotMethod, snapshotPath } from '@ashlar/brick'
+import { DAMAGE_LISTS, type Omitted, type RebuildOutcome, snapshotPath } from '@ashlar/brick'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { restoreOf } from '../../model/definition/restore.ts'
 import { liveBrick, snapshotsOf, withSnapshot } from '../../model/definition/snapshot.ts'
-import { bricksToRebuild, namesOf, setOf, sourcesOf } from '../../model/definition/snapshot-loss.ts'
+import {
+  bricksToRebuild,
+  namesOf,
+  setOf,
+  sourcesOf,
+  useOf,
+} from '../../model/definition/snapshot-loss.ts'
 import { isOn } from '../../model/volgen/switches.ts'
 import { lastReset } from '../../model/volume/brick-versions.ts'
 import { healIsEnabled } from '../../model/volume/healing.ts'
@@ -18,8 +24,8 @@ import { ownHost } from '../../system/settings.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import { brickId } from '../inventory/brick-id.ts'
 import type { CommandContext } from '../shared/command-context.ts'
+import { duringSwap, snapshotBrickStates } from '../snapshot-service/index.ts'
 import { newJobId } from '../../system/job-id.ts'
-import { NAMED_FILES_MAX } from './cut.ts'
 import type { JobShare } from './job-share.ts'
 import type { SnapshotJobs } from './jobs.ts'
 import { PARALLEL_TASKS } from './local-bricks.ts'
@@ -27,6 +33,7 @@ import {
   findAgain,
   type Found,
   foundById,
+  NAMED_FILES_MAX,
   omissionsText,
   type RecordEvents,
   snapshotEvent,
@@ -38,10 +45,12 @@ const DISK_MS_MAX = 2_000
 /** The pause after an attempt doubles up to a limit. A failed attempt may have read the whole snapshot. */
 const WAIT_MS_MAX = 20_000
 const RETRY_MS_MAX = 6 * 3_600_000
+/** The least pause after a rebuild that has left out files. The next one writes the whole tree again. */
+const PARTIAL_MS_MIN = 600_000
 
 interface Need extends Found {
   readonly brick: Brick
-  /** The damaged files of the tree. 0 if the brick lacks it. */
+  /** The damaged files of the tree. 0 if the brick lacks the tree, or has stale files in it. */
   readonly damaged: number
 }
 
@@ -69,6 +78,8 @@ export class Healer {
   readonly #searches = new Map<string, Promise<Need[]>>()
   /** By brick path: the pending heals that its rebuilds wait for, and when their number last changed (monotonic). */
   readonly #backlogs = new Map<string, { pending: number; since: number }>()
+  /** The paths of the trees whose last rebuild has run while a holder was down. */
+  readonly #partial = new Set<string>()
   #damaged: Need[] = []
 
   constructor(context: CommandContext, jobs: SnapshotJobs, tasks: Tasks, record: RecordEvents) {
@@ -128,7 +139,7 @@ export class Healer {
           reason:
             damaged > 0
               ? `Brick ${brickName(brick)} has ${count} damaged files in these snapshots: ${names}. ${state}`
-              : `Brick ${brickName(brick)} lacks these snapshots, which have lost redundancy: ${names}. ${state}`,
+              : `Brick ${brickName(brick)} lacks these snapshots or files of them, which have lost redundancy: ${names}. ${state}`,
           remedy: `gluster snapshot status volume ${quoted(origin.name)}`,
           volume: origin.name,
           serverId,
@@ -217,6 +228,7 @@ export class Healer {
     const keys = new Set(needs.flatMap(need => [treeOf(need), need.brick.path]))
     for (const key of this.#setbacks.keys()) if (!keys.has(key)) this.#setbacks.delete(key)
     for (const key of this.#backlogs.keys()) if (!keys.has(key)) this.#backlogs.delete(key)
+    for (const key of this.#partial) if (!keys.has(key)) this.#partial.delete(key)
     for (const need of needs) {
       const { path } = need.brick
       const pauses = [treeOf(need), path].some(
@@ -241,8 +253,11 @@ export class Healer {
     const values = { brick: brickName(brick) }
     // An attempt that only waits is no job.
     let share: JobShare | undefined
+    let pauseMsMin = INTERVAL_MS
     try {
-      if (damaged === 0) await this.#commit(need, undefined)
+      const holders = sourcesOf(origin, snapshot, brick.id)
+      const replaces = damaged === 0 && holders.includes(brick.id)
+      if (damaged === 0 && !replaces) await this.#commit(need, undefined)
       requirePlace(origin, brick)
       const backlog = this.#backlogs.get(brick.path)
       const now = env.clock.monotonic()
@@ -254,7 +269,9 @@ export class Healer {
         volume: origin.name,
         volfileServer: { host: ownHost(settings), port: settings.port },
         set: setOf(origin, snapshot, brick.id),
-        holders: sourcesOf(origin, snapshot, brick.id),
+        holders: holders.filter(id => replaces || id !== brick.id),
+        judged: snapshot.judged,
+        needsAll: this.#partial.has(treeOf(need)),
         cut: damaged > 0 ? null : Date.parse(snapshot.created) / 1000,
         stuck: backlog !== undefined && now - backlog.since >= STALL_MS_MAX ? backlog.pending : 0,
       } as const
@@ -274,10 +291,17 @@ export class Healer {
         return this.#pause(brick.path, `The heal waits for ${result.waitsFor}.`, WAIT_MS_MAX)
       }
       share?.omit(result.failed)
-      share?.omit(result.torn)
+      if ('method' in result) {
+        share?.omit(result.lost)
+        if (replaces) await this.#replaceTree(need, signal)
+        await this.#commit(need, result)
+        if (result.absent > 0) this.#partial.add(treeOf(need))
+        else pauseMsMin = PARTIAL_MS_MIN
+        if (replaces) await this.#tasks.run({ kind: 'purge', brickPath: brick.path }, signal)
+      }
       if (result.failed.count > 0) throw new Error(omissionsText(result.failed))
-      if (result.method !== undefined) await this.#commit(need, result.method, result.torn)
-      this.#record([snapshotEvent('SNAPSHOT_HEALED', need, values)])
+      if (!('method' in result && result.staysBlamed))
+        this.#record([snapshotEvent('SNAPSHOT_HEALED', need, values)])
       share?.end()
     } catch (thrown) {
       const error = signal.aborted ? 'it was stopped' : (thrown as Error).message
@@ -285,12 +309,28 @@ export class Healer {
       if (signal.aborted) return
       if (!this.#setbacks.has(treeOf(need)))
         this.#record([snapshotEvent('SNAPSHOT_HEAL_FAILED', need, { ...values, error })])
-      this.#pause(treeOf(need), `The heal of ${snapshot.name} has failed: ${error}`, RETRY_MS_MAX)
+      const reason = `The heal of ${snapshot.name} has failed: ${error}`
+      this.#pause(treeOf(need), reason, RETRY_MS_MAX, pauseMsMin)
     }
   }
 
-  #pause(key: string, reason: string, msMax: number): void {
-    const pauseMs = Math.min(msMax, 2 * (this.#setbacks.get(key)?.pauseMs ?? INTERVAL_MS / 2))
+  /** Puts the rebuilt tree in the place of the stale one, which no process may read meanwhile. */
+  async #replaceTree(need: Need, signal: AbortSignal): Promise<void> {
+    const context = this.#context
+    const { snapshot, brick } = need
+    await duringSwap(context, treeOf(need), async () => {
+      // A clone that begins later waits for the swap.
+      const use = useOf(context.pool.state.definition, snapshot)
+      if (use !== undefined) throw new Error(`the snapshot is being ${use}`)
+      const { snapshot: latest } = findAgain(context.pool.state.definition, snapshot.id)
+      const served = snapshotBrickStates(context, latest).find(each => each.brick.id === brick.id)
+      if (served?.online === true) throw new Error('its stale tree is still being served')
+      await this.#tasks.run({ kind: 'publish', brickPath: brick.path, id: snapshot.id }, signal)
+    })
+  }
+
+  #pause(key: string, reason: string, msMax: number, msMin = INTERVAL_MS): void {
+    const pauseMs = Math.min(msMax, Math.max(msMin, 2 * (this.#setbacks.get(key)?.pauseMs ?? 0)))
     this.#setbacks.set(key, {
       reason,
       pauseMs,
@@ -298,12 +338,13 @@ export class Healer {
     })
   }
 
-  /** The brick enters the layout before its tree is begun, so that a deletion finds the tree. With `method` it is a holder. */
+  /** The brick enters the layout before its tree is begun, so that a deletion finds the tree. Once `rebuilt`, it is a holder. */
   async #commit(
     { snapshot: { id }, brick }: Need,
-    method: SnapshotMethod | undefined,
-    torn?: Omitted,
+    rebuilt: RebuildOutcome | undefined,
   ): Promise<void> {
+    const { method, lost, failed, staysBlamed } = rebuilt ?? {}
+    const stale = staysBlamed === true || (failed?.count ?? 0) > 0 ? [brick.id] : []
     await this.#context.pool.store.update(definition => {
       const { snapshot, origin } = findAgain(definition, id)
       const live = liveBrick(origin, brick)
@@ -318,7 +359,8 @@ export class Healer {
       const { peer, hostname, path } = live
       return withSnapshot(definition, {
         ...snapshot,
-        ...(torn !== undefined && torn.count > 0 && { omitted: merged(snapshot.omitted, torn) }),
+        ...(lost !== undefined && lost.count > 0 && { omitted: merged(snapshot.omitted, lost) }),
+        stale: [...(snapshot.stale ?? []).filter(each => each !== brick.id), ...stale],
         layout: {
           ...layout,
           bricks: layout.bricks.map(each =>

@@ -26,6 +26,7 @@ import {
   SNAPSHOT_FREE,
   SNAPSHOT_INSPECT,
   SNAPSHOT_JOBS,
+  SNAPSHOT_MARK,
   SNAPSHOT_RETAINED,
   SNAPSHOT_SPACE,
   SNAPSHOT_UNHEALED,
@@ -138,7 +139,11 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
       ),
       handle(
         SNAPSHOT_UNHEALED,
-        caughtUp(async request => ({ objects: await local.unhealed(request) })),
+        caughtUp(request => local.unhealed(request)),
+      ),
+      handle(
+        SNAPSHOT_MARK,
+        caughtUp(request => local.mark(request)),
       ),
       handle(
         SNAPSHOT_SPACE,

@@ -15,3 +15,9 @@ test.each([
   presence.set('of another set', false)
   expect(isIndispensable(set, presence, 'a')).toBe(expected)
 })
+
+test('a stale brick does not stand in for another', () => {
+  const set = { bricks: ['a', 'b'], arbiter: undefined, fragments: undefined }
+  const presence = new Map(set.bricks.map(id => [id, true]))
+  expect(set.bricks.map(id => isIndispensable(set, presence, id, ['b']))).toEqual([true, false])
+})

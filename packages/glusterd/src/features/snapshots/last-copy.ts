@@ -33,7 +33,8 @@ export async function refuseLastCopy(
         .filter(each => holdsSnapshot(origin, snapshot, each))
         .map(({ id }) => [id, directories.get(id)?.present ?? null]),
     )
-    if (isIndispensable(setOf(origin, snapshot, brick.id), presence, brick.id)) lost.push(snapshot)
+    const set = setOf(origin, snapshot, brick.id)
+    if (isIndispensable(set, presence, brick.id, snapshot.stale)) lost.push(snapshot)
   }
   if (lost.length === 0) return
   throw snapshotRefused(
@@ -44,15 +45,18 @@ export async function refuseLastCopy(
 
 /**
  * `presence`: whether each recorded holder has the snapshot, or null if its disk or its server does
- * not reply. Such a holder may never return, but its set is not lost yet either.
+ * not reply. Such a holder may never return, but its set is not lost yet either. A `stale` holder
+ * cannot stand in for the brick.
  */
 export function isIndispensable(
   { bricks, arbiter, fragments = 1 }: SnapshotSet,
   presence: ReadonlyMap<string, boolean | null>,
   brick: string,
+  stale: readonly string[] = [],
 ): boolean {
   if (brick === arbiter || presence.get(brick) !== true) return false
-  const count = (state: true | null): number =>
-    bricks.filter(id => id !== arbiter && presence.get(id) === state).length
-  return count(true) <= fragments && count(true) + count(null) >= fragments
+  const holders = (state: true | null): string[] =>
+    bricks.filter(id => id !== arbiter && presence.get(id) === state)
+  const others = holders(true).filter(id => id !== brick && !stale.includes(id))
+  return others.length < fragments && holders(true).length + holders(null).length >= fragments
 }

@@ -1,7 +1,12 @@
 /** `snapshot list`, `info` and `status`. They need no quorum. */
 
 import type { SnapshotBrickStatus, SnapshotList, SnapshotStatus } from '@ashlar/contract'
-import { snapshotNamed, snapshotsOf, snapshotVolume } from '../../model/definition/snapshot.ts'
+import {
+  isStale,
+  snapshotNamed,
+  snapshotsOf,
+  snapshotVolume,
+} from '../../model/definition/snapshot.ts'
 import { brickName, type Volume } from '../../model/volume/volume.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { foreignSnapshots } from './foreign.ts'
@@ -52,6 +57,7 @@ export async function snapshotStatus(
       brick: brickName(brick),
       state: isMissing ? 'missing' : present === null ? 'unknown' : 'present',
       method: isMissing ? null : (snapshot.methods[brick.id] ?? null),
+      ...(!isMissing && isStale(snapshot, brick.id) && { stale: true }),
       running: pid !== null,
       pid,
       heldBytes: usage?.bytes ?? null,

@@ -9,7 +9,7 @@ import {
   snapshotPath,
   type SnapshotReport,
   type SnapshotUsage,
-  type UnhealedObject,
+  type UnhealedPage,
 } from '@ashlar/brick'
 import { snapshotRefused } from '../../model/definition/snapshot-loss.ts'
 import {
@@ -23,14 +23,16 @@ import {
 } from '../../model/definition/snapshot.ts'
 import { scheduleOf } from '../../model/definition/snapshot-schedule.ts'
 import { retentionOf } from '../../model/support/retention.ts'
+import { canHeal } from '../../model/volume/healing.ts'
 import { brickName } from '../../model/volume/volume.ts'
 import type { ReplyOf, RequestOf } from '../../pool/transport/procedure.ts'
 import { callBrick } from '../../system/brick-call.ts'
 import { claimBrick, filesystemId } from '../../system/brick-directory.ts'
 import { countPendingHeals, hasIndexEntries } from '../../system/heal-index.ts'
+import { ownHost } from '../../system/settings.ts'
 import { withTimeLimit } from '../../system/time-limit.ts'
 import type { CommandContext } from '../shared/command-context.ts'
-import { isSnapshotOpen, snapshotBrickStates } from '../snapshot-service/index.ts'
+import { isSnapshotOpen, snapshotBrickStates, swapOf } from '../snapshot-service/index.ts'
 import { blameOf } from './blame.ts'
 import type { JobShare } from './job-share.ts'
 import type { SnapshotJobs } from './jobs.ts'
@@ -39,6 +41,7 @@ import type {
   SNAPSHOT_CALL,
   SNAPSHOT_CHECK,
   SNAPSHOT_CLONE,
+  SNAPSHOT_MARK,
   SNAPSHOT_UNHEALED,
   SnapshotDirectory,
 } from './procedures.ts'
@@ -144,19 +147,36 @@ export class LocalBricks {
     return { done: reply !== undefined, ...reply?.value }
   }
 
-  async unhealed({
-    snapshot: id,
-    brick,
-    live,
-    gfids,
-  }: RequestOf<typeof SNAPSHOT_UNHEALED>): Promise<UnhealedObject[]> {
+  async unhealed(request: RequestOf<typeof SNAPSHOT_UNHEALED>): Promise<UnhealedPage> {
+    const { snapshot: id, brick, live, gfids, after } = request
     const { snapshot } = findAgain(this.#context.pool.state.definition, id)
-    const path = this.#bricksOf(snapshot).find(each => each.id === brick)?.path
-    if (path === undefined)
-      throw new ManagementError('BRICK_NOT_FOUND', `${brick} is on another server`)
+    const path = this.#pathOf(snapshot, brick)
     const brickPath = live ? path : snapshotPath(path, id)
-    if (gfids === undefined && (await countPendingHeals(brickPath)) === 0) return []
-    return this.#tasks.run({ kind: 'unhealed', brickPath, gfids })
+    if (gfids === undefined && (await countPendingHeals(brickPath)) === 0)
+      return { objects: [], last: null }
+    const page = await this.#tasks.run({ kind: 'unhealed', brickPath, gfids, after })
+    if (gfids !== undefined || after !== undefined || page.last === null) return page
+    throw snapshotRefused('Too many heals are pending for a server that is not upgraded yet.')
+  }
+
+  async mark(request: RequestOf<typeof SNAPSHOT_MARK>): Promise<ReplyOf<typeof SNAPSHOT_MARK>> {
+    const { snapshot: id, brick, copies } = request
+    const { state, settings } = this.#context.pool
+    const { snapshot, origin } = findAgain(state.definition, id)
+    const task = {
+      kind: 'mark',
+      brickPath: this.#pathOf(snapshot, brick),
+      id,
+      brick,
+      volume: origin.name,
+      volfileServer: { host: ownHost(settings), port: settings.port },
+      copies,
+    } as const
+    // Only a task that reports its progress fails when it stalls.
+    const reply = await this.#tasks.poll(`mark ${id} ${brick} ${copies[0]?.gfid}`, signal =>
+      this.#tasks.run(task, signal, () => {}),
+    )
+    return { done: reply !== undefined, isStale: reply?.value }
   }
 
   /** Throws if one of this server's bricks cannot be restored. */
@@ -165,7 +185,6 @@ export class LocalBricks {
     job,
     lacking,
     force,
-    acceptsDamage = false,
   }: RequestOf<typeof SNAPSHOT_CHECK>): Promise<ReplyOf<typeof SNAPSHOT_CHECK>> {
     const { state } = this.#context.pool
     const found = findAgain(state.definition, id)
@@ -179,9 +198,12 @@ export class LocalBricks {
         })
         if (!force) requireRoom(needs)
         return bricks.map(({ id: brick, path }) => {
-          const { damage } = needs.get(path) as RestoreNeeds
-          if (damage.unreadable === null || acceptsDamage) return { brick, ...damage }
-          throw snapshotRefused(`The disk of ${path} cannot read ${damage.unreadable}.`)
+          const { damage, unreadable } = needs.get(path) as RestoreNeeds
+          if (unreadable === null || canHeal(found.origin))
+            return { brick, ...damage, unreadable: null }
+          throw snapshotRefused(
+            `The disk of ${path} cannot read ${unreadable}, and no other brick has that file.`,
+          )
         })
       }),
     )
@@ -218,6 +240,7 @@ export class LocalBricks {
           volumeId: pending.id,
           blame: blameOf(pending, brick, request.lacking),
         } as const
+        await swapOf(this.#context, snapshotPath(task.brickPath, task.id))
         await this.#tasks.run(task, signal, share.reporter(brick)).then(
           omitted => share.omit(omitted),
           error => failures.push(error),
@@ -274,6 +297,12 @@ export class LocalBricks {
 
   #bricksOf({ layout }: Snapshot): SnapshotBrick[] {
     return layout.bricks.filter(({ peer }) => peer === this.#context.pool.state.serverId)
+  }
+
+  #pathOf(snapshot: Snapshot, brick: string): string {
+    const path = this.#bricksOf(snapshot).find(({ id }) => id === brick)?.path
+    if (path !== undefined) return path
+    throw new ManagementError('BRICK_NOT_FOUND', `${brick} is on another server`)
   }
 
   /** Null if the disk does not reply. */

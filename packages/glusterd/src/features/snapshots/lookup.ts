@@ -19,6 +19,9 @@ import { type EventName, type Occurrence, occurrence } from '../events/catalog.t
 import type { CommandContext } from '../shared/command-context.ts'
 import { foreignSnapshots } from './foreign.ts'
 
+/** The omitted files that a snapshot's record names. */
+export const NAMED_FILES_MAX = 10
+
 export type RecordEvents = (occurrences: readonly Occurrence[]) => void
 
 export interface Found {
@@ -94,6 +97,13 @@ export function omissionsText({ count, files: [first] }: Omitted): string {
   return first === undefined
     ? `${count} files are affected.`
     : `${first.path}: ${first.reason}.${others}`
+}
+
+/** The sum of the parts, as a snapshot's record stores it. Undefined if no file is omitted. */
+export function omissionsOf(parts: readonly Omitted[]): Snapshot['omitted'] {
+  const count = parts.reduce((sum, part) => sum + part.count, 0)
+  const files = parts.flatMap(part => part.files).slice(0, NAMED_FILES_MAX)
+  return count === 0 ? undefined : { count, files }
 }
 
 /** With GlusterFS's keys. */

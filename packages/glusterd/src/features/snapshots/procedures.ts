@@ -70,8 +70,6 @@ export const SNAPSHOT_CHECK = procedure('snapshotCheck', {
     job: z.string(),
     lacking: z.array(z.string()),
     force: z.boolean(),
-    /** The caller reads `damage`. Otherwise an unreadable file is an error. */
-    acceptsDamage: z.boolean().optional(),
   }),
   reply: z.object({
     done: z.boolean(),
@@ -81,20 +79,23 @@ export const SNAPSHOT_CHECK = procedure('snapshotCheck', {
           brick: z.string(),
           marked: z.array(z.object({ gfid: z.string(), path: z.string() })),
           markedCount: z.number(),
-          unreadable: z.string().nullable(),
+          /** Always null: `marked` has the unreadable files. A caller of 0.5.0 requires the field. */
+          unreadable: z.null(),
         }),
       )
       .optional(),
   }),
 })
 
-/** The objects in a heal index of one of the callee's bricks, or those with these `gfids`. */
+/** A page of the objects in a heal index of one of the callee's bricks, or those with these `gfids`. */
 export const SNAPSHOT_UNHEALED = procedure('snapshotUnhealed', {
   request: ofSnapshot.extend({
     brick: z.string(),
     /** Read the brick itself instead of its snapshot. */
     live: z.boolean(),
     gfids: z.array(z.string()).optional(),
+    /** The page begins after this gfid. */
+    after: z.string().optional(),
   }),
   reply: z.object({
     objects: z.array(
@@ -104,7 +105,26 @@ export const SNAPSHOT_UNHEALED = procedure('snapshotUnhealed', {
         xattrs: z.array(z.tuple([z.string(), z.string()]).readonly()).readonly(),
       }),
     ),
+    /** The gfid after which the next page begins. Null at the end. */
+    last: z.string().nullable().optional(),
   }),
+})
+
+/** Starts or polls the self-blame of these stale copies, on one of the callee's bricks. */
+export const SNAPSHOT_MARK = procedure('snapshotMark', {
+  request: ofSnapshot.extend({
+    brick: z.string(),
+    copies: z.array(
+      z.object({
+        brick: z.string(),
+        gfid: z.guid(),
+        counters: z.tuple([z.number(), z.number(), z.number()]).readonly(),
+        references: z.array(z.string()).readonly(),
+      }),
+    ),
+  }),
+  /** `isStale`: the brick has a copy that its set can replace. */
+  reply: z.object({ done: z.boolean(), isStale: z.boolean().optional() }),
 })
 
 /** The callee's shares of the jobs on snapshots. */

@@ -94,16 +94,14 @@ async function checkRestore(
   const warnings = await flawsOf(context, found, missing)
   requireForce(warnings, force)
   const lacking = [...missing, ...added]
-  const request = { ...about(context, snapshot), job, lacking, force, acceptsDamage: true }
+  const request = { ...about(context, snapshot), job, lacking, force }
   const checks = serversOf(origin.bricks).map(server =>
     pollServers(context, [server], SNAPSHOT_CHECK, request, signal),
   )
   const reports = (await Promise.all(checks)).flat().flatMap(({ damage }) => damage ?? [])
-  const { emptied, warnings: flaws } = assessDamage(found, missing, reports)
-  if (emptied.length > 0) flaws.push(...(await flawsOf(context, found, [...missing, ...emptied])))
+  const flaws = await assessDamage(context, found, missing, reports)
   requireForce(flaws, force)
-  lacking.push(...emptied)
-  warnings.push(...flaws.filter(flaw => !warnings.includes(flaw)))
+  warnings.push(...flaws)
   if (distributeCount(origin) === distributeCount(snapshotVolume(origin, snapshot)))
     return { lacking, warnings }
   warnings.push(

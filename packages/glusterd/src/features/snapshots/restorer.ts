@@ -10,6 +10,7 @@ import {
   withRestore,
 } from '../../model/definition/restore.ts'
 import { snapshotVolume } from '../../model/definition/snapshot.ts'
+import { canHeal } from '../../model/volume/healing.ts'
 import { type Brick, distributeCount, type Volume } from '../../model/volume/volume.ts'
 import { requirePlace } from '../../services/bricks/place.ts'
 import { Periodic } from '../../system/periodic.ts'
@@ -109,6 +110,9 @@ export class Restorer {
           id,
           blame,
           wasSole,
+          member: canHeal(volume)
+            ? { brick: brick.id, isDispersed: volume.kind === 'disperse' }
+            : undefined,
         } as const
         share.omit(await this.#tasks.run(task, signal, share.reporter(brick)))
         done.push(brick)

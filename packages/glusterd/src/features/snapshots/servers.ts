@@ -3,7 +3,7 @@
 import { ManagementError } from '@ashlar/contract'
 import { type Snapshot, snapshotVolume } from '../../model/definition/snapshot.ts'
 import { serversOf } from '../../model/volume/volume.ts'
-import { isComplete, snapshotRefused } from '../../model/definition/snapshot-loss.ts'
+import { isReadable, snapshotRefused } from '../../model/definition/snapshot-loss.ts'
 import type { Procedure, ReplyOf, RequestOf } from '../../pool/transport/procedure.ts'
 import { type CommandContext, notConnected } from '../shared/command-context.ts'
 import type { Found } from './lookup.ts'
@@ -29,7 +29,7 @@ export async function inspectDirectories(
 
 /**
  * The ids of the bricks that a restore or a clone must leave to self-heal, according to the disks.
- * Throws if a server does not reply, or if the other bricks lack some files.
+ * Throws if a server does not reply, or if the other bricks are too few.
  */
 export async function lackingBricks(context: CommandContext, found: Found): Promise<string[]> {
   const volume = snapshotVolume(found.origin, found.snapshot)
@@ -39,7 +39,7 @@ export async function lackingBricks(context: CommandContext, found: Found): Prom
   )
   if (silent !== undefined) throw notConnected(silent)
   const lacking = volume.bricks.map(({ id }) => id).filter(id => !directories.get(id)?.present)
-  if (isComplete(found.origin, found.snapshot, lacking)) return lacking
+  if (isReadable(found.origin, found.snapshot, lacking)) return lacking
   throw snapshotRefused(
     `Snapshot ${found.snapshot.name} is incomplete: too few of its bricks still have it. ` +
       'Activate it with force to copy the remaining files.',

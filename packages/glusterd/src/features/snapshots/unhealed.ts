@@ -1,26 +1,39 @@
-/** What the heals that were pending at the cut mean for a snapshot: files that it lacks, and bricks that are stale. */
+/** What the heals that were pending at the cut mean for each file of a snapshot. */
 
 import {
+  currentHolders,
   isServedBy,
+  judgeCopies,
   type Omitted,
   type SnapshotSet,
-  staleAmong,
-  type UnhealedObject,
-  type Witness,
 } from '@ashlar/brick'
-import { ManagementError } from '@ashlar/contract'
 import { setOf } from '../../model/definition/snapshot-loss.ts'
 import { setWidth } from '../../model/volume/volume.ts'
-import { withTimeLimit } from '../../system/time-limit.ts'
 import type { CommandContext } from '../shared/command-context.ts'
-import { type Found, omissionsText } from './lookup.ts'
-import { SNAPSHOT_UNHEALED } from './procedures.ts'
-import { about, inspectDirectories } from './servers.ts'
+import { type Found, NAMED_FILES_MAX, omissionsText } from './lookup.ts'
+import { PendingHeals, type PendingObject } from './pending-heals.ts'
+import { SNAPSHOT_MARK } from './procedures.ts'
+import { about, inspectDirectories, pollServers } from './servers.ts'
 
-const HOLDER_MS_MAX = 120_000
-/** The disk of a brick that is down may hang. */
-const ABSENT_MS_MAX = 20_000
-const REASON = 'it was not healed, and a brick that it needs does not have the snapshot'
+const ABSENT_SOURCE = 'it was not healed, and a brick that it needs does not have the snapshot'
+const NO_SOURCE = 'no brick has its current state, as in a split-brain'
+
+/** The objects of a snapshot that its bricks cannot serve. Each is counted once. */
+export class UnservedFiles implements Omitted {
+  readonly files: Omitted['files'][number][] = []
+  /** A directory has a copy in each set. */
+  readonly #gfids = new Set<string>()
+
+  get count(): number {
+    return this.#gfids.size
+  }
+
+  add({ gfid, path }: PendingObject, reason: string): void {
+    if (this.#gfids.has(gfid)) return
+    this.#gfids.add(gfid)
+    if (this.files.length < NAMED_FILES_MAX) this.files.push({ path, reason })
+  }
+}
 
 /** `absent`: brick ids. `atCut`: the changelogs on those bricks' own disks still describe the snapshot. */
 export async function unhealedFiles(
@@ -28,14 +41,15 @@ export async function unhealedFiles(
   found: Found,
   absent: readonly string[],
   atCut: boolean,
-): Promise<Omitted> {
-  const paths: string[] = []
+): Promise<UnservedFiles> {
+  const unserved = new UnservedFiles()
   for (const set of setsOf(found, absent)) {
     const holders = set.bricks.filter(id => !absent.includes(id))
-    for (const { path, witnesses } of await pendingIn(context, found, set, holders, atCut))
-      if (!isServedBy(set, witnesses, holders)) paths.push(path)
+    for await (const page of new PendingHeals(context, found, set, holders).pages(atCut))
+      for (const object of page)
+        if (!isServedBy(set, object.witnesses, holders)) unserved.add(object, ABSENT_SOURCE)
   }
-  return { count: paths.length, files: paths.map(path => ({ path, reason: REASON })) }
+  return unserved
 }
 
 /** The warnings for a restore or a clone without the `lacking` bricks. */
@@ -56,82 +70,59 @@ export async function bricksWithHeals(context: CommandContext, found: Found): Pr
 }
 
 /**
- * The ids of the bricks that hold outdated files of the snapshot, and that their sets can rebuild.
- * Counting them as holders would hide that those files lack redundancy.
+ * Judges every pending heal of a new snapshot, and has each stale replica blame itself. Adds the
+ * objects without a current copy to `unserved`. Returns the ids of the bricks that have stale copies.
  */
-export async function staleBricks(
+export async function judgeFiles(
   context: CommandContext,
   found: Found,
   withHeals: readonly string[],
+  unserved: UnservedFiles,
+  signal: AbortSignal,
 ): Promise<string[]> {
-  const stale: string[] = []
+  const { snapshot } = found
+  const stale = new Set<string>()
   for (const set of setsOf(found, withHeals)) {
-    const holders = set.bricks.filter(id => Object.hasOwn(found.snapshot.methods, id))
-    const pending = await pendingIn(context, found, set, holders, false)
-    stale.push(
-      ...staleAmong(
-        set,
-        pending.map(({ witnesses }) => witnesses),
-        holders,
-      ),
+    const bricks = snapshot.layout.bricks.filter(
+      ({ id }) => set.bricks.includes(id) && Object.hasOwn(snapshot.methods, id),
     )
-  }
-  return stale
-}
-
-function setsOf({ origin, snapshot }: Found, bricks: readonly string[]): Iterable<SnapshotSet> {
-  const sets = bricks.map(id => setOf(origin, snapshot, id))
-  return new Map(sets.map(set => [set.bricks[0], set])).values()
-}
-
-/** The objects in the set's heal indices. */
-async function pendingIn(
-  context: CommandContext,
-  { snapshot }: Found,
-  set: SnapshotSet,
-  holders: readonly string[],
-  atCut: boolean,
-): Promise<{ path: string; witnesses: Witness[] }[]> {
-  const read = async (
-    bricks: readonly string[],
-    gfids?: string[],
-  ): Promise<(UnhealedObject & Witness)[]> => {
-    const replies = snapshot.layout.bricks
-      .filter(({ id }) => bricks.includes(id))
-      .map(async ({ id: brick, peer }) => {
-        const live = !holders.includes(brick)
-        const request = { ...about(context, snapshot), brick, live, gfids }
-        const [outcome] = await context.callAll(
-          [peer],
-          SNAPSHOT_UNHEALED,
-          () => request,
-          HOLDER_MS_MAX,
-        )
-        const error = live ? undefined : outcome?.error
-        if (error !== undefined)
-          throw new ManagementError(
-            'SNAPSHOT_FAILED',
-            `The pending heals of ${brick} cannot be read: ${error.message}`,
-          )
-        return outcome?.reply?.objects.map(object => ({ ...object, brick })) ?? []
+    const holders = bricks.map(({ id }) => id)
+    for await (const page of new PendingHeals(context, found, set, holders).pages(false)) {
+      signal.throwIfAborted()
+      const copies = page.flatMap(object => {
+        const verdict = judgeCopies(set, object, holders)
+        if (verdict.isLost) unserved.add(object, NO_SOURCE)
+        return verdict.stale
       })
-    return (await Promise.all(replies)).flat()
+      const marks = bricks.map(async ({ id: brick, peer }) => {
+        const own = copies.filter(copy => copy.brick === brick)
+        if (own.length === 0) return
+        // A stale fragment needs no mark: too few others have its version.
+        if (set.fragments !== undefined) return void stale.add(brick)
+        const request = { ...about(context, snapshot), brick, copies: own }
+        const [reply] = await pollServers(context, [peer], SNAPSHOT_MARK, request, signal)
+        if (reply?.isStale === true) stale.add(brick)
+      })
+      await Promise.all(marks)
+    }
   }
-  const others = atCut ? set.bricks.filter(id => !holders.includes(id)) : []
-  const [ofHolders, ofOthers] = await Promise.all([
-    read(holders),
-    withTimeLimit(context.pool.env.clock, ABSENT_MS_MAX, read(others), []),
-  ])
-  const indexed = [...ofHolders, ...ofOthers]
-  const files = new Map(
-    indexed.map(({ gfid, path }) => [gfid, { path, witnesses: [] as Witness[] }]),
-  )
-  const isReplicated = set.fragments === undefined
-  // A replica that blames another has the file in its index. A stale fragment may be in none.
-  const states = isReplicated || files.size === 0 ? indexed : await read(holders, [...files.keys()])
-  for (const state of states) files.get(state.gfid)?.witnesses.push(state)
-  const blameless = isReplicated ? holders.map(brick => ({ brick, xattrs: [] })) : []
-  return [...files.values()]
-    .filter(({ witnesses }) => witnesses.length > 0)
-    .map(({ path, witnesses }) => ({ path, witnesses: [...witnesses, ...blameless] }))
+  return [...stale]
+}
+
+/** For each of these objects of one set: the `holders` that have its current data. */
+export async function sourcesOfFiles(
+  context: CommandContext,
+  found: Found,
+  { set, holders }: { set: SnapshotSet; holders: readonly string[] },
+  gfids: string[],
+): Promise<Map<string, string[]>> {
+  const states = await new PendingHeals(context, found, set, holders).statesOf(gfids)
+  const byGfid = Map.groupBy(states, ({ gfid }) => gfid)
+  return new Map(gfids.map(gfid => [gfid, currentHolders(set, byGfid.get(gfid) ?? [])]))
+}
+
+/** The sets that have these bricks. */
+export function setsOf({ origin, snapshot }: Found, bricks: readonly string[]): SnapshotSet[] {
+  const sets = bricks.map(id => setOf(origin, snapshot, id))
+  return [...new Map(sets.map(set => [set.bricks[0], set])).values()]
 }

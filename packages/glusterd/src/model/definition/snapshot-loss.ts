@@ -8,6 +8,7 @@ import type { Definition } from './definition.ts'
 import { restoreOf, withoutRestore } from './restore.ts'
 import {
   holdsSnapshot,
+  isStale,
   type Snapshot,
   snapshotsOf,
   snapshotVolume,
@@ -20,17 +21,30 @@ const NAMED_MAX = 5
 /** Snapshots that one commit deletes. etcd allows 128 changes in a transaction. */
 export const DELETIONS_MAX = 32
 
-/** True if each set has enough bricks with the snapshot to read all its files, apart from the `lacking` ones. */
-export function isComplete(
+/** True if each set has enough bricks with the snapshot to read it, apart from the `lacking` ones. */
+export function isReadable(
   origin: Volume,
   snapshot: Snapshot,
   lacking: readonly string[] = [],
 ): boolean {
+  return readableSets(origin, snapshot, lacking).every(Boolean)
+}
+
+/** True if all files are known to be readable. A stale brick may need any other brick of its set. */
+export function isComplete(origin: Volume, snapshot: Snapshot): boolean {
+  const volume = snapshotVolume(origin, snapshot)
+  const sets = inSets(volume.bricks, setWidth(volume))
+  return readableSets(origin, snapshot, snapshot.stale ?? []).every(
+    (isCurrent, n) => isCurrent || sets[n]?.every(({ offline }) => offline !== true),
+  )
+}
+
+function readableSets(origin: Volume, snapshot: Snapshot, lacking: readonly string[]): boolean[] {
   const volume = snapshotVolume(origin, snapshot)
   const hasData = volume.bricks.map(
     ({ id, offline }, n) => offline !== true && !lacking.includes(id) && !isArbiter(volume, n),
   )
-  return inSets(hasData, setWidth(volume)).every(
+  return inSets(hasData, setWidth(volume)).map(
     set => set.filter(Boolean).length >= dataBricksOfSet(volume),
   )
 }
@@ -47,26 +61,29 @@ export function setOf(origin: Volume, snapshot: Snapshot, id: string): SnapshotS
   }
 }
 
-/** The ids of the other bricks of that set which have the snapshot. None if they are too few to read it. */
+/**
+ * The ids of the bricks of that set which have the snapshot, including a stale brick itself. None if
+ * they are too few to read it, or if no other brick has it.
+ */
 export function sourcesOf(origin: Volume, snapshot: Snapshot, id: string): string[] {
   const { bricks, arbiter, fragments = 1 } = setOf(origin, snapshot, id)
   const holders = snapshot.layout.bricks
-    .filter(
-      brick =>
-        brick.id !== id && bricks.includes(brick.id) && holdsSnapshot(origin, snapshot, brick),
-    )
+    .filter(brick => bricks.includes(brick.id) && holdsSnapshot(origin, snapshot, brick))
     .map(brick => brick.id)
-  return holders.filter(each => each !== arbiter).length >= fragments ? holders : []
+    .filter(each => each !== id || isStale(snapshot, id))
+  const isEnough = holders.filter(each => each !== arbiter).length >= fragments
+  return isEnough && holders.some(each => each !== id) ? holders : []
 }
 
-/** The volume's bricks that lack the snapshot, and can get it from their sets. An arbiter has no room for data. */
+/**
+ * The volume's bricks that lack the snapshot or have stale files in it, and can get it from their
+ * sets. An arbiter has no room for data.
+ */
 export function bricksToRebuild(origin: Volume, snapshot: Snapshot): Brick[] {
   if (snapshot.state !== 'ready') return []
   return snapshot.layout.bricks
-    .filter(
-      brick =>
-        !holdsSnapshot(origin, snapshot, brick) && sourcesOf(origin, snapshot, brick.id).length > 0,
-    )
+    .filter(brick => !holdsSnapshot(origin, snapshot, brick) || isStale(snapshot, brick.id))
+    .filter(({ id }) => sourcesOf(origin, snapshot, id).length > 0)
     .flatMap(({ id }) =>
       origin.bricks.filter(
         (brick, n) =>

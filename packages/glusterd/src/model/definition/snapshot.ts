@@ -54,6 +54,10 @@ const snapshotRecord = z.object({
   methods: z.record(z.string(), snapshotMethod),
   /** The ids of the bricks that took part, and whose disks do not have it now. */
   missing: z.array(z.string()).optional(),
+  /** The ids of the bricks whose trees have stale copies of some files, until they are rebuilt. */
+  stale: z.array(z.string()).optional(),
+  /** Every stale replica blames itself. Absent from the snapshots of release 0.5.0 and earlier. */
+  judged: z.boolean().optional(),
   omitted: snapshotView.shape.omitted,
   /** How long the bricks held the writers. */
   pauseMs: z.number().optional(),
@@ -126,6 +130,11 @@ export function liveBrick(origin: Volume, brick: SnapshotBrick): Brick | undefin
 export function holdsSnapshot(origin: Volume, snapshot: Snapshot, brick: SnapshotBrick): boolean {
   if (snapshot.missing?.includes(brick.id) === true) return false
   return Object.hasOwn(snapshot.methods, brick.id) && liveBrick(origin, brick) !== undefined
+}
+
+/** True if the brick with this id has, or had, the snapshot with stale copies of some files. */
+export function isStale({ stale = [] }: Snapshot, id: string): boolean {
+  return stale.includes(id)
 }
 
 /**
