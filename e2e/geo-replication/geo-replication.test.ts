@@ -1,5 +1,6 @@
 /** Geo-replication between two volumes of one server, through its API's port. */
 
+import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs/promises'
 import {
   Cluster,
@@ -48,7 +49,19 @@ test.skipIf(obstacle !== undefined)(
       cluster.command('volume', 'set', 'gv0', 'features.shard', 'on', 'storage.gfid2path', 'off'),
     ).rejects.toThrow(/needs storage.gfid2path/)
 
-    await cluster.command('volume', 'geo-replication', 'gv1', 'promote')
+    // The promotion interrupts a slow transfer.
+    await session.run('config', 'bandwidth-limit', '500KB')
+    await session.run('config', 'change-interval', '1')
+    await session.sync(WAIT_MS)
+    await fs.appendFile(`${from.path}/file`, randomBytes(20_000_000))
+    const stored = `${cluster.brickPath('gv1', 1)}/file`
+    await until('the first chunk', WAIT_MS, async () => (await fs.stat(stored)).size > 5)
+    const promote = () => cluster.command('volume', 'geo-replication', 'gv1', 'promote')
+    await cluster.command('volume', 'stop', 'gv1')
+    await expect(promote()).rejects.toThrow(/cannot be rolled back. The volume is not started/)
+    await cluster.command('volume', 'start', 'gv1')
+    await promote()
+    expect(await fs.readFile(stored, 'utf8')).toBe('first')
     await until('gv1 is writable', WAIT_MS, () =>
       fs.writeFile(`${to.path}/new`, '').then(() => true),
     )

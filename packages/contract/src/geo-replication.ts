@@ -2,6 +2,7 @@
 
 import * as z from 'zod'
 import { tagged } from './operation.ts'
+import { forceQuery } from './volume.ts'
 
 export const GEO_SESSIONS_MAX = 64
 /** The target of the CONNECT request by which a worker reaches its receiver. */
@@ -77,6 +78,8 @@ export const geoSecondary = z.object({
   volume: z.string(),
   /** `receiving`: it is read-only for other clients. `promoted`: it refuses its primary. */
   state: z.enum(['invited', 'receiving', 'promoted']),
+  /** With `promoted`: the rollback is running or has failed, so the volume is still read-only. */
+  unfinished: z.boolean().optional(),
   /** The name of the primary volume. */
   primary: z.string().nullable(),
   warnings,
@@ -162,7 +165,9 @@ export const GEO_OPERATIONS = tagged('geo-replication', {
   promoteGeoSecondary: {
     method: 'POST',
     path: '/v1/volumes/:name/geo-replication/promote',
-    summary: 'Makes a secondary writable, and refuses its primary.',
+    summary:
+      'Refuses the primary, rolls back partly written files, and makes the secondary writable. `force` goes on if the rollback fails.',
+    query: forceQuery,
     reply: geoSecondary,
   },
   acceptGeoInvitation: {

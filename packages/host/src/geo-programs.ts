@@ -31,6 +31,8 @@ export interface GeoReceiverJob {
   /** glusterd relays the workers' connections to this unix socket. */
   readonly socket: string
   readonly worm?: GeoWorm | undefined
+  /** Names the receiver's undo log. */
+  readonly epoch?: string
 }
 
 /** Such a process ends only by being stopped. Its state file says `running`. */
@@ -68,8 +70,8 @@ export const geoWorker: JobProgram = {
 export const geoReceiver: JobProgram = {
   ...common,
   name: GEO_RECEIVER_PROCESS,
-  worker(graph, { socket, worm }: GeoReceiverJob, _checkpoint, { env }) {
-    const receiver = new GeoReceiver(env, graph, worm)
+  worker(graph, { socket, worm, epoch }: GeoReceiverJob, _checkpoint, { env }) {
+    const receiver = new GeoReceiver(env, graph, worm, epoch)
     const { promise: stopped, resolve: stop } = Promise.withResolvers<void>()
     return {
       progress: ENDLESS,

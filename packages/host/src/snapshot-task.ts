@@ -1,4 +1,4 @@
-/** The work on the directories of snapshots that glusterd runs in a process of its own. */
+/** The work that glusterd runs in a process of its own: on the directories of snapshots, and for `promote`. */
 
 import type { Env } from '@ashlar/core'
 import {
@@ -26,6 +26,8 @@ import {
   unhealedObjects,
   type UnhealedPage,
 } from '@ashlar/brick'
+import type { GeoRollbackReport } from '@ashlar/services'
+import { type GeoRollbackTask, rollBackVolume } from './geo-rollback.ts'
 import {
   healSnapshot,
   markSnapshot,
@@ -38,7 +40,7 @@ import {
 export const SNAPSHOT_TASK_FLAG = '--snapshot-task'
 
 /** `id` is the snapshot's; null empties a brick that lacks it, or measures the spare tree. `blame` names the empty bricks of the set. */
-export type SnapshotTask = { readonly brickPath: string } & Readonly<
+type BrickTask = { readonly brickPath: string } & Readonly<
   | { kind: 'measure'; id: string | null }
   | { kind: 'held'; ids: readonly string[]; budgetMs: number }
   | { kind: 'unhealed'; gfids: readonly string[] | undefined; after: string | undefined }
@@ -60,8 +62,10 @@ export type SnapshotTask = { readonly brickPath: string } & Readonly<
     }
   | { kind: 'clone'; id: string; blame: EmptyBricks | null; target: string; volumeId: string }
 >
+export type SnapshotTask = BrickTask | GeoRollbackTask
 
 interface Results {
+  rollback: GeoRollbackReport
   measure: SnapshotUsage | null
   held: HeldSpace
   unhealed: UnhealedPage
@@ -85,6 +89,10 @@ export async function runSnapshotTask(
   task: SnapshotTask,
   onProgress: (progress: MirrorProgress) => void,
 ): Promise<unknown> {
+  if (task.kind === 'rollback') {
+    let files = 0
+    return rollBackVolume(env, task, () => onProgress({ files: ++files, bytes: 0 }))
+  }
   const { brickPath } = task
   switch (task.kind) {
     case 'measure':

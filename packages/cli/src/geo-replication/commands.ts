@@ -52,8 +52,9 @@ function run(input: CommandInput): Promise<number> {
       throw new UsageError(
         `Name the old primary: volume geo-replication ${name} HOST::VOLUME failback`,
       )
-    if (rest.length > 0) throw new UsageError('')
-    return onSecondary(input, name, second)
+    const force = second === 'promote' && rest.join(' ') === 'force'
+    if (rest.length > 0 && !force) throw new UsageError('')
+    return onSecondary(input, name, second, force)
   }
   const [, user, secondary = ''] = /^(?:ssh:\/\/)?(?:([^@]+)@)?(.*)$/s.exec(second) ?? []
   const target = { name, secondary, user, url: second }
@@ -70,6 +71,7 @@ async function onSecondary(
   input: CommandInput,
   name: string,
   verb: string | undefined,
+  force: boolean,
 ): Promise<number> {
   const { api } = input
   if (verb === 'invite') {
@@ -90,9 +92,9 @@ async function onSecondary(
     )
   )
     return 0
-  const view = await api.call(verb === 'promote' ? 'promoteGeoSecondary' : 'revokeGeoInvitation', {
-    name,
-  })
+  const view = await (verb === 'promote'
+    ? api.call('promoteGeoSecondary', { name, query: { force } })
+    : api.call('revokeGeoInvitation', { name }))
   const line =
     verb === 'promote'
       ? `Volume ${name} has been promoted, and is writable`
@@ -277,7 +279,7 @@ function succeed(
 export const GEO_REPLICATION_ROW: GrammarRow = {
   words: 'volume geo-replication',
   pattern:
-    'volume geo-replication [<VOLNAME>] [<HOST>::<VOLNAME>] {status [detail]|invite|revoke|promote|' +
+    'volume geo-replication [<VOLNAME>] [<HOST>::<VOLNAME>] {status [detail]|invite|revoke|promote [force]|' +
     'accept <TEXT>|create [no-verify] [force]|start [force]|stop [force]|pause [force]|resume [force]|' +
     'config [[!]<KEY> [<VALUE>]]|delete [reset-sync-time]|failback [force]}',
   help: 'copy a volume continuously to a secondary in another pool; invite, revoke and promote run there',

@@ -100,7 +100,9 @@ function notesOf(session: GeoSession, named: boolean, detail: boolean): string[]
     : ['', ...(named ? [`${session.volume} to ${session.secondary}`] : []), ...notes]
 }
 
-function secondaryLine({ volume, state, primary }: GeoSecondary): string {
+function secondaryLine({ volume, state, primary, unfinished }: GeoSecondary): string {
+  if (unfinished === true)
+    return `Volume ${volume} refuses ${printable(primary ?? '')}, and is read-only until 'promote' succeeds`
   if (state === 'invited') return `Volume ${volume} has invited a primary`
   const role =
     state === 'promoted' ? 'has been promoted, and refuses' : 'is the read-only secondary of'

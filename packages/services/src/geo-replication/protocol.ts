@@ -60,8 +60,8 @@ const stamp = struct({
   ctime: hyper,
   ctimeNsec: uint,
 })
-const attributes = struct({ stamp, xattrs: list(struct({ name: text, value: opaque })) })
-const piece = struct({ kind: uint, offset: uhyper, length: uhyper, data: opaque })
+export const attributes = struct({ stamp, xattrs: list(struct({ name: text, value: opaque })) })
+export const piece = struct({ kind: uint, offset: uhyper, length: uhyper, data: opaque })
 const entry = struct({
   name: text,
   /** Absent: the entry is to be removed. */
@@ -89,7 +89,7 @@ const COMMANDS = {
     result: struct({ state: opaque, bricks: text, worm: trailing(worm) }),
   },
   ping: { args: nothing, result: nothing },
-  /** The xattrs of an unsealed file include UNSEALED_KEY. */
+  /** The xattrs of an unsealed file include UNSEALED_KEY. A partly written object has the ctime 0. */
   stat: { args: gfid, result: optional(attributes) },
   /** Returns the next page of the listing `id`. An entry that needs the worker's attention has the ctime 0. */
   list: {

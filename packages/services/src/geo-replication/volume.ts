@@ -190,6 +190,16 @@ export class GfidVolume {
     return succeeded(reply, 'read the progress').dict.getBytes(GEO_STATE_KEY) ?? Buffer.alloc(0)
   }
 
+  /** Does nothing if the directory no longer exists. */
+  async syncDirectory(gfid: Gfid): Promise<void> {
+    const { graph, top } = this
+    using directory = await this.find(gfid)
+    if (directory === undefined) return
+    using fd = graph.openFd(directory.inode, { flags: OpenFlag.DIRECTORY, pid: GEO_CTX.pid })
+    succeeded(await top.opendir(GEO_CTX, { loc: directory.loc, fd }), 'open a directory')
+    succeeded(await top.fsyncdir(GEO_CTX, { fd: fd.bind(), datasync: false }), 'sync a directory')
+  }
+
   async withFd<T>({ inode }: Found, flags: number, work: (fd: Fd) => Promise<T>): Promise<T> {
     using fd = this.graph.anonymousFd(inode, flags)
     return await work(fd)

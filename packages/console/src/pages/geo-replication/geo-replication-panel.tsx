@@ -1,7 +1,7 @@
 /** A volume's sessions of geo-replication, or its role as a secondary. */
 
 import type { GeoSecondary, GeoSession, GeoStatus } from '@ashlar/contract'
-import { Group, Stack, Text, TextInput } from '@mantine/core'
+import { Checkbox, Group, Stack, Text, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useGeoReplication } from '../../api/queries.ts'
 import { count, formatDuration, formatTime } from '../../format.ts'
@@ -9,7 +9,7 @@ import { ChangeButton } from '../../ui/change-button.tsx'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
 import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
-import { useText } from '../../ui/fields.tsx'
+import { useCheck, useText } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Notice } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
@@ -158,6 +158,27 @@ function Actions({ session }: { session: GeoSession }) {
   )
 }
 
+function PromoteDialog({ name }: { name: string }) {
+  const force = useCheck()
+  return (
+    <ChangeDialog
+      destructive
+      title={`Promote ${name}?`}
+      submit="Promote"
+      confirmName={name}
+      run={() => call('promoteGeoSecondary', { name, query: { force: force.checked } })}
+      done={`${name} is writable.`}
+    >
+      <Text>The volume becomes writable, and refuses all further changes of its primary.</Text>
+      <Checkbox
+        label="Force"
+        description="Go on although partly written files cannot be rolled back."
+        {...force}
+      />
+    </ChangeDialog>
+  )
+}
+
 function SecondaryPanel({
   name,
   secondary,
@@ -169,7 +190,9 @@ function SecondaryPanel({
   const roles = {
     invited: 'The volume has invited a primary.',
     receiving: `The volume is the read-only secondary of ${secondary?.primary}.`,
-    promoted: `The volume has been promoted, and refuses ${secondary?.primary}.`,
+    promoted: secondary?.unfinished
+      ? `The volume refuses ${secondary.primary}, but its promotion is unfinished.`
+      : `The volume has been promoted, and refuses ${secondary?.primary}.`,
   }
   const invite = (
     <ChangeDialog
@@ -195,18 +218,6 @@ function SecondaryPanel({
       <Text>Its primary can send no more changes, until it accepts a new invitation.</Text>
     </ChangeDialog>
   )
-  const promote = (
-    <ChangeDialog
-      destructive
-      title={`Promote ${name}?`}
-      submit="Promote"
-      confirmName={name}
-      run={() => call('promoteGeoSecondary', { name })}
-      done={`${name} is writable.`}
-    >
-      <Text>The volume becomes writable, and refuses all further changes of its primary.</Text>
-    </ChangeDialog>
-  )
   return (
     <Panel
       title="As a secondary"
@@ -220,8 +231,8 @@ function SecondaryPanel({
               Revoke the invitation
             </DialogButton>
           )}
-          {secondary?.state === 'receiving' && (
-            <DialogButton size="xs" dialog={promote}>
+          {(secondary?.state === 'receiving' || secondary?.unfinished === true) && (
+            <DialogButton size="xs" dialog={<PromoteDialog name={name} />}>
               Promote
             </DialogButton>
           )}

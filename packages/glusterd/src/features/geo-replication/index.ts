@@ -16,8 +16,9 @@ import { JournalConsumers } from '../shared/journal-consumers.ts'
 import { settingOf } from './config.ts'
 import { Failbacks } from './failbacks.ts'
 import { Monitor } from './monitor.ts'
-import { GEO_FIRST_ENTRY, GEO_WORKERS } from './procedures.ts'
+import { GEO_FIRST_ENTRY, GEO_UNDO_LOG, GEO_WORKERS } from './procedures.ts'
 import { Relay } from './relay.ts'
+import { Rollback } from './rollback.ts'
 import { Secondaries, type TakeSnapshot } from './secondaries.ts'
 import { ReceiverService, WorkerService } from './services.ts'
 import { Sessions } from './sessions.ts'
@@ -39,7 +40,8 @@ export function geoReplicationFeature(
   context.jobs.sources.push(failbacks)
   context.pool.revocations.revokers.push(withoutInvitations)
   const sessions = new Sessions(context, record, failbacks)
-  const secondaries = new Secondaries(context, record, takeSnapshot, failbacks)
+  const rollback = new Rollback(context)
+  const secondaries = new Secondaries(context, record, takeSnapshot, failbacks, rollback)
   const relay = new Relay(context, secondaries, receivers)
   const monitor = new Monitor(context, workers, record)
   const shipper = new Shipper(context, workers)
@@ -59,7 +61,7 @@ export function geoReplicationFeature(
       }),
       inviteGeoPrimary: ({ name }) => secondaries.invite(name),
       revokeGeoInvitation: ({ name }) => secondaries.revoke(name),
-      promoteGeoSecondary: ({ name }) => secondaries.promote(name),
+      promoteGeoSecondary: ({ name, query }) => secondaries.promote(name, query.force),
       acceptGeoInvitation: ({ name, secondary, body }) =>
         sessions.accept(name, secondary, body.token),
       commandGeoSession: ({ name, secondary, body }) => sessions.command(name, secondary, body),
@@ -74,6 +76,7 @@ export function geoReplicationFeature(
       handle(GEO_FIRST_ENTRY, async ({ volume }) => ({
         name: await secondaries.firstEntry(volume),
       })),
+      handle(GEO_UNDO_LOG, async ({ volume }) => ({ exists: await rollback.hasUndoLog(volume) })),
     ],
     services: [workers, receivers],
     ...vetoes(context.pool),
@@ -86,6 +89,7 @@ export function geoReplicationFeature(
     },
     async stop() {
       relay.follow(true)
+      rollback.stop()
       await watch.stop()
     },
   }

@@ -44,3 +44,9 @@ export const GEO_FIRST_ENTRY = procedure('geoFirstEntry', {
   request: z.object({ volume: z.string() }),
   reply: z.object({ name: z.string().nullable() }),
 })
+
+/** Whether one of the callee's bricks of the volume has an undo log that `promote` must apply. */
+export const GEO_UNDO_LOG = procedure('geoUndoLog', {
+  request: z.object({ volume: z.string() }),
+  reply: z.object({ exists: z.boolean() }),
+})

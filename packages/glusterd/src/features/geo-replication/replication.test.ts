@@ -10,13 +10,16 @@ import {
   failure,
   GEO_STATE_KEY,
   type Gfid,
+  gfidText,
   ROOT_GFID,
   S_IFDIR,
   S_IFLNK,
+  S_IFMT,
   S_IFREG,
   SetAttr,
   SHARD_DIRECTORY_GFID,
   SpecialPid,
+  STAGING_DIRECTORY,
   SYNC_WHOLE_BRICK,
   systemClock,
   systemRandom,
@@ -33,7 +36,13 @@ import {
   until,
   VolumeGraphs,
 } from '@ashlar/testkit'
-import { GeoLink, GeoReceiver, GeoWorker, type WorkerSettings } from '@ashlar/services'
+import {
+  GeoLink,
+  GeoReceiver,
+  GeoWorker,
+  rollBackSecondary,
+  type WorkerSettings,
+} from '@ashlar/services'
 import { placeFile } from '@ashlar/brick'
 import { xlators } from '@ashlar/host'
 import { afterEach, describe, expect, test, vi } from 'vitest'
@@ -589,6 +598,139 @@ describe('a WORM secondary', { timeout: WAIT_MS }, () => {
     await primary.write('/replaced', 'other')
     await session.sync()
     await session.expectEqual()
+  })
+})
+
+describe('a promotion', { timeout: WAIT_MS }, () => {
+  type Session = Awaited<ReturnType<typeof pair>>
+
+  /** Sends the changes, but the primary is lost before any file gets its last chunk. */
+  async function interrupt(session: Session, files: number) {
+    const { prototype } = GeoLink
+    const call: GeoLink['call'] = Reflect.get(prototype, 'call')
+    const held = new Set<Gfid>()
+    const lost = Promise.withResolvers<void>()
+    using _spy = vi.spyOn(prototype, 'call').mockImplementation(function (
+      this: GeoLink,
+      name,
+      args,
+    ) {
+      if (name !== 'update' || (args.attributes?.stamp.mode & S_IFMT) !== S_IFREG)
+        return call.call(this, name, args)
+      held.add(args.gfid)
+      return lost.promise.then(() => call.call(this, name, args))
+    })
+    await session.target.receiver.stop()
+    const { address, receiver } = await listen(session.target)
+    try {
+      await session.start({ addresses: [address] })
+      await until('the transfers', WAIT_MS / 2, () => held.size === files)
+      await receiver.stop()
+    } finally {
+      lost.resolve()
+    }
+    await session.stop()
+  }
+
+  async function promote({ target }: Session, epoch = '') {
+    const { env, graph } = await target.connect()
+    return rollBackSecondary(env, graph, { hasWorm: wormOf(target.volume) !== undefined, epoch })
+  }
+
+  const files = async (volume: TestVolume) =>
+    (await describeTree(volume)).filter(line => /^\/(image|log|config)\b/.test(line))
+
+  /** Returns the secondary's files before the round that is interrupted. */
+  async function loseDuringRound(session: Session) {
+    const { primary, secondary } = session
+    await write(primary, '/image', 0, random(600 * KiB))
+    await write(primary, '/image', 1500 * KiB, random(KiB))
+    await write(primary, '/log', 0, random(10))
+    await write(primary, '/config', 0, random(10))
+    await session.start()
+    await session.sync()
+    await session.stop()
+    const before = await files(secondary)
+    expect(before).toHaveLength(3)
+    await write(primary, '/image', 300 * KiB, random(1000 * KiB))
+    await write(primary, '/log', 10, random(700 * KiB))
+    await interrupt(session, 2)
+    await write(primary, '/next', 0, random(600 * KiB))
+    good(await primary.rename('/next', '/config'))
+    await write(primary, '/new', 0, random(10))
+    await interrupt(session, 2)
+    expect((await files(secondary)).filter(line => before.includes(line))).toEqual([])
+    return before
+  }
+
+  test.each<[Type, Options]>([
+    ['distributed', {}],
+    ['dispersed', {}],
+    ['single', { 'features.worm-file-level': 'on', 'features.auto-commit-period': '3600' }],
+    ...longCases<[Type, Options]>(['sharded', {}], ['replicated', {}], ['striped', {}]),
+  ])('rolls back the partly written files of a %s secondary %j', async (type, to) => {
+    const session = await pair('single', type, {}, { to })
+    const before = await loseDuringRound(session)
+    expect(await promote(session, 'another')).toMatchObject({ reverted: 0, withdrawn: 0 })
+    expect(await promote(session)).toMatchObject({ reverted: 2, withdrawn: 2 })
+    const secondary = await session.target.connect()
+    expect(await files(secondary)).toEqual(before)
+    expect(errnoOf(await secondary.lookup('/new'))).toBe(Errno.ENOENT)
+    const staged = (await secondary.names(`/${STAGING_DIRECTORY}`)).filter(name => name.length > 2)
+    expect(staged).toEqual([gfidText((await session.primary.stat('/config')).gfid)])
+    expect(await promote(session)).toMatchObject({ reverted: 0, withdrawn: 0 })
+  })
+
+  test('rolls nothing back that a later connection has completed', async () => {
+    const session = await pair('single', 'single')
+    await loseDuringRound(session)
+    const { address, receiver } = await listen(session.target)
+    await session.start({ addresses: [address] })
+    await session.sync()
+    await receiver.stop()
+    expect(await promote(session)).toMatchObject({ reverted: 0, withdrawn: 0, bareCount: 0 })
+    expect(await describeTree(await session.target.connect())).toEqual(
+      await describeTree(session.primary),
+    )
+  })
+
+  test('needs a readable undo log, but a session goes on without one', async () => {
+    const session = await pair('single', 'single')
+    await loseDuringRound(session)
+    const { env, graph, address } = await listen(session.target)
+    {
+      using _readv = vi.spyOn(graph.top, 'readv').mockResolvedValue(failure(Errno.EIO))
+      await expect(rollBackSecondary(env, graph, { hasWorm: false, epoch: '' })).rejects.toThrow(
+        /cannot read the file/,
+      )
+      await session.start({ addresses: [address] })
+      await until('a failed comparison', WAIT_MS / 2, () => session.worker.status.failureCount > 0)
+    }
+    await session.sync()
+    await session.expectEqual()
+  })
+
+  test('completes a file that had all its data, and only had to be cut', async () => {
+    const session = await pair('single', 'single')
+    const { primary, target } = session
+    await write(primary, '/image', 0, random(600 * KiB))
+    await session.start()
+    await session.sync()
+    await session.stop()
+    await write(primary, '/image', 0, random(100 * KiB))
+    good(
+      await primary.top.truncate(primary.ctx, {
+        loc: await primary.loc('/image'),
+        offset: 200 * KiB,
+      }),
+    )
+    using _setattr = vi.spyOn(target.graph.top, 'setattr').mockResolvedValue(failure(Errno.EIO))
+    await session.start()
+    await session.expectFailures('/image')
+    await session.stop()
+    await target.receiver.stop()
+    await promote(session)
+    expect(await files(await target.connect())).toEqual(await files(primary))
   })
 })
 

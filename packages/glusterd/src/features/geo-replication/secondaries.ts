@@ -33,8 +33,10 @@ import { withHold, withReadOnly } from './failback-plans.ts'
 import type { Failbacks } from './failbacks.ts'
 import { invitationText } from './pairing.ts'
 import { GEO_FIRST_ENTRY } from './procedures.ts'
+import type { Rollback } from './rollback.ts'
 
 const TOKEN_BYTES = 32
+const EPOCH_BYTES = 8
 const HOSTS_MAX = 16
 /** The part of a snapshot's id that makes a reused name unique. */
 const ID_PREFIX_LENGTH = 8
@@ -49,13 +51,16 @@ export class Secondaries {
   readonly #record: (occurrences: readonly Occurrence[]) => void
   readonly #takeSnapshot: TakeSnapshot
   readonly #failbacks: Failbacks
+  readonly #rollback: Rollback
 
   constructor(
     context: CommandContext,
     record: (occurrences: readonly Occurrence[]) => void,
     takeSnapshot: TakeSnapshot,
     failbacks: Failbacks,
+    rollback: Rollback,
   ) {
+    this.#rollback = rollback
     this.#failbacks = failbacks
     this.#context = context
     this.#record = record
@@ -103,6 +108,7 @@ export class Secondaries {
       hash: hashOf(token),
       state: earlier?.state === 'receiving' ? 'receiving' : 'invited',
       primary: earlier?.state === 'receiving' ? earlier.primary : null,
+      epoch: earlier?.state === 'receiving' ? earlier.epoch : this.#newEpoch(),
     }))
     const own = serversOf(volume.bricks)
     const hosts = api.servers
@@ -124,19 +130,25 @@ export class Secondaries {
     return { ...viewOf(volume, secondary), warnings: [...notices, ...warnings] }
   }
 
-  /** The receivers have exited before any client can write. */
-  async promote(name: string): Promise<GeoSecondary> {
+  /** The receivers have exited, and their transfers are rolled back, before any client can write. */
+  async promote(name: string, force: boolean): Promise<GeoSecondary> {
     await this.#change(name, earlier => {
       if (required(name, earlier).state === 'invited') throw notSecondary(name)
-      return { ...required(name, earlier), state: 'promoted' }
+      const unfinished = earlier?.state === 'receiving' || earlier?.unfinished
+      return { ...required(name, earlier), state: 'promoted', unfinished }
     })
+    const notices = await this.#rollback.run(this.#context.find(name), force)
     const view = await this.#change(
       name,
-      earlier => required(name, earlier),
+      earlier => {
+        if (required(name, earlier).state !== 'promoted')
+          throw refused(`Volume ${name} has invited a primary meanwhile.`)
+        return { ...required(name, earlier), epoch: this.#newEpoch(), unfinished: undefined }
+      },
       next => this.#withReadOnly(next, name, undefined),
     )
     this.#record([occurrence('GEOREP_PROMOTE', name, { volume: name })])
-    return view
+    return { ...view, warnings: [...notices, ...(view.warnings ?? [])] }
   }
 
   async attach(
@@ -321,14 +333,18 @@ export class Secondaries {
     return context.change(change)
   }
 
+  #newEpoch(): string {
+    return this.#context.pool.env.random.bytes(EPOCH_BYTES).toString('hex')
+  }
+
   #withReadOnly(definition: Definition, name: string, value: string | undefined): Definition {
     this.#context.requireIdle(definition, name)
     return withReadOnly(definition, this.#context.find(name), value)
   }
 }
 
-function viewOf({ name }: Volume, { state, primary }: Secondary): GeoSecondary {
-  return { volume: name, state, primary: primary?.name ?? null }
+function viewOf({ name }: Volume, { state, primary, unfinished }: Secondary): GeoSecondary {
+  return { volume: name, state, primary: primary?.name ?? null, ...(unfinished && { unfinished }) }
 }
 
 export function refused(message: string): ManagementError {

@@ -13,6 +13,7 @@ import {
 import { INITIAL_STATUS, type WorkerStatus } from '@ashlar/services'
 import * as z from 'zod'
 import {
+  epochOf,
   GEO_SESSIONS,
   secondaryOf,
   secondsOf,
@@ -207,7 +208,7 @@ export class ReceiverService implements Service<Wanted<object>> {
         return {
           ...this.#processes.instance(
             volume.id,
-            `${volume.id}-${versionOf(volume, wormOf(volume))}`,
+            `${volume.id}-${versionOf(volume, [wormOf(volume), epochOf(state.definition, volume)])}`,
             names,
           ),
           volume,
@@ -220,7 +221,8 @@ export class ReceiverService implements Service<Wanted<object>> {
   }
 
   async start({ volume, spec }: Wanted<object>): Promise<void> {
-    const job: GeoReceiverJob = { socket: this.#socket(volume), worm: wormOf(volume) }
+    const epoch = epochOf(this.#context.pool.state.definition, volume)
+    const job: GeoReceiverJob = { socket: this.#socket(volume), worm: wormOf(volume), epoch }
     this.#processes.writeJob(volume.id, volume.id, job)
     await this.#context.launcher.launch(spec)
   }

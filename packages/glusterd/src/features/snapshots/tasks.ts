@@ -129,9 +129,10 @@ export class Tasks {
   }
 }
 
-function failed({ kind, brickPath }: SnapshotTask, reason: string): ManagementError {
+function failed(task: SnapshotTask, reason: string): ManagementError {
+  const place = task.kind === 'rollback' ? task.volume : task.brickPath
   return new ManagementError(
     'SNAPSHOT_FAILED',
-    `The ${kind} task failed on ${brickPath}: ${reason}`,
+    `The ${task.kind} task failed on ${place}: ${reason}`,
   )
 }

@@ -48,6 +48,9 @@ const secondarySchema = z.object({
   hash: z.string().nullable(),
   state: geoSecondary.shape.state,
   primary: z.object({ name: z.string(), id: z.string() }).nullable(),
+  /** Names the receivers' undo log. It changes when clients may write again, which outdates that log. */
+  epoch: z.string().optional(),
+  unfinished: geoSecondary.shape.unfinished,
 })
 export type Secondary = z.infer<typeof secondarySchema>
 
@@ -100,6 +103,10 @@ export function secondsOf({ created }: Snapshot): number {
 
 export function secondaryOf(definition: Definition, { id }: Volume): Secondary | undefined {
   return GEO_SECONDARIES.read(definition).find(({ volumeId }) => volumeId === id)
+}
+
+export function epochOf(definition: Definition, volume: Volume): string {
+  return secondaryOf(definition, volume)?.epoch ?? ''
 }
 
 export function withoutInvitations(definition: Definition, ids: readonly string[]): Definition {

@@ -10,6 +10,7 @@ import {
   forEachConcurrently,
   GEO_STATE_KEY,
   type Gfid,
+  type Iatt,
   gfidText,
   isInternalEntry,
   KeyedMutex,
@@ -18,7 +19,6 @@ import {
   LockType,
   Mutex,
   NULL_GFID,
-  OpenFlag,
   type Reply,
   ROOT_GFID,
   UNSEALED_KEY,
@@ -34,6 +34,7 @@ import {
   type Listed,
   Outcome,
   type ResultOf,
+  type Stamp,
   STATE_BYTES_MAX,
 } from '../protocol.ts'
 import { isReservedGfid } from '../rules.ts'
@@ -41,6 +42,8 @@ import { FopError, type Found, GEO_CTX, type GfidVolume, requesting, succeeded }
 import { update } from './contents.ts'
 import { Namespace } from './namespace.ts'
 import { seal } from './retention.ts'
+import { rollBack, type RollbackReport } from './rollback.ts'
+import { UndoLog } from './undo-log.ts'
 import { checkDigests, checkEntry, checkUpdate, refuseUnless } from './validation.ts'
 
 const LOCK_DOMAIN = 'geo-replication'
@@ -55,6 +58,12 @@ type Commands = {
   readonly [N in Exclude<CommandName, 'hello'>]: (args: ArgsOf<N>) => Promise<ResultOf<N>>
 }
 
+export interface AdmissionSettings {
+  readonly hasWorm: boolean
+  /** Names the period since the volume last became a secondary. */
+  readonly epoch: string
+}
+
 export class Admission implements Commands {
   readonly #volume: GfidVolume
   readonly #clock: Clock
@@ -63,6 +72,7 @@ export class Admission implements Commands {
   readonly #keys: readonly string[]
   readonly #root: Found
   readonly #namespace: Namespace
+  readonly #undo: UndoLog
   readonly #lockCtx: Ctx
   readonly #updates = new KeyedMutex<Gfid>()
   readonly #syncs = new Mutex()
@@ -76,26 +86,32 @@ export class Admission implements Commands {
    * that was killed. The worker finds them complete and sends nothing, so the next commit syncs the bricks.
    */
   #untracked = true
+  /** This admission holds the lock, and has read the whole undo log. */
+  #isOpen = false
 
   /** Takes over the reference of `root`. */
-  constructor(env: Env, volume: GfidVolume, root: Found, hasWorm: boolean) {
+  constructor(env: Env, volume: GfidVolume, root: Found, { hasWorm, epoch }: AdmissionSettings) {
     this.#clock = env.clock
     this.#hasWorm = hasWorm
     this.#keys = hasWorm ? [UNSEALED_KEY] : []
     this.#volume = volume
     this.#root = root
     this.#namespace = new Namespace(volume, env, hasWorm)
+    this.#undo = new UndoLog(env, volume, this.#namespace, epoch)
+    this.#namespace.observer = this.#undo
     this.#lockCtx = { ...GEO_CTX, lkOwner: gfidText(env.random.uuid()) }
   }
 
   /** Returns the stored state. The lock excludes the receivers of the other servers. */
-  async open(): Promise<Buffer> {
+  async open({ isForWorker = true } = {}): Promise<Buffer> {
     const { graph, top } = this.#volume
     const { loc } = this.#root
     const locked = await this.#lock(LockType.WRLCK)
     if (!locked.ok && locked.errno === Errno.EAGAIN) throw busy()
     succeeded(locked, 'lock the volume')
     await this.#namespace.open(this.#root)
+    await this.#undo.open(isForWorker)
+    this.#isOpen = true
     for await (const page of listDirectory({ self: graph, child: top, ctx: GEO_CTX, loc })) {
       const entries = 'ok' in page ? succeeded<never>(page, 'list the root') : page
       for (const { name } of entries.filter(each => isInternalEntry(each.name))) {
@@ -109,9 +125,26 @@ export class Admission implements Commands {
   /** Call when no command is running. */
   async close(): Promise<void> {
     for (const listing of this.#listings.values()) await listing.return()
+    // If this fails, `promote` also rolls back the files that the last round has completed.
+    if (this.#isOpen)
+      await this.#undo.segments.settle().catch((error: unknown) => {
+        if (!(error instanceof FopError)) throw error
+      })
+    this.#undo.segments.close()
     await this.#lock(LockType.UNLCK)
     this.#namespace.close()
     this.#root[Symbol.dispose]()
+  }
+
+  /** For `promote`; no worker can request it. */
+  async rollBack(onProgress: () => void): Promise<RollbackReport> {
+    const [volume, namespace, undo] = [this.#volume, this.#namespace, this.#undo]
+    const ownXattrs = this.#hasWorm ? WORM_KEYS : []
+    const report = await rollBack({ volume, namespace, undo, ownXattrs, onProgress })
+    await this.#syncDirectories()
+    for (const { transfer } of undo.unfinished) undo.finish(transfer.object)
+    await this.staging()
+    return report
   }
 
   async ping(): Promise<undefined> {}
@@ -125,7 +158,7 @@ export class Admission implements Commands {
     if (found === undefined) return undefined
     const xattrs = [...(await this.#volume.xattrs(found))]
     if (this.#isUnsealed(found.xdata)) xattrs.push({ name: UNSEALED_KEY, value: Buffer.alloc(0) })
-    return { stamp: found.stat, xattrs }
+    return { stamp: this.#undo.isUnfinished(gfid) ? doubted(found.stat) : found.stat, xattrs }
   }
 
   async list({ id, directory }: ArgsOf<'list'>): Promise<ResultOf<'list'>> {
@@ -179,15 +212,24 @@ export class Admission implements Commands {
     return digests
   }
 
-  update(args: ArgsOf<'update'>): Promise<undefined> {
-    return this.#updates.run(args.gfid, async () => {
-      checkUpdate(args)
-      refuseUnless(args.gfid !== this.#namespace.stagingGfid, 'a reserved gfid')
+  async update(args: ArgsOf<'update'>): Promise<undefined> {
+    const { gfid } = args
+    const undo = this.#undo
+    checkUpdate(args)
+    refuseUnless(gfid !== this.#namespace.stagingGfid && !this.#isReserved(gfid), 'a reserved gfid')
+    // The earlier data of all chunks in flight is saved with one sync.
+    const saved = Promise.allSettled([undo.willWrite(gfid, args.pieces)])
+    return await this.#updates.run(gfid, async () => {
+      const [saving] = await saved
       if (this.#broken !== undefined) throw this.#broken
       try {
-        using object = await this.#find(args.gfid)
+        if (saving.status === 'rejected') throw saving.reason
+        using object = await this.#find(gfid)
         if (object === undefined) throw new FopError(Errno.ESTALE, 'the file is missing')
-        await update(this.#volume, object, args, this.#hasWorm ? WORM_KEYS : [])
+        await update(this.#volume, object, args, this.#hasWorm ? WORM_KEYS : [], (base, sync) =>
+          undo.willShrink(gfid, base, sync),
+        )
+        if (args.attributes !== undefined) undo.finish(gfid)
         if (object.stat.isDirectory) this.#namespace.changed.add(object.gfid)
         else if (!object.stat.isRegular) this.#untracked = true
         return undefined
@@ -212,6 +254,7 @@ export class Admission implements Commands {
   }
 
   async staging(): Promise<ResultOf<'staging'>> {
+    await this.#undo.segments.settle()
     await this.#namespace.tidy(this.#root)
     return this.#namespace.stagingGfid
   }
@@ -220,10 +263,11 @@ export class Admission implements Commands {
     refuseUnless(state.length <= STATE_BYTES_MAX, 'a state of this size')
     await this.#syncDirectories()
     if (this.#untracked) await this.#syncBricks()
+    await this.#undo.segments.settle()
     const { top } = this.#volume
     const args = { loc: this.#root.loc, dict: new Dict().setBytes(GEO_STATE_KEY, state), flags: 0 }
     succeeded(await top.setxattr(GEO_CTX, args), 'store the progress')
-    await this.#sync(ROOT_GFID)
+    await this.#volume.syncDirectory(ROOT_GFID)
   }
 
   async *#pages(directory: Found): AsyncGenerator<Listed[], void> {
@@ -232,12 +276,16 @@ export class Admission implements Commands {
     const failed: Listed[] = []
     const fail = (name: string): void =>
       void failed.push({ name, gfid: NULL_GFID, stamp: EMPTY_IATT })
+    const isStaging = directory.gfid === this.#namespace.stagingGfid
     for await (const page of this.#volume.list(directory, fail, this.#keys)) {
       const listed = page.map(({ name, stat, dict }): Listed => {
-        const stamp = this.#isUnsealed(dict) ? Object.assign(stat.clone(), { ctime: 0 }) : stat
-        return { name, gfid: stat.gfid, stamp }
+        const isDoubted = this.#isUnsealed(dict) || this.#undo.isUnfinished(stat.gfid)
+        return { name, gfid: stat.gfid, stamp: isDoubted ? doubted(stat) : stat }
       })
-      yield [...listed, ...failed.splice(0)]
+      // The worker deletes whatever it finds in the staging directory.
+      yield [...listed, ...failed.splice(0)].filter(
+        ({ name }) => !isStaging || !this.#undo.segments.isSegment(name),
+      )
     }
   }
 
@@ -248,12 +296,12 @@ export class Admission implements Commands {
   async #syncDirectories(): Promise<void> {
     const directories = [...this.#namespace.changed]
     this.#namespace.changed.clear()
-    await forEachConcurrently(directories, ENTRIES_AT_ONCE, gfid => this.#sync(gfid)).catch(
-      (error: unknown) => {
-        this.#untracked = true
-        throw error
-      },
-    )
+    await forEachConcurrently(directories, ENTRIES_AT_ONCE, gfid =>
+      this.#volume.syncDirectory(gfid),
+    ).catch((error: unknown) => {
+      this.#untracked = true
+      throw error
+    })
   }
 
   async #syncBricks(): Promise<void> {
@@ -265,19 +313,13 @@ export class Admission implements Commands {
     succeeded(failed, 'sync the bricks')
   }
 
-  async #sync(gfid: Gfid): Promise<void> {
-    const { graph, top } = this.#volume
-    using directory = await this.#volume.find(gfid)
-    if (directory === undefined) return
-    using fd = graph.openFd(directory.inode, { flags: OpenFlag.DIRECTORY, pid: GEO_CTX.pid })
-    succeeded(await top.opendir(GEO_CTX, { loc: directory.loc, fd }), 'open a directory')
-    succeeded(await top.fsyncdir(GEO_CTX, { fd: fd.bind(), datasync: false }), 'sync a directory')
+  async #find(gfid: Gfid): Promise<Found | undefined> {
+    refuseUnless(!this.#isReserved(gfid), 'a reserved gfid')
+    return await this.#volume.find(gfid, requesting(this.#keys))
   }
 
-  async #find(gfid: Gfid): Promise<Found | undefined> {
-    const reserved = gfid !== ROOT_GFID && (isReservedGfid(gfid) || this.#internal.has(gfid))
-    refuseUnless(!reserved, 'a reserved gfid')
-    return await this.#volume.find(gfid, requesting(this.#keys))
+  #isReserved(gfid: Gfid): boolean {
+    return gfid !== ROOT_GFID && (isReservedGfid(gfid) || this.#internal.has(gfid))
   }
 
   /** A symbolic link is no directory, so no entry can be created behind it. */
@@ -297,6 +339,11 @@ export class Admission implements Commands {
       flock: { type, whence: 0, start: 0n, len: 0n, pid, lkOwner },
     })
   }
+}
+
+/** Makes the worker compare the object, and send its attributes. */
+function doubted(stat: Iatt): Stamp {
+  return Object.assign(stat.clone(), { ctime: 0 })
 }
 
 export function busy(): FopError {

@@ -14,15 +14,20 @@ import { hasPiece } from './retention.ts'
 
 /** A write sets the times, so that a file whose update is interrupted does not look complete. */
 const WRITE_CTX: Ctx = { ...GEO_CTX, time: undefined }
+const WRITE_BYTES_MAX = 1024 * 1024
 const OWNER = SetAttr.UID | SetAttr.GID
 const TIMES = SetAttr.ATIME | SetAttr.MTIME | SetAttr.CTIME
 
-/** `ownXattrs` are the secondary's own, and are neither set nor removed. */
+/**
+ * `ownXattrs` are the secondary's own, and are neither set nor removed. `willResize` runs between the
+ * data and the final size, and gets a function that syncs the file.
+ */
 export async function update(
   volume: GfidVolume,
   object: Found,
   { pieces, attributes }: ArgsOf<'update'>,
   ownXattrs: readonly string[],
+  willResize?: (attributes: Attributes, sync: () => Promise<void>) => Promise<void>,
 ): Promise<void> {
   if (!object.stat.isRegular) {
     if (pieces.length > 0) throw new FopError(Errno.EINVAL, 'only a regular file has data')
@@ -40,20 +45,19 @@ export async function update(
       }
     }
     if (attributes === undefined) return
+    const sync = async (): Promise<void> =>
+      void succeeded(await top.fsync(GEO_CTX, { fd, datasync: false }), 'sync the file')
+    await willResize?.(attributes, sync)
     const offset = attributes.stamp.size
     if (size !== offset) succeeded(await top.ftruncate(WRITE_CTX, { fd, offset }), 'set the size')
     await setAttributes(volume, object, attributes, ownXattrs)
-    succeeded(await top.fsync(GEO_CTX, { fd, datasync: false }), 'sync the file')
+    await sync()
   })
 }
 
 /** Returns the new size of the file. */
-async function writePiece(
-  { top }: GfidVolume,
-  fd: Fd,
-  piece: Piece,
-  size: number,
-): Promise<number> {
+async function writePiece(volume: GfidVolume, fd: Fd, piece: Piece, size: number): Promise<number> {
+  const { top } = volume
   const { kind, offset, length, data } = piece
   if (kind === PieceKind.RESERVED) {
     const failed = await reserve(top, WRITE_CTX, fd, { kind: 'reserved', offset, length })
@@ -65,13 +69,27 @@ async function writePiece(
     if (args.length > 0) succeeded(await top.discard(WRITE_CTX, args), 'punch a hole')
     return size
   }
+  await writeFully(volume, fd, data, offset)
+  return Math.max(size, offset + data.length)
+}
+
+export async function writeFully(
+  { top }: GfidVolume,
+  fd: Fd,
+  data: Buffer,
+  offset: number,
+): Promise<void> {
   for (let done = 0; done < data.length;) {
-    const args = { fd, data: data.subarray(done), offset: offset + done, flags: 0 }
+    const args = {
+      fd,
+      data: data.subarray(done, done + WRITE_BYTES_MAX),
+      offset: offset + done,
+      flags: 0,
+    }
     const { written } = succeeded(await top.writev(WRITE_CTX, args), 'write the file')
     if (written === 0) throw new FopError(Errno.EIO, 'cannot write the file: nothing was written')
     done += written
   }
-  return Math.max(size, offset + data.length)
 }
 
 /**

@@ -16,23 +16,29 @@ import {
   S_IFDIR,
   S_IFLNK,
   S_IFMT,
+  S_IFREG,
   STAGING_DIRECTORY,
 } from '@ashlar/core'
 import { directoryNames, placeByNames } from '@ashlar/xlators'
 import { type Entry, Outcome } from '../protocol.ts'
-import {
-  FopError,
-  type Found,
-  GEO_CTX,
-  type GfidVolume,
-  isRetention,
-  succeeded,
-} from '../volume.ts'
+import { FopError, Found, GEO_CTX, type GfidVolume, isRetention, succeeded } from '../volume.ts'
 import { holdsRetainedFile } from './retention.ts'
 
 type EntryObject = NonNullable<Entry['object']>
 
+/** Follows the objects that gain an entry or cease to exist. */
+export interface EntryObserver {
+  /** `isNew`: the object is about to be created. `replaced` is the object that had the entry. */
+  willLink(
+    gfid: Gfid,
+    isNew: boolean,
+    entry: { directory: Gfid; name: string; replaced: Gfid | undefined },
+  ): Promise<void>
+  finish(gfid: Gfid): void
+}
+
 export class Namespace {
+  observer: EntryObserver | undefined
   /** Directories whose entries have changed since they were synced. */
   readonly changed = new Set<Gfid>()
   readonly #volume: GfidVolume
@@ -88,13 +94,45 @@ export class Namespace {
       if (present !== undefined)
         await this.#objects.run(present.gfid, () => this.#evict(directory, name, deleted))
       if (object === undefined) return Outcome.REMOVED
-      return await this.#objects.run(object.gfid, () => this.#attach(directory, name, object))
+      return await this.#objects.run(object.gfid, () =>
+        this.#attach(directory, name, object, present?.gfid),
+      )
     })
   }
 
   async isStaged(gfid: Gfid): Promise<boolean> {
-    using staged = this.#staging && (await this.#volume.child(this.#staging, gfidText(gfid)))
+    using staged = await this.findStaged(gfidText(gfid))
     return staged !== undefined
+  }
+
+  async findStaged(name: string): Promise<Found | undefined> {
+    return this.#staging && (await this.#volume.child(this.#staging, name))
+  }
+
+  async stagedNames(): Promise<string[]> {
+    const names = new Set<string>()
+    const add = (name: string): void => void names.add(name)
+    for await (const page of this.#staging ? this.#volume.list(this.#staging, add) : [])
+      for (const { name } of page) add(name)
+    return [...names]
+  }
+
+  /** Creates a file of the receiver's own in the staging directory, and syncs its entry. */
+  async createStaged(name: string): Promise<Found> {
+    const staging = await this.#requireStaging()
+    const object = { gfid: this.#env.random.uuid(), mode: S_IFREG, rdev: 0, target: '' }
+    using file = await this.#create(staging, name, object)
+    await Promise.all([ROOT_GFID, staging.gfid].map(gfid => this.#volume.syncDirectory(gfid)))
+    return new Found(file.inode, file.stat, file.xdata)
+  }
+
+  /** Deletes such a file durably. */
+  async removeStaged(name: string): Promise<void> {
+    const staging = this.#staging
+    if (staging === undefined) return
+    using file = await this.findStaged(name)
+    if (file !== undefined) await this.#unlink(staging, name, file)
+    await this.#volume.syncDirectory(staging.gfid)
   }
 
   /** File-level WORM lets a directory be staged, which would take its retained files from their paths. */
@@ -104,10 +142,22 @@ export class Namespace {
       throw new FopError(Errno.EROFS, 'WORM retains a file in the directory')
   }
 
-  async #attach(directory: Found, name: string, object: EntryObject): Promise<number> {
+  async #attach(
+    directory: Found,
+    name: string,
+    object: EntryObject,
+    replaced: Gfid | undefined,
+  ): Promise<number> {
     using found = await this.#volume.find(object.gfid)
+    const entry = { directory: directory.gfid, name, replaced }
+    await this.observer?.willLink(object.gfid, found === undefined, entry)
     if (found === undefined) {
-      ;(await this.#create(directory, name, object))[Symbol.dispose]()
+      using _created = await this.#create(directory, name, object).catch((error: unknown) => {
+        // After a disconnect the object may exist. The next connection looks for it.
+        if (error instanceof FopError && error.errno !== Errno.ENOTCONN)
+          this.observer?.finish(object.gfid)
+        throw error
+      })
       return Outcome.CREATED
     }
     requireType(found, object)
@@ -170,12 +220,16 @@ export class Namespace {
 
   async #stage(directory: Found, name: string, object: Found): Promise<void> {
     if (directory.gfid === this.stagingGfid) return
-    const staging = await this.#stagingMutex.run(async () => {
+    const staging = await this.#requireStaging()
+    await this.#rename(object, [directory, name], [staging, gfidText(object.gfid)])
+  }
+
+  #requireStaging(): Promise<Found> {
+    return this.#stagingMutex.run(async () => {
       using root = this.#staging ? undefined : await this.#volume.find(ROOT_GFID)
       const created = { gfid: this.#env.random.uuid(), mode: S_IFDIR, rdev: 0, target: '' }
       return (this.#staging ??= await this.#create(root as Found, STAGING_DIRECTORY, created))
     })
-    await this.#rename(object, [directory, name], [staging, gfidText(object.gfid)])
   }
 
   async #rename(object: Found, [from, old]: [Found, string], [to, name]: [Found, string]) {
@@ -190,6 +244,7 @@ export class Namespace {
     const args = { loc: directory.entry(name, file), xflags: 0 }
     succeeded(await this.#volume.top.unlink(GEO_CTX, args), 'remove the entry')
     this.#volume.graph.inodes.unlink(directory.inode, name)
+    if (file.stat.nlink === 1) this.observer?.finish(file.gfid)
   }
 
   /** Returns false if the directory is not empty. */
@@ -199,6 +254,7 @@ export class Namespace {
     if (!reply.ok && reply.errno === Errno.ENOTEMPTY) return false
     succeeded(reply, 'remove the directory')
     this.#volume.graph.inodes.unlink(parent.inode, name)
+    this.observer?.finish(directory.gfid)
     return true
   }
 }

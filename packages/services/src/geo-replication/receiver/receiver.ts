@@ -59,15 +59,17 @@ export class Receiver {
   readonly #env: Env
   readonly #volume: GfidVolume
   readonly #worm: Worm | undefined
+  readonly #epoch: string
   readonly #server: RpcServer
   /** Admits and dismisses workers. */
   readonly #door = new Mutex()
   readonly #running = new Semaphore(RUNNING_MAX)
   #admitted: Peer | undefined
 
-  /** `graph` is volgen's `uncachedGraph`. */
-  constructor(env: Env, graph: Graph, worm?: Worm) {
+  /** `graph` is volgen's `uncachedGraph`. For `epoch`, see `AdmissionSettings`. */
+  constructor(env: Env, graph: Graph, worm?: Worm, epoch = '') {
     this.#worm = worm
+    this.#epoch = epoch
     this.#env = env
     this.#volume = new GfidVolume(graph)
     this.#server = new RpcServer({
@@ -159,7 +161,8 @@ export class Receiver {
     const bricks = await bricksDigest(this.#volume.graph)
     const root = await this.#volume.find(ROOT_GFID)
     if (root === undefined) throw new FopError(Errno.ENOTCONN, 'cannot look up the root')
-    const admission = new Admission(this.#env, this.#volume, root, this.#worm !== undefined)
+    const settings = { hasWorm: this.#worm !== undefined, epoch: this.#epoch }
+    const admission = new Admission(this.#env, this.#volume, root, settings)
     const state = await admission.open().catch(async (error: unknown) => {
       await admission.close()
       throw error

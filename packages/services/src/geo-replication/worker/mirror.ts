@@ -324,6 +324,8 @@ export class Mirror {
       )
     })
     await Promise.all([
+      // A new directory is private until then, also if the secondary is promoted before it is filled.
+      outcome === Outcome.CREATED && files.length > 0 && objects.sync(gfid, 'created'),
       place(directories).then(announce),
       forEachConcurrently(batchesOf(files), BATCHES_AT_ONCE, async batch => {
         const outcomes = await place(batch)

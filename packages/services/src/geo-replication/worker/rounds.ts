@@ -123,7 +123,10 @@ export class Rounds {
 
     if (drained && final.length > 0) {
       mirror.objects.beginRound()
+      const { updated } = mirror.objects
       await this.#sealer.seal(final, mirror.objects, began)
+      // An update leaves the receiver's undo log in the staging directory.
+      if (mirror.objects.updated > updated) await this.#purge(false)
     }
 
     this.caughtUp ||= drained

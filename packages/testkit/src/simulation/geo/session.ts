@@ -1,11 +1,18 @@
 /**
  * The shape `geo-replication`: clients change a primary while the worker, the receiver, bricks, whole sites and the
  * link fail, and while the primary grows. At each checkpoint, taken at rest, the secondary must equal it.
+ * Some runs end with the loss of the primary, and the promotion of the secondary.
  */
 
 import { createHash } from 'node:crypto'
 import { controlOf } from '@ashlar/host'
-import { GEO_CONSUMER, GeoReceiver, GeoWorker, type WorkerSettings } from '@ashlar/services'
+import {
+  GEO_CONSUMER,
+  GeoReceiver,
+  GeoWorker,
+  rollBackSecondary,
+  type WorkerSettings,
+} from '@ashlar/services'
 import { type Rebalancer, rebalancerOf } from '@ashlar/xlators'
 import { SeededRandom } from '../../seeded-random.ts'
 import { good } from '../../test-volume.ts'
@@ -33,6 +40,8 @@ const IDLE_INTERVAL_MS = 3000
 const QUIET_MS = 310_000
 const TABLES = ['/table.0', '/table.1', '/table.2']
 const TABLE_BYTES = 4096
+/** More than one command carries. */
+const LARGE_BYTES = 300 * 1024
 const INCIDENTS = {
   worker: 3,
   receiver: 3,
@@ -126,6 +135,50 @@ class GeoRun {
     // Only ext4's fdatasync leaves out the xattr that has a file's times.
     const overwrites = rng.chance(this.#primary.cluster.plan.fileSystem === 'ext4' ? 0.9 : 0.1)
     if (this.#problems.length === 0 && overwrites) await this.#overwriteBeforeBlackout()
+    if (this.#problems.length === 0 && rng.chance(0.3)) await this.#disaster()
+  }
+
+  /** The primary is lost during a round, perhaps with the secondary's power. No file may be partly written. */
+  async #disaster(): Promise<void> {
+    const [rng, hosts] = [this.#rng, this.#hosts]
+    await this.#mount()
+    const { volume } = (this.#clients[0] as { client: SimulatedClient }).client
+    const write = async (path: string, letter: string, offset: number): Promise<void> => {
+      if (!(await volume.lookup(path)).ok) good(await volume.mknod(path))
+      using fd = await volume.open(path)
+      good(await volume.writeFd(fd, letter.repeat(LARGE_BYTES), offset))
+    }
+    const large = async (site: Site): Promise<string[]> =>
+      (await this.#tree(site)).filter(line => line.startsWith('/large.'))
+    await write('/large.old', 'o', 0)
+    await this.#checkpoint(EPOCHS + 2)
+    hosts.kill(this.#worker.host, true)
+    const before = await large(this.#secondary)
+    await write('/large.old', 'n', rng.integer(LARGE_BYTES))
+    if (rng.chance(0.5)) await write('/large.new', 'n', 0)
+    await this.#pause(REST_MS)
+    const whole = [...before, ...(await large(this.#primary))]
+    await this.#startWorker()
+    const { worker, host } = this.#worker
+    const sentBytes = rng.integer(
+      worker.status.sentBytes + (this.#settings.compress ? 1500 : LARGE_BYTES),
+    )
+    for (let ms = 0; ms < 10_000 && !(this.#isBusy() && worker.status.sentBytes > sentBytes); ms++)
+      await this.#pause(1)
+    await this.#pause(rng.between(0, 20))
+    this.#note('--- the primary is lost')
+    hosts.kill(host, false)
+    if (rng.chance(0.5)) await this.#blackout(this.#secondary, () => this.#pause(100))
+    else hosts.kill(this.#receiver, true)
+    const { env, graph } = (await this.#secondary.startUncached('promotion')).process
+    await this.#pause(REST_MS)
+    const report = await rollBackSecondary(env, graph, { hasWorm: false, epoch: '' })
+    this.#note(`--- promoted: ${JSON.stringify(report)}`)
+    const after = await large(this.#secondary)
+    if (!after.some(line => line.startsWith('/large.old ')))
+      this.#problems.push('data: the promoted secondary lacks /large.old')
+    for (const line of after.filter(each => !whole.includes(each)))
+      this.#problems.push(`data: the promoted secondary has a partly written ${line}`)
   }
 
   /** A database overwrites quiet files and syncs their data. Then the primary loses power, with its journals. */
