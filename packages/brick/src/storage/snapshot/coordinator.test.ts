@@ -17,8 +17,8 @@ type Script = (
   count: number,
 ) => Partial<SnapshotReport> | Promise<never> | undefined
 
-/** Two sets of three bricks. `scripts` changes the replies of some; `count` is that of the action. */
-async function run(scripts: Record<number, Script>, drain = false) {
+/** Six bricks, in sets of `width`. `scripts` changes the replies of some; `count` is that of the action. */
+async function run(scripts: Record<number, Script>, drain = false, width = 3) {
   const clock = new FakeClock()
   const bricks = [0, 1, 2, 3, 4, 5].map(n => {
     const actions: string[] = []
@@ -29,9 +29,9 @@ async function run(scripts: Record<number, Script>, drain = false) {
       const report = { phase, method: 'copy', files: 0, bytes: 0, error: null } as const
       return { ...report, ...(await scripts[n]?.(request, count)) }
     }
-    return { name: `b${n}`, set: Math.floor(n / 3), call, actions }
+    return { id: `b${n}`, name: `b${n}`, set: Math.floor(n / width), call, actions }
   })
-  const hasQuorum = (_: number, members: readonly unknown[]) => members.length >= 2
+  const hasQuorum = (_: number, members: readonly unknown[]) => members.length >= width - 1
   let result: unknown
   takeSnapshot({ clock, id: 'id', volumeId: 'id', drain, bricks, hasQuorum }).then(
     ({ taken }) =>
@@ -73,6 +73,28 @@ test('waits for a brick that is behind, and then leaves it out if the others hav
   expect(once.actions[0]).toBe('prepare report report report hold cut release')
   expect(once.result).toBe('b0,b1,b2,b3,b4,b5')
   expect((await run({ 0: behind, 3: behind, 4: behind })).result).toBe('b1,b2,b3,b4,b5')
+})
+
+test('fails rather than keep a brick that is behind beside one that it was not compared with', async () => {
+  const behind =
+    (...comparedWith: string[]): Script =>
+    () => ({ behind: true, comparedWith })
+  expect((await run({ 0: behind(), 1: behind() })).result).toBe(
+    'too few bricks took part. b0: it has not caught up since its power failure',
+  )
+  const compared = await run({ 0: behind('b1'), 2: down })
+  expect(compared.result).toBe('b0,b1,b3,b4,b5')
+  expect(compared.actions[0]).toBe('prepare hold cut release')
+})
+
+test('keeps a brick of a pair that may be stale only beside its partner', async () => {
+  const atHold: Script = ({ action }) => (action === 'hold' ? { needsPartner: true } : undefined)
+  const late: Script = request => (request.action === 'release' ? down(request, 0) : undefined)
+  expect((await run({ 0: atHold, 3: down }, false, 2)).result).toBe('b0,b1,b2,b4,b5')
+  for (const partner of [down, late])
+    expect((await run({ 0: atHold, 1: partner }, false, 2)).result).toBe(
+      'too few bricks took part. b1: it is down; b0: it may be stale, and waits for its partner',
+    )
 })
 
 test('drains again if a lock has become active before the hold', async () => {

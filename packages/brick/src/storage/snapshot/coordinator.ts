@@ -29,6 +29,8 @@ const RETRY_MS = 20
 const CATCH_UP_MS_MAX = 10_000
 
 export interface SnapshotBrick {
+  /** The name by which the changelogs of its set know it. */
+  readonly id?: string
   /** For error messages. */
   readonly name: string
   /** The index of its replica or disperse set. Without redundancy, each brick is a set. */
@@ -78,6 +80,8 @@ class Coordinator<B extends SnapshotBrick> {
   /** The last report of each brick that takes part. */
   readonly #reports = new Map<B, SnapshotReport>()
   readonly #dropped = new Map<B, string>()
+  /** The bricks that may have been stale at the cut, unless their partners' changelogs say otherwise. */
+  readonly #dependent = new Set<B>()
   #pauseMs = 0
   #undrained = 0
   #releaseBy = 0
@@ -127,21 +131,28 @@ class Coordinator<B extends SnapshotBrick> {
   async #settleBehind(): Promise<void> {
     const { clock, signal } = this.#plan
     const deadline = clock.monotonic() + CATCH_UP_MS_MAX
-    const isBehind = (brick: B): boolean => this.#reports.get(brick)?.behind === true
-    const others = (brick: B): B[] =>
-      this.#members.filter(each => each.set === brick.set && each !== brick)
-    const behind = (): B[] =>
-      this.#members.filter(each => isBehind(each) && others(each).length > 0)
-    while (behind().length > 0 && clock.monotonic() < deadline) {
+    const isUncompared = (brick: B): boolean => {
+      const { behind = false, comparedWith = [] } = this.#reports.get(brick) ?? {}
+      return behind && this.#othersOf(brick).some(({ id = '' }) => !comparedWith.includes(id))
+    }
+    while (this.#members.some(isUncompared) && clock.monotonic() < deadline) {
       await delay(clock, POLL_MS_MAX, signal)
       await this.#send({ action: 'report' }, ['ready'])
       await this.#poll('preparing', 'ready')
     }
-    for (const brick of behind()) {
-      const witnesses = others(brick).filter(each => !isBehind(each))
+    for (const brick of this.#members.filter(isUncompared)) {
+      const cause = 'it has not caught up since its power failure'
+      const witnesses = this.#othersOf(brick).filter(each => !isUncompared(each))
       if (witnesses.length > 0 && this.#plan.hasQuorum(brick.set, witnesses))
-        this.#drop(brick, 'it has not caught up since its power failure')
+        this.#drop(brick, cause)
+      else if (this.#reports.get(brick)?.comparedWith !== undefined && isUncompared(brick))
+        throw new Error(`too few bricks took part. ${brick.name}: ${cause}`)
     }
+  }
+
+  /** The other bricks of its set that take part. */
+  #othersOf(brick: B): B[] {
+    return this.#members.filter(each => each.set === brick.set && each !== brick)
   }
 
   /** Returns the wall time of the cut. */
@@ -220,6 +231,8 @@ class Coordinator<B extends SnapshotBrick> {
         try {
           const report = await this.#call(brick, request, ms)
           const { phase, error } = report
+          if (report.needsPartner === true) this.#dependent.add(brick)
+          else if (report.needsPartner === false) this.#dependent.delete(brick)
           if (phases.includes(phase)) return void this.#reports.set(brick, report)
           throw new Error(error ?? (phase === 'unknown' ? 'it has restarted' : `it is ${phase}`))
         } catch (error) {
@@ -227,6 +240,9 @@ class Coordinator<B extends SnapshotBrick> {
         }
       }),
     )
+    for (const brick of this.#members)
+      if (this.#dependent.has(brick) && this.#othersOf(brick).length === 0)
+        this.#drop(brick, 'it may be stale, and waits for its partner')
     const set = this.#setWithoutQuorum(this.#members)
     if (set === undefined) return
     const causes = [...this.#dropped].filter(([brick]) => brick.set === set)

@@ -51,6 +51,10 @@ export interface SnapshotReport {
   readonly omitted?: Omitted | undefined
   /** The brick may have lost changes in a power failure, and no changelog shows that yet. */
   readonly behind?: boolean
+  /** With `behind`: the ids of the bricks whose changelogs do show that. */
+  readonly comparedWith?: readonly string[]
+  /** While ready or held: this brick of a pair does not know yet which files it lacks. */
+  readonly needsPartner?: boolean
   /** While draining or held: a lock has changes under it, so that a cut could tear a stripe. */
   readonly locked?: boolean
   /** While held: the entry (`PARENT-GFID/NAME`) of each directory that was renamed lately, by gfid. */
