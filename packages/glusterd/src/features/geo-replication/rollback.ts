@@ -85,7 +85,10 @@ function noticesOf(report: GeoRollbackReport | undefined): string[] {
       withdrawn,
       `Incomplete new files that were removed; any data of theirs is in /${STAGING_DIRECTORY}`,
     ],
-    [bareCount, `New directories that lack their owners and modes, such as ${bare.join(', ')}`],
+    [
+      bareCount,
+      `New directories that lack their owners and modes, such as ${bare.map(path => JSON.stringify(path)).join(', ')}`,
+    ],
   ]
   return notices.filter(([count]) => count > 0).map(([count, text]) => `${text}: ${count}.`)
 }
