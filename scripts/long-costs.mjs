@@ -87,7 +87,7 @@ export const LONG_COSTS = {
   'e2e/snapshots/snapshot-heal.long.test.ts': { 'outlive all': 200, 'being written': 70, rest: 150 },
   'e2e/snapshots/snapshot-jobs.long.test.ts': 160,
   'e2e/snapshots/snapshots.long.test.ts': { 'of the type': 65, rest: 170 },
-  'e2e/snapshots/stale-files.long.test.ts': 130,
+  'e2e/snapshots/stale-files.long.test.ts': 110,
   'e2e/failover/stalls.long.test.ts': 200,
   'e2e/upgrades/stored-features.long.test.ts': { 'release 0.2.0': 70, 'release 0.3.0': 70, 'release 0.4.0': 70, rest: 70 },
   'e2e/stripe/striped.long.test.ts': 75,

@@ -85,7 +85,6 @@ describe.skipIf(unfit !== undefined)('snapshot jobs', { timeout: 400_000 }, () =
     sampled(
       ['replica 3 arbiter 1', 'disperse 3'],
       [
-        ['replica 2', 2],
         ['replica 3 arbiter 1', 3],
         ['disperse 3', 3],
       ],

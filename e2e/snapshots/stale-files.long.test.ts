@@ -156,6 +156,35 @@ describe.skipIf(unfit !== undefined)('a snapshot with pending heals', { timeout:
     )
   })
 
+  test('of replica 2 is refused on a stale brick, and needs no partner afterwards', async () => {
+    await using site = await startSite()
+    const { run, attempt, path } = site
+    await fill(site, 'replica 2', 2, { f: 'old' })
+    await site.kill(2)
+    const mount = await site.cluster.mount('gv0')
+    await write(mount.path, { f: 'new' })
+    await mount.unmount()
+    await site.take('s1')
+    // Only the stale brick starts again, and the disk of its partner cannot be read.
+    await site.kill(1)
+    await fs.rename(path(1), `${path(1)}.away`)
+    await attempt('volume start gv0 force')
+    expect(await attempt('snapshot create s2 gv0 no-timestamp force')).toMatchObject({
+      status: 1,
+      err: expect.stringContaining('it may be stale, and waits for its partner'),
+    })
+    await fs.rename(`${path(1)}.away`, path(1))
+    await run('volume start gv0 force')
+    await run('snapshot activate s1')
+    await run('snapshot clone copy s1')
+    await run('volume start copy')
+    await run('volume stop gv0')
+    await run('snapshot restore s1')
+    await run('volume start gv0')
+    for (const volume of ['/snaps/s1/gv0', 'copy', 'gv0'])
+      expect(await read(site, volume, ['f']), volume).toEqual({ f: 'new' })
+  })
+
   test('reaches a new brick while a replica is down', async () => {
     await using site = await startSite()
     const { run, brick } = site

@@ -24,6 +24,7 @@ import type { History } from './history.ts'
 /** The part of `Custody` that records a lost cache. */
 export interface BehindFlag {
   readonly behind: boolean
+  readonly comparedWith: Set<string>
   caughtUp(): void
 }
 
@@ -36,14 +37,14 @@ export class Standing {
   readonly #self: Self
   readonly #flag: BehindFlag
   readonly #history: History
-  /** Not stored: after a restart the comparisons are repeated. */
-  readonly #compared = new Set<string>()
+  readonly #compared: Set<string>
   readonly #start: string
   #claim: { readonly client: string; readonly until: number } | undefined
 
   constructor(self: Self, flag: BehindFlag, history: History) {
     this.#self = self
     this.#flag = flag
+    this.#compared = flag.comparedWith
     this.#start = flag.behind ? gfidText(self.env.random.uuid()) : ''
     this.#history = history
   }

@@ -37,6 +37,8 @@ export class Custody {
   #failedWriteback: string | undefined
   readonly #origin: string = ''
   #recorded = false
+  /** The bricks that this one was compared with. Not stored: after a restart that is repeated. */
+  readonly comparedWith = new Set<string>()
   #behind = false
   #id: string | undefined
   #uncheckedSince: number | undefined

@@ -90,11 +90,21 @@ export class Taking {
     if (phase === 'preparing' || phase === 'ready') this.#expireUnpolled()
     const { files, bytes, omitted } = this.#builder
     const report = { phase, method: this.#method, files, bytes, omitted, error: this.#error }
-    if (phase === 'ready' && this.#deps.brick.custody.behind) return { ...report, behind: true }
+    if (phase === 'ready') return { ...report, ...this.#standing() }
     if (phase !== 'draining' && phase !== 'held') return report
     const locked = this.#drains && this.#locks.isBusy()
     const renamed = this.#guard.entriesOf(directories?.map(gfidFrom) ?? this.#guard.renamed)
-    return { ...report, locked, renamed }
+    return { ...report, ...this.#standing(), locked, renamed }
+  }
+
+  /** Whether the brick may lack changes that its own changelogs do not show. */
+  #standing(): Pick<SnapshotReport, 'behind' | 'comparedWith' | 'needsPartner'> {
+    const { brick, hooks } = this.#deps
+    const { behind, comparedWith } = brick.custody
+    const pair = hooks.of('features/index')
+    pair.checkPause()
+    const needsPartner = pair.service() !== 'independent'
+    return { needsPartner, ...(behind && { behind, comparedWith: [...comparedWith] }) }
   }
 
   async drain(): Promise<void> {

@@ -250,7 +250,9 @@ it.each([2, 3])(
     await graphs.whileDown(0, async () => {
       expect(await client.lookup('/file')).toMatchObject({ errno: Errno.EIO })
       await expect(client.names('/')).rejects.toThrow(`errno ${Errno.EIO}`)
-      await expect(client.write('/new', 'new')).rejects.toThrow(`errno ${Errno.EIO}`)
+      // A stale brick of a pair refuses the blame of its partner.
+      const refusal = replica === 2 ? Errno.ENOTCONN : Errno.EIO
+      await expect(client.write('/new', 'new')).rejects.toThrow(`errno ${refusal}`)
     })
     const { graph } = await graphs.connect(healVolfile(volume)!, SpecialPid.SELF_HEALD)
     const healer = healerOf(graph.xlator('gv0-replicate-0')!)!

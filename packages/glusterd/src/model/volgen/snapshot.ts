@@ -87,8 +87,8 @@ export function forSnapshot(graph: GraphDraft): GraphDraft {
   for (const node of graph.nodes) {
     if (node.type !== 'cluster/replicate') continue
     for (const kind of ['data', 'metadata', 'entry']) node.set(`${kind}-self-heal`, 'off')
-    // Settled replicas are equal, and a replaced brick gets the snapshot only later: one replica must do.
-    node.set('quorum-type', 'none')
+    // Stale replicas blame themselves, and a replaced brick gets the snapshot only later: one replica must do.
+    node.set('quorum-type', 'none').set('outdated-entries-blamed', 'on')
   }
   return graph
 }

@@ -381,7 +381,7 @@ async function isStaleAlone(
   )
   if (there === NO_CHILDREN || !set.hasQuorum(silent)) return false
   if (selector.interpret(replies).metadata === NO_CHILDREN) return true
-  if (loc.name === '') return false
+  if (loc.name === '' || set.options['outdated-entries-blamed']) return false
   const parent = await selector.state(ctx, parentLoc(set, loc).inode, 'read')
   return 'ok' in parent ? !isGone(parent) : without(there, parent.accused) === NO_CHILDREN
 }

@@ -71,6 +71,11 @@ export const replicateOptions = defineOptions({
     default: 'off',
     doc: 'Send lookups to all bricks even while the heal indices are empty.',
   },
+  'outdated-entries-blamed': {
+    kind: 'bool',
+    default: 'off',
+    doc: 'The objects below outdated entries blame themselves, as in a snapshot, so a stale directory serves its other entries.',
+  },
   'consistent-io': {
     kind: 'bool',
     default: 'no',
