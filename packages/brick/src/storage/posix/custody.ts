@@ -50,7 +50,6 @@ export class Custody {
     this.#root = root
     this.#home = `${root}/.glusterfs`
     this.#random = random
-    this.#id = readText(`${this.#home}/unlink/${CUSTODY_FILE}`) || undefined
     const running = `${this.#home}/running`
     this.#cache = `${sys.bootId()} ${sys.mountId('/')} ${sys.mountId(root)} `
     const lastCache = readText(running)
@@ -126,7 +125,7 @@ export class Custody {
 
   /** Changes whenever another program has served the brick. Undefined until `claim`. */
   get id(): string | undefined {
-    return this.#id
+    return (this.#id ??= readText(`${this.#home}/unlink/${CUSTODY_FILE}`) || undefined)
   }
 
   /** After an unclean stop, and until `checked`: changes from this second on may have been lost. */
@@ -136,7 +135,7 @@ export class Custody {
 
   /** Returns the id, and makes this start durable, so that a power failure is noticed. Throws. */
   claim(): string {
-    const id = this.#id ?? gfidText(this.#random.uuid())
+    const id = this.id ?? gfidText(this.#random.uuid())
     if (this.#id === undefined) writeDurably(`${this.#home}/unlink/${CUSTODY_FILE}`, id)
     this.#id = id
     this.#recordStart()
