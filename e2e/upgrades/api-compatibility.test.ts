@@ -14,6 +14,8 @@ type Json = { paths: unknown; components: { schemas: Record<string, unknown> } }
 const CHECKOUT = fileURLToPath(new URL('../..', import.meta.url))
 // As 0.5.0 served it. That release had all routes of the releases before it. Never regenerate it.
 const DOCUMENTS = ['openapi-7.json.gz']
+// A reply no longer has this value, as the changelog says. No request has had it.
+const RETIRED = /^ \S+\/protect(\/plan)? post responses .* name enum\[\] = undo-log$/
 const PROSE = new Set(['summary', 'description'])
 
 /** The facts of a document, one line each, with references resolved. */
@@ -50,7 +52,7 @@ describe('the HTTP API', () => {
     const released = gunzipSync(readFileSync(new URL(`../fixtures/${name}`, import.meta.url)))
     const before = factsOf(JSON.parse(released.toString()))
     expect(before.size).toBeGreaterThan(5_000)
-    expect([...before].filter(fact => !now.has(fact))).toEqual([])
+    expect([...before].filter(fact => !now.has(fact) && !RETIRED.test(fact))).toEqual([])
 
     // A member can become required only within an object that the release did not have.
     const places = new Set([...before].map(fact => fact.replace(/ type = object$/, '')))
