@@ -29,7 +29,9 @@ describe.skipIf(poolSkipReason() !== undefined)('a pool of the last release', ()
       const servers = await pool.form(3)
       const one = pool.server(1)
       await one.sh(`gluster volume create gv0 replica 3 server{1,2,3}:/data/gv0 force
-      gluster volume start gv0`)
+      gluster volume start gv0
+      gluster volume create pair replica 2 server{1,2}:/data/pair force
+      gluster volume start pair`)
       const client = await pool.client('gv0')
       const before = await one.gluster('volume info')
       const writer = startWriter(client, '/mnt', { pauseMs: 100 })

@@ -1,6 +1,7 @@
 /** Collects the condition of a volume's bricks from all servers. */
 
 import { DAEMONS, type OutageObstacle } from '@ashlar/contract'
+import { PARTNER_PROCESS } from '@ashlar/formats'
 import { CHECK_PROCESS, REBALANCE_PROCESS } from '@ashlar/host'
 import { inMaintenance } from '../../model/definition/maintenance.ts'
 import { canHeal } from '../../model/volume/healing.ts'
@@ -11,12 +12,13 @@ import { isActive, volumeJob } from '../shared/jobs.ts'
 import { volumeProcesses } from '../shared/status.ts'
 import type { BrickCondition } from './outage.ts'
 
-/** The pool's own clients come and go. */
+/** The pool's own clients come and go. Only a brick of GlusterFS or of 0.5.0 lists its partner. */
 const INTERNAL_CLIENTS: ReadonlySet<string> = new Set([
   DAEMONS.selfHeal.process,
   'glfsheal',
   REBALANCE_PROCESS,
   CHECK_PROCESS,
+  PARTNER_PROCESS,
 ])
 
 /** In the order of the volume's bricks. No set can rely on a brick whose state cannot be read. */
