@@ -29,7 +29,7 @@ export const LONG_COSTS = {
   'e2e/management/diagnostics.long.test.ts': 45,
   'e2e/bricks/empty-brick.long.test.ts': 30,
   'e2e/management/events.long.test.ts': 70,
-  'e2e/replicate/pairs.long.test.ts': 90,
+  'e2e/replicate/pairs.long.test.ts': 120,
   'e2e/durability/unmount.long.test.ts': 45,
   'e2e/mount/export.long.test.ts': 70,
   'e2e/geo-replication/failback.long.test.ts': 35,

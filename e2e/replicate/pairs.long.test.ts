@@ -31,7 +31,7 @@ describe.skipIf(poolSkipReason() !== undefined)('a pair', { timeout: 300_000 }, 
     await two.boot()
 
     await waitOf(two)
-    const health = await two.attempt('health')
+    const health = await two.attempt('pool health')
     expect(health.out).toContain('may be stale, and admits no client until it reaches server1')
     expect(health.out).toContain('gluster volume serve-alone gv0 server2:/data/gv0')
     await expect(client.sh('cat /mnt/f')).rejects.toThrow(/not connected/)
@@ -68,6 +68,25 @@ describe.skipIf(poolSkipReason() !== undefined)('a pair', { timeout: 300_000 }, 
     const client = await pool.client('gv0', { from: 'server2' })
     expect(await client.sh('cat /mnt/f')).toBe('old\n')
     expect((await problemsOf(two)).map(({ code }) => code)).not.toContain('BRICK_AWAITS_PARTNER')
+  })
+
+  test('names `serve-alone` if the survivor waits for the brick that is to be replaced', async () => {
+    await using pool = await TestPool.create()
+    const { one, two } = await start(pool)
+    await (await pool.client('gv0')).sh('echo old > /mnt/f; sync /mnt/f')
+    await two.shutDown()
+    await one.shutDown()
+    await one.powerOn()
+    await one.sh('mv /data/gv0 /data/lost')
+    await Promise.all([one.startGlusterd(), two.boot()])
+    await two.settled(2, 1)
+    await waitOf(two)
+
+    const replace = 'volume replace-brick gv0 server1:/data/gv0 server1:/data/new commit force'
+    expect((await two.attempt(replace)).err).toContain("run 'gluster volume serve-alone'")
+    await two.gluster('volume serve-alone gv0 server2:/data/gv0')
+    await two.gluster(replace)
+    expect(await until('the heal', WAIT_MS, () => one.sh('grep old /data/new/f'))).toBe('old\n')
   })
 
   test.each([

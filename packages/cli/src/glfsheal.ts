@@ -5,7 +5,7 @@
 
 import { parseArgs } from 'node:util'
 import type { BrickHealView, ResolvedFileView } from '@ashlar/contract'
-import { type Env, errnoText, GLUSTERD_PORT, parseLogLevel } from '@ashlar/core'
+import { type Env, Errno, errnoText, GLUSTERD_PORT, parseLogLevel } from '@ashlar/core'
 import {
   healIndexView,
   HealSession,
@@ -97,6 +97,10 @@ interface Question {
   readonly paths: boolean
 }
 
+const NO_SOURCE =
+  'No other brick of the set admits clients, so the new brick would have no source. Start such a brick. ' +
+  "If a brick of replica 2 waits for the lost one, run 'gluster volume serve-alone' for it first."
+
 /** The minimum and maximum number of arguments of each subcommand. */
 const VERBS: Readonly<Record<string, readonly [number, number]>> = {
   info: [0, 0],
@@ -136,6 +140,7 @@ async function answer(session: HealSession, question: Question): Promise<number>
       const failed = await (verb === 'mark-empty'
         ? session.markEmpty(words)
         : session.createOpenFiles())
+      if (verb === 'mark-empty' && failed?.errno === Errno.ENOTCONN) throw new Error(NO_SOURCE)
       if (failed !== undefined) throw new Error(errnoText(failed.errno))
       return say(json ? '{}\n' : '')
     }
