@@ -12,7 +12,7 @@ import {
 import { describe, expect, it, vi } from 'vitest'
 import { errnoOf, good } from '../../../test-volume.ts'
 import { DirectedVolume } from '../../directed.ts'
-import { makePlan } from '../../plan.ts'
+import { makePlan, UNFLUSHED } from '../../plan.ts'
 import { differences, rootOf } from '../../stored.ts'
 
 const REPLICA = {
@@ -191,7 +191,7 @@ describe.each(['fsync', 'synchronous write'])(
     })
 
     it("and the writer learns of it after the brick's restart", async () => {
-      const { rig, fd, syncTwice } = await afterFailure({})
+      const { rig, fd, syncTwice } = await afterFailure(UNFLUSHED)
       rig.cluster.stopBrick(0, false)
       await rig.cluster.startBrick(0)
       await rig.pass(10_000)
@@ -229,7 +229,7 @@ it.each([
 it.each(['before', 'after'])(
   "reports another client's failed sync of a file that the brick evicts %s it",
   async when => {
-    const volumeOptions = { 'network.inode-lru-limit': '1' }
+    const volumeOptions = { ...UNFLUSHED, 'network.inode-lru-limit': '1' }
     const rig = await DirectedVolume.start({ ...ONE_BRICK, clients: 2, volumeOptions })
     const [one, other] = [rig.client(0).volume, rig.client(1).volume]
     const sync = async volume => {
