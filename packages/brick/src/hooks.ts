@@ -16,6 +16,10 @@ export interface PairHooks {
   readonly service: () => Service
   /** Call before each request. */
   readonly checkPause: () => void
+  /** Call before the brick disconnects its partner, which then serves alone. */
+  readonly standDown: () => void
+  /** The brick is the destination of a move, and joins its set only after a restart. */
+  readonly leavePair: () => void
   /** Call before the brick closes its port. */
   readonly beginStop: () => void
 }
@@ -77,6 +81,8 @@ const nothing = (): void => {}
 export const UNPAIRED: PairHooks = {
   service: () => 'independent',
   checkPause: nothing,
+  standDown: nothing,
+  leavePair: nothing,
   beginStop: nothing,
 }
 

@@ -28,15 +28,17 @@ export class DiskQueue {
   readonly #last = new Map<string, Promise<unknown>>()
   readonly #clock: Clock
   readonly #patienceMs: () => number
+  readonly #onOverdue: () => void
   /** The clients whose changes wait for a thaw. */
   readonly #frozen = new Set<Session>()
   /** The file system has been frozen for longer than clients wait for a silent brick. */
   overdue = false
 
-  constructor(disk: DiskControl, clock: Clock, patienceMs: () => number) {
+  constructor(disk: DiskControl, clock: Clock, patienceMs: () => number, onOverdue: () => void) {
     this.#disk = disk
     this.#clock = clock
     this.#patienceMs = patienceMs
+    this.#onOverdue = onOverdue
   }
 
   /** Undefined if the steps can run now. */
@@ -77,6 +79,7 @@ export class DiskQueue {
     const timer = this.#clock.after(this.#patienceMs() || PATIENCE_MS, () => {
       this.overdue = true
       for (const { connection } of this.#frozen) connection.close(FROZEN)
+      this.#onOverdue()
     })
     void thawed.then(() => {
       timer.cancel()

@@ -52,6 +52,13 @@ export class PairService {
     this.#waiting = new AbortController()
   }
 
+  /** Lets the partner serve alone. A blame that it forwarded to a frozen disk would wait for another timeout. */
+  diskFrozen(): void {
+    const { index, sessions, disconnect } = this.#deps
+    index.standDown()
+    for (const session of sessions()) if (session.isPartner) disconnect(session)
+  }
+
   /** Call before the port is closed. */
   stop(): void {
     this.#deps.index.beginStop()

@@ -136,7 +136,8 @@ export class Server implements Xlator {
     const disk = services.storage?.brick.disk
     this.#liveness = new Liveness(self, hooks, disk)
     const patienceMs = (): number => self.options['transport.tcp-user-timeout'] * 1000
-    this.#diskQueue = disk && new DiskQueue(disk, self.env.clock, patienceMs)
+    this.#diskQueue =
+      disk && new DiskQueue(disk, self.env.clock, patienceMs, () => this.#pair.diskFrozen())
     this.#bricks = new Map(
       self.children.map(child => [child.name, new Brick(self, child, storage)]),
     )

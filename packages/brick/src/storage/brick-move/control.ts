@@ -75,8 +75,9 @@ export class MoveControl {
     const source = this.#source?.secret === secret ? this.#source : undefined
     switch (action) {
       case 'receive':
-        if (this.#receiver?.secret !== secret)
-          this.#receiver = new Receiver(this.#storage.brick, secret)
+        if (this.#receiver?.secret === secret) return
+        this.#receiver = new Receiver(this.#storage.brick, secret)
+        this.#storage.hooks.of('features/index').leavePair()
         return
       case 'seal':
         if (source === undefined) throw new Error('the source brick has restarted')

@@ -78,11 +78,12 @@ export function pairLayer({ self, storage, pending }: PairLayerDeps): Layer {
     const serviceChanged = (): void => hooks.of('protocol/server').serviceChanged()
     let pair: Pair | undefined
     let partnerClient: string | undefined
+    let hasLeft = false
 
     function configure(wasServing: boolean): void {
       const timeoutSeconds = (): number => self.options['partner.ping-timeout']
       const isBehind = (): boolean => brick.custody.behind
-      if (self.options.pair.length !== 2) {
+      if (self.options.pair.length !== 2 || hasLeft) {
         // The record would be outdated when the brick gets a partner again.
         void Promise.resolve(pair?.stop()).then(() => pair ?? (record.exists && record.remove()))
         pair = undefined
@@ -143,6 +144,11 @@ export function pairLayer({ self, storage, pending }: PairLayerDeps): Layer {
     hooks.provide('features/index', {
       service: () => pair?.service ?? 'independent',
       checkPause: () => pair?.checkPause(),
+      standDown: () => pair?.standDown(),
+      leavePair() {
+        hasLeft = true
+        configure(false)
+      },
       beginStop: () => pair?.beginStop(),
     })
 

@@ -108,7 +108,12 @@ export class Pair {
     const now = this.#deps.self.env.clock.monotonic()
     const hasPaused = now - this.#ranAt > 1000 * this.#timeoutSeconds * PAUSE_SHARE
     this.#ranAt = now
-    if (hasPaused) this.#apply({ kind: 'paused', epoch: this.#newEpoch() })
+    if (hasPaused) this.standDown()
+  }
+
+  /** The partner may take this brick for dead. */
+  standDown(): void {
+    this.#apply({ kind: 'paused', epoch: this.#newEpoch() })
   }
 
   /** Fetches the partner's report now. */

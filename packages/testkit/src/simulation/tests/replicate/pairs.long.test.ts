@@ -1,7 +1,7 @@
 /** Replica 2 with default options serves no stale data, and fails over in both directions. */
 
 import { Errno, errnoName, SetAttr } from '@ashlar/core'
-import { brickVolfile } from '@ashlar/glusterd/volumes'
+import { brickVolfile, changed } from '@ashlar/glusterd/volumes'
 import { controlOf } from '@ashlar/host'
 import * as sys from '@ashlar/sys/model'
 import { describe, expect, it } from 'vitest'
@@ -9,6 +9,7 @@ import { errnoOf, good } from '../../../test-volume.ts'
 import { withOptions } from '../../definition.ts'
 import { chooseLosses, DirectedVolume, LOSE_ALL } from '../../directed.ts'
 import { patientPlan } from '../../lost-locks.ts'
+import { moveRequest } from '../../move-brick.ts'
 import { differences } from '../../stored.ts'
 
 async function start(volumeOptions = {}) {
@@ -233,4 +234,43 @@ it('accepts no change of a retained file on a brick that has missed its commit',
   await expectHealed()
   expect(await rig.finish(cluster.clients[1].volume.read('/f'))).toBe('old')
   expect(await attempt(overwrite(writer, '/f', 'bad'))).toBe('EROFS')
+})
+
+it('a brick whose file system stays frozen leaves the set to its partner after one timeout', async () => {
+  const { rig, cluster, writer, reader, overwrite, control, expectHealed } = await start()
+  cluster.brick(1).disk.hangsUntil = cluster.timeline.now + 100_000
+  expect(await rig.endsWithin(45_000, overwrite(writer, '/f', 'new'))).toBe(true)
+  expect([0, 1].map(index => control(index)['pair-status']().service)).toEqual([
+    'independent',
+    'waiting',
+  ])
+  await expectHealed()
+  expect(control(1)['pair-status']().service).toBe('independent')
+  expect(await rig.finish(reader.read('/f'))).toBe('new')
+})
+
+it('a brick is moved, and the new one can then serve alone', async () => {
+  const { rig, cluster, writer, overwrite, stop } = await start()
+  const successor = cluster.newBrick(cluster.childName(1))
+  const next = changed(cluster.definition, { bricks: cluster.definition.bricks.with(1, successor) })
+  const [source, destination] = [cluster.brick(1), cluster.brickOf(successor)]
+  const request = ({ process }, action) =>
+    rig.finish(
+      controlOf(process.graph, 'storage/posix').move(moveRequest(cluster, destination, action)),
+    )
+  await cluster.startBrick(destination, next)
+  await request(destination, 'receive')
+  await request(source, 'copy')
+  await rig.finish(overwrite(writer, '/f', 'new'))
+  await rig.pass(10_000)
+  expect((await request(source, 'copy')).state).toBe('complete')
+  expect((await request(source, 'seal')).state).toBe('sealed')
+  cluster.stopBrick(destination, false)
+  await cluster.startBrick(destination, next)
+  cluster.publish(next)
+  await rig.finish(Promise.all(cluster.clients.map(client => cluster.update(client))))
+  cluster.stopBrick(source, false)
+  await rig.pass(60_000)
+  await stop(0)
+  expect(await rig.finish(cluster.clients[1].volume.read('/f'))).toBe('new')
 })
