@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { good } from '../../../test-volume.ts'
 import { DirectedVolume } from '../../directed.ts'
-import { makePlan } from '../../plan.ts'
+import { makePlan, UNFLUSHED } from '../../plan.ts'
 import { rootOf } from '../../stored.ts'
 
 const TEXT = 'synced'
@@ -13,7 +13,7 @@ const UNLINK = 5
 /** Only the replica `holder` keeps the files. The self-heal daemon is stopped. */
 async function interruptUnlinks(holder: number, names: string[], options = {}) {
   const plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 3, options, limits: {} }
-  const rig = await DirectedVolume.start({ ...plan, volumeOptions: {}, notifications: false })
+  const rig = await DirectedVolume.start({ ...plan, volumeOptions: UNFLUSHED, notifications: false })
   const { cluster } = rig
   const [dying, healing, reader] = cluster.clients
   for (const name of names) await rig.finish(dying.volume.write(`/${name}`, TEXT))
