@@ -326,6 +326,9 @@ it('leaves a split rename to source-brick if both directories have entries', asy
   const source = { policy: 'source-brick', brick: cluster.childName(1) } as const
   const [resolved] = await rig.finish(cluster.healers[0].resolve(source, '/q'))
   expect(resolved).toMatchObject({ outcome: 'healed' })
+  // The daemon's next crawl drops the index entry of the deleted `/q/old`, which the reboot has marked.
+  cluster.stopClient(cluster.healer, true)
+  await cluster.startHealer()
   await rig.pass()
   expect(await rig.finish(reader.read('/q/f'))).toBe('synced')
   expect(differences(cluster)).toEqual([])
