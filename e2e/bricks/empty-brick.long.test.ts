@@ -33,8 +33,9 @@ describe.skipIf(obstacle !== undefined)('an empty brick', { timeout: 200_000 }, 
     await mount.unmount()
     const [old, fresh] = [1, 3].map(index => `${cluster.host}:${cluster.brickPath('gv0', index)}`)
     await cluster.command('volume', 'replace-brick', 'gv0', old!, fresh!, 'commit', 'force')
-    process.kill(cluster.brickPid('gv0', 2)!, 'SIGKILL')
+    // A mount needs a brick, and the new one admits no client before it has reached its partner.
     const { path } = await cluster.mount('gv0')
+    process.kill(cluster.brickPid('gv0', 2)!, 'SIGKILL')
     await expect(readdir(path)).rejects.toThrow(/EIO|ENOTCONN/)
   })
 })
