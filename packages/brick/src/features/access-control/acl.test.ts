@@ -33,6 +33,18 @@ describe('acl', () => {
     expect(allows(file, caller, wanted)).toBe(allowed)
   })
 
+  it('treats named users as others if the mask is empty, as Linux does', () => {
+    const permissions = { [AclTag.MASK]: 0, [AclTag.OTHER]: 4 }
+    const masked = acl.map(entry => ({
+      ...entry,
+      permissions: permissions[entry.tag] ?? entry.permissions,
+    }))
+    const guarded = { ...file, mode: 0o100704, acl: masked }
+    expect(allows(guarded, user(1001), 4)).toBe(true)
+    expect(allows(guarded, user(1001), 2)).toBe(false)
+    expect(allows(guarded, user(5, 2000), 4)).toBe(false)
+  })
+
   it('falls back to mode bits without a list', () => {
     const plain = { ...file, acl: null }
     expect(allows(plain, user(1000), 7)).toBe(true)

@@ -91,8 +91,9 @@ function overrides(guarded: Guarded, caller: Caller, wanted: number): boolean {
   return !executes && (wanted & 2) === 0 && hasPrivilege(caller, Privilege.DAC_READ_SEARCH, guarded)
 }
 
+/** Like Linux, this ignores an ACL whose mask is empty. The mode's group bits are that mask. */
 function permits(guarded: Guarded, caller: Caller, wanted: number): boolean {
-  if (guarded.acl !== null && guarded.acl.length > 0)
+  if (guarded.acl !== null && guarded.acl.length > 0 && (guarded.mode & 0o070) !== 0)
     return aclAllows(guarded, guarded.acl, caller, wanted)
   const shift = caller.uid === guarded.uid ? 6 : isInGroup(caller, guarded.gid) ? 3 : 0
   return ((guarded.mode >> shift) & wanted) === wanted
