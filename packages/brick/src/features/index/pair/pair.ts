@@ -58,6 +58,7 @@ export class Pair {
   #state: PairState
   #timer: Timer | undefined
   #ranAt: number
+  #ranInSecond: number
   #serviceAt: number
   /** The record is known to be on the disk. */
   #hasRecord: boolean
@@ -78,6 +79,7 @@ export class Pair {
     this.#hasRecord = deps.record.exists
     this.#state = initialState(this.#newEpoch(), this.#hasRecord || wasServing, this.#hasRecord)
     this.#ranAt = this.#serviceAt = deps.self.env.clock.monotonic()
+    this.#ranInSecond = deps.self.env.clock.wall().sec
     this.#link = new PartnerLink(deps.self, this.#timeoutSeconds, {
       up: () => this.poll(),
       down: () =>
@@ -103,12 +105,17 @@ export class Pair {
     return { service: this.service, sinceMs, isCopying: this.#isCopying }
   }
 
-  /** Call before each request: those that have queued during a pause run before any timer. */
+  /**
+   * Call before each request: those that have queued during a pause run before any timer. Only the
+   * wall clock counts the time for which a machine was suspended.
+   */
   checkPause(): void {
-    const now = this.#deps.self.env.clock.monotonic()
-    const hasPaused = now - this.#ranAt > 1000 * this.#timeoutSeconds * PAUSE_SHARE
+    const { clock } = this.#deps.self.env
+    const [now, second] = [clock.monotonic(), clock.wall().sec]
+    const seconds = Math.max((now - this.#ranAt) / 1000, second - this.#ranInSecond - 1)
     this.#ranAt = now
-    if (hasPaused) this.standDown()
+    this.#ranInSecond = second
+    if (seconds > this.#timeoutSeconds * PAUSE_SHARE) this.standDown()
   }
 
   /** The partner may take this brick for dead. */

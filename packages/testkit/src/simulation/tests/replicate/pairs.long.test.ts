@@ -274,3 +274,16 @@ it('a brick is moved, and the new one can then serve alone', async () => {
   await stop(0)
   expect(await rig.finish(cluster.clients[1].volume.read('/f'))).toBe('new')
 })
+
+it('a brick whose machine was suspended does not take over from a partner that has served alone', async () => {
+  const { rig, cluster, writer, overwrite, stop, control } = await start()
+  const brick = cluster.brick(1)
+  const [from, to] = [cluster.timeline.now, cluster.timeline.now + 100_000]
+  const { clock } = brick.process.env
+  clock.monotonic = () => Math.max(from, cluster.timeline.now - (to - from))
+  brick.pausedUntil = to
+  await rig.finish(overwrite(writer, '/f', 'new'))
+  await stop(0)
+  await rig.pass(to + 60_000 - cluster.timeline.now)
+  expect(control(1)['pair-status']().service).toBe('waiting')
+})
