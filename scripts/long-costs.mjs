@@ -116,6 +116,7 @@ export const LONG_COSTS = {
   'interop/growth.long.test.ts': 200,
   'interop/hand-back.long.test.ts': 20,
   'interop/rebalance.long.test.ts': 110,
+  'interop/stale-replica.long.test.ts': 30,
   'interop/shard.long.test.ts': { 'passes fsx': 'it needs ASHLAR_FSX', rest: 140 },
   ...Object.fromEntries(SIMULATIONS.map(file => [file, SIMULATION_SECONDS])),
 }

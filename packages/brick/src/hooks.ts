@@ -69,6 +69,8 @@ interface Provided {
     isFollowed(gfid: Gfid): boolean
     /** True if a connected client has a lower brick generation than another. */
     hasOldClients(): boolean
+    /** True if the client is connected, and runs GlusterFS. */
+    isOfGlusterFs(client: string): boolean
     /** Call when the `service` of features/index has changed. */
     serviceChanged(): void
   }
@@ -106,7 +108,12 @@ const OMITTED: Provided = {
   'features/index': UNPAIRED,
   'features/upcall': { endCaching: nothing },
   'features/bitrot-stub': { verify: () => Promise.resolve(), isSigned: no },
-  'protocol/server': { isFollowed: no, hasOldClients: no, serviceChanged: nothing },
+  'protocol/server': {
+    isFollowed: no,
+    hasOldClients: no,
+    isOfGlusterFs: no,
+    serviceChanged: nothing,
+  },
 }
 
 export class Hooks {

@@ -192,6 +192,7 @@ export class Server implements Xlator {
     this.#files = shares.open
     hooks.provide('protocol/server', {
       hasOldClients: () => this.#fence.hasOldClients,
+      isOfGlusterFs: client => this.#clients.get(client)?.session.isAshlar === false,
       serviceChanged: () => this.#pair.changed(),
       isFollowed: gfid => this.#openersOf(gfid).every(each => each.isAshlar),
     })

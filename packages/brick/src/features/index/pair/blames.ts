@@ -33,6 +33,7 @@ import * as sys from '@ashlar/sys'
 
 /** A bit for each `ChangeKind`. */
 export type Kinds = number
+export const ENTRY_KIND: Kinds = 1 << ChangeKind.ENTRY
 export const METADATA_KIND: Kinds = 1 << ChangeKind.METADATA
 
 /** Inodes that are read or marked before other requests get their turn. */

@@ -12,6 +12,7 @@ import {
   type FopArgs,
   type Fops,
   gfidText,
+  type Inode,
   inodeLoc,
   type Layer,
   type Reply,
@@ -34,7 +35,7 @@ import {
   pairReportCall,
 } from '@ashlar/formats'
 import type { LocalStorage } from '../../../services.ts'
-import { type BlamesDeps, METADATA_KIND, PairBlames } from './blames.ts'
+import { type BlamesDeps, ENTRY_KIND, METADATA_KIND, PairBlames } from './blames.ts'
 import { Pair, type PairStatus } from './pair.ts'
 
 export const pairOptions = {
@@ -118,6 +119,19 @@ export function pairLayer({ self, storage, pending }: PairLayerDeps): Layer {
       return REFUSED
     }
 
+    /** GlusterFS's client trusts the entries of the only brick that it reaches, even if that blames itself. */
+    function withCurrentEntries<R>(
+      ctx: Ctx,
+      directory: Inode | undefined,
+      call: () => Promise<R>,
+    ): Promise<R | Failure> {
+      if (directory === undefined || !hooks.of('protocol/server').isOfGlusterFs(ctx.client))
+        return call()
+      return blames
+        .read(directory)
+        .then<R | Failure>(stored => (stored.ok && stored.own & ENTRY_KIND ? REFUSED : call()))
+    }
+
     async function answer(ctx: Ctx, { op, xdata }: FopArgs['ipc']): Promise<Reply<'ipc'>> {
       if (op === pairReportCall.op) {
         partnerClient = ctx.client
@@ -173,6 +187,18 @@ export function pairLayer({ self, storage, pending }: PairLayerDeps): Layer {
         if (client === partnerClient) pair?.poll()
         inner.clientGone?.(client)
       },
+      lookup: (ctx, args) =>
+        pair?.reachesPartner === false
+          ? withCurrentEntries(ctx, args.loc.parent, () => below.lookup(ctx, args))
+          : below.lookup(ctx, args),
+      ...wrapFops<FopArgs['readdir' | 'readdirp']>(
+        below,
+        ['readdir', 'readdirp'],
+        call => (ctx, args) =>
+          pair?.reachesPartner === false
+            ? withCurrentEntries(ctx, args.fd.inode, () => call(ctx, args))
+            : call(ctx, args),
+      ),
       ipc(ctx, args) {
         if (isPairCall(args.op)) return answer(ctx, args)
         const reply = below.ipc(ctx, args)

@@ -96,6 +96,10 @@ export class Pair {
     return serviceOf(this.#state)
   }
 
+  get reachesPartner(): boolean {
+    return this.#link.isUp
+  }
+
   get report(): PairReport {
     return reportOf(this.#state)
   }
