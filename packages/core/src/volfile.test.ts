@@ -24,6 +24,22 @@ describe('volfiles', () => {
     expect(parseVolfile(`\uFEFF${text}`)).toEqual(parseVolfile(text))
   })
 
+  it.each(['\u00A0', '\u3000', '\f', '\v', '\uFEFF'])('are read to their end despite %j', blank => {
+    const text = read('disperse-mount.vol')
+    const pasted = text.replaceAll('\n\n', `\n${blank}\n`).replaceAll('    ', blank.repeat(4))
+    expect(parseVolfile(pasted)).toEqual(parseVolfile(text))
+  })
+
+  it.each(['\r', '\u2028'])('end a comment at %j', end => {
+    const text = `volume a\n type x/y\nend-volume\n# b${end}volume b type x/y end-volume\n`
+    expect(parseVolfile(text).nodes.map(({ name }) => name)).toEqual(['a', 'b'])
+  })
+
+  it('keep a no-break space within a value', () => {
+    const [node] = parseVolfile('volume a type x\noption k\u00A0/a\u00A0b\u00A0\nend-volume').nodes
+    expect(node?.options.get('k')).toBe('/a\u00A0b')
+  })
+
   it.each(recorded)('of GlusterFS are printed as they were read: %s', name => {
     expect(printVolfile(parseVolfile(read(name)))).toBe(read(name))
   })
@@ -80,6 +96,8 @@ describe('volfiles', () => {
     ['words inside', 'volume a\n typ x/y\nend-volume', 2, 'not understood'],
     ['a volume within one', 'volume a\n type x/y\nvolume b', 3, 'no end-volume'],
     ['an option without value', 'volume a\n option k\n type x/y\nend-volume', 2, 'no value'],
+    ['an invisible word', 'volume a type x/y end-volume\n\u200B', 2, "'<U+200B>' stands outside"],
+    ['two open quotation marks', 'volume a\n option k "v\n option l "w\n', 2, 'not closed'],
     ['an open quotation mark', 'volume a\n option k "v', 2, 'not closed'],
   ])('with %s are refused, with the line', (_what, text, line, message) => {
     const found = mistake(text)

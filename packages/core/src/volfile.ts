@@ -4,6 +4,8 @@
  * glusterd's own, byte for byte.
  */
 
+import { withVisibleCharacters } from './base/edited-text.ts'
+
 export interface VolfileNode {
   readonly name: string
   /** `cluster/distribute` and so on. */
@@ -22,7 +24,7 @@ export class VolfileError extends Error {
   readonly line: number
 
   constructor(line: number, message: string) {
-    super(`volfile line ${line}: ${message}`)
+    super(`volfile line ${line}: ${withVisibleCharacters(message)}`)
     this.line = line
   }
 }
@@ -31,19 +33,26 @@ interface Word {
   readonly text: string
   readonly line: number
   readonly quoted: boolean
+  /** The blanks between the previous word and this one. */
+  readonly gap: string
 }
 
+const LINE_END = /\r\n|[\n\r\u0085\u2028\u2029]/
+/** Every character of a line matches one alternative, so the scanner cannot stop early. */
+const TOKEN = /(?<blanks>\s+)|#.*|"(?<quoted>(?:[^"\\]|\\.)*)"|(?<plain>[^\s"]+)|(?<open>")/g
+
+/** All of Unicode's spaces separate words: a web page indents with no-break spaces. */
 function* words(text: string): Generator<Word> {
-  let line = 1
-  const scanner = /[ \t\r]+|\n|#[^\n]*|"((?:[^"\\]|\\[\s\S])*)"|[^\s"]+|"/gy
-  for (let match = scanner.exec(text); match !== null; match = scanner.exec(text)) {
-    const token = match[0]
-    if (token === '\n') line += 1
-    else if (token === '"') throw new VolfileError(line, 'a quotation mark is not closed')
-    else if (match[1] !== undefined) yield { text: match[1], line, quoted: true }
-    else if (token.trim() !== '' && !token.startsWith('#'))
-      yield { text: token, line, quoted: false }
-    if (match[1] !== undefined) line += match[1].split('\n').length - 1
+  for (const [index, content] of text.split(LINE_END).entries()) {
+    const line = index + 1
+    let gap = ''
+    for (const { groups = {} } of content.matchAll(TOKEN)) {
+      const { blanks, quoted, plain, open } = groups
+      if (open !== undefined) throw new VolfileError(line, 'a quotation mark is not closed')
+      const word = quoted ?? plain
+      if (word !== undefined) yield { text: word, line, quoted: quoted !== undefined, gap }
+      gap = blanks ?? ''
+    }
   }
 }
 
@@ -65,7 +74,7 @@ interface Draft {
 
 /** Throws VolfileError with the line of the first mistake. */
 export function parseVolfile(text: string): Volfile {
-  const all = [...words(text.replace(/^\uFEFF/, ''))]
+  const all = [...words(text)]
   const nodes: VolfileNode[] = []
   const names = new Set<string>()
   let draft: Draft | undefined
@@ -127,13 +136,13 @@ export function parseVolfile(text: string): Volfile {
   /** glusterd writes values that hold blanks without quotation marks: the value is the rest of the line. */
   function optionValue(): string {
     const line = (all[at - 1] as Word).line
-    const parts: string[] = []
-    while (at < all.length && (all[at] as Word).line === line) {
-      parts.push((all[at] as Word).text)
-      at += 1
+    if (all[at]?.line !== line) throw new VolfileError(line, 'an option has no value')
+    let value = take('the value')
+    for (let word = all[at]; word?.line === line; word = all[++at]) {
+      // A no-break space within a value stays, because a brick's path can have one.
+      value += (word.gap.replace(/[ \t]+/g, ' ') || ' ') + word.text
     }
-    if (parts.length === 0) throw new VolfileError(line, 'an option has no value')
-    return parts.join(' ')
+    return value
   }
 
   function subvolumeNames(): string[] {
@@ -156,7 +165,7 @@ export function printVolfile(volfile: Volfile): string {
 }
 
 function printNode(node: VolfileNode): string {
-  let text = `volume ${printName(node.name)}\n    type ${node.type}\n`
+  let text = `volume ${printName(node.name)}\n    type ${printName(node.type)}\n`
   for (const [key, value] of node.options)
     text += `    option ${printName(key)} ${printValue(value)}\n`
   if (node.subvolumes.length > 0)
@@ -166,12 +175,12 @@ function printNode(node: VolfileNode): string {
 
 /** Translators and options that are named after a brick's path may have blanks in their name. */
 function printName(name: string): string {
-  return /[\s#]/.test(name) ? `"${name}"` : name
+  return /[\s#]|^$/.test(name) || KEYWORDS.has(name.toLowerCase()) ? `"${name}"` : name
 }
 
 /** A value may be several words; more than one blank between them would not survive. */
 function printValue(value: string): string {
-  return /[\t#]|^ | $| {2}/.test(value) ? `"${value}"` : value
+  return /[\t#]|^\s|\s$| {2}|^$/.test(value) ? `"${value}"` : value
 }
 
 /** True when only options differ: a graph of one can be reconfigured into the other. */

@@ -20,3 +20,11 @@ export function decodeEditedText(bytes: Uint8Array): string {
 export function isMisdecoded(text: string): boolean {
   return text.includes('\uFFFD') || text.includes('\0')
 }
+
+/** For a message that quotes pasted text: writes a character that has no glyph as `<U+200B>`. */
+export function withVisibleCharacters(text: string): string {
+  return text.replace(/(?! )[\p{Cc}\p{Cf}\p{Z}]/gu, character => {
+    const code = (character.codePointAt(0) as number).toString(16).toUpperCase()
+    return `<U+${code.padStart(4, '0')}>`
+  })
+}
