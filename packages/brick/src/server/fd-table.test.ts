@@ -27,7 +27,7 @@ test('a client that opens files without end leaves some for the others', () => {
   ]
   expect(greedy.max).toBe(450)
   expect(fill(greedy)).toBe(450)
-  expect(greedy.full).toBe(true)
+  expect(greedy.isFull()).toBe(true)
   expect(fill(second)).toBe(225)
   expect(third.add({} as Fd)).toBe(0)
   greedy.clear()
@@ -35,4 +35,18 @@ test('a client that opens files without end leaves some for the others', () => {
   second.remove(7)
   second.remove(7)
   expect(share.left).toBe(900 - 225)
+})
+
+test('a new connection reopens the files of its predecessor, also when others have taken the rest', () => {
+  const share = new FilesShare(900)
+  const [old, next] = [new FdTable(share), new FdTable(share)]
+  const count = fill(old)
+  while (fill(new FdTable(share)) > 0);
+  for (let number = 0; number < count; number++) {
+    expect(next.add({} as Fd, true)).toBe(number)
+    old.remove(number)
+  }
+  expect(next.add({} as Fd)).toBeUndefined()
+  while (next.add({} as Fd, true) !== undefined);
+  expect(next.size).toBe(count + 64)
 })

@@ -6,6 +6,9 @@
 
 import { assert, type Fd } from '@ashlar/core'
 
+/** A client opens a file again before it closes the old descriptor, so reopens may exceed the limit by this many. */
+const REOPEN_RESERVE = 64
+
 /**
  * The open file limit shared by all clients of a brick. A client may hold as many as remain free:
  * one client gets half, two get a third each, and some are always left for the next.
@@ -50,8 +53,12 @@ export class FdTable {
     return Math.floor((this.#open.size + this.#share.left) / 2)
   }
 
-  get full(): boolean {
-    return this.#open.size >= this.#share.left
+  /**
+   * A reopen does not count against the client's own limit. It replaces a descriptor of the client's
+   * previous connection, for which that limit has been checked.
+   */
+  isFull(isReopen = false): boolean {
+    return this.#share.left <= (isReopen ? -REOPEN_RESERVE : this.#open.size)
   }
 
   /** The number that the next fd gets. */
@@ -67,8 +74,8 @@ export class FdTable {
   }
 
   /** Adds the fd and returns its number; undefined if the table is full. */
-  add(fd: Fd): number | undefined {
-    if (this.full) return undefined
+  add(fd: Fd, isReopen = false): number | undefined {
+    if (this.isFull(isReopen)) return undefined
     const number = this.firstFree
     this.#fds[number] = fd
     this.#lowest = number + 1

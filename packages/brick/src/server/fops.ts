@@ -19,6 +19,7 @@ import {
   NULL_GFID,
   type Reply,
   ROOT_GFID,
+  UNLINKED_LOOKUP,
 } from '@ashlar/core'
 import {
   inspectionCall,
@@ -200,7 +201,7 @@ on(P.RENAME, ({ brick, session, ctx, args }) =>
 
 on(P.CREATE, ({ brick, session, ctx, args: { pargfid, name, mode, umask, xdata, flags } }) =>
   brick.onEntry(session, pargfid, name, async loc => {
-    if (session.fds.full) return failure(Errno.EMFILE)
+    if (session.fds.isFull()) return failure(Errno.EMFILE)
     const wanted = openFlagsFromWire(flags)
     const fd = brick.newFd(loc.inode, wanted, ctx)
     const reply = await brick.child.create(ctx, { loc, fd, flags: wanted, mode, umask, xdata })
@@ -225,7 +226,8 @@ on(P.CREATE, ({ brick, session, ctx, args: { pargfid, name, mode, umask, xdata, 
 )
 on(P.OPEN, ({ brick, session, ctx, args: { gfid, flags, xdata } }) =>
   brick.onInode(session, gfid, async loc => {
-    if (session.fds.full) return failure(Errno.EMFILE)
+    const isReopen = xdata?.has(UNLINKED_LOOKUP) === true
+    if (session.fds.isFull(isReopen)) return failure(Errno.EMFILE)
     const wanted = openFlagsFromWire(flags)
     const fd = brick.newFd(loc.inode, wanted, ctx)
     const reply = await brick.child.open(ctx, { loc, fd, flags: wanted, xdata })
@@ -234,21 +236,22 @@ on(P.OPEN, ({ brick, session, ctx, args: { gfid, flags, xdata } }) =>
       fd.unref()
       return reply
     }
-    const number = session.keep(fd)
+    const number = session.keep(fd, isReopen)
     if (number === undefined) return failure(Errno.EMFILE)
     return { ret: 0, errno: 0, xdata: reply.xdata, fd: number }
   }),
 )
 on(P.OPENDIR, ({ brick, session, ctx, args: { gfid, xdata } }) =>
   brick.onInode(session, gfid, async loc => {
-    if (session.fds.full) return failure(Errno.EMFILE)
+    const isReopen = xdata?.has(UNLINKED_LOOKUP) === true
+    if (session.fds.isFull(isReopen)) return failure(Errno.EMFILE)
     const fd = brick.newFd(loc.inode, 0, ctx)
     const reply = await brick.child.opendir(ctx, { loc, fd, xdata })
     if (!reply.ok) {
       fd.unref()
       return reply
     }
-    const number = session.keep(fd)
+    const number = session.keep(fd, isReopen)
     if (number === undefined) return failure(Errno.EMFILE)
     return { ret: 0, errno: 0, xdata: reply.xdata, fd: number }
   }),

@@ -247,8 +247,8 @@ export class Session {
   }
 
   /** Adds the fd to the table. Undefined if the table is full or the client has disconnected. */
-  keep(fd: Fd): number | undefined {
-    const number = this.closed ? undefined : this.fds.add(fd)
+  keep(fd: Fd, isReopen = false): number | undefined {
+    const number = this.closed ? undefined : this.fds.add(fd, isReopen)
     if (number === undefined) fd.unref()
     else fd.bind()
     return number

@@ -2,6 +2,7 @@
 
 import { Dict } from '../base/dict.ts'
 import { Errno, isGone } from '../base/errno.ts'
+import { causeOf } from '../fops/error-causes.ts'
 import { UNLINKED_LOOKUP } from '../fops/fd.ts'
 import type { Ctx, Failure, FopArgs, Fops, Reply } from '../fops/fops.ts'
 
@@ -21,7 +22,12 @@ export function reopenXdata(): Dict {
   return new Dict().setUint(UNLINKED_LOOKUP, 1)
 }
 
-/** True if a failed reopen may succeed later. EIO also comes from a set whose current bricks are down. */
+/**
+ * True if a failed reopen may succeed later. Only a file that is gone, or that the bricks refuse to
+ * this client, is lost. EIO also comes from a set whose current bricks are down.
+ */
 export function mayReopenLater({ errno }: Failure): boolean {
-  return errno === Errno.ENOTCONN || errno === Errno.EIO
+  if (errno === Errno.EAGAIN || errno === Errno.EINTR || errno === Errno.EBUSY) return true
+  const cause = causeOf('open', errno)
+  return cause !== 'request' && cause !== 'absence'
 }

@@ -242,9 +242,9 @@ export class FuseBridge {
 
   async #switch(next: Graph): Promise<void> {
     const use = this.#current
-    await this.#quiet(use)
+    const isQuiet = await this.#quiet(use)
     this.#adopt(next)
-    const left = await moveToGraph(this.#state, next)
+    const left = await moveToGraph(this.#state, next, isQuiet)
     this.#resetCaches(next)
     use.graph.inodes.setInvalidator(undefined)
     this.#current = { graph: next, running: 0, whenIdle: undefined }

@@ -1,12 +1,13 @@
 /**
  * Migrates open files during a graph switch. Dentries and nodes are resolved lazily; open files are
- * reopened immediately, with their locks. A file whose brick is down is reopened when the brick
- * returns. A file that is gone or loses a lock is marked lost, so that the application cannot
+ * reopened immediately, with their locks. A file whose brick is down, or fails for a while, is
+ * reopened later. A file that is gone or loses a lock is marked lost, so that the application cannot
  * continue as if it still held the lock.
  */
 
 import {
   Backoff,
+  causeOf,
   type Ctx,
   delay,
   Dict,
@@ -38,22 +39,36 @@ const ONCE_ONLY = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.TRUNC
 /** Initial retry interval for files whose brick is down. */
 const REOPEN_RETRY_MS = 500
 const REOPEN_RETRY_MAX_MS = 5000
+/** A switch pauses for so long in all while bricks lack descriptors or memory. The mount waits meanwhile. */
+const SHORTAGE_WAIT_MS_MAX = 30_000
+const SHORTAGE_RETRY_MS = 50
+
+/** The pauses that a switch has left. */
+interface RetryBudget {
+  leftMs: number
+}
 
 /**
  * Makes `next` the graph of the bridge. The caller has stopped new requests. Returns the fds of the
- * old graph, which it releases once the requests that use them are done.
+ * old graph, which it releases once the requests that use them are done. If no request runs
+ * (`isQuiet`), each fd is released as soon as its file has moved, so that the bricks need no second
+ * descriptor for every file.
  */
-export async function moveToGraph(state: BridgeState, next: Graph): Promise<Fd[]> {
+export async function moveToGraph(
+  state: BridgeState,
+  next: Graph,
+  isQuiet: boolean,
+): Promise<Fd[]> {
   const moved = Promise.withResolvers<void>()
   state.moved = moved.promise
   try {
-    return await moveFiles(state, next)
+    return await moveFiles(state, next, isQuiet)
   } finally {
     moved.resolve()
   }
 }
 
-async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
+async function moveFiles(state: BridgeState, next: Graph, isQuiet: boolean): Promise<Fd[]> {
   const old = state.graph
   for (const file of state.files) file.directoryKey = directoryKeyOf(file)
   state.graph = next
@@ -66,6 +81,7 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
   }
   const left: Fd[] = []
   const leaves = leafOrder(old)
+  const budget = { leftMs: SHORTAGE_WAIT_MS_MAX }
   for (const file of state.files) {
     if (file.reopenState === 'lost') continue
     const before = file.fd
@@ -74,14 +90,16 @@ async function moveFiles(state: BridgeState, next: Graph): Promise<Fd[]> {
     if (file.node.inode.isDirectory) file.listedOn ??= leaves
     state.files.record(file)
     if (file.reopenState === 'open') await flushWrites(state, old, file)
-    const moved = await reopenWithLocks(state, file, old)
-    if (!holdsFile(before, moved)) left.push(before)
+    const moved = await reopenWithLocks(state, file, old, budget)
     if ('ok' in moved) {
       file.fd = placeholderFd(next, before)
       settle(state, file, moved)
+      if (!holdsFile(before, moved)) left.push(before)
     } else {
       file.fd = moved
       file.reopenState = 'open'
+      if (isQuiet) before.unref()
+      else left.push(before)
     }
   }
   void state.unopened.keep()
@@ -215,8 +233,9 @@ async function reopenWithLocks(
   state: BridgeState,
   file: OpenFile,
   old?: Graph,
+  budget?: RetryBudget,
 ): Promise<Fd | Failure> {
-  const fd = await reopen(state, file)
+  const fd = await reopen(state, file, budget)
   if (!dependsOnLocks(file)) return fd
   // The locks end with the old graph, and a rival may hold them before the bricks are back.
   if ('ok' in fd) return fd.errno === Errno.ENOTCONN ? failure(Errno.ENOLCK) : fd
@@ -237,33 +256,44 @@ export function dependsOnLocks({ locks, fd }: OpenFile): boolean {
 
 type Opened = Pick<OpenFile, 'node' | 'fd' | 'opener'>
 
-export async function reopen(state: BridgeState, file: Opened): Promise<Fd | Failure> {
+/** Fails with ENOTCONN if a later attempt may succeed. Waits out a shortage while `budget` lasts. */
+export async function reopen(
+  state: BridgeState,
+  file: Opened,
+  budget: RetryBudget = { leftMs: 0 },
+): Promise<Fd | Failure> {
+  for (;;) {
+    const fd = await openAgain(state, file)
+    if (!('ok' in fd) || !mayReopenLater(fd)) return fd
+    if (causeOf('open', fd.errno) !== 'shortage' || budget.leftMs <= 0)
+      return failure(Errno.ENOTCONN)
+    budget.leftMs -= SHORTAGE_RETRY_MS
+    await delay(state.env.clock, SHORTAGE_RETRY_MS)
+  }
+}
+
+async function openAgain(state: BridgeState, file: Opened): Promise<Fd | Failure> {
   const { graph } = state
   const before = file.fd
   if (state.removedDirectories.has(file.node)) return graph.anonymousFd(graph.inodes.root, 0)
   const inode = await state.resolve(file.node.id)
-  if ('ok' in inode) return asReopenFailure(inode)
+  if ('ok' in inode) return inode
   if (state.graph !== graph) return failure(Errno.ESTALE)
   const loc = inodeLoc(inode)
   const flags = before.flags & ~ONCE_ONLY
   const fd = graph.openFd(inode, { flags, pid: before.pid })
   const open = (ctx: Ctx) =>
     inode.isDirectory
-      ? graph.top.opendir(ctx, { loc, fd })
+      ? graph.top.opendir(ctx, { loc, fd, xdata: reopenXdata() })
       : graph.top.open(ctx, { loc, fd, flags, xdata: reopenXdata() })
   // As root, because the mode may have changed since the open; as the opener where root is squashed.
   let reply = await open(ROOT_CTX)
   if (!reply.ok && reply.errno === Errno.EACCES) reply = await open(file.opener)
   if (!reply.ok) {
     fd.unref()
-    return asReopenFailure(reply)
+    return reply
   }
   return fd.bind().inheritErrors(before)
-}
-
-/** The callers retry after ENOTCONN. */
-function asReopenFailure(failed: Failure): Failure {
-  return mayReopenLater(failed) ? failure(Errno.ENOTCONN) : failed
 }
 
 /**
