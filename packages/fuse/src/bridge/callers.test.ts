@@ -1,9 +1,13 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { Privilege } from '@ashlar/core'
+import { writeFileSync } from 'node:fs'
+import { Privilege, systemClock } from '@ashlar/core'
 import { rootSkipReason } from '@ashlar/testkit'
 import { expect, onTestFinished, test } from 'vitest'
 import { Opcode } from '../protocol/constants.ts'
+import { Callers } from './callers.ts'
+import type { FullBridgeOptions } from './options.ts'
+import type { Request } from './request.ts'
 
 const CALLERS = new URL('../../dist/bridge/callers.js', import.meta.url).href
 
@@ -30,5 +34,26 @@ test.skipIf(rootSkipReason('capabilities'))(
       borrowed: null,
       withoutRoot: null,
     })
+  },
+)
+
+test.skipIf(rootSkipReason('user namespaces'))(
+  "a rootless overlay acts with the privileges of its namespace's root",
+  async () => {
+    const caller = spawn('unshare', ['--user', 'cat'], { uid: 3033, gid: 3033 })
+    onTestFinished(() => void caller.stdin.end())
+    caller.stdin.write('ready')
+    await once(caller.stdout, 'data')
+    for (const map of ['uid_map', 'gid_map'])
+      writeFileSync(`/proc/${caller.pid}/${map}`, '0 1500 1\n1 3000 100\n')
+    const callers = new Callers(systemClock, { gidTimeout: 300 } as FullBridgeOptions)
+    const of = (uid: number) =>
+      callers.ctx({ opcode: Opcode.LOOKUP, pid: caller.pid, uid, gid: uid } as Request).privileges
+    const ids = [
+      [1500, 1],
+      [3000, 100],
+    ]
+    expect(of(1500)).toEqual({ effective: 15, uids: ids, gids: ids })
+    expect([of(3033), of(3034), of(4000)]).toEqual([undefined, undefined, undefined])
   },
 )

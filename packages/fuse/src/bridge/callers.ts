@@ -26,6 +26,8 @@ const FS_UID = /\nUid:(?:\s+\d+){3}\s+(\d+)/
 const FILE_PRIVILEGES =
   Privilege.CHOWN | Privilege.DAC_OVERRIDE | Privilege.DAC_READ_SEARCH | Privilege.FOWNER
 const PROCESS_ID = /\nTgid:\s*(\d+)/
+/** /proc/PID/syscall of fcntl(2) with F_OFD_SETLKW, which is 38 (asm-generic/fcntl.h). */
+const OFD_WAIT = /^\d+ 0x[\da-f]+ 0x26 /
 const NO_GROUPS: readonly number[] = []
 
 interface Known {
@@ -34,6 +36,8 @@ interface Known {
   readonly groups: readonly number[]
   /** The id of the thread's process, or 0. */
   readonly process: number
+  /** See `#isNamespaceOwner`. */
+  isNamespaceOwner: boolean | undefined
   readonly until: number
 }
 
@@ -71,17 +75,43 @@ export class Callers {
     return privileges === undefined ? ctx : { privileges, ...ctx }
   }
 
-  /** Costs an ordinary user one system call. Reads and writes were checked at their open. */
+  /** Costs an ordinary user one system call for each request. Reads and writes were checked at their open. */
   #privilegesOf({ opcode, pid, uid }: Request): Privileges | undefined {
     if (!this.#passesPrivileges || pid === 0 || opcode === Opcode.READ || opcode === Opcode.WRITE)
       return undefined
     const relevant = FILE_PRIVILEGES | (opcode === Opcode.SETXATTR ? Privilege.SETFCAP : 0)
-    const effective = (sys.effectiveCapabilities(pid) & relevant) >>> 0
-    if (effective === 0) return undefined
+    let effective = (sys.effectiveCapabilities(pid) & relevant) >>> 0
+    if (effective === 0 && !this.#isNamespaceOwner(pid, uid)) return undefined
     // A thread that acts with another user's credentials, as nfsd does, shows its own capabilities.
-    if (Number(FS_UID.exec(this.#read(pid, 'status'))?.[1]) !== uid) return undefined
+    if (Number(FS_UID.exec(this.#read(pid, 'status'))?.[1]) !== uid)
+      effective = this.#isNamespaceOwner(pid, uid) ? relevant >>> 0 : 0
+    if (effective === 0) return undefined
     const uids = parseIdMap(this.#read(pid, 'uid_map'))
     return { effective, uids, gids: parseIdMap(this.#read(pid, 'gid_map')) }
+  }
+
+  /**
+   * True if a range of the thread's user namespace begins with `uid`, as one does with its root and
+   * with its creator. A rootless overlayfs sends every request with that user's credentials, and /proc
+   * does not show them (Documentation/filesystems/overlayfs.rst). The kernel has checked the request
+   * against the real ones.
+   */
+  #isNamespaceOwner(pid: number, uid: number): boolean {
+    const known = this.#known.get(pid)
+    if (known === undefined) return false
+    known.isNamespaceOwner ??= parseIdMap(this.#read(pid, 'uid_map')).some(
+      ([first]) => first === uid,
+    )
+    return known.isNamespaceOwner
+  }
+
+  /**
+   * FUSE sends a request for an OFD lock like one for a process's lock, but the thread's system call
+   * differs. Also true while the thread has not begun to sleep, so that the caller asks again.
+   */
+  mayWaitForOfdLock(pid: number): boolean {
+    const call = this.#read(pid, 'syscall')
+    return call.startsWith('running') || OFD_WAIT.test(call)
   }
 
   /** `pid` 0 is the kernel itself (read-ahead, write-back), which needs only the primary group. */
@@ -104,7 +134,14 @@ export class Callers {
         }
       }
       const process = Number(PROCESS_ID.exec(status)?.[1] ?? 0)
-      this.#known.set(pid, { uid, gid, groups, process, until: now + gidTimeout * 1000 })
+      this.#known.set(pid, {
+        uid,
+        gid,
+        groups,
+        process,
+        isNamespaceOwner: undefined,
+        until: now + gidTimeout * 1000,
+      })
     }
     return groups
   }
@@ -118,7 +155,7 @@ export class Callers {
   }
 
   /** Reads a file of /proc/PID; `status` only up to the groups. Empty if the process has exited or is in another pid namespace. */
-  #read(pid: number, name: 'status' | 'uid_map' | 'gid_map'): string {
+  #read(pid: number, name: 'status' | 'syscall' | 'uid_map' | 'gid_map'): string {
     const fd = sys.openat(sys.AT_FDCWD, `/proc/${pid}/${name}`, sys.O.RDONLY | sys.O.CLOEXEC)
     if (fd < 0) return ''
     // The list of groups alone can be longer than the buffer.

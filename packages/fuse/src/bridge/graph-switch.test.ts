@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import {
   Errno,
+  failure,
   LOCK_CARRIED,
   LockCommand,
   LockType,
@@ -199,6 +200,60 @@ describe.skipIf(obstacle !== undefined)('a request that outlasts a graph switch'
     const { run, acrossSwitch } = await mounted()
     await run(`${OPEN}; fcntl.lockf(fd, fcntl.LOCK_EX)`)
     expect(await acrossSwitch('os.close(os.dup(fd))', 'flush', 'lk')).toEqual([])
+  })
+})
+
+describe.skipIf(obstacle !== undefined)('a graph switch with open files', () => {
+  const OPEN = 'fds = [os.open(f"{path}{n}", os.O_RDWR | os.O_CREAT) for n in range(3)]'
+
+  test('closes each old descriptor before it reopens the next file', async () => {
+    const { run, bridge, first, nextGraph } = await mounted()
+    const created = vi.spyOn(first.top, 'create').mock.calls
+    await run(OPEN)
+    const next = nextGraph()
+    const { open } = next.top
+    const stillOpen = []
+    vi.spyOn(next.top, 'open').mockImplementation((...args) => {
+      stillOpen.push(created.filter(([, { fd }]) => fd.inode.fdCount > 0).length)
+      return open(...args)
+    })
+    await bridge.switchGraph(next)
+    expect(stillOpen).toEqual([3, 2, 1])
+  })
+
+  test.each(['EMFILE', 'ENFILE', 'ENOMEM'] as const)('keeps a lock despite %s', async code => {
+    const { run, bridge, nextGraph } = await mounted()
+    await run(`${OPEN}; fcntl.flock(fds[0], fcntl.LOCK_EX)`)
+    const next = nextGraph()
+    vi.spyOn(next.top, 'open').mockResolvedValueOnce(failure(Errno[code]))
+    const locks = vi.spyOn(next.top, 'lk').mock.calls
+    await bridge.switchGraph(next)
+    expect(locks.map(([, { flock }]) => flock.type)).toEqual([LockType.WRLCK])
+    expect(await run('[os.write(fd, b"x") for fd in fds]')).toBe('ok')
+  })
+
+  test('reopens a file later after another transient error', async () => {
+    const { run, bridge, nextGraph } = await mounted()
+    await run(OPEN)
+    const next = nextGraph()
+    vi.spyOn(next.top, 'open').mockResolvedValueOnce(failure(Errno.EAGAIN))
+    await bridge.switchGraph(next)
+    await until('the reopen', 10_000, async () => (await run('os.write(fds[0], b"x")')) === 'ok')
+    expect(await run('os.fsync(fds[0])')).toBe('ok')
+  })
+})
+
+describe.skipIf(obstacle !== undefined)('a deadlock that a brick reports', () => {
+  test.each([
+    ['F_SETLKW', 'EDEADLOCK'],
+    ['F_OFD_SETLKW', 'ok'],
+  ])('ends %s with %s, as on a local disk', async (command, result) => {
+    const { run, first } = await mounted()
+    await run('fd = os.open(path, os.O_RDWR | os.O_CREAT)')
+    vi.spyOn(first.top, 'lk').mockResolvedValueOnce(failure(Errno.EDEADLK))
+    expect(await run(`fcntl.fcntl(fd, fcntl.${command}, bytes([fcntl.F_WRLCK] + 31 * [0]))`)).toBe(
+      result,
+    )
   })
 })
 

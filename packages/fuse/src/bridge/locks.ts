@@ -215,10 +215,13 @@ async function block(
     outcome === Errno.ENOTCONN &&
     waiting.reason !== 'interrupted' &&
     clock.monotonic() - resumedAt < RESUMED_OUTAGE_MS_MAX
-  while (outcome === 'switched' || isOutage() || (outcome === Errno.EDEADLK && wanted.isFlock)) {
+  // Linux reports no deadlock for flock and OFD locks, which another thread can still release.
+  const isFalseDeadlock = (): boolean =>
+    outcome === Errno.EDEADLK && (wanted.isFlock || state.callers.mayWaitForOfdLock(request.pid))
+  while (outcome === 'switched' || isOutage() || isFalseDeadlock()) {
     running.end()
     if (outcome === 'switched') resumedAt = clock.monotonic()
-    else if (outcome === Errno.ENOTCONN) await delay(clock, RESUMED_POLL_MS)
+    else if (outcome === Errno.ENOTCONN || !wanted.isFlock) await delay(clock, RESUMED_POLL_MS)
     // flock(2) has no EDEADLK: a conversion gives up the old lock before it waits.
     else await unlockAll(state, request, file, flock.lkOwner)
     await state.moved
