@@ -1,12 +1,14 @@
 /**
  * Merges the definitions of the servers of a GlusterFS pool into one, as GlusterFS's own handshake
- * would: the highest version of each volume wins, and equal versions must be equal.
+ * would: the highest version of each volume wins, and equal versions must mean the same.
  */
 
 import { ManagementError } from '@ashlar/contract'
 import { type Definition, type Peer, PeerState } from '../model/definition/definition.ts'
-import { volumeLines } from '../store/volume-file.ts'
-import type { Volume } from '../model/volume/volume.ts'
+import type { Volume, VolumeQuota } from '../model/volume/volume.ts'
+import { type Difference, volumeDifferences } from './volume-differences.ts'
+
+const NAMED_DIFFERENCES_MAX = 5
 
 /** What one server reports. Its definition lists the other servers, not itself. */
 export interface CensusEntry {
@@ -55,17 +57,10 @@ function mergeVolumes(entries: readonly CensusEntry[]): Map<string, Volume> {
       return volume === undefined ? [] : [{ entry, volume }]
     })
     const best = held.reduce((a, b) => (b.volume.version > a.volume.version ? b : a))
-    const rival = held.find(
-      ({ volume }) =>
-        volume.id !== best.volume.id ||
-        (volume.version === best.volume.version && infoOf(volume) !== infoOf(best.volume)),
-    )
-    if (rival !== undefined) {
-      throw new ManagementError(
-        'PEER_REFUSED',
-        `${best.entry.name} and ${rival.entry.name} have different definitions of volume ${name}. ` +
-          `Stop glusterd on the server that is wrong, copy vols/${name} to it, and start it again`,
-      )
+    for (const { entry, volume } of held) {
+      if (volume.id === best.volume.id && volume.version < best.volume.version) continue
+      const differences = volumeDifferences(best.volume, volume)
+      if (differences.length > 0) throw conflict(name, [best.entry.name, entry.name], differences)
     }
     // Only a brick's own server knows its real path and mount directory.
     const bricks = best.volume.bricks.map(brick => {
@@ -74,18 +69,43 @@ function mergeVolumes(entries: readonly CensusEntry[]): Map<string, Volume> {
         ? (own.bricks.find(({ id }) => id === brick.id) ?? brick)
         : brick
     })
-    volumes.set(name, { ...best.volume, bricks })
+    const quota = mergeQuotas(held.flatMap(({ volume }) => volume.quota ?? []))
+    volumes.set(name, { ...best.volume, bricks, ...(quota !== undefined && { quota }) })
   }
   return volumes
 }
 
 /**
- * GlusterFS reverses the order of the options at every restart, so the lines are sorted. An upgrade
- * to GlusterFS 11 adds or drops `nfs.disable` on some servers only, so that key is not compared.
+ * `quota.conf` has a version of its own. The copies of the highest version are united, because the file
+ * only names the limited directories, and the bricks have the limits.
  */
-function infoOf(volume: Volume): string {
-  const lines = volumeLines(volume)
-    .filter(([key]) => key !== 'nfs.disable')
-    .map(([key, value]) => `${key}=${value}`)
-  return lines.sort().join('\n')
+function mergeQuotas(copies: readonly VolumeQuota[]): VolumeQuota | undefined {
+  if (copies.length === 0) return undefined
+  const version = Math.max(...copies.map(copy => copy.version))
+  const limits = copies.filter(copy => copy.version === version).flatMap(copy => copy.limits)
+  const distinct = new Map(limits.map(limit => [`${limit.kind} ${limit.gfid}`, limit]))
+  return { version, limits: [...distinct.values()] }
+}
+
+function conflict(
+  name: string,
+  [one, other]: readonly [string, string],
+  differences: readonly Difference[],
+): ManagementError {
+  const shown = (value: string | undefined): string =>
+    value === undefined ? 'absent' : `'${value}'`
+  const lines = differences.slice(0, NAMED_DIFFERENCES_MAX).map(({ key, values }) =>
+    // Every user of the API can read this message.
+    /password|username|secret/.test(key)
+      ? `${key} differs`
+      : `${key} is ${shown(values[0])} on ${one} and ${shown(values[1])} on ${other}`,
+  )
+  const more = differences.length - lines.length
+  if (more > 0) lines.push(`${more} more lines differ`)
+  return new ManagementError(
+    'PEER_REFUSED',
+    `${one} and ${other} have different definitions of volume ${name}: in vols/${name}/info, ` +
+      `${lines.join(', ')}. Stop glusterd on the server that is wrong, copy vols/${name} to it, ` +
+      'and start it again',
+  )
 }

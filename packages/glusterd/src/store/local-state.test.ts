@@ -248,6 +248,63 @@ describe('the definitions of a GlusterFS pool', () => {
     ])
   })
 
+  const plus = (lines: string) => (text: string) => text.replace(/^brick-0=/m, `${lines}\n$&`)
+  const merge = (one?: (text: string) => string, other?: (text: string) => string) =>
+    mergeCensus([entry('server1', one), entry('server2', other)])
+
+  it.each([
+    ['stripe_count=1', ''],
+    ['stripe_count=0', 'stripe_count=1'],
+    ['op-version=30712\nclient-op-version=30712', ''],
+    ['snap_plugin=\ncaps=15\nfeatures.ctr-enabled=on\nnfs.export-volumes=off', ''],
+    ['performance.quick-read=off', 'performance.quick-read=disable'],
+    ['performance.write-behind-window-size=1MB', 'performance.write-behind-window-size=1024KB'],
+    ['network.frame-timeout=30min\nperformance.write-behind=on', ''],
+    ['auth.allow=a,b', 'auth.allow=b,a'],
+    ['slave1=x', 'secondary1=x'],
+  ])('merge although one has %j, and the other %j', (one, other) => {
+    expect(merge(plus(one), plus(other)).volumes.has('rep3')).toBe(true)
+  })
+
+  it.each([
+    ['auth.allow=a', '', "auth.allow is 'a' on server1 and absent on server2"],
+    ['performance.write-behind=off', '', 'performance.write-behind is'],
+    [
+      'performance.write-behind-window-size=1MB',
+      'performance.write-behind-window-size=2MB',
+      "and '2MB' on server2",
+    ],
+    ['status=2', '', "status is '2' on server1"],
+    ['password=hidden', '', 'info, password differs. Stop'],
+  ])('name the line if one has %j, and the other %j', (one, other, message) => {
+    expect(() => merge(plus(one), plus(other))).toThrow(message)
+  })
+
+  it("compare a brick's server by its UUID, and name another path", () => {
+    const withBrick = (change: object) => {
+      const other = entry('server2')
+      Object.assign(other.definition.volumes.get('rep3')!.bricks[0]!, change)
+      return mergeCensus([entry('server1'), other])
+    }
+    expect(withBrick({ hostname: '192.0.2.1' }).volumes.has('rep3')).toBe(true)
+    expect(() => withBrick({ path: '/other' })).toThrow(/brick-0 is .* and 'server1:\/other'/)
+  })
+
+  it('keep the limits of the newest quota.conf, whichever server has them', () => {
+    const withQuota = (name: string, version: number, gfid: string) => {
+      const each = entry(name)
+      const limits = [{ gfid, kind: 'bytes', serial: 0, limit: null }]
+      Object.assign(each.definition.volumes.get('rep3')!, { quota: { version, limits } })
+      return each
+    }
+    const { volumes } = mergeCensus([
+      withQuota('server1', 1, 'a'),
+      withQuota('server2', 2, 'b'),
+      withQuota('server3', 2, 'c'),
+    ])
+    expect(volumes.get('rep3')?.quota).toMatchObject({ limits: [{ gfid: 'b' }, { gfid: 'c' }] })
+  })
+
   it('do not merge if equal versions differ', () => {
     const other = entry('server2', text => text.replace('rchecksum=on', 'rchecksum=off'))
     expect(() => mergeCensus([entry('server1'), other])).toThrow(

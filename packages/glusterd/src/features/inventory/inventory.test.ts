@@ -1,24 +1,40 @@
 import { silentLog, systemClock } from '@ashlar/core'
-import { expect, test, vi } from 'vitest'
-import { emptyDefinition } from '../../model/definition/definition.ts'
+import { expect, onTestFinished, test } from 'vitest'
+import { emptyDefinition, withPeer } from '../../model/definition/definition.ts'
+import type { CommandContext } from '../shared/command-context.ts'
 import { Inventory } from './inventory.ts'
 
-vi.mock('../../pool/status.ts', () => ({ poolView: async () => ({}) }))
-vi.mock('./snapshot.ts', () => ({ buildSnapshot: (_, survey) => ({ survey }) }))
-
-test('a connected server may miss the survey of one scrape, but not of two', async () => {
-  let now = 0
-  const clock = { monotonic: () => now, after: (ms, run) => systemClock.after(ms, run) }
-  const pool = {
-    env: { clock, log: silentLog },
-    state: { on() {}, volumes: () => [], definition: emptyDefinition(1) },
-    links: { settled() {}, isConnected: () => true, get() {} },
-    publicNameOf: id => id,
-  }
-  const callAll = async () => [{ server: 'busy', reply: now === 0 ? {} : undefined }]
-  const inventory = new Inventory({ pool, servers: () => ['busy'], callAll } as never)
-  const current = []
-  for (now of [0, 15_000, 30_000])
-    current.push((await inventory.snapshot({ keepFresh: false })).survey.get('busy').current)
-  expect(current).toEqual([true, true, false])
+test('during a takeover, a running peer that GlusterFS has rejected counts as connected', async () => {
+  const rejected = { uuid: 'b', hostnames: ['b'], state: 6, joined: 0 }
+  const definition = withPeer(emptyDefinition(100_000), rejected)
+  const none = () => []
+  const inventory = new Inventory({
+    servers: () => ['a'],
+    callAll: none,
+    pool: {
+      env: { clock: systemClock, log: silentLog },
+      state: {
+        frozen: true,
+        serverId: 'a',
+        definition,
+        position: {},
+        on: none,
+        volumes: none,
+        copyFile: { diverged: none },
+      },
+      links: {
+        settled: none,
+        all: none,
+        members: none,
+        get: () => undefined,
+        isConnected: () => true,
+      },
+      store: {},
+      takeover: { obstacles: [] },
+      publicNameOf: (id: string) => id,
+    },
+  } as unknown as CommandContext)
+  onTestFinished(() => inventory.stop())
+  const { pool } = await inventory.snapshot({ keepFresh: false })
+  expect(pool.counts).toMatchObject({ servers: 2, serversConnected: 2 })
 })

@@ -116,7 +116,10 @@ export class Inventory {
     const context = this.#context
     const { pool } = context
     const at = this.#now
-    const ids = context.servers()
+    // A peer that GlusterFS has rejected is no member yet, but the takeover will make it one.
+    const ids = pool.state.frozen
+      ? [pool.state.serverId, ...pool.state.definition.peers.keys()]
+      : context.servers()
     for (const { server, reply } of await context.callAll(ids, SURVEY, () => ({}), SURVEY_MS_MAX)) {
       if (reply !== undefined) this.#reports.set(server, { report: reply, at })
     }
