@@ -87,6 +87,13 @@ describe.skipIf(gatewaySkipReason() !== undefined)('shares', { timeout: STEP_MS_
     await client.sh('cmp /run/fork /run/back')
   })
 
+  test('SMB deletes a folder with resource forks, and one with a leftover fork', async () => {
+    await run('mkdir forks; put /run/text forks/a; put /run/text forks/a:AFP_Resource')
+    await client.sh('touch /mnt/forks/._gone')
+    await run('deltree forks')
+    await client.sh('test ! -e /mnt/forks')
+  })
+
   test('SMB deletes a name of 253 bytes, and a longer one only with `fruit off`', async () => {
     const cycle = (bytes: number) =>
       run(`put /run/text ${'d'.repeat(bytes)}; del ${'d'.repeat(bytes)}`)

@@ -18,10 +18,13 @@ const MODULES = ['acl_xattr', 'fruit', 'streams_xattr', 'shadow_copy2', 'fileid'
 export const SEARCH_MODULE = 'glusterfs_fuse'
 /** A share keeps these if [global] has them. Others could replace the way in which files are stored. */
 const OPERATOR_MODULES = ['audit', 'extd_audit', 'full_audit', 'recycle', 'virusfilter']
-/** Finder's metadata stays where a share without `fruit` has it, and other clients' `._` files stay as they are. */
+/**
+ * Finder's metadata stays where a share without `fruit` has it. The `._` files that hold resource forks
+ * are not listed: each vanishes with its file, and a client that deletes a folder would then fail.
+ */
 const FRUIT_DEFAULTS = {
   'fruit:metadata': 'stream',
-  'fruit:veto_appledouble': 'no',
+  'fruit:veto_appledouble': 'yes',
   'fruit:convert_adouble': 'no',
 }
 /** Keeps the parameters that follow the include line out of the last share. */
@@ -50,8 +53,9 @@ export const SAMBA: Gateway = {
   },
   render(shares, main) {
     const globals = globalsOf(withIncludes(main, INCLUDE_FILE))
-    const sections = shares.map(each => section(each, globals))
-    return globalSection(shares, installedVersion()) + sections.join('') + LAST_SECTION
+    const version = installedVersion()
+    const sections = shares.map(each => section(each, globals) + mkdirParameter(version))
+    return globalSection(shares, version) + sections.join('') + LAST_SECTION
   },
   pid: () => runningPid('smbd', ['/run/samba/smbd.pid', '/run/smbd.pid']),
   async reload(_pid, before, after) {
@@ -67,19 +71,30 @@ export function hasModule(name: string): boolean {
   return hasLibrary(`samba/vfs/${name}.so`)
 }
 
-/** Earlier releases wrote no `level2 oplocks`, and an upgrade must not disconnect the clients. */
+/** These parameters differ from those of earlier releases, and an upgrade must not disconnect the clients. */
 function comparableSections(text: string): Map<string, string> {
-  return sectionsOf(text.replaceAll(/^ *level2 oplocks =.*\n/gm, ''))
+  const changed =
+    /^ *(level2 oplocks|fruit:veto_appledouble|delete veto files|vfs mkdir use tmp name) =.*\n/gm
+  return sectionsOf(text.replaceAll(changed, ''))
+}
+
+/** Earlier versions complain of the parameters that 4.22 has added. An unknown version counts as a later one. */
+function isFrom422(version: string): boolean {
+  return Number(/^Version 4\.(\d+)/m.exec(version)?.[1] ?? Infinity) >= 22
+}
+
+/** From 4.22 on, Samba grants leases on directories whatever a share's `oplocks` says. */
+export function globalSection(shares: readonly MountedShare[], version: string): string {
+  if (!isFrom422(version) || shares.every(({ share }) => share.leases === true)) return ''
+  return '\n[global]\n  smb3 directory leases = no\n'
 }
 
 /**
- * From 4.22 on, Samba grants leases on directories whatever a share's `oplocks` says. Earlier versions
- * complain of the parameter. A version that is unknown counts as a later one.
+ * From 4.22 on, Samba creates a folder under a temporary name and renames it. WORM refuses that rename,
+ * and so does a distributed volume while a brick is down.
  */
-export function globalSection(shares: readonly MountedShare[], version: string): string {
-  const minor = Number(/^Version 4\.(\d+)/m.exec(version)?.[1] ?? Infinity)
-  if (minor < 22 || shares.every(({ share }) => share.leases === true)) return ''
-  return '\n[global]\n  smb3 directory leases = no\n'
+export function mkdirParameter(version: string): string {
+  return isFrom422(version) ? '  vfs mkdir use tmp name = no\n' : ''
 }
 
 let installed = { ctimeMs: 0, version: '' }
@@ -116,6 +131,9 @@ function section({ share, volume, path }: MountedShare, globals: Globals): strin
   const fruit = Object.entries(share.fruit === true ? FRUIT_DEFAULTS : {}).map(
     ([name, value]) => `  ${name} = ${globals(name) ?? value}\n`,
   )
+  // A leftover `._` file must not keep a folder that looks empty. The operator's own vetoed files stay.
+  if (share.fruit === true && globals('veto files', 'delete veto files') === undefined)
+    fruit.push('  delete veto files = yes\n')
   return `
 [${share.name}]
   path = ${path}

@@ -5,7 +5,7 @@ import type { Volume } from '../../model/volume/volume.ts'
 import { GANESHA } from './ganesha.ts'
 import { exposuresOf } from './notices.ts'
 import { SHARES, type Share, withShare } from './records.ts'
-import { globalSection, SAMBA } from './samba.ts'
+import { globalSection, mkdirParameter, SAMBA } from './samba.ts'
 import { settingsFor } from './settings.ts'
 
 // These tests assume that every module of Samba is installed.
@@ -63,12 +63,12 @@ test("an SMB share keeps the operator's modules and settings for macOS", async (
     vfs objects = catia fruit streams_xattr \\
       full_audit zfsacl
     fruit:metadata = netatalk
-    ; fruit:veto_appledouble = yes
+    ; fruit:veto_appledouble = no
     [other]
     vfs objects = recycle`
   const text = rendered(await set({ protocol: 'smb' }), main)
   expect(text).toContain('= catia full_audit acl_xattr fruit streams_xattr shadow_copy2 fileid\n')
-  expect(text).toMatch(/metadata = netatalk\n.*veto_appledouble = no/)
+  expect(text).toMatch(/metadata = netatalk\n.*veto_appledouble = yes/)
   // fruit would hide the resource forks that this share has stored in xattrs.
   expect(rendered(released('smb'), main)).not.toMatch(/fruit|catia/)
 })
@@ -109,4 +109,16 @@ test('a share without leases turns off those of directories, where Samba has the
   expect(global('4.22.6')).toBe('\n[global]\n  smb3 directory leases = no\n')
   expect([global('4.17.12'), global('4.22.6', true)]).toEqual(['', ''])
   expect(rendered(share)).toContain('level2 oplocks = no')
+})
+
+test('Samba 4.22 creates a folder without a rename', () => {
+  const versions = ['Version 4.17.12-Debian', 'Version 4.22.6-Debian', 'Version 4.23.0']
+  const line = '  vfs mkdir use tmp name = no\n'
+  expect(versions.map(mkdirParameter)).toEqual(['', line, line])
+})
+
+test("hidden resource forks go with their folder, but the operator's vetoed files do not", async () => {
+  const share = await set({ protocol: 'smb' })
+  expect(rendered(share)).toContain('delete veto files = yes')
+  expect(rendered(share, 'veto files = /keep/')).not.toContain('delete veto files')
 })
