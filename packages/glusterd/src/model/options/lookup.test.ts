@@ -23,3 +23,8 @@ describe('keys of options', () => {
     expect(suggestion(word)).toBe(answer)
   })
 })
+
+it('suggests a key for a huge word from its beginning alone', () => {
+  const start = 'cache-size'.padEnd(80, 'x')
+  expect(suggestion(`${start}${'.self-heal'.repeat(12_000)}`)).toBe(suggestion(start))
+})

@@ -5,6 +5,9 @@
 import type { OptionRow } from './row.ts'
 import { OPTION_TABLE } from './table.ts'
 
+/** Longer than any key. A suggestion compares the word with every key, on the main thread. */
+const COMPARED_LENGTH_MAX = 80
+
 const BY_KEY = new Map<string, OptionRow[]>()
 for (const row of OPTION_TABLE) BY_KEY.getOrInsert(row.key, []).push(row)
 
@@ -30,7 +33,8 @@ export function isUserKey(key: string): boolean {
  * `Did you mean …?` for a key that does not exist. As `volopt_trie` of glusterd-volume-set.c: the
  * nearest domain, then the two nearest names in it; a word without a dot is a name of any domain.
  */
-export function suggestion(word: string): string {
+export function suggestion(typed: string): string {
+  const word = typed.slice(0, COMPARED_LENGTH_MAX)
   const parts = [...BY_KEY.keys()].map(key => key.split('.') as [string, string])
   const dot = word.indexOf('.')
   const [domain] = dot < 0 ? [] : nearest(word.slice(0, dot), new Set(parts.map(([name]) => name)))

@@ -27,7 +27,8 @@ export function storedSetting({ key, value }: OptionSetting): OptionSetting {
   const rows = rowsOf(completeKey(key) ?? key)
   const row = rows.find(({ kind }) => kind !== undefined)
   const store = (): string => {
-    if (row?.rule === 'stripe-block-size') return value.replace(/[^,:]+(?=,|$)/g, storedSize)
+    if (row?.rule === 'stripe-block-size')
+      return value.replace(/(?<=^|[,:])[^,:]+(?=,|$)/g, storedSize)
     if (row?.rule === 'worm-period' && /\d\s*m$/i.test(value))
       throw new AmbiguousValueError(
         `'${value}' is ambiguous: write min for minutes, or days for months`,
