@@ -92,12 +92,15 @@ longOnly(describe.skipIf(skipped !== undefined))('a volume with TLS', () => {
     await server.sh('touch /var/lib/glusterd/secure-access')
     await server.startGlusterd()
     await expect(client.sh(`${MOUNT} -o fetch-attempts=1`)).rejects.toThrow('secure-access')
-    await client.sh('touch /var/lib/glusterd/secure-access')
     await until('the bricks have signed in', WAIT_MS, async () =>
       (await server.online('gv0')).every(Boolean),
     )
-    await expect(client.sh(MOUNT)).rejects.toThrow('did not accept /usr/lib/ssl/glusterfs.pem')
     const own = `ssl-own-cert=${files.pem('web1')},ssl-private-key=${files.key('web1')}`
+    await client.sh(`${MOUNT} -o ${own},secure-mgmt; cmp /run/f /mnt/f; umount /mnt`)
+    await client.sh('touch /var/lib/glusterd/secure-access')
+    const cleartext = client.sh(`${MOUNT} -o ${own},secure-mgmt=off,fetch-attempts=1`)
+    await expect(cleartext).rejects.toThrow('secure-access')
+    await expect(client.sh(MOUNT)).rejects.toThrow('did not accept /usr/lib/ssl/glusterfs.pem')
     await client.sh(`${MOUNT} -o ${own}; cmp /run/f /mnt/f`)
     await install(client, 'web1')
     expect(await client.gluster('--remote-host=server1 volume info')).toContain('server.ssl: on')

@@ -89,7 +89,7 @@ async function open(
 function environmentOf({ log = silentLog, tls, credentials, requireTls }: ConnectOptions): Env {
   try {
     const file = credentials === undefined ? undefined : resolvePath(credentials)
-    return processEnv(log, tls, file, requireTls)
+    return processEnv(log, { tls, credentials: file, requireTls })
   } catch (error) {
     if (!(error instanceof TlsError)) throw error
     throw new ConnectError(Errno.EACCES, `the credentials cannot be used: ${error.message}`)

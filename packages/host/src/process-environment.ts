@@ -13,14 +13,19 @@ import {
 import { socketCalls } from '@ashlar/sys'
 import { tcpNetwork } from '@ashlar/transport'
 
+export interface SecuritySettings {
+  readonly tls?: TlsPaths | undefined
+  readonly credentials?: string | undefined
+  readonly requireTls?: boolean | undefined
+  /** Overrides the file `secure-access`. With credentials, connections to glusterd always use TLS. */
+  readonly secureManagement?: boolean | undefined
+}
+
 /** Throws TlsError if the file of `credentials` is unusable. */
-export function processEnv(
-  log: Log,
-  tls?: TlsPaths,
-  credentials?: string,
-  requiresTls = false,
-): Env {
-  const network = { requiresTls, ...tcpNetwork(socketCalls, tls, credentials) }
+export function processEnv(log: Log, security: SecuritySettings = {}): Env {
+  const { tls, credentials, requireTls = false, secureManagement } = security
+  const tcp = tcpNetwork(socketCalls, tls, credentials, secureManagement)
+  const network = { requiresTls: requireTls, ...tcp }
   return { clock: systemClock, random: systemRandom(), network, log }
 }
 

@@ -191,9 +191,14 @@ const NO_IPV6: ReadonlySet<string> = new Set(['EAFNOSUPPORT', 'EPROTONOSUPPORT',
  * Creates a network for TCP and unix sockets, with its own scratch buffer. Without `calls`, dead
  * peers are detected only by the system's default timeouts. `own` replaces the files of every
  * outgoing TLS connection. A file of `credentials` is for secure volumes, and for TLS to glusterd.
- * Throws TlsError if that file is unusable.
+ * Throws TlsError if that file is unusable. `secureManagement` overrides the file `secure-access`.
  */
-export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?: string): Network {
+export function tcpNetwork(
+  calls?: SocketCalls,
+  own: TlsPaths = {},
+  credentials?: string,
+  secureManagement?: boolean,
+): Network {
   const holder = credentials === undefined ? () => undefined : followCredentials(credentials)
   const poolTls = credentials === undefined ? undefined : credentialsTls(credentials)
   const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
@@ -416,7 +421,12 @@ export function tcpNetwork(calls?: SocketCalls, own: TlsPaths = {}, credentials?
     })
   }
 
-  return { connect, listen, secureAccess: () => poolTls ?? secureAccess(), credentials: holder }
+  return {
+    connect,
+    listen,
+    secureAccess: () => poolTls ?? secureAccess(secureManagement),
+    credentials: holder,
+  }
 }
 
 /** A handler that forwards to one that may not exist yet, and has its own `closed`. */

@@ -40,6 +40,8 @@ export interface GlusterfsArguments {
   readonly tls: TlsPaths
   readonly credentials: string | undefined
   readonly requireTls: boolean
+  /** Whether connections to glusterd use TLS. Undefined: if the file `secure-access` exists. */
+  readonly secureManagement: boolean | undefined
   readonly volfile: string | undefined
   readonly brickName: string | undefined
   readonly brickPort: number
@@ -79,6 +81,7 @@ const OPTIONS = {
   'volfile-id': TEXT,
   credentials: TEXT,
   'require-tls': TEXT,
+  'secure-mgmt': TEXT,
   'ssl-own-cert': TEXT,
   'ssl-private-key': TEXT,
   'ssl-ca-list': TEXT,
@@ -161,6 +164,11 @@ type Values = {
       : string
 }
 
+/** Undefined if glusterfs has no such flag. */
+export function flagType(name: string): 'string' | 'boolean' | undefined {
+  return Object.hasOwn(OPTIONS, name) ? OPTIONS[name as keyof typeof OPTIONS].type : undefined
+}
+
 /** Throws UsageError. `--option value` and `--option=value` are the same. */
 export function parseGlusterfsArguments(
   words: readonly string[],
@@ -183,7 +191,7 @@ export function parseGlusterfsArguments(
   const { values, positionals } = parsed
   if (positionals.length > 1)
     throw new UsageError(`one mount point at most: ${positionals.join(' ')}`)
-  const port = numberOf('volfile-server-port', values['volfile-server-port']) ?? GLUSTERD_PORT
+  const port = portOf('volfile-server-port', values['volfile-server-port']) ?? GLUSTERD_PORT
   const level = values['log-level'] === undefined ? 'info' : parseLogLevel(values['log-level'])
   if (level === undefined)
     throw new UsageError(
@@ -195,7 +203,9 @@ export function parseGlusterfsArguments(
     volfileId: values['volfile-id']?.replace(/^\//, ''),
     fetchAttempts: attemptsOf(values['volfile-max-fetch-attempts']),
     credentials: absolute(values.credentials),
-    requireTls: switchOf('require-tls', values['require-tls']) === 'on',
+    requireTls: optional(values, 'require-tls') === true,
+    secureManagement:
+      values['secure-mgmt'] === 'auto' ? undefined : optional(values, 'secure-mgmt'),
     tls: {
       certificateFile: absolute(values['ssl-own-cert']),
       keyFile: absolute(values['ssl-private-key']),
@@ -203,7 +213,7 @@ export function parseGlusterfsArguments(
     },
     volfile: absolute(values.volfile),
     brickName: values['brick-name'],
-    brickPort: numberOf('brick-port', values['brick-port']) ?? 0,
+    brickPort: portOf('brick-port', values['brick-port']) ?? 0,
     pidFile: absolute(values['pid-file']),
     controlSocket: absolute(values['socket-file']),
     logFile: absolute(values['log-file']),
@@ -267,7 +277,7 @@ function mountOptions(text: string): KernelOptions {
 
 /** Flags whose value is optional in GlusterFS: alone they mean "on". */
 const OPTIONAL_VALUE =
-  /^--(enable-ino32|fopen-keep-cache|mac-compat|auto-invalidation|direct-io-mode|event-history|kernel-writeback-cache|no-root-squash|require-tls|use-readdirp)$/
+  /^--(enable-ino32|fopen-keep-cache|mac-compat|auto-invalidation|direct-io-mode|event-history|kernel-writeback-cache|no-root-squash|require-tls|secure-mgmt|use-readdirp)$/
 
 /** GlusterFS's parser takes `--acl=on` for a switch, and `--enable-ino32` without a value. */
 function normalise(words: readonly string[]): string[] {
@@ -276,12 +286,10 @@ function normalise(words: readonly string[]): string[] {
       const next = words[at + 1] ?? ''
       return next === 'auto' || parseBoolean(next) !== undefined ? [word] : [`${word}=on`]
     }
-    const match = /^--([a-z-]+)=(.*)$/s.exec(word)
-    if (match === null) return [word]
-    const option = (OPTIONS as Record<string, { type: string } | undefined>)[match[1] as string]
-    if (option?.type !== 'boolean') return [word]
-    if (isOn(match[2] as string)) return [`--${match[1]}`]
-    return match[1] === 'acl' ? ['--no-acl'] : []
+    const [, name = '', value] = /^--([a-z-]+)=(.*)$/s.exec(word) ?? []
+    if (flagType(name) !== 'boolean') return [word]
+    if (switchOf(name, value) === 'on') return [`--${name}`]
+    return name === 'acl' ? ['--no-acl'] : []
   })
 }
 
@@ -311,14 +319,22 @@ function serverAddress(server: string, port: number): TcpAddress | UnixAddress {
   return server.startsWith('/') ? { path: server } : { host: plainHost(server), port }
 }
 
-function isOn(text: string): boolean {
-  return ['on', 'yes', 'true', 'enable', '1'].includes(text.toLowerCase())
+function portOf(key: string, text: string | undefined): number | undefined {
+  const port = numberOf(key, text)
+  if (port === undefined || (Number.isInteger(port) && port <= 65_535)) return port
+  throw new UsageError(`${key} '${text}' is not a port`)
+}
+
+function pidOf(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (/^-?\d{1,9}$/.test(text)) return Number(text)
+  throw new UsageError(`client-pid '${text}' is not an integer`)
 }
 
 function numberOf(key: string, text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   const value = Number(text)
-  if (text.trim() === '' || Number.isNaN(value) || value < 0)
+  if (text.trim() === '' || !(value >= 0 && value <= Number.MAX_SAFE_INTEGER))
     throw new UsageError(`${key} '${text}' is not a number`)
   return value
 }
@@ -326,24 +342,23 @@ function numberOf(key: string, text: string | undefined): number | undefined {
 function switchOf(key: string, text: string | undefined): 'on' | 'off' | 'auto' | undefined {
   if (text === undefined) return undefined
   if (text === 'auto') return 'auto'
-  if (isOn(text)) return 'on'
-  if (['off', 'no', 'false', 'disable', '0'].includes(text.toLowerCase())) return 'off'
+  const isOn = parseBoolean(text)
+  if (isOn !== undefined) return isOn ? 'on' : 'off'
   throw new UsageError(`${key} '${text}' is none of on, off, auto`)
 }
 
 function bridgeOptions(values: Values): BridgeOptions {
-  const { 'client-pid': pid } = values
   const unsquashed =
-    optional(values['no-root-squash']) === true ? SpecialPid.NO_ROOT_SQUASH : undefined
+    optional(values, 'no-root-squash') === true ? SpecialPid.NO_ROOT_SQUASH : undefined
   const all = {
     attributeTimeout: numberOf('attribute-timeout', values['attribute-timeout']),
     entryTimeout: numberOf('entry-timeout', values['entry-timeout']),
     negativeTimeout: numberOf('negative-timeout', values['negative-timeout']),
     directIoMode: switchOf('direct-io-mode', values['direct-io-mode']),
     fopenKeepCache: switchOf('fopen-keep-cache', values['fopen-keep-cache']),
-    autoInvalidation: optional(values['auto-invalidation']),
-    kernelWritebackCache: optional(values['kernel-writeback-cache']),
-    useReaddirp: optional(values['use-readdirp']),
+    autoInvalidation: optional(values, 'auto-invalidation'),
+    kernelWritebackCache: optional(values, 'kernel-writeback-cache'),
+    useReaddirp: optional(values, 'use-readdirp'),
     resend: values.recover && switchOf('recover-resend', values['recover-resend']) !== 'off',
     acl: values['no-acl'] === true ? false : undefined,
     auxGfidMount: values['aux-gfid-mount'],
@@ -353,15 +368,16 @@ function bridgeOptions(values: Values): BridgeOptions {
     backgroundQueueLength: numberOf('background-qlen', values['background-qlen']),
     congestionThreshold: numberOf('congestion-threshold', values['congestion-threshold']),
     lruLimit: numberOf('lru-limit', values['lru-limit']),
-    clientPid: pid === undefined ? unsquashed : Number(pid),
+    clientPid: pidOf(values['client-pid']) ?? unsquashed,
     uidMapRoot: numberOf('uid-map-root', values['uid-map-root']),
-    enableIno32: optional(values['enable-ino32']),
+    enableIno32: optional(values, 'enable-ino32'),
   }
   return Object.fromEntries(
     Object.entries(all).filter(([, value]) => value !== undefined),
   ) as BridgeOptions
 }
 
-function optional(text: string | undefined): boolean | undefined {
-  return text === undefined ? undefined : isOn(text)
+function optional(values: Values, key: keyof Values): boolean | undefined {
+  const text = values[key]
+  return typeof text === 'string' ? switchOf(key, text) === 'on' : undefined
 }

@@ -60,6 +60,7 @@ const USAGE = `Usage: glusterfs [options] --volfile-server=SERVER --volfile-id=V
                                   give up once each server was tried so often [for a minute]
       --credentials=FILE          the file from 'gluster client create', for a secure volume
       --require-tls               use no brick in cleartext
+      --secure-mgmt=on|off        TLS to glusterd [on if the file secure-access exists]
       --ssl-own-cert=FILE, --ssl-private-key=FILE, --ssl-ca-list=FILE
                                   files for TLS instead of the machine's
       --recover                   restart the mount's process if it dies
@@ -104,7 +105,7 @@ export async function runGlusterfs(script: string, words: readonly string[]): Pr
   const halt = (): never => process.abort()
   let env: Env
   try {
-    env = { ...processEnv(log, args.tls, args.credentials, args.requireTls), halt }
+    env = { ...processEnv(log, args), halt }
   } catch (error) {
     if (!(error instanceof TlsError)) throw error
     log.error('the credentials cannot be used', { reason: error.message })

@@ -25,6 +25,8 @@ describe('mount options', () => {
     ['server-port=24008', ['--volfile-server-port=24008']],
     ['volfile-server-port=24008', ['--volfile-server-port=24008']],
     ['noacl', ['--no-acl']],
+    ['secure-mgmt,uid-map-root=7', ['--secure-mgmt=on', '--uid-map-root=7']],
+    ['volfile-server-transport=unix', ['--volfile-server-transport=unix']],
     ['ro,acl', ['--acl', '--fuse-mountopts=ro']],
     ['noatime,strictatime', ['--fuse-mountopts=noatime,strictatime']],
     ['defaults,_netdev,nofail,x-systemd.automount,X-mount.mkdir,user=ann,comment=a', []],
@@ -54,9 +56,29 @@ describe('mount options', () => {
     expect(request.volume).toBe('test-volume')
   })
 
-  test.each(['volfileid=x', 'volfile-id=x', 'no-such-option', 'acls'])('%s is refused', option => {
-    expect(() => flagsOf(option)).toThrow(UsageError)
+  test.each([
+    ['/run/glusterd.socket:gv0', ['/run/glusterd.socket'], []],
+    ['/run/glusterd.socket,b:/gv0/c:d', ['/run/glusterd.socket', 'b'], ['--subdir-mount=/c:d']],
+  ])('%s names a Unix socket', (source, servers, flags) => {
+    const request = parseMountWords([source, '/mnt', '-o', 'transport=unix'])
+    expect(request).toMatchObject({ servers, volume: 'gv0', flags, warnings: [] })
   })
+
+  test('a port among the backup servers is named, and is not tried as a host', () => {
+    expect(parseMountWords(['a:/v', '/mnt', '-o', 'backup-volfile-servers=b:24007'])).toMatchObject(
+      {
+        servers: ['a', 'b'],
+        warnings: [expect.stringContaining("'24007'")],
+      },
+    )
+  })
+
+  test.each(['volfileid=x', 'no-daemon', 'constructor', 'volfile-id=x', 'no-such-option', 'acls'])(
+    '%s is refused',
+    option => {
+      expect(() => flagsOf(option)).toThrow(UsageError)
+    },
+  )
 })
 
 describe('their values', () => {
@@ -64,6 +86,12 @@ describe('their values', () => {
     ['fetch-attempts=abc', /volfile-max-fetch-attempts 'abc' is not a number/],
     ['fetch-attempts=1.5', /is not a whole number/],
     ['server-port=', /is not a number/],
+    ['server-port=70000', /is not a port/],
+    ['entry-timeout=1e99', /is not a number/],
+    ['client-pid=1x', /is not an integer/],
+    ['acl=of', /acl 'of' is none of/],
+    ['use-readdirp=yess', /is none of/],
+    ['secure-mgmt=maybe', /is none of/],
     ['xlator-option=bogus', /xlator-option 'bogus' is not of the form/],
     ['xlator-option=bogus.key', /is not of the form/],
     ['fuse-mountopts=bogus', /fuse-mountopts 'bogus' is none of/],

@@ -8,70 +8,12 @@ import { isIPv6 } from 'node:net'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { parseBoolean, parseLogLevel } from '@ashlar/core'
-import { UsageError } from './arguments.ts'
+import { flagType, UsageError } from './arguments.ts'
 import { isKernelOption, splitOptions } from './kernel-options.ts'
 
-/** Passed on as `--key=value`; without a value as `--key=on`. */
-const VALUED = new Set([
-  'attr-times-granularity',
-  'attribute-timeout',
-  'auto-invalidation',
-  'background-qlen',
-  'client-pid',
-  'congestion-threshold',
-  'direct-io-mode',
-  'dump-fuse',
-  'enable-ino32',
-  'credentials',
-  'entry-timeout',
-  'event-history',
-  'fopen-keep-cache',
-  'fuse-dev-eperm-ratelimit-ns',
-  'fuse-flush-handle-interrupt',
-  'fuse-setlk-handle-interrupt',
-  'gid-timeout',
-  'inode-table-size',
-  'invalidate-limit',
-  'io-engine',
-  'kernel-writeback-cache',
-  'log-file',
-  'log-level',
-  'lru-limit',
-  'negative-timeout',
-  'no-root-squash',
-  'oom-score-adj',
-  'pid-file',
-  'process-name',
-  'reader-thread-count',
-  'require-tls',
-  'recover-limit',
-  'recover-resend',
-  'ssl-ca-list',
-  'ssl-own-cert',
-  'ssl-private-key',
-  'subdir-mount',
-  'use-readdirp',
-  'volfile-max-fetch-attempts',
-  'volfile-server-port',
-  'volume-id',
-  'volume-name',
-  'xlator-option',
-])
-/** Passed on as `--key`, or as `--key=value` if a value is given. */
-const SWITCHES = new Set([
-  'acl',
-  'aux-gfid-mount',
-  'capability',
-  'export',
-  'global-threading',
-  'global-timer-wheel',
-  'localtime-logging',
-  'recover',
-  'resolve-gids',
-  'selinux',
-  'thin-client',
-  'worm',
-])
+/** Flags that the source replaces, that serve no mount, or that would keep mount(8) waiting. */
+const NO_MOUNT_OPTION =
+  /^(volfile(-id|-server)?|brick-(name|port)|print-exports|no-daemon|debug|help|version)$/
 const ALIASES: ReadonlyMap<string, string> = new Map([
   ['loglevel', 'log-level'],
   ['logfile', 'log-file'],
@@ -86,6 +28,12 @@ const USERSPACE =
 const IGNORED = /^(mem-accounting|log-server|log-port|volfile-check|transport)$/
 /** GlusterFS's options whose behaviour is missing here: accepted with a warning. */
 const UNSUPPORTED = /^(auto_unmount|halo-(enabled|max-latency|m(ax|in)-replicas))$/
+
+const SERVER = '(?:/[^:,]+|[^/,]*)'
+const SOURCE = new RegExp(
+  `^(?!:)(${SERVER}(?:,${SERVER})*):/*(snaps/[^/:]+/[^/:]+|[^/:]+)(/.*)?$`,
+  's',
+)
 
 export interface MountRequest {
   /** As typed: the kernel lists the mount under it, and `mount -a` compares it with fstab. */
@@ -133,18 +81,19 @@ export function parseMountWords(words: readonly string[]): MountRequest {
   for (const option of options) {
     const [, word = '', value] = /^([^=]*)(?:=(.*))?$/s.exec(option) ?? []
     const key = ALIASES.get(word) ?? word
+    const type = NO_MOUNT_OPTION.test(key) ? undefined : flagType(key)
     if (isKernelOption(option)) kernel.push(option)
     else if (key === 'fuse-mountopts') kernel.push(...fuseOptions(value ?? ''))
-    else if (key === 'backup-volfile-servers') servers.push(...backupServers(value ?? ''))
+    else if (key === 'backup-volfile-servers') servers.push(...backupServers(value ?? '', warnings))
     else if (option === 'noacl') flags.push('--no-acl')
     else if (key === 'root-squash') flags.push(`--no-root-squash=${isOff(value) ? 'on' : 'off'}`)
     else if (key === 'log-level' && parseLogLevel(value ?? '') === undefined)
       warnings.push(`the log level '${value ?? ''}' is not known: INFO is used`)
-    else if (VALUED.has(key)) flags.push(`--${key}=${value ?? 'on'}`)
-    else if (SWITCHES.has(key)) flags.push(value === undefined ? `--${key}` : `--${key}=${value}`)
     else if (option === 'transport=rdma') warnings.push('RDMA is not supported: TCP is used')
     else if (UNSUPPORTED.test(key)) warnings.push(`the option '${key}' has no effect in Ashlar`)
     else if (key === 'remount' || USERSPACE.test(key) || IGNORED.test(key)) continue
+    else if (type === 'string') flags.push(`--${key}=${value ?? 'on'}`)
+    else if (type === 'boolean') flags.push(value === undefined ? `--${key}` : `--${key}=${value}`)
     else if (values.sloppy === true) warnings.push(`the unknown option '${option}' is ignored`)
     else throw new UsageError(`the mount option '${option}' is not known`)
   }
@@ -171,14 +120,17 @@ function parseHelperFlags(words: readonly string[]) {
   }
 }
 
-/** `SERVER[,SERVER…]:[/][snaps/SNAPSHOT/]VOLUME[/SUBDIRECTORY]`, or the path of a volfile. */
+/**
+ * `SERVER[,SERVER…]:[/][snaps/SNAPSHOT/]VOLUME[/SUBDIRECTORY]`, or the path of a volfile. A server
+ * is a host, or the absolute path of glusterd's Unix socket.
+ */
 function parseSource(source: string): {
   servers: string[]
   volume: string | undefined
   flags: string[]
 } {
-  const [, servers, volume, path = ''] =
-    /^([^/]+):\/*(snaps\/[^/:]+\/[^/:]+|[^/:]+)(\/.*)?$/s.exec(source) ?? []
+  const isVolfile = source.startsWith('/') && isFile(source)
+  const [, servers, volume, path = ''] = isVolfile ? [] : (SOURCE.exec(source) ?? [])
   if (servers === undefined) {
     if (isFile(source)) return { servers: [], volume, flags: [`--volfile=${resolve(source)}`] }
     throw new UsageError(`'${source}' is not of the form SERVER:/VOLUME, nor a volfile`)
@@ -197,8 +149,18 @@ function isFile(path: string): boolean {
 }
 
 /** Colons separate the servers, so an IPv6 address needs brackets unless it stands alone. */
-function backupServers(list: string): string[] {
-  return isIPv6(list) ? [list] : (list.match(/\[[^\]]*\]|[^:]+/g) ?? [])
+function backupServers(list: string, warnings: string[]): string[] {
+  if (isIPv6(list)) return [list]
+  const servers = list.match(/\[[^\]]*\]|[^:]+/g) ?? []
+  // A number is a port, or a piece of an IPv6 address. The resolver would read it as an IPv4 address.
+  const numbers = servers.filter(name => /^\d+$/.test(name))
+  if (numbers.length > 0) {
+    warnings.push(
+      `'${numbers.join(':')}' in backup-volfile-servers is no server, and is ignored. ` +
+        'Write IPv6 addresses in brackets, and a port as server-port',
+    )
+  }
+  return servers.filter(name => !numbers.includes(name))
 }
 
 /** Colons separate the options, except in an SELinux context. */

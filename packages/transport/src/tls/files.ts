@@ -90,12 +90,13 @@ export function revocationFiles(directory: string): string[] {
   throw new TlsError(`${directory} has no hashed revocation list; run openssl rehash on it`)
 }
 
-/** The settings of management connections, if the file `secure-access` exists. */
-export function secureAccess(): TlsSettings | undefined {
+/** The settings of management connections, if they use TLS: by default, if `secure-access` exists. */
+export function secureAccess(isOn?: boolean): TlsSettings | undefined {
+  if (isOn === false) return undefined
   const file = [process.env['ASHLAR_WORKDIR'] ?? WORK_DIRECTORY, WORK_DIRECTORY]
     .map(directory => join(directory, 'secure-access'))
     .find(each => existsSync(each))
-  if (file === undefined) return undefined
+  if (file === undefined) return isOn === true ? { depth: 1 } : undefined
   let text = ''
   try {
     text = decodeEditedText(readFileSync(file))
