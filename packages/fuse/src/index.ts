@@ -22,3 +22,4 @@ export { beginRecovery, RECOVERY_SECONDS_MAX } from './bridge/succession/crash.t
 export type { Departure } from './bridge/succession/departure.ts'
 export { Ledger } from './bridge/succession/ledger.ts'
 export type { LockClaims, SavedMount } from './bridge/succession/saved-mount.ts'
+export { apparmorAdvice } from './apparmor.ts'

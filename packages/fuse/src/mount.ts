@@ -7,6 +7,7 @@ import { spawn } from 'node:child_process'
 import { realpathSync, statSync } from 'node:fs'
 import { Errno, errnoText } from '@ashlar/core'
 import * as sys from '@ashlar/sys'
+import { helperFailure } from './apparmor.ts'
 
 /** The type under which /proc/mounts lists the file system; users look for it there. */
 export const FS_SUBTYPE = 'glusterfs'
@@ -127,7 +128,7 @@ async function mountByHelper(options: MountOptions): Promise<number> {
   })
   try {
     const problem = await ended
-    if (problem !== undefined) throw new MountError(problem === '' ? 'fusermount3 failed' : problem)
+    if (problem !== undefined) throw new MountError(helperFailure(problem))
     const fd = sys.receiveDescriptor(own)
     if (fd < 0) throw new MountError('fusermount3 passed no descriptor', -fd)
     sys.fcntl(fd, sys.F_SETFL, sys.fcntl(fd, sys.F_GETFL) | sys.O.NONBLOCK)

@@ -2,6 +2,7 @@
 
 import { constants, existsSync, readFileSync } from 'node:fs'
 import { canAccess, findProgram, isRoot } from '../executables.ts'
+import { apparmorAdvice } from '@ashlar/fuse'
 import { findEtcd } from '@ashlar/glusterd'
 import { failure, type Finding, ok, warning } from './finding.ts'
 
@@ -31,6 +32,9 @@ export function checkFuse(): Finding {
     )
   if (!isRoot() && findProgram('fusermount3') === undefined)
     return warning('fuse', 'Mounting without root needs fusermount3.', 'Install the package fuse3.')
+  const advice = isRoot() ? undefined : apparmorAdvice()
+  if (advice !== undefined)
+    return warning('fuse', 'A mount without root can fail with "Permission denied".', `${advice}.`)
   return ok('fuse', '/dev/fuse is accessible')
 }
 
