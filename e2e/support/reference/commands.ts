@@ -8,7 +8,7 @@ const PROGRAMS = ['glusterd', 'glusterfs', 'glfsheal', 'glusterfind']
 
 const GLOBAL_FLAGS = [
   ['--mode=script', 'Answer every confirmation with yes.'],
-  ['--xml', 'Print GlusterFS’s XML.'],
+  ['--xml', 'Print [GlusterFS’s XML](monitoring.md).'],
   ['--json', 'Print the objects of the [HTTP API](api.md).'],
   ['--wait', 'Follow the job that the command starts or shows, and exit with its result.'],
   [
@@ -16,7 +16,7 @@ const GLOBAL_FLAGS = [
     'Replace, reset or remove a brick that is [still needed](replacing.md#a-brick-that-is-still-needed).',
   ],
   [
-    '--remote-host=HOST',
+    '--remote-host=HOST[:PORT]',
     'For `volume info` and `volume list`: query that server’s management port.',
   ],
   ['--timeout=SECONDS', 'How long to wait for glusterd’s reply.'],

@@ -3,7 +3,6 @@
  */
 
 import { request } from 'node:http'
-import { join } from 'node:path'
 import {
   type ErrorBody,
   type OperationArguments,
@@ -45,16 +44,6 @@ export interface ApiClient {
 
 /** GlusterFS's CLI waits two minutes. */
 export const TIMEOUT_MS = 120_000
-const SOCKET_NAME = 'glusterd-api.sock'
-const RUN_DIRECTORY = '/var/run/gluster'
-
-/** The socket of the glusterd that the environment names, else of the system's. */
-export function defaultSocket(environment: Readonly<Record<string, string | undefined>>): string {
-  return (
-    environment['ASHLAR_API_SOCKET'] ??
-    join(environment['ASHLAR_RUNDIR'] ?? RUN_DIRECTORY, SOCKET_NAME)
-  )
-}
 
 /**
  * Calls reject with ConnectionError, TimeoutError or RefusedError. `warn` receives each of the

@@ -5,7 +5,7 @@
 
 import { parseArgs } from 'node:util'
 import type { BrickHealView, ResolvedFileView } from '@ashlar/contract'
-import { type Env, Errno, errnoText, GLUSTERD_PORT, parseLogLevel } from '@ashlar/core'
+import { type Env, Errno, errnoText, parseLogLevel } from '@ashlar/core'
 import {
   healIndexView,
   HealSession,
@@ -15,6 +15,7 @@ import {
 } from '@ashlar/host'
 import type { Resolved } from '@ashlar/xlators'
 import { healInfoText, resolvedText } from './commands/heal-text.ts'
+import { localServer } from './local-server.ts'
 import { openProgramLog } from './program-log.ts'
 
 const USAGE = `Usage: glfsheal VOLUME [info | info-summary | split-brain-info]
@@ -27,7 +28,7 @@ const USAGE = `Usage: glfsheal VOLUME [info | info-summary | split-brain-info]
       --json                     print JSON
       --no-paths                 name files by their gfids, which is quicker
   -s, --volfile-server=SERVER    server to fetch the volume file from [localhost]
-      --volfile-server-port=PORT its port [24007]
+      --volfile-server-port=PORT its port [that of glusterd.vol, or 24007]
   -l, --log-file=FILE            log file [/var/log/glusterfs/glfsheal-VOLUME.log]
   -L, --log-level=LEVEL          [INFO]
 `
@@ -61,15 +62,16 @@ export async function runGlfsheal(argv: readonly string[]): Promise<number> {
       paths: values['no-paths'] !== true,
     }
     const level = parseLogLevel(values['log-level'] ?? 'INFO') ?? 'info'
-    const file = values['log-file'] ?? defaultLogFile(question.volume)
+    const server = localServer()
+    const file = values['log-file'] ?? `${server.logDirectory}/glfsheal-${question.volume}.log`
     const env: Env = processEnv(openProgramLog({ area: 'glfsheal', level, file }))
     session = new HealSession({
       env,
       volume: question.volume,
       volfileServers: [
         {
-          host: values['volfile-server'] ?? 'localhost',
-          port: Number(values['volfile-server-port'] ?? GLUSTERD_PORT),
+          host: values['volfile-server'] ?? server.host,
+          port: Number(values['volfile-server-port'] ?? server.port),
         },
       ],
     })
@@ -125,10 +127,6 @@ function questionOf(positionals: readonly string[]): Omit<Question, 'json' | 'pa
     throw new UsageError(`wrong number of words behind '${verb}'`)
   }
   return { volume, verb, words }
-}
-
-function defaultLogFile(volume: string): string {
-  return `${process.env['ASHLAR_LOGDIR'] ?? '/var/log/glusterfs'}/glfsheal-${volume}.log`
 }
 
 async function answer(session: HealSession, question: Question): Promise<number> {

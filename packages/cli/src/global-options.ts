@@ -47,13 +47,24 @@ const WITHOUT_EFFECT = new Set(['nolog', 'log-file', 'inet6', 'secure-mgmt'])
 const LOG_LEVELS = new Set(['CRITICAL', 'ERROR', 'WARNING', 'INFO', 'DEBUG', 'TRACE', 'NONE'])
 /** The exit status for an invalid timeout: −2, as in GlusterFS. */
 const BAD_TIMEOUT = 254
+/** Node's timers count at most 2^31 − 1 ms. */
+const TIMEOUT_SECONDS_MAX = 2_147_483
+/** A value such as `--wait=no` must not be dropped. */
+const WITHOUT_VALUE = new Set([
+  'xml',
+  'json',
+  'wait',
+  'accept-data-loss',
+  'wignore',
+  'wignore-partition',
+])
 
-const IMMEDIATE: Readonly<Record<string, Immediate>> = {
-  help: 'help',
-  version: 'version',
-  'print-logdir': 'logdir',
-  'print-statedumpdir': 'statedumpdir',
-}
+const IMMEDIATE: ReadonlyMap<string, Immediate> = new Map([
+  ['help', 'help'],
+  ['version', 'version'],
+  ['print-logdir', 'logdir'],
+  ['print-statedumpdir', 'statedumpdir'],
+])
 
 /** Splits a command line into arguments and options. */
 export function parseLine(argv: readonly string[]): ParsedLine {
@@ -83,7 +94,7 @@ export function parseLine(argv: readonly string[]): ParsedLine {
       continue
     }
     const [name, value] = splitOption(word)
-    const known = IMMEDIATE[name]
+    const known = IMMEDIATE.get(name)
     if (known !== undefined) immediate ??= known
     else problem ??= applyOption(options, name, value, word)
   }
@@ -106,6 +117,8 @@ function applyOption(
   value: string | undefined,
   word: string,
 ): ParsedLine['problem'] {
+  const unrecognized = { text: `unrecognized option ${word}`, usage: true }
+  if (value !== undefined && WITHOUT_VALUE.has(name)) return unrecognized
   switch (name) {
     case 'xml':
       options.format = 'xml'
@@ -126,7 +139,6 @@ function applyOption(
       options.wait = true
       return undefined
     case 'accept-data-loss':
-      if (value !== undefined) break
       options.acceptDataLoss = true
       return undefined
     case 'wignore':
@@ -138,6 +150,10 @@ function applyOption(
       const seconds = timeoutOf(value)
       if (!Number.isInteger(seconds) || seconds <= 0) {
         const text = 'timeout value should be a positive integer'
+        return { text, usage: false, status: BAD_TIMEOUT }
+      }
+      if (seconds > TIMEOUT_SECONDS_MAX) {
+        const text = `timeout value should be at most ${TIMEOUT_SECONDS_MAX} seconds`
         return { text, usage: false, status: BAD_TIMEOUT }
       }
       options.timeoutSeconds = seconds
@@ -153,7 +169,7 @@ function applyOption(
     default:
       if (WITHOUT_EFFECT.has(name)) return undefined
   }
-  return { text: `unrecognized option ${word}`, usage: true }
+  return unrecognized
 }
 
 /** A notation that only `Number` reads, such as `1e3`, stays valid. NaN for any other text. */

@@ -4,8 +4,8 @@
 
 import { fileURLToPath } from 'node:url'
 import type { parseArgs } from 'node:util'
+import { DEFAULT_SETTINGS_FILE } from '@ashlar/core'
 import {
-  DEFAULT_SETTINGS_FILE,
   parsePort,
   parseXlatorOptions,
   readSettingsFile,

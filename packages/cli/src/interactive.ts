@@ -3,7 +3,7 @@
  * terminal it runs as a script and stops at the first failure.
  */
 
-import type { GlobalOptions } from './global-options.ts'
+import { type GlobalOptions, parseLine } from './global-options.ts'
 import { runLine } from './run.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -18,10 +18,10 @@ export async function runInteractive(
   flags: readonly string[] = [],
 ): Promise<number> {
   if (isTerminal) terminal.out(BANNER)
-  else terminal.err(BANNER)
+  else if (parseLine(flags).options.format !== 'xml') terminal.err(BANNER)
   const forced: Partial<GlobalOptions> = isTerminal ? {} : { script: true }
   let status = 0
-  for (;;) {
+  for (let number = 1; ; number++) {
     if (isTerminal) terminal.print(PROMPT)
     const line = terminal.readLine()
     if (line === undefined) {
@@ -29,6 +29,12 @@ export async function runInteractive(
       return status
     }
     const words = splitWords(line)
+    if (words === undefined) {
+      terminal.err(`line ${number}: a quotation mark is not closed`)
+      status = 1
+      if (isTerminal) continue
+      return status
+    }
     if (words.length === 0) continue
     if (words.length === 1 && (words[0] === 'quit' || words[0] === 'exit')) return status
     status = await runLine([...flags, ...words], terminal, environment, forced)
@@ -36,10 +42,11 @@ export async function runInteractive(
   }
 }
 
-/** Splits a line at spaces, except inside quotes. */
-export function splitWords(line: string): string[] {
+/** Splits a line at spaces, except inside quotes. Undefined if a quote is not closed. */
+export function splitWords(line: string): string[] | undefined {
   const words: string[] = []
-  for (const match of line.matchAll(/(?:[^\s"']+|"[^"]*"|'[^']*')+/g)) {
+  for (const match of line.matchAll(/(?:[^\s"']+|"[^"]*"|'[^']*')+|(["'])/g)) {
+    if (match[1] !== undefined) return undefined
     words.push(
       match[0].replace(/"([^"]*)"|'([^']*)'/g, (_, a?: string, b?: string) => a ?? b ?? ''),
     )

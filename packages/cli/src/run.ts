@@ -4,18 +4,14 @@
 
 import { ValueError } from '@ashlar/contract'
 import { VERSION } from '@ashlar/core'
-import {
-  apiClient,
-  ConnectionError,
-  defaultSocket,
-  TIMEOUT_MS,
-  TimeoutError,
-} from './api-client.ts'
+import { apiClient, ConnectionError, TIMEOUT_MS, TimeoutError } from './api-client.ts'
 import { UsageError } from './command.ts'
 import { type GlobalOptions, type Immediate, parseLine } from './global-options.ts'
 import { matchLine } from './grammar.ts'
+import { localServer } from './local-server.ts'
 import { GRAMMAR } from './table.ts'
 import type { Terminal } from './terminal.ts'
+import { XmlTerminal } from './xml-terminal.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
@@ -59,7 +55,9 @@ export async function runLine(
     return status ?? (usage ? BAD_OPTION : 1)
   }
   if (line.immediate !== undefined) return immediately(line.immediate, terminal, environment)
-  return runWords(line.words, { ...line.options, ...forced }, terminal, environment)
+  const options = { ...line.options, ...forced }
+  using xml = options.format === 'xml' ? new XmlTerminal(terminal) : undefined
+  return await runWords(line.words, options, xml ?? terminal, environment)
 }
 
 async function immediately(
@@ -72,10 +70,10 @@ async function immediately(
       terminal.out(VERSION_TEXT)
       return 0
     case 'logdir':
-      terminal.out(environment['ASHLAR_LOGDIR'] ?? '/var/log/glusterfs')
+      terminal.out(localServer(environment).logDirectory)
       return 0
     case 'statedumpdir':
-      terminal.out(environment['ASHLAR_RUNDIR'] ?? '/var/run/gluster')
+      terminal.out(localServer(environment).runDirectory)
       return 0
     case 'help':
       return runLine(['help'], terminal, environment)
@@ -108,7 +106,8 @@ async function runWords(
     terminal.err(`gluster ${row.words}: --remote-host is only for volume info and volume list`)
     return 1
   }
-  const socket = options.socket ?? defaultSocket(environment)
+  const server = localServer(environment)
+  const socket = options.socket ?? server.apiSocket
   const seconds = options.timeoutSeconds ?? row.timeoutSeconds
   const timeoutMs = seconds === undefined ? TIMEOUT_MS : seconds * 1000
   const warned = new Set<string>()
@@ -119,7 +118,7 @@ async function runWords(
   if (remoteHost !== undefined) {
     // Loaded on demand: the RPC stack would slow the start of every other command.
     const { remoteApi } = await import('./diagnostics/remote-host.ts')
-    api = remoteApi(remoteHost, environment['ASHLAR_PORT'], timeoutMs)
+    api = remoteApi(remoteHost, server.port, timeoutMs)
   }
   try {
     return await row.run({ words: rest, options, terminal, api })
@@ -131,6 +130,7 @@ async function runWords(
     }
     if (error instanceof ConnectionError) {
       terminal.out('Connection failed. Please check if gluster daemon is operational.')
+      if (server.problem !== undefined) terminal.err(server.problem)
       return 1
     }
     if (error instanceof TimeoutError) {

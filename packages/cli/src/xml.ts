@@ -10,6 +10,8 @@ export interface XmlElement {
   readonly lead?: string
 }
 
+const ROOT_END = '</cliOutput>'
+
 /** An element; a list of children may hold gaps. */
 export function element(
   name: string,
@@ -44,6 +46,19 @@ export function resultElements(result: {
 export function cliDocument(content: readonly (XmlElement | undefined)[]): string {
   const root = element('cliOutput', content)
   return `<?xml version="1.0" encoding="UTF-8" standalone="yes"?>\n${printElement(root, '')}`
+}
+
+export function isDocument(text: string): boolean {
+  return text.startsWith('<?xml ') && text.trimEnd().endsWith(ROOT_END)
+}
+
+/** Appends the texts that are not empty to the root element of a printed document. */
+export function withNotices(document: string, texts: readonly string[]): string {
+  const notices = texts.filter(text => text !== '').map(text => element('notice', text))
+  if (notices.length === 0) return document
+  const at = document.lastIndexOf(ROOT_END)
+  const printed = printElement(element('notices', notices), '  ')
+  return `${document.slice(0, at)}${printed}\n${document.slice(at)}`
 }
 
 /** A file name may have these characters, but XML 1.0 cannot hold them in any form. */

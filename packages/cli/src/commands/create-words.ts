@@ -131,7 +131,7 @@ function parseCount(
   counts: ReadonlyMap<string, number | undefined>,
 ): number {
   if (option === 'arbiter' || option === 'thin-arbiter') {
-    const count = leadingNumber(word ?? '')
+    const count = countIn(option, word ?? '')
     const replica = counts.get('replica')
     if (replica === undefined) {
       throw new UsageError(`${option} option must be preceded by replica option.`)
@@ -147,15 +147,17 @@ function parseCount(
   }
   if (word === undefined) throw new UsageError('')
   if (option !== 'replica' && !Number.isInteger(Number(word))) throw new UsageError('')
-  const count = leadingNumber(word)
+  const count = countIn(option, word)
   const [least, message] = LEAST[option] ?? [0, '']
   if (count < least) throw new UsageError(message)
   return count
 }
 
-/** Parses like strtol: ignores anything after the digits, and returns 0 if there are none. */
-function leadingNumber(word: string): number {
-  return Number(/^[+-]?\d+/.exec(word)?.[0] ?? 0)
+/** As in GlusterFS, a word without a number counts as 0. GlusterFS would also read `2+1` as 2. */
+function countIn(option: string, word: string): number {
+  if (/^[+-]?\d{1,15}$/.test(word)) return Number(word)
+  if (!/^[+-]?\d/.test(word)) return 0
+  throw new UsageError(`${option} count '${word}' is not a whole number`)
 }
 
 interface ParsedShape {

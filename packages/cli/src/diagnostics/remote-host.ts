@@ -4,10 +4,11 @@
  */
 
 import type { VolumeView } from '@ashlar/contract'
-import { Dict, GLUSTERD_PORT } from '@ashlar/core'
-import { isFailure, plainHost, type RpcClient } from '@ashlar/transport'
+import { Dict } from '@ashlar/core'
+import { isFailure, parseHostPort, type RpcClient } from '@ashlar/transport'
 import { cliProgram, GetVolume } from '@ashlar/wire'
 import { type ApiClient, ConnectionError, RefusedError } from '../api-client.ts'
+import { UsageError } from '../command.ts'
 import { withRpcClient } from './rpc-session.ts'
 
 /** Ends the listing if a server never reports its last volume. */
@@ -17,19 +18,16 @@ const STATUSES = ['created', 'started', 'stopped'] as const
 const TRANSPORTS = ['tcp', 'rdma', 'tcp,rdma'] as const
 const OPTION_PREFIX = 'volume0.option.'
 
-/** Serves `listVolumes` and `getVolume`. */
-export function remoteApi(
-  host: string,
-  portText: string | undefined,
-  timeoutMs: number,
-): ApiClient {
-  const port = Number(portText ?? GLUSTERD_PORT)
+/** Serves `listVolumes` and `getVolume`. `server` is `HOST` or `HOST:PORT`. */
+export function remoteApi(server: string, defaultPort: number, timeoutMs: number): ApiClient {
+  const address = parseHostPort(server, defaultPort)
   const call: ApiClient['call'] = async (id, input?: object) => {
     if (id !== 'listVolumes' && id !== 'getVolume') {
       throw new Error('a remote host serves only the definitions of volumes')
     }
+    if (address === undefined) throw new UsageError(`'${server}' is neither HOST nor HOST:PORT`)
     const { name } = (input ?? {}) as { name?: string }
-    return withRpcClient({ host: plainHost(host), port }, timeoutMs, async client =>
+    return withRpcClient(address, timeoutMs, async client =>
       name === undefined ? allVolumes(client) : oneVolume(client, name),
     ) as never
   }

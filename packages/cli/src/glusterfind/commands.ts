@@ -2,10 +2,11 @@
 
 import { resolve } from 'node:path'
 import type { FindSessionView, VolumeView } from '@ashlar/contract'
-import { type Env, GLUSTERD_PORT, type Graph, SpecialPid } from '@ashlar/core'
+import { type Env, type Graph, SpecialPid } from '@ashlar/core'
 import { ToolGraph } from '@ashlar/host'
 import { Cursors, type Finder, listByCrawl, listChanges } from '@ashlar/services'
 import type { ApiClient } from '../api-client.ts'
+import type { LocalServer } from '../local-server.ts'
 import type { FindArguments } from './arguments.ts'
 import { writeList } from './output.ts'
 
@@ -13,6 +14,7 @@ const COLUMN_WIDTH = 25
 
 export interface FindCommand extends FindArguments {
   readonly env: Env
+  readonly server: LocalServer
   readonly api: ApiClient
   readonly warn: (warning: string) => void
 }
@@ -144,7 +146,7 @@ async function withList(
 }
 
 async function withGraph(
-  { api, env, volume: name }: FindCommand,
+  { api, env, server, volume: name }: FindCommand,
   work: (graph: Graph, volume: VolumeView) => Promise<void>,
 ): Promise<void> {
   const volume = await api.call('getVolume', { name })
@@ -152,10 +154,9 @@ async function withGraph(
   // glusterd may listen on one address only, and that of a local brick is among its own.
   const { uuid } = await api.call('getServer')
   const own = volume.bricks.find(({ peer }) => peer === uuid)?.host
-  const port = Number(process.env['ASHLAR_PORT'] ?? GLUSTERD_PORT)
-  const volfileServers = ['localhost', ...(own === undefined ? [] : [own])].map(host => ({
+  const volfileServers = [server.host, ...(own === undefined ? [] : [own])].map(host => ({
     host,
-    port,
+    port: server.port,
   }))
   const tool = new ToolGraph(
     { env, volume: name, volfileServers },

@@ -1,7 +1,8 @@
 /** The entry point behind bin/glusterfind: lists what has changed in a volume since the last backup. */
 
 import { keepProcessAlive, processEnv } from '@ashlar/host'
-import { apiClient, ConnectionError, defaultSocket } from '../api-client.ts'
+import { apiClient, ConnectionError } from '../api-client.ts'
+import { localServer } from '../local-server.ts'
 import { openProgramLog } from '../program-log.ts'
 import { type FindArguments, parseFindArguments, USAGE } from './arguments.ts'
 import {
@@ -34,21 +35,22 @@ export async function runGlusterfind(argv: readonly string[]): Promise<number> {
   }
   if (args.verb === 'help') return say(process.stdout, USAGE, 0)
   using _alive = keepProcessAlive()
+  const server = localServer()
   try {
-    const file = `${process.env['ASHLAR_LOGDIR'] ?? '/var/log/glusterfs'}/glusterfind.log`
+    const file = `${server.logDirectory}/glusterfind.log`
     const level = args.flags.debug === true ? 'debug' : 'info'
     const env = processEnv(openProgramLog({ area: 'glusterfind', level, file }))
     const warn = (warning: string): void => void process.stderr.write(`Warning: ${warning}\n`)
-    const api = apiClient(defaultSocket(process.env), undefined, warn)
+    const api = apiClient(server.apiSocket, undefined, warn)
     return await say(
       process.stdout,
-      `${await COMMANDS[args.verb]({ ...args, env, api, warn })}\n`,
+      `${await COMMANDS[args.verb]({ ...args, env, server, api, warn })}\n`,
       0,
     )
   } catch (error) {
     const cause =
       error instanceof ConnectionError
-        ? 'glusterd does not run on this machine'
+        ? (server.problem ?? 'glusterd does not run on this machine')
         : (error as Error).message
     return await say(process.stderr, `${cause}\n`, 1)
   }

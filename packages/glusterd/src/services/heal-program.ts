@@ -5,7 +5,6 @@
 
 import { spawn } from 'node:child_process'
 import { basename } from 'node:path'
-import { GLUSTERD_PORT } from '@ashlar/core'
 import { ManagementError } from '@ashlar/contract'
 import type { Env } from '@ashlar/core'
 import { ownHost, type Settings } from '../system/settings.ts'
@@ -66,7 +65,7 @@ export class ProcessHealProgram implements HealProgram {
     const { healProgram, port, logDirectory } = this.#settings
     const words = [volume, ...questionWords(question), '--json']
     words.push('--volfile-server', ownHost(this.#settings))
-    if (port !== GLUSTERD_PORT) words.push('--volfile-server-port', String(port))
+    words.push('--volfile-server-port', String(port))
     words.push('--log-file', `${logDirectory}/glfsheal-${basename(volume)}.log`)
     return new Promise((resolve, reject) => {
       const failed = (message: string): void => reject(new ManagementError('HEAL_FAILED', message))

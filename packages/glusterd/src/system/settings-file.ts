@@ -7,15 +7,13 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   decodeEditedText,
+  managementOptions,
   type Network,
   parseBoolean,
-  parseVolfile,
   type TlsSettings,
 } from '@ashlar/core'
 import { checkServerTls } from '@ashlar/transport'
 import { DEFAULT_WORK_DIRECTORY, parsePort, type SettingsInput } from './settings.ts'
-
-export const DEFAULT_SETTINGS_FILE = '/etc/glusterfs/glusterd.vol'
 
 /** Options that only tune GlusterFS's own transport or transactions. */
 const WITHOUT_EFFECT =
@@ -49,10 +47,7 @@ const READERS: Readonly<Record<string, Reader>> = {
 export function readSettingsFile(file: string, required: boolean): Map<string, string> {
   if (!required && !existsSync(file)) return new Map()
   try {
-    const text = decodeEditedText(readFileSync(file))
-    const node = parseVolfile(text).nodes.find(({ type }) => type === 'mgmt/glusterd')
-    if (node === undefined) throw new Error('it has no volume of type mgmt/glusterd')
-    return new Map(node.options)
+    return managementOptions(decodeEditedText(readFileSync(file)))
   } catch (error) {
     throw new Error(`${file}: ${(error as Error).message}`, { cause: error })
   }
