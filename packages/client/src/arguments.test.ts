@@ -30,7 +30,68 @@ async function onTree(fs: Fs, f: string, call: (at: string) => Promise<unknown>)
   return [code, (await fs.readdir(at)).toSorted(), await fs.readdir(`${at}/d`)]
 }
 
+/** The public members of an object, inherited ones too, that Node's object has and `ours` lacks or types otherwise. */
+function missing(ours: object, nodes: object): string[] {
+  const names = []
+  for (let at = nodes; at !== Object.prototype; at = Object.getPrototypeOf(at))
+    names.push(...Object.getOwnPropertyNames(at))
+  const typeOf = (from: object, name: string) =>
+    Object.prototype.toString.call(Reflect.get(from, name))
+  return names.filter(name => !name.startsWith('_') && typeOf(ours, name) !== typeOf(nodes, name))
+}
+
+/** Returns the result of a read into the caller's buffer, and then that buffer. */
+async function readInto(size: number, read: (buffer: Buffer) => Promise<unknown>) {
+  const buffer = Buffer.alloc(size, '-')
+  return [await read(buffer), String(buffer)]
+}
+
+const aborted = { signal: AbortSignal.abort() }
+const firstEntry = async (fs: Fs, path: string) =>
+  (await fs.readdir(path, { withFileTypes: true }))[0]
+
 const CASES: Case[] = [
+  async ({ fs, f }) => missing(await fs.stat(f), await nodeFs.stat('/')),
+  async ({ h }) =>
+    missing(await h.stat({ bigint: true }), await nodeFs.stat('/', { bigint: true })),
+  async ({ fs, f }) => missing(await fs.statfs(f), await nodeFs.statfs('/')),
+  async ({ fs, f }) =>
+    missing(await fs.statfs(f, { bigint: true }), await nodeFs.statfs('/', { bigint: true })),
+  async ({ fs, f }) =>
+    missing(await firstEntry(fs, dirname(f)), await firstEntry(nodeFs as unknown as Fs, '/')),
+  ({ h }) =>
+    h
+      .utimes(1.5, 2.25)
+      .then(() => h.stat())
+      .then(s => `${s.atimeInstant} ${s.mtimeInstant}`),
+  ({ fs, f }) => fs.stat(`${f}2`, { throwIfNoEntry: false }),
+  ({ fs, f }) => fs.stat(`${f}/below`, { throwIfNoEntry: false }),
+  ({ fs, f }) => fs.stat(`${f}2`, { bigint: true }),
+  ({ fs, f }) => fs.lstat(`${f}2`, { throwIfNoEntry: false }),
+  ({ fs, f }) => fs.stat(f, aborted),
+  ({ fs, f }) => fs.lstat(f, aborted),
+  ({ h }) => h.stat(aborted),
+  ({ fs, f }) => fs.stat(f, { signal: 1 }),
+  ({ fs, f }) => fs.stat(f, null),
+  ({ fs, f }) => {
+    const controller = new AbortController()
+    const running = fs.stat(f, { signal: controller.signal })
+    controller.abort()
+    return running
+  },
+  ({ fs, f }) => readInto(12, buffer => fs.readFile(f, { buffer })),
+  ({ fs, f }) => readInto(10, buffer => fs.readFile(f, { buffer, encoding: 'hex' })),
+  ({ fs, f }) => readInto(9, buffer => fs.readFile(f, { buffer })),
+  ({ fs, f }) =>
+    readInto(12, buffer => fs.readFile(f, { buffer: (n: number) => buffer.subarray(12 - n) })),
+  ({ fs, f }) => fs.readFile(f, { buffer: new Uint16Array(6) }),
+  ({ fs, f }) => fs.readFile(f, { buffer: 'x', flag: 'w' }),
+  ({ fs, f }) => fs.readFile(f, { buffer: () => 1 }),
+  ({ h }) => h.read(B(4)).then(() => readInto(10, buffer => h.readFile({ buffer }))),
+  ({ h }) => h.truncate().then(() => h.readFile({ buffer: B(0) })),
+  ({ fs, f }) => onTree(fs, f, at => fs.rmdir(`${at}/d`, { recursive: true })),
+  ({ fs, f }) => onTree(fs, f, at => fs.rmdir(`${at}/d/kept`, { recursive: false })),
+  ({ fs, f }) => onTree(fs, f, at => fs.rmdir(`${at}/d/kept`, { maxRetries: -1 })),
   ({ fs, f }) => onTree(fs, f, at => fs.rm(`${at}/d/.`, { recursive: true })),
   ({ fs, f }) => onTree(fs, f, at => fs.rm(`${at}/l/`, { recursive: true })),
   ({ fs, f }) => onTree(fs, f, at => fs.rm(`${at}/l/.`, { recursive: true })),
@@ -258,5 +319,28 @@ it.each(['createReadStream', 'createWriteStream'] as const)(
     await volume.writeFile('/aborted', 'x')
     const stream = volume[method]('/aborted', { signal: AbortSignal.abort() })
     await expect(finished(stream)).rejects.toMatchObject({ code: 'ABORT_ERR' })
+  },
+)
+
+/** The names of the options that a call reads. */
+async function optionsRead(call: (options: object) => Promise<unknown>): Promise<string[]> {
+  const read = new Set<string>()
+  const get = (_: object, name: string | symbol) => void read.add(String(name))
+  await call(new Proxy({}, { get })).catch(() => undefined)
+  return [...read]
+}
+
+// A later Node that adds an option to one of these fails here. The others copy their options first.
+it.each(['stat', 'lstat', 'statfs', 'mkdir', 'rmdir'] as const)(
+  "%s reads every option that Node's reads",
+  async method => {
+    const read = async (fs: Fs, prefix: string) => {
+      const path = await fs.mkdtemp(prefix)
+      const present = await optionsRead(options => fs[method](path, options))
+      return [...present, ...(await optionsRead(options => fs[method](`${path}/new`, options)))]
+    }
+    const nodes = await read(nodeFs as unknown as Fs, `${local}/`)
+    expect(await read(volume as unknown as Fs, '/')).toEqual(expect.arrayContaining(nodes))
+    expect(nodes).not.toEqual([])
   },
 )

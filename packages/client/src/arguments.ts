@@ -113,8 +113,21 @@ export function optionsOf<T extends object>(
   if (!encoding) copy['encoding'] = undefined
   else if (encoding !== 'buffer' && !Buffer.isEncoding(encoding as string))
     throw invalidValue('encoding', 'is invalid encoding', encoding)
+  abortSignal(signal)
+  return copy as Partial<T> & CommonOptions
+}
+
+function abortSignal(signal: unknown): void {
   const isSignal = typeof signal === 'object' && signal !== null && 'aborted' in signal
   if (signal !== undefined && !isSignal)
     throw invalidType('options.signal', 'an instance of AbortSignal', signal)
-  return copy as Partial<T> & CommonOptions
+}
+
+/** The `signal` of options that can only be an object. */
+export function signalOf(
+  options: { readonly signal?: AbortSignal | undefined } = {},
+): AbortSignal | undefined {
+  object('options', options)
+  abortSignal(options.signal)
+  return options.signal
 }

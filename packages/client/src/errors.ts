@@ -1,5 +1,6 @@
 /** FsError: failures as node:fs reports them, with `code`, `errno`, `syscall`, `path` and `dest`. */
 
+import { addAbortListener } from 'node:events'
 import { getSystemErrorMap } from 'node:util'
 import { Errno, errnoFromName, errnoName, errnoText } from '@ashlar/core'
 
@@ -83,6 +84,18 @@ export class AbortError extends Error {
 /** Throws AbortError if the signal is aborted. */
 export function checkSignal(signal: AbortSignal | undefined): void {
   if (signal?.aborted === true) throw new AbortError(signal.reason)
+}
+
+/** Rejects with AbortError as soon as the signal is aborted. The call itself runs to its end. */
+export async function abortable<T>(
+  signal: AbortSignal | undefined,
+  call: () => Promise<T>,
+): Promise<T> {
+  if (signal === undefined) return await call()
+  checkSignal(signal)
+  const aborted = Promise.withResolvers<never>()
+  using _listener = addAbortListener(signal, () => aborted.reject(new AbortError(signal.reason)))
+  return await Promise.race([call(), aborted.promise])
 }
 
 /** A failure for which node:fs has a code of its own, such as ERR_FS_CP_EEXIST. Its errno is positive. */

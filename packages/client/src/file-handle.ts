@@ -22,9 +22,17 @@ import {
   type WholeData,
   writable,
 } from './bytes.ts'
-import { checkSignal, FsError } from './errors.ts'
+import { abortable, checkSignal, FsError } from './errors.ts'
 import type { OpenFile } from './open-file.ts'
-import { type BigIntStats, type StatOptions, type Stats, statsOf } from './stats.ts'
+import { checkReadBuffer, readBufferFor, type ReadFileOptions, tooSmall } from './read-buffer.ts'
+import {
+  type BigIntStatOptions,
+  type BigIntStats,
+  type NumberStatOptions,
+  type StatOptions,
+  type Stats,
+  statsOf,
+} from './stats.ts'
 import {
   endWrites,
   ReadStream,
@@ -36,7 +44,7 @@ import {
 } from './streams.ts'
 import { webStream } from './web-stream.ts'
 import { owner, type TimeLike, timesOf } from './attributes.ts'
-import { boolean, lengthOf, modeOf, optionsOf, positionOf, views } from './arguments.ts'
+import { boolean, lengthOf, modeOf, optionsOf, positionOf, views, signalOf } from './arguments.ts'
 import { isWritable } from './flags.ts'
 import {
   readArguments,
@@ -167,13 +175,9 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
     return { bytesWritten, buffers }
   }
 
+  readFile(options?: (ReadFileOptions & { readonly encoding?: null }) | null): Promise<Buffer>
   readFile(
-    options?: { readonly encoding?: null; readonly signal?: AbortSignal | undefined } | null,
-  ): Promise<Buffer>
-  readFile(
-    options:
-      | BufferEncoding
-      | { readonly encoding: BufferEncoding; readonly signal?: AbortSignal | undefined },
+    options: BufferEncoding | (ReadFileOptions & { readonly encoding: BufferEncoding }),
   ): Promise<string>
   /** From the handle's position to the end of the file. */
   readFile(options?: EncodingOption): Promise<Buffer | string> {
@@ -181,9 +185,25 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
   }
 
   async #readFile(options?: EncodingOption): Promise<Buffer | string> {
-    const { encoding, signal } = optionsOf(options)
+    const { encoding, signal, buffer } = optionsOf<ReadFileOptions>(options)
+    checkReadBuffer(buffer)
     checkSignal(signal)
     const { size } = await this.stat()
+    const content = await (buffer === undefined
+      ? this.#readRest(size, signal)
+      : this.#readRestInto(readBufferFor(buffer, size), size, signal))
+    return encoding ? content.toString(encoding as BufferEncoding) : content
+  }
+
+  /** As in node:fs, the read stops at `size`, and a size of 0 is treated as unknown. */
+  async #readRestInto(buffer: Buffer, size: number, signal?: AbortSignal): Promise<Buffer> {
+    const length = await this.#fill(size === 0 ? buffer : buffer.subarray(0, size), signal)
+    const mayGoOn = size === 0 && length === buffer.length
+    if (mayGoOn && (await this.#fill(Buffer.alloc(1), signal)) > 0) throw tooSmall(buffer)
+    return buffer.subarray(0, length)
+  }
+
+  async #readRest(size: number, signal?: AbortSignal): Promise<Buffer> {
     const pieces: Buffer[] = []
     let expected = Math.max(size - this.#position, 0)
     for (;;) {
@@ -194,8 +214,7 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
       if (bytesRead < piece.length || (expected === size && size > 0)) break
       expected = 0
     }
-    const content = pieces.length === 1 ? (pieces[0] as Buffer) : Buffer.concat(pieces)
-    return encoding ? content.toString(encoding as BufferEncoding) : content
+    return pieces.length === 1 ? (pieces[0] as Buffer) : Buffer.concat(pieces)
   }
 
   /** Fills `piece` up to the end of the file. Returns the number of bytes read. */
@@ -252,10 +271,10 @@ export class FileHandle extends EventEmitter implements AsyncDisposable {
     await this.writeFile(data, options)
   }
 
-  stat(options?: { readonly bigint?: false }): Promise<Stats>
-  stat(options: { readonly bigint: true }): Promise<BigIntStats>
+  stat(options?: NumberStatOptions): Promise<Stats>
+  stat(options: BigIntStatOptions): Promise<BigIntStats>
   async stat(options?: StatOptions): Promise<Stats | BigIntStats> {
-    const reply = this.#ok('fstat', await this.#file.fstat())
+    const reply = this.#ok('fstat', await abortable(signalOf(options), () => this.#file.fstat()))
     return statsOf(reply.stat, options)
   }
 

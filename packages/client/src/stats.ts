@@ -1,5 +1,8 @@
 /** Stats, Dirent and StatFs as node:fs has them. */
 
+/// <reference lib="esnext.temporal" />
+
+import type { Stats as NodeStats } from 'node:fs'
 import {
   direntType,
   gfidInode,
@@ -47,6 +50,9 @@ class Kind {
   }
 }
 
+/** `Temporal.Instant`, if the program's types have it. */
+type Instant = NodeStats['mtimeInstant']
+
 /** Attributes of a file. Beyond node:fs: `gfid`, its identity on every brick. */
 export class Stats extends Kind {
   readonly dev: number
@@ -65,9 +71,11 @@ export class Stats extends Kind {
   readonly ctimeMs: number
   readonly birthtimeMs: number
   readonly gfid: string
+  readonly #stat: Iatt
 
   constructor(stat: Iatt) {
     super(stat.mode & S_IFMT)
+    this.#stat = stat.clone()
     this.dev = stat.dev
     this.ino = Number(gfidInode(stat.gfid))
     this.mode = stat.mode
@@ -97,6 +105,28 @@ export class Stats extends Kind {
   get birthtime(): Date {
     return new Date(Number(this.birthtimeMs))
   }
+
+  get atimeInstant(): Instant {
+    return instant(this.#stat.atime, this.#stat.atimeNsec)
+  }
+  get mtimeInstant(): Instant {
+    return instant(this.#stat.mtime, this.#stat.mtimeNsec)
+  }
+  get ctimeInstant(): Instant {
+    return instant(this.#stat.ctime, this.#stat.ctimeNsec)
+  }
+  get birthtimeInstant(): Instant {
+    const { btime, btimeNsec } = this.#stat
+    return btime === 0 ? this.ctimeInstant : instant(btime, btimeNsec)
+  }
+}
+
+function instant(sec: number, nsec: number): Instant {
+  return new Temporal.Instant(nanoseconds(sec, nsec))
+}
+
+function nanoseconds(sec: number, nsec: number): bigint {
+  return BigInt(sec) * 1_000_000_000n + BigInt(nsec)
 }
 
 function milliseconds(sec: number, nsec: number): number {
@@ -129,6 +159,7 @@ export function entryType(entry: { readonly type: number; readonly stat?: Iatt }
 export interface StatFs {
   readonly type: number
   readonly bsize: number
+  readonly frsize: number
   readonly blocks: number
   readonly bfree: number
   readonly bavail: number
@@ -141,8 +172,9 @@ const TYPE = 0x65735546
 
 export function statFs(statfs: Statfs): StatFs {
   const { frsize, bsize, blocks, bfree, bavail, files, ffree } = statfs
-  // Counts are in units of frsize; node:fs knows only bsize.
-  return { type: TYPE, bsize: frsize || bsize, blocks, bfree, bavail, files, ffree }
+  // Counts are in units of frsize, but programs multiply them by bsize too.
+  const unit = frsize || bsize
+  return { type: TYPE, bsize: unit, frsize: unit, blocks, bfree, bavail, files, ffree }
 }
 
 type Counts =
@@ -155,19 +187,23 @@ export type BigIntStats = Omit<Stats, Counts | `${Times}Ms`> &
 
 export interface StatOptions {
   readonly bigint?: boolean
+  readonly signal?: AbortSignal | undefined
 }
+
+/** The options of a call that returns `Stats`, and of one that returns `BigIntStats`. */
+export type NumberStatOptions = StatOptions & { readonly bigint?: false }
+export type BigIntStatOptions = StatOptions & { readonly bigint: true }
 
 export function statsOf(stat: Iatt, options: StatOptions | undefined): Stats | BigIntStats {
   const stats = new Stats(stat)
   if (options?.bigint !== true) return stats
-  const ns = (sec: number, nsec: number): bigint => BigInt(sec) * 1_000_000_000n + BigInt(nsec)
-  const ctimeNs = ns(stat.ctime, stat.ctimeNsec)
+  const ctimeNs = nanoseconds(stat.ctime, stat.ctimeNsec)
   return Object.assign(stats, withBigInts(stats), {
     ino: gfidInode(stat.gfid),
-    atimeNs: ns(stat.atime, stat.atimeNsec),
-    mtimeNs: ns(stat.mtime, stat.mtimeNsec),
+    atimeNs: nanoseconds(stat.atime, stat.atimeNsec),
+    mtimeNs: nanoseconds(stat.mtime, stat.mtimeNsec),
     ctimeNs,
-    birthtimeNs: stat.btime === 0 ? ctimeNs : ns(stat.btime, stat.btimeNsec),
+    birthtimeNs: stat.btime === 0 ? ctimeNs : nanoseconds(stat.btime, stat.btimeNsec),
   }) as unknown as BigIntStats
 }
 

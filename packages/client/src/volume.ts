@@ -19,7 +19,7 @@ import {
 import { encoded, type EncodingOption, type WholeData, writable } from './bytes.ts'
 import { copy, type CopyOptions } from './copy.ts'
 import { Dir, Listing } from './dir.ts'
-import { checkSignal, FsError, type Operation } from './errors.ts'
+import { abortable, checkSignal, FsError, hasCode, type Operation } from './errors.ts'
 import { FileHandle } from './file-handle.ts'
 import { openFlags } from './flags.ts'
 import { OpenFile } from './open-file.ts'
@@ -34,10 +34,13 @@ import {
   walk,
   type WalkOptions,
 } from './path-walk.ts'
+import { checkReadBuffer, type ReadFileOptions } from './read-buffer.ts'
 import type { Session } from './session.ts'
 import {
+  type BigIntStatOptions,
   type BigIntStats,
   type Dirent,
+  type NumberStatOptions,
   type StatFs,
   statFs,
   type StatOptions,
@@ -67,6 +70,9 @@ import {
   modeOf,
   optionsOf,
   UINT32_MAX,
+  invalidValue,
+  object,
+  signalOf,
 } from './arguments.ts'
 
 /** Flags of `copyFile`, as node:fs has them. */
@@ -96,6 +102,8 @@ type OptionBag = Extract<EncodingOption, object> & {
   flush?: boolean
 }
 export type FileOptions = EncodingOption | OptionBag
+type EntryOptions = { readonly throwIfNoEntry?: boolean }
+type Throwing = { readonly throwIfNoEntry?: true }
 type NameOptions = BufferEncoding | { readonly encoding?: BufferEncoding | null } | null
 type BufferOptions = 'buffer' | { readonly encoding: 'buffer' }
 
@@ -170,19 +178,20 @@ export class Volume implements AsyncDisposable {
 
   readFile(
     path: PathLike | FileHandle,
-    options?: { readonly encoding?: null; flag?: string; signal?: AbortSignal } | null,
+    options?: (ReadFileOptions & { readonly encoding?: null; flag?: string }) | null,
   ): Promise<Buffer>
   readFile(
     path: PathLike | FileHandle,
     options:
       | BufferEncoding
-      | { readonly encoding: BufferEncoding; flag?: string; signal?: AbortSignal },
+      | (ReadFileOptions & { readonly encoding: BufferEncoding; flag?: string }),
   ): Promise<string>
   async readFile(path: PathLike | FileHandle, options?: FileOptions): Promise<Buffer | string> {
-    const { flag, signal, encoding } = optionsOf<OptionBag>(options)
+    const { flag, signal, encoding, buffer } = optionsOf<OptionBag & ReadFileOptions>(options)
+    checkReadBuffer(buffer)
     checkSignal(signal)
     await using opened = path instanceof FileHandle ? undefined : await this.open(path, flag || 'r')
-    const content = await (opened ?? (path as FileHandle)).readFile({ signal })
+    const content = await (opened ?? (path as FileHandle)).readFile({ signal, buffer })
     return encoding ? content.toString(encoding as BufferEncoding) : content
   }
 
@@ -511,9 +520,12 @@ export class Volume implements AsyncDisposable {
     })
   }
 
-  async rmdir(path: PathLike, options?: Omit<tree.RemoveOptions, 'force'>): Promise<void> {
-    const { recursive } = tree.removeOptions(options)
-    if (recursive && (await this.lstat(path)).isDirectory()) return this.rm(path, { recursive })
+  /** As in node:fs, the option `recursive` is an error. `rm` removes a tree. */
+  async rmdir(path: PathLike, options: object = {}): Promise<void> {
+    object('options', options)
+    const { recursive } = options as tree.RemoveOptions
+    if (recursive !== undefined)
+      throw invalidValue('options.recursive', 'is no longer supported', recursive)
     await this.#at('rmdir', path, { entry: true }, async (graph, place) => {
       if (place.inode?.isDirectory !== true) return failure(Errno.ENOTDIR)
       const dots = /(?:^|\/)(\.\.?)\/*$/.exec(pathText(path))?.[1]
@@ -543,17 +555,30 @@ export class Volume implements AsyncDisposable {
 
   // Attributes
 
-  stat(path: PathLike, options?: { readonly bigint?: false }): Promise<Stats>
-  stat(path: PathLike, options: { readonly bigint: true }): Promise<BigIntStats>
-  async stat(path: PathLike, options?: StatOptions): Promise<Stats | BigIntStats> {
-    return statsOf(await this.#stat('stat', path, true), options)
+  stat(path: PathLike, options?: NumberStatOptions & Throwing): Promise<Stats>
+  stat(path: PathLike, options: BigIntStatOptions & Throwing): Promise<BigIntStats>
+  stat(path: PathLike, options: NumberStatOptions & EntryOptions): Promise<Stats | undefined>
+  stat(path: PathLike, options: BigIntStatOptions & EntryOptions): Promise<BigIntStats | undefined>
+  async stat(
+    path: PathLike,
+    options?: StatOptions & EntryOptions,
+  ): Promise<Stats | BigIntStats | undefined> {
+    try {
+      const stat = await abortable(signalOf(options), () => this.#stat('stat', path, true))
+      return statsOf(stat, options)
+    } catch (error) {
+      const isAbsent = hasCode(error, 'ENOENT') || hasCode(error, 'ENOTDIR')
+      if (isAbsent && options?.throwIfNoEntry === false) return undefined
+      throw error
+    }
   }
 
-  /** Of a symbolic link itself. */
-  lstat(path: PathLike, options?: { readonly bigint?: false }): Promise<Stats>
-  lstat(path: PathLike, options: { readonly bigint: true }): Promise<BigIntStats>
+  /** Describes a symbolic link itself. As in node:fs/promises, `throwIfNoEntry` has no effect. */
+  lstat(path: PathLike, options?: NumberStatOptions): Promise<Stats>
+  lstat(path: PathLike, options: BigIntStatOptions): Promise<BigIntStats>
   async lstat(path: PathLike, options?: StatOptions): Promise<Stats | BigIntStats> {
-    return statsOf(await this.#stat('lstat', path, false), options)
+    const stat = await abortable(signalOf(options), () => this.#stat('lstat', path, false))
+    return statsOf(stat, options)
   }
 
   async chmod(path: PathLike, mode: Mode): Promise<void> {
