@@ -9,7 +9,7 @@ let system: { readonly ca: string | undefined; readonly secureContext: SecureCon
 /** TLS options that trust the PEM certificates of `authority`, or else the system's. */
 export function trusting(authority: string | undefined): { secureContext: SecureContext } {
   if (authority !== undefined) return { secureContext: createSecureContext({ ca: authority }) }
-  const ca = systemAuthorities()?.join('\n')
+  const ca = systemAuthorities().join('\n')
   if (system === undefined || system.ca !== ca)
     system = { ca, secureContext: createSecureContext({ ca }) }
   return { secureContext: system.secureContext }
