@@ -24,11 +24,13 @@ describe.skipIf(rootSkipReason('the CSI driver') !== undefined)('the CSI driver'
   const refused = (call: Promise<unknown>, status: string, named: string) =>
     expect(call).rejects.toMatchObject({ status, message: expect.stringContaining(named) })
   const condition = (volumeId: string, volumePath: string, text: string) =>
-    until(text, WAIT_MS, async () =>
-      (
-        await driver.node.NodeGetVolumeStats({ volumeId, volumePath })
-      ).volumeCondition!.message.includes(text),
-    )
+    until(text, WAIT_MS, async () => {
+      const { volumeCondition } = await driver.node.NodeGetVolumeStats({ volumeId, volumePath })
+      const { volumeHealth } = await driver.node.NodeGetVolumeHealth({ volumeId })
+      const [fault] = volumeHealth!.healthStatuses
+      const health = fault?.message ?? 'the volume is available'
+      return volumeCondition!.message.includes(text) && health.includes(text)
+    })
 
   async function mounted(name: string) {
     const id = await driver.create(name, 64 * MIB)

@@ -128,6 +128,12 @@ describe.skipIf(rootSkipReason('the CSI driver') !== undefined)('the CSI driver'
         !(await driver.node.NodeGetVolumeStats({ volumeId, volumePath: pod })).volumeCondition!
           .abnormal,
     )
+    expect(await driver.node.NodeGetVolumeHealth({ volumeId })).toEqual({
+      volumeHealth: { volumeId, healthStatuses: [] },
+    })
+    await expect(driver.node.NodeGetVolumeHealth({ volumeId: 'other' })).rejects.toMatchObject({
+      status: 'NOT_FOUND',
+    })
     await writer.write(' unsynced')
     const successor = driver.worker(pod)!
     signal(successor, 'SIGKILL')

@@ -22,8 +22,8 @@ stores: {}
 sidecars:
   # Required with a store: the `sig-storage` repository of the Kubernetes project's registry, or a mirror.
   repository: ''
-  provisioner: csi-provisioner:v5.3.0
-  resizer: csi-resizer:v1.14.0
+  provisioner: csi-provisioner:v6.4.1
+  resizer: csi-resizer:v2.3.1
 
 # kubelet's --root-dir. On MicroK8s: /var/snap/microk8s/common/var/lib/kubelet
 kubeletDirectory: /var/lib/kubelet

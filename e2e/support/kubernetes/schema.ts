@@ -1,6 +1,6 @@
 // Compares the driver's messages with the protobuf schemas that are compiled into kubelet.
 import { inflateRawSync } from 'node:zlib'
-import { Enumeration, SERVICES } from '@ashlar/csi'
+import { type Message, Enumeration, SERVICES } from '@ashlar/csi'
 import protobuf from 'protobufjs'
 import descriptor from 'protobufjs/ext/descriptor/index.js'
 
@@ -48,8 +48,14 @@ export function describeFields(kubelet: Buffer): { ours: string[]; theirs: strin
   const named = (list, name: string) =>
     list.find(each => each.name === name || protobuf.util.camelCase(each.name) === name)
 
-  const compare = (message: object, typeName: string): void => {
-    for (const [name, [number, type, rule = 'optional']] of Object.entries(message)) {
+  // CSI 1.13 has replaced a volume's condition with its health, so a kubelet knows only one of them.
+  const hasHealth = named(types.get('.csi.v1.Node').method, 'NodeGetVolumeHealth') !== undefined
+  const absent = hasHealth ? /^(volumeCondition|VOLUME_CONDITION)$/ : /VolumeHealth$|_HEALTH$/
+  const known = <T>(table: Record<string, T>) =>
+    Object.entries(table).filter(([name]) => !absent.test(name))
+
+  const compare = (message, typeName: string): void => {
+    for (const [name, [number, type, rule = 'optional']] of known<Message[string]>(message)) {
       const field = named(types.get(typeName).field, name)
       const target = types.get(field?.typeName)
       const kind =
@@ -63,14 +69,14 @@ export function describeFields(kubelet: Buffer): { ours: string[]; theirs: strin
       ours.push(`${typeName}.${name} = ${number} ${rule} ${kind}`)
       theirs.push(`${typeName}.${name} = ${field?.number} ${form}`)
       if (kind === 'message') compare(type, field.typeName)
-      for (const [key, value] of Object.entries<number>(kind === 'enum' ? type.values : {})) {
+      for (const [key, value] of known(type instanceof Enumeration ? type.values : {})) {
         ours.push(`${key} = ${value}`)
         theirs.push(`${key} = ${named(target.value, key)?.number}`)
       }
     }
   }
   for (const [service, methods] of Object.entries(SERVICES)) {
-    for (const [name, [request, reply]] of Object.entries(methods)) {
+    for (const [name, [request, reply]] of known<readonly [Message, Message]>(methods)) {
       const { inputType, outputType } = named(types.get(`.${service}`).method, name)
       compare(request, inputType)
       compare(reply, outputType)

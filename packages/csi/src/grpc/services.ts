@@ -1,6 +1,8 @@
 /**
- * The calls and fields that the driver uses, from `csi.proto` of CSI 1.9 and kubelet's
- * `pluginregistration/v1/api.proto`. e2e/integrations/kubernetes.long.test.ts compares them with kubelet's schemas.
+ * The calls and fields that the driver uses, from `csi.proto` of CSI 1.9 and 1.13, and kubelet's
+ * `pluginregistration/v1/api.proto`. CSI 1.13 has replaced `VOLUME_CONDITION` with `GET_VOLUME_HEALTH`;
+ * the driver offers both, and each kubelet ignores the one that it lacks.
+ * e2e/integrations/kubernetes.long.test.ts compares them with kubelet's schemas.
  */
 
 import { Enumeration, type Message, type Received, type Sent } from './codec.ts'
@@ -15,7 +17,13 @@ export const AccessMode = {
 export const PluginService = { CONTROLLER_SERVICE: 1 }
 export const Expansion = { ONLINE: 1 }
 export const ControllerCapability = { CREATE_DELETE_VOLUME: 1, EXPAND_VOLUME: 9 }
-export const NodeCapability = { STAGE_UNSTAGE_VOLUME: 1, GET_VOLUME_STATS: 2, VOLUME_CONDITION: 4 }
+export const NodeCapability = {
+  STAGE_UNSTAGE_VOLUME: 1,
+  GET_VOLUME_STATS: 2,
+  VOLUME_CONDITION: 4,
+  GET_VOLUME_HEALTH: 7,
+}
+export const HealthStatus = { DEGRADED: 1, INACCESSIBLE: 2 }
 export const Unit = { BYTES: 1, INODES: 2 }
 
 const typed = (values: Enumeration['values']) => ({ type: [1, new Enumeration(values)] }) as const
@@ -32,6 +40,11 @@ const usage = {
   total: [2, 'int64'],
   used: [3, 'int64'],
   unit: [4, new Enumeration(Unit)],
+} as const
+const healthEntry = {
+  status: [1, new Enumeration(HealthStatus)],
+  reason: [2, 'string'],
+  message: [3, 'string'],
 } as const
 const pluginCapability = {
   service: [1, typed(PluginService)],
@@ -112,6 +125,10 @@ export const SERVICES = {
         usage: [1, usage, 'repeated'],
         volumeCondition: [2, { abnormal: [1, 'bool'], message: [2, 'string'] }],
       },
+    ],
+    NodeGetVolumeHealth: [
+      { volumeId },
+      { volumeHealth: [1, { volumeId, healthStatuses: [2, healthEntry, 'repeated'] }] },
     ],
   },
   'pluginregistration.Registration': {

@@ -1,7 +1,7 @@
 /** The Node service: checks kubelet's requests, and reports each volume's usage and condition. */
 
 import { isAbsolute } from 'node:path'
-import { type Handlers, NodeCapability, Unit } from '../grpc/services.ts'
+import { type Handlers, HealthStatus, NodeCapability, Unit } from '../grpc/services.ts'
 import { CsiError, invalid, quoted } from '../grpc/status.ts'
 import { mountFlags, type OptionParser } from '../mount-options.ts'
 import { checkCapability, required } from '../requests.ts'
@@ -14,6 +14,8 @@ import { hasEnded, type NodeVolumes, workerStatusAt } from './volumes.ts'
 type Service = Handlers<'csi.v1.Node'>
 type Statistics = Awaited<ReturnType<Service['NodeGetVolumeStats']>> & {
   volumeCondition: Condition
+  /** The condition in the terms of CSI 1.13; undefined if it is normal. */
+  fault: { status: number; reason: string } | undefined
 }
 
 export interface NodeServiceDeps {
@@ -97,6 +99,17 @@ export function nodeService(deps: NodeServiceDeps): Service {
       void events.report(path, reply.volumeCondition)
       return reply
     },
+
+    /** The request's paths are optional, and all of them show the mount at the staging path. */
+    async NodeGetVolumeHealth({ volumeId }) {
+      const path = volumes.stagedAt(required('volume_id', volumeId))
+      if (path === undefined)
+        throw new CsiError('NOT_FOUND', `volume ${quoted(volumeId)} is not staged on this node`)
+      const { fault, volumeCondition } = await statistics(path)
+      const healthStatuses =
+        fault === undefined ? [] : [{ ...fault, message: volumeCondition.message }]
+      return { volumeHealth: { volumeId, healthStatuses } }
+    },
   }
 }
 
@@ -105,6 +118,7 @@ async function statistics(path: string): Promise<Statistics> {
   const failing = (message: string): Statistics => ({
     usage: [{ unit: Unit.BYTES }],
     volumeCondition: { abnormal: true, message },
+    fault: { status: HealthStatus.INACCESSIBLE, reason: 'MountUnavailable' },
   })
   const worker = await workerStatusAt(path).catch((error: Error) => error)
   if (worker instanceof Error) return failing(worker.message)
@@ -128,6 +142,7 @@ async function statistics(path: string): Promise<Statistics> {
         ? 'no holder is running, so the mount would not survive a crash'
         : 'the volume is available',
     },
+    fault: abnormal ? { status: HealthStatus.DEGRADED, reason: 'NoHolder' } : undefined,
   }
 }
 

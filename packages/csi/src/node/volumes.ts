@@ -121,6 +121,10 @@ export class NodeVolumes {
     })
   }
 
+  stagedAt(id: string): string | undefined {
+    return this.#records.get(id)?.mountpoint
+  }
+
   isAt(id: string, path: string): boolean {
     return (
       this.#records.get(id) !== undefined &&
