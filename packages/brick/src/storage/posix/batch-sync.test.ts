@@ -63,7 +63,7 @@ it('does not repeatedly wait for the writes of other processes', async () => {
 })
 
 it('flushes everything on a kernel whose syncfs reports no errors, and then syncs each file', async () => {
-  const kernels = ['4.18.0-553.el8', '5.7.19', '5.8-rc1', '5.10.0-33-amd64', '6.1.0']
+  const kernels = ['4.18.0-553.el8', '5.16.20', '5.17-rc1', '5.19.0-33-amd64', '6.1.0']
   expect(kernels.map(each => syncfsReportsErrors(each))).toEqual([false, false, true, true, true])
   batch = new BatchSync(clock, syncfs, false)
   expect(await batch.whole()).toBe(0)

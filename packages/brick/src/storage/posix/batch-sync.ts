@@ -34,10 +34,13 @@ interface Waiting {
   readonly done: (result: number) => void
 }
 
-/** Before Linux 5.8, syncfs flushes everything, but returns 0 after a failed writeback. */
+/**
+ * Before Linux 5.8, syncfs flushes everything, but returns 0 after a failed writeback. Before 5.17, it
+ * still does so when the file system's journal cannot be committed (fs/sync.c, `sync_filesystem`).
+ */
 export function syncfsReportsErrors(kernel: string = sys.kernelRelease()): boolean {
   const [major = 0, minor = 0] = kernel.split('.').map(part => Number.parseInt(part, 10))
-  return major > 5 || (major === 5 && minor >= 8)
+  return major > 5 || (major === 5 && minor >= 17)
 }
 
 export class BatchSync {
