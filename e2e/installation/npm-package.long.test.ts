@@ -50,6 +50,9 @@ function npm(cwd: string, ...args: string[]): Promise<string> {
   return succeed('npm', [...args, ...flags], { cwd, env, timeoutMs: INSTALL_MS_MAX })
 }
 
+/** npm 12 refuses git URLs by default. */
+const ALLOW_GIT = '--allow-git=root'
+
 /** Serves a volume with the programs in `bin`, on a machine where the checkout is hidden. */
 async function serve(bin: string, then = ''): Promise<string> {
   await using machine = await Machine.start()
@@ -66,11 +69,11 @@ umount /mnt`)
   return output
 }
 
-async function checkProject(source: string): Promise<void> {
+async function checkProject(...args: string[]): Promise<void> {
   const project = mkdtempSync(join(scratch, 'project-'))
   writeFileSync(join(project, 'package.json'), '{ "type": "module" }')
   writeFileSync(join(project, 'reader.ts'), READER)
-  await npm(project, 'install', source)
+  await npm(project, 'install', ...args)
   const flags = ['--strict', '--module', 'nodenext', '--target', 'es2022', 'reader.ts']
   await succeed(join(CHECKOUT, 'node_modules/.bin/tsc'), flags, { cwd: project })
   const output = await serve(join(project, 'node_modules/.bin'), `node ${project}/reader.js`)
@@ -115,11 +118,11 @@ describe.skipIf((obstacle ?? machineObstacle()) !== undefined)(
         await git('-c', 'user.name=test', '-c', 'user.email=test@localhost', 'commit', '-m', 'test')
       })
 
-      test('a project serves, mounts, reads and type-checks', () => checkProject(gitUrl))
+      test('a project serves, mounts, reads and type-checks', () => checkProject(ALLOW_GIT, gitUrl))
 
       test('a global installation serves and mounts', async () => {
         // Without this flag npm links its temporary clone into the prefix, and then deletes the clone.
-        await serve(await checkGlobal('--install-links', gitUrl))
+        await serve(await checkGlobal(ALLOW_GIT, '--install-links', gitUrl))
       })
     })
   },
