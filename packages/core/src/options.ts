@@ -98,10 +98,18 @@ const SIZE_BYTES_MAX = 2 ** 64
 
 /** `256MB` → bytes (units of 1024); undefined when it is no size. */
 export function parseSize(text: string): number | undefined {
-  const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text.trim())
-  if (match === null) return undefined
-  const unit = SIZE_UNITS[(match[2] as string).toLowerCase()]
-  return unit === undefined ? undefined : Math.floor(Number(match[1]) * unit)
+  return inUnits(/^(\d+(?:\.\d+)?)\s*([a-z]*)$/, SIZE_UNITS, text)
+}
+
+/** `form` captures the amount and the unit. */
+function inUnits(
+  form: RegExp,
+  units: Readonly<Record<string, number>>,
+  text: string,
+): number | undefined {
+  const [, amount, unit = ''] = form.exec(text.trim().toLowerCase()) ?? []
+  const value = Math.floor(Number(amount) * Number(units[unit]))
+  return Number.isFinite(value) ? value : undefined
 }
 
 const TIME_UNITS: Readonly<Record<string, number>> = {
@@ -122,10 +130,7 @@ const TIME_UNITS: Readonly<Record<string, number>> = {
 
 /** `10min` → seconds; undefined when it is no time. */
 export function parseTime(text: string): number | undefined {
-  const match = /^(\d+)\s*([a-z]*)$/i.exec(text.trim())
-  if (match === null) return undefined
-  const unit = TIME_UNITS[(match[2] as string).toLowerCase()]
-  return unit === undefined ? undefined : Number(match[1]) * unit
+  return inUnits(/^(\d+)\s*([a-z]*)$/, TIME_UNITS, text)
 }
 
 function parseInteger(text: string): number | undefined {
@@ -152,7 +157,7 @@ function checkRange(key: string, text: string, value: number, spec: OptionSpec):
 }
 
 function number(key: string, text: string, value: number | undefined, spec: OptionSpec): number {
-  if (value === undefined)
+  if (value === undefined || !Number.isFinite(value))
     throw new OptionError(`invalid number format "${text}" in option "${key}"`)
   checkRange(key, text, value, spec)
   return value
@@ -176,10 +181,8 @@ export function parseOption(key: string, text: string, spec: OptionSpec): KindVa
       return number(key, text, parseInteger(text), spec)
     case 'size':
       return number(key, text, parseSize(text), spec)
-    case 'double': {
-      const value = Number(text)
-      return number(key, text, text.trim() === '' || Number.isNaN(value) ? undefined : value, spec)
-    }
+    case 'double':
+      return number(key, text, text.trim() === '' ? undefined : Number(text), spec)
     case 'percent':
       return percent(key, text)
     case 'percent-or-size':

@@ -3,7 +3,7 @@
  * (libglusterfs/src/store.c).
  */
 
-import { decodeEditedText } from '@ashlar/core'
+import { decodeEditedText, withVisibleCharacters } from '@ashlar/core'
 import { readIfPresent, StoreError } from '../system/files.ts'
 
 export type KeyValue = readonly [string, string]
@@ -17,13 +17,25 @@ export function parseKeyFile(text: string, file = 'store file'): [string, string
     throw new StoreError(`${file} contains NUL bytes: it is damaged, or was saved as UTF-16`)
   }
   const entries: [string, string][] = []
-  for (const line of text.replace(/^\uFEFF/, '').split(/\r?\n/)) {
+  for (const [index, line] of text
+    .replace(/^\uFEFF/, '')
+    .split(/\r?\n/)
+    .entries()) {
     if (line.trim() === '') continue
     const at = line.indexOf('=')
-    if (at <= 0) throw new StoreError(`${file}: '${line}' is not key=value`)
+    if (at <= 0)
+      throw new StoreError(
+        `${file}, line ${index + 1}: '${withVisibleCharacters(line)}' is not key=value`,
+      )
     entries.push([line.slice(0, at), line.slice(at + 1)])
   }
   return entries
+}
+
+/** Throws StoreError unless the whole value of `key` is a decimal integer. */
+export function storedInteger(file: string, key: string, text: string): number {
+  if (/^-?\d{1,15}$/.test(text.trim())) return Number(text)
+  throw new StoreError(`${file}: '${key}' is not a number, but '${withVisibleCharacters(text)}'`)
 }
 
 /** Throws StoreError for an entry that would not be read back unchanged. */

@@ -11,7 +11,7 @@ import { MAX_OP_VERSION, NEW_POOL_OP_VERSION } from '../model/changes/options.ts
 import type { Volume } from '../model/volume/volume.ts'
 import { type Definition, emptyDefinition, type Peer } from '../model/definition/definition.ts'
 import { readIfPresent, StoreError } from '../system/files.ts'
-import { readKeyFile } from './key-file.ts'
+import { readKeyFile, storedInteger } from './key-file.ts'
 import { readQuotaFiles } from './quota-file.ts'
 import { NO_SNAPSHOT, volumeFromLines } from './volume-file.ts'
 
@@ -43,8 +43,9 @@ export function readIdentity(directory: string): Identity {
 
 /** The bricks keep the ports that their files name. Throws StoreError. */
 export function readLayout(directory: string, opVersion: number, log: Log): Definition {
-  const options = new Map(readKeyFile(join(directory, 'options'), [OPTIONS_VERSION]) ?? [])
-  const optionsVersion = Number(options.get(OPTIONS_VERSION) ?? 0)
+  const file = join(directory, 'options')
+  const options = new Map(readKeyFile(file, [OPTIONS_VERSION]) ?? [])
+  const optionsVersion = storedInteger(file, OPTIONS_VERSION, options.get(OPTIONS_VERSION) ?? '0')
   options.delete(OPTIONS_VERSION)
   const volumes = new Map<string, Volume>()
   for (const name of readdirSync(join(directory, 'vols'))) {
@@ -63,7 +64,7 @@ function readPeers(directory: string): Map<string, Peer> {
   for (const name of readdirSync(directory).filter(each => parseGfid(each) !== undefined)) {
     const lines = readKeyFile(join(directory, name), ['uuid', 'state', 'hostname1']) ?? []
     const hostnames = lines.filter(([key]) => key.startsWith('hostname')).map(([, host]) => host)
-    const state = Number(new Map(lines).get('state'))
+    const state = storedInteger(join(directory, name), 'state', new Map(lines).get('state') ?? '')
     peers.set(name, { uuid: name, hostnames, state, joined: 0 })
   }
   return peers

@@ -12,7 +12,7 @@ import {
   type TransportKind,
 } from '../model/volume/volume.ts'
 import { StoreError } from '../system/files.ts'
-import type { KeyValue } from './key-file.ts'
+import { type KeyValue, storedInteger } from './key-file.ts'
 
 const STATUSES: readonly VolumeStatus[] = ['created', 'started', 'stopped']
 const TRANSPORTS: readonly TransportKind[] = ['tcp', 'rdma', 'tcp,rdma']
@@ -122,20 +122,22 @@ export function brickFromLines(lines: readonly KeyValue[], index: number, volume
     fsid: '0',
     extra: [],
   }
+  const source = `brick ${index} of volume ${volume}`
   const members: Readonly<Record<string, (value: string) => void>> = {
     uuid: value => (brick.peer = value),
     hostname: value => (brick.hostname = value),
     path: value => (brick.path = value),
     real_path: value => (brick.realPath = value),
-    'listen-port': value => (brick.port = Number(value)),
-    'rdma.listen-port': value => (brick.rdmaPort = Number(value)),
+    'listen-port': value => (brick.port = storedInteger(source, 'listen-port', value)),
+    'rdma.listen-port': value =>
+      (brick.rdmaPort = storedInteger(source, 'rdma.listen-port', value)),
     decommissioned: value => (brick.decommissioned = value === '1'),
     'brick-id': value => (brick.id = value),
     mount_dir: value => (brick.mountDirectory = value),
     'brick-fsid': value => (brick.fsid = value),
   }
   for (const [key, value] of lines) {
-    const member = members[key]
+    const member = Object.hasOwn(members, key) ? members[key] : undefined
     if (member === undefined) brick.extra.push([key, value])
     else member(value)
   }
@@ -157,11 +159,8 @@ export function volumeFromLines(
 ): Volume {
   const values = new Map(lines)
   const text = (key: string, fallback: string): string => values.get(key) ?? fallback
-  const number = (key: string, fallback = 0): number => {
-    const value = Number(values.get(key) ?? fallback)
-    if (!Number.isInteger(value)) throw new StoreError(`${source}: '${key}' is not a number`)
-    return value
-  }
+  const number = (key: string, fallback = 0): number =>
+    storedInteger(source, key, text(key, String(fallback)))
   const kind = KINDS[number('type')]
   const status = STATUSES[number('status')]
   const transport = TRANSPORTS[number('transport-type')]
@@ -171,16 +170,18 @@ export function volumeFromLines(
   }
   const options: [string, string][] = []
   const extra: [string, string][] = []
-  const brickFiles: string[] = []
+  const brickFiles = new Map<number, string>()
   for (const [key, value] of lines) {
     if (KNOWN.has(key)) continue
-    if (/^brick-\d+$/.test(key)) brickFiles[Number(key.slice(6))] = value
+    if (/^brick-\d+$/.test(key)) brickFiles.set(Number(key.slice(6)), value)
     else if (OPAQUE.test(key)) extra.push([key, value])
     else options.push([key, value])
   }
-  const listed = brickFiles.filter(file => file !== undefined).length
-  if (listed !== number('count') || listed !== brickFiles.length) {
-    throw new StoreError(`${source} is truncated: it lists ${listed} of ${number('count')} bricks`)
+  const files = Array.from(brickFiles, (_, index) => brickFiles.get(index) ?? []).flat()
+  if (files.length !== number('count') || files.length !== brickFiles.size) {
+    throw new StoreError(
+      `${source} is truncated: it lists ${files.length} of ${number('count')} bricks`,
+    )
   }
   return {
     name,
@@ -206,7 +207,7 @@ export function volumeFromLines(
     snapshotHardLimit: text('snap-max-hard-limit', '256'),
     options: new Map(options.reverse()),
     extra,
-    bricks: brickFiles.map((file, index) => brickFromLines(readBrick(file, index), index, name)),
+    bricks: files.map((file, index) => brickFromLines(readBrick(file, index), index, name)),
   }
 }
 

@@ -155,16 +155,20 @@ function program(given: string | undefined): string | undefined {
 }
 
 function fromEnvironment(environment: Environment): SettingsInput {
+  const port = (name: string): number | undefined => {
+    const text = environment[name] ?? ''
+    return text === '' ? undefined : parsePort(name, text)
+  }
   return {
     workDirectory: environment['ASHLAR_WORKDIR'],
     runDirectory: environment['ASHLAR_RUNDIR'],
     logDirectory: environment['ASHLAR_LOGDIR'],
-    port: integer(environment['ASHLAR_PORT']),
+    port: port('ASHLAR_PORT'),
     bindAddress: environment['ASHLAR_BIND_ADDRESS'],
     apiSocket: environment['ASHLAR_API_SOCKET'],
     apiAddress: environment['ASHLAR_API_ADDRESS'],
-    basePort: integer(environment['ASHLAR_BASE_PORT']),
-    maxPort: integer(environment['ASHLAR_MAX_PORT']),
+    basePort: port('ASHLAR_BASE_PORT'),
+    maxPort: port('ASHLAR_MAX_PORT'),
     brickProgram: environment['ASHLAR_BRICK_PROGRAM'],
     clientProgram: environment['ASHLAR_CLIENT_PROGRAM'],
     healProgram: environment['ASHLAR_HEAL_PROGRAM'],
@@ -176,8 +180,4 @@ function fromEnvironment(environment: Environment): SettingsInput {
 function etcdEndpoint(text: string): string {
   if (/^https?:\/\//.test(text) && URL.canParse(text)) return new URL(text).origin
   throw new Error(`etcd-endpoints: '${text}' is not an http:// or https:// URL`)
-}
-
-function integer(text: string | undefined): number | undefined {
-  return text !== undefined && /^\d+$/.test(text) ? Number(text) : undefined
 }

@@ -66,7 +66,7 @@ function parseEntry(text: string): AclEntry | undefined {
   const [, word, who, may] = match as unknown as [string, string, string, string]
   const tags = TAGS.get(word.charAt(0))
   const tag = who === '' ? tags?.plain : tags?.named
-  if (tag === undefined) return undefined
+  if (tag === undefined || Number(who) >= NO_ID) return undefined
   const permissions = (may[0] === 'r' ? 4 : 0) | (may[1] === 'w' ? 2 : 0) | (may[2] === 'x' ? 1 : 0)
   return { tag, permissions, id: who === '' ? NO_ID : Number(who) }
 }

@@ -30,11 +30,14 @@ export function parseClearLocks(name: string): ClearRequest | undefined {
     string,
     string | undefined,
   ]
+  const range = type === 'entry' ? undefined : parseRange(args)
+  // A malformed range must not select every lock.
+  if (type !== 'entry' && (args ?? '') !== '' && range === undefined) return undefined
   return {
     interrupt: verb === 'intrlk',
     type,
     kinds: { blocked: kind !== 'granted', granted: kind !== 'blocked' },
-    range: type === 'entry' ? undefined : parseRange(args),
+    range,
     name: type === 'entry' && args !== '' ? args : undefined,
   }
 }
