@@ -232,6 +232,7 @@ describe('brick arguments', () => {
     ],
     ['volume create v replica 10.0.0.1:/b force', 'No bricks specified'],
     ['volume create v replica h:/b force', 'replica count should be greater than 1'],
+    ['volume create v replica 2+1 h:/a h:/b', "replica count '2+1' is not a whole number"],
     ['volume create v replica 2', ''],
     ['volume create v replica 3 arbiter h:/a h:/b h:/c', CREATE_ARBITER],
     ['volume create v replica 3 arbiter', CREATE_ARBITER],

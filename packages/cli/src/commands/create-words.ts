@@ -57,6 +57,7 @@ export function parseCreateWords(words: readonly string[]): CreateWords {
   checkName(name)
   const counts = new Map<string, number | undefined>()
   let transport: 'tcp' | 'rdma' | 'tcp,rdma' = 'tcp'
+  let malformed: string | undefined
   let at = 0
   for (; at < rest.length; at++) {
     const option = chooseOption(rest[at] as string)
@@ -78,10 +79,13 @@ export function parseCreateWords(words: readonly string[]): CreateWords {
     }
     at += 1
     counts.set(option, parseCount(option, word, counts))
+    if (!/^\+?\d{1,15}$/.test(word ?? '')) malformed ??= `${option} count '${word}'`
   }
   if (at >= rest.length) throw new UsageError('')
   const force = rest.at(-1) === 'force'
   const bricks = parseBricks(rest.slice(at, force ? -1 : undefined))
+  // GlusterFS's own errors come first. GlusterFS would read `2+1`, or a brick of 2.0.0.1, as 2.
+  if (malformed !== undefined) throw new UsageError(`${malformed} is not a whole number`)
   const striping = stripeShape(counts, bricks.length)
   const shape = counts.has('replica') ? replicaShape(counts) : disperseShape(counts, bricks.length)
   const splitBrain = shape.replica === 2 && shape.arbiter === undefined
@@ -131,7 +135,7 @@ function parseCount(
   counts: ReadonlyMap<string, number | undefined>,
 ): number {
   if (option === 'arbiter' || option === 'thin-arbiter') {
-    const count = countIn(option, word ?? '')
+    const count = leadingNumber(word ?? '')
     const replica = counts.get('replica')
     if (replica === undefined) {
       throw new UsageError(`${option} option must be preceded by replica option.`)
@@ -147,17 +151,15 @@ function parseCount(
   }
   if (word === undefined) throw new UsageError('')
   if (option !== 'replica' && !Number.isInteger(Number(word))) throw new UsageError('')
-  const count = countIn(option, word)
+  const count = leadingNumber(word)
   const [least, message] = LEAST[option] ?? [0, '']
   if (count < least) throw new UsageError(message)
   return count
 }
 
-/** As in GlusterFS, a word without a number counts as 0. GlusterFS would also read `2+1` as 2. */
-function countIn(option: string, word: string): number {
-  if (/^[+-]?\d{1,15}$/.test(word)) return Number(word)
-  if (!/^[+-]?\d/.test(word)) return 0
-  throw new UsageError(`${option} count '${word}' is not a whole number`)
+/** Parses like strtol: ignores anything after the digits, and returns 0 if there are none. */
+function leadingNumber(word: string): number {
+  return Number(/^[+-]?\d+/.exec(word)?.[0] ?? 0)
 }
 
 interface ParsedShape {
