@@ -85,18 +85,16 @@ test("a test names the right kind for another chat's URL", () => {
   expect(notice('https://discord.com/api/webhooks/1/a/slack')).toBeUndefined()
 })
 
-test.each([
-  [400, true],
-  [403, false],
-  [404, false],
-  [302, false],
-])("status %i drops the alert: %s; the chat's reason lacks the URL", async (status, permanent) => {
-  const server = createServer(({ url }, reply) => reply.writeHead(status).end(`archived\n${url}`))
-  expect(await post(`http://${await listening(server)}/hidden`)).toEqual({
-    reason: `HTTP status ${status}: archived /********`,
-    permanent,
-  })
-})
+test.each([400, 413, 422, 403, 404, 302])(
+  "status %i does not drop the alert, and the chat's reason lacks the URL",
+  async status => {
+    const server = createServer(({ url }, reply) => reply.writeHead(status).end(`archived\n${url}`))
+    expect(await post(`http://${await listening(server)}/hidden`)).toEqual({
+      reason: `HTTP status ${status}: archived /********`,
+      permanent: false,
+    })
+  },
+)
 
 test.skipIf(lacksPrograms('openssl'))(
   "HTTPS trusts the system's or the given authority, and goes through https_proxy",

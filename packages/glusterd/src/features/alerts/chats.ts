@@ -8,7 +8,7 @@ import type { Post } from '../events/webhooks/post.ts'
 import { maskPartsOf } from '../shared/secrets.ts'
 import type { Message } from './message.ts'
 
-/** They reject the message. Any other status concerns the URL or a proxy, which can be repaired. */
+/** They may reject the message. Any other status concerns the URL or a proxy. */
 const REJECTING_STATUSES = [400, 413, 422]
 const EXPLANATION_LENGTH_MAX = 200
 /** Slack and Mattermost may split a longer text, and so its code block. ntfy would attach it as a file. */

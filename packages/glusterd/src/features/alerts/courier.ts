@@ -44,6 +44,8 @@ export class Courier {
   readonly #paused = new Set<string>()
   /** The end of the pause that the receiver has requested, by the monotonic clock. */
   #notBefore = 0
+  /** The number of failed attempts since the last delivery. */
+  #failures = 0
 
   constructor(deps: CourierDeps, destination: Destination) {
     this.#deps = deps
@@ -83,9 +85,10 @@ export class Courier {
       await deps.exchange()
       return this.#task.wake()
     }
-    const attempt = { signal, recipients, serverName: deps.serverName }
+    const attempt = { signal, recipients, serverName: deps.serverName, failures: this.#failures }
     const failure = await send(deps.env.clock, settings, messageOf(event), attempt)
     if (failure !== undefined && signal.aborted) return
+    this.#failures = failure?.permanent === false ? this.#failures + 1 : 0
     // The destination keeps failing while one of its recipients waits.
     const reason = failure?.reason ?? (this.#paused.size > 0 ? lastFailure() : null)
     if (reason !== null && reason !== lastFailure())

@@ -14,6 +14,7 @@ import { createServer as createHttpServer } from 'node:http'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { createInterface } from 'node:readline'
+import { text } from 'node:stream/consumers'
 import { alertSettings } from '@ashlar/contract'
 import { type Env, silentLog, systemClock } from '@ashlar/core'
 import { until, WAIT_MS } from '@ashlar/testkit'
@@ -167,6 +168,46 @@ test('a chat gets no retry before its Retry-After', async () => {
   startCourier({ kind: 'slack', url: `http://127.0.0.1:${port}/` })
   for (now of [0, 59_000, 60_000]) await idle()
   expect(times).toEqual([0, 60_000])
+})
+
+/** A chat that replies 400 where `refuses` says so, and lists the first lines of the others. */
+async function startChat(refuses: (body: string) => boolean) {
+  const seen = { refused: 0, posted: [] as string[] }
+  const port = await portOf(
+    createHttpServer((request, reply) => {
+      void text(request).then(body => {
+        if (refuses(body)) seen.refused += 1
+        else seen.posted.push(body.split('\n')[0]!)
+        reply.writeHead(refuses(body) ? 400 : 200).end()
+      })
+    }),
+  )
+  const { state } = startCourier({ kind: 'ntfy', url: `http://127.0.0.1:${port}/topic` })
+  const retryUntil = (condition: () => boolean) =>
+    eventually(() => {
+      now += 300_000
+      return condition()
+    })
+  return { seen, state, retryUntil }
+}
+
+test('a chat that replies 400 to everything gets its alerts when it works again', async () => {
+  let isDown = true
+  for (const name of ['first', 'second']) raise(name)
+  const { seen, state, retryUntil } = await startChat(() => isDown)
+  await retryUntil(() => seen.refused > 8)
+  await idle()
+  expect(state()).toEqual([2, 'HTTP status 400'])
+  isDown = false
+  await retryUntil(() => seen.posted.length === 2)
+  expect(seen.posted).toEqual(['Critical: first', 'Critical: second'])
+})
+
+test('an alert that a working chat refuses is replaced by a notice, and blocks no other', async () => {
+  for (const name of ['first', 'second']) raise(name)
+  const { seen, retryUntil } = await startChat(body => body.includes('first'))
+  await retryUntil(() => seen.posted.length === 2)
+  expect(seen.posted).toEqual(['Critical: This chat has refused an alert.', 'Critical: second'])
 })
 
 test('scripts get the beginning and the end of each current problem, and names stay text', async () => {

@@ -31,6 +31,8 @@ export interface Attempt {
   readonly recipients?: readonly string[]
   /** A command waits for the result. */
   readonly isTest?: boolean
+  /** The number of failed attempts since the last delivery. */
+  readonly failures?: number
 }
 
 export interface SendFailure extends PostFailure {

@@ -41,6 +41,12 @@ export function testMessage(id: string, server: string): Message {
   ])
 }
 
+/** Takes the place of a message that a chat rejects, and has none of its text. */
+export function standInFor({ id, isUrgent = false }: Message): Message {
+  const heading = `${isUrgent ? 'Critical' : 'Notice'}: This chat has refused an alert.`
+  return { ...compose(id, heading, ["'gluster pool health' shows the present state."]), isUrgent }
+}
+
 function compose(id: string, heading: string, body: readonly string[]): Message {
   const title = printable(heading)
   const cut = title.length > SUBJECT_LENGTH_MAX
