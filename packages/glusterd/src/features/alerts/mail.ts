@@ -21,6 +21,8 @@ const TEST_CONFIRM_MS_MAX = 60_000
 const QUIT_MS_MAX = 2_000
 export const TEST_MS_MAX = SETUP_MS_MAX + TEST_CONFIRM_MS_MAX + QUIT_MS_MAX
 const REASON_LENGTH_MAX = 300
+/** The replies of Microsoft 365 to a tenant or a mailbox without password logins. */
+const PASSWORDS_DISABLED = /^535[ -]5\.7\.139\b.*\bdisabled\b|^550[ -]5\.7\.30\b/s
 const PORTS: Readonly<Record<MailSecurity, number>> = { starttls: 587, tls: 465, none: 25 }
 
 export interface Attempt {
@@ -166,9 +168,12 @@ function failureOf(error: SmtpError, settings: MailSettings): SendFailure {
   const { message, code = 'connection failed', responseCode = 0 } = error
   const isPlain =
     settings.security === 'tls' && /wrong version number|packet length too long/.test(message)
+  const advice = PASSWORDS_DISABLED.test(error.response ?? '')
+    ? 'the server accepts no password. Have its administrator allow SMTP AUTH, or use a relay. '
+    : ''
   const text = isPlain
     ? `port ${portOf(settings)} does not begin with TLS. Choose the security starttls, or port 465`
-    : message.trim() || code
+    : advice + (message.trim() || code)
   return {
     reason: reasonOf(text, settings.password),
     permanent: code === 'EMESSAGE' && responseCode >= 500,

@@ -81,6 +81,33 @@ describe.skipIf(mailSkipReason() !== undefined)('mail', () => {
 })
 
 test.each([
+  ['535 5.7.139 Authentication unsuccessful, basic authentication is disabled.', true],
+  ['550 5.7.30 Basic authentication is not supported for Client Submission.', true],
+  ['535 5.7.139 Authentication unsuccessful, the user credentials were incorrect.', false],
+])('a login that gets "%s" is retried, and advises a relay: %s', async (refusal, advises) => {
+  await using server = createTcpServer(socket => {
+    socket.write('220 mock\r\n')
+    socket.on('data', line =>
+      socket.write(String(line).startsWith('AUTH') ? `${refusal}\r\n` : '250 AUTH PLAIN\r\n'),
+    )
+    socket.on('error', () => {})
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const { port } = server.address() as AddressInfo
+  const place = {
+    host: '127.0.0.1',
+    port,
+    security: 'none',
+    user: 'u',
+    password: 'secret',
+  } as const
+  const settings = { kind: 'mail', severity: 'warning', ...place } as const
+  const failure = await send(systemClock, { ...settings, to: ['ops@example.com'] }, MESSAGE)
+  expect(failure).toEqual({ reason: expect.stringContaining(refusal), permanent: false })
+  expect(failure?.reason.includes('use a relay')).toBe(advises)
+})
+
+test.each([
   ['a.example.com', 'b.example.com', '192.0.2.1', 'a.example.com'],
   ['localhost.localdomain', 'b.example.com', '192.0.2.1', 'b.example.com'],
   ['a', '198.51.100.1', '192.0.2.1', '192.0.2.1'],
