@@ -24,6 +24,12 @@ export type MailSecurity = z.infer<typeof mailSecurity>
 /** The least severity of the problems that a destination is told of. */
 const severity = healthProblem.shape.severity.default('warning')
 
+/** Tells destinations apart. Health shows it to read-only callers too. */
+const name = z
+  .string()
+  .regex(/^\P{Cc}{1,64}$/u, 'must be 1 to 64 characters on one line')
+  .optional()
+
 const hostName = z
   .string()
   .max(253)
@@ -34,6 +40,7 @@ const authority = z.string().max(AUTHORITY_LENGTH_MAX).optional()
 
 export const mailSettings = z.object({
   kind: z.literal('mail'),
+  name,
   severity,
   to: z.array(mailAddress).min(1).max(RECIPIENTS_MAX),
   /** Default: the user if that is an address, or else the first recipient. */
@@ -55,6 +62,7 @@ export type MailSettings = z.infer<typeof mailSettings>
 /** Slack's incoming webhooks, and those of other chats that read a JSON body with `text`. */
 export const slackSettings = z.object({
   kind: z.literal('slack'),
+  name,
   severity,
   /** It is a credential, so replies show only its host. */
   url: z.string().max(2048),
@@ -77,6 +85,7 @@ export type AlertAttempt = z.infer<typeof alertAttempt>
 
 export const alertDestination = z.object({
   id: z.string(),
+  name: z.string().optional(),
   /** Later releases may add kinds. */
   kind: z.enum(['mail', ...CHAT_KINDS]),
   severity: healthProblem.shape.severity,

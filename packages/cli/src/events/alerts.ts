@@ -26,6 +26,7 @@ const MAIL_KEYWORDS = [
   'password-file',
   'ca-file',
   'severity',
+  'name',
 ]
 const PASSWORD = /^-*pass(word)?([=:]|$)/i
 /** It begins with TLS, so a client that waits for a greeting gets none. */
@@ -70,10 +71,11 @@ export const alertDelete: Command = input => {
 
 /** glusterd checks the values. */
 function chatSettings(kind: ChatKind, url: string, words: readonly string[]): Settings {
-  const given = keywords(words, { valued: ['ca-file', 'severity'] })
+  const given = keywords(words, { valued: ['ca-file', 'severity', 'name'] })
   const file = given.get('ca-file')
   const authority = file === undefined ? undefined : readText(file)
-  return { kind, url, authority, severity: given.get('severity') as Settings['severity'] }
+  const severity = given.get('severity') as Settings['severity']
+  return { kind, name: given.get('name'), url, authority, severity }
 }
 
 function mailSettings(input: CommandInput, recipients: string, words: readonly string[]): Settings {
@@ -87,6 +89,7 @@ function mailSettings(input: CommandInput, recipients: string, words: readonly s
   const [passwordFile, authorityFile] = [given.get('password-file'), given.get('ca-file')]
   return {
     kind: 'mail',
+    name: given.get('name'),
     to: recipients
       .split(/[,;]/)
       .map(each => each.trim())
@@ -126,10 +129,11 @@ function readText(file: string): string {
 }
 
 function destinationText(destination: AlertDestination): string {
-  const { id, kind, target, severity, pending, lastAttempt: last } = destination
+  const { id, name, kind, target, severity, pending, lastAttempt: last } = destination
   const result = last?.failure === null ? 'delivered' : `failed: ${last?.failure}`
   return [
     `ID: ${id}`,
+    ...(name === undefined ? [] : [`Name: ${name}`]),
     `${kind === 'mail' ? 'Mail to' : `${CHAT_TITLES[kind]} webhook at`}: ${target}`,
     `Least severity: ${severity}`,
     `Last attempt: ${last === null ? 'none yet' : `${last.time}, ${result}`}`,

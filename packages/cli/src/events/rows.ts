@@ -11,7 +11,8 @@ export const EVENT_ROWS: readonly GrammarRow[] = [
     pattern:
       'alert add {mail <ADDRESS>[,<ADDRESS>...] server <HOST>[:<PORT>] [security {starttls|tls|none}] ' +
       '[user <NAME> password-file <FILE>] [from <ADDRESS>] [helo <NAME>] | ' +
-      '{slack|mattermost|discord|teams|ntfy} <URL>} [ca-file <FILE>] [severity {warning|critical}]',
+      '{slack|mattermost|discord|teams|ntfy} <URL>} [ca-file <FILE>] [severity {warning|critical}] ' +
+      '[name <NAME>]',
     help: 'report each problem of health, and its end, by mail or to a chat',
     helpClass: 'global',
     run: alertAdd,

@@ -33,7 +33,7 @@ export function addDestination(
     await updateSection(context.pool, DESTINATIONS, all => {
       // Release 0.4.0 has stored the settings without completing them.
       const twin = all.find(each =>
-        [settings, given].some(one => isDeepStrictEqual(each.settings, one)),
+        [settings, given].some(one => isSameReceiver(each.settings, one)),
       )
       if (twin !== undefined) throw refused(`Destination ${twin.id} has these settings already.`)
       if (all.length < DESTINATIONS_MAX) return [...all, destination]
@@ -88,6 +88,10 @@ export async function testDestination(
   await dispatcher.exchange()
   const notice = settings.kind === 'mail' ? undefined : testNotice(settings)
   return { servers, ...(notice !== undefined && { notice }) }
+}
+
+function isSameReceiver(one: AlertSettings, other: AlertSettings): boolean {
+  return isDeepStrictEqual({ ...one, name: undefined }, { ...other, name: undefined })
 }
 
 function refused(message: string): ManagementError {

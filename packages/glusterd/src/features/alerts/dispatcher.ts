@@ -88,6 +88,7 @@ export class Dispatcher implements CourierDeps, LedgerDeps {
     const { id, created, settings } = destination
     return {
       id,
+      name: settings.name,
       kind: settings.kind,
       severity: settings.severity,
       target: targetOf(settings),
@@ -104,7 +105,7 @@ export class Dispatcher implements CourierDeps, LedgerDeps {
       .map(({ id, settings }) => ({
         code: 'ALERTS_FAILING',
         severity: 'warning',
-        reason: `Alerts do not reach the ${settings.kind} destination ${id}.`,
+        reason: `Alerts do not reach the ${settings.kind} destination ${id}${settings.name === undefined ? '' : ` (${settings.name})`}.`,
         remedy: `gluster alert test ${id}`,
         subject: id,
       }))
