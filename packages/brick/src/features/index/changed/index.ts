@@ -44,12 +44,15 @@ const FILES_PER_TICK = 8
 const REST_FACTOR = 100
 const COUNT_KEPT_MS_MAX = 60_000
 
+/** The bytes that are left to heal, by the name of the file's entry in the index. */
+type BytesByEntry = ReadonlyMap<string, number>
+
 export class ChangeRecords {
   readonly #deps: ChangeRecordsDeps
   readonly #ranges: RangesDeps
   /** Replicate has its granular index instead. */
   readonly #names: NameRecords | undefined
-  #count: { readonly bytes: Promise<number | null>; validUntil: number } | undefined
+  #count: { readonly bytes: Promise<BytesByEntry | null>; validUntil: number } | undefined
 
   constructor(deps: ChangeRecordsDeps) {
     const { self, brick, roleOf } = deps
@@ -105,7 +108,20 @@ export class ChangeRecords {
     this.#names?.discard(gfid)
   }
 
-  #healBytes(): Promise<number | null> {
+  /** A count can be a minute old, so the files that have been healed since then are left out. */
+  async #healBytes(): Promise<number | null> {
+    const counted = await this.#recentCount()
+    if (counted === null || this.#ranges.store.isClosed) return null
+    let bytes = 0
+    let listed = 0
+    for (const name of this.#deps.pending()) {
+      if (parseGfid(name) !== undefined && ++listed > COUNTED_HEALS_MAX) return null
+      bytes += counted.get(name) ?? 0
+    }
+    return bytes
+  }
+
+  #recentCount(): Promise<BytesByEntry | null> {
     const { clock } = this.#deps.self.env
     const began = clock.monotonic()
     if (this.#count !== undefined && began < this.#count.validUntil) return this.#count.bytes
@@ -119,23 +135,23 @@ export class ChangeRecords {
     })
   }
 
-  async #countBytes(): Promise<number | null> {
+  async #countBytes(): Promise<BytesByEntry | null> {
     const { files, progress, inodes } = this.#ranges
-    const gfids: Gfid[] = []
+    const entries: [string, Gfid][] = []
     for (const name of this.#deps.pending()) {
       const gfid = parseGfid(name)
-      if (gfid !== undefined && gfids.push(gfid) > COUNTED_HEALS_MAX) return null
+      if (gfid !== undefined && entries.push([name, gfid]) > COUNTED_HEALS_MAX) return null
     }
-    let bytes = 0
-    for (const [n, gfid] of gfids.entries()) {
+    const bytes = new Map<string, number>()
+    for (const [n, [name, gfid]] of entries.entries()) {
       if (n % FILES_PER_TICK === 0) await sys.nextTurn()
       if (this.#ranges.store.isClosed) return null
       const inode = inodes.obtain(gfid)
       const file = this.#inspect(inode)
       if (file === undefined || file.isClean) continue
       const record = files.peek(inode)
-      bytes +=
-        progress.bytesLeft(inode) ?? (record ? bytesIn(scopeOf([record]), file.size) : file.size)
+      const changed = record ? bytesIn(scopeOf([record]), file.size) : file.size
+      bytes.set(name, progress.bytesLeft(inode) ?? changed)
     }
     return bytes
   }
