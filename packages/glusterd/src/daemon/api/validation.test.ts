@@ -31,3 +31,10 @@ test.each([
   })
   expect(validate(body)).toEqual({ error: new Error(message) })
 })
+
+test('a refusal of a relative path says how it must begin', () => {
+  const validate = validatorCompiler({ schema: OPERATIONS.setQuotaLimit.body, method: '', url: '' })
+  expect(validate({ path: 'w', hard: 1 })).toEqual({
+    error: new Error("Invalid path: 'w' must begin with /."),
+  })
+})

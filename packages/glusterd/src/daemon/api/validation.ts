@@ -39,6 +39,7 @@ function expectation(issue: z.core.$ZodRawIssue): string {
     case 'invalid_value':
       return `must be ${issue.values.length > 1 ? 'one of ' : ''}${issue.values.map(String).join(', ')}`
     case 'invalid_format':
+      if (issue.format === 'starts_with') return `must begin with ${String(issue['prefix'])}`
       return issue.format === 'regex'
         ? `must match ${issue.pattern}`
         : `must be a valid ${issue.format}`
