@@ -84,7 +84,11 @@ export const QUOTA_OPERATIONS = tagged('quota', {
     summary: 'The quota settings, and the usage of the limited directories or of one path.',
     access: 'read-only',
     quotaToken: true,
-    query: z.object({ path: directoryPath.optional() }),
+    query: z.object({
+      path: directoryPath.optional(),
+      /** How long to wait for the count of a directory without a limit. Default: 45. */
+      waitSeconds: z.coerce.number().int().min(0).max(45).optional(),
+    }),
     reply: quotaView,
   },
   setQuota: {

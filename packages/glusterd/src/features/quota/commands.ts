@@ -28,7 +28,7 @@ import { quotaView } from './view.ts'
 /** A reply waits this long for scans, and then has estimates. */
 const SCAN_MS_MAX = 3000
 /** For a directory without a limit there is no estimate. */
-const PATH_SCAN_MS_MAX = 45_000
+const PATH_SCAN_SECONDS = 45
 const LOCATE_MS_MAX = 5000
 
 const SETTING_EVENTS = {
@@ -37,6 +37,13 @@ const SETTING_EVENTS = {
   hardTimeoutSeconds: ['QUOTA_HARD_TIMEOUT', 'hard-timeout'],
   alertSeconds: ['QUOTA_ALERT_TIME', 'time'],
 } as const
+
+interface ViewRequest {
+  readonly path?: string | undefined
+  /** The gfids of the directories to scan again. */
+  readonly recount?: string[]
+  readonly waitSeconds?: number | undefined
+}
 
 export class QuotaCommands {
   readonly #context: CommandContext
@@ -53,13 +60,13 @@ export class QuotaCommands {
     this.#record = record
   }
 
-  async view(name: string, path?: string, recount?: string[]): Promise<QuotaView> {
+  async view(name: string, { path, recount, waitSeconds }: ViewRequest = {}): Promise<QuotaView> {
     const volume = this.#context.find(name)
     if (path === undefined && !isEnforced(volume)) return quotaView(volume, undefined)
     await this.#context.pool.links.settled()
     const measure = path === undefined ? undefined : [await this.#locate(volume, path)]
     const limited = measure?.every(wanted => limitsOf(volume).some(({ gfid }) => gfid === wanted))
-    const waitMs = limited === false ? PATH_SCAN_MS_MAX : SCAN_MS_MAX
+    const waitMs = limited === false ? (waitSeconds ?? PATH_SCAN_SECONDS) * 1000 : SCAN_MS_MAX
     const sum = await this.#summer.sum(volume, {
       ...PLAIN_SUM,
       measure: measure ?? [],
@@ -135,7 +142,8 @@ export class QuotaCommands {
     requireStarted(volume)
     requireQuota(volume)
     const all = limitsOf(volume).map(({ gfid }) => gfid)
-    return this.view(name, path, path === undefined ? all : [await this.#locate(volume, path)])
+    const recount = path === undefined ? all : [await this.#locate(volume, path)]
+    return this.view(name, { path, recount })
   }
 
   /** The sum also gives the bricks the changed limit. */

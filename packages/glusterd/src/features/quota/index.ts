@@ -48,7 +48,7 @@ export function quotaFeature(
   const commands = new QuotaCommands(context, summer, record)
   return {
     routes: {
-      getQuota: ({ name, query }) => commands.view(name, query.path),
+      getQuota: ({ name, query }) => commands.view(name, query),
       setQuota: ({ name, body }) => commands.change(name, body),
       setQuotaLimit: ({ name, body }) => commands.setLimit(name, body),
       removeQuotaLimit: ({ name, body }) => commands.removeLimit(name, body),
