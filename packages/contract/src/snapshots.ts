@@ -144,6 +144,9 @@ export const snapshotConfig = snapshotConfigChange
   .extend({ volumes: z.array(snapshotAllowance) })
 export type SnapshotConfig = z.infer<typeof snapshotConfig>
 
+/** The volumes whose schedules or new snapshots a change would harm. */
+export const snapshotConfigPlan = z.object({ warnings: z.array(z.string()) })
+
 /** For each period, the number of snapshots to keep. */
 export const snapshotRetention = z.partialRecord(
   snapshotPeriod,
@@ -246,6 +249,14 @@ export const SNAPSHOT_OPERATIONS = tagged('snapshots', {
     access: 'read-only',
     query: ofVolume,
     reply: snapshotConfig,
+  },
+  planSnapshotConfig: {
+    method: 'POST',
+    path: '/v1/snapshot-config/plan',
+    summary: 'Previews the harm that new limits would do to schedules and snapshots.',
+    audited: false,
+    body: snapshotConfigChange,
+    reply: snapshotConfigPlan,
   },
   setSnapshotConfig: {
     method: 'PATCH',

@@ -10,6 +10,7 @@ import {
   type ProtectionItem,
   quoted,
   shareAccessText,
+  SNAPSHOTS_MAX,
   type VolumeProtection,
   type WebhookView,
 } from '@ashlar/contract'
@@ -27,6 +28,8 @@ import { SCRUB_END_FIGURE } from '../integrity/scrub-director.ts'
 import type { Snapshot } from '../inventory/snapshot.ts'
 import { filesystemAt } from '../inventory/survey.ts'
 import { sharesOf } from '../shares/records.ts'
+import { allowanceOf } from '../snapshots/limits.ts'
+import { scheduleShortage } from '../snapshots/schedule-room.ts'
 import { marginOf } from './margin.ts'
 import type { PROTECTION_FACTS } from './procedures.ts'
 
@@ -220,6 +223,13 @@ function snapshots(facts: Facts, last: string | null): Verdict {
           `${summary} On ${type}, expect each to be a full copy.`,
           `gluster snapshot schedule ${name} daily COUNT`,
         )
+  }
+  const shortage = scheduleShortage(definition, volume)
+  if (shortage !== undefined) {
+    const { hardLimit, effectiveHardLimit } = allowanceOf(definition, volume)
+    const isOwn = hardLimit === effectiveHardLimit && hardLimit < SNAPSHOTS_MAX
+    const scope = isOwn ? `${name} ` : ''
+    return gap(shortage, `gluster snapshot config ${scope}snap-max-hard-limit COUNT`)
   }
   const counts = Object.entries(schedule.keep).map(([period, count]) => `${count} ${period}`)
   const summary = `${newest} The schedule keeps ${counts.join(', ')}.`

@@ -1,6 +1,7 @@
 /** Snapshots: their commands and schedules, restores and clones (README.md beside this file). */
 
-import { ManagementError, type SnapshotConfig } from '@ashlar/contract'
+import { ManagementError, type SnapshotConfig, type SnapshotConfigChange } from '@ashlar/contract'
+import type { Definition } from '../../model/definition/definition.ts'
 import type { Position } from '../../model/definition/epoch.ts'
 import { restoreOf } from '../../model/definition/restore.ts'
 import { checkSnapshotLoss, withoutSnapshotsOf } from '../../model/definition/snapshot-loss.ts'
@@ -34,6 +35,7 @@ import {
 import { Remover } from './remover.ts'
 import { restoreSnapshot } from './restore.ts'
 import { Restorer } from './restorer.ts'
+import { limitWarnings } from './schedule-room.ts'
 import { Scheduler } from './scheduler.ts'
 import { SpaceMeter } from './space-meter.ts'
 import { Tasks } from './tasks.ts'
@@ -66,6 +68,11 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
     const volumes = volumesNamed(context, volume).map(each => allowanceOf(definition, each))
     return { ...settingsOf(definition), volumes }
   }
+  const reconfigured = (definition: Definition, change: SnapshotConfigChange): Definition => {
+    if (change.volume === undefined) return withConfigChange(definition, undefined, change)
+    context.requireIdle(definition, change.volume)
+    return withConfigChange(definition, findVolume(context, change.volume), change)
+  }
   const caughtUp =
     <R extends { position: Position }, T>(run: (request: R) => Promise<T>) =>
     async (request: R, caller: Caller): Promise<T> => {
@@ -91,14 +98,14 @@ export function snapshotsFeature(context: CommandContext, record: RecordEvents):
       cloneSnapshot: ({ snapshot, body }) => cloneSnapshot(context, jobs, record, snapshot, body),
       deleteSnapshot: ({ snapshot }) => remover.delete(snapshot),
       getSnapshotConfig: ({ query }) => config(query.volume),
+      planSnapshotConfig: ({ body }) => {
+        const { definition } = context.pool.state
+        return { warnings: limitWarnings(definition, reconfigured(definition, body)) }
+      },
       setSnapshotConfig: ({ body }) =>
         context.change(async () => {
           const { volume } = body
-          await context.pool.store.update(definition => {
-            if (volume === undefined) return withConfigChange(definition, undefined, body)
-            context.requireIdle(definition, volume)
-            return withConfigChange(definition, findVolume(context, volume), body)
-          })
+          await context.pool.store.update(definition => reconfigured(definition, body))
           const settings = Object.entries(body).flat().join(' ')
           record([occurrence('SNAPSHOT_CONFIG_UPDATED', volume, { settings })])
           await context.apply()
