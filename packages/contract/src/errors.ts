@@ -198,6 +198,11 @@ export const MANAGEMENT_ERRORS = {
     exitStatus: 1,
     meaning: 'The destination bricks lack the space for the data.',
   },
+  PLAN_OUTDATED: {
+    httpStatus: 409,
+    exitStatus: 1,
+    meaning: 'The plan in the request no longer fits the pool. Nothing was changed.',
+  },
   WEBHOOK_NOT_FOUND: { httpStatus: 404, exitStatus: 1, meaning: 'There is no such webhook.' },
   WEBHOOK_REFUSED: {
     httpStatus: 409,

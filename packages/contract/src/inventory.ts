@@ -107,6 +107,8 @@ export const inventoryVolume = z.object({
   capacity: capacity.nullable(),
   /** The size that it was provisioned or grown to; null if it was created from given bricks. */
   sizeBytes: z.number().nullable(),
+  /** Present if `/` has a limit on its bytes. The usage is null while it is unknown. */
+  quota: z.object({ limitBytes: z.number(), usedBytes: z.number().nullable() }).optional(),
   /** Only while WORM is on. */
   retention: retention.optional(),
   /** The entries in the largest heal index of each set, summed over the sets. */
@@ -148,6 +150,8 @@ export const POOL_PROBLEMS_MAX = 50
 export const inventoryPool = z.object({
   /** A UUID, assigned when the API is first enabled or first given a token or storage. */
   id: z.string().nullable(),
+  /** The port of glusterd, from which clients fetch their volfiles. */
+  port: z.number().int(),
   /** Changes can be committed. */
   quorum: z.boolean(),
   /** Raw space: the sum over the servers. */

@@ -57,13 +57,18 @@ export type Topology = z.infer<typeof topology>
 
 const name = z.string().min(1).max(256)
 
+/** Enable quota, with the size as the limit of `/`. Growing the volume raises that limit. */
+const limit = z.boolean().default(false)
+const bricks = z.array(brickPlace).max(1024)
+
 export const provisionRequest = topology.extend({
   name,
   /** Usable bytes. */
   sizeBytes,
   start: z.boolean().default(true),
-  /** Enable quota, with the size as the limit of `/`. Growing the volume raises that limit. */
-  limit: z.boolean().default(false),
+  limit,
+  /** From a preview. The volume gets these bricks, or the request fails with PLAN_OUTDATED. */
+  plan: z.object({ bricks }).optional(),
 })
 export type ProvisionRequest = z.input<typeof provisionRequest>
 
@@ -71,7 +76,9 @@ export type ProvisionRequest = z.input<typeof provisionRequest>
 export const planRequest = topology.extend({
   name,
   sizeBytes: sizeBytes.optional(),
-  bricks: z.array(brickPlace).min(1).max(1024).optional(),
+  /** Only with `sizeBytes`. */
+  limit,
+  bricks: bricks.min(1).optional(),
 })
 export type PlanRequest = z.input<typeof planRequest>
 
@@ -98,7 +105,10 @@ export const volumePlan = z.object({
   }),
   distributeCount: z.number().int(),
   bricks: z.array(plannedBrick),
-  /** What the volume could store now, after redundancy; null if a server does not reply. */
+  /**
+   * What the volume could store now, after redundancy and within its quota. Null if a server does
+   * not reply.
+   */
   usableBytes: z.number().nullable(),
   /** How many may fail, whichever they are, while every file stays readable and writable. */
   tolerates: z.object({ bricks: z.number().int(), servers: z.number().int() }),
@@ -115,10 +125,12 @@ export const growRequest = z.object({
   distribute: sets.optional(),
   /** Start a rebalance if bricks were added. */
   rebalance: z.boolean().default(true),
+  /** From a preview. The growth has this result, or the request fails with PLAN_OUTDATED. */
+  plan: z.object({ sizeBytes: z.number(), bricks, limitBytes: z.number().optional() }).optional(),
 })
 export type GrowRequest = z.input<typeof growRequest>
 
-/** What a rebalance is expected to move. Other data on the bricks' file systems counts as the volume's. */
+/** What a rebalance is expected to move. */
 export const expectedMove = z.object({
   /** Of the volume's data, from 0 to 1. */
   share: z.number(),
@@ -126,19 +138,37 @@ export const expectedMove = z.object({
   bytes: z.number(),
   /** If one directory holds all the data. */
   bytesMax: z.number(),
+  /** The volume could not be measured in time, so all data on its disks counts as its own. */
+  upperBound: z.boolean().optional(),
 })
 export type ExpectedMove = z.infer<typeof expectedMove>
 
 /** A preview. Nothing is created or reserved. */
 export const growthPlan = z.object({
-  /** The volume's new size. */
+  /** The volume's new size, or its new capacity if it was created from given bricks. */
   sizeBytes: z.number(),
   /** None if the present bricks have room. */
   bricks: z.array(brickPlace),
+  /** The new limit of `/`, if the volume has one. */
+  limitBytes: z.number().optional(),
+  /** The volume's capacity afterwards, within its quota; null if the size of a brick is unknown. */
+  capacityBytes: z.number().nullable(),
   /** Null if the size of a brick is unknown. */
   expectedMove: expectedMove.nullable(),
 })
 export type GrowthPlan = z.infer<typeof growthPlan>
+
+export const rebalancePlanRequest = z.object({
+  /** Whole subvolumes that would be added first. */
+  bricks: bricks.default([]),
+})
+
+/** A preview. Nothing is changed. */
+export const rebalancePlan = z.object({
+  /** Null if too little is known about the bricks. */
+  expectedMove: expectedMove.nullable(),
+})
+export type RebalancePlan = z.infer<typeof rebalancePlan>
 
 /** `job.created` has the ids. The job has completed, unless it is a growth that still rebalances. */
 export const provisionResult = z.object({
@@ -184,6 +214,14 @@ export const PROVISIONING_OPERATIONS = tagged('provisioning', {
     summary: 'Raises the size of a volume. If its bricks lack the room, adds sets and rebalances.',
     body: growRequest,
     reply: provisionResult,
+  },
+  planRebalance: {
+    method: 'POST',
+    path: '/v1/volumes/:name/rebalance/plan',
+    summary: 'Estimates the data that a rebalance moves, now or after adding the given bricks.',
+    audited: false,
+    body: rebalancePlanRequest,
+    reply: rebalancePlan,
   },
   listStorage: {
     method: 'GET',

@@ -3,6 +3,7 @@
 import {
   admissionAdvice,
   type GrowthPlan,
+  movementText,
   type PlanRequest,
   type StorageView,
   type VolumePlan,
@@ -74,6 +75,7 @@ const provision: Command = input => {
     name,
     type: type as PlanRequest['type'],
     sizeBytes: parseSize(input, size),
+    limit,
     ...counts,
   }
   const title = `volume provision: ${name}`
@@ -81,7 +83,7 @@ const provision: Command = input => {
     const plan = input.api.call('planVolume', { body })
     return report(input, { title, key: 'plan' }, plan, reply => planLines(reply, meaning))
   }
-  const request = input.api.call('provisionVolume', { body: { ...body, limit } })
+  const request = input.api.call('provisionVolume', { body })
   return report(input, { title, key: 'result' }, request, ({ volume }) => [
     `${title}: success. ${meaning}`,
     ...volume.bricks.map(({ host, path }, index) => `Brick${index + 1}: ${host}:${path}`),
@@ -104,14 +106,15 @@ const grow: Command = async input => {
     return report(input, { title, key: 'plan' }, preview(), plan => [
       `New size: ${sizeText(plan.sizeBytes)}`,
       ...plan.bricks.map(({ host, path }) => `New brick: ${host}:${path}`),
-      movementText(plan),
+      ...(plan.limitBytes === undefined ? [] : [`New quota: ${sizeText(plan.limitBytes)}`]),
+      growthText(plan),
     ])
   }
   const announce = async (): Promise<void> => {
     if (input.options.format !== 'text') return
     try {
       const plan = await preview()
-      if (plan.bricks.length > 0) input.terminal.out(movementText(plan))
+      if (plan.bricks.length > 0) input.terminal.out(growthText(plan))
     } catch (error) {
       // The growth itself reports the cause.
       if (!(error instanceof RefusedError)) throw error
@@ -136,14 +139,9 @@ const grow: Command = async input => {
   return status || jobStatus
 }
 
-function movementText({ bricks, expectedMove }: GrowthPlan): string {
+function growthText({ bricks, expectedMove }: GrowthPlan): string {
   if (bricks.length === 0) return 'The present bricks have room, so no data moves.'
-  if (expectedMove === null)
-    return 'The data to move cannot be estimated: the size of a brick is unknown.'
-  const [likely, most] = [expectedMove.bytes, expectedMove.bytesMax].map(sizeText)
-  const percent = (100 * expectedMove.share).toFixed(1)
-  const worst = most === likely ? '' : `, or ${most} in the worst case`
-  return `A rebalance is expected to move ${likely} (${percent}% of the data)${worst}.`
+  return movementText(expectedMove)
 }
 
 function planLines({ type, usableBytes, summary, bricks }: VolumePlan, meaning: string): string[] {

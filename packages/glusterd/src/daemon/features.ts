@@ -90,11 +90,12 @@ export function createFeatures(
     inventoryFeature(
       inventory,
       new Surveyor(context, healer, snapshots.holds, path => refills.running(path)),
+      context.pool.settings.port,
     ),
     alertsFeature(context, inventory, events.journal, local.hooks),
     protectionFeature(context, inventory, occurrences => events.journal.record(occurrences)),
     reportFeature(context, inventory, events.journal),
     metricsFeature(context, inventory),
-    provisioningFeature(context, inventory),
+    provisioningFeature(context, inventory, occurrences => events.journal.record(occurrences)),
   ]
 }

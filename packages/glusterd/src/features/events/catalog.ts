@@ -41,6 +41,7 @@ const CATALOG = {
   CLIENT_AUTHORITY_REPLACE: ['info', 'Secure volumes have a new authority.'],
   CLIENT_AUTHORITY_RETIRE: ['info', 'The previous authority of secure volumes was retired.'],
   CLIENT_REVOKE: ['info', 'Client {client} was revoked.'],
+  VOLUME_GROW: ['info', 'Volume {name} has grown by {bytes:size}.'],
   VOLUME_ADD_BRICK: ['info', 'Bricks were added to {volume}: {bricks}'],
   VOLUME_REMOVE_BRICK_START: ['info', 'Bricks of {volume} are being drained: {bricks}'],
   VOLUME_REMOVE_BRICK_STOP: ['info', 'Bricks of {volume} are no longer drained: {bricks}'],

@@ -9,7 +9,7 @@ import { SURVEY } from './procedures.ts'
 import type { Snapshot } from './snapshot.ts'
 import { Surveyor } from './surveyor.ts'
 
-export function inventoryFeature(inventory: Inventory, surveyor: Surveyor): Feature {
+export function inventoryFeature(inventory: Inventory, surveyor: Surveyor, port: number): Feature {
   async function page<T extends { readonly health: Health }>(
     { offset, limit, search = '', health }: PageQuery,
     itemsOf: (snapshot: Snapshot) => readonly T[],
@@ -31,7 +31,7 @@ export function inventoryFeature(inventory: Inventory, surveyor: Surveyor): Feat
     routes: {
       getInventoryPool: async () => {
         const { pool, ageMs } = await inventory.snapshot()
-        return { ...pool, ageMs }
+        return { ...pool, port, ageMs }
       },
       listInventoryServers: ({ query }) =>
         page(

@@ -26,14 +26,14 @@ import {
   serverInMaintenance,
 } from './problems.ts'
 import { withSharedSpaceCauses } from './space-problems.ts'
-import { PROVISIONED } from './storage-records.ts'
+import { PROVISIONED, sizesOf } from './storage-records.ts'
 import type { Survey, SurveyedServer } from './survey.ts'
 import { volumeEntry } from './volume-entry.ts'
 
 export interface Snapshot {
   readonly definition: Definition
   readonly survey: Survey
-  readonly pool: Omit<InventoryPool, 'ageMs'>
+  readonly pool: Omit<InventoryPool, 'ageMs' | 'port'>
   /** Those of `pool.health`, without its limit. */
   readonly problems: readonly HealthProblem[]
   /** In the order of their names. */
@@ -48,7 +48,7 @@ export function buildSnapshot(
   survey: Survey,
   status: Pick<PoolView, 'quorum' | 'problems'>,
 ): Snapshot {
-  const { sizes } = PROVISIONED.read(definition)
+  const sizes = sizesOf(PROVISIONED.read(definition))
   const volumes = withSharedSpaceCauses(
     volumesOf(definition).map(each => volumeEntry(each, survey, sizes[each.id] ?? null)),
     survey,

@@ -32,16 +32,30 @@ const jobRecord = z.object({
 })
 export type ProvisioningJob = z.infer<typeof jobRecord>
 
-export const PROVISIONED = new Section(
-  'provisioned',
-  z.object({
-    /** Usable bytes, by volume id. */
-    sizes: z.record(z.string(), z.number()),
-    /** Oldest first. */
-    jobs: z.array(jobRecord),
-  }),
-  { sizes: {}, jobs: [] },
-)
+/** Older provisioning jobs are dropped. */
+export const PROVISIONING_JOBS_MAX = 100
+
+const provisioned = z.object({
+  /** Usable bytes of the provisioned volumes, by volume id. */
+  sizes: z.record(z.string(), z.number()),
+  /** Bytes by brick id, for the bricks that a growth has added to a volume without a size. */
+  bookings: z.record(z.string(), z.number()).optional(),
+  /** Oldest first. */
+  jobs: z.array(jobRecord),
+})
+type Provisioned = z.infer<typeof provisioned>
+
+export const PROVISIONED = new Section('provisioned', provisioned, { sizes: {}, jobs: [] })
+
+/**
+ * Releases up to 0.5.0 have stored a size for a grown volume of given bricks, which includes its
+ * whole disks. While no job has been dropped, such a volume is one without a job of its creation.
+ */
+export function sizesOf({ sizes, jobs }: Provisioned): Provisioned['sizes'] {
+  if (jobs.length >= PROVISIONING_JOBS_MAX) return sizes
+  const created = new Set(jobs.filter(job => job.kind === 'provision').map(job => job.volumeId))
+  return Object.fromEntries(Object.entries(sizes).filter(([id]) => created.has(id)))
+}
 
 /** Without the storage of detached servers. */
 export function storageOf({ definition, serverId }: LocalState): Storage[] {

@@ -7,6 +7,7 @@ import type {
   InventoryVolume,
   ProblemCode,
 } from '@ashlar/contract'
+import { hasQuota, rootLimitOf } from '../../model/changes/quota.ts'
 import { retentionOf } from '../../model/support/retention.ts'
 import { inSets, isAvailable, partnerOf, scaled, typeOf } from '../../model/volume/topology.ts'
 import {
@@ -67,6 +68,7 @@ export function volumeEntry(
   const splitBrains = sum(sets.map(set => Math.max(...set.bricks.map(splitBrainsOf(survey)))))
   const split = splitBrains > 0 ? problem.splitBrain(volume, splitBrains) : undefined
   const retention = retentionOf(volume)
+  const quota = quotaOf(volume, survey)
   const ofSpace = sets.flatMap(set =>
     spaceProblems(volume, set.bricks, survey).map(each => ({ ...each, subject: set.name })),
   )
@@ -85,6 +87,7 @@ export function volumeEntry(
     redundancyCount: volume.redundancyCount,
     capacity: space.volume,
     sizeBytes,
+    ...(quota === undefined ? {} : { quota }),
     ...(retention === undefined ? {} : { retention }),
     pendingHeals,
     splitBrains,
@@ -103,6 +106,18 @@ export function volumeEntry(
         : []),
     ]),
   }
+}
+
+/** Only the bricks know the value of a limit that GlusterFS has set. */
+function quotaOf(volume: Volume, survey: Survey): InventoryVolume['quota'] {
+  if (!hasQuota(volume)) return undefined
+  const figures = [...survey.values()]
+    .flatMap(({ current, report }) => (current ? report?.figures : undefined) ?? [])
+    .filter(({ labels }) => labels['volume'] === volume.name && labels['path'] === '/')
+  const figure = (kind: string): number | undefined =>
+    figures.find(({ name }) => name === `ashlar_quota_${kind}_bytes`)?.value
+  const limitBytes = rootLimitOf(volume)?.hard ?? figure('hard_limit')
+  return limitBytes === undefined ? undefined : { limitBytes, usedBytes: figure('used') ?? null }
 }
 
 function brickEntry(volume: Volume, brick: Brick, index: number, survey: Survey): InventoryBrick {

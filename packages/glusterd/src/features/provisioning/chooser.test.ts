@@ -1,6 +1,6 @@
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { bytesPerBrick, chooseStorage } from './chooser.ts'
+import { bytesPerBrick, chooseStorage, meetsDemand } from './chooser.ts'
 import { shapeOf, subvolumesOf } from './shape.ts'
 
 /** The available bytes of each file system of each server. */
@@ -62,4 +62,16 @@ test('rejects counts that do not fit the type', () => {
   expect(() => shapeOf({ type: 'replicate', replica: 2, arbiter: 1 })).toThrow('replica 3')
   expect(() => subvolumesOf('replicate', 2)).toThrow('one subvolume')
   expect(() => subvolumesOf('distributed-stripe', 1)).toThrow('two or more')
+})
+
+test('a reviewed choice holds while it has the room, whole sets, and different servers in each', () => {
+  const [a, b, c] = candidates([[64], [64], [1]])
+  const shape = { replica: 3, arbiter: 1 }
+  const demand = { shape, subvolumes: { min: 1, max: 2 }, sizeBytes: 64 }
+  expect(meetsDemand([a, b, c], demand)).toBe(true)
+  expect(meetsDemand([a, b, c, b, a, c], demand)).toBe(true)
+  expect(meetsDemand([a, b, c, b, a, c], { ...demand, sizeBytes: 66 })).toBe(false)
+  expect(meetsDemand([a, c, b], demand)).toBe(false)
+  expect(meetsDemand([a, b], demand)).toBe(false)
+  expect(meetsDemand([a, b, a], { ...demand, sizeBytes: 1 })).toBe(false)
 })

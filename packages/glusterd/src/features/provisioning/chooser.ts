@@ -52,6 +52,31 @@ export function chooseStorage<C extends Candidate>(
   return undefined
 }
 
+/** True if `chosen`, one candidate for each brick, follows the rules of `chooseStorage`. */
+export function meetsDemand(
+  chosen: readonly Candidate[],
+  { shape, subvolumes, sizeBytes }: Omit<Demand, 'present'>,
+): boolean {
+  const width = setWidthOf(shape)
+  const count = chosen.length / (width * (shape.stripe ?? 1))
+  if (!Number.isInteger(count) || count < subvolumes.min || count > subvolumes.max) return false
+  const dataBytes = bytesPerBrick(shape, count, sizeBytes)
+  const needed = new Tally()
+  return chosen.every(({ serverId, filesystem, availableBytes }, index) => {
+    const position = index % width
+    needed.add(filesystem, dataBytes * shareAt(shape, position))
+    const inSet = chosen.slice(index - position, index)
+    return (
+      needed.of(filesystem) <= availableBytes && !inSet.some(each => each.serverId === serverId)
+    )
+  })
+}
+
+/** The part of a data brick's bytes that the brick at this position of its set holds. */
+export function shareAt(shape: Shape, position: number): number {
+  return shape.arbiter !== undefined && position === setWidthOf(shape) - 1 ? ARBITER_SHARE : 1
+}
+
 /**
  * `spread` can use up a small server's room too early. `pack` takes the servers that have room for
  * the most bricks, which finds a placement of equal bricks whenever there is one.
@@ -85,8 +110,7 @@ function fill<C extends Candidate>(
   const chosen: C[] = []
   while (chosen.length < subvolumes * (shape.stripe ?? 1) * width) {
     const position = chosen.length % width
-    const isArbiter = shape.arbiter !== undefined && position === width - 1
-    const bytes = isArbiter ? dataBytes * ARBITER_SHARE : dataBytes
+    const bytes = dataBytes * shareAt(shape, position)
     const inSet = new Set(chosen.slice(chosen.length - position).map(each => each.serverId))
     const fitting = candidates.filter(each => !inSet.has(each.serverId) && roomOf(each) >= bytes)
     if (fitting.length === 0) return undefined
@@ -94,7 +118,7 @@ function fill<C extends Candidate>(
     chosen.push(best)
     count(best)
     room.set(best.filesystem, roomOf(best) - bytes)
-    if (!isArbiter) slots.add(best.serverId, -1)
+    if (bytes === dataBytes) slots.add(best.serverId, -1)
   }
   return chosen
 }

@@ -1,16 +1,22 @@
 /** Registered storage, and volumes by size. */
 
+import type { Occurrence } from '../events/catalog.ts'
 import { Inventory } from '../inventory/inventory.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { provisioningHandlers } from './agent.ts'
 import { planVolume } from './plan.ts'
 import { Provisioner } from './provisioner.ts'
+import { planRebalance } from './rebalance-plan.ts'
 import { StorageCommands } from './storage.ts'
 
-export function provisioningFeature(context: CommandContext, inventory: Inventory): Feature {
+export function provisioningFeature(
+  context: CommandContext,
+  inventory: Inventory,
+  record: (occurrences: readonly Occurrence[]) => void,
+): Feature {
   const storage = new StorageCommands(context, inventory)
-  const provisioner = new Provisioner(context, inventory)
+  const provisioner = new Provisioner(context, inventory, record)
   return {
     routes: {
       listStorage: () => storage.list(),
@@ -19,6 +25,7 @@ export function provisioningFeature(context: CommandContext, inventory: Inventor
       planVolume: ({ body }) => planVolume(context, inventory, body),
       provisionVolume: ({ body }) => provisioner.provision(body),
       planGrowth: ({ name, body }) => provisioner.planGrowth(name, body),
+      planRebalance: ({ name, body }) => planRebalance(context, inventory, name, body.bricks),
       growVolume: ({ name, body }) => provisioner.grow(name, body),
     },
     procedures: provisioningHandlers(context.pool),

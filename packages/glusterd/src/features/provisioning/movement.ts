@@ -1,4 +1,4 @@
-/** Estimates the data that a rebalance moves to new bricks, from the sizes of the file systems. */
+/** Estimates the data that a rebalance moves. It does no I/O. */
 
 import type { Capacity, ExpectedMove } from '@ashlar/contract'
 import { expectedMovement } from '@ashlar/xlators'
@@ -10,12 +10,14 @@ import { type Filesystem, usableSpace } from '../inventory/capacity.ts'
 const WEIGHTED = 'cluster.weighted-rebalance'
 
 /**
- * `filesystems`: those of the volume's bricks, and then those of the new ones.
- * Returns null if the size of a subvolume is unknown.
+ * `filesystems`: those of the volume's bricks, and then those of any new ones. `data`: the usable
+ * bytes of the volume's files in each present subvolume, where they could be measured.
+ * Returns null if too little is known.
  */
 export function expectedMove(
   volume: Volume,
   filesystems: readonly (Filesystem | undefined)[],
+  data: readonly (number | undefined)[],
 ): ExpectedMove | null {
   const { options, bricks } = volume
   const before = usableSpace(volume, filesystems.slice(0, bricks.length))
@@ -26,12 +28,25 @@ export function expectedMove(
     inSets(sets, stripeWidth(volume)).map(stripe =>
       isWeighted ? (limitedBy(stripe, 1) as Capacity).totalBytes : 1,
     )
-  const { spread, concentrated } = expectedMovement(weights(before.sets), weights(after.sets))
-  const share = isOn(options, 'features.shard') ? concentrated : spread
-  const { usedBytes } = before.volume
-  return {
+  const upperBound = data.includes(undefined)
+  const total = upperBound ? before.volume.usedBytes : sum(data)
+  const estimate = (share: number, shareMax: number): ExpectedMove => ({
     share,
-    bytes: Math.round(share * usedBytes),
-    bytesMax: Math.round(concentrated * usedBytes),
+    bytes: Math.round(share * total),
+    bytesMax: Math.round(shareMax * total),
+    ...(upperBound && { upperBound }),
+  })
+  if (filesystems.length > bricks.length) {
+    const { spread, concentrated } = expectedMovement(weights(before.sets), weights(after.sets))
+    return estimate(isOn(options, 'features.shard') ? concentrated : spread, concentrated)
   }
+  if (data.every(bytes => bytes === undefined)) return null
+  // Data moves to the subvolumes that have less than their part. A new one is quick to measure.
+  const due = weights(before.sets).map((weight, _, all) => (total * weight) / sum(all))
+  const lacking = sum(due.map((bytes, n) => Math.max(0, bytes - (data[n] ?? bytes))))
+  return estimate(total === 0 ? 0 : lacking / total, 1)
+}
+
+function sum(numbers: readonly (number | undefined)[]): number {
+  return numbers.reduce<number>((total, each) => total + (each ?? 0), 0)
 }

@@ -29,19 +29,21 @@ import { toleranceOf } from './tolerance.ts'
 
 const SHARED_FILESYSTEM = 'Some bricks share a file system, and with it their space and disk.'
 
+/** `reviewed`: the bricks of an earlier plan for the same size. */
 export async function planVolume(
   context: CommandContext,
   inventory: Inventory,
   request: PlanRequest,
+  reviewed?: readonly BrickPlaceView[],
 ): Promise<VolumePlan & { readonly onRoot: boolean }> {
   const { pool } = context
   const { name } = request
   requireUnusedName(context, name)
   const shape = shapeOf(request)
-  const places = await placesOf(inventory, request, shape)
+  const places = await placesOf(inventory, request, shape, reviewed)
   const bricks = await placeBricks({ volume: name, firstId: 0, bricks: places }, pool)
   const volume = newVolume({ name, ...shape, bricks: places }, bricks, pool.env)
-  const filesystems = await locate(context, bricks)
+  const filesystems = await locateBricks(context, bricks)
   const known = filesystems.filter(each => each !== undefined)
   const { warnings, ...tolerance } = toleranceOf(volume)
   if (new Set(known.map(({ key }) => key)).size < known.length) warnings.push(SHARED_FILESYSTEM)
@@ -49,6 +51,8 @@ export async function planVolume(
   if (onRoot) warnings.push('Some bricks are on a root file system, which the volume can fill.')
   const complete = known.length === bricks.length
   if (!complete) warnings.push('Some servers do not reply, so their bricks cannot be created now.')
+  const room = complete ? usableSpace(volume, filesystems).volume?.freeBytes : undefined
+  const limit = request.limit === true ? request.sizeBytes : undefined
   return {
     name,
     type: typeOf(volume),
@@ -62,7 +66,7 @@ export async function planVolume(
       arbiter: isArbiter(volume, index),
       freeBytes: filesystems[index]?.freeBytes ?? null,
     })),
-    usableBytes: complete ? (usableSpace(volume, filesystems).volume?.freeBytes ?? null) : null,
+    usableBytes: room === undefined ? null : Math.min(room, limit ?? room),
     ...tolerance,
     warnings,
     onRoot,
@@ -73,10 +77,12 @@ async function placesOf(
   inventory: Inventory,
   { name, type, distribute, sizeBytes, bricks }: PlanRequest,
   shape: Shape,
+  reviewed: readonly BrickPlaceView[] | undefined,
 ): Promise<BrickPlaceView[]> {
   if (sizeBytes !== undefined && bricks === undefined) {
-    const subvolumes = subvolumesOf(type, distribute)
-    return new Space(await inventory.snapshot()).place(name, { shape, subvolumes, sizeBytes })
+    const demand = { shape, subvolumes: subvolumesOf(type, distribute), sizeBytes }
+    const space = new Space(await inventory.snapshot())
+    return reviewed === undefined ? space.place(name, demand) : space.confirm(reviewed, demand)
   }
   if (sizeBytes !== undefined || bricks === undefined) {
     throw new ManagementError('REQUEST_INVALID', 'Give either sizeBytes or bricks')
@@ -90,7 +96,7 @@ async function placesOf(
 }
 
 /** In the order of the bricks, whose directories need not exist. */
-async function locate(
+export async function locateBricks(
   context: CommandContext,
   bricks: readonly Brick[],
 ): Promise<((Filesystem & { isRoot: boolean }) | undefined)[]> {

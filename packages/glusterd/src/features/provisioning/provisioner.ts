@@ -12,25 +12,26 @@ import {
 } from '@ashlar/contract'
 import { Mutex } from '@ashlar/core'
 import { rootLimitOf, withRootLimit } from '../../model/changes/quota.ts'
-import { isReplicated, isStriped, stripeWidth, type Volume } from '../../model/volume/volume.ts'
 import { updateSection } from '../../pool/sections.ts'
 import { BrickChanges } from '../bricks/changes.ts'
+import { type Occurrence, occurrence } from '../events/catalog.ts'
 import { brickId } from '../inventory/brick-id.ts'
 import type { Inventory } from '../inventory/inventory.ts'
-import { PROVISIONED, type ProvisioningJob } from '../inventory/storage-records.ts'
+import {
+  PROVISIONED,
+  PROVISIONING_JOBS_MAX,
+  type ProvisioningJob,
+  sizesOf,
+} from '../inventory/storage-records.ts'
 import { jobWithId } from '../jobs/listing.ts'
 import { commitQuota } from '../quota/commands.ts'
 import { startRebalance } from '../rebalance/rebalance.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { newJobId } from '../../system/job-id.ts'
 import { createVolume, startVolume } from '../volumes/lifecycle.ts'
-import { expectedMove } from './movement.ts'
+import { type Growth, growthOf } from './growth.ts'
 import { planVolume } from './plan.ts'
-import type { Shape } from './shape.ts'
-import { Space } from './space.ts'
-
-/** Older provisioning jobs are dropped. */
-const JOBS_MAX = 100
+import { measuredMove } from './rebalance-plan.ts'
 
 /** What a command has done by the time that its bricks exist. */
 interface Outcome extends Pick<ProvisionResult, 'expectedMove'> {
@@ -38,6 +39,7 @@ interface Outcome extends Pick<ProvisionResult, 'expectedMove'> {
   readonly name: string
   readonly startedAt: number
   readonly sizeBytes: number
+  readonly bookings?: Growth['bookings']
   /** Ids of the bricks that the volume had before. */
   readonly previous: ReadonlySet<string>
   readonly warnings: readonly string[]
@@ -46,22 +48,29 @@ interface Outcome extends Pick<ProvisionResult, 'expectedMove'> {
 export class Provisioner {
   readonly #context: CommandContext
   readonly #inventory: Inventory
+  readonly #record: (occurrences: readonly Occurrence[]) => void
   /** A placement must see the allocations of the one before it. */
   readonly #mutex = new Mutex()
 
-  constructor(context: CommandContext, inventory: Inventory) {
+  constructor(
+    context: CommandContext,
+    inventory: Inventory,
+    record: (occurrences: readonly Occurrence[]) => void,
+  ) {
     this.#context = context
     this.#inventory = inventory
+    this.#record = record
   }
 
   provision({
     start = true,
     limit = false,
+    plan: reviewed,
     ...request
   }: ProvisionRequest): Promise<ProvisionResult> {
     const { name, sizeBytes } = request
     return this.#serialized(async startedAt => {
-      const plan = await planVolume(this.#context, this.#inventory, request)
+      const plan = await planVolume(this.#context, this.#inventory, request, reviewed?.bricks)
       // Only storage that was registered with `force` is online on a root file system.
       const { shape, bricks, onRoot: force } = plan
       const created = await createVolume(this.#context, { name, ...shape, bricks, force })
@@ -78,29 +87,34 @@ export class Provisioner {
   }
 
   async planGrowth(name: string, request: GrowRequest): Promise<GrowthPlan> {
-    return (await this.#serialized(() => this.#placeGrowth(name, request))).plan
+    const growth = await this.#serialized(() => this.#growth(name, request))
+    return { ...growth.plan, expectedMove: await this.#estimate(growth) }
   }
 
   grow(name: string, request: GrowRequest): Promise<ProvisionResult> {
     const { bySizeBytes, rebalance = true } = request
     return this.#serialized(async startedAt => {
-      const { volume, plan, force } = await this.#placeGrowth(name, request)
-      const { bricks, ...figures } = plan
+      const growth = await this.#growth(name, request)
+      const { bricks, sizeBytes } = growth.plan
       const outcome = {
         kind: 'grow',
         name,
         startedAt,
-        ...figures,
-        previous: new Set(volume.bricks.map(({ id }) => id)),
+        sizeBytes,
+        bookings: growth.bookings,
+        expectedMove: await this.#estimate(growth),
+        previous: new Set(growth.volume.bricks.map(({ id }) => id)),
       } as const
-      const raiseLimit = (): Promise<void> => this.#limit(name, hard => hard && hard + bySizeBytes)
-      if (bricks.length === 0) {
+      const grown =
+        bricks.length === 0
+          ? undefined
+          : await new BrickChanges(this.#context).add(name, { bricks, force: growth.onRoot })
+      this.#record([occurrence('VOLUME_GROW', name, { name, bytes: String(bySizeBytes) })])
+      await this.#limit(name, hard => hard && hard + bySizeBytes)
+      if (grown === undefined) {
         const warnings = ['The present bricks have room for the new size, so none was added.']
-        await raiseLimit()
         return this.#finish({ ...outcome, warnings }, async () => undefined)
       }
-      const grown = await new BrickChanges(this.#context).add(name, { bricks, force })
-      await raiseLimit()
       const rebalances = rebalance && grown.status === 'started'
       const hint = `Existing directories use the new bricks after 'gluster volume rebalance ${name} start'.`
       const warnings = [...(grown.warnings ?? []), ...(rebalances ? [] : [hint])]
@@ -110,28 +124,13 @@ export class Provisioner {
     })
   }
 
-  /** `force`: a new brick is on a root file system. */
-  async #placeGrowth(
-    name: string,
-    { bySizeBytes, distribute }: GrowRequest,
-  ): Promise<{ volume: Volume; plan: GrowthPlan; force: boolean }> {
-    const snapshot = await this.#inventory.snapshot()
-    const volume = this.#context.find(name)
-    const { sizeBytes: size = null, capacity } =
-      snapshot.volumes.find(each => each.name === name) ?? {}
-    const space = new Space(snapshot)
-    const fits = distribute === undefined && size !== null && space.hasRoom(volume, bySizeBytes)
-    const subvolumes = { min: distribute ?? 1, max: distribute ?? Infinity }
-    const demand = { shape: shapeOf(volume), subvolumes, sizeBytes: bySizeBytes }
-    const placed = fits ? [] : space.place(name, demand)
-    const plan = {
-      sizeBytes: (size ?? capacity?.totalBytes ?? 0) + bySizeBytes,
-      bricks: placed.map(({ host, path }) => ({ host, path })),
-      expectedMove: fits
-        ? { share: 0, bytes: 0, bytesMax: 0 }
-        : expectedMove(volume, space.filesystems(volume, placed)),
-    }
-    return { volume, plan, force: placed.some(({ onRoot }) => onRoot) }
+  async #growth(name: string, request: GrowRequest): Promise<Growth> {
+    return growthOf(await this.#inventory.snapshot(), this.#context.find(name), request)
+  }
+
+  async #estimate({ volume, plan, filesystems }: Growth): Promise<GrowthPlan['expectedMove']> {
+    if (plan.bricks.length === 0) return { share: 0, bytes: 0, bytesMax: 0 }
+    return measuredMove(this.#context, volume, filesystems)
   }
 
   /** Sets the limit of `/` to what `plan` returns for the present limit, unless that is undefined. */
@@ -143,6 +142,8 @@ export class Provisioner {
     const hard = plan(rootLimitOf(context.find(name))?.hard)
     if (hard === undefined) return
     await context.change(() => commitQuota(context, name, volume => withRootLimit(volume, hard)))
+    const values = { volume: name, path: '/', limit: String(hard) }
+    this.#record([occurrence('QUOTA_SET_USAGE_LIMIT', name, values)])
   }
 
   #serialized<T>(command: (startedAt: number) => Promise<T>): Promise<T> {
@@ -157,7 +158,7 @@ export class Provisioner {
 
   /** `lastStep` resolves with the id of the rebalance that it has started, if any. */
   async #finish(
-    { kind, name, startedAt, sizeBytes, previous, warnings, ...estimate }: Outcome,
+    { kind, name, startedAt, sizeBytes, bookings, previous, warnings, ...estimate }: Outcome,
     lastStep: () => Promise<string | undefined>,
   ): Promise<ProvisionResult> {
     const context = this.#context
@@ -187,7 +188,7 @@ export class Provisioner {
       failure: failure?.message,
     }
     await context.change(async () => {
-      await recordJob(context, job, sizeBytes)
+      await recordJob(context, job, { sizeBytes, bookings })
       await context.apply()
     })
     if (failure !== undefined) throw failure
@@ -201,28 +202,24 @@ export class Provisioner {
   }
 }
 
-function shapeOf(volume: Volume): Shape {
-  const { replicaCount, arbiterCount, disperseCount, redundancyCount } = volume
-  return {
-    ...(isStriped(volume) ? { stripe: stripeWidth(volume) } : {}),
-    ...(isReplicated(volume) ? { replica: replicaCount } : {}),
-    ...(arbiterCount > 0 ? { arbiter: arbiterCount } : {}),
-    ...(disperseCount > 0 ? { disperse: disperseCount, redundancy: redundancyCount } : {}),
-  }
-}
-
-/** Stores the job together with the volume's new size. */
+/** Stores the job together with the volume's new size, or with the bookings of its new bricks. */
 async function recordJob(
   { pool }: CommandContext,
   job: ProvisioningJob,
-  sizeBytes: number,
+  { sizeBytes, bookings }: Pick<Outcome, 'sizeBytes' | 'bookings'>,
 ): Promise<void> {
-  await updateSection(pool, PROVISIONED, ({ sizes, jobs }, { volumes }) => {
-    const ids = new Set([...volumes.values()].map(({ id }) => id))
-    const ofExisting = Object.entries(sizes).filter(([id]) => ids.has(id))
+  await updateSection(pool, PROVISIONED, (provisioned, definition) => {
+    const volumes = [...definition.volumes.values()]
+    const ids = new Set(
+      volumes.flatMap(each => [each.id, ...each.bricks.map(b => brickId(each, b))]),
+    )
+    const existing = (bytes: Record<string, number> = {}): Record<string, number> =>
+      Object.fromEntries(Object.entries(bytes).filter(([id]) => ids.has(id)))
+    const booked = bookings?.map((bytes, n) => [job.brickIds[n] ?? '', bytes] as const)
     return {
-      sizes: { ...Object.fromEntries(ofExisting), [job.volumeId]: sizeBytes },
-      jobs: [...jobs, job].slice(-JOBS_MAX),
+      sizes: existing({ ...sizesOf(provisioned), ...(!booked && { [job.volumeId]: sizeBytes }) }),
+      bookings: existing({ ...provisioned.bookings, ...Object.fromEntries(booked ?? []) }),
+      jobs: [...provisioned.jobs, job].slice(-PROVISIONING_JOBS_MAX),
     }
   })
 }

@@ -2,18 +2,30 @@
 
 import { createHash } from 'node:crypto'
 import { posix } from 'node:path'
-import { type BrickPlaceView, ManagementError } from '@ashlar/contract'
+import { type BrickPlaceView, ManagementError, sizeText } from '@ashlar/contract'
+import { brickId } from '../inventory/brick-id.ts'
 import type { Filesystem } from '../inventory/capacity.ts'
 import type { Snapshot } from '../inventory/snapshot.ts'
 import { filesystemAt } from '../inventory/survey.ts'
 import { POOL_ID } from '../../pool/sections.ts'
 import { dataBricksOf } from '../../model/volume/topology.ts'
-import { isArbiter, type Volume } from '../../model/volume/volume.ts'
-import { ARBITER_SHARE, bytesPerBrick, chooseStorage, type Demand, setWidthOf } from './chooser.ts'
-import { PROVISIONED, STORAGE, type Storage } from '../inventory/storage-records.ts'
+import { type Brick, isArbiter, type Volume } from '../../model/volume/volume.ts'
+import {
+  ARBITER_SHARE,
+  bytesPerBrick,
+  type Candidate,
+  chooseStorage,
+  type Demand,
+  meetsDemand,
+  setWidthOf,
+} from './chooser.ts'
+import { PROVISIONED, sizesOf, STORAGE, type Storage } from '../inventory/storage-records.ts'
 
 /** Of the volume's name in a brick's directory name, which is part of the names of other files. */
 const NAME_CHARACTERS_MAX = 32
+
+type Room = Storage & Candidate & { readonly freeBytes: number }
+type NewBrick = BrickPlaceView & { readonly onRoot: boolean }
 
 export class Space {
   readonly #snapshot: Snapshot
@@ -22,11 +34,13 @@ export class Space {
 
   constructor(snapshot: Snapshot) {
     this.#snapshot = snapshot
-    const { sizes } = PROVISIONED.read(snapshot.definition)
+    const provisioned = PROVISIONED.read(snapshot.definition)
+    const sizes = sizesOf(provisioned)
     for (const volume of snapshot.definition.volumes.values()) {
-      for (const { filesystem, bytes } of this.#shares(volume, sizes[volume.id] ?? 0)) {
+      for (const { brick, filesystem, bytes } of this.#shares(volume, sizes[volume.id] ?? 0)) {
         if (filesystem === undefined) continue
-        this.#allocated.set(filesystem.key, this.allocated(filesystem) + bytes)
+        const booked = provisioned.bookings?.[brickId(volume, brick)] ?? 0
+        this.#allocated.set(filesystem.key, this.allocated(filesystem) + bytes + booked)
       }
     }
   }
@@ -61,13 +75,9 @@ export class Space {
   }
 
   /** New directories for bricks of the volume `name`. Throws SPACE_INSUFFICIENT. */
-  place(name: string, demand: Omit<Demand, 'present'>): (BrickPlaceView & { onRoot: boolean })[] {
+  place(name: string, demand: Omit<Demand, 'present'>): NewBrick[] {
     const { definition, survey } = this.#snapshot
-    const candidates = STORAGE.read(definition).flatMap(storage => {
-      const filesystem = this.usable(storage)
-      if (filesystem === undefined) return []
-      return { ...storage, filesystem: filesystem.key, availableBytes: this.available(filesystem) }
-    })
+    const candidates = this.#candidates()
     const present = (definition.volumes.get(name)?.bricks ?? []).map(({ peer, path }) => ({
       serverId: peer,
       filesystem: filesystemAt(survey, peer, path)?.key ?? '',
@@ -84,31 +94,61 @@ export class Space {
     }))
   }
 
+  /** The bricks of an earlier `place`. Throws PLAN_OUTDATED unless they still meet the demand. */
+  confirm(bricks: readonly BrickPlaceView[], demand: Omit<Demand, 'present'>): NewBrick[] {
+    const candidates = this.#candidates()
+    const chosen = bricks.map(brick => {
+      const storage = candidates.find(each => holds(each, brick))
+      if (storage !== undefined) return { ...storage, path: brick.path }
+      throw outdated(`The storage of ${brick.host}:${brick.path} is not online.`)
+    })
+    if (!meetsDemand(chosen, demand)) throw outdated('The planned bricks no longer hold the size.')
+    return chosen.map(({ host, path, onRoot }) => ({ host, path, onRoot }))
+  }
+
   /** The file systems of the volume's bricks, and then those of the bricks that `place` has chosen. */
   filesystems(volume: Volume, placed: readonly BrickPlaceView[]): (Filesystem | undefined)[] {
     const { definition, survey } = this.#snapshot
     const ofNew = placed.map(brick => {
-      const storage = STORAGE.read(definition).find(
-        ({ host, path }) => host === brick.host && path === posix.dirname(brick.path),
-      )
+      const storage = STORAGE.read(definition).find(each => holds(each, brick))
       return storage && this.usable(storage)
     })
     return [...volume.bricks.map(({ peer, path }) => filesystemAt(survey, peer, path)), ...ofNew]
   }
 
-  /** A size falls on the data bricks in equal parts. */
-  #shares(volume: Volume, sizeBytes: number): { filesystem?: Filesystem; bytes: number }[] {
-    const dataBytes = sizeBytes / dataBricksOf(volume)
-    return volume.bricks.map(({ peer, path }, index) => {
-      const filesystem = filesystemAt(this.#snapshot.survey, peer, path)
-      const bytes = Math.ceil(isArbiter(volume, index) ? dataBytes * ARBITER_SHARE : dataBytes)
-      return filesystem === undefined ? { bytes } : { filesystem, bytes }
+  #candidates(): Room[] {
+    return STORAGE.read(this.#snapshot.definition).flatMap(storage => {
+      const filesystem = this.usable(storage)
+      if (filesystem === undefined) return []
+      const { key, freeBytes } = filesystem
+      return { ...storage, filesystem: key, freeBytes, availableBytes: this.available(filesystem) }
     })
+  }
+
+  /** A size falls on the data bricks in equal parts. */
+  #shares(
+    volume: Volume,
+    sizeBytes: number,
+  ): { brick: Brick; filesystem: Filesystem | undefined; bytes: number }[] {
+    const dataBytes = sizeBytes / dataBricksOf(volume)
+    return volume.bricks.map((brick, index) => ({
+      brick,
+      filesystem: filesystemAt(this.#snapshot.survey, brick.peer, brick.path),
+      bytes: Math.ceil(isArbiter(volume, index) ? dataBytes * ARBITER_SHARE : dataBytes),
+    }))
   }
 }
 
+export function outdated(cause: string): ManagementError {
+  return new ManagementError('PLAN_OUTDATED', `${cause} Nothing was changed. Review the new plan.`)
+}
+
+function holds(storage: Storage, brick: BrickPlaceView): boolean {
+  return storage.host === brick.host && storage.path === posix.dirname(brick.path)
+}
+
 function insufficient(
-  candidates: readonly { serverId: string; host: string; availableBytes: number }[],
+  candidates: readonly Room[],
   { shape, subvolumes, sizeBytes }: Omit<Demand, 'present'>,
 ): ManagementError {
   const servers = new Set(candidates.map(({ serverId }) => serverId)).size
@@ -127,10 +167,13 @@ function insufficient(
   const largest = candidates
     .toSorted((a, b) => b.availableBytes - a.availableBytes)
     .slice(0, bricks)
-    .map(({ host, availableBytes }) => `${mebibytes(availableBytes)} on ${host}`)
+    .map(({ host, availableBytes, freeBytes }) => {
+      const promised = `, where the rest of ${sizeText(freeBytes)} free is allocated to volumes`
+      return `${mebibytes(availableBytes)} on ${host}${availableBytes < freeBytes ? promised : ''}`
+    })
   return new ManagementError(
     'SPACE_INSUFFICIENT',
-    `The storage lacks room for ${bricks} bricks of ${each}. Available: ${largest.join(', ')}. ` +
+    `The storage lacks room for ${bricks} bricks of ${each}. Available: ${largest.join('; ')}. ` +
       `${advice}, or choose a smaller size${subvolumes.max === 1 ? ' or more subvolumes' : ''}.`,
   )
 }

@@ -83,6 +83,7 @@ export async function brickSpace(
   clock: Clock,
   brick: string,
   measure: boolean,
+  measureMs = MEASURE_MS_MAX,
 ): Promise<ReplyOf<typeof BRICK_SPACE>['bricks'][number]> {
   const [{ dev }, { bsize, blocks, bfree, bavail }] = await Promise.all([
     stat(brick),
@@ -91,7 +92,7 @@ export async function brickSpace(
   const space = { filesystem: String(dev), bytesTotal: blocks * bsize, bytesFree: bavail * bsize }
   if (!measure) return { ...space, bytesUsed: 0 }
   let bytesUsed = 0
-  const deadline = clock.monotonic() + MEASURE_MS_MAX
+  const deadline = clock.monotonic() + measureMs
   const complete = await walk(brick, isUserEntry, ({ stats }) => {
     // One of the links is the gfid handle.
     bytesUsed += (stats.blocks * SECTOR_BYTES) / Math.max(1, stats.nlink - 1)
@@ -101,7 +102,11 @@ export async function brickSpace(
     if (error.errno === undefined) throw error
     return false
   })
-  return { ...space, bytesUsed: complete ? bytesUsed : (blocks - bfree) * bsize }
+  return {
+    ...space,
+    bytesUsed: complete ? bytesUsed : (blocks - bfree) * bsize,
+    measured: complete,
+  }
 }
 
 /**

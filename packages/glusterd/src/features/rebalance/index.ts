@@ -36,9 +36,11 @@ export function rebalanceFeature(context: CommandContext): Feature {
     },
     procedures: [
       handle(LEFTOVERS, ({ paths, withDeleted }) => leftoverFiles(localBricks(paths), withDeleted)),
-      handle(BRICK_SPACE, async ({ paths, measure }) => ({
+      handle(BRICK_SPACE, async ({ paths, measure, measureMs }) => ({
         bricks: await Promise.all(
-          localBricks(paths).map(path => brickSpace(env.clock, path, measure.includes(path))),
+          localBricks(paths).map(path =>
+            brickSpace(env.clock, path, measure.includes(path), measureMs),
+          ),
         ),
       })),
     ],

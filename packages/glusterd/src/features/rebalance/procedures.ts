@@ -13,7 +13,7 @@ export const LEFTOVERS = procedure('leftovers', {
 
 /** The space of the callee's bricks, in the order of the request. */
 export const BRICK_SPACE = procedure('brickSpace', {
-  request: bricks.extend({ measure: z.array(z.string()) }),
+  request: bricks.extend({ measure: z.array(z.string()), measureMs: z.number().optional() }),
   reply: z.object({
     bricks: z.array(
       z.object({
@@ -22,6 +22,8 @@ export const BRICK_SPACE = procedure('brickSpace', {
         bytesFree: z.number(),
         /** Of the files on a brick that is listed in `measure`; otherwise 0. */
         bytesUsed: z.number(),
+        /** Unless it is true, `bytesUsed` may be that of the whole file system. */
+        measured: z.boolean().optional(),
       }),
     ),
   }),
